@@ -15,6 +15,6 @@ const (
 	firstWords = time.Minute
 	// Copies of the settings that are younger than this are believed.
 	settingsFresh = time.Second
-	// What Endings reads at a time.
+	// What WatchEndings reads at a time.
 	maxEndings = 256
 )

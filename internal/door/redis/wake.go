@@ -1,10 +1,8 @@
 package redis
 
 import (
-	"context"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/desk"
 )
@@ -18,7 +16,7 @@ type Door struct {
 	mu       sync.Mutex // guards what follows
 	watches  map[string]map[*watch]struct{}
 	prefixes map[*watch]struct{}
-	end      context.CancelFunc // of the goroutine that listens while there are watches
+	end      func() // stops listening to the desk; nil while there are no watches
 }
 
 // watch calls wake when a hold of the lock with that name ends or, with a prefix, of any lock whose name begins with it. wake must be fast.
@@ -46,9 +44,7 @@ func (d *Door) whenFree(at *desk.Desk, w watch) (stop func()) {
 		d.watches[w.name][&w] = struct{}{}
 	}
 	if d.end == nil {
-		ctx, end := context.WithCancel(context.Background())
-		d.end = end
-		go d.listen(ctx, at)
+		d.end = at.WatchEndings(d.wake)
 	}
 	return func() { d.forget(&w) }
 }
@@ -63,20 +59,6 @@ func (d *Door) forget(w *watch) {
 	if len(d.watches)+len(d.prefixes) == 0 && d.end != nil {
 		d.end()
 		d.end = nil
-	}
-}
-
-// listen passes on the events of the desk. While the server has no events, it wakes all watches each second. It also wakes them once at the
-// beginning, because of holds that ended before.
-func (d *Door) listen(ctx context.Context, at *desk.Desk) {
-	defer time.AfterFunc(time.Second, func() { d.wake("") }).Stop()
-	for ctx.Err() == nil {
-		_ = at.Endings(ctx, d.wake)
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-			d.wake("")
-		}
 	}
 }
 
