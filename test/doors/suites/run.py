@@ -52,7 +52,7 @@ def servers(protocol: str, program: str) -> dict[str, str]:
     """The real server and this one, as commands with {host}, {port} and {data}, a directory, where these go."""
     protocol, _, tables = protocol.partition(" with ")
     flag, real, options = {
-        "Redis": ("--redis-listen", "redis-server", "--bind {host} --port {port} --save ''"),
+        "Redis": ("--redis-listen", "redis-server", "--bind {host} --port {port} --save '' --notify-keyspace-events Egx"),
         "MySQL": (
             "--mysql-listen",
             "mariadbd",
@@ -72,7 +72,7 @@ def servers(protocol: str, program: str) -> dict[str, str]:
 
 
 def run(suite: Suite, directory: Path, name: str, server: str, tools: Path) -> dict[str, bool]:
-    """Returns what came of each test. A test that is reported more than once has passed if it always did."""
+    """Returns what came of each test, or nothing if the run did not end. A test that is reported twice has passed if it always did."""
     with tempfile.TemporaryDirectory() as stand_ins:
         for stood_in in ("redis-server", "valkey-server", "mysql-server"):
             path = Path(stand_ins, stood_in)
@@ -99,6 +99,7 @@ def run(suite: Suite, directory: Path, name: str, server: str, tools: Path) -> d
                 )
             except subprocess.TimeoutExpired:
                 print(f"  {suite.directory} did not end within {PATIENCE} s", flush=True)
+                return {}
     outcomes: dict[str, bool] = {}
     for found in re.finditer(REPORTS[suite.report], log.read_text(errors="replace"), re.MULTILINE):
         test = found["name"]
@@ -132,6 +133,10 @@ def main(program: str, suites: str, only: list[str]) -> int:
             f"{suite.directory}: {sum(here.values())} pass here, {sum(real.values())} with the real server; the outputs are in {tools}",
             flush=True,
         )
+        if not all(any(tests.values()) for tests in outcomes.values()):
+            print("  FAILS: there is nothing to compare", flush=True)
+            worse += 1
+            continue
         for name in sorted(name for name, passed in real.items() if passed and not here.get(name)):
             known = (suite.directory, name) in differs
             print(f"  {'differs' if known else 'FAILS'}: {name}", flush=True)

@@ -11,6 +11,8 @@ public class GenericContainer<T extends GenericContainer<T>> {
 
 	public void start() {}
 
+	public void stop() {}
+
 	public String getHost() {
 		return "127.0.0.1";
 	}
