@@ -1,8 +1,8 @@
 // The client in Node against a real server.
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { after, before, describe, it } from "node:test";
-import { inspect } from "node:util";
+import { inspect, promisify } from "node:util";
 
 import {
 	type Client,
@@ -19,7 +19,7 @@ import {
 	TaskUnsettledError,
 } from "../src/node.js";
 import { renewed } from "./renewed.js";
-import { eventually, needsProgram, Server } from "./server.js";
+import { eventually, needsProgram, PATIENCE, Server } from "./server.js";
 
 describe("server", { ...needsProgram, concurrency: true }, () => {
 	let server: Server;
@@ -280,8 +280,9 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		const code = `const { Client } = require(${JSON.stringify(new URL("../../dist/cjs/node.js", import.meta.url).pathname)});
 			const dd = new Client(${JSON.stringify(server.url)}, { apiKey: "s3cret" });
 			dd.lock("end").then(() => dd.session()).then((session) => session.lock("end/2")).then(() => console.log("held"));`;
-		const { stdout, stderr, status } = spawnSync(process.execPath, ["-e", code], { encoding: "utf8", timeout: 60_000 });
-		assert.deepEqual([stdout, stderr, status], ["held\n", "", 0]);
+		// The tests beside this one need the event loop meanwhile.
+		const { stdout, stderr } = await promisify(execFile)(process.execPath, ["-e", code], { timeout: PATIENCE, killSignal: "SIGKILL" });
+		assert.deepEqual([stdout, stderr], ["held\n", ""]);
 		assert.deepEqual([(await dd.get("end")).held, (await dd.get("end/2")).held], [false, false]);
 	});
 });

@@ -107,7 +107,7 @@ describe("wire", () => {
 
 	it("nobody listens: it is certain that nothing happened", async () => {
 		const deaf = "127.0.0.1:1";
-		await assert.rejects(new Client(deaf, { patience: "100ms" }).tryLock("db"), (error) => {
+		await assert.rejects(new Client(deaf).tryLock("db"), (error) => {
 			assert.ok(error instanceof UnavailableError && !(error instanceof UnknownOutcomeError));
 			assert.match(error.message, /lock "db".*cannot reach .*is the server running\?/);
 			assert.ok(error.message.includes(deaf));
