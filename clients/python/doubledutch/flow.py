@@ -139,7 +139,9 @@ def call(
             assert isinstance(reply, Answer)
             s.answered.add(endpoint)
             return Answered(_with_advice(endpoint, reply, verdict), verdict, sent, unknown, endpoint)
-        failed[endpoint] = verdict
+        is_cut_off = not isinstance(reply, Answer) and s.clock() >= give_up
+        if not is_cut_off or endpoint not in failed:  # what went wrong before says more than that the time is over
+            failed[endpoint] = verdict
         unknown = unknown or verdict.unknown
         if s.first % count == at:
             s.first = (at + 1) % count

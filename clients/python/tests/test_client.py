@@ -115,7 +115,7 @@ class TransportTest(FakeCase):
             return DROP
 
         server = self.serve(act)
-        dd = Client(server.url, patience=0.5)
+        dd = Client(server.url)
         dd.verify("a", 1)
         self.assertRaises(Unknown, dd.lock, "a", wait=0)
         self.assertEqual(server.paths(), ["POST /v1/verify", "POST /v1/locks/a"])

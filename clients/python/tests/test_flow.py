@@ -106,6 +106,11 @@ class FlowTest(unittest.TestCase):
         self.assertTrue(7 < self.world.now < 10)
         self.assertLess(len(self.sent), 40)
 
+    def test_a_last_try_that_is_cut_off_does_not_hide_the_cause(self) -> None:
+        self.script(problem(507, "disk_full"), None)
+        with self.assertRaisesRegex(Unknown, "disk_full"):
+            self.world.result(call(self.settings(1), protocol.show("a"), 4, 5))
+
     def test_a_wait_is_used_to_its_end(self) -> None:
         """A server that comes back shortly before the end is still found."""
         for wait in (0.5, 2.0, 10.0):

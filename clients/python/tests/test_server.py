@@ -360,7 +360,7 @@ class OwnServerTest(unittest.TestCase):
             self.assertEqual(proxy.asked, [f"CONNECT {server.address}:7333 HTTP/1.1"] * 2)
             proxy.refuses = True
             with self.assertRaisesRegex(Unavailable, "the proxy refuses the connection: HTTP status 403"):
-                Client(server.url, patience=0.2, ssl_context=context, use_proxies=True).lock("a")
+                Client(server.url, try_timeout=60, ssl_context=context, use_proxies=True).lock("a", wait=0)
         for strange in (ssl.create_default_context(), None):
             eventually("it says why", lambda: self.is_distrusted(server.url, strange))
 

@@ -80,7 +80,9 @@ final class Caller {
 				return answer((Reply.Answer) reply, sent, unknown, server);
 			}
 			LOG.log(System.Logger.Level.DEBUG, doubt.why);
-			failed.put(server, doubt);
+			// What went wrong before says more than that the time is over.
+			boolean isCutOff = reply instanceof Reply.None && Clock.now() >= giveUp;
+			if (!isCutOff || !failed.containsKey(server)) failed.put(server, doubt);
 			unknown |= doubt.unknown;
 			if (first == at) first = (at + 1) % servers.size();
 

@@ -48,11 +48,21 @@ class FaultTest {
 
 	@Test
 	void anAcquireThatIsGivenUpLeavesNothing(TestServer server) throws Exception {
-		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofMillis(300)).patience(Duration.ofMillis(300)).build();
+		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(3)).patience(Duration.ofSeconds(3)).build();
 		Fault fault = server.every(Call.ACQUIRE).swallowAnswer();
 		assertThrows(UnknownOutcomeException.class, () -> dd.lock("unknown"));
 		fault.stop();
 		Served.await("the lock is free", () -> server.holders("unknown").isEmpty());
+	}
+
+	@Test
+	void aLastTryThatIsCutOffDoesNotHideTheCause(TestServer server) {
+		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(60)).patience(Duration.ofSeconds(8)).build();
+		server.next(Call.ACQUIRE).refuse(507, "disk_full");
+		Fault silence = server.every(Call.ACQUIRE).swallow();
+		UnavailableException e = assertThrows(UnavailableException.class, () -> dd.request("full").tryLock());
+		silence.stop();
+		assertTrue(e.getMessage().contains("disk_full"), e.getMessage());
 	}
 
 	@Test
