@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -14,10 +15,19 @@ import (
 type raftNode struct {
 	raft    *raft.Raft
 	applied chan string
+	last    string // of those applied
 	trans   *raft.NetworkTransport
 }
 
-func (n *raftNode) Apply(l *raft.Log) any               { n.applied <- string(l.Data); return nil }
+// Apply leaves out an entry that was proposed again after a change of leaders.
+func (n *raftNode) Apply(l *raft.Log) any {
+	if entry := string(l.Data); entry != n.last {
+		n.last = entry
+		n.applied <- entry
+	}
+	return nil
+}
+
 func (n *raftNode) Snapshot() (raft.FSMSnapshot, error) { return nil, raft.ErrNothingNewToSnapshot }
 func (n *raftNode) Restore(r io.ReadCloser) error       { return r.Close() }
 
@@ -61,13 +71,13 @@ func TestRaftElectsAndReplicates(t *testing.T) {
 	for _, name := range names {
 		nodes[name] = startRaftNode(t, peers[name], name, members)
 	}
+	apply(t, nodes, "a")
 	first := leaderOf(t, nodes)
-	apply(t, nodes, first, "a")
 	_ = nodes[first].raft.Shutdown().Error()
 	_ = peers[first].Close()
 	delete(nodes, first)
+	apply(t, nodes, "b")
 	second := leaderOf(t, nodes)
-	apply(t, nodes, second, "b")
 	if got := mustCall(t, peers[second], string(addressOf(members, other(names, first, second))), "x"); got != "x" {
 		t.Errorf("a call beside raft: %q", got)
 	}
@@ -88,13 +98,17 @@ func leaderOf(t *testing.T, nodes map[string]*raftNode) string {
 	return leader
 }
 
-// apply has 20 entries replicated and waits until all nodes have applied them.
-func apply(t *testing.T, nodes map[string]*raftNode, leader, prefix string) {
+// apply has 20 entries replicated and waits until all nodes have applied them. On a busy machine, leaders change meanwhile.
+func apply(t *testing.T, nodes map[string]*raftNode, prefix string) {
 	t.Helper()
 	for i := range 20 {
-		if err := nodes[leader].raft.Apply(fmt.Appendf(nil, "%s%d", prefix, i), 5*time.Second).Error(); err != nil {
-			t.Fatal(err)
-		}
+		eventually(t, "the entry is committed", func() bool {
+			err := nodes[leaderOf(t, nodes)].raft.Apply(fmt.Appendf(nil, "%s%d", prefix, i), 0).Error()
+			if err != nil && !errors.Is(err, raft.ErrLeadershipLost) && !errors.Is(err, raft.ErrNotLeader) {
+				t.Fatal(err)
+			}
+			return err == nil
+		})
 	}
 	for name, n := range nodes {
 		for i := range 20 {
