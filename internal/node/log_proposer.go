@@ -68,6 +68,9 @@ func (p *proposal) finish(err error) {
 		err = fmt.Errorf("%w: its session has ended since it was first sent", ErrUnknown)
 	}
 	if p.settled.CompareAndSwap(false, true) {
+		if p.queue != nil {
+			p.queue.owed.Add(-1)
+		}
 		p.err = err
 		p.done <- struct{}{}
 	}
@@ -113,6 +116,7 @@ func (ps *proposals) put(p *proposal) {
 type queue struct {
 	wake  chan struct{} // has a value when pending may be non-empty, or as long as awaited
 	began time.Time     // carries the monotonic reading
+	owed  atomic.Int64  // commands for which nobody waits, from before they are put until they are finished
 
 	mu      sync.Mutex // guards all below
 	pending []*proposal
@@ -152,6 +156,19 @@ func (q *queue) put(p *proposal, most int) error {
 	}
 	return nil
 }
+
+// owe puts a command for which nobody waits. It is tried again for so long.
+func (q *queue) owe(c *command.Command, patience time.Duration) error {
+	q.owed.Add(1)
+	err := q.put(&proposal{cmd: c, done: make(chan struct{}, 1), until: time.Now().Add(patience), queue: q}, 2*maxPending)
+	if err != nil {
+		q.owed.Add(-1)
+	}
+	return err
+}
+
+// isIdle tells whether no command waits, and none is owed. One that was just taken is not in the queue, and not yet at the log.
+func (q *queue) isIdle() bool { return q.len() == 0 && q.owed.Load() == 0 }
 
 // signal has whoever takes from the queue look at it, and at the clock.
 func (q *queue) signal() {

@@ -538,7 +538,7 @@ func (n *Node) Close() error {
 // flush waits a moment for the log to take what is on its way to it. The last of that gives back the places and grants of clients that were sent
 // away: a node that stops does not look for another leader for it, and nobody else would give them back.
 func (n *Node) flush() {
-	if !n.open.Load() || n.queue.len() == 0 && !n.stall.isBusy() {
+	if !n.open.Load() || n.queue.isIdle() && !n.stall.isBusy() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

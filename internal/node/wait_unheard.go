@@ -161,10 +161,7 @@ func (n *Node) abandon(key string, attachment uint64) {
 		_ = p.applyOne(c, new(locktable.Outcome), nil) // fails when the server stops, and with it all holds
 		return
 	}
-	p := &proposal{
-		cmd: c, done: make(chan struct{}, 1), until: time.Now().Add(abandonPatience), queue: n.queue,
-	}
-	if err := n.queue.put(p, 2*maxPending); err != nil {
+	if err := n.queue.owe(c, abandonPatience); err != nil {
 		n.config.Logger.Warn("an undelivered grant or an abandoned place stays until its deadline", "error", err)
 	}
 }

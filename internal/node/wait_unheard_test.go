@@ -128,6 +128,25 @@ func TestStoppingLeaderGivesBackAllPlaces(t *testing.T) {
 	})
 }
 
+// A node that stops in the moment in which its proposer has taken the last command must wait for that, too.
+func TestNotIdleWhileACommandIsOwed(t *testing.T) {
+	q := newQueue()
+	if err := q.owe(command.FromAbandon(&command.Abandon{}), time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	for _, outcome := range []error{ErrUnavailable, nil} {
+		batch := q.take(nil)
+		if len(batch) != 1 || q.isIdle() {
+			t.Fatalf("%d commands were taken; idle: %v", len(batch), q.isIdle())
+		}
+		batch[0].finish(outcome)
+	}
+	q.close()
+	if err := q.owe(command.FromAbandon(&command.Abandon{}), time.Hour); err == nil || !q.isIdle() {
+		t.Errorf("after one command that was done and one that was refused (%v), idle: %v", err, q.isIdle())
+	}
+}
+
 // Clients that may yet come back cost nobody anything: the table is not locked for them.
 func TestDeparturesThatAreNotDue(t *testing.T) {
 	n := open(t, "")
