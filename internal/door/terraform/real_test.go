@@ -125,32 +125,32 @@ func (p *project) apply(more ...string) (string, error) {
 type slowApply struct {
 	*exec.Cmd
 	out  bytes.Buffer
-	gate string
+	gate *os.File // the run reads it to its end
 }
 
 func (p *project) slowApply() *slowApply {
 	p.t.Helper()
-	a := &slowApply{gate: filepath.Join(p.t.TempDir(), "gate")}
-	if err := syscall.Mkfifo(a.gate, 0o600); err != nil {
+	a, gate := &slowApply{}, filepath.Join(p.t.TempDir(), "gate")
+	if err := syscall.Mkfifo(gate, 0o600); err != nil {
 		p.t.Fatal(err)
 	}
-	a.Cmd = p.command(&a.out, "apply", "-auto-approve", "-input=false", "-var=gate="+a.gate)
+	a.Cmd = p.command(&a.out, "apply", "-auto-approve", "-input=false", "-var=gate="+gate)
 	if err := a.Start(); err != nil {
 		p.t.Fatal(err)
 	}
 	p.t.Cleanup(func() { _ = syscall.Kill(-a.Process.Pid, syscall.SIGKILL) })
-	p.until("the lock of a run", func() bool { return p.lock("prod").NumHolders == 1 })
+	// A holder in the table is not enough: the server takes back a grant whose client dies before the answer.
+	p.until("the work of a run", func() bool {
+		var err error
+		a.gate, err = os.OpenFile(gate, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails until the run reads
+		return err == nil
+	})
+	p.t.Cleanup(func() { _ = a.gate.Close() })
 	return a
 }
 
 // goOn returns when the run has ended.
-func (a *slowApply) goOn() error {
-	f, err := os.OpenFile(a.gate, os.O_WRONLY, 0) // waits until the run reads
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), a.Wait())
-}
+func (a *slowApply) goOn() error { return errors.Join(a.gate.Close(), a.Wait()) }
 
 var takenBy = regexp.MustCompile(`HTTP remote state already locked:\s+ID=([0-9a-f-]{36})`)
 
