@@ -185,6 +185,7 @@ func TestTooManyConnections(t *testing.T) {
 	// Who is in is served all the time. (And stays in: on a slow machine the flood lasts longer than a silent connection, and so would a round
 	// that asks one after the other.)
 	askAll := func(when string) {
+		s.get("/healthz") // or a newcomer would get the place of s.client
 		inParallel(10, len(in), func(i int) {
 			if !asks(t, in[i]) {
 				t.Errorf("connection %d is not served %s", i, when)
