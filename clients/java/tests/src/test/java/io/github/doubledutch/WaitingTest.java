@@ -9,6 +9,7 @@ import java.io.InputStream;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.security.GeneralSecurityException;
 import java.time.Duration;
@@ -19,6 +20,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLEngine;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.DynamicTest;
@@ -32,10 +34,12 @@ class WaitingTest {
 
 	private final List<ServerSocket> servers = new ArrayList<>();
 
-	/** Java reads its certificates at the first use, which takes long on a busy machine. */
+	/** Java reads its certificates and prepares its ciphers at the first handshake, which takes long on a busy machine. */
 	@BeforeAll
-	static void prepareTls() throws GeneralSecurityException {
-		SSLContext.getDefault().createSSLEngine().getSupportedProtocols();
+	static void prepareTls() throws GeneralSecurityException, IOException {
+		SSLEngine engine = SSLContext.getDefault().createSSLEngine();
+		engine.setUseClientMode(true);
+		engine.wrap(ByteBuffer.allocate(0), ByteBuffer.allocate(engine.getSession().getPacketBufferSize()));
 	}
 
 	@AfterEach
