@@ -106,6 +106,27 @@ func TestSeveralServers(t *testing.T) {
 	doubledutch(t, "ls", "--server", "127.0.0.1:1,127.0.0.1:2").check(exitcode.Unavailable, "cannot reach http://127.0.0.1:2")
 }
 
+// The command of run has several names in DOUBLEDUTCH_LOCK, and passes them on.
+func TestLookAtAList(t *testing.T) {
+	const warning = `"a,b" counts as one name here; if you mean several locks, ask for each, such as "a"`
+	s := serve(t, doubledutch(t, "--volatile"))
+	s.client("acquire", "a,b", "--ttl", "1h").check(exitcode.OK, "token 1")
+	s.client("verify", "a,b", "1").check(exitcode.OK, `the token 1 holds "a,b"`)
+	for _, other := range []string{"a,c", "c,b"} {
+		s.client("verify", other, "1").check(exitcode.NotHeld, "does not hold")
+	}
+	s.client("show", "a,b").check(exitcode.OK, warning)
+	s.client("history", "a,b").check(exitcode.OK, warning)
+
+	s.client("acquire", "a,b", "--one-name", "--ttl", "1h").check(exitcode.OK, "token 2")
+	s.client("verify", "a,b", "2").check(exitcode.OK, `the token 2 holds "a,b"`)
+	for _, args := range [][]string{{"show", "a,b"}, {"history", "a,b"}, {"show", "c"}} {
+		if r := s.client(args...).run(); r.code != exitcode.OK || r.stderr != "" {
+			t.Errorf("%q ended with %d and said %q", args, r.code, r.stderr)
+		}
+	}
+}
+
 // The key of several locks renews and releases them under the list with which it was acquired.
 func TestHoldOfAList(t *testing.T) {
 	s := serve(t, doubledutch(t, "--volatile"))

@@ -94,7 +94,12 @@ func (h *historyCmd) Run(c *console) error {
 		q.Set("limit", strconv.FormatUint(uint64(h.Limit), 10))
 	}
 	var answer historyAnswer
-	return h.show(c, request{Path: h.Name.path("locks") + "/history?" + q.Encode()}, &answer, func() error { return answer.print(c.out, at) })
+	return h.show(c, request{Path: h.Name.path("locks") + "/history?" + q.Encode()}, &answer, func() error {
+		if len(answer.Holders)+len(answer.Holds) == 0 {
+			c.warnOfList(h.Name)
+		}
+		return answer.print(c.out, at)
+	})
 }
 
 // print prints present and past holds. asked is the moment that they are about, or zero.

@@ -8,7 +8,6 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
@@ -40,8 +39,7 @@ func (h *hold) ask(ctx context.Context, server *client, r request) (json.RawMess
 	below := r.Path
 	r.Path = h.Name.path("locks") + below
 	got, err := server.do(ctx, r)
-	names, notSeveral := values.Names(string(h.Name))
-	if notSeveral == nil && len(names) > 1 && exitcode.Of(err) == exitcode.NotHeld {
+	if names := h.Name.list(); names != nil && exitcode.Of(err) == exitcode.NotHeld {
 		r.Path = resource(names[0]).path("locks") + below
 		return server.do(ctx, r)
 	}

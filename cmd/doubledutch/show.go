@@ -81,7 +81,19 @@ func (s *showCmd) Run(c *console) error {
 		return err
 	}
 	var lock lockAnswer
-	return s.show(c, request{Path: s.Name.path("locks"), Key: key}, &lock, func() error { return printLock(c.out, &lock, key != "") })
+	return s.show(c, request{Path: s.Name.path("locks"), Key: key}, &lock, func() error {
+		if lock.HolderCount+lock.QueueLength == 0 {
+			c.warnOfList(s.Name)
+		}
+		return printLock(c.out, &lock, key != "")
+	})
+}
+
+// warnOfList says that an empty answer is about one lock, though its name looks like several.
+func (c *console) warnOfList(name resource) {
+	if names := name.list(); names != nil {
+		_, _ = fmt.Fprintf(c.err, "doubledutch: %q counts as one name here; if you mean several locks, ask for each, such as %q\n", name, names[0])
+	}
 }
 
 // printLock prints one lock: its state, its holders, its queue, and remarks. mine: the caller has sent a key.

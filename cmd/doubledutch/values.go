@@ -85,6 +85,14 @@ func (r *resource) Decode(ctx *kong.DecodeContext) error {
 // stays a part of it.
 func (r resource) path(among string) string { return "/v1/" + among + "/" + url.PathEscape(string(r)) }
 
+// list returns the names in it if acquire would read it as several names with commas, and nil otherwise.
+func (r resource) list() []string {
+	if names, err := values.Names(string(r)); err == nil && len(names) > 1 {
+		return names
+	}
+	return nil
+}
+
 // popText returns a value byte for byte. The parser itself would replace invalid UTF-8, so that different names or files would become the
 // same.
 func popText(ctx *kong.DecodeContext) (string, error) {
