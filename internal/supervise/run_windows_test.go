@@ -15,7 +15,12 @@ import (
 const modeVariable = "SUPERVISE_TEST_MODE"
 
 func TestMain(m *testing.M) {
-	switch os.Getenv(modeVariable) {
+	mode := os.Getenv(modeVariable)
+	// Or a child would have the variable twice, and a wrapper would start one wrapper after the other.
+	if err := os.Unsetenv(modeVariable); err != nil {
+		panic(err)
+	}
+	switch mode {
 	case "wrap":
 		out, err := Run(options(time.Hour, "parent", os.Args[1]), Listen())
 		fmt.Println(out, err)
@@ -81,10 +86,10 @@ func newFile(t *testing.T, name string) string {
 	return file
 }
 
-// beats tells whether a file is written to; it waits for the first time. Under Wine, a process takes seconds to start even on an idle machine.
+// beats tells whether a file is written to; it waits for the first time.
 func beats(t *testing.T, file string) bool {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		if b, _ := os.ReadFile(file); len(b) > 0 {
 			break
 		}
