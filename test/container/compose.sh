@@ -30,7 +30,8 @@ all_there() { [ "$("${podman[@]}" exec dd_n1_1 /bin/doubledutch cluster status |
 
 ip link set lo up
 "${podman[@]}" system service --time 0 "$DOCKER_HOST" &
-trap 'compose down --volumes --timeout 15; kill %1' EXIT
+# The service must end in any case: the test waits for all that can write to its output.
+trap 'code=$?; compose down --volumes --timeout 15 || code=$?; kill %1; exit $code' EXIT
 until_true test -S "$dir/socket"
 up() { compose up --detach 2>&1 | tee "$dir/up"; }
 until up; do # Podman before 4.4 fails now and then if a container ends at once, as certs does
