@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs compose.yaml with the image that was built, and takes a lock through one node that another one gives back. The test starts
-# it in a network namespace of its own, so that bridges and firewall rules are not the machine's. $1 is the directory for what it makes; the rest
+# it in namespaces of its own, so that bridges, firewall rules and mounts are not the machine's. $1 is the directory for what it makes; the rest
 # is podman with its flags.
 set -euo pipefail
 dir=$1 podman=("${@:2}")
@@ -29,6 +29,9 @@ until_true() {
 all_there() { [ "$("${podman[@]}" exec dd_n1_1 /bin/doubledutch cluster status | grep -c ' ok ')" = 3 ]; }
 
 ip link set lo up
+# Whatever its flags say, Podman notes its name server here. It would use that of another run, which no container of this one can reach.
+mkdir -p /run/containers
+mount -t tmpfs tmpfs /run/containers
 "${podman[@]}" system service --time 0 "$DOCKER_HOST" &
 # The service must end in any case: the test waits for all that can write to its output.
 trap 'code=$?; compose down --volumes --timeout 15 || code=$?; kill %1; exit $code' EXIT

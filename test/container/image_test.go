@@ -148,7 +148,7 @@ func (e *engine) composes(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "unshare", append([]string{"--net", "bash", "test/container/compose.sh", t.TempDir()}, e.command(ctx).Args...)...)
+	cmd := exec.CommandContext(ctx, "unshare", append([]string{"--net", "--mount", "bash", "test/container/compose.sh", t.TempDir()}, e.command(ctx).Args...)...)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
