@@ -62,6 +62,11 @@ class FakeServer:
         with self._lock:
             return [f"{h.method} {h.path}" for h in self.heard]
 
+    def keys(self) -> set[str]:
+        """The keys in the bodies of all requests."""
+        with self._lock:
+            return {h.body["key"] for h in self.heard if "key" in h.body}
+
     def close(self) -> None:
         self._closed.set()
         try:

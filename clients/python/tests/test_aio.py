@@ -108,18 +108,17 @@ class FakeTest(FakeCase):
         self.assertEqual(seen, [1, 1, 2, 2, 3])
 
     def test_the_other_server_is_asked_with_the_same_key(self) -> None:
-        good = self.serve(lock_server)
         for trouble in (DROP, HANG, raw(b"SSH-2.0\r\n\r\n"), say(503, {"code": "unavailable"})):
             with self.subTest(trouble=trouble):
                 bad = self.serve(lambda h, trouble=trouble: trouble)  # type: ignore[misc]
-                del good.heard[:]
+                good = self.serve(lock_server)
 
                 async def main() -> None:
                     async with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=SOON).lock("a"):
                         pass
 
                 run(main)
-                self.assertEqual(bad.heard[0].body["key"], good.heard[0].body["key"])
+                self.assertEqual(eventually("the first server has read its request", bad.keys), good.keys())
 
     def test_nobody_answers(self) -> None:
         now = [0.0]

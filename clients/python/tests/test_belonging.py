@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import unittest
 from typing import Any, Callable
+from unittest import mock
 
 from doubledutch import Client, Refused
 from doubledutch.aio import Client as AsyncClient
 
-from .common import FakeCase, eventually
+from .common import SOON, FakeCase, eventually
 from .fake import Action, FakeServer, Heard, lock_server, say
 
 
@@ -29,6 +30,7 @@ class Node:
         return say(status, {**members, "status": "claimed", "attempt": 1})
 
 
+@mock.patch("doubledutch.belonging.MEET_FOR", SOON)  # all servers here answer, however slow the machine is
 class ClusterTest(FakeCase):
     def nodes(self, *clusters: str | None) -> tuple[list[Node], list[FakeServer]]:
         nodes = [Node(cluster) for cluster in clusters]

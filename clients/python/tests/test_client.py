@@ -121,15 +121,14 @@ class TransportTest(FakeCase):
         self.assertEqual(server.paths(), ["POST /v1/verify", "POST /v1/locks/a"])
 
     def test_the_other_server_is_asked_with_the_same_key(self) -> None:
-        good = self.serve(lock_server)
         for trouble in (DROP, HANG, raw(b"SSH-2.0\r\n\r\n"), raw(b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{"),
                         say(503, {"code": "unavailable"}), say(500, {"code": "internal"})):  # fmt: skip
             with self.subTest(trouble=trouble):
                 bad = self.serve(lambda h, trouble=trouble: trouble)  # type: ignore[misc]
-                del good.heard[:]
+                good = self.serve(lock_server)
                 with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=SOON).lock("a"):
                     pass
-                self.assertEqual(bad.heard[0].body["key"], good.heard[0].body["key"])
+                self.assertEqual(eventually("the first server has read its request", bad.keys), good.keys())
 
     def test_nobody_answers(self) -> None:
         with self.assertRaises(Unavailable) as caught:
