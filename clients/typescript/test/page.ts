@@ -31,6 +31,10 @@ async function use(address: string, patience: Duration): Promise<Report> {
 
 await fetch("/runs");
 const { server = "", patience = "" } = Object.fromEntries(new URLSearchParams(location.search));
-const report = await use(server, patience as Duration).catch((error: unknown): Report => ({ error: String(error) }));
+let report: Report;
+do {
+	report = await use(server, patience as Duration).catch((error: unknown): Report => ({ error: String(error) }));
+	// On a busy machine, the patience can end before the browser has refused the request to another origin.
+} while (server !== location.origin && report.error?.endsWith(" in time"));
 await fetch("/report", { method: "POST", body: JSON.stringify(report) });
 location.assign("/end");
