@@ -160,14 +160,16 @@ func TestKilledWrapperTakesTheTreeAlong(t *testing.T) {
 	file := newFile(t, "beat")
 	wrapper := exec.Command(os.Args[0], file)
 	wrapper.Env = append(os.Environ(), modeVariable+"=wrap")
+	wrapper.Stdout, wrapper.Stderr = os.Stdout, os.Stderr // for why it has ended, if it has
 	if err := wrapper.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if !beats(t, file) {
-		t.Fatal("it does not work")
-	}
+	works := beats(t, file)
 	_ = wrapper.Process.Kill()
 	_ = wrapper.Wait()
+	if !works {
+		t.Fatalf("it does not work; the wrapper: %v", wrapper.ProcessState)
+	}
 	if beats(t, file) {
 		t.Error("the command outlives its wrapper")
 	}
