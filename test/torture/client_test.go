@@ -51,7 +51,7 @@ func newClients(d *doors, h *history) *clients {
 
 // do sends the op to its node, perhaps with the meddler in between, and puts it into the history with its answer.
 func (c *clients) do(ctx context.Context, o *op) *op {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin+time.Duration(max(o.Wait, 0)*float64(time.Second)))
+	ctx, cancel := withPatience(ctx, answerWithin+time.Duration(max(o.Wait, 0)*float64(time.Second)))
 	defer cancel()
 	o.Call = c.history.now()
 	c.meddler.pass(ctx, o, func() { c.send(ctx, o) })

@@ -242,7 +242,7 @@ func judgeAnswers(h *history, v *verdict) {
 		switch {
 		case o.Status == 500, strings.HasPrefix(o.Err, "not JSON"), o.Status != 0 && o.Status < 429 && !sensible[o.Code]:
 			v.add("S15", "an answer that should not be: %v", o)
-		case strings.Contains(o.Err, "deadline exceeded") && !o.Replay && o.Return-o.Call >= int64(answerWithin) && !overlaps(bad[o.Node], o.Call, o.Return):
+		case strings.HasSuffix(o.Err, errNoAnswer.Error()) && !overlaps(bad[o.Node], o.Call, o.Return):
 			v.add("L1", "no answer within %v of the wait of %v s, although the node was up and clients could reach it: %v", answerWithin, o.Wait, o)
 		}
 	}
