@@ -76,7 +76,7 @@ func TestWaitersAreSmall(t *testing.T) {
 		c.send(t, "/getLock/db?timeout=3600")
 	}
 	d.awaitQueue(t, "db", crowd)
-	settle(t, goroutines+2*crowd+slack)
+	settle(t, goroutines+int(parkedGoroutines.most*crowd)) // those who came last are in the queue before they let their buffers go
 	parkedBytes.holds(t, (memory()-before)/crowd)
 	parkedGoroutines.holds(t, float64(runtime.NumGoroutine()-goroutines)/crowd)
 }
