@@ -5,7 +5,6 @@ package console
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -28,7 +27,8 @@ func TestConsole(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), foreign.Patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout", "fresh.test.js", "incident.test.js", "views.test.js")
+	cmd := foreign.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
+		"fresh.test.js", "incident.test.js", "views.test.js")
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "CHROMIUM="+chromium)
 	foreign.Run(t, cmd, 12)
 }

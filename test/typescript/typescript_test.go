@@ -5,7 +5,6 @@ package typescript
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -29,7 +28,7 @@ func TestTypeScriptClient(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), foreign.Patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, node, "test/run.mjs", "--lines")
+	cmd := foreign.CommandWithBrowser(ctx, node, "test/run.mjs", "--lines")
 	cmd.Dir = client
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program)
 	foreign.Run(t, cmd, 60)
