@@ -16,10 +16,16 @@ export const patience = 120_000;
 /** @type {WeakMap<object, (() => unknown)[]>} */
 const toEnd = new WeakMap();
 
-/** Has end called after the test, what was begun last first. @param {import("node:test").TestContext} t @param {() => unknown} end */
+/**
+ * Has end called after the test, what was begun last first. All are called also if one fails: a server that is left keeps Node alive.
+ * @param {import("node:test").TestContext} t @param {() => unknown} end
+ */
 function later(t, end) {
 	const ends = toEnd.get(t) ?? [];
-	if (ends.length === 0) t.after(async () => { for (const e of ends.reverse()) await e(); });
+	const endAll = async () => {
+		try { await ends.pop()?.(); } finally { if (ends.length > 0) await endAll(); }
+	};
+	if (ends.length === 0) t.after(endAll);
 	toEnd.set(t, ends);
 	ends.push(end);
 }
@@ -132,7 +138,10 @@ export async function open(t, url, { complaints, ...options } = {}) {
 	later(t, async () => {
 		await context.close();
 		const bad = heard.filter((text) => !complaints?.test(text));
-		if (bad.length > 0) throw new Error("the browser complains:\n" + bad.join("\n"));
+		if (bad.length === 0) return;
+		const text = "the browser complains:\n" + bad.join("\n");
+		console.error(text); // if the test has failed already, Node tells nothing of this error
+		throw new Error(text);
 	});
 	await page.goto(url);
 	return page;

@@ -1,6 +1,7 @@
 // Prints a line of JSON for each test, for the Go test that runs these.
 export default async function* report(source) {
 	for await (const { type, data } of source) {
+		if (type === "test:stderr") process.stderr.write(data.message);
 		if (type !== "test:pass" && type !== "test:fail" || data.details.type === "suite") continue;
 		const outcome = data.skip !== undefined ? "skipped" : type === "test:pass" ? "ok" : "failed";
 		const error = data.details.error;
