@@ -1,7 +1,7 @@
 // How the page keeps itself fresh, and what it costs the browser.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { closeBrowser, open, serve } from "./house.js";
+import { closeBrowser, open, patience, serve } from "./house.js";
 
 after(closeBrowser);
 
@@ -34,7 +34,7 @@ test("what came with the news is looked at again soon", async (t) => {
 	page.on("request", (r) => { if (isLook(r)) looks++, under++; });
 	page.on("requestfinished", (r) => { if (isLook(r)) under--; });
 	await page.clock.install();
-	await page.goto(server.url);
+	await Promise.all([page.waitForResponse("**/v1/events*"), page.goto(server.url)]);
 	await page.getByText("No lock that you may see").waitFor();
 	await page.clock.pauseAt(Date.now() + 60_000);
 	for (let before = -1; before !== looks || under > 0;) { // until it only looks every few seconds
@@ -43,7 +43,11 @@ test("what came with the news is looked at again soon", async (t) => {
 		await page.evaluate("0");
 	}
 	await server.acquire("billing", { ttl: 600 });
-	await page.getByRole("link", { name: "billing" }).waitFor();
+	// A slow page was still at its last look, and hears the news only after the pause that follows.
+	for (const end = Date.now() + patience; !await page.getByRole("link", { name: "billing" }).isVisible();) {
+		assert.ok(Date.now() < end, "the page does not show the lock");
+		await page.clock.runFor(100);
+	}
 	const again = page.waitForRequest("**/v1/attention", { timeout: 20_000 });
 	await page.clock.runFor(1100);
 	await again;
