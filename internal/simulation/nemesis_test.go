@@ -349,7 +349,7 @@ func (w *world) lateLeader() {
 	}
 	_, d := m.now()
 	d.change(func() { d.slow = slow })
-	defer d.change(func() { d.slow = 0 }) // the crash ends it only if a process ran
+	defer d.change(func() { d.slow = 0 }) // the crash below mends the disk only if a process runs
 	apart(behind, w.cut)
 	time.Sleep(w.between(500*time.Millisecond, 5*time.Second))
 	apart(behind, w.mend)

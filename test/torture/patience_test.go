@@ -24,7 +24,7 @@ func withPatience(ctx context.Context, d time.Duration) (context.Context, contex
 	counting := time.AfterFunc(patienceStep, func() { // most answers come sooner
 		for left := d - patienceStep; left > 0 && ctx.Err() == nil; left -= patienceStep {
 			pause(ctx, patienceStep)
-			runtime.Gosched() // behind all who wait for a processor, as an answer is
+			runtime.Gosched() // wait for a processor, as the reader of an answer must
 		}
 		cancel(errNoAnswer)
 	})

@@ -115,7 +115,7 @@ describe("browser", needsBrowser, () => {
 		if (chromium?.exitCode === null && chromium.kill("SIGTERM")) await once(chromium, "exit");
 	};
 
-	/** Opens a page in a browser of its own. If the machine's network changes meanwhile, Chromium never loads all scripts; then another one is started. */
+	/** Opens a page in a browser of its own. If the machine's network changes meanwhile, Chromium may not load all scripts; then another one is started. */
 	async function open(page: string): Promise<void> {
 		const quiet = ["background-networking", "component-update", "sync", "gpu", "quic", "default-apps", "extensions"].map((what) => `--disable-${what}`);
 		const nobodyElse = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*";
