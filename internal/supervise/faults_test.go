@@ -148,21 +148,25 @@ func TestOtherWaysToLose(t *testing.T) {
 	}
 }
 
+// newLitter makes a directory with a key in it.
+func newLitter(t *testing.T) (dir string, isRemoved func() bool) {
+	t.Helper()
+	dir = t.TempDir()
+	touch(t, dir+"/key")
+	return dir, func() bool {
+		_, err := os.Stat(dir)
+		return os.IsNotExist(err)
+	}
+}
+
 // The wrapper is killed: nothing stays behind.
 func TestKilledWrapper(t *testing.T) {
 	t.Parallel()
-	litter := t.TempDir() + "/litter"
-	if err := os.Mkdir(litter, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	touch(t, litter+"/key")
+	litter, isRemoved := newLitter(t)
 	w := wrap(t, stubborn, "-grace", "200ms", "-litter", litter).start()
 	pids := w.pids()
 	_ = w.cmd.Process.Kill()
-	eventually(t, "the litter is removed", func() bool {
-		_, err := os.Stat(litter)
-		return os.IsNotExist(err)
-	})
+	eventually(t, "the litter is removed", isRemoved)
 	eventually(t, "nothing is left", func() bool {
 		for _, pid := range pids {
 			if isThere(pid) {
@@ -171,6 +175,22 @@ func TestKilledWrapper(t *testing.T) {
 		}
 		return true
 	})
+}
+
+// The wrapper is killed when the guardian has reported the end, and before it has read that.
+func TestKilledBeforeItHearsOfTheEnd(t *testing.T) {
+	t.Parallel()
+	litter, isRemoved := newLitter(t)
+	w := wrap(t, "echo $$ > leader; exec sleep 300", "-litter", litter).start()
+	leader := number(t, w.await("leader"))
+	guardian := w.guardian(leader)
+	_ = w.cmd.Process.Signal(unix.SIGSTOP)
+	_ = unix.Kill(leader, unix.SIGKILL)
+	eventually(t, "the guardian has ended", func() bool { return !isThere(guardian) })
+	_ = w.cmd.Process.Kill()
+	if !isRemoved() {
+		t.Error("the litter is left")
+	}
 }
 
 // The wrapper is stopped: the guardian keeps the deadline, and the wrapper hears of it when it goes on.

@@ -89,9 +89,10 @@ func guardOver(w wire, argv []string) (*Outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.send(&report{Gone: out}) != nil && g.order.Litter != "" {
-		_ = os.RemoveAll(g.order.Litter)
+	if g.order.Litter != "" {
+		_ = os.RemoveAll(g.order.Litter) // also while the wrapper lives: it may be killed before it reads the report
 	}
+	_ = w.send(&report{Gone: out})
 	return out, nil
 }
 

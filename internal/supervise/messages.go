@@ -25,7 +25,7 @@ type start struct {
 	Grace    time.Duration `json:"grace"`
 	OnLost   OnLost        `json:"on_lost"`
 	Leftover Leftover      `json:"leftover"`
-	// Litter is removed in the end if the wrapper is gone.
+	// Litter is removed in the end.
 	Litter string `json:"litter"`
 	// Group is the process group of the wrapper, whose terminal the command may have. 0: there is no terminal.
 	Group int `json:"group"`

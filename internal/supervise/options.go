@@ -55,7 +55,7 @@ type Options struct {
 	// OnLost and Leftover must be one of the constants.
 	OnLost   OnLost
 	Leftover Leftover
-	// Litter is a directory that the guardian removes with all that is in it if the caller is killed before it can. "": none.
+	// Litter is a directory that the guardian removes in the end with all that is in it, since the caller may be killed before it can. "": none.
 	Litter string
 	// Say prints a line for a person. It is called from one goroutine, and its being slow delays nothing but other lines.
 	Say func(line string)
