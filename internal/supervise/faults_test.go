@@ -177,7 +177,7 @@ func TestKilledWrapper(t *testing.T) {
 	})
 }
 
-// The wrapper is killed when the guardian has reported the end, and before it has read that.
+// The wrapper is killed before it has read the last report of the guardian.
 func TestKilledBeforeItHearsOfTheEnd(t *testing.T) {
 	t.Parallel()
 	litter, isRemoved := newLitter(t)
