@@ -60,7 +60,7 @@ IN_BENCH := cd $(BENCH_PEERS) && $(GO) tool -modfile=../tools/go.mod
 DOOR_CLIENTS := test/doors/clients/go
 IN_DOOR_CLIENTS := cd $(DOOR_CLIENTS) && $(GO) tool -modfile=../../../../tools/go.mod
 
-.PHONY: run build test check fmt-check platforms vet staticcheck errcheck deadcode tidy-check proto proto-check lint golden bench bench-failover bench-peers bench-scale bench-test release fuzz simulate torture fault-report quick often night search image python-tools door-clients door-suites clean help
+.PHONY: run build test test-compat check fmt-check platforms vet staticcheck errcheck deadcode tidy-check proto proto-check lint golden bench bench-failover bench-peers bench-scale bench-test release fuzz simulate torture fault-report quick often night search image python-tools door-clients door-suites clean help
 
 # Not `go run`: that ends with an error when Ctrl-C has stopped the server in peace.
 run: ## start a server in this directory
@@ -98,6 +98,9 @@ test: ## run all tests of PKGS, concurrent packages under the race detector
 		computing=("$(if $(RACE),CGO_ENABLED=1) nice -n 5 $(GO_TEST) $(RACE) $(TESTFLAGS) $(SHORT)" "$${computing[@]}"); \
 	fi; \
 	$(BIN)/testsum "$${racing[@]}" -- "$${waiting[@]}" -- "$${computing[@]}"
+
+test-compat: ## compare the public interfaces with the previous release, and run its tests against this build
+	$(GO) test -tags compat $(TESTFLAGS) ./test/compat
 
 check: fmt-check vet staticcheck errcheck deadcode tidy-check proto-check lint ## everything that is checked without running the product
 

@@ -1,0 +1,110 @@
+//go:build linux && compat
+
+package compat
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/rig"
+)
+
+// previousRelease is the git revision that the current tree must be compatible with.
+const previousRelease = "270f2d0"
+
+// A tree is a version of the repository with its server binary.
+type tree struct {
+	root   string
+	binary string
+}
+
+var previous, current tree
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "doubledutch-compat")
+	if err == nil {
+		err = prepare(dir)
+	}
+	code := 1
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	} else {
+		code = m.Run()
+	}
+	_ = os.RemoveAll(dir)
+	os.Exit(code)
+}
+
+// prepare exports the previous release into dir and builds both binaries.
+func prepare(dir string) error {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		return err
+	}
+	previous = tree{filepath.Join(dir, "src"), filepath.Join(dir, "previous", "doubledutch")}
+	current = tree{root, filepath.Join(dir, "current", "doubledutch")}
+	for _, d := range []string{previous.root, filepath.Dir(current.binary)} {
+		if err := os.Mkdir(d, 0o700); err != nil {
+			return err
+		}
+	}
+	archive := filepath.Join(dir, "src.tar")
+	if _, err := run(root, "git", "archive", "--output", archive, previousRelease); err != nil {
+		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
+	}
+	if _, err := run(previous.root, "tar", "-xf", archive); err != nil {
+		return err
+	}
+	if _, err := run(previous.root, "go", "build", "-o", previous.binary, "./cmd/doubledutch"); err != nil {
+		return err
+	}
+	return rig.Build(current.binary)
+}
+
+// run runs a command in dir and returns its standard output.
+func run(dir string, argv ...string) (string, error) {
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Dir = dir
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%v: %w\n%s%s", argv, err, out, &stderr)
+	}
+	return string(out), nil
+}
+
+func mustRun(t *testing.T, dir string, argv ...string) string {
+	t.Helper()
+	out, err := run(dir, argv...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// A surface lists a public interface as one line per fact that applications may rely on.
+type surface map[string]bool
+
+func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
+
+// requireSuperset fails for each fact of the previous release that the current tree lacks. It also
+// fails if fewer than atLeast facts were extracted, which means that the extraction is broken.
+func requireSuperset(t *testing.T, atLeast int, extract func(*testing.T, tree) surface) {
+	t.Helper()
+	before, after := extract(t, previous), extract(t, current)
+	if len(before) < atLeast {
+		t.Fatalf("extracted %d facts from %s, want at least %d", len(before), previousRelease, atLeast)
+	}
+	for _, fact := range slices.Sorted(maps.Keys(before)) {
+		if !after[fact] {
+			t.Errorf("removed or changed since %s: %s", previousRelease, fact)
+		}
+	}
+}

@@ -1,0 +1,92 @@
+//go:build linux && compat
+
+package compat
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+)
+
+func TestMetricsKeepNamesTypesAndLabels(t *testing.T) {
+	requireSuperset(t, 100, metricSurface)
+}
+
+// metricSurface scrapes a one-node cluster after enough requests for its lazily created metrics to
+// exist.
+func metricSurface(t *testing.T, tr tree) surface {
+	addresses := rig.FreeAddresses(3)
+	client, peer, redis := addresses[0], addresses[1], addresses[2]
+	var output rig.Output
+	server, err := rig.Start(rig.Command{
+		Argv: []string{
+			tr.binary, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--listen", client,
+			"--cluster-listen", peer, "--cluster", "n1=" + peer, "--redis-listen", redis,
+		},
+		Stdout: &output, Stderr: &output,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.KillAll()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		if _, err := run(tr.root, tr.binary, "ping", "--server", client); err == nil {
+			break
+		} else if time.Now().After(deadline) {
+			t.Fatalf("%v\n%s", err, &output)
+		}
+	}
+	mustRun(t, tr.root, tr.binary, "acquire", "--server", client, "db")
+	mustRun(t, tr.root, tr.binary, "run", "--server", client, "--every", "1h", "job", "--", "true")
+	redisSet(t, redis)
+
+	response, err := http.Get("http://" + client + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := surface{}
+	for name, family := range families {
+		if !strings.HasPrefix(name, "doubledutch_") {
+			continue
+		}
+		s.add("%s is a %s", name, family.GetType())
+		for _, metric := range family.GetMetric() {
+			for _, label := range metric.GetLabel() {
+				if strings.HasSuffix(name, "_info") { // the values identify a build or cluster
+					s.add("%s has the label %s", name, label.GetName())
+				} else {
+					s.add("%s has the label %s=%q", name, label.GetName(), label.GetValue())
+				}
+			}
+		}
+	}
+	return s
+}
+
+func redisSet(t *testing.T, address string) {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	if _, err := io.WriteString(conn, "SET key value NX PX 30000\r\nQUIT\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	if reply, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(reply), "+OK") {
+		t.Fatalf("SET: %q, %v", reply, err)
+	}
+}
