@@ -57,10 +57,10 @@ IN_FENCING := cd $(FENCING) && $(GO) tool -modfile=../../tools/go.mod
 BENCH_PEERS := bench
 IN_BENCH := cd $(BENCH_PEERS) && $(GO) tool -modfile=../tools/go.mod
 # And one for the clients in Go of other systems.
-DOOR_CLIENTS := test/doors/clients/go
-IN_DOOR_CLIENTS := cd $(DOOR_CLIENTS) && $(GO) tool -modfile=../../../../tools/go.mod
+PROTOCOL_CLIENTS := test/protocols/clients/go
+IN_PROTOCOL_CLIENTS := cd $(PROTOCOL_CLIENTS) && $(GO) tool -modfile=../../../../tools/go.mod
 
-.PHONY: run build test test-compat check fmt-check platforms vet staticcheck errcheck deadcode tidy-check proto proto-check lint golden bench bench-failover bench-peers bench-scale bench-test release fuzz simulate torture fault-report quick often night search image python-tools door-clients door-suites clean help
+.PHONY: run build test test-compat check fmt-check platforms vet staticcheck errcheck deadcode tidy-check proto proto-check lint golden bench bench-failover bench-peers bench-scale bench-test release fuzz simulate torture fault-report quick often night search image python-tools protocol-clients protocol-suites clean help
 
 # Not `go run`: that ends with an error when Ctrl-C has stopped the server in peace.
 run: ## start a server in this directory
@@ -124,21 +124,21 @@ vet: ## go vet
 	$(GO) vet -C tools/release ./...
 	$(GO) vet -C $(FENCING) ./...
 	$(GO) vet -C $(BENCH_PEERS) ./...
-	$(GO) vet -C $(DOOR_CLIENTS) ./...
+	$(GO) vet -C $(PROTOCOL_CLIENTS) ./...
 
 staticcheck: ## staticcheck
 	$(TOOL) staticcheck $(ALL)
 	$(IN_DDTEST) staticcheck ./...
 	$(IN_FENCING) staticcheck ./...
 	$(IN_BENCH) staticcheck ./...
-	$(IN_DOOR_CLIENTS) staticcheck ./...
+	$(IN_PROTOCOL_CLIENTS) staticcheck ./...
 
 errcheck: ## no error is dropped without saying so, but for tools/errcheck.txt
 	$(TOOL) errcheck -exclude tools/errcheck.txt $(ALL)
 	$(IN_DDTEST) errcheck -exclude ../../tools/errcheck.txt ./...
 	$(IN_FENCING) errcheck ./...
 	$(IN_BENCH) errcheck ./...
-	$(IN_DOOR_CLIENTS) errcheck ./...
+	$(IN_PROTOCOL_CLIENTS) errcheck ./...
 
 deadcode: ## nothing is unreachable, tests counted as callers
 	@dead=$$($(TOOL) deadcode -test $(ALL)); \
@@ -149,17 +149,17 @@ python-tools: ## install what the tests of the Python client use into bin/python
 	@[ -x $(BIN)/python/bin/pip ] || python3 -m venv $(BIN)/python
 	@$(BIN)/python/bin/pip install --quiet --disable-pip-version-check -r clients/python/requirements-dev.txt
 
-door-clients: ## install the clients of other systems that test/doors lets lock here
-	@[ -x $(BIN)/door-clients/bin/pip ] || /usr/bin/python3 -m venv --system-site-packages $(BIN)/door-clients
-	@$(BIN)/door-clients/bin/pip install --quiet --disable-pip-version-check -r test/doors/clients/requirements.txt
-	@npm ci --prefix test/doors/clients --ignore-scripts --loglevel=error
-	@$(GO) build -C $(DOOR_CLIENTS) -o $(CURDIR)/$(BIN)/door-clients/bin/clients .
-	@rm -rf test/doors/clients/java/target/jars # Maven leaves older versions there
-	@mvn --quiet --batch-mode --file test/doors/clients/java/pom.xml compile dependency:copy-dependencies
+protocol-clients: ## install the clients of other systems that test/protocols lets lock here
+	@[ -x $(BIN)/protocol-clients/bin/pip ] || /usr/bin/python3 -m venv --system-site-packages $(BIN)/protocol-clients
+	@$(BIN)/protocol-clients/bin/pip install --quiet --disable-pip-version-check -r test/protocols/clients/requirements.txt
+	@npm ci --prefix test/protocols/clients --ignore-scripts --loglevel=error
+	@$(GO) build -C $(PROTOCOL_CLIENTS) -o $(CURDIR)/$(BIN)/protocol-clients/bin/clients .
+	@rm -rf test/protocols/clients/java/target/jars # Maven leaves older versions there
+	@mvn --quiet --batch-mode --file test/protocols/clients/java/pom.xml compile dependency:copy-dependencies
 
-door-suites: ## run the test suites of other people's libraries against our doors: SUITES=DIR has checkouts of them
-	@[ -d '$(SUITES)' ] || { echo 'usage: make door-suites SUITES=DIR, where DIR has checkouts of what test/doors/suites/suites.txt lists'; exit 2; }
-	@$(GO) build -o $(BIN)/doubledutch ./cmd/doubledutch && python3 test/doors/suites/run.py $(BIN)/doubledutch '$(SUITES)'
+protocol-suites: ## run the test suites of other people's libraries against our doors: SUITES=DIR has checkouts of them
+	@[ -d '$(SUITES)' ] || { echo 'usage: make protocol-suites SUITES=DIR, where DIR has checkouts of what test/protocols/suites/suites.txt lists'; exit 2; }
+	@$(GO) build -o $(BIN)/doubledutch ./cmd/doubledutch && python3 test/protocols/suites/run.py $(BIN)/doubledutch '$(SUITES)'
 
 tidy-check: ## go.mod and go.sum say what is used
 	$(GO) mod tidy -diff
@@ -169,7 +169,7 @@ tidy-check: ## go.mod and go.sum say what is used
 	$(GO) mod tidy -C tools/release -diff
 	$(GO) mod tidy -C $(FENCING) -diff
 	$(GO) mod tidy -C $(BENCH_PEERS) -diff
-	$(GO) mod tidy -C $(DOOR_CLIENTS) -diff
+	$(GO) mod tidy -C $(PROTOCOL_CLIENTS) -diff
 	$(GO) mod verify
 
 PROTOS := $(sort $(wildcard internal/command/*.proto))

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 func doubledutchVolatile() *System {
@@ -46,7 +46,7 @@ func startDoubledutch(ctx context.Context, h *host, nodes int, flags ...string) 
 	for i, peer := range peers {
 		members = append(members, fmt.Sprintf("n%d=%s", i, peer))
 	}
-	var endpoints []*load.Endpoint
+	var endpoints []*loadgen.Endpoint
 	for i, door := range doors {
 		args := append([]string{program, "serve", "--listen", door, "--redis-listen", redis[i], "--log-level", "error", "--quiet"}, flags...)
 		if len(flags) == 0 {
@@ -58,7 +58,7 @@ func startDoubledutch(ctx context.Context, h *host, nodes int, flags ...string) 
 		if err := h.start("", args...); err != nil {
 			return nil, err
 		}
-		e, err := load.NewEndpoint("http://"+door, nil)
+		e, err := loadgen.NewEndpoint("http://"+door, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -79,7 +79,7 @@ func startDoubledutch(ctx context.Context, h *host, nodes int, flags ...string) 
 
 // doubledutchClient speaks HTTP on one connection.
 type doubledutchClient struct {
-	conn *load.Conn
+	conn *loadgen.Conn
 	out  []byte
 }
 
@@ -100,7 +100,7 @@ func (c *doubledutchClient) lock(_ context.Context, name string) (held, error) {
 	return h, nil
 }
 
-func (c *doubledutchClient) post(path, body string) (load.Answer, error) {
+func (c *doubledutchClient) post(path, body string) (loadgen.Answer, error) {
 	c.out = append(append(append(c.out[:0], "POST "...), path...), " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: "...)
 	c.out = append(append(strconv.AppendInt(c.out, int64(len(body)), 10), "\r\n\r\n"...), body...)
 	return c.conn.Do(c.out, true)

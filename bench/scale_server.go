@@ -12,13 +12,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 // scaled is a durable server of ours, and the connections that keep it busy.
 type scaled struct {
 	bench
-	endpoint *load.Endpoint
+	endpoint *loadgen.Endpoint
 	address  string
 	conns    []*doubledutchClient
 	flags    []string // of the next start, beside the usual ones
@@ -40,7 +40,7 @@ func (s *scaled) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		e, err := load.NewEndpoint("http://"+a, nil)
+		e, err := loadgen.NewEndpoint("http://"+a, nil)
 		if err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ const longTTL = `"ttl":86400`
 func scaleName(i int) string { return fmt.Sprintf("scale-%08d", i) }
 func scaleKey(i int) string  { return fmt.Sprintf("%032d", i) }
 
-func want200(a load.Answer, err error) error {
+func want200(a loadgen.Answer, err error) error {
 	if err == nil && a.Status != 200 {
 		err = fmt.Errorf("answered %d %s", a.Status, a.Body)
 	}

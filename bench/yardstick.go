@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 // The yardstick is the least that a lock server can be in Go: a goroutine for each connection, a mutex and a map. It keeps nothing, no lock expires,
@@ -266,12 +266,12 @@ func (t *table) release(name, key string) bool {
 
 // seedClient speaks the seed interface on one connection: to the yardstick, and to us where the two are compared.
 type seedClient struct {
-	conn *load.Conn
+	conn *loadgen.Conn
 	out  []byte
 }
 
 func dialSeed(ctx context.Context, at string) (client, error) {
-	e, err := load.NewEndpoint(at, nil)
+	e, err := loadgen.NewEndpoint(at, nil)
 	if err != nil {
 		return nil, err
 	}

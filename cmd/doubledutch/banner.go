@@ -44,7 +44,7 @@ type reader interface {
 // recover looks at what the server starts with. It does not ask the others: one of them may have gone just now.
 func (b *banner) recover(r reader) {
 	r.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
-		b.stats, b.clock, b.tokens = t.Stats(), time.Duration(t.Now()), len(t.Access().All)
+		b.stats, b.clock, b.tokens = t.Stats(), time.Duration(t.Now()), len(t.AccessToken().All)
 	})
 }
 

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 // benchCmd measures a server.
@@ -49,7 +49,7 @@ Examples:
 
 // Run measures.
 func (b *benchPairsCmd) Run(c *console) error {
-	plan := b.plan(load.Pairs)
+	plan := b.plan(loadgen.Pairs)
 	plan.Names, plan.Slots, plan.Rate = b.Names, b.Slots, b.Rate
 	b.warm(&plan)
 	return b.measure(c, plan)
@@ -74,7 +74,7 @@ Examples:
 
 // Run measures.
 func (b *benchHandoffCmd) Run(c *console) error {
-	plan := b.plan(load.Handoff)
+	plan := b.plan(loadgen.Handoff)
 	b.warm(&plan)
 	return b.measure(c, plan)
 }
@@ -99,7 +99,7 @@ Examples:
 
 // Run measures.
 func (b *benchHoldCmd) Run(c *console) error {
-	plan := b.plan(load.Hold)
+	plan := b.plan(loadgen.Hold)
 	plan.Locks, plan.Rate = b.Locks, b.Rate
 	return b.measure(c, plan)
 }
@@ -121,4 +121,4 @@ Examples:
 }
 
 // Run measures.
-func (b *benchWaitCmd) Run(c *console) error { return b.measure(c, b.plan(load.Wait)) }
+func (b *benchWaitCmd) Run(c *console) error { return b.measure(c, b.plan(loadgen.Wait)) }

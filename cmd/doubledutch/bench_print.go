@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 // progress is the line on a terminal that shows how far a run is.
@@ -24,7 +24,7 @@ type progress struct {
 func newProgress(c *console) *progress { return &progress{wanted: isTerminal(c.err), out: c.err} }
 
 // show writes the line anew.
-func (p *progress) show(m load.Moment) {
+func (p *progress) show(m loadgen.Moment) {
 	text := m.Phase + " " + wholeSeconds(m.Elapsed)
 	if m.Planned > 0 {
 		text += " of " + wholeSeconds(m.Planned)
@@ -81,7 +81,7 @@ func grouped(n float64) string {
 }
 
 // printBench prints a report for people.
-func printBench(w io.Writer, r *load.Report) error {
+func printBench(w io.Writer, r *loadgen.Report) error {
 	t := newTable(w)
 	t.line(fmt.Sprintf("%s, %d connections to %s (%s)", r.Workload, r.Connections, strings.Join(r.Endpoints, ", "), underTest(r)))
 	t.line("")
@@ -119,7 +119,7 @@ func printBench(w io.Writer, r *load.Report) error {
 }
 
 // label names a row. The phases of a workload may measure the same thing.
-func label(r *load.Report, p *load.Phase, of string) string {
+func label(r *loadgen.Report, p *loadgen.Phase, of string) string {
 	if len(r.Phases) == 1 || p.Name == of {
 		return of
 	}
@@ -127,7 +127,7 @@ func label(r *load.Report, p *load.Phase, of string) string {
 }
 
 // underTest says what was measured.
-func underTest(r *load.Report) string {
+func underTest(r *loadgen.Report) string {
 	text := "DoubleDutch " + cell(r.Server.Version) + ", one node"
 	if r.Server.Nodes > 1 {
 		text = fmt.Sprintf("DoubleDutch %s, %d nodes", cell(r.Server.Version), r.Server.Nodes)
@@ -139,7 +139,7 @@ func underTest(r *load.Report) string {
 }
 
 // remarks are the figures of a phase other than its latencies.
-func remarks(r *load.Report, p *load.Phase) [][2]string {
+func remarks(r *loadgen.Report, p *loadgen.Phase) [][2]string {
 	rows := [][2]string{{"time", short(p.Seconds)}, {"errors", failures(p.Errors)}}
 	if p.MostServed > 0 && r.Connections > 1 {
 		rows = append(rows, [2]string{"fairness", fmt.Sprintf("%s operations of the connection served most, %s of the one served least", grouped(float64(p.MostServed)), grouped(float64(p.LeastServed)))})
@@ -160,7 +160,7 @@ func remarks(r *load.Report, p *load.Phase) [][2]string {
 func megabytes(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
 
 // cost is CPU time as a share of the phase and of each operation.
-func cost(cpu float64, p *load.Phase) string {
+func cost(cpu float64, p *loadgen.Phase) string {
 	text := fmt.Sprintf("%s (%.2f cores)", short(cpu), cpu/p.Seconds)
 	if p.Operations > 0 && cpu > 0 && p.Name != "stay" { // where clients only wait
 		text += ", " + short(cpu/float64(p.Operations)) + " per operation"

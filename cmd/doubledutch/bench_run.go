@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 // benchFlags are the flags of all workloads.
@@ -30,18 +30,20 @@ type benchWarmFlags struct {
 	Interface string  `enum:"v1,seed" default:"v1" help:"v1, or seed: GET /getLock and GET /releaseLock (default ${default})."`
 }
 
-func (b *benchWarmFlags) warm(p *load.Plan) { p.WarmUp, p.Interface = b.WarmUp.duration(), b.Interface }
+func (b *benchWarmFlags) warm(p *loadgen.Plan) {
+	p.WarmUp, p.Interface = b.WarmUp.duration(), b.Interface
+}
 
 // plan takes the flags that all workloads have.
-func (b *benchFlags) plan(workload string) load.Plan {
-	return load.Plan{
-		Workload: workload, Interface: load.V1, Connections: b.Connections, Duration: b.Duration.duration(),
+func (b *benchFlags) plan(workload string) loadgen.Plan {
+	return loadgen.Plan{
+		Workload: workload, Interface: loadgen.V1, Connections: b.Connections, Duration: b.Duration.duration(),
 		Timeout: b.Timeout.duration(), TTL: b.TTL.duration(), Prefix: string(b.Prefix), Owner: b.OwnerSize, Metadata: b.MetadataSize,
 	}
 }
 
 // measure checks that the servers are ready, carries out the plan and prints the report.
-func (b *benchFlags) measure(c *console, plan load.Plan) error {
+func (b *benchFlags) measure(c *console, plan loadgen.Plan) error {
 	if err := b.locate(&plan); err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
@@ -60,11 +62,11 @@ func (b *benchFlags) measure(c *console, plan load.Plan) error {
 		stop() // the next signal ends the program at once
 		line.say("stopping, and releasing what is held")
 	})
-	options := load.Options{Server: *server, PIDs: b.ServerPID}
+	options := loadgen.Options{Server: *server, PIDs: b.ServerPID}
 	if line.wanted {
 		options.Watch = line.show
 	}
-	report, err := load.Run(ctx, plan, options)
+	report, err := loadgen.Run(ctx, plan, options)
 	line.clear()
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
@@ -76,7 +78,7 @@ func (b *benchFlags) measure(c *console, plan load.Plan) error {
 }
 
 // printResult prints the report.
-func (b *benchFlags) printResult(c *console, r *load.Report) error {
+func (b *benchFlags) printResult(c *console, r *loadgen.Report) error {
 	if b.JSON {
 		return printJSON(c.out, r)
 	}
@@ -84,7 +86,7 @@ func (b *benchFlags) printResult(c *console, r *load.Report) error {
 }
 
 // verdict is the error of a run that was interrupted, or in which nothing succeeded.
-func verdict(r *load.Report) error {
+func verdict(r *loadgen.Report) error {
 	if r.Interrupted {
 		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; these are the figures so far"))
 	}
@@ -97,7 +99,7 @@ func verdict(r *load.Report) error {
 }
 
 // locate reads --server, which may name several, and how to trust them.
-func (b *benchFlags) locate(p *load.Plan) error {
+func (b *benchFlags) locate(p *loadgen.Plan) error {
 	key, err := b.load()
 	if err != nil {
 		return err
@@ -112,7 +114,7 @@ func (b *benchFlags) locate(p *load.Plan) error {
 		return err
 	}
 	for _, server := range servers {
-		e, err := load.NewEndpoint(server, trust)
+		e, err := loadgen.NewEndpoint(server, trust)
 		if err != nil {
 			return err
 		}
@@ -122,7 +124,7 @@ func (b *benchFlags) locate(p *load.Plan) error {
 }
 
 // greet asks every server whether it is ready, and for its version.
-func (b *benchFlags) greet(c *console) (*load.Server, error) {
+func (b *benchFlags) greet(c *console) (*loadgen.Server, error) {
 	var first *clusterAnswer
 	servers, err := b.servers()
 	if err != nil {
@@ -143,7 +145,7 @@ func (b *benchFlags) greet(c *console) (*load.Server, error) {
 			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("%s is no node of the cluster that %s belongs to: their locks have nothing to do with each other", server, servers[0]))
 		}
 	}
-	s := &load.Server{Nodes: max(1, len(first.Members)), Volatile: first.Volatile}
+	s := &loadgen.Server{Nodes: max(1, len(first.Members)), Volatile: first.Volatile}
 	for _, m := range first.Members {
 		if m.Name == first.Name {
 			s.Version = m.Version

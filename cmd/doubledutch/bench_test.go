@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/internal/load"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // benchFor are the flags of a run that is short.
@@ -44,7 +44,7 @@ func TestBenchPrintsATable(t *testing.T) {
 	r.client("ls", "--api-key", "open", "--json").check(exitcode.OK, `"locks": []`)
 }
 
-// The members of the JSON are those of load.Report, and docs/benchmarks.md has all of them.
+// The members of the JSON are those of loadgen.Report, and docs/benchmarks.md has all of them.
 func TestBenchJSON(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/benchmarks.md")
@@ -54,10 +54,10 @@ func TestBenchJSON(t *testing.T) {
 	r := serve(t, doubledutch(t, "--volatile"))
 	args := []string{"bench", "handoff", "--json", "--interface", "seed", "--warm-up", "0", "--server-pid", strconv.Itoa(r.cmd.Process.Pid)}
 	out := r.client(append(args, benchFor...)...).check(exitcode.OK, `"phases": [`).out
-	var report load.Report
+	var report loadgen.Report
 	d := json.NewDecoder(strings.NewReader(out))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&report); err != nil || report.Workload != load.Handoff || report.Phases[0].Operations == 0 || report.Phases[0].ServerCPU == nil {
+	if err := d.Decode(&report); err != nil || report.Workload != loadgen.Handoff || report.Phases[0].Operations == 0 || report.Phases[0].ServerCPU == nil {
 		t.Fatalf("%v in %s", err, out)
 	}
 	members := regexp.MustCompile(`"(\w+)":`).FindAllStringSubmatch(out, -1)
@@ -129,7 +129,7 @@ func TestBenchInterrupted(t *testing.T) {
 	t.Parallel()
 	r := serve(t, doubledutch(t, "--volatile"))
 	cmd := r.client("bench", "hold", "--locks", "10", "--connections", "2", "--duration", "1h").command(t.Context())
-	var out, stderr rig.Output
+	var out, stderr harness.Output
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -169,8 +169,8 @@ func TestBenchNumbers(t *testing.T) {
 func TestBenchProgress(t *testing.T) {
 	var out bytes.Buffer
 	p := &progress{wanted: true, out: &out}
-	p.show(load.Moment{Phase: "pairs", WarmingUp: true, Elapsed: time.Second, Planned: 2 * time.Second})
-	p.show(load.Moment{Phase: "take", Elapsed: 3 * time.Second, Recent: 12345, Errors: 7, Latency: load.Latency{P50: 1e-3, P99: 2e-3}})
+	p.show(loadgen.Moment{Phase: "pairs", WarmingUp: true, Elapsed: time.Second, Planned: 2 * time.Second})
+	p.show(loadgen.Moment{Phase: "take", Elapsed: 3 * time.Second, Recent: 12345, Errors: 7, Latency: loadgen.Latency{P50: 1e-3, P99: 2e-3}})
 	p.say("stopping")
 	p.clear()
 	if got, want := strings.ReplaceAll(out.String(), "\r\x1b[K", "|"), "|pairs 1s of 2s, warming up|take 3s  12,345/s  p50 1.00ms  p99 2.00ms  errors 7|stopping\n|"; got != want {
@@ -180,7 +180,7 @@ func TestBenchProgress(t *testing.T) {
 	if out.Reset(); out.Len() != 0 {
 		t.Error("not reset")
 	}
-	silent.show(load.Moment{})
+	silent.show(loadgen.Moment{})
 	silent.say("x")
 	if out.Len() != 0 {
 		t.Errorf("without a terminal it printed %q", out.String())

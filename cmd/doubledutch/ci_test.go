@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // ciJobs runs the jobs that docs/identities.md has for GitHub and GitLab as these do, with tokens of our own.
@@ -32,7 +32,7 @@ func (r *running) ciJobs(server []string, token func() string) {
 		"doubledutch": runMainVariable + "=1 exec '" + os.Args[0] + "' \"$@\"",
 		"deploy.sh":   "doubledutch acquire web/deploy || echo deployed", // since the job has the lock
 	} {
-		if err := rig.WriteProgram(filepath.Join(dir, name), "#!/bin/sh\n"+script+"\n"); err != nil {
+		if err := harness.WriteProgram(filepath.Join(dir, name), "#!/bin/sh\n"+script+"\n"); err != nil {
 			r.t.Fatal(err)
 		}
 	}

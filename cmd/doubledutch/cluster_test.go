@@ -19,7 +19,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 func TestClusterFlagsThatContradict(t *testing.T) {
@@ -189,7 +189,7 @@ func TestClusterCerts(t *testing.T) {
 // Three processes form a cluster, take a fourth in, and let it go.
 func TestClusterOfThree(t *testing.T) {
 	t.Parallel()
-	at := rig.FreeAddresses(4)
+	at := harness.FreeAddresses(4)
 	list := "n1=" + at[0] + ",n2=" + at[1] + ",n3=" + at[2]
 	nodes := make([]*running, 3)
 	var wg sync.WaitGroup
@@ -229,7 +229,7 @@ func TestClusterOfThree(t *testing.T) {
 // A server takes a node in that waits for it, over the real channel. Nothing listens on an address that leads elsewhere.
 func TestClusterAdd(t *testing.T) {
 	t.Parallel()
-	at := rig.FreeAddresses(3)
+	at := harness.FreeAddresses(3)
 	first := serve(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", at[0]))
 	first.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1")
 	first.client("cluster", "add", "n2", at[1]).check(exitcode.Failure, "No node answers at "+at[1])
@@ -260,7 +260,7 @@ func TestClusterAdd(t *testing.T) {
 
 // A node that waits for the others stays, and a signal ends it.
 func TestWaitingForOthersEndsWithASignal(t *testing.T) {
-	at := rig.FreeAddresses(2)
+	at := harness.FreeAddresses(2)
 	endsWithASignal(t, at[0], "--cluster", "n1="+at[0]+",n2="+at[1])
 	endsWithASignal(t, at[0], "--join", at[1])
 }
@@ -269,7 +269,7 @@ func endsWithASignal(t *testing.T, at string, others ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var log rig.Output
+	var log harness.Output
 	cmd := doubledutch(t, append([]string{"serve", "--volatile", "--listen", "127.0.0.1:0", "--cluster-listen", at, "--name", "n1"}, others...)...).command(ctx)
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {

@@ -14,15 +14,15 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/identity/issuertest"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
 
 // withAccesses makes a data directory whose server lets these callers in.
-func withAccesses(t *testing.T, accesses ...*command.Access) string {
+func withAccesses(t *testing.T, accesses ...*command.AccessToken) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	n, err := node.Open(t.Context(), node.Config{Dir: dir, Settings: locktable.DefaultSettings()})
@@ -30,7 +30,7 @@ func withAccesses(t *testing.T, accesses ...*command.Access) string {
 		t.Fatal(err)
 	}
 	for _, a := range accesses {
-		if out, err := n.Propose(t.Context(), command.FromPutAccess(&command.PutAccess{Access: a})); err != nil || out.Code != locktable.Done {
+		if out, err := n.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})); err != nil || out.Code != locktable.Done {
 			t.Fatalf("%v, %v", out.Code, err)
 		}
 	}
@@ -82,8 +82,8 @@ func TestCallersWithoutASecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := withAccesses(t,
-		&command.Access{Name: "ci", Rights: []string{"lock:web/*"}, Issuer: issuer.URL, Claims: []*command.Claimed{{Name: "repository", Values: []string{"acme/web"}}}},
-		&command.Access{Name: "worker", Rights: []string{"lock:*"}, Certificate: "worker.example"})
+		&command.AccessToken{Name: "ci", Rights: []string{"lock:web/*"}, Issuer: issuer.URL, Claims: []*command.Claimed{{Name: "repository", Values: []string{"acme/web"}}}},
+		&command.AccessToken{Name: "worker", Rights: []string{"lock:*"}, Certificate: "worker.example"})
 	cert, key := selfSigned(t, "localhost")
 	args := []string{
 		"--data-dir", dir, "--api-key", "planted-api-key", "--issuer-ca", issuer.CA, "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", worker.CA,

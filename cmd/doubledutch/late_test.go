@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // A node that waits for the others is alive and not ready, answers nobody falsely, and a signal ends it.
 func TestNodeThatLooksForTheOthersIsAlive(t *testing.T) {
-	at := rig.FreeAddresses(3)
+	at := harness.FreeAddresses(3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var log rig.Output
+	var log harness.Output
 	// The third is a name that nobody resolves, as that of a pod that was not started yet. (It is no valid name, so that no
 	// name server is asked.)
 	cmd := doubledutch(t, "serve", "--volatile", "--listen", at[2], "--cluster-listen", at[0],

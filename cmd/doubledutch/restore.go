@@ -78,7 +78,7 @@ func (r *restoreCmd) Run(c *console) error {
 		return r.printResult(c, &report)
 	}
 	give := keepOwner(r.DataDir)
-	p, err := i.Plant(node.Planting{Dir: r.DataDir, Name: r.Name, Epoch: r.TokenEpoch, Logger: log})
+	p, err := i.Bootstrap(node.Planting{Dir: r.DataDir, Name: r.Name, Epoch: r.TokenEpoch, Logger: log})
 	if given := give(); err == nil {
 		err = given
 	}

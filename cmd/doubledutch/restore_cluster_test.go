@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // member is a node of a cluster on this machine.
@@ -20,7 +20,7 @@ type member struct{ name, addr, dir string }
 
 func trio(t *testing.T) []member {
 	t.Helper()
-	at := rig.FreeAddresses(3)
+	at := harness.FreeAddresses(3)
 	var out []member
 	for i, name := range []string{"n1", "n2", "n3"} {
 		out = append(out, member{name, at[i], filepath.Join(t.TempDir(), name)})
@@ -83,7 +83,7 @@ func TestClusterFromABackup(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	cmd := ghost.command(ctx)
-	var log rig.Output
+	var log harness.Output
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestClusterFromABackup(t *testing.T) {
 	members[1].client("release", "lost", testKey("c")).check(exitcode.OK, "released")
 	// The directory of the old node would not join either.
 	m := old[1]
-	m.addr = rig.FreeAddresses(1)[0]
+	m.addr = harness.FreeAddresses(1)[0]
 	doubledutch(t, "restore", file, "--data-dir", m.dir).check(exitcode.Failure, "holds data already")
 }
 

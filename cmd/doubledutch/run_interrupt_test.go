@@ -7,12 +7,12 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // Ctrl-C while run waits for the lock ends it by the signal, so that a shell ends its script, too.
 func TestInterruptOfAWaitingRun(t *testing.T) {
-	person, program, err := rig.Terminal()
+	person, program, err := harness.Terminal()
 	if err != nil {
 		t.Skipf("SKIP: there are no pseudo terminals here: %v", err)
 	}

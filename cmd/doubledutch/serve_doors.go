@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/doubledutch-lock/doubledutch/internal/door/mysql"
-	"github.com/doubledutch-lock/doubledutch/internal/door/redis"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/mysql"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )

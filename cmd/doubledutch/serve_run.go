@@ -117,7 +117,7 @@ func (s *serveCmd) openBoth(ctx context.Context, log *slog.Logger, member *node.
 		log.Info("answering 503 until the other nodes are found", "address", door.Addr().String())
 	}
 	var exposed error
-	err = member.Open(ctx, func(known *locktable.Accesses) error {
+	err = member.Open(ctx, func(known *locktable.AccessTokens) error {
 		exposed = door.MayOpen(known)
 		return exposed
 	})

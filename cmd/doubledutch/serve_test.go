@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // running is a server in its own process.
@@ -30,14 +30,14 @@ type running struct {
 	cmd   *exec.Cmd
 	block string // what it printed when it could be used
 	url   string
-	log   *rig.Output
+	log   *harness.Output
 }
 
 // serve starts a server on a free port and returns when it can be used.
 func serve(t *testing.T, p *program) *running {
 	t.Helper()
 	p.args = append([]string{"serve", "--listen", "127.0.0.1:0"}, p.args...)
-	r := &running{t: t, cmd: p.command(context.Background()), log: &rig.Output{}}
+	r := &running{t: t, cmd: p.command(context.Background()), log: &harness.Output{}}
 	r.cmd.Stderr = r.log
 	out, err := r.cmd.StdoutPipe()
 	if err != nil {
@@ -322,7 +322,7 @@ func TestServeWithFewFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var log rig.Output
+	var log harness.Output
 	cmd.Path, cmd.Stderr = sh, &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

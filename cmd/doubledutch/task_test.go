@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 func TestTaskVerbs(t *testing.T) {
@@ -88,7 +88,7 @@ func TestAcquireOfASet(t *testing.T) {
 func TestElection(t *testing.T) {
 	s := serve(t, doubledutch(t, "--volatile"))
 	s.client("leader", "office").check(exitcode.NotHeld, `nobody leads "office"`)
-	var out rig.Output
+	var out harness.Output
 	watching := s.client("leader", "office", "--watch").command(t.Context())
 	watching.Stdout = &out
 	if err := watching.Start(); err != nil {
@@ -153,7 +153,7 @@ func TestElectionIsLost(t *testing.T) {
 	t.Parallel()
 	s := serve(t, doubledutch(t, "--volatile"))
 	campaign := s.client("elect", "office", "--ttl", "0.3s").command(t.Context())
-	var out rig.Output
+	var out harness.Output
 	campaign.Stdout = &out
 	if err := campaign.Start(); err != nil {
 		t.Fatal(err)
@@ -168,9 +168,9 @@ func TestElectionIsLost(t *testing.T) {
 
 func TestWatch(t *testing.T) {
 	s := serve(t, doubledutch(t, "--volatile"))
-	var locks, tasks rig.Output
+	var locks, tasks harness.Output
 	for _, w := range []struct {
-		out  *rig.Output
+		out  *harness.Output
 		args []string
 	}{{&locks, []string{"watch", "d", "--prefix"}}, {&tasks, []string{"watch", "--tasks", "--json"}}} {
 		cmd := s.client(w.args...).command(t.Context())

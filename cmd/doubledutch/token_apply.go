@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/rights"
 )
 
 // tokenApplyCmd makes the tokens those of a file.
@@ -126,7 +126,7 @@ func (t *tokenApplyCmd) carryOut(ctx context.Context, server *client, s *step) e
 			return err
 		}
 		s.Secret = a.Secret
-		if key, err := t.load(); err == nil && key == "" && slices.Contains(a.Rights, string(rights.Admin)) {
+		if key, err := t.load(); err == nil && key == "" && slices.Contains(a.Rights, string(acl.Admin)) {
 			t.APIKey = secret(a.Secret) // the server was open to all before
 			now, err := t.open()
 			if err != nil {
@@ -177,8 +177,8 @@ func (t *tokenApplyCmd) plan(ctx context.Context, server *client, wanted []fileT
 			steps = append(steps, &step{Name: name, Done: "revoked", order: 3, requests: []request{{Method: "DELETE", Path: resource(name).path("tokens")}}})
 		}
 	}
-	if most > locktable.MaxAccesses {
-		return nil, fmt.Errorf("nothing is changed: there would be %d tokens at a time, and %d are as many as can be", most, locktable.MaxAccesses)
+	if most > locktable.MaxAccessTokens {
+		return nil, fmt.Errorf("nothing is changed: there would be %d tokens at a time, and %d are as many as can be", most, locktable.MaxAccessTokens)
 	}
 	if self.APIKey != nil && !*self.APIKey && len(steps) > 0 && !t.keepsAdmin(wanted, list.Tokens) {
 		return nil, errors.New("nothing is changed: this server has no API key, and with these tokens nobody could manage it permanently. " +
@@ -201,13 +201,13 @@ func (t *tokenApplyCmd) keepsAdmin(wanted []fileToken, present []tokenAnswer) bo
 	}
 	return !t.Prune && slices.ContainsFunc(present, func(a tokenAnswer) bool {
 		listed := slices.ContainsFunc(wanted, func(w fileToken) bool { return w.Name == a.Name })
-		return !listed && slices.Contains(a.Rights, string(rights.Admin)) && a.Issuer == "" && a.Certificate == "" && a.Expires.IsZero()
+		return !listed && slices.Contains(a.Rights, string(acl.Admin)) && a.Issuer == "" && a.Certificate == "" && a.Expires.IsZero()
 	})
 }
 
 // order is 0 for a token that can manage others permanently, which has to be created first, and usual for all others.
 func (t *fileToken) order(usual int) int {
-	if slices.Contains(t.Rights, allowance(rights.Admin)) && t.Issuer == "" && t.Certificate == "" && t.Expires.in == 0 && t.Expires.at.IsZero() {
+	if slices.Contains(t.Rights, allowance(acl.Admin)) && t.Issuer == "" && t.Certificate == "" && t.Expires.in == 0 && t.Expires.at.IsZero() {
 		return 0
 	}
 	return usual

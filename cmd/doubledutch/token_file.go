@@ -16,8 +16,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/identity"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -92,11 +92,11 @@ func parseTokens(text string) ([]fileToken, error) {
 			}
 			t.Rights = append(t.Rights, right)
 		}
-		if err := locktable.CheckAccess(t.access()); err != nil {
+		if err := locktable.CheckAccessToken(t.access()); err != nil {
 			return nil, fmt.Errorf("the token %q: %w", t.Name, err)
 		}
 		if t.Issuer != "" {
-			if err := identity.CheckIssuer(t.Issuer); err != nil {
+			if err := oidc.CheckIssuer(t.Issuer); err != nil {
 				return nil, fmt.Errorf("the token %q: %w", t.Name, err)
 			}
 		}
@@ -140,8 +140,8 @@ func escaped(text string) rune {
 }
 
 // access is the token in the form that the server checks.
-func (t *fileToken) access() *command.Access {
-	a := &command.Access{Name: t.Name, Rights: t.Allow, Issuer: t.Issuer, Audience: t.Audience, Certificate: t.Certificate}
+func (t *fileToken) access() *command.AccessToken {
+	a := &command.AccessToken{Name: t.Name, Rights: t.Allow, Issuer: t.Issuer, Audience: t.Audience, Certificate: t.Certificate}
 	for name, list := range t.Claims {
 		a.Claims = append(a.Claims, &command.Claimed{Name: name, Values: list})
 	}

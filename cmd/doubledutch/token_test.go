@@ -143,7 +143,7 @@ func TestApplyFailsAtOnce(t *testing.T) {
 	s := serve(t, doubledutch(t, "--volatile", "--api-key", "key"))
 	s.client("token", "create", "here", "--allow", "look:*").as("key").check(exitcode.OK, "")
 	var many strings.Builder
-	for i := range locktable.MaxAccesses {
+	for i := range locktable.MaxAccessTokens {
 		fmt.Fprintf(&many, "- {name: t%d, rights: [look:*]}\n", i)
 	}
 	for text, want := range map[string]string{

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
-	"github.com/doubledutch-lock/doubledutch/internal/rights"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 )
 
 // allowance is a right in its usual spelling.
@@ -19,7 +19,7 @@ type allowance string
 
 // UnmarshalText reads a right.
 func (a *allowance) UnmarshalText(text []byte) error {
-	g, err := rights.Parse(values.Unquote(string(text)))
+	g, err := acl.Parse(values.Unquote(string(text)))
 	*a = allowance(g.String())
 	return err
 }

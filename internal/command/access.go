@@ -5,9 +5,9 @@ import (
 )
 
 // SameProof reports whether a and b let the same callers in, whatever they may do then.
-func SameProof(a, b *Access) bool {
-	who := func(a *Access) *Access {
-		return &Access{Sha256: a.GetSha256(), Issuer: a.GetIssuer(), Audience: a.GetAudience(), Claims: a.GetClaims(), Certificate: a.GetCertificate()}
+func SameProof(a, b *AccessToken) bool {
+	who := func(a *AccessToken) *AccessToken {
+		return &AccessToken{Sha256: a.GetSha256(), Issuer: a.GetIssuer(), Audience: a.GetAudience(), Claims: a.GetClaims(), Certificate: a.GetCertificate()}
 	}
 	return proto.Equal(who(a), who(b))
 }

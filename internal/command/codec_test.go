@@ -16,11 +16,11 @@ func everyCommand() []*Command {
 	return []*Command{
 		FromAcquire(&Acquire{
 			Name: "db", Key: key, Session: key, Ttl: 1, Wait: -1, Mode: Mode_SHARED, Slots: 3, Owner: "o", Metadata: "m",
-			LockDelay: 4, Attachment: 5, Request: 6,
+			LockDelay: 4, RequestId: 5, Request: 6,
 		}),
 		FromRelease(&Release{Name: "db", Key: key, Session: key, Request: 1}),
 		FromRenew(&Renew{Name: "db", Key: key, Ttl: 1, Session: key, Request: 2}),
-		FromAbandon(&Abandon{Key: key, Attachment: 7}),
+		FromAbandon(&Abandon{Key: key, RequestId: 7}),
 		FromPoll(&Poll{Keys: []string{key, key}}),
 		FromOpenSession(&OpenSession{Id: key, Ttl: 1, Owner: "o", Metadata: "m"}),
 		FromRenewSession(&RenewSession{Id: key, Ttl: 1, Request: 3}),
@@ -36,7 +36,7 @@ func everyKind() []*Command {
 		FromRaise(&Raise{Version: 2}),
 		FromClaimTask(&ClaimTask{
 			Name: "t", Key: key, Session: key, Ttl: 1, Wait: -1, Keep: -1, MaxAttempts: 3, RetryDelay: 4, AtMostOnce: true,
-			AtLeast: 5, SlotStart: 6, SlotEnd: 7, Owner: "o", Metadata: "m", Attachment: 8, Request: 9,
+			AtLeast: 5, SlotStart: 6, SlotEnd: 7, Owner: "o", Metadata: "m", RequestId: 8, Request: 9,
 		}),
 		FromFinishTask(&FinishTask{Name: "t", Key: key, Failed: true, Text: "x", Session: key, Request: 1}),
 		FromRenewTask(&RenewTask{Name: "t", Key: key, Ttl: 1, Progress: proto.String("half"), Session: key, Request: 2}),
@@ -46,11 +46,11 @@ func everyKind() []*Command {
 		FromBreak(&Break{Name: "db", UpToToken: 5, Owner: "o", Reason: "r"}),
 		FromHandOver(&HandOver{Name: "db", Key: key, To: "o", Session: key, Request: 6}),
 		FromCalendar(&Calendar{At: 7, Force: true}),
-		FromPutAccess(&PutAccess{Access: &Access{
+		FromPutAccessToken(&PutAccessToken{AccessToken: &AccessToken{
 			Name: "ci", Sha256: []byte("x"), Sha1Twice: []byte("y"), Rights: []string{"lock:web/*"}, Expires: 1, Created: 2, By: "ann", Issuer: "i",
 			Audience: "a", Claims: []*Claimed{{Name: "sub", Values: []string{"x", "y"}}}, Certificate: "c", MaxLocks: 3, MaxWaiting: 4, MaxRequests: 5,
 		}, Seen: 6}),
-		FromRemoveAccess(&RemoveAccess{Name: "ci", Seen: 7}),
+		FromRemoveAccessToken(&RemoveAccessToken{Name: "ci", Seen: 7}),
 		FromPutLimit(&PutLimit{Name: "db", Slots: 3}), FromRemoveLimit(&RemoveLimit{Name: "db"}),
 	)
 }
@@ -98,7 +98,7 @@ func TestNeedsOfEveryKind(t *testing.T) {
 			t.Errorf("an entry with %v has version %d", c, e.GetVersion())
 		}
 	}
-	for _, c := range append(kinds[len(kinds)-4:len(kinds)-2:len(kinds)-2], FromRenew(&Renew{Attachment: 1})) {
+	for _, c := range append(kinds[len(kinds)-4:len(kinds)-2:len(kinds)-2], FromRenew(&Renew{RequestId: 1})) {
 		if got := Current.Of(c); got != 3 {
 			t.Errorf("%v needs version %d, expected 3", c, got)
 		}

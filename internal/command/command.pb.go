@@ -226,8 +226,8 @@ type Command struct {
 	//	*Command_Break
 	//	*Command_HandOver
 	//	*Command_Calendar
-	//	*Command_PutAccess
-	//	*Command_RemoveAccess
+	//	*Command_PutAccessToken
+	//	*Command_RemoveAccessToken
 	//	*Command_PutLimit
 	//	*Command_RemoveLimit
 	Op            isCommand_Op `protobuf_oneof:"op"`
@@ -443,19 +443,19 @@ func (x *Command) GetCalendar() *Calendar {
 	return nil
 }
 
-func (x *Command) GetPutAccess() *PutAccess {
+func (x *Command) GetPutAccessToken() *PutAccessToken {
 	if x != nil {
-		if x, ok := x.Op.(*Command_PutAccess); ok {
-			return x.PutAccess
+		if x, ok := x.Op.(*Command_PutAccessToken); ok {
+			return x.PutAccessToken
 		}
 	}
 	return nil
 }
 
-func (x *Command) GetRemoveAccess() *RemoveAccess {
+func (x *Command) GetRemoveAccessToken() *RemoveAccessToken {
 	if x != nil {
-		if x, ok := x.Op.(*Command_RemoveAccess); ok {
-			return x.RemoveAccess
+		if x, ok := x.Op.(*Command_RemoveAccessToken); ok {
+			return x.RemoveAccessToken
 		}
 	}
 	return nil
@@ -561,13 +561,13 @@ type Command_Calendar struct {
 	Calendar *Calendar `protobuf:"bytes,19,opt,name=calendar,proto3,oneof"`
 }
 
-type Command_PutAccess struct {
+type Command_PutAccessToken struct {
 	// Since version 3:
-	PutAccess *PutAccess `protobuf:"bytes,20,opt,name=put_access,json=putAccess,proto3,oneof"`
+	PutAccessToken *PutAccessToken `protobuf:"bytes,20,opt,name=put_access_token,json=putAccessToken,proto3,oneof"`
 }
 
-type Command_RemoveAccess struct {
-	RemoveAccess *RemoveAccess `protobuf:"bytes,21,opt,name=remove_access,json=removeAccess,proto3,oneof"`
+type Command_RemoveAccessToken struct {
+	RemoveAccessToken *RemoveAccessToken `protobuf:"bytes,21,opt,name=remove_access_token,json=removeAccessToken,proto3,oneof"`
 }
 
 type Command_PutLimit struct {
@@ -617,9 +617,9 @@ func (*Command_HandOver) isCommand_Op() {}
 
 func (*Command_Calendar) isCommand_Op() {}
 
-func (*Command_PutAccess) isCommand_Op() {}
+func (*Command_PutAccessToken) isCommand_Op() {}
 
-func (*Command_RemoveAccess) isCommand_Op() {}
+func (*Command_RemoveAccessToken) isCommand_Op() {}
 
 func (*Command_PutLimit) isCommand_Op() {}
 
@@ -645,7 +645,7 @@ type Acquire struct {
 	LockDelay int64  `protobuf:"varint,10,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	// Names the connection on whose behalf the request is made, so that a late Abandon of an older connection cannot
 	// cancel the place of a newer one. 0: none.
-	Attachment uint64 `protobuf:"fixed64,11,opt,name=attachment,proto3" json:"attachment,omitempty"`
+	RequestId uint64 `protobuf:"fixed64,11,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Sequence number of the request within its shared session; 0: none.
 	Request uint64 `protobuf:"varint,12,opt,name=request,proto3" json:"request,omitempty"`
 	// Since version 2: the locks of a set, of which all or none are granted. Then name, mode and slots stay empty, and no
@@ -763,9 +763,9 @@ func (x *Acquire) GetLockDelay() int64 {
 	return 0
 }
 
-func (x *Acquire) GetAttachment() uint64 {
+func (x *Acquire) GetRequestId() uint64 {
 	if x != nil {
-		return x.Attachment
+		return x.RequestId
 	}
 	return 0
 }
@@ -978,7 +978,7 @@ type Renew struct {
 	Session string `protobuf:"bytes,4,opt,name=session,proto3" json:"session,omitempty"`
 	Request uint64 `protobuf:"varint,5,opt,name=request,proto3" json:"request,omitempty"`
 	// Since version 3: the attachment of the acquire, as long as its client has not heard of the hold. It can be abandoned then as before.
-	Attachment    uint64 `protobuf:"fixed64,6,opt,name=attachment,proto3" json:"attachment,omitempty"`
+	RequestId     uint64 `protobuf:"fixed64,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1048,9 +1048,9 @@ func (x *Renew) GetRequest() uint64 {
 	return 0
 }
 
-func (x *Renew) GetAttachment() uint64 {
+func (x *Renew) GetRequestId() uint64 {
 	if x != nil {
-		return x.Attachment
+		return x.RequestId
 	}
 	return 0
 }
@@ -1061,7 +1061,7 @@ func (x *Renew) GetAttachment() uint64 {
 type Abandon struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Attachment    uint64                 `protobuf:"fixed64,2,opt,name=attachment,proto3" json:"attachment,omitempty"`
+	RequestId     uint64                 `protobuf:"fixed64,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1103,9 +1103,9 @@ func (x *Abandon) GetKey() string {
 	return ""
 }
 
-func (x *Abandon) GetAttachment() uint64 {
+func (x *Abandon) GetRequestId() uint64 {
 	if x != nil {
-		return x.Attachment
+		return x.RequestId
 	}
 	return 0
 }
@@ -1355,7 +1355,7 @@ type ClaimTask struct {
 	SlotEnd       int64  `protobuf:"varint,12,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
 	Owner         string `protobuf:"bytes,13,opt,name=owner,proto3" json:"owner,omitempty"`
 	Metadata      string `protobuf:"bytes,14,opt,name=metadata,proto3" json:"metadata,omitempty"`
-	Attachment    uint64 `protobuf:"fixed64,15,opt,name=attachment,proto3" json:"attachment,omitempty"`
+	RequestId     uint64 `protobuf:"fixed64,15,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Request       uint64 `protobuf:"varint,16,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1489,9 +1489,9 @@ func (x *ClaimTask) GetMetadata() string {
 	return ""
 }
 
-func (x *ClaimTask) GetAttachment() uint64 {
+func (x *ClaimTask) GetRequestId() uint64 {
 	if x != nil {
-		return x.Attachment
+		return x.RequestId
 	}
 	return 0
 }
@@ -1944,7 +1944,7 @@ func (x *Break) GetReason() string {
 }
 
 // Access says who is let in, and what they may do: whoever knows a secret, or whom an issuer of identities or a certificate names.
-type Access struct {
+type AccessToken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Of the secret: SHA-256, and SHA-1 of its SHA-1, which clients of MySQL prove to know.
@@ -1971,20 +1971,20 @@ type Access struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Access) Reset() {
-	*x = Access{}
+func (x *AccessToken) Reset() {
+	*x = AccessToken{}
 	mi := &file_internal_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Access) String() string {
+func (x *AccessToken) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Access) ProtoMessage() {}
+func (*AccessToken) ProtoMessage() {}
 
-func (x *Access) ProtoReflect() protoreflect.Message {
+func (x *AccessToken) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1996,103 +1996,103 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Access.ProtoReflect.Descriptor instead.
-func (*Access) Descriptor() ([]byte, []int) {
+// Deprecated: Use AccessToken.ProtoReflect.Descriptor instead.
+func (*AccessToken) Descriptor() ([]byte, []int) {
 	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
 }
 
-func (x *Access) GetName() string {
+func (x *AccessToken) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *Access) GetSha256() []byte {
+func (x *AccessToken) GetSha256() []byte {
 	if x != nil {
 		return x.Sha256
 	}
 	return nil
 }
 
-func (x *Access) GetSha1Twice() []byte {
+func (x *AccessToken) GetSha1Twice() []byte {
 	if x != nil {
 		return x.Sha1Twice
 	}
 	return nil
 }
 
-func (x *Access) GetRights() []string {
+func (x *AccessToken) GetRights() []string {
 	if x != nil {
 		return x.Rights
 	}
 	return nil
 }
 
-func (x *Access) GetExpires() int64 {
+func (x *AccessToken) GetExpires() int64 {
 	if x != nil {
 		return x.Expires
 	}
 	return 0
 }
 
-func (x *Access) GetCreated() int64 {
+func (x *AccessToken) GetCreated() int64 {
 	if x != nil {
 		return x.Created
 	}
 	return 0
 }
 
-func (x *Access) GetBy() string {
+func (x *AccessToken) GetBy() string {
 	if x != nil {
 		return x.By
 	}
 	return ""
 }
 
-func (x *Access) GetIssuer() string {
+func (x *AccessToken) GetIssuer() string {
 	if x != nil {
 		return x.Issuer
 	}
 	return ""
 }
 
-func (x *Access) GetAudience() string {
+func (x *AccessToken) GetAudience() string {
 	if x != nil {
 		return x.Audience
 	}
 	return ""
 }
 
-func (x *Access) GetClaims() []*Claimed {
+func (x *AccessToken) GetClaims() []*Claimed {
 	if x != nil {
 		return x.Claims
 	}
 	return nil
 }
 
-func (x *Access) GetCertificate() string {
+func (x *AccessToken) GetCertificate() string {
 	if x != nil {
 		return x.Certificate
 	}
 	return ""
 }
 
-func (x *Access) GetMaxLocks() uint32 {
+func (x *AccessToken) GetMaxLocks() uint32 {
 	if x != nil {
 		return x.MaxLocks
 	}
 	return 0
 }
 
-func (x *Access) GetMaxWaiting() uint32 {
+func (x *AccessToken) GetMaxWaiting() uint32 {
 	if x != nil {
 		return x.MaxWaiting
 	}
 	return 0
 }
 
-func (x *Access) GetMaxRequests() uint32 {
+func (x *AccessToken) GetMaxRequests() uint32 {
 	if x != nil {
 		return x.MaxRequests
 	}
@@ -2153,29 +2153,29 @@ func (x *Claimed) GetValues() []string {
 }
 
 // PutAccess adds an access, or replaces the one of that name.
-type PutAccess struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Access *Access                `protobuf:"bytes,1,opt,name=access,proto3" json:"access,omitempty"`
+type PutAccessToken struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	AccessToken *AccessToken           `protobuf:"bytes,1,opt,name=access_token,json=accessToken,proto3" json:"access_token,omitempty"`
 	// How many changes there had been when this one was decided, plus 1; if there are more by now, nothing happens. 0: whatever there was.
 	Seen          uint64 `protobuf:"varint,2,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PutAccess) Reset() {
-	*x = PutAccess{}
+func (x *PutAccessToken) Reset() {
+	*x = PutAccessToken{}
 	mi := &file_internal_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PutAccess) String() string {
+func (x *PutAccessToken) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PutAccess) ProtoMessage() {}
+func (*PutAccessToken) ProtoMessage() {}
 
-func (x *PutAccess) ProtoReflect() protoreflect.Message {
+func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2187,26 +2187,26 @@ func (x *PutAccess) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PutAccess.ProtoReflect.Descriptor instead.
-func (*PutAccess) Descriptor() ([]byte, []int) {
+// Deprecated: Use PutAccessToken.ProtoReflect.Descriptor instead.
+func (*PutAccessToken) Descriptor() ([]byte, []int) {
 	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
 }
 
-func (x *PutAccess) GetAccess() *Access {
+func (x *PutAccessToken) GetAccessToken() *AccessToken {
 	if x != nil {
-		return x.Access
+		return x.AccessToken
 	}
 	return nil
 }
 
-func (x *PutAccess) GetSeen() uint64 {
+func (x *PutAccessToken) GetSeen() uint64 {
 	if x != nil {
 		return x.Seen
 	}
 	return 0
 }
 
-type RemoveAccess struct {
+type RemoveAccessToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Seen          uint64                 `protobuf:"varint,2,opt,name=seen,proto3" json:"seen,omitempty"`
@@ -2214,20 +2214,20 @@ type RemoveAccess struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RemoveAccess) Reset() {
-	*x = RemoveAccess{}
+func (x *RemoveAccessToken) Reset() {
+	*x = RemoveAccessToken{}
 	mi := &file_internal_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RemoveAccess) String() string {
+func (x *RemoveAccessToken) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RemoveAccess) ProtoMessage() {}
+func (*RemoveAccessToken) ProtoMessage() {}
 
-func (x *RemoveAccess) ProtoReflect() protoreflect.Message {
+func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2239,19 +2239,19 @@ func (x *RemoveAccess) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RemoveAccess.ProtoReflect.Descriptor instead.
-func (*RemoveAccess) Descriptor() ([]byte, []int) {
+// Deprecated: Use RemoveAccessToken.ProtoReflect.Descriptor instead.
+func (*RemoveAccessToken) Descriptor() ([]byte, []int) {
 	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
 }
 
-func (x *RemoveAccess) GetName() string {
+func (x *RemoveAccessToken) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *RemoveAccess) GetSeen() uint64 {
+func (x *RemoveAccessToken) GetSeen() uint64 {
 	if x != nil {
 		return x.Seen
 	}
@@ -3012,8 +3012,8 @@ type SnapshotHeader struct {
 	// Since version 2: what is known of the calendar, oldest first.
 	Calendar []*CalendarAnchor `protobuf:"bytes,6,rep,name=calendar,proto3" json:"calendar,omitempty"`
 	// Since version 3, in the order of their names, and how often they were changed.
-	Access        []*Access `protobuf:"bytes,7,rep,name=access,proto3" json:"access,omitempty"`
-	AccessChanges uint64    `protobuf:"varint,8,opt,name=access_changes,json=accessChanges,proto3" json:"access_changes,omitempty"`
+	AccessToken   []*AccessToken `protobuf:"bytes,7,rep,name=access_token,json=accessToken,proto3" json:"access_token,omitempty"`
+	AccessChanges uint64         `protobuf:"varint,8,opt,name=access_changes,json=accessChanges,proto3" json:"access_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3090,9 +3090,9 @@ func (x *SnapshotHeader) GetCalendar() []*CalendarAnchor {
 	return nil
 }
 
-func (x *SnapshotHeader) GetAccess() []*Access {
+func (x *SnapshotHeader) GetAccessToken() []*AccessToken {
 	if x != nil {
-		return x.Access
+		return x.AccessToken
 	}
 	return nil
 }
@@ -3609,11 +3609,11 @@ type Claim struct {
 	// Private hold: when it expires. Waiter: when its grace after the last poll ends.
 	Deadline int64 `protobuf:"varint,8,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// Waiter: when its wait ends; -1 for never.
-	WaitUntil  int64  `protobuf:"varint,9,opt,name=wait_until,json=waitUntil,proto3" json:"wait_until,omitempty"`
-	LockDelay  int64  `protobuf:"varint,10,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
-	Attachment uint64 `protobuf:"fixed64,11,opt,name=attachment,proto3" json:"attachment,omitempty"`
-	Owner      string `protobuf:"bytes,12,opt,name=owner,proto3" json:"owner,omitempty"`
-	Metadata   string `protobuf:"bytes,13,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	WaitUntil int64  `protobuf:"varint,9,opt,name=wait_until,json=waitUntil,proto3" json:"wait_until,omitempty"`
+	LockDelay int64  `protobuf:"varint,10,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
+	RequestId uint64 `protobuf:"fixed64,11,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Owner     string `protobuf:"bytes,12,opt,name=owner,proto3" json:"owner,omitempty"`
+	Metadata  string `protobuf:"bytes,13,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// Hold: how long it stood in the queue.
 	Waited int64 `protobuf:"varint,14,opt,name=waited,proto3" json:"waited,omitempty"`
 	// Since version 2, of a set: with the claim on its first lock, the names of all its locks, in order; with each other claim,
@@ -3734,9 +3734,9 @@ func (x *Claim) GetLockDelay() int64 {
 	return 0
 }
 
-func (x *Claim) GetAttachment() uint64 {
+func (x *Claim) GetRequestId() uint64 {
 	if x != nil {
-		return x.Attachment
+		return x.RequestId
 	}
 	return 0
 }
@@ -4639,7 +4639,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x128\n" +
 	"\bcommands\x18\x03 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xa6\v\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\"\xc6\v\n" +
 	"\aCommand\x128\n" +
 	"\aacquire\x18\x01 \x01(\v2\x1c.doubledutch.command.AcquireH\x00R\aacquire\x128\n" +
 	"\arelease\x18\x02 \x01(\v2\x1c.doubledutch.command.ReleaseH\x00R\arelease\x122\n" +
@@ -4666,13 +4666,12 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x03ask\x18\x10 \x01(\v2\x18.doubledutch.command.AskH\x00R\x03ask\x122\n" +
 	"\x05break\x18\x11 \x01(\v2\x1a.doubledutch.command.BreakH\x00R\x05break\x12<\n" +
 	"\thand_over\x18\x12 \x01(\v2\x1d.doubledutch.command.HandOverH\x00R\bhandOver\x12;\n" +
-	"\bcalendar\x18\x13 \x01(\v2\x1d.doubledutch.command.CalendarH\x00R\bcalendar\x12?\n" +
-	"\n" +
-	"put_access\x18\x14 \x01(\v2\x1e.doubledutch.command.PutAccessH\x00R\tputAccess\x12H\n" +
-	"\rremove_access\x18\x15 \x01(\v2!.doubledutch.command.RemoveAccessH\x00R\fremoveAccess\x12<\n" +
+	"\bcalendar\x18\x13 \x01(\v2\x1d.doubledutch.command.CalendarH\x00R\bcalendar\x12O\n" +
+	"\x10put_access_token\x18\x14 \x01(\v2#.doubledutch.command.PutAccessTokenH\x00R\x0eputAccessToken\x12X\n" +
+	"\x13remove_access_token\x18\x15 \x01(\v2&.doubledutch.command.RemoveAccessTokenH\x00R\x11removeAccessToken\x12<\n" +
 	"\tput_limit\x18\x16 \x01(\v2\x1d.doubledutch.command.PutLimitH\x00R\bputLimit\x12E\n" +
 	"\fremove_limit\x18\x17 \x01(\v2 .doubledutch.command.RemoveLimitH\x00R\vremoveLimitB\x04\n" +
-	"\x02op\"\xc5\x03\n" +
+	"\x02op\"\xc4\x03\n" +
 	"\aAcquire\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -4685,10 +4684,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\bmetadata\x18\t \x01(\tR\bmetadata\x12\x1d\n" +
 	"\n" +
 	"lock_delay\x18\n" +
-	" \x01(\x03R\tlockDelay\x12\x1e\n" +
+	" \x01(\x03R\tlockDelay\x12\x1d\n" +
 	"\n" +
-	"attachment\x18\v \x01(\x06R\n" +
-	"attachment\x12\x18\n" +
+	"request_id\x18\v \x01(\x06R\trequestId\x12\x18\n" +
 	"\arequest\x18\f \x01(\x04R\arequest\x120\n" +
 	"\x03set\x18\r \x03(\v2\x1e.doubledutch.command.SetMemberR\x03set\x12\x12\n" +
 	"\x04take\x18\x0e \x01(\rR\x04take\x12\x14\n" +
@@ -4707,21 +4705,19 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\asession\x18\x03 \x01(\tR\asession\x12\x18\n" +
 	"\arequest\x18\x04 \x01(\x04R\arequest\x12\x17\n" +
 	"\x04used\x18\x05 \x01(\rH\x00R\x04used\x88\x01\x01B\a\n" +
-	"\x05_used\"\x93\x01\n" +
+	"\x05_used\"\x92\x01\n" +
 	"\x05Renew\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
 	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x18\n" +
 	"\asession\x18\x04 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x05 \x01(\x04R\arequest\x12\x1e\n" +
+	"\arequest\x18\x05 \x01(\x04R\arequest\x12\x1d\n" +
 	"\n" +
-	"attachment\x18\x06 \x01(\x06R\n" +
-	"attachment\";\n" +
+	"request_id\x18\x06 \x01(\x06R\trequestId\":\n" +
 	"\aAbandon\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1e\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
-	"attachment\x18\x02 \x01(\x06R\n" +
-	"attachment\"\x1a\n" +
+	"request_id\x18\x02 \x01(\x06R\trequestId\"\x1a\n" +
 	"\x04Poll\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\"a\n" +
 	"\vOpenSession\x12\x0e\n" +
@@ -4735,7 +4731,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\arequest\x18\x03 \x01(\x04R\arequest\"\x1c\n" +
 	"\n" +
 	"EndSession\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xac\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xab\x03\n" +
 	"\tClaimTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -4754,10 +4750,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"slot_start\x18\v \x01(\x03R\tslotStart\x12\x19\n" +
 	"\bslot_end\x18\f \x01(\x03R\aslotEnd\x12\x14\n" +
 	"\x05owner\x18\r \x01(\tR\x05owner\x12\x1a\n" +
-	"\bmetadata\x18\x0e \x01(\tR\bmetadata\x12\x1e\n" +
+	"\bmetadata\x18\x0e \x01(\tR\bmetadata\x12\x1d\n" +
 	"\n" +
-	"attachment\x18\x0f \x01(\x06R\n" +
-	"attachment\x12\x18\n" +
+	"request_id\x18\x0f \x01(\x06R\trequestId\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\x04R\arequest\"\x92\x01\n" +
 	"\n" +
 	"FinishTask\x12\x12\n" +
@@ -4794,8 +4789,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\vup_to_token\x18\x02 \x01(\x04R\tupToToken\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x9c\x03\n" +
-	"\x06Access\x12\x12\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xa1\x03\n" +
+	"\vAccessToken\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1d\n" +
 	"\n" +
@@ -4815,11 +4810,11 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\fmax_requests\x18\x0e \x01(\rR\vmaxRequests\"5\n" +
 	"\aClaimed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06values\x18\x02 \x03(\tR\x06values\"T\n" +
-	"\tPutAccess\x123\n" +
-	"\x06access\x18\x01 \x01(\v2\x1b.doubledutch.command.AccessR\x06access\x12\x12\n" +
-	"\x04seen\x18\x02 \x01(\x04R\x04seen\"6\n" +
-	"\fRemoveAccess\x12\x12\n" +
+	"\x06values\x18\x02 \x03(\tR\x06values\"i\n" +
+	"\x0ePutAccessToken\x12C\n" +
+	"\faccess_token\x18\x01 \x01(\v2 .doubledutch.command.AccessTokenR\vaccessToken\x12\x12\n" +
+	"\x04seen\x18\x02 \x01(\x04R\x04seen\";\n" +
+	"\x11RemoveAccessToken\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04seen\x18\x02 \x01(\x04R\x04seen\"F\n" +
 	"\bPutLimit\x12\x12\n" +
@@ -4879,7 +4874,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04task\x18\x06 \x01(\v2\x1f.doubledutch.command.TaskRecordH\x00R\x04task\x12>\n" +
 	"\ahistory\x18\a \x01(\v2\".doubledutch.command.HistoryRecordH\x00R\ahistory\x12;\n" +
 	"\x06broken\x18\b \x01(\v2!.doubledutch.command.BrokenRecordH\x00R\x06brokenB\x06\n" +
-	"\x04kind\"\xce\x02\n" +
+	"\x04kind\"\xde\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1d\n" +
@@ -4887,8 +4882,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"last_token\x18\x03 \x01(\x04R\tlastToken\x12\x19\n" +
 	"\blast_seq\x18\x04 \x01(\x04R\alastSeq\x129\n" +
 	"\bsettings\x18\x05 \x01(\v2\x1d.doubledutch.command.SettingsR\bsettings\x12?\n" +
-	"\bcalendar\x18\x06 \x03(\v2#.doubledutch.command.CalendarAnchorR\bcalendar\x123\n" +
-	"\x06access\x18\a \x03(\v2\x1b.doubledutch.command.AccessR\x06access\x12%\n" +
+	"\bcalendar\x18\x06 \x03(\v2#.doubledutch.command.CalendarAnchorR\bcalendar\x12C\n" +
+	"\faccess_token\x18\a \x03(\v2 .doubledutch.command.AccessTokenR\vaccessToken\x12%\n" +
 	"\x0eaccess_changes\x18\b \x01(\x04R\raccessChanges\"6\n" +
 	"\x0eCalendarAnchor\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x12\n" +
@@ -4930,7 +4925,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x03R\x02at\x12\x14\n" +
-	"\x05until\x18\x04 \x01(\x03R\x05until\"\xcf\x04\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\"\xce\x04\n" +
 	"\x05Claim\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x10\n" +
@@ -4944,10 +4939,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"wait_until\x18\t \x01(\x03R\twaitUntil\x12\x1d\n" +
 	"\n" +
 	"lock_delay\x18\n" +
-	" \x01(\x03R\tlockDelay\x12\x1e\n" +
+	" \x01(\x03R\tlockDelay\x12\x1d\n" +
 	"\n" +
-	"attachment\x18\v \x01(\x06R\n" +
-	"attachment\x12\x14\n" +
+	"request_id\x18\v \x01(\x06R\trequestId\x12\x14\n" +
 	"\x05owner\x18\f \x01(\tR\x05owner\x12\x1a\n" +
 	"\bmetadata\x18\r \x01(\tR\bmetadata\x12\x16\n" +
 	"\x06waited\x18\x0e \x01(\x03R\x06waited\x12\x10\n" +
@@ -5061,55 +5055,55 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_internal_command_command_proto_goTypes = []any{
-	(Mode)(0),               // 0: doubledutch.command.Mode
-	(TaskVerdict)(0),        // 1: doubledutch.command.TaskVerdict
-	(*Entry)(nil),           // 2: doubledutch.command.Entry
-	(*Command)(nil),         // 3: doubledutch.command.Command
-	(*Acquire)(nil),         // 4: doubledutch.command.Acquire
-	(*SetMember)(nil),       // 5: doubledutch.command.SetMember
-	(*Release)(nil),         // 6: doubledutch.command.Release
-	(*Renew)(nil),           // 7: doubledutch.command.Renew
-	(*Abandon)(nil),         // 8: doubledutch.command.Abandon
-	(*Poll)(nil),            // 9: doubledutch.command.Poll
-	(*OpenSession)(nil),     // 10: doubledutch.command.OpenSession
-	(*RenewSession)(nil),    // 11: doubledutch.command.RenewSession
-	(*EndSession)(nil),      // 12: doubledutch.command.EndSession
-	(*ClaimTask)(nil),       // 13: doubledutch.command.ClaimTask
-	(*FinishTask)(nil),      // 14: doubledutch.command.FinishTask
-	(*RenewTask)(nil),       // 15: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),      // 16: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),      // 17: doubledutch.command.SettleTask
-	(*Ask)(nil),             // 18: doubledutch.command.Ask
-	(*Break)(nil),           // 19: doubledutch.command.Break
-	(*Access)(nil),          // 20: doubledutch.command.Access
-	(*Claimed)(nil),         // 21: doubledutch.command.Claimed
-	(*PutAccess)(nil),       // 22: doubledutch.command.PutAccess
-	(*RemoveAccess)(nil),    // 23: doubledutch.command.RemoveAccess
-	(*PutLimit)(nil),        // 24: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),     // 25: doubledutch.command.RemoveLimit
-	(*HandOver)(nil),        // 26: doubledutch.command.HandOver
-	(*Calendar)(nil),        // 27: doubledutch.command.Calendar
-	(*Configure)(nil),       // 28: doubledutch.command.Configure
-	(*Raise)(nil),           // 29: doubledutch.command.Raise
-	(*Settings)(nil),        // 30: doubledutch.command.Settings
-	(*Record)(nil),          // 31: doubledutch.command.Record
-	(*SnapshotHeader)(nil),  // 32: doubledutch.command.SnapshotHeader
-	(*CalendarAnchor)(nil),  // 33: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),   // 34: doubledutch.command.SessionRecord
-	(*Reply)(nil),           // 35: doubledutch.command.Reply
-	(*LockRecord)(nil),      // 36: doubledutch.command.LockRecord
-	(*Rate)(nil),            // 37: doubledutch.command.Rate
-	(*AskRecord)(nil),       // 38: doubledutch.command.AskRecord
-	(*Claim)(nil),           // 39: doubledutch.command.Claim
-	(*FirstGrant)(nil),      // 40: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),       // 41: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),      // 42: doubledutch.command.TaskRecord
-	(*HistoryRecord)(nil),   // 43: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),        // 44: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),    // 45: doubledutch.command.BrokenRecord
-	(*SpentRecord)(nil),     // 46: doubledutch.command.SpentRecord
-	(*Spent)(nil),           // 47: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil), // 48: doubledutch.command.SnapshotTrailer
+	(Mode)(0),                 // 0: doubledutch.command.Mode
+	(TaskVerdict)(0),          // 1: doubledutch.command.TaskVerdict
+	(*Entry)(nil),             // 2: doubledutch.command.Entry
+	(*Command)(nil),           // 3: doubledutch.command.Command
+	(*Acquire)(nil),           // 4: doubledutch.command.Acquire
+	(*SetMember)(nil),         // 5: doubledutch.command.SetMember
+	(*Release)(nil),           // 6: doubledutch.command.Release
+	(*Renew)(nil),             // 7: doubledutch.command.Renew
+	(*Abandon)(nil),           // 8: doubledutch.command.Abandon
+	(*Poll)(nil),              // 9: doubledutch.command.Poll
+	(*OpenSession)(nil),       // 10: doubledutch.command.OpenSession
+	(*RenewSession)(nil),      // 11: doubledutch.command.RenewSession
+	(*EndSession)(nil),        // 12: doubledutch.command.EndSession
+	(*ClaimTask)(nil),         // 13: doubledutch.command.ClaimTask
+	(*FinishTask)(nil),        // 14: doubledutch.command.FinishTask
+	(*RenewTask)(nil),         // 15: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),        // 16: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),        // 17: doubledutch.command.SettleTask
+	(*Ask)(nil),               // 18: doubledutch.command.Ask
+	(*Break)(nil),             // 19: doubledutch.command.Break
+	(*AccessToken)(nil),       // 20: doubledutch.command.AccessToken
+	(*Claimed)(nil),           // 21: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),    // 22: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil), // 23: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),          // 24: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),       // 25: doubledutch.command.RemoveLimit
+	(*HandOver)(nil),          // 26: doubledutch.command.HandOver
+	(*Calendar)(nil),          // 27: doubledutch.command.Calendar
+	(*Configure)(nil),         // 28: doubledutch.command.Configure
+	(*Raise)(nil),             // 29: doubledutch.command.Raise
+	(*Settings)(nil),          // 30: doubledutch.command.Settings
+	(*Record)(nil),            // 31: doubledutch.command.Record
+	(*SnapshotHeader)(nil),    // 32: doubledutch.command.SnapshotHeader
+	(*CalendarAnchor)(nil),    // 33: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),     // 34: doubledutch.command.SessionRecord
+	(*Reply)(nil),             // 35: doubledutch.command.Reply
+	(*LockRecord)(nil),        // 36: doubledutch.command.LockRecord
+	(*Rate)(nil),              // 37: doubledutch.command.Rate
+	(*AskRecord)(nil),         // 38: doubledutch.command.AskRecord
+	(*Claim)(nil),             // 39: doubledutch.command.Claim
+	(*FirstGrant)(nil),        // 40: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),         // 41: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),        // 42: doubledutch.command.TaskRecord
+	(*HistoryRecord)(nil),     // 43: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),          // 44: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),      // 45: doubledutch.command.BrokenRecord
+	(*SpentRecord)(nil),       // 46: doubledutch.command.SpentRecord
+	(*Spent)(nil),             // 47: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),   // 48: doubledutch.command.SnapshotTrailer
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
@@ -5132,16 +5126,16 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	19, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
 	26, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
 	27, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
-	22, // 20: doubledutch.command.Command.put_access:type_name -> doubledutch.command.PutAccess
-	23, // 21: doubledutch.command.Command.remove_access:type_name -> doubledutch.command.RemoveAccess
+	22, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
+	23, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
 	24, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
 	25, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
 	0,  // 24: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
 	5,  // 25: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
 	0,  // 26: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
 	1,  // 27: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
-	21, // 28: doubledutch.command.Access.claims:type_name -> doubledutch.command.Claimed
-	20, // 29: doubledutch.command.PutAccess.access:type_name -> doubledutch.command.Access
+	21, // 28: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
+	20, // 29: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
 	30, // 30: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
 	32, // 31: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
 	34, // 32: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
@@ -5153,7 +5147,7 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	45, // 38: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
 	30, // 39: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
 	33, // 40: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
-	20, // 41: doubledutch.command.SnapshotHeader.access:type_name -> doubledutch.command.Access
+	20, // 41: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
 	35, // 42: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
 	39, // 43: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
 	39, // 44: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
@@ -5199,8 +5193,8 @@ func file_internal_command_command_proto_init() {
 		(*Command_Break)(nil),
 		(*Command_HandOver)(nil),
 		(*Command_Calendar)(nil),
-		(*Command_PutAccess)(nil),
-		(*Command_RemoveAccess)(nil),
+		(*Command_PutAccessToken)(nil),
+		(*Command_RemoveAccessToken)(nil),
 		(*Command_PutLimit)(nil),
 		(*Command_RemoveLimit)(nil),
 	}

@@ -85,10 +85,12 @@ func FromRemoveLimit(r *RemoveLimit) *Command {
 	return &Command{Op: &Command_RemoveLimit{RemoveLimit: r}}
 }
 
-// FromPutAccess wraps p.
-func FromPutAccess(p *PutAccess) *Command { return &Command{Op: &Command_PutAccess{PutAccess: p}} }
+// FromPutAccessToken wraps p.
+func FromPutAccessToken(p *PutAccessToken) *Command {
+	return &Command{Op: &Command_PutAccessToken{PutAccessToken: p}}
+}
 
-// FromRemoveAccess wraps r.
-func FromRemoveAccess(r *RemoveAccess) *Command {
-	return &Command{Op: &Command_RemoveAccess{RemoveAccess: r}}
+// FromRemoveAccessToken wraps r.
+func FromRemoveAccessToken(r *RemoveAccessToken) *Command {
+	return &Command{Op: &Command_RemoveAccessToken{RemoveAccessToken: r}}
 }

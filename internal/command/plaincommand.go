@@ -20,18 +20,18 @@ const (
 	commandAcquire = 1
 	commandRelease = 2
 
-	acquireName       = 1
-	acquireKey        = 2
-	acquireSession    = 3
-	acquireTTL        = 4
-	acquireWait       = 5
-	acquireMode       = 6
-	acquireSlots      = 7
-	acquireOwner      = 8
-	acquireMetadata   = 9
-	acquireLockDelay  = 10
-	acquireAttachment = 11
-	acquireRequest    = 12
+	acquireName      = 1
+	acquireKey       = 2
+	acquireSession   = 3
+	acquireTTL       = 4
+	acquireWait      = 5
+	acquireMode      = 6
+	acquireSlots     = 7
+	acquireOwner     = 8
+	acquireMetadata  = 9
+	acquireLockDelay = 10
+	acquireRequestID = 11
+	acquireRequest   = 12
 
 	releaseName    = 1
 	releaseKey     = 2
@@ -82,8 +82,8 @@ func (a *Acquire) plainSize() int {
 		sizeVarint(acquireTTL, uint64(a.Ttl)) + sizeVarint(acquireWait, uint64(a.Wait)) + sizeVarint(acquireMode, uint64(a.Mode)) +
 		sizeVarint(acquireSlots, uint64(a.Slots)) + sizeBytes(acquireOwner, len(a.Owner)) + sizeBytes(acquireMetadata, len(a.Metadata)) +
 		sizeVarint(acquireLockDelay, uint64(a.LockDelay)) + sizeVarint(acquireRequest, a.Request)
-	if a.Attachment != 0 {
-		n += protowire.SizeTag(acquireAttachment) + protowire.SizeFixed64()
+	if a.RequestId != 0 {
+		n += protowire.SizeTag(acquireRequestID) + protowire.SizeFixed64()
 	}
 	return n
 }
@@ -132,8 +132,8 @@ func (a *Acquire) append(b []byte) []byte {
 	b = appendText(b, acquireOwner, a.Owner)
 	b = appendText(b, acquireMetadata, a.Metadata)
 	b = appendVarint(b, acquireLockDelay, uint64(a.LockDelay))
-	if a.Attachment != 0 {
-		b = protowire.AppendFixed64(protowire.AppendTag(b, acquireAttachment, protowire.Fixed64Type), a.Attachment)
+	if a.RequestId != 0 {
+		b = protowire.AppendFixed64(protowire.AppendTag(b, acquireRequestID, protowire.Fixed64Type), a.RequestId)
 	}
 	return appendVarint(b, acquireRequest, a.Request)
 }
@@ -194,7 +194,7 @@ func parseAcquire(body []byte) *Command {
 	a.Mode, a.Slots = Mode(in.varint(acquireMode)), uint32(in.varint(acquireSlots))
 	a.Owner, a.Metadata = in.text(acquireOwner), in.text(acquireMetadata)
 	a.LockDelay = int64(in.varint(acquireLockDelay))
-	a.Attachment = in.fixed64(acquireAttachment)
+	a.RequestId = in.fixed64(acquireRequestID)
 	a.Request = in.varint(acquireRequest)
 	all.op.Acquire = a
 	all.command.Op = &all.op

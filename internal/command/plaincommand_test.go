@@ -26,7 +26,7 @@ func somePlain(r *rand.Rand) *Command {
 	}
 	return FromAcquire(&Acquire{
 		Name: text(), Key: text(), Session: text(), Ttl: number(), Wait: number(), Mode: Mode(number()), Slots: uint32(number()),
-		Owner: text(), Metadata: text(), LockDelay: number(), Attachment: uint64(number()), Request: uint64(number()),
+		Owner: text(), Metadata: text(), LockDelay: number(), RequestId: uint64(number()), Request: uint64(number()),
 	})
 }
 
@@ -174,7 +174,7 @@ func BenchmarkEntry(b *testing.B) {
 	var cmds []*Command
 	key := strings.Repeat("k", 32)
 	for range 25 {
-		cmds = append(cmds, FromAcquire(&Acquire{Name: "bench/123456", Key: key, Ttl: 30e9, Attachment: 1 << 60}), FromRelease(&Release{Name: "bench/123456", Key: key}))
+		cmds = append(cmds, FromAcquire(&Acquire{Name: "bench/123456", Key: key, Ttl: 30e9, RequestId: 1 << 60}), FromRelease(&Release{Name: "bench/123456", Key: key}))
 	}
 	e := NewEntry(7, 1<<50, cmds)
 	data := mustEncode(b, cmds...)

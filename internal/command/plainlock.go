@@ -18,7 +18,7 @@ type PlainLock struct {
 	Seq, Token           uint64
 	Mode                 Mode
 	Since, TTL, Deadline int64
-	Attachment           uint64
+	RequestId            uint64
 }
 
 const plainKeyLen = 32
@@ -31,14 +31,14 @@ const (
 	lockSlots   = 2
 	lockHolders = 5
 
-	claimKey        = 1
-	claimSeq        = 3
-	claimMode       = 4
-	claimToken      = 5
-	claimSince      = 6
-	claimTTL        = 7
-	claimDeadline   = 8
-	claimAttachment = 11
+	claimKey       = 1
+	claimSeq       = 3
+	claimMode      = 4
+	claimToken     = 5
+	claimSince     = 6
+	claimTTL       = 7
+	claimDeadline  = 8
+	claimRequestID = 11
 )
 
 // AppendDelimited appends the Record of p, as protobuf would write it, to b, after its length.
@@ -64,8 +64,8 @@ func (p *PlainLock) append(b []byte, lock, holder int) []byte {
 	b = appendVarint(b, claimSince, uint64(p.Since))
 	b = appendVarint(b, claimTTL, uint64(p.TTL))
 	b = appendVarint(b, claimDeadline, uint64(p.Deadline))
-	if p.Attachment != 0 {
-		b = protowire.AppendFixed64(protowire.AppendTag(b, claimAttachment, protowire.Fixed64Type), p.Attachment)
+	if p.RequestId != 0 {
+		b = protowire.AppendFixed64(protowire.AppendTag(b, claimRequestID, protowire.Fixed64Type), p.RequestId)
 	}
 	return b
 }
@@ -77,8 +77,8 @@ func (p *PlainLock) lockSize(holder int) int {
 func (p *PlainLock) holderSize() int {
 	n := sizeBytes(claimKey, len(p.Key)) + sizeVarint(claimSeq, p.Seq) + sizeVarint(claimMode, uint64(p.Mode)) + sizeVarint(claimToken, p.Token) +
 		sizeVarint(claimSince, uint64(p.Since)) + sizeVarint(claimTTL, uint64(p.TTL)) + sizeVarint(claimDeadline, uint64(p.Deadline))
-	if p.Attachment != 0 {
-		n += protowire.SizeTag(claimAttachment) + protowire.SizeFixed64()
+	if p.RequestId != 0 {
+		n += protowire.SizeTag(claimRequestID) + protowire.SizeFixed64()
 	}
 	return n
 }
@@ -123,7 +123,7 @@ func ParsePlainLock(record []byte) (PlainLock, bool) {
 	}
 	p.Seq, p.Mode, p.Token = in.varint(claimSeq), Mode(in.varint(claimMode)), in.varint(claimToken)
 	p.Since, p.TTL, p.Deadline = int64(in.varint(claimSince)), int64(in.varint(claimTTL)), int64(in.varint(claimDeadline))
-	p.Attachment = in.fixed64(claimAttachment)
+	p.RequestId = in.fixed64(claimRequestID)
 	// What was passed over, cut off or written in another way shows here.
 	var again [512]byte
 	holder := p.holderSize()

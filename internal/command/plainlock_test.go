@@ -14,7 +14,7 @@ func (p *PlainLock) record() *Record {
 	return &Record{Kind: &Record_Lock{Lock: &LockRecord{
 		Name: p.Name, Slots: p.Slots, Holders: []*Claim{{
 			Key: string(p.Key[:]), Seq: p.Seq, Mode: p.Mode, Token: p.Token, Since: p.Since, Ttl: p.TTL, Deadline: p.Deadline,
-			Attachment: p.Attachment,
+			RequestId: p.RequestId,
 		}},
 	}}}
 }
@@ -26,7 +26,7 @@ var (
 		p := PlainLock{
 			Name:  rapid.OneOf(rapid.StringN(0, 20, 20), rapid.StringN(100, 200, 600)).Draw(t, "name"),
 			Slots: uint32(plainNumber.Draw(t, "slots")), Mode: Mode(rapid.IntRange(0, 1).Draw(t, "mode")),
-			Seq: plainNumber.Draw(t, "seq"), Token: plainNumber.Draw(t, "token"), Attachment: plainNumber.Draw(t, "attachment"),
+			Seq: plainNumber.Draw(t, "seq"), Token: plainNumber.Draw(t, "token"), RequestId: plainNumber.Draw(t, "attachment"),
 			Since: plainTime.Draw(t, "since"), TTL: plainTime.Draw(t, "ttl"), Deadline: plainTime.Draw(t, "deadline"),
 		}
 		copy(p.Key[:], rapid.StringMatching("[0-9A-Za-z]{32}").Draw(t, "key"))
@@ -92,7 +92,7 @@ func TestOtherRecordsAreNotPlain(t *testing.T) {
 
 // Whatever is taken for plain is what protobuf reads there, and how it writes it.
 func FuzzParsePlainLock(f *testing.F) {
-	plain := PlainLock{Name: "a", Slots: 2, Key: [plainKeyLen]byte([]byte("0123456789abcdefghijABCDEFGHIJxy")), Seq: 300, Token: 7, TTL: 5, Attachment: 1}
+	plain := PlainLock{Name: "a", Slots: 2, Key: [plainKeyLen]byte([]byte("0123456789abcdefghijABCDEFGHIJxy")), Seq: 300, Token: 7, TTL: 5, RequestId: 1}
 	raw, err := canonical.Marshal(plain.record())
 	if err != nil {
 		f.Fatal(err)

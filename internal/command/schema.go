@@ -61,10 +61,10 @@ var since = map[protoreflect.FullName]uint32{
 	"doubledutch.command.SnapshotTrailer.history": 2,
 	"doubledutch.command.SnapshotTrailer.broken":  2,
 
-	"doubledutch.command.Renew.attachment":              3,
-	"doubledutch.command.Command.put_access":            3,
-	"doubledutch.command.Command.remove_access":         3,
-	"doubledutch.command.SnapshotHeader.access":         3,
+	"doubledutch.command.Renew.request_id":              3,
+	"doubledutch.command.Command.put_access_token":      3,
+	"doubledutch.command.Command.remove_access_token":   3,
+	"doubledutch.command.SnapshotHeader.access_token":   3,
 	"doubledutch.command.SnapshotHeader.access_changes": 3,
 
 	"doubledutch.command.Command.put_limit":    4,

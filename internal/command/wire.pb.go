@@ -2101,7 +2101,7 @@ func (x *Tell) GetFates() []*Fate {
 type Fate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Attachment    uint64                 `protobuf:"fixed64,2,opt,name=attachment,proto3" json:"attachment,omitempty"`
+	RequestId     uint64                 `protobuf:"fixed64,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Outcome       *WireOutcome           `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2144,9 +2144,9 @@ func (x *Fate) GetKey() string {
 	return ""
 }
 
-func (x *Fate) GetAttachment() uint64 {
+func (x *Fate) GetRequestId() uint64 {
 	if x != nil {
-		return x.Attachment
+		return x.RequestId
 	}
 	return 0
 }
@@ -2474,12 +2474,11 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x03ADD\x10\x04\"\t\n" +
 	"\aChanged\"7\n" +
 	"\x04Tell\x12/\n" +
-	"\x05fates\x18\x01 \x03(\v2\x19.doubledutch.command.FateR\x05fates\"t\n" +
+	"\x05fates\x18\x01 \x03(\v2\x19.doubledutch.command.FateR\x05fates\"s\n" +
 	"\x04Fate\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1e\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
-	"attachment\x18\x02 \x01(\x06R\n" +
-	"attachment\x12:\n" +
+	"request_id\x18\x02 \x01(\x06R\trequestId\x12:\n" +
 	"\aoutcome\x18\x03 \x01(\v2 .doubledutch.command.WireOutcomeR\aoutcome\"\x06\n" +
 	"\x04Told\"V\n" +
 	"\x05Adopt\x12\x1d\n" +

@@ -15,8 +15,8 @@ import (
 
 // The table keeps the accesses, so that all nodes agree on them and a revocation counts at once. Package rights says what a right means.
 
-// MaxAccesses is how many there can be.
-const MaxAccesses = 1000
+// MaxAccessTokens is how many there can be.
+const MaxAccessTokens = 1000
 
 const (
 	maxAccessName = 100 // bytes
@@ -24,27 +24,27 @@ const (
 	maxAccessText = 1100
 )
 
-// Accesses say who may use the server, in the order of their names. The list and its elements are immutable: after a change there is a new
+// AccessTokens say who may use the server, in the order of their names. The list and its elements are immutable: after a change there is a new
 // pointer.
-type Accesses struct {
-	All []*command.Access
+type AccessTokens struct {
+	All []*command.AccessToken
 	// Changes counts the changes.
 	Changes uint64
 }
 
 // Seen identifies this list in a command that was made by looking at it.
-func (a *Accesses) Seen() uint64 { return a.Changes + 1 }
+func (a *AccessTokens) Seen() uint64 { return a.Changes + 1 }
 
 // changedSince reports whether there were changes that the author of a command has not seen.
-func (a *Accesses) changedSince(seen uint64) bool { return seen != 0 && seen != a.Seen() }
+func (a *AccessTokens) changedSince(seen uint64) bool { return seen != 0 && seen != a.Seen() }
 
 // find returns where an access of that name is, or would be.
-func (a *Accesses) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(a.All, name, func(a *command.Access, n string) int { return strings.Compare(a.GetName(), n) })
+func (a *AccessTokens) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(a.All, name, func(a *command.AccessToken, n string) int { return strings.Compare(a.GetName(), n) })
 }
 
-// CheckAccess returns what is wrong with an access, or nil.
-func CheckAccess(a *command.Access) error {
+// CheckAccessToken returns what is wrong with an access, or nil.
+func CheckAccessToken(a *command.AccessToken) error {
 	switch {
 	case a.GetName() == "" || len(a.GetName()) > maxAccessName:
 		return errors.New("the name of a token has 1 to " + strconv.Itoa(maxAccessName) + " bytes")
@@ -74,7 +74,7 @@ func CheckAccess(a *command.Access) error {
 }
 
 // checkProof checks that an access has exactly one proof: a secret, an issuer or a certificate.
-func checkProof(a *command.Access) error {
+func checkProof(a *command.AccessToken) error {
 	secret, issuer, certificate := len(a.GetSha256()) > 0, a.GetIssuer() != "", a.GetCertificate() != ""
 	switch {
 	case secret && !issuer && !certificate:
@@ -98,17 +98,17 @@ func checkProof(a *command.Access) error {
 	return errors.New("a token has either a secret, or an issuer, or a certificate")
 }
 
-func (t *Table) putAccess(p *command.PutAccess) Outcome {
-	a := p.GetAccess()
-	if err := CheckAccess(a); err != nil {
+func (t *Table) putAccess(p *command.PutAccessToken) Outcome {
+	a := p.GetAccessToken()
+	if err := CheckAccessToken(a); err != nil {
 		return invalid(err)
 	}
 	if t.access.changedSince(p.GetSeen()) {
 		return Outcome{Code: AccessChanged}
 	}
 	i, known := t.access.find(a.GetName())
-	if !known && len(t.access.All) >= MaxAccesses {
-		return invalid(errors.New("there are " + strconv.Itoa(MaxAccesses) + " tokens, which is as many as can be"))
+	if !known && len(t.access.All) >= MaxAccessTokens {
+		return invalid(errors.New("there are " + strconv.Itoa(MaxAccessTokens) + " tokens, which is as many as can be"))
 	}
 	all := slices.Clone(t.access.All)
 	if known {
@@ -116,11 +116,11 @@ func (t *Table) putAccess(p *command.PutAccess) Outcome {
 	} else {
 		all = slices.Insert(all, i, proto.CloneOf(a))
 	}
-	t.access = &Accesses{all, t.access.Changes + 1}
+	t.access = &AccessTokens{all, t.access.Changes + 1}
 	return Outcome{Code: Done}
 }
 
-func (t *Table) removeAccess(r *command.RemoveAccess) Outcome {
+func (t *Table) removeAccess(r *command.RemoveAccessToken) Outcome {
 	if t.access.changedSince(r.GetSeen()) {
 		return Outcome{Code: AccessChanged}
 	}
@@ -128,27 +128,27 @@ func (t *Table) removeAccess(r *command.RemoveAccess) Outcome {
 	if !known {
 		return Outcome{Code: NotHeld}
 	}
-	t.access = &Accesses{slices.Delete(slices.Clone(t.access.All), i, i+1), t.access.Changes + 1}
+	t.access = &AccessTokens{slices.Delete(slices.Clone(t.access.All), i, i+1), t.access.Changes + 1}
 	return Outcome{Code: Done}
 }
 
-// Access returns the accesses.
-func (t *Table) Access() *Accesses { return t.access }
+// AccessToken returns the accesses.
+func (t *Table) AccessToken() *AccessTokens { return t.access }
 
 // restoreAccess reads the accesses of a snapshot.
 func (r *restorer) restoreAccess(h *command.SnapshotHeader) error {
-	list := h.GetAccess()
+	list := h.GetAccessToken()
 	for i, a := range list {
-		if err := CheckAccess(a); err != nil {
+		if err := CheckAccessToken(a); err != nil {
 			return bad("%w", err)
 		}
 		if i > 0 && list[i-1].GetName() >= a.GetName() {
 			return bad("its tokens are out of order")
 		}
 	}
-	if len(list) > MaxAccesses {
+	if len(list) > MaxAccessTokens {
 		return bad("it has too many tokens")
 	}
-	r.table.access = &Accesses{list, h.GetAccessChanges()}
+	r.table.access = &AccessTokens{list, h.GetAccessChanges()}
 	return nil
 }

@@ -13,21 +13,21 @@ import (
 )
 
 func putAccess(name string, rights ...string) *command.Command {
-	return command.FromPutAccess(&command.PutAccess{Access: &command.Access{
+	return command.FromPutAccessToken(&command.PutAccessToken{AccessToken: &command.AccessToken{
 		Name: name, Sha256: bytes.Repeat([]byte{7}, 32), Sha1Twice: bytes.Repeat([]byte{7}, 20), Rights: rights, Expires: 9, Created: 5, By: "ann",
 	}})
 }
 
 func removeAccess(name string) *command.Command {
-	return command.FromRemoveAccess(&command.RemoveAccess{Name: name})
+	return command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name})
 }
 
 // accessCommands are for the golden log: chance does not bring them.
 func accessCommands() []*command.Command {
 	return []*command.Command{
 		putAccess("ci", "lock:web/*"), putAccess("ops", "admin"), putAccess("ci", "look:*"), removeAccess("ops"), removeAccess("ops"), putAccess("", "admin"),
-		command.FromPutAccess(&command.PutAccess{Access: putAccess("late", "admin").GetPutAccess().GetAccess(), Seen: 2}),
-		command.FromRemoveAccess(&command.RemoveAccess{Name: "ci", Seen: 4}),
+		command.FromPutAccessToken(&command.PutAccessToken{AccessToken: putAccess("late", "admin").GetPutAccessToken().GetAccessToken(), Seen: 2}),
+		command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "ci", Seen: 4}),
 	}
 }
 
@@ -36,14 +36,14 @@ func (m *model) accessCommand(c *command.Command) *Outcome {
 	if m.access == nil {
 		m.access = map[string]bool{}
 	}
-	if p := c.GetPutAccess(); p != nil {
-		if p.GetAccess().GetName() == "" {
+	if p := c.GetPutAccessToken(); p != nil {
+		if p.GetAccessToken().GetName() == "" {
 			return &mInvalid
 		}
-		m.access[p.GetAccess().GetName()] = true
+		m.access[p.GetAccessToken().GetName()] = true
 		return &Outcome{Code: Done}
 	}
-	if r := c.GetRemoveAccess(); r != nil {
+	if r := c.GetRemoveAccessToken(); r != nil {
 		if !m.access[r.GetName()] {
 			return &Outcome{Code: NotHeld}
 		}
@@ -64,7 +64,7 @@ func TestAccess(t *testing.T) {
 	if !slices.Equal(codes, []Code{Done, Done, Done, Done, NotHeld, Invalid, AccessChanged, AccessChanged}) {
 		t.Errorf("outcomes: %v", codes)
 	}
-	before := table.Access().All
+	before := table.AccessToken().All
 	snapshot, err := snapshotBytes(table, 10)
 	if err != nil {
 		t.Fatal(err)
@@ -73,42 +73,44 @@ func TestAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a := again.Access().All; len(a) != 1 || a[0].GetName() != "ci" || a[0].GetRights()[0] != "look:*" || again.Hash() != table.Hash() {
+	if a := again.AccessToken().All; len(a) != 1 || a[0].GetName() != "ci" || a[0].GetRights()[0] != "look:*" || again.Hash() != table.Hash() {
 		t.Errorf("after a snapshot: %v", a)
 	}
 	table.Apply(2, []*command.Command{removeAccess("ci")})
-	if len(before) != 1 || len(table.Access().All) != 0 {
+	if len(before) != 1 || len(table.AccessToken().All) != 0 {
 		t.Error("a list that was given out has changed, or the access is still there")
 	}
-	for i := range MaxAccesses + 1 {
+	for i := range MaxAccessTokens + 1 {
 		out, _ = table.Apply(3, []*command.Command{putAccess(strconv.Itoa(i), "admin")})
 	}
-	if out[0].Code != Invalid || len(table.Access().All) != MaxAccesses {
-		t.Errorf("%v with %d accesses", out[0].Code, len(table.Access().All))
+	if out[0].Code != Invalid || len(table.AccessToken().All) != MaxAccessTokens {
+		t.Errorf("%v with %d accesses", out[0].Code, len(table.AccessToken().All))
 	}
 }
 
 func TestCheckAccess(t *testing.T) {
-	good := func() *command.Access { return proto.CloneOf(putAccess("ci", "admin").GetPutAccess().GetAccess()) }
-	if err := CheckAccess(good()); err != nil {
+	good := func() *command.AccessToken {
+		return proto.CloneOf(putAccess("ci", "admin").GetPutAccessToken().GetAccessToken())
+	}
+	if err := CheckAccessToken(good()); err != nil {
 		t.Error(err)
 	}
-	for says, change := range map[string]func(a *command.Access){
-		"1 to 100 bytes":        func(a *command.Access) { a.Name = strings.Repeat("x", 101) },
-		"no blank":              func(a *command.Access) { a.Name = "a/b" },
-		"1 to 100 rights":       func(a *command.Access) { a.Rights = nil },
-		"either a secret":       func(a *command.Access) { a.Issuer = "https://issuer.example" },
-		"needs 1 to 100 claims": func(a *command.Access) { a.Sha256, a.Issuer = nil, "https://issuer.example" },
-		"1 to 100 values": func(a *command.Access) {
+	for says, change := range map[string]func(a *command.AccessToken){
+		"1 to 100 bytes":        func(a *command.AccessToken) { a.Name = strings.Repeat("x", 101) },
+		"no blank":              func(a *command.AccessToken) { a.Name = "a/b" },
+		"1 to 100 rights":       func(a *command.AccessToken) { a.Rights = nil },
+		"either a secret":       func(a *command.AccessToken) { a.Issuer = "https://issuer.example" },
+		"needs 1 to 100 claims": func(a *command.AccessToken) { a.Sha256, a.Issuer = nil, "https://issuer.example" },
+		"1 to 100 values": func(a *command.AccessToken) {
 			a.Sha256, a.Issuer, a.Claims = nil, "https://issuer.example", []*command.Claimed{{Name: "sub"}}
 		},
-		"malformed":         func(a *command.Access) { a.Sha256 = a.Sha256[1:] },
-		"control character": func(a *command.Access) { a.By = "\x1f" },
-		"longer than":       func(a *command.Access) { a.By = strings.Repeat("x", 1101) },
+		"malformed":         func(a *command.AccessToken) { a.Sha256 = a.Sha256[1:] },
+		"control character": func(a *command.AccessToken) { a.By = "\x1f" },
+		"longer than":       func(a *command.AccessToken) { a.By = strings.Repeat("x", 1101) },
 	} {
 		a := good()
 		change(a)
-		if err := CheckAccess(a); err == nil || !strings.Contains(err.Error(), says) {
+		if err := CheckAccessToken(a); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", says, err)
 		}
 	}

@@ -264,9 +264,9 @@ func benchQueue(b *testing.B, waiters int, inSessions, holding, asks bool) {
 		apply(Waiting, acquireCommand("wanted", benchKey(9_000_002), -1))
 		last = sessionAcquire(waiters, "db", key, -1)
 	}
-	last.GetAcquire().Attachment = 1
+	last.GetAcquire().RequestId = 1
 	join := []*command.Command{last}
-	leave := []*command.Command{command.FromAbandon(&command.Abandon{Key: key, Attachment: 1})}
+	leave := []*command.Command{command.FromAbandon(&command.Abandon{Key: key, RequestId: 1})}
 	b.ReportAllocs()
 	for b.Loop() {
 		if outs, _ := t.Apply(0, join); outs[0].Code != Waiting {

@@ -11,7 +11,7 @@ type asker interface {
 	GetKey() string
 	GetSession() string
 	GetRequest() uint64
-	GetAttachment() uint64
+	GetRequestId() uint64
 	GetTtl() int64
 	GetWait() int64
 	GetOwner() string
@@ -41,14 +41,14 @@ func (t *Table) noSession(id string) Outcome {
 func (t *Table) again(c *grant.Claim, a asker, refuse func() Outcome) Outcome {
 	switch {
 	case !c.Waiting():
-		t.delivered(c, a.GetAttachment())
+		t.delivered(c, a.GetRequestId())
 		return t.grantedOutcome(c)
 	case a.GetWait() == 0:
 		t.grants.Remove(c, grant.TimedOut, false)
 		return refuse()
-	case c.Attachment() != a.GetAttachment():
+	case c.RequestID() != a.GetRequestId():
 		t.emitClaim(c, EventSuperseded)
-		t.grants.Attach(c, a.GetAttachment())
+		t.grants.Attach(c, a.GetRequestId())
 	}
 	t.grants.Await(c, t.patience(a.GetWait()))
 	return t.waitingOutcome(c, t.position(c))
@@ -56,8 +56,8 @@ func (t *Table) again(c *grant.Claim, a asker, refuse func() Outcome) Outcome {
 
 // delivered records that the client knows of its hold c, since it has asked for it again. A request with the same attachment proves
 // nothing: it is the same request, sent twice by its gateway.
-func (t *Table) delivered(c *grant.Claim, attachment uint64) {
-	if c.Attachment() != attachment {
+func (t *Table) delivered(c *grant.Claim, requestID uint64) {
+	if c.RequestID() != requestID {
 		t.grants.Attach(c, 0)
 	}
 }
@@ -70,7 +70,7 @@ func (t *Table) fresh(r *grant.Request, key Key, a asker, claims int) (o Outcome
 	case t.grants.Session(a.GetKey()) != nil:
 		return Outcome{Code: KeyInUse}, true
 	}
-	r.Key, r.TTL, r.Attachment = key, time.Duration(a.GetTtl()), a.GetAttachment()
+	r.Key, r.TTL, r.RequestID = key, time.Duration(a.GetTtl()), a.GetRequestId()
 	r.Notes.Owner, r.Notes.Metadata = a.GetOwner(), a.GetMetadata()
 	if a.GetSession() == "" {
 		return o, false

@@ -232,7 +232,7 @@ func (m *model) canonical() string {
 	for _, c := range m.claims {
 		seq, _ := slices.BinarySearch(seqs, c.seq)
 		token, _ := slices.BinarySearch(tokens, c.token)
-		fmt.Fprintf(&b, "%s %v %d %d %d %d ", c.key[:2], c.held, c.mode, seq, token, c.attachment)
+		fmt.Fprintf(&b, "%s %v %d %d %d %d ", c.key[:2], c.held, c.mode, seq, token, c.requestID)
 		if c.held {
 			nth, _ := slices.BinarySearch(grants, uint64(c.nth))
 			fmt.Fprintf(&b, "%d %d;", rel(c.deadline), nth)

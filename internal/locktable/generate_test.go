@@ -190,7 +190,7 @@ func (g *generator) number() uint64 {
 func (g *generator) acquire() *command.Command {
 	a := &command.Acquire{
 		Name: pick(g.c, testLocks), Key: g.key(), Wait: pick(g.c, []int64{0, -1, -1, 2e9, 3e9, 5e9, 8e9}), Owner: g.text(),
-		Attachment: uint64(g.c.Intn(3)),
+		RequestId: uint64(g.c.Intn(3)),
 	}
 	if g.c.Intn(8) > 3 && (len(g.m.sessions) > 0 || g.c.Intn(8) == 0) {
 		a.Session, a.Request = g.session(), g.number()
@@ -356,11 +356,11 @@ func (g *generator) renew() *command.Command {
 }
 
 func (g *generator) abandon() *command.Command {
-	a := &command.Abandon{Key: g.key(), Attachment: uint64(g.c.Intn(3))}
+	a := &command.Abandon{Key: g.key(), RequestId: uint64(g.c.Intn(3))}
 	if c := g.claim(2); c != nil {
-		a.Key, a.Attachment = c.key, c.attachment
+		a.Key, a.RequestId = c.key, c.requestID
 		if g.c.Intn(4) == 0 {
-			a.Attachment++
+			a.RequestId++
 		}
 	}
 	return command.FromAbandon(a)

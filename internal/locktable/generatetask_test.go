@@ -39,7 +39,7 @@ func (g *generator) taskCommand() *command.Command {
 func (g *generator) claimTask() *command.Command {
 	a := &command.ClaimTask{
 		Name: pick(g.c, testTasks), Key: g.key(), Wait: pick(g.c, []int64{0, -1, -1, 2e9, 3e9, 5e9, 8e9}), Owner: g.text(),
-		Attachment: uint64(g.c.Intn(3)), Keep: pick(g.c, []int64{0, -1, 1e9, 2e9, 4e9}), MaxAttempts: uint32(g.c.Intn(4)),
+		RequestId: uint64(g.c.Intn(3)), Keep: pick(g.c, []int64{0, -1, 1e9, 2e9, 4e9}), MaxAttempts: uint32(g.c.Intn(4)),
 		RetryDelay: pick(g.c, []int64{0, 0, 1e9, 2e9}), AtMostOnce: g.c.Intn(4) == 0,
 	}
 	if g.c.Intn(8) > 3 && (len(g.m.sessions) > 0 || g.c.Intn(8) == 0) {

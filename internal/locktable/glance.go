@@ -2,9 +2,9 @@ package locktable
 
 import "time"
 
-// Glimpse is the state of a lock. It is for doors whose clients do not know the key of their hold, and prove in another way that it is
+// LockSummary is the state of a lock. It is for doors whose clients do not know the key of their hold, and prove in another way that it is
 // theirs. The key must reach nobody.
-type Glimpse struct {
+type LockSummary struct {
 	Holders      int
 	Waiters      int
 	BlockedUntil Time // 0: not blocked by a delay
@@ -18,8 +18,8 @@ type Glimpse struct {
 	Deadline        Time
 }
 
-// Glance returns the state of the lock with that name, or the zero Glimpse if the table does not know it. It allocates nothing.
-func (t *Table) Glance(name string) (g Glimpse) {
+// Summary returns the state of the lock with that name, or the zero Glimpse if the table does not know it. It allocates nothing.
+func (t *Table) Summary(name string) (g LockSummary) {
 	l := t.grants.Lock(name)
 	if l == nil {
 		return g

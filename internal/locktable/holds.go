@@ -76,10 +76,10 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		if c == nil {
 			return t.notHeld(r.GetKey())
 		}
-		unseen := r.GetAttachment() != 0 && c.Attachment() == r.GetAttachment()
+		unseen := r.GetRequestId() != 0 && c.RequestID() == r.GetRequestId()
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
 		if unseen {
-			t.grants.Attach(c, r.GetAttachment())
+			t.grants.Attach(c, r.GetRequestId())
 		}
 		return o
 	})
@@ -110,7 +110,7 @@ func (t *Table) renewHold(c *grant.Claim, ttl time.Duration) Outcome {
 func (t *Table) abandon(a *command.Abandon) Outcome {
 	c := t.claimOf("", a.GetKey())
 	switch {
-	case c == nil || a.GetAttachment() == 0 || c.Attachment() != a.GetAttachment():
+	case c == nil || a.GetRequestId() == 0 || c.RequestID() != a.GetRequestId():
 	case c.Waiting():
 		t.grants.Remove(c, grant.Cancelled, false)
 	default:

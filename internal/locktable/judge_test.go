@@ -362,7 +362,7 @@ func (j *judge) releasedBy(cmds []*command.Command, k Key, lock, session string,
 		r, e := c.GetRelease(), c.GetEndSession()
 		release = release || r != nil && r.GetKey() == key && (r.GetName() == lock || r.GetName() == "" || set > 0) ||
 			e != nil && (e.GetId() == key && session == "" || e.GetId() == session && session != "")
-		abandon = abandon || c.GetAbandon().GetKey() == key && c.GetAbandon().GetAttachment() != 0
+		abandon = abandon || c.GetAbandon().GetKey() == key && c.GetAbandon().GetRequestId() != 0
 	}
 	return release, abandon
 }

@@ -35,9 +35,9 @@ func (c *mClaim) shown() (Mode, uint32) {
 	return c.mode, c.slots
 }
 
-func (m *model) setAttachment(c *mClaim, n uint64) {
+func (m *model) setRequestID(c *mClaim, n uint64) {
 	for _, x := range c.all() {
-		x.attachment = n
+		x.requestID = n
 	}
 }
 

@@ -239,7 +239,7 @@ func (m *model) settleTask(s *command.SettleTask) Outcome {
 // --- telling ---
 
 func (m *model) taskEvent(kind EventKind, c *mClaim) {
-	e := Event{Kind: kind, Lock: c.lock[len(mTaskMark):], Attachment: c.attachment, Token: c.token, Owner: m.ownerOf(c), Metadata: c.meta}
+	e := Event{Kind: kind, Lock: c.lock[len(mTaskMark):], RequestID: c.requestID, Token: c.token, Owner: m.ownerOf(c), Metadata: c.meta}
 	e.Key, _ = ParseKey(c.key)
 	switch kind {
 	case EventTaskClaimed:

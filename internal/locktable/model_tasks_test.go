@@ -152,8 +152,8 @@ func (m *model) claimKey(a *command.ClaimTask) Outcome {
 	case c != nil && (c.lock != mTaskMark+a.GetName() || c.session != a.GetSession()):
 		return Outcome{Code: KeyInUse}
 	case c != nil && c.held:
-		if c.attachment != a.GetAttachment() { // else nobody has been told yet
-			c.attachment = 0
+		if c.requestID != a.GetRequestId() { // else nobody has been told yet
+			c.requestID = 0
 		}
 		return m.claimed(c)
 	case c != nil && a.GetWait() == 0:
@@ -162,10 +162,10 @@ func (m *model) claimKey(a *command.ClaimTask) Outcome {
 		m.look(c.lock)
 		return Outcome{Code: NotClaimable, Task: m.tellTask(a.GetName())}
 	case c != nil:
-		if c.attachment != a.GetAttachment() {
+		if c.requestID != a.GetRequestId() {
 			m.taskEvent(EventSuperseded, c)
 		}
-		m.attach(c, &command.Acquire{Attachment: a.GetAttachment(), Wait: a.GetWait()})
+		m.attach(c, &command.Acquire{RequestId: a.GetRequestId(), Wait: a.GetWait()})
 		return Outcome{Code: Waiting, Position: m.position(c), Task: m.tellTask(a.GetName())}
 	case x != nil && x.finisher == a.GetKey():
 		return Outcome{Code: NotClaimable, Task: m.tellTask(a.GetName())}
@@ -229,7 +229,7 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 		c.sessionOwner = s.owner
 	}
 	m.claims = append(m.claims, c)
-	m.attach(c, &command.Acquire{Attachment: a.GetAttachment(), Wait: a.GetWait()})
+	m.attach(c, &command.Acquire{RequestId: a.GetRequestId(), Wait: a.GetWait()})
 	if free {
 		m.beginAttempt(x, c)
 		return m.claimed(c)

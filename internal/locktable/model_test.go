@@ -52,7 +52,7 @@ type mClaim struct {
 	ttl, delay       time.Duration
 	deadline         Time // private hold
 	waitUntil, grace Time // waiter
-	attachment       uint64
+	requestID        uint64
 	pos              int                // waiter: orders the queue
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
 	enough           int                // of a place for a pool: how many of them it waits for; 0: all

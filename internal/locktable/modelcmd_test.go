@@ -191,8 +191,8 @@ func (m *model) again(c *mClaim, a *command.Acquire) Outcome {
 		return Outcome{Code: KeyInUse}
 	}
 	if c.held {
-		if c.attachment != a.GetAttachment() { // else nobody has been told yet
-			m.setAttachment(c, 0)
+		if c.requestID != a.GetRequestId() { // else nobody has been told yet
+			m.setRequestID(c, 0)
 		}
 		return m.granted(c)
 	}
@@ -202,7 +202,7 @@ func (m *model) again(c *mClaim, a *command.Acquire) Outcome {
 		m.look(c.locks()...)
 		return m.refusedAsHeld(a)
 	}
-	if c.attachment != a.GetAttachment() {
+	if c.requestID != a.GetRequestId() {
 		m.event(EventSuperseded, c)
 	}
 	m.attach(c, a)
@@ -210,7 +210,7 @@ func (m *model) again(c *mClaim, a *command.Acquire) Outcome {
 }
 
 func (m *model) attach(c *mClaim, a *command.Acquire) {
-	m.setAttachment(c, a.GetAttachment())
+	m.setRequestID(c, a.GetRequestId())
 	for _, x := range c.all() {
 		x.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
 		x.waitUntil = Never
@@ -358,7 +358,7 @@ func (m *model) renew(r *command.Renew) Outcome {
 }
 
 func (m *model) renewClaim(c *mClaim, ttl int64) Outcome {
-	m.setAttachment(c, 0) // its client knows of the hold
+	m.setRequestID(c, 0) // its client knows of the hold
 	var o Outcome
 	if s := m.session(c.session); s != nil {
 		o = m.renewLease(&s.ttl, &s.deadline, ttl)
@@ -387,7 +387,7 @@ func (m *model) renewSession(r *command.RenewSession) Outcome {
 		return m.renewLease(&s.ttl, &s.deadline, r.GetTtl())
 	}
 	if c := m.claim(r.GetId()); c != nil && c.session == "" && c.held {
-		m.setAttachment(c, 0)
+		m.setRequestID(c, 0)
 		o := m.renewLease(&c.ttl, &c.deadline, r.GetTtl())
 		o.Ask = m.askOfHold(c)
 		return o
@@ -407,7 +407,7 @@ func (m *model) endSessionCommand(e *command.EndSession) Outcome {
 
 func (m *model) abandon(a *command.Abandon) Outcome {
 	c := m.claim(a.GetKey())
-	if c == nil || a.GetAttachment() == 0 || c.attachment != a.GetAttachment() {
+	if c == nil || a.GetRequestId() == 0 || c.requestID != a.GetRequestId() {
 		return Outcome{Code: Done}
 	}
 	m.drop(c)

@@ -15,7 +15,7 @@ func (m *model) event(kind EventKind, c *mClaim) *Event {
 	key, _ := ParseKey(c.key)
 	e := Event{
 		Kind: kind, Lock: c.lock, Key: key, Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Owner: m.ownerTold(c), Metadata: c.meta,
-		Attachment: c.attachment, Set: len(c.group),
+		RequestID: c.requestID, Set: len(c.group),
 	}
 	switch kind {
 	case EventGranted:

@@ -47,7 +47,7 @@ func (m *model) Session(id Key, limit int) (SessionInfo, bool) {
 	claims = slices.DeleteFunc(claims, func(c *mClaim) bool { return c != c.all()[0] })
 	info.NumKeys = len(claims)
 	for _, c := range claims[:min(limit, len(claims))] {
-		k := KeyInfo{Lock: c.lock, Held: c.held, Token: c.token, Mode: c.mode, Slots: c.slots, Permits: c.allPermits(), Attachment: c.attachment}
+		k := KeyInfo{Lock: c.lock, Held: c.held, Token: c.token, Mode: c.mode, Slots: c.slots, Permits: c.allPermits(), RequestID: c.requestID}
 		if c.group != nil {
 			k.Names, k.Enough = c.locks(), c.enough
 		}

@@ -122,7 +122,7 @@ func (t observer) Ring(a grant.Alarm) {
 func (t *Table) emitClaim(c *grant.Claim, kind EventKind) *Event {
 	l := c.Lock()
 	t.events = append(t.events, Event{
-		Kind: kind, Lock: l.Name(), Key: c.Key(), Attachment: c.Primary().Attachment(), Mode: Mode(c.Mode()), Slots: l.Slots(),
+		Kind: kind, Lock: l.Name(), Key: c.Key(), RequestID: c.Primary().RequestID(), Mode: Mode(c.Mode()), Slots: l.Slots(),
 		Permits: permitsOf(c), Token: c.Token(), Owner: t.ownerShown(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.taskFor(c),
 	})
 	return &t.events[len(t.events)-1]

@@ -226,7 +226,7 @@ func (w *world) sameViews() error {
 
 func sameKey(a, b KeyInfo) bool {
 	return a.Lock == b.Lock && a.Held == b.Held && a.Token == b.Token && a.Mode == b.Mode && a.Slots == b.Slots && a.Permits == b.Permits &&
-		a.Position == b.Position && a.Attachment == b.Attachment && slices.Equal(a.Names, b.Names) &&
+		a.Position == b.Position && a.RequestID == b.RequestID && slices.Equal(a.Names, b.Names) &&
 		a.Expected == b.Expected && sameAsk(a.Ask, b.Ask)
 }
 

@@ -68,7 +68,7 @@ func tellHolder(w io.Writer, h *Holder) {
 }
 
 func tellEvent(w io.Writer, e *Event) {
-	_, _ = fmt.Fprintf(w, "event %d %q %s %d %d %d %d %q %q %d %d %d %d\n", e.Kind, e.Lock, e.Key.Reveal(), e.Attachment, e.Mode,
+	_, _ = fmt.Fprintf(w, "event %d %q %s %d %d %d %d %q %q %d %d %d %d\n", e.Kind, e.Lock, e.Key.Reveal(), e.RequestID, e.Mode,
 		e.Slots, e.Token, e.Owner, e.Metadata, e.TTL, e.Deadline, e.Waited, e.HeldFor)
 	tellHolder(w, e.Holder)
 }

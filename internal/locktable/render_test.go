@@ -154,7 +154,7 @@ func showEvent(e Event) string {
 	case EventBroken, EventHandedOver, EventAsked:
 		return showOrder(e)
 	case EventSuperseded:
-		return fmt.Sprintf("superseded %s via=%d\n", what, e.Attachment)
+		return fmt.Sprintf("superseded %s via=%d\n", what, e.RequestID)
 	case EventLimitSet:
 		return fmt.Sprintf("limit %s slots=%d%s\n", e.Lock, e.Slots, permits(e.Permits))
 	case EventLimitRemoved:

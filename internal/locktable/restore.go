@@ -228,7 +228,7 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 		return err
 	}
 	c := r.grants.Claim(l, grant.Mode(x.GetMode()), &grant.Request{
-		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), LockDelay: time.Duration(x.GetLockDelay()), Attachment: x.GetAttachment(),
+		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), LockDelay: time.Duration(x.GetLockDelay()), RequestID: x.GetRequestId(),
 		Notes: grant.Notes{Owner: x.GetOwner(), Metadata: x.GetMetadata(), More: keptWith(x)},
 	}, grant.Standing{
 		Token: x.GetToken(), Seq: x.GetSeq(), Since: Time(x.GetSince()), Deadline: Time(x.GetDeadline()), Until: waitUntil(x),

@@ -221,7 +221,7 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 		a := &command.Acquire{
 			Key: pad(word(0)), Name: word(1), Session: pad(p.take("session")), Ttl: p.seconds("ttl"), Wait: p.seconds("wait"),
 			Slots: uint32(p.number("slots")), Owner: p.take("owner"), Metadata: p.take("metadata"), LockDelay: p.seconds("lock-delay"),
-			Attachment: p.number("via"), Request: p.number("request"), Take: uint32(p.number("take")), Asked: p.seconds("asked"), Per: p.seconds("per"),
+			RequestId: p.number("via"), Request: p.number("request"), Take: uint32(p.number("take")), Asked: p.seconds("asked"), Per: p.seconds("per"),
 			Enough: uint32(p.number("enough")),
 		}
 		if word(2) == "shared" {
@@ -240,7 +240,7 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 			Key: pad(word(0)), Name: word(1), Ttl: p.seconds("ttl"), Session: pad(p.take("session")), Request: p.number("request"),
 		})
 	case "abandon":
-		return command.FromAbandon(&command.Abandon{Key: pad(word(0)), Attachment: p.number("via")})
+		return command.FromAbandon(&command.Abandon{Key: pad(word(0)), RequestId: p.number("via")})
 	case "poll":
 		var keys []string
 		for i := 0; word(i) != ""; i++ {

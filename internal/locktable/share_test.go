@@ -12,9 +12,9 @@ import (
 
 // shareCommands are for the golden log: chance brings no identities.
 func shareCommands() []*command.Command {
-	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccess().GetAccess())
+	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccessToken().GetAccessToken())
 	a.MaxLocks, a.MaxWaiting = 3, 1
-	cmds := []*command.Command{command.FromPutAccess(&command.PutAccess{Access: a})}
+	cmds := []*command.Command{command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})}
 	for _, x := range []struct {
 		lock, key, identity string
 		wait                int64

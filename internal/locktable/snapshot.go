@@ -89,7 +89,7 @@ func (t *Table) newSnapshot() *Snapshot {
 		table: t,
 		header: &command.SnapshotHeader{
 			Version: t.level, Now: int64(t.Now()), LastToken: t.grants.LastToken(), LastSeq: t.grants.LastSeq(), Settings: t.settings,
-			Calendar: t.calendar.records(), Access: t.access.All, AccessChanges: t.access.Changes,
+			Calendar: t.calendar.records(), AccessToken: t.access.All, AccessChanges: t.access.Changes,
 		},
 		tasks:         t.tasks.Copy(),
 		taskImages:    make(map[*grant.Lock]*command.TaskRecord),
@@ -348,7 +348,7 @@ func (t *Table) lockImage(l *grant.Lock) lockImage {
 	}
 	return lockImage{plain: command.PlainLock{
 		Name: l.Name(), Slots: l.Slots(), Key: c.Key(), Seq: c.Seq(), Token: c.Token(), Mode: Mode(c.Mode()), Since: int64(c.Since()),
-		TTL: int64(c.TTL()), Deadline: int64(c.Deadline()), Attachment: c.Attachment(),
+		TTL: int64(c.TTL()), Deadline: int64(c.Deadline()), RequestId: c.RequestID(),
 	}}
 }
 
@@ -390,7 +390,7 @@ func claimRecord(c *grant.Claim) *command.Claim {
 	if c.SetSize() > 0 {
 		r.Set, r.Enough = lockNames(c), uint32(c.Enough())
 	}
-	r.Ttl, r.LockDelay, r.Attachment = int64(c.TTL()), int64(c.LockDelay()), c.Attachment()
+	r.Ttl, r.LockDelay, r.RequestId = int64(c.TTL()), int64(c.LockDelay()), c.RequestID()
 	r.Owner, r.Metadata = c.Owner(), c.Metadata()
 	if !c.Waiting() {
 		r.Waited = int64(c.Waited())

@@ -21,7 +21,7 @@ type Table struct {
 	asks     map[*grant.Lock]*makeWay
 	past     pastHolds
 	calendar readings
-	access   *Accesses
+	access   *AccessTokens
 	shares   map[string]share               // by the name of a token
 	limited  btree.Map[string, *grant.Lock] // the locks that have a limit
 
@@ -43,7 +43,7 @@ func New(s *command.Settings) *Table {
 	if err := CheckSettings(s); err != nil {
 		panic("locktable: " + err.Error())
 	}
-	t := &Table{level: 1, settings: proto.CloneOf(s), access: &Accesses{}}
+	t := &Table{level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}}
 	t.grants = grant.New(observer{t})
 	return t
 }
@@ -139,10 +139,10 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 		return t.handOver(op.HandOver)
 	case *command.Command_Calendar:
 		return t.readCalendar(op.Calendar)
-	case *command.Command_PutAccess:
-		return t.putAccess(op.PutAccess)
-	case *command.Command_RemoveAccess:
-		return t.removeAccess(op.RemoveAccess)
+	case *command.Command_PutAccessToken:
+		return t.putAccess(op.PutAccessToken)
+	case *command.Command_RemoveAccessToken:
+		return t.removeAccess(op.RemoveAccessToken)
 	case *command.Command_PutLimit:
 		return t.putLimit(op.PutLimit)
 	case *command.Command_RemoveLimit:

@@ -300,13 +300,13 @@ type Event struct {
 	// The key concerned; never to be shown to anybody but its owner.
 	Key Key
 	// The attachment that counted for the key: whom of several that wait with it the event concerns.
-	Attachment uint64
-	Mode       Mode
-	Slots      uint32
-	Permits    Permits // of a semaphore
-	Token      uint64
-	Owner      string
-	Metadata   string
+	RequestID uint64
+	Mode      Mode
+	Slots     uint32
+	Permits   Permits // of a semaphore
+	Token     uint64
+	Owner     string
+	Metadata  string
 	// EventGranted, EventTaskClaimed: the session's lifetime and when it ends.
 	TTL      time.Duration
 	Deadline Time

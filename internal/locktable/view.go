@@ -64,7 +64,7 @@ type KeyInfo struct {
 	Since, Deadline Time
 	TTL             time.Duration
 	Position        int
-	Attachment      uint64
+	RequestID       uint64
 	// The key stands for a claim on the task Lock, or a place among those who wait for it.
 	Task bool
 	// Of a place: how long it may take yet; 0: not known. Of a hold: what its lock's holders are asked, or nil.
@@ -212,7 +212,7 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	if c.SetSize() > 0 {
 		i.Names, i.Enough = lockNames(c), c.Enough()
 	}
-	i.Attachment, i.Task = c.Attachment(), c.Lock().Manual()
+	i.RequestID, i.Task = c.RequestID(), c.Lock().Manual()
 	i.TTL, i.Deadline = c.Lease()
 	if c.Waiting() {
 		i.Deadline, i.Position = c.WaitUntil(), t.position(c)

@@ -35,7 +35,7 @@ func (a *acknowledged) raise(seen uint64) {
 // a change after that. Without a majority, no node can do anything for its clients, and the next leader sees to it.
 func (n *Node) SettleAccess(ctx context.Context) {
 	var seen uint64
-	if err := n.Read(ctx, func(t *locktable.Table, _ locktable.Time) { seen = t.Access().Seen() }); err != nil || !n.clustered() {
+	if err := n.Read(ctx, func(t *locktable.Table, _ locktable.Time) { seen = t.AccessToken().Seen() }); err != nil || !n.clustered() {
 		return
 	}
 	index := n.fsm.applied.Load()

@@ -20,11 +20,11 @@ import (
 // letIn changes who is let in, through n, and returns when the change may be acknowledged.
 func letIn(t *testing.T, n *Node, name string) {
 	t.Helper()
-	a := &command.Access{Name: name, Rights: []string{"admin"}, Sha256: make([]byte, sha256.Size), Sha1Twice: make([]byte, sha1.Size)}
-	out, err := n.Propose(t.Context(), command.FromPutAccess(&command.PutAccess{Access: a}))
+	a := &command.AccessToken{Name: name, Rights: []string{"admin"}, Sha256: make([]byte, sha256.Size), Sha1Twice: make([]byte, sha1.Size)}
+	out, err := n.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
 	for errors.Is(err, ErrNotYetSupported) { // the nodes have just begun, and do not know yet what the others know
 		time.Sleep(time.Second) // virtual
-		out, err = n.Propose(t.Context(), command.FromPutAccess(&command.PutAccess{Access: a}))
+		out, err = n.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
 	}
 	if err != nil || out.Code != locktable.Done {
 		t.Fatal(out, err)
@@ -41,7 +41,7 @@ func TestAccessCountsOnAllNodes(t *testing.T) {
 			start := time.Now()
 			letIn(t, through, string(rune('a'+i)))
 			for name, n := range c.nodes {
-				if known := len(n.Access().All); known != i+2 {
+				if known := len(n.AccessToken().All); known != i+2 {
 					t.Errorf("%s knows %d of %d", name, known, i+2)
 				}
 			}
@@ -98,7 +98,7 @@ func TestOutdatedNode(t *testing.T) {
 		if took := time.Since(start); took > accessPatience {
 			t.Errorf("it took %v", took)
 		}
-		if len(f.Access().All) != 1 {
+		if len(f.AccessToken().All) != 1 {
 			t.Fatal("the node knows what nobody has told it")
 		}
 		got := acquireLater(t.Context(), f, "b")
@@ -107,7 +107,7 @@ func TestOutdatedNode(t *testing.T) {
 		if a := receive(t, got); !errors.Is(a.err, ErrUnavailable) {
 			t.Errorf("code %d, error %v", a.out.Code, a.err)
 		}
-		if len(f.Access().All) != 2 {
+		if len(f.AccessToken().All) != 2 {
 			t.Error("the node does not know yet why")
 		}
 		mustAcquire(t, f, acquireCmd("db", "c", 0), locktable.Granted)

@@ -62,7 +62,7 @@ type fsm struct {
 	live         atomic.Bool   // false while old entries are replayed: their events are no news
 	level        atomic.Uint32 // the table's
 	grace        atomic.Int64  // how long a place lasts without its client, a time.Duration
-	access       atomic.Pointer[locktable.Accesses]
+	access       atomic.Pointer[locktable.AccessTokens]
 	newest       atomic.Int64 // the table's time, a locktable.Time
 	nextDeadline atomic.Int64 // locktable.Time, or math.MaxInt64
 	logBytes     atomic.Int64 // applied since the last snapshot
@@ -152,7 +152,7 @@ func (f *fsm) publish() {
 	f.newest.Store(int64(f.table.Now()))
 	f.level.Store(f.table.Level())
 	f.grace.Store(f.table.Settings().GetWaiterGrace())
-	if now := f.table.Access(); f.access.Load() != now {
+	if now := f.table.AccessToken(); f.access.Load() != now {
 		f.access.Store(now)
 	}
 	if at, ok := f.table.NextCheck(); ok {

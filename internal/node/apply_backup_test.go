@@ -82,7 +82,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("header %+v", h)
 	}
 	dir := filepath.Join(t.TempDir(), "data")
-	p, err := i.Plant(Planting{Dir: dir, Name: "n1"})
+	p, err := i.Bootstrap(Planting{Dir: dir, Name: "n1"})
 	if err != nil || p.Epoch != 1 || p.Name != "n1" || p.ClusterID == h.ClusterID {
 		t.Fatalf("%+v, %v", p, err)
 	}
@@ -116,7 +116,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("in the lost cluster: %v", err)
 	}
 	// A backup of it, restored, begins the epoch after.
-	if again, err := mustReadBackup(t, mustBackUp(t, n)).Plant(Planting{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
+	if again, err := mustReadBackup(t, mustBackUp(t, n)).Bootstrap(Planting{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
 		t.Errorf("epoch %d after the next restore, %v", again.Epoch, err)
 	}
 }
@@ -128,7 +128,7 @@ func TestRestoreRenews(t *testing.T) {
 	i := mustReadBackup(t, mustBackUp(t, lost))
 	i.table.Apply(i.table.Now().Add(25*time.Second), nil)
 	dir := filepath.Join(t.TempDir(), "data")
-	if _, err := i.Plant(Planting{Dir: dir}); err != nil {
+	if _, err := i.Bootstrap(Planting{Dir: dir}); err != nil {
 		t.Fatal(err)
 	}
 	back, err := ReadDir(dir, nil, "v")
@@ -143,11 +143,11 @@ func TestRestoreRenews(t *testing.T) {
 
 func TestRestoreWithAnEpoch(t *testing.T) {
 	data := mustBackUp(t, open(t, ""))
-	if p, err := mustReadBackup(t, data).Plant(Planting{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
+	if p, err := mustReadBackup(t, data).Bootstrap(Planting{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
 		t.Errorf("epoch %d, %v", p.Epoch, err)
 	}
 	dir := filepath.Join(t.TempDir(), "b")
-	if _, err := mustReadBackup(t, data).Plant(Planting{Dir: dir, Epoch: locktable.MaxEpoch + 1}); !errors.Is(err, locktable.ErrNoEpoch) {
+	if _, err := mustReadBackup(t, data).Bootstrap(Planting{Dir: dir, Epoch: locktable.MaxEpoch + 1}); !errors.Is(err, locktable.ErrNoEpoch) {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
@@ -160,7 +160,7 @@ func TestRestoredServerRestarts(t *testing.T) {
 	lost := open(t, "")
 	occupy(t, lost)
 	dir := filepath.Join(t.TempDir(), "data")
-	if _, err := mustReadBackup(t, mustBackUp(t, lost)).Plant(Planting{Dir: dir}); err != nil {
+	if _, err := mustReadBackup(t, mustBackUp(t, lost)).Bootstrap(Planting{Dir: dir}); err != nil {
 		t.Fatal(err)
 	}
 	var token uint64

@@ -56,14 +56,14 @@ func (i *Image) fits() bool {
 	return h == i.header
 }
 
-// ReadDir reads the data directory of a node that is stopped, and changes nothing in it. The errors are those of storage.Look, with storage.ErrNoData for a directory without a log, and
+// ReadDir reads the data directory of a node that is stopped, and changes nothing in it. The errors are those of storage.OpenReadOnly, with storage.ErrNoData for a directory without a log, and
 // those of a log that this version does not understand.
 //
 // All of the log counts. Its last entries may not have been committed when the node stopped; but they may have been, and
 // then somebody was told so. What was not committed was never told to anybody as done: to have it done is one of the two
 // ends that an unanswered request can have.
 func ReadDir(dir string, logger *slog.Logger, version string) (*Image, error) {
-	v, err := storage.Look(storage.Options{Dir: dir, Logger: logger})
+	v, err := storage.OpenReadOnly(storage.Options{Dir: dir, Logger: logger})
 	if err != nil {
 		return nil, err
 	}
@@ -173,29 +173,29 @@ type Planting struct {
 	Logger *slog.Logger // Default: discard.
 }
 
-// Planted tells what came of it.
-type Planted struct {
-	storage.Planted
+// BootstrapResult tells what came of it.
+type BootstrapResult struct {
+	storage.BootstrapResult
 	Epoch uint64 // of the tokens from now on
 }
 
 // plantedTerm is the term of the entry that the image of a new cluster counts as.
 const plantedTerm = 1
 
-// Plant makes a data directory that a node can be started on: the only voter of a new cluster, which goes on from the image
+// Bootstrap makes a data directory that a node can be started on: the only voter of a new cluster, which goes on from the image
 // with tokens of a new epoch and whole lifetimes. Cluster and node have new ids, so that no node of the old cluster is taken for a member: the
 // two have different logs from here on, and a vote or an entry of one must never count in the other. The image is used up.
 //
 // The error wraps storage.ErrHasData if the directory holds something already; it is untouched then. After any other error
 // nothing is left that a server would start on, unless what was written does not read back: the error says that then.
-func (i *Image) Plant(p Planting) (Planted, error) {
+func (i *Image) Bootstrap(p Planting) (BootstrapResult, error) {
 	epoch, err := i.table.BumpEpoch(p.Epoch)
 	if err != nil {
-		return Planted{}, err
+		return BootstrapResult{}, err
 	}
 	i.table.RenewAll()
 	o := storage.Options{Dir: p.Dir, Name: p.Name, Logger: p.Logger}
-	made, err := storage.Plant(o, storage.Seed{
+	made, err := storage.Bootstrap(o, storage.Seed{
 		Index: i.header.Index, Term: plantedTerm,
 		Configuration: func(name, nodeID string) raft.Configuration {
 			id := serverID(name, nodeID)
@@ -209,9 +209,9 @@ func (i *Image) Plant(p Planting) (Planted, error) {
 		},
 	})
 	if err != nil {
-		return Planted{}, err
+		return BootstrapResult{}, err
 	}
-	return Planted{Planted: made, Epoch: epoch}, i.compare(p.Dir)
+	return BootstrapResult{BootstrapResult: made, Epoch: epoch}, i.compare(p.Dir)
 }
 
 // compare reads back what was planted.

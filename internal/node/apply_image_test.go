@@ -111,7 +111,7 @@ func TestPlantRefusesAUsedDirectory(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := mustReadBackup(t, data).Plant(Planting{Dir: dir}); !errors.Is(err, storage.ErrHasData) {
+	if _, err := mustReadBackup(t, data).Bootstrap(Planting{Dir: dir}); !errors.Is(err, storage.ErrHasData) {
 		t.Errorf("%v", err)
 	}
 	if again := mustAcquire(t, open(t, dir), acquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {

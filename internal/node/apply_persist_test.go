@@ -42,7 +42,7 @@ func TestSnapshotBesideEntries(t *testing.T) {
 	name := func(i int) string { return fmt.Sprintf("lock-%06d", i) }
 	key := func(i int) string { return fmt.Sprintf("%032d", i) }
 	acquire := func(i int) *command.Command {
-		return command.FromAcquire(&command.Acquire{Name: name(i), Key: key(i), Ttl: int64(time.Hour), Attachment: uint64(i)})
+		return command.FromAcquire(&command.Acquire{Name: name(i), Key: key(i), Ttl: int64(time.Hour), RequestId: uint64(i)})
 	}
 	release := func(i int) *command.Command {
 		return command.FromRelease(&command.Release{Name: name(i), Key: key(i)})

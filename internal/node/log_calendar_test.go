@@ -190,9 +190,9 @@ func TestClaimOfASlot(t *testing.T) {
 func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
 	table := locktable.New(locktable.DefaultSettings())
 	apply := func(c *command.Command) { table.Apply(1, []*command.Command{c}) }
-	claim := func(task, key string, attachment uint64) {
+	claim := func(task, key string, requestID uint64) {
 		a := claimCmd(task, key, -1)
-		a.Attachment = attachment
+		a.RequestId = requestID
 		apply(command.FromClaimTask(a))
 	}
 	claim("done", "x", 1)
@@ -201,14 +201,14 @@ func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
 	claim("runs", "claimed", 3)
 	claim("runs", "waiting", 4)
 	a := acquireCmd("other", "elsewhere", time.Minute)
-	a.Attachment = 6
+	a.RequestId = 6
 	apply(command.FromAcquire(a))
 	w := newWaiters()
 	want := map[string]struct {
-		task       string
-		attachment uint64
-		code       locktable.Code
-		status     locktable.TaskStatus
+		task      string
+		requestID uint64
+		code      locktable.Code
+		status    locktable.TaskStatus
 	}{
 		"answered":  {"done", 2, locktable.NotClaimable, locktable.TaskDone},
 		"claimed":   {"runs", 3, locktable.Granted, locktable.TaskRunning},
@@ -220,7 +220,7 @@ func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
 	parked := map[string]*waiter{}
 	for name, x := range want {
 		key, _ := locktable.ParseKey(keyOf(name))
-		parked[name] = &waiter{key: key, attachment: x.attachment, task: x.task}
+		parked[name] = &waiter{key: key, requestID: x.requestID, task: x.task}
 		w.park(parked[name])
 		w.queued(parked[name], 1, func(f func(*locktable.Table)) { f(table) })
 	}
@@ -247,10 +247,10 @@ func TestClaimThatEndsInItsEntry(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	for status, told := range map[locktable.TaskStatus]bool{locktable.TaskDone: true, locktable.TaskRunning: false} {
 		w := newWaiters()
-		p := &waiter{key: key, attachment: 7, task: "t"}
+		p := &waiter{key: key, requestID: 7, task: "t"}
 		w.park(p)
 		w.deliver(5, []locktable.Event{{
-			Kind: locktable.EventTaskAnswered, Lock: "t", Key: key, Attachment: 7, Task: &locktable.TaskInfo{Name: "t", Status: status},
+			Kind: locktable.EventTaskAnswered, Lock: "t", Key: key, RequestID: 7, Task: &locktable.TaskInfo{Name: "t", Status: status},
 		}})
 		w.queued(p, 5, func(func(*locktable.Table)) {})
 		if got := len(p.ended) > 0; got != told {

@@ -143,7 +143,7 @@ func isRepeatable(c *command.Command) bool {
 	case *command.Command_HandOver:
 		return op.HandOver.GetRequest() != 0
 	case *command.Command_EndSession, *command.Command_ForgetTask, *command.Command_SettleTask, *command.Command_Break,
-		*command.Command_RemoveAccess:
+		*command.Command_RemoveAccessToken:
 		return false
 	}
 	return true

@@ -219,8 +219,8 @@ func (n *Node) ReadStale(f func(t *locktable.Table, index uint64, age time.Durat
 	})
 }
 
-// Access returns who is let in, as of the newest entry that was applied here, or nil before the node is open.
-func (n *Node) Access() *locktable.Accesses {
+// AccessToken returns who is let in, as of the newest entry that was applied here, or nil before the node is open.
+func (n *Node) AccessToken() *locktable.AccessTokens {
 	if !n.open.Load() {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // Three durable nodes over real sockets with mutual TLS: they form, answer for each other, lose their leader, and take it
@@ -19,7 +19,7 @@ func TestClusterOverTLS(t *testing.T) {
 	if err := peer.MakeCA(certs); err != nil {
 		t.Fatal(err)
 	}
-	at := rig.FreeAddresses(3)
+	at := harness.FreeAddresses(3)
 	members := map[string]string{"n1": at[0], "n2": at[1], "n3": at[2]}
 	dirs := map[string]string{"n1": t.TempDir(), "n2": t.TempDir(), "n3": t.TempDir()}
 	files := map[string]*peer.TLSFiles{}
@@ -100,7 +100,7 @@ func TestSingleServerGrows(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	addr := rig.FreeAddresses(1)[0]
+	addr := harness.FreeAddresses(1)[0]
 	start := func(c Config, addr, name, join string) *Node {
 		t.Helper()
 		c.Cluster = &Cluster{Name: name, Join: join, Listen: ListenPeer(peer.Config{Listen: addr})}
@@ -115,8 +115,8 @@ func TestSingleServerGrows(t *testing.T) {
 		return n
 	}
 	first := start(Config{Dir: dir}, addr, "", "")
-	second := start(Config{Dir: t.TempDir()}, rig.FreeAddresses(1)[0], "n2", addr)
-	third := start(Config{Dir: t.TempDir()}, rig.FreeAddresses(1)[0], "n3", addr)
+	second := start(Config{Dir: t.TempDir()}, harness.FreeAddresses(1)[0], "n2", addr)
+	third := start(Config{Dir: t.TempDir()}, harness.FreeAddresses(1)[0], "n3", addr)
 	for _, n := range []*Node{first, second, third} {
 		if again := mustAcquire(t, n, acquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
 			t.Errorf("token %d, was %d", again.Token, held.Token)
@@ -133,7 +133,7 @@ func TestSingleServerGrows(t *testing.T) {
 
 // During an upgrade, nodes that know no plain entries get them as before; the others do not wait for them.
 func TestEntriesBetweenVersions(t *testing.T) {
-	at := rig.FreeAddresses(3)
+	at := harness.FreeAddresses(3)
 	members := map[string]string{"n1": at[0], "n2": at[1], "n3": at[2]}
 	nodes := map[string]*Node{}
 	var mu sync.Mutex // guards nodes

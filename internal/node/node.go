@@ -141,19 +141,19 @@ type Node struct {
 	snapshots  turn        // held while one is taken, and while one of the leader is installed
 	backingUp  atomic.Bool // a backup is being read
 
-	attachments atomic.Uint64 // the last one given out
-	stopping    chan struct{} // closed: parked clients go
-	stop        chan struct{} // closed: the goroutines end
-	stopOnce    sync.Once
-	closeOnce   sync.Once
-	closeErr    error
-	done        sync.WaitGroup
+	requestIDs atomic.Uint64 // the last one given out
+	stopping   chan struct{} // closed: parked clients go
+	stop       chan struct{} // closed: the goroutines end
+	stopOnce   sync.Once
+	closeOnce  sync.Once
+	closeErr   error
+	done       sync.WaitGroup
 }
 
 // Open returns a node that serves; see Node.Open.
 func Open(ctx context.Context, c Config) (*Node, error) {
 	n := New(c)
-	if err := n.Open(ctx, func(*locktable.Accesses) error { return nil }); err != nil {
+	if err := n.Open(ctx, func(*locktable.AccessTokens) error { return nil }); err != nil {
 		return nil, err
 	}
 	return n, nil
@@ -169,7 +169,7 @@ func New(c Config) *Node {
 		membership: make(turn, 1), snapshots: make(turn, 1), confirming: confirmRounds{turn: make(turn, 1)},
 		stopping: make(chan struct{}), stop: make(chan struct{}), age: newDataAge(),
 	}
-	n.attachments.Store(rand.Uint64())
+	n.requestIDs.Store(rand.Uint64())
 	n.results.begin = n.tellResults
 	n.Answer(accessTopic, n.hearAccess)
 	n.fsm = newFSM(c, n.waiters, n.results, n.stop)
@@ -181,7 +181,7 @@ func New(c Config) *Node {
 // before. In a new cluster that takes until the others are there. The error says in one sentence what an operator can do about it, where it
 // comes from the data directory or from the other nodes. Before the first client is answered, mayServe is asked, which learns who is let in.
 // If ctx is cancelled first, the error is context.Canceled, joined with what went wrong on the way down.
-func (n *Node) Open(ctx context.Context, mayServe func(*locktable.Accesses) error) error {
+func (n *Node) Open(ctx context.Context, mayServe func(*locktable.AccessTokens) error) error {
 	if err := n.openStore(); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func TestNobodyIsAnsweredTooEarly(t *testing.T) {
 	for _, verdict := range []error{nil, refused} {
 		n := New(Config{})
 		asked := false
-		err := n.Open(t.Context(), func(known *locktable.Accesses) error {
+		err := n.Open(t.Context(), func(known *locktable.AccessTokens) error {
 			asked = true
 			if known == nil {
 				t.Error("who is let in is not known yet")
@@ -35,7 +35,7 @@ func TestNobodyIsAnsweredTooEarly(t *testing.T) {
 			checkClosed(t, n)
 			continue
 		}
-		if _, err := n.Propose(t.Context(), command.FromPoll(&command.Poll{})); err != nil || n.Access() == nil || !n.Status().Ready {
+		if _, err := n.Propose(t.Context(), command.FromPoll(&command.Poll{})); err != nil || n.AccessToken() == nil || !n.Status().Ready {
 			t.Errorf("once it is open: %v, %+v", err, n.Status())
 		}
 		if err := n.Close(); err != nil {
@@ -58,7 +58,7 @@ func checkClosed(t *testing.T, n *Node) {
 			t.Errorf("request %d ended with %v", i, err)
 		}
 	}
-	if n.Access() != nil || n.Members(t.Context()) != nil || n.Status().Ready {
+	if n.AccessToken() != nil || n.Members(t.Context()) != nil || n.Status().Ready {
 		t.Errorf("it tells who is let in, who its members are, or that it is ready: %+v", n.Status())
 	}
 }

@@ -22,7 +22,7 @@ const (
 type Queued interface {
 	GetKey() string
 	GetWait() int64
-	GetAttachment() uint64
+	GetRequestId() uint64
 }
 
 // asQueued returns what c says of waiting, or nil if it can get no place.
@@ -49,9 +49,9 @@ func (n *Node) Acquire(ctx context.Context, a Queued, p Policy) (out locktable.O
 	var ttl *int64
 	switch a := a.(type) {
 	case *command.Acquire:
-		a.Attachment, c, ttl = n.newAttachment(), command.FromAcquire(a), &a.Ttl
+		a.RequestId, c, ttl = n.newRequestID(), command.FromAcquire(a), &a.Ttl
 	case *command.ClaimTask:
-		a.Attachment, c, ttl = n.newAttachment(), command.FromClaimTask(a), &a.Ttl
+		a.RequestId, c, ttl = n.newRequestID(), command.FromClaimTask(a), &a.Ttl
 	}
 	if a.GetWait() != 0 {
 		p.ttl, *ttl = time.Duration(*ttl), min(*ttl, int64(unheardTTL))
@@ -84,8 +84,8 @@ func (n *Node) wait(ctx context.Context, c *command.Command, a Queued, how *Poli
 		how.Placed()
 	}
 	n.waiters.queued(p, p.placed.Now, n.fsm.view)
-	if how.Postpones && n.isCrowded() {
-		return &Postponed{node: n, ctx: ctx, request: p}
+	if how.Parks && n.isCrowded() {
+		return &Parked{node: n, ctx: ctx, request: p}
 	}
 	return n.endWait(ctx, p, out)
 }
@@ -120,7 +120,7 @@ func (n *Node) endWait(ctx context.Context, p *waiter, out *locktable.Outcome) e
 func (n *Node) place(ctx context.Context, c *command.Command, a Queued, how *Policy, key locktable.Key, out *locktable.Outcome) (p *waiter, err error) {
 	asked := time.Now()
 	park := func() {
-		p = &waiter{key: key, attachment: a.GetAttachment(), task: c.GetClaimTask().GetName(), a: a, policy: *how, asked: asked, kept: asked}
+		p = &waiter{key: key, requestID: a.GetRequestId(), task: c.GetClaimTask().GetName(), a: a, policy: *how, asked: asked, kept: asked}
 		p.polled = p.stay() < 0 || p.stay() > n.grace()/2
 		n.waiters.park(p)
 	}
@@ -186,9 +186,9 @@ func (n *Node) isCutOff() bool {
 	return n.clustered() && n.fsm.sinceApplied() > leaderPatience
 }
 
-func (n *Node) newAttachment() uint64 {
+func (n *Node) newRequestID() uint64 {
 	for {
-		if a := n.attachments.Add(1); a != 0 {
+		if a := n.requestIDs.Add(1); a != 0 {
 			return a
 		}
 	}

@@ -200,9 +200,9 @@ func TestWhenASnapshotIsWanted(t *testing.T) {
 // After a snapshot was installed there are no events: whoever has a place is told what the new table says of it.
 func TestParkedClientsLearnFromASnapshot(t *testing.T) {
 	table := locktable.New(locktable.DefaultSettings())
-	acquire := func(lock, key string, attachment uint64) {
+	acquire := func(lock, key string, requestID uint64) {
 		a := acquireCmd(lock, key, time.Minute)
-		a.Attachment = attachment
+		a.RequestId = requestID
 		table.Apply(1, []*command.Command{command.FromAcquire(a)})
 	}
 	acquire("a", "granted", 1)
@@ -219,11 +219,11 @@ func TestParkedClientsLearnFromASnapshot(t *testing.T) {
 		"superseded": locktable.Cancelled, "overtaken": locktable.Cancelled, "confirmed": locktable.Granted,
 	}
 	parked := map[string]*waiter{}
-	for name, attachment := range map[string]uint64{
+	for name, requestID := range map[string]uint64{
 		"granted": 1, "waiting": 3, "lost": 4, "early": 5, "late": 6, "superseded": 8, "overtaken": 10, "confirmed": 12,
 	} {
 		key, _ := locktable.ParseKey(keyOf(name))
-		parked[name] = &waiter{key: key, attachment: attachment}
+		parked[name] = &waiter{key: key, requestID: requestID}
 		w.park(parked[name])
 	}
 	for _, name := range []string{"granted", "waiting", "lost", "superseded", "overtaken", "confirmed"} {
@@ -250,7 +250,7 @@ func TestInstallingASnapshotTellsParkedClients(t *testing.T) {
 	c := Config{}.withDefaults()
 	leads := newFSM(c, newWaiters(), newRemoteResults(), nil)
 	a := acquireCmd("a", "k", time.Minute)
-	a.Attachment = 1
+	a.RequestId = 1
 	leads.table.Apply(1, []*command.Command{command.FromAcquire(a)})
 	snap, err := leads.Snapshot()
 	if err != nil {
@@ -263,7 +263,7 @@ func TestInstallingASnapshotTellsParkedClients(t *testing.T) {
 	snap.Release()
 	follows := newFSM(c, newWaiters(), newRemoteResults(), nil)
 	key, _ := locktable.ParseKey(keyOf("k"))
-	parked := &waiter{key: key, attachment: 1}
+	parked := &waiter{key: key, requestID: 1}
 	follows.waiters.park(parked)
 	follows.waiters.queued(parked, 1, follows.view)
 	if err := follows.Restore(io.NopCloser(&sink.data)); err != nil {

@@ -35,13 +35,13 @@ func newRemoteResults() *remoteResults {
 // expect remembers that the acquire c of a client of that node may come to wait. It is called before c is proposed.
 func (f *remoteResults) expect(node string, c *command.Command) {
 	a := asQueued(c)
-	if a == nil || a.GetWait() == 0 || a.GetAttachment() == 0 {
+	if a == nil || a.GetWait() == 0 || a.GetRequestId() == 0 {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.parked) < maxRemembered {
-		f.parked[a.GetAttachment()] = node
+		f.parked[a.GetRequestId()] = node
 	}
 }
 
@@ -50,7 +50,7 @@ func (f *remoteResults) settled(c *command.Command, o *command.WireOutcome) {
 	if a := asQueued(c); a != nil && a.GetWait() != 0 && locktable.Code(o.GetCode()) != locktable.Waiting {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.parked, a.GetAttachment())
+		delete(f.parked, a.GetRequestId())
 	}
 }
 
@@ -74,14 +74,14 @@ func (f *remoteResults) add(now locktable.Time, events []locktable.Event) {
 		if !endsWait(e.Kind) {
 			continue
 		}
-		node, ok := f.parked[e.Attachment]
+		node, ok := f.parked[e.RequestID]
 		if !ok {
 			continue
 		}
-		delete(f.parked, e.Attachment)
+		delete(f.parked, e.RequestID)
 		o := outcome(now, events[i:])
 		waits, busy := f.outbox[node]
-		f.outbox[node] = append(waits, &command.Fate{Key: e.Key.Reveal(), Attachment: e.Attachment, Outcome: toWire(&o)})
+		f.outbox[node] = append(waits, &command.Fate{Key: e.Key.Reveal(), RequestId: e.RequestID, Outcome: toWire(&o)})
 		if !busy {
 			f.begin(node)
 		}
@@ -131,7 +131,7 @@ func (n *Node) sendResults(node string, results []*command.Fate) {
 func (n *Node) answerTell(t *command.Tell) *command.PeerResponse {
 	for _, f := range t.GetFates() {
 		if key, ok := locktable.ParseKey(f.GetKey()); ok {
-			n.waiters.deliverTo(key, f.GetAttachment(), fromWire(f.GetOutcome()))
+			n.waiters.deliverTo(key, f.GetRequestId(), fromWire(f.GetOutcome()))
 		}
 	}
 	return &command.PeerResponse{Op: &command.PeerResponse_Tell{Tell: &command.Told{}}}

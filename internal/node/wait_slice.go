@@ -13,7 +13,7 @@ type Policy struct {
 	// The client does not know the key yet, so that nothing may be left behind under it when the client is not told.
 	NewKey bool
 	// Instead of waiting, Acquire may return a *Postponed. Then the wait goes on when the caller wants, in any goroutine.
-	Postpones bool
+	Parks bool
 	// When the request has waited for so long without an end, its outcome is Waiting, as the place stands then: Now is the present,
 	// Deadline how long the place stays at least without another request, and Holder.Waiters is the length of the queue. The client
 	// comes back for the rest of its wait. Until then the place stays, and so does a grant that comes meanwhile; of a client that does

@@ -314,7 +314,7 @@ func TestLaterSliceHasThePlace(t *testing.T) {
 		}
 		unanswered(t, newer)
 		late := acquireCmd("db", "k", time.Minute)
-		late.Attachment = n.newAttachment()
+		late.RequestId = n.newRequestID()
 		mustPropose(t, n, command.FromAcquire(late), locktable.Waiting)
 		mustRelease(t, n, "db", "h")
 		if a := receive(t, newer); a.err != nil || a.out.Code != locktable.Waiting {
@@ -508,7 +508,7 @@ func sliceForEver(t *testing.T, n *Node, key string) <-chan answer {
 func TestGrantGoesBeforeTheEndOfASlice(t *testing.T) {
 	n := open(t, "")
 	key, _ := locktable.ParseKey(keyOf("k"))
-	p := &waiter{key: key, attachment: 1, a: acquireCmd("db", "k", time.Minute), placed: locktable.Outcome{Code: locktable.Waiting}}
+	p := &waiter{key: key, requestID: 1, a: acquireCmd("db", "k", time.Minute), placed: locktable.Outcome{Code: locktable.Waiting}}
 	n.waiters.queued(p, 1, n.fsm.view)
 	p.resolve(locktable.Outcome{Code: locktable.Granted})
 	var o locktable.Outcome

@@ -43,10 +43,10 @@ type uncollected struct {
 // departure is the newest request of a key that left through this node, and until when its client may come back: by the cluster's
 // clock, which stands still while nobody leads and nobody can come back, and by this node's, since its table may lag behind.
 type departure struct {
-	attachment uint64
-	until      locktable.Time
-	here       time.Time
-	hungUp     bool // it has ended its connection: its place ends as well, and a grant that has just come is no reason to wait
+	requestID uint64
+	until     locktable.Time
+	here      time.Time
+	hungUp    bool // it has ended its connection: its place ends as well, and a grant that has just come is no reason to wait
 }
 
 // add begins the time in which a client may come back, if it has not left by a later request.
@@ -56,7 +56,7 @@ func (u *uncollected) add(key locktable.Key, d departure) {
 	if u.byKey == nil {
 		u.byKey = make(map[locktable.Key]departure)
 	}
-	if d.attachment >= u.byKey[key].attachment {
+	if d.requestID >= u.byKey[key].requestID {
 		u.byKey[key] = d
 	}
 }
@@ -86,13 +86,13 @@ func (u *uncollected) over(t *locktable.Table, due map[locktable.Key]departure, 
 			continue // it has been there again, and left later
 		}
 		i, known := t.Key(key)
-		unasked := known && (i.Held || d.hungUp) && i.Attachment == d.attachment
+		unasked := known && (i.Held || d.hungUp) && i.RequestID == d.requestID
 		if unasked && !d.hungUp && i.Since.Add(grace) > t.Now() {
 			continue
 		}
 		delete(u.byKey, key)
 		if unasked {
-			out[key] = d.attachment
+			out[key] = d.requestID
 		}
 	}
 	return out
@@ -105,7 +105,7 @@ func (n *Node) Abandon(a Queued, p Policy) {
 	if p.ComesBack() {
 		n.abandonLater(a, true)
 	} else {
-		n.abandon(a.GetKey(), a.GetAttachment())
+		n.abandon(a.GetKey(), a.GetRequestId())
 	}
 }
 
@@ -117,7 +117,7 @@ func (n *Node) abandonLater(a Queued, hungUp bool) {
 		after = min(after, hungUpGrace)
 	}
 	if key, ok := locktable.ParseKey(a.GetKey()); ok {
-		n.uncollected.add(key, departure{a.GetAttachment(), n.fsm.now().Add(after), time.Now().Add(after), hungUp})
+		n.uncollected.add(key, departure{a.GetRequestId(), n.fsm.now().Add(after), time.Now().Add(after), hungUp})
 	}
 }
 
@@ -126,10 +126,10 @@ func (n *Node) heard(ctx context.Context, a Queued, p *Policy, out *locktable.Ou
 	if err != nil || out.Code != locktable.Granted || out.TTL != unheardTTL || p.ttl <= unheardTTL {
 		return err
 	}
-	longer := &command.Renew{Key: a.GetKey(), Ttl: int64(p.ttl), Attachment: a.GetAttachment()}
+	longer := &command.Renew{Key: a.GetKey(), Ttl: int64(p.ttl), RequestId: a.GetRequestId()}
 	renewed, err := n.propose(ctx, command.FromRenew(longer))
 	if errors.Is(err, ErrNotYetSupported) {
-		longer.Attachment = 0
+		longer.RequestId = 0
 		renewed, err = n.propose(ctx, command.FromRenew(longer))
 	}
 	if err != nil || renewed.Code != locktable.Renewed {
@@ -150,13 +150,13 @@ func (n *Node) abandonUncollected() {
 	var left map[locktable.Key]uint64
 	grace := n.grace()
 	n.fsm.view(func(t *locktable.Table) { left = n.uncollected.over(t, due, grace) })
-	for key, attachment := range left {
-		n.abandon(key.Reveal(), attachment)
+	for key, requestID := range left {
+		n.abandon(key.Reveal(), requestID)
 	}
 }
 
-func (n *Node) abandon(key string, attachment uint64) {
-	c := command.FromAbandon(&command.Abandon{Key: key, Attachment: attachment})
+func (n *Node) abandon(key string, requestID uint64) {
+	c := command.FromAbandon(&command.Abandon{Key: key, RequestId: requestID})
 	if p := n.unlogged(); p != nil {
 		_ = p.applyOne(c, new(locktable.Outcome), nil) // fails when the server stops, and with it all holds
 		return

@@ -33,7 +33,7 @@ type waiter struct {
 
 	key locktable.Key
 	// Of several that wait with one key, the events of an attachment concern only its own.
-	attachment uint64
+	requestID uint64
 	// The task that it waits for; "": it waits for a lock.
 	task string
 	// Its wait, or that of one after it, outlasts the grace, so that its place, if it has one, has to be polled for.
@@ -95,7 +95,7 @@ func (w *waiters) deliver(now locktable.Time, events []locktable.Event) {
 	for i := 0; i < len(events); i++ {
 		e := &events[i]
 		if endsWait(e.Kind) {
-			w.deliverLocked(e.Key, e.Attachment, outcome(now, events[i:]))
+			w.deliverLocked(e.Key, e.RequestID, outcome(now, events[i:]))
 		}
 		if e.Kind == locktable.EventGranted && e.Set > 1 {
 			i += e.Set - 1 // the other locks of the set were told with it
@@ -104,15 +104,15 @@ func (w *waiters) deliver(now locktable.Time, events []locktable.Event) {
 }
 
 // deliverTo wakes the client that waits with key over the connection that attachment names.
-func (w *waiters) deliverTo(key locktable.Key, attachment uint64, o locktable.Outcome) {
+func (w *waiters) deliverTo(key locktable.Key, requestID uint64, o locktable.Outcome) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.deliverLocked(key, attachment, o)
+	w.deliverLocked(key, requestID, o)
 }
 
-func (w *waiters) deliverLocked(key locktable.Key, attachment uint64, o locktable.Outcome) {
+func (w *waiters) deliverLocked(key locktable.Key, requestID uint64, o locktable.Outcome) {
 	for p := w.byKey[key]; p != nil; p = p.next {
-		if p.attachment == attachment && !p.isOld(o) {
+		if p.requestID == requestID && !p.isOld(o) {
 			p.resolve(o)
 		}
 	}
@@ -177,9 +177,9 @@ func (p *waiter) resolveBy(t *locktable.Table) {
 		return
 	}
 	i, known := p.in(t)
-	mine := i.Attachment == p.attachment
+	mine := i.RequestID == p.requestID
 	switch {
-	case known && i.Held && (mine || i.Attachment == 0):
+	case known && i.Held && (mine || i.RequestID == 0):
 		p.resolve(locktable.Outcome{
 			Code: locktable.Granted, Mode: i.Mode, Slots: i.Slots, Permits: i.Permits, Token: i.Token, TTL: i.TTL, Deadline: i.Deadline, Now: t.Now(),
 			Task: p.taskIn(t), Locks: locktable.JoinNames(append([]string{i.Lock}, i.Names[min(1, len(i.Names)):]...)),

@@ -12,13 +12,13 @@ func TestGrantBehindTheEndOfAnEarlierPlace(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	for _, swapped := range []bool{false, true} {
 		w := newWaiters()
-		p := &waiter{key: key, attachment: 7}
+		p := &waiter{key: key, requestID: 7}
 		w.park(p)
-		ends := func() { w.deliver(5, []locktable.Event{{Kind: locktable.EventTimedOut, Key: key, Attachment: 7}}) }
+		ends := func() { w.deliver(5, []locktable.Event{{Kind: locktable.EventTimedOut, Key: key, RequestID: 7}}) }
 		if !swapped {
 			ends()
 		}
-		w.deliver(7, []locktable.Event{{Kind: locktable.EventGranted, Key: key, Attachment: 7, Token: 3}})
+		w.deliver(7, []locktable.Event{{Kind: locktable.EventGranted, Key: key, RequestID: 7, Token: 3}})
 		if swapped { // by the leader first, and then by the log
 			ends()
 		}
@@ -40,7 +40,7 @@ func TestGrantBehindTheEndOfAnEarlierPlace(t *testing.T) {
 func TestEndOfAnEarlierPlaceIsNoNews(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	ends := func(kind locktable.EventKind) []locktable.Event {
-		return []locktable.Event{{Kind: kind, Key: key, Attachment: 7}}
+		return []locktable.Event{{Kind: kind, Key: key, RequestID: 7}}
 	}
 	nobody := func(func(*locktable.Table)) { t.Error("the table was looked at") }
 	for _, tt := range []struct {
@@ -58,7 +58,7 @@ func TestEndOfAnEarlierPlaceIsNoNews(t *testing.T) {
 		{locktable.EventTimedOut, 7, false, true},
 	} {
 		w := newWaiters()
-		p := &waiter{key: key, attachment: 7}
+		p := &waiter{key: key, requestID: 7}
 		w.park(p)
 		if tt.before {
 			w.deliver(tt.at, ends(tt.kind))
@@ -77,10 +77,10 @@ func TestEndOfAnEarlierPlaceIsNoNews(t *testing.T) {
 func TestGrantOfSeveralLocksIsOneAnswer(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	w := newWaiters()
-	p := &waiter{key: key, attachment: 7}
+	p := &waiter{key: key, requestID: 7}
 	w.park(p)
 	grant := func(lock string) locktable.Event {
-		return locktable.Event{Kind: locktable.EventGranted, Lock: lock, Key: key, Attachment: 7, Token: 3, Set: 2}
+		return locktable.Event{Kind: locktable.EventGranted, Lock: lock, Key: key, RequestID: 7, Token: 3, Set: 2}
 	}
 	w.deliver(7, []locktable.Event{grant("x"), grant("y")})
 	w.queued(p, 6, func(func(*locktable.Table)) { t.Error("the table was looked at") })

@@ -7,23 +7,23 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/audit"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/rights"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // audited changes the routes of orders: they check the right of the caller by MayOrder, which also writes refusals to the audit log.
-func (s *Server) audited(doors []web.Door) []web.Door {
+func (s *Server) audited(doors []httpserver.Frontend) []httpserver.Frontend {
 	for _, door := range doors {
 		for i := range door.Routes {
 			rt := &door.Routes[i]
 			if rt.Order == "" {
 				continue
 			}
-			order, right, handle := rt.Order, cmp.Or(rt.Needs, rights.Admin), rt.Handle
-			rt.Needs = web.Asks
+			order, right, handle := rt.Order, cmp.Or(rt.Needs, acl.Admin), rt.Handle
+			rt.Needs = httpserver.Asks
 			rt.Handle = func(c *call) error {
-				if err := s.desk.MayOrder(c, right, &desk.Order{Action: order, Name: c.Params[0]}); err != nil {
+				if err := s.svc.MayOrder(c, right, &service.AuditEvent{Action: order, Name: c.Params[0]}); err != nil {
 					return err
 				}
 				return handle(c)
@@ -39,7 +39,7 @@ const (
 	loggedAll               = 600
 )
 
-// auditor is the desk.Audit of a server: every order that was carried out is in the usual log, and with --audit-log all orders are in that file.
+// auditor is the service.Audit of a server: every order that was carried out is in the usual log, and with --audit-log all orders are in that file.
 type auditor struct {
 	server          *Server
 	file            *audit.File // nil: there is none
@@ -66,7 +66,7 @@ func (s *Server) ReopenAuditLog() error {
 	return s.audit.file.Reopen()
 }
 
-// Ready is part of desk.Audit.
+// Ready is part of service.Audit.
 func (a *auditor) Ready() error {
 	if a.file == nil {
 		return nil
@@ -74,19 +74,19 @@ func (a *auditor) Ready() error {
 	return a.file.Ready()
 }
 
-// Write is part of desk.Audit.
-func (a *auditor) Write(c desk.Client, o *desk.Order, err error) error {
+// Write is part of service.Audit.
+func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) error {
 	now := time.Now()
 	l := audit.Line{
 		Time: audit.Stamp(now), Node: a.server.backend.Status().Name, Action: o.Action, Name: o.Name, Detail: o.Detail,
-		Who: a.server.desk.Principal(c.Caller()), Owner: o.Owner, Reason: o.Reason, Outcome: audit.Done, Holds: o.Holds,
+		Who: a.server.svc.Principal(c.Caller()), Owner: o.Owner, Reason: o.Reason, Outcome: audit.Done, Holds: o.Holds,
 	}
 	l.Protocol, l.Remote = a.server.whence(c)
 	switch {
-	case desk.Unsure(err):
+	case service.Unsure(err):
 		l.Outcome = audit.Unknown
 	case err != nil:
-		l.Outcome, l.Code = audit.Refused, string(desk.AsRefusal(err).Code)
+		l.Outcome, l.Code = audit.Refused, string(service.AsRefusal(err).Code)
 	}
 	if err == nil || l.Outcome == audit.Unknown {
 		a.log(&l, now)
@@ -113,19 +113,19 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 		"principal", l.Who, "protocol", l.Protocol, "remote", l.Remote,
 	}
 	switch l.Action {
-	case desk.ActionHandOver:
+	case service.ActionHandOver:
 		log.Info("a lock was handed over by request", about...)
-	case desk.ActionCreateToken, desk.ActionChangeToken, desk.ActionRotateToken, desk.ActionPutToken, desk.ActionRemoveToken:
+	case service.ActionCreateToken, service.ActionChangeToken, service.ActionRotateToken, service.ActionPutToken, service.ActionRemoveToken:
 		log.Info("a token was changed by request", about...)
-	case desk.ActionKill:
+	case service.ActionKill:
 		log.Info("a connection was ended by request", about...)
-	case desk.ActionSetCalendar:
+	case service.ActionSetCalendar:
 		log.Warn("the calendar was set by request", about...)
-	case desk.ActionTakeBackup:
+	case service.ActionTakeBackup:
 		log.Info("a backup was asked for", about...)
-	case desk.ActionAddMember, desk.ActionPromoteMember, desk.ActionRemoveMember, desk.ActionTransferLeadership:
+	case service.ActionAddMember, service.ActionPromoteMember, service.ActionRemoveMember, service.ActionTransferLeadership:
 		log.Info("the cluster was changed by request", about...)
-	case desk.ActionBreak:
+	case service.ActionBreak:
 		log.Warn("holds of a lock were broken by request", about...)
 	default:
 		log.Info("an order was carried out", about...)
@@ -133,14 +133,14 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 }
 
 // whence returns the protocol and the address of a client.
-func (s *Server) whence(c desk.Client) (protocol, remote string) {
+func (s *Server) whence(c service.Client) (protocol, remote string) {
 	switch c := c.(type) {
 	case *call:
 		if strings.HasPrefix(c.R.URL.Path, "/terraform/") {
 			return "terraform", c.R.RemoteAddr
 		}
 		return "http", c.R.RemoteAddr
-	case *desk.Conn:
+	case *service.Conn:
 		for _, p := range s.ports {
 			if p.has(c) {
 				return p.Name, c.RemoteAddr().String()
@@ -151,7 +151,7 @@ func (s *Server) whence(c desk.Client) (protocol, remote string) {
 }
 
 // has reports whether the port serves c.
-func (p *openPort) has(c *desk.Conn) bool {
+func (p *openPort) has(c *service.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, ok := p.conns[c]

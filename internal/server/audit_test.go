@@ -19,12 +19,12 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/audit"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/door/redis"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/rights"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Secrets of two teams.
@@ -51,14 +51,14 @@ func openAudited(t *testing.T, change ...func(*Config)) *audited {
 	return a
 }
 
-func access(name, secret string, rights ...string) *command.Access {
-	k := desk.HashKey(secret)
-	return &command.Access{Name: name, Rights: rights, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:]}
+func access(name, secret string, rights ...string) *command.AccessToken {
+	k := service.HashKey(secret)
+	return &command.AccessToken{Name: name, Rights: rights, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:]}
 }
 
 func (a *audited) token(name, secret string, rights ...string) {
 	a.t.Helper()
-	c := command.FromPutAccess(&command.PutAccess{Access: access(name, secret, rights...)})
+	c := command.FromPutAccessToken(&command.PutAccessToken{AccessToken: access(name, secret, rights...)})
 	if out, err := a.backend.Backend.Propose(a.t.Context(), c); err != nil || out.Code != locktable.Done {
 		a.t.Fatal(out, err)
 	}
@@ -82,7 +82,7 @@ func (a *audited) lines() (lines []audit.Line) {
 		lines = append(lines, l)
 	}
 	for _, secret := range []string{plantedAPIKey, opsSecret, webSecret, "canary-value"} {
-		k := desk.HashKey(secret)
+		k := service.HashKey(secret)
 		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
 			if strings.Contains(string(text), hex.EncodeToString(hash)) || strings.Contains(string(text), base64.StdEncoding.EncodeToString(hash)) {
 				a.t.Errorf("the hash of %s is in the audit log", secret)
@@ -266,21 +266,21 @@ func TestAuditOfTokens(t *testing.T) {
 	a := openAudited(t)
 	client, server := net.Pipe()
 	defer client.Close()
-	c := desk.NewConn(server)
+	c := service.NewConn(server)
 	defer func() { _ = c.Close() }()
 	do := func(secret string, cmd *command.Command) error {
 		t.Helper()
-		who, err := a.server.desk.Identify(secret)
+		who, err := a.server.svc.Identify(secret)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.SetCaller(who)
-		_, err = a.server.desk.Do(c, cmd)
+		_, err = a.server.svc.Do(c, cmd)
 		return err
 	}
-	put := command.FromPutAccess(&command.PutAccess{Access: access("ci", "canary-value", "lock:ci/*", "look:*")})
-	remove := command.FromRemoveAccess(&command.RemoveAccess{Name: "ci"})
-	if err := do(opsSecret, put); err == nil || desk.AsRefusal(err).Code != desk.CodeForbidden {
+	put := command.FromPutAccessToken(&command.PutAccessToken{AccessToken: access("ci", "canary-value", "lock:ci/*", "look:*")})
+	remove := command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "ci"})
+	if err := do(opsSecret, put); err == nil || service.AsRefusal(err).Code != service.CodeForbidden {
 		t.Errorf("ops made a token: %v", err)
 	}
 	if err := errors.Join(do(plantedAPIKey, put), do(plantedAPIKey, remove), do(plantedAPIKey, remove)); err != nil {
@@ -334,7 +334,7 @@ func TestFullAuditLog(t *testing.T) {
 	d := openDoor(t, func(c *Config) { c.AuditLog = path })
 	d.hold("a", 1, "")
 	d.hold("b", 2, "")
-	p := d.problem(503, desk.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
+	p := d.problem(503, service.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "may have taken effect") {
 		t.Errorf("the answer is %v", p)
 	}
@@ -342,8 +342,8 @@ func TestFullAuditLog(t *testing.T) {
 		t.Error("the log does not tell of it")
 	}
 	// From now on nothing happens that nobody could be told of. Everything else goes on.
-	d.problem(503, desk.CodeUnavailable, "DELETE", "/v1/locks/b/holders?reason=gone", "")
-	d.problem(503, desk.CodeUnavailable, "GET", "/v1/cluster/backup", "")
+	d.problem(503, service.CodeUnavailable, "DELETE", "/v1/locks/b/holders?reason=gone", "")
+	d.problem(503, service.CodeUnavailable, "GET", "/v1/cluster/backup", "")
 	d.ok("POST", "/v1/locks/b/renew", `{"key":"`+key(2)+`"}`)
 	d.hold("a", 3, "")
 
@@ -383,7 +383,7 @@ func TestRefusedAttemptsAreBounded(t *testing.T) {
 // TestOrdersAreAudited: whoever adds a route for operators says what an attempt without the right is called.
 func TestOrdersAreAudited(t *testing.T) {
 	for _, rt := range routeTable() {
-		order := rt.Needs == rights.Admin || rt.Needs == rights.Break && rt.Pattern != "/v1/locks/{name}/ask"
+		order := rt.Needs == acl.Admin || rt.Needs == acl.Break && rt.Pattern != "/v1/locks/{name}/ask"
 		reads := rt.Method == http.MethodGet && rt.Pattern != backupPath
 		if order && !reads && rt.Order == "" {
 			t.Errorf("%s does not say which order it is", rt.Name())

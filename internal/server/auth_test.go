@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
 // paramFor fills the pattern of a route with harmless values.
 var paramFor = strings.NewReplacer("{name}", "a", "{lifetime}", "30", "{key}", plantedKey, "{id}", plantedSession, "{path}", "any/where", "{file}", "main.js")
 
 // requestFor is a request that the route would answer.
-func requestFor(rt *web.Route) (path, body string, headers []string) {
+func requestFor(rt *httpserver.Route) (path, body string, headers []string) {
 	path = paramFor.Replace(rt.Pattern)
 	switch rt.Pattern {
 	case "/getlock":
@@ -50,14 +50,14 @@ func TestAuthMatrix(t *testing.T) {
 		send := func(path string, more ...string) int {
 			t.Helper()
 			a := d.do(rt.Method, path, body, append(headers, more...)...)
-			if strings.Contains(a.body, string(web.CodeTokenMissing)) {
+			if strings.Contains(a.body, string(httpserver.CodeTokenMissing)) {
 				return http.StatusOK // it has got past the key
 			}
 			return a.status
 		}
-		open := rt.Auth == web.AuthNone
-		basic := rt.Auth == web.AuthBasic
-		inQuery := rt.Auth == web.AuthQuery || rt.Auth == web.AuthProxy || basic
+		open := rt.Auth == httpserver.AuthNone
+		basic := rt.Auth == httpserver.AuthBasic
+		inQuery := rt.Auth == httpserver.AuthQuery || rt.Auth == httpserver.AuthProxy || basic
 		missing := http.StatusUnauthorized
 		if rt.Pattern == "/status" {
 			missing = http.StatusBadRequest
@@ -102,25 +102,25 @@ func TestAuthRulesAreThoseOfTheDocument(t *testing.T) {
 	}
 	for _, rt := range routeTable() {
 		security := doc.Paths.Value(rt.Pattern).GetOperation(rt.Method).Security
-		want := web.AuthBearer
+		want := httpserver.AuthBearer
 		if security != nil {
-			want = web.AuthNone
+			want = httpserver.AuthNone
 			for _, s := range *security {
 				if _, ok := s["query"]; ok {
-					want = web.AuthQuery
+					want = httpserver.AuthQuery
 				}
 				if _, ok := s["basic"]; ok {
-					want = web.AuthBasic
+					want = httpserver.AuthBasic
 				}
-				if rt.Any && want == web.AuthQuery {
-					want = web.AuthProxy
+				if rt.Any && want == httpserver.AuthQuery {
+					want = httpserver.AuthProxy
 				}
 			}
 		}
 		if rt.Auth != want {
 			t.Errorf("%s %s has rule %d, the document says %d", rt.Method, rt.Pattern, rt.Auth, want)
 		}
-		if open := slices.Contains([]string{"/healthz", "/readyz", "/", "/console/{file}"}, rt.Pattern); (rt.Auth == web.AuthNone) != open {
+		if open := slices.Contains([]string{"/healthz", "/readyz", "/", "/console/{file}"}, rt.Pattern); (rt.Auth == httpserver.AuthNone) != open {
 			t.Errorf("%s %s is open to everybody", rt.Method, rt.Pattern)
 		}
 	}
@@ -150,7 +150,7 @@ func TestRefusalsComeBeforeTheBody(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *Server, ln *pipeListener) {
 		for _, length := range []string{"Content-Length: 10", "Content-Length: 1000000", "Transfer-Encoding: chunked"} {
 			for path, want := range map[string]int{"/v1/locks/a": 401, "/nowhere": 404, "/healthz": 405} {
-				s.desk.SetAPIKey(plantedAPIKey)
+				s.svc.SetAPIKey(plantedAPIKey)
 				c := ln.dial()
 				start := time.Now()
 				res := ask(t, c, "POST "+path+" HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"+length+"\r\n\r\n")
@@ -198,7 +198,7 @@ func TestOtherSitesAreRefused(t *testing.T) {
 		path, body, headers := requestFor(&rt)
 		for _, site := range []string{"cross-site", "same-site", "something new"} {
 			a := d.do(rt.Method, path, body, append(headers, "Sec-Fetch-Site", site)...)
-			free := rt.Auth == web.AuthNone || rt.Linkable
+			free := rt.Auth == httpserver.AuthNone || rt.Linkable
 			if (a.status == 403) == free {
 				t.Errorf("%s %s from %s: %d", rt.Method, rt.Pattern, site, a.status)
 			}

@@ -17,10 +17,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/identity/issuertest"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
 )
 
 // discard is a ResponseWriter that costs nothing, so that the handlers' own costs remain.
@@ -58,7 +58,7 @@ func BenchmarkSeedRelease(b *testing.B) {
 }
 
 func BenchmarkV1Acquire(b *testing.B) {
-	benchmark(b, "POST", "/v1/locks/my-lock", `{"ttl":30,"key":"`+plantedKey+`","owner":"worker-7"}`, http.Header{"Content-Type": web.JSONType})
+	benchmark(b, "POST", "/v1/locks/my-lock", `{"ttl":30,"key":"`+plantedKey+`","owner":"worker-7"}`, http.Header{"Content-Type": httpserver.JSONType})
 }
 
 func BenchmarkV1Release(b *testing.B) {
@@ -142,13 +142,13 @@ func BenchmarkTokenOfIssuer(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	if _, err := n.Propose(b.Context(), command.FromPutAccess(&command.PutAccess{Access: from(issuer, "ci", "sub", "*", "lock:*")})); err != nil {
+	if _, err := n.Propose(b.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: from(issuer, "ci", "sub", "*", "lock:*")})); err != nil {
 		b.Fatal(err)
 	}
 	token := issuer.Sign(b, map[string]any{"sub": "repo:acme/web", "more": strings.Repeat("x", 1000)})
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := s.desk.Identify(token); err != nil {
+		if _, err := s.svc.Identify(token); err != nil {
 			b.Fatal(err)
 		}
 	}

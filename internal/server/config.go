@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/conn"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/door/v1"
-	"github.com/doubledutch-lock/doubledutch/internal/identity"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/v1"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
 )
 
 // DefaultListen is where a server listens when nothing else is said: this machine only.
@@ -88,21 +88,21 @@ func New(c Config) (*Server, error) {
 	}
 	s := &Server{config: c, log: c.Logger, name: c.ServerName, loopback: loopback, exposed: exposed, stats: c.Metrics, ended: make(chan struct{})}
 	if c.TLSCert != "" {
-		if s.cert, err = conn.LoadCertificate(c.TLSCert, c.TLSKey, c.TLSClientCA, c.Logger); err != nil {
+		if s.cert, err = netutil.LoadCertificate(c.TLSCert, c.TLSKey, c.TLSClientCA, c.Logger); err != nil {
 			return nil, fmt.Errorf("%s: %w", c.tlsFlags(), err)
 		}
 	}
-	if s.issuers, err = identity.New(identity.Config{CA: c.IssuerCA, File: c.IssuerKeys, Log: c.Logger}); err != nil {
+	if s.issuers, err = oidc.New(oidc.Config{CA: c.IssuerCA, File: c.IssuerKeys, Log: c.Logger}); err != nil {
 		return nil, fmt.Errorf("--issuer-ca: %w", err)
 	}
-	s.limiter = conn.NewLimiter(c.MaxConnections, c.MaxConnectionsPerIP, s.stats)
+	s.limiter = netutil.NewLimiter(c.MaxConnections, c.MaxConnectionsPerIP, s.stats)
 	if err := s.openAudit(); err != nil {
 		return nil, err
 	}
 	s.use(c.Backend)
 	s.stats.watch(c.Backend)
 	s.stats.registry.MustRegister(newAttentionGauges(s))
-	s.http = web.NewServer(s, s.cert, c.Logger)
+	s.http = httpserver.NewServer(s, s.cert, c.Logger)
 	return s, nil
 }
 
@@ -113,16 +113,16 @@ func (s *Server) use(b Backend) {
 		b, trace = &tracedBackend{b, t}, t.Request
 	}
 	s.backend = b
-	s.desk = desk.New(b, s.stats.undelivered.Inc)
-	s.desk.SetAPIKey(s.config.APIKey)
-	s.desk.SetAudit(s.audit)
-	s.desk.TrustIssuers(s.issuers)
+	s.svc = service.New(b, s.stats.undelivered.Inc)
+	s.svc.SetAPIKey(s.config.APIKey)
+	s.svc.SetAudit(s.audit)
+	s.svc.TrustIssuers(s.issuers)
 	s.v1 = v1.New(v1.Config{
-		Desk: s.desk, Backend: b, Log: s.log, Version: s.config.Version, Lately: s.stats.lately, Streams: streamMetrics{s.stats}, Stopped: s.stopping.Load,
+		Service: s.svc, Backend: b, Log: s.log, Version: s.config.Version, Lately: s.stats.lately, Streams: streamMetrics{s.stats}, Stopped: s.stopping.Load,
 	})
-	s.handler = web.New(web.Config{
-		Desk: s.desk, Doors: s.audited(s.doors()), Metrics: s.stats.answers, Log: s.log, Trace: trace,
-		Site: web.Site{Loopback: s.loopback, TLS: s.cert != nil, APIKey: s.desk.HasKey(), Names: s.config.AllowedHosts},
+	s.handler = httpserver.New(httpserver.Config{
+		Service: s.svc, Doors: s.audited(s.doors()), Metrics: s.stats.answers, Log: s.log, Trace: trace,
+		Site: httpserver.Site{Loopback: s.loopback, TLS: s.cert != nil, APIKey: s.svc.HasKey(), Names: s.config.AllowedHosts},
 	})
 }
 
@@ -159,12 +159,12 @@ func (c *Config) reach(flag, listen string) (loopback bool, err error) {
 	if appendExposed(nil, listen) != nil && !c.Insecure && c.TLSCert == "" {
 		return false, fmt.Errorf("refusing to listen on %s for the whole network without TLS and an API key: set --tls-cert, --tls-key and --api-key, or say --insecure if the network itself is trusted", listen)
 	}
-	return conn.IsLoopback(host), nil
+	return netutil.IsLoopback(host), nil
 }
 
 // appendExposed appends the address if others can reach it. A host name other than localhost counts as reachable.
 func appendExposed(to []string, listen string) []string {
-	if host, _, _ := net.SplitHostPort(listen); conn.IsLoopback(host) {
+	if host, _, _ := net.SplitHostPort(listen); netutil.IsLoopback(host) {
 		return to
 	}
 	return append(to, listen)
@@ -172,8 +172,8 @@ func appendExposed(to []string, listen string) []string {
 
 // MayOpen refuses to let the network in where there is neither an API key nor a token, unless Insecure allows it. It is called when the
 // accesses are known, and before the first client can connect.
-func (s *Server) MayOpen(known *locktable.Accesses) error {
-	if len(s.exposed) == 0 || s.config.Insecure || s.desk.HasKey() || known != nil && len(known.All) > 0 {
+func (s *Server) MayOpen(known *locktable.AccessTokens) error {
+	if len(s.exposed) == 0 || s.config.Insecure || s.svc.HasKey() || known != nil && len(known.All) > 0 {
 		return nil
 	}
 	return fmt.Errorf("refusing to listen on %s for the whole network without an API key: set --api-key, or first create a token while the server listens on %s, or say --insecure if the network itself is trusted",
@@ -205,8 +205,8 @@ func (s *Server) remind(risk func() string) {
 
 // risk is riskOf this server. Until the node knows whether there are tokens, the server lets nobody in without a key.
 func (s *Server) risk() string {
-	known := s.backend.Access()
-	return riskOf(s.cert != nil, s.desk.HasKey() || known == nil || len(known.All) > 0)
+	known := s.backend.AccessToken()
+	return riskOf(s.cert != nil, s.svc.HasKey() || known == nil || len(known.All) > 0)
 }
 
 // riskOf says what others on the network can do where TLS, or an API key and tokens, are missing.

@@ -52,19 +52,19 @@ func TestMayOpen(t *testing.T) {
 	dir := t.TempDir()
 	cert, pk := filepath.Join(dir, "c"), filepath.Join(dir, "k")
 	writePair(t, cert, pk, "x", time.Unix(1, 0))
-	some := &locktable.Accesses{All: []*command.Access{{Name: "ann"}}}
+	some := &locktable.AccessTokens{All: []*command.AccessToken{{Name: "ann"}}}
 	for _, c := range []struct {
 		listen    string
 		key, open bool
-		known     *locktable.Accesses
+		known     *locktable.AccessTokens
 		may       bool
 	}{
 		{"0.0.0.0:80", false, false, some, true},
-		{"0.0.0.0:80", false, false, &locktable.Accesses{}, false},
+		{"0.0.0.0:80", false, false, &locktable.AccessTokens{}, false},
 		{"0.0.0.0:80", false, false, nil, false},
-		{"0.0.0.0:80", true, false, &locktable.Accesses{}, true},
-		{"0.0.0.0:80", false, true, &locktable.Accesses{}, true},
-		{"127.0.0.1:80", false, false, &locktable.Accesses{}, true},
+		{"0.0.0.0:80", true, false, &locktable.AccessTokens{}, true},
+		{"0.0.0.0:80", false, true, &locktable.AccessTokens{}, true},
+		{"127.0.0.1:80", false, false, &locktable.AccessTokens{}, true},
 	} {
 		config := Config{Backend: &spy{}, Logger: slog.New(slog.DiscardHandler), Listen: c.listen, Insecure: c.open, TLSCert: cert, TLSKey: pk}
 		if c.key {

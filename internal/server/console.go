@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"github.com/doubledutch-lock/doubledutch/internal/console"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // The files of the console need no API key, since they are the same on every server. The page asks for its data like every client.
@@ -18,7 +18,7 @@ func (s *Server) consoleFile(c *call) error { return s.consolePage(c, c.Params[0
 func (s *Server) consolePage(c *call, name string) error {
 	f := console.Find(name)
 	if f == nil {
-		return desk.Refuse(web.CodeNotFound, "There is nothing at this path.")
+		return service.Refuse(httpserver.CodeNotFound, "There is nothing at this path.")
 	}
 	h := c.W.Header()
 	h["Content-Security-Policy"] = consolePolicy

@@ -16,9 +16,9 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 
 	"github.com/doubledutch-lock/doubledutch/api"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // document is the OpenAPI document, made stricter: an answer may have no member that it does not describe.
@@ -121,7 +121,7 @@ func (c *checker) judge(r *http.Request, res *http.Response, body []byte) {
 		c.t.Errorf("%s %s: the error tells a key: %s", r.Method, r.URL.Path, body)
 	}
 	seen := asServerSees(r)
-	rt, door, _ := c.server.handler.Find(web.NewCall(nil, seen))
+	rt, door, _ := c.server.handler.Find(httpserver.NewCall(nil, seen))
 	if rt == nil {
 		c.judgeUnrouted(r, res, body, door)
 		return
@@ -192,11 +192,11 @@ func shapeOf(text string) string {
 }
 
 // judgeUnrouted checks 404 and 405 for paths that the document does not know.
-func (c *checker) judgeUnrouted(r *http.Request, res *http.Response, body []byte, door *web.Door) {
+func (c *checker) judgeUnrouted(r *http.Request, res *http.Response, body []byte, door *httpserver.Frontend) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	_, contentType := door.Fail(nil, &desk.Refusal{})
+	_, contentType := door.Fail(nil, &service.Refusal{})
 	want := map[string]string{"text/plain; charset=utf-8": "PlainBadRequest", "application/json": "ClassicBadRequest", "application/problem+json": "BadRequest"}[contentType[0]]
 	if strings.HasPrefix(door.Routes[0].Pattern, "/terraform/") {
 		want = "TerraformRefusal"
@@ -243,13 +243,13 @@ func TestCheckerCanFail(t *testing.T) {
 		`{"name":"x","held":"no","holder_count":0,"holders":[],"queue_length":0,"queue":[]}`:            false,
 		`{"name":"x"}`: false,
 	} {
-		res := &http.Response{StatusCode: 200, Header: http.Header{"Content-Type": web.JSONType}}
+		res := &http.Response{StatusCode: 200, Header: http.Header{"Content-Type": httpserver.JSONType}}
 		err := d.check.validate(r, res, []byte(body), "/v1/locks/{name}", item, item.Get)
 		if (err == nil) != good {
 			t.Errorf("%s: %v", body, err)
 		}
 	}
-	res := &http.Response{StatusCode: 299, Header: http.Header{"Content-Type": web.JSONType}}
+	res := &http.Response{StatusCode: 299, Header: http.Header{"Content-Type": httpserver.JSONType}}
 	if d.check.validate(r, res, []byte("{}"), "/v1/locks/{name}", item, item.Get) == nil {
 		t.Error("a status that the document does not have passed")
 	}

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // early is a Backend whose node has not found the others yet.
@@ -29,7 +29,7 @@ func TestNodeThatHasNotFoundTheOthers(t *testing.T) {
 	d := openDoor(t)
 	d.backend.Backend = early{d.backend.Backend}
 	for _, path := range []string{"/v1/cluster", "/v1/locks?consistency=stale", "/v1/locks/a?consistency=stale", "/v1/locks/a"} {
-		d.problem(503, desk.CodeUnavailable, "GET", path, "")
+		d.problem(503, service.CodeUnavailable, "GET", path, "")
 	}
 	d.want(200, "ok", "GET", "/healthz", "")
 }
@@ -37,7 +37,7 @@ func TestNodeThatHasNotFoundTheOthers(t *testing.T) {
 // unaware is a Backend whose node does not know yet who is let in.
 type unaware struct{ Backend }
 
-func (unaware) Access() *locktable.Accesses { return nil }
+func (unaware) AccessToken() *locktable.AccessTokens { return nil }
 
 // TestNobodyIsLetInUnknown: a node that does not know whether there are tokens takes nobody for an administrator.
 func TestNobodyIsLetInUnknown(t *testing.T) {
@@ -46,16 +46,16 @@ func TestNobodyIsLetInUnknown(t *testing.T) {
 	for _, rt := range routeTable() {
 		path, body, headers := requestFor(&rt)
 		for _, auth := range [][]string{nil, {"Authorization", "Bearer guessed"}} {
-			if a := d.do(rt.Method, path, body, append(headers, auth...)...); rt.Auth != web.AuthNone && a.status != 503 {
+			if a := d.do(rt.Method, path, body, append(headers, auth...)...); rt.Auth != httpserver.AuthNone && a.status != 503 {
 				t.Errorf("%s %s %v: %d %s", rt.Method, rt.Pattern, auth, a.status, a.body)
 			}
 		}
 	}
-	hears(t, d.dialPort(), "a", string(desk.CodeUnavailable))
+	hears(t, d.dialPort(), "a", string(service.CodeUnavailable))
 	if n := d.backend.asked(); n != 0 {
 		t.Errorf("%d acquires reached the table", n)
 	}
-	d.server.desk.SetAPIKey(plantedAPIKey)
+	d.server.svc.SetAPIKey(plantedAPIKey)
 	d.want(401, "*", "GET", "/v1/locks", "")
 	d.want(200, "*", "GET", "/v1/locks", "", bearer(plantedAPIKey)...)
 }

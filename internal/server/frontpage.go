@@ -6,13 +6,15 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/api"
 	"github.com/doubledutch-lock/doubledutch/internal/console"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 var yamlType = []string{"application/yaml"}
 
-func (s *Server) openapiJSON(c *call) error { return c.Answer(http.StatusOK, web.JSONType, api.JSON) }
+func (s *Server) openapiJSON(c *call) error {
+	return c.Answer(http.StatusOK, httpserver.JSONType, api.JSON)
+}
 
 func (s *Server) openapiYAML(c *call) error { return c.Answer(http.StatusOK, yamlType, api.YAML) }
 
@@ -22,7 +24,7 @@ func (s *Server) frontPage(c *call) error {
 	if strings.Contains(c.R.Header.Get("Accept"), "text/html") {
 		return s.consolePage(c, console.Page)
 	}
-	return c.Answer(http.StatusOK, web.PlainType, []byte(s.frontText()))
+	return c.Answer(http.StatusOK, httpserver.PlainType, []byte(s.frontText()))
 }
 
 // frontText shows the address that the server has bound, never the host in the request.
@@ -35,7 +37,7 @@ func (s *Server) frontText() string {
 		at = strings.Replace(at, "http:", "https:", 1)
 	}
 	auth := ""
-	if s.desk.May(desk.Caller{}) != nil {
+	if s.svc.May(service.Caller{}) != nil {
 		auth = " -H 'Authorization: Bearer …'"
 	}
 	lines := []string{

@@ -10,9 +10,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/api"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/console"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestHealthAndReadiness(t *testing.T) {
@@ -56,7 +56,7 @@ func TestFrontPage(t *testing.T) {
 			t.Errorf("%s: %d %v", file[1], f.status, f.header)
 		}
 	}
-	d.problem(404, web.CodeNotFound, "GET", "/console/console.go", "")
+	d.problem(404, httpserver.CodeNotFound, "GET", "/console/console.go", "")
 }
 
 // TestMetricsCountAllLimits, also those of a page that is not the first.
@@ -127,7 +127,7 @@ func TestMetricsStaySmall(t *testing.T) {
 func TestPanicsAreAnswered(t *testing.T) {
 	d := openDoor(t)
 	d.backend.panics.Store(true)
-	d.problem(500, desk.CodeInternal, "POST", "/v1/sessions", `{"id":"`+plantedSession+`"}`)
+	d.problem(500, service.CodeInternal, "POST", "/v1/sessions", `{"id":"`+plantedSession+`"}`)
 	d.want(500, "Something went wrong inside the server.", "GET", "/releaseLock/canary-name/"+plantedKey, "")
 	d.want(500, `{"servername":"DoubleDutch/test","error":"Something went wrong inside the server."}`, "DELETE", "/releaselock?lockname=canary-name&token="+plantedKey, "")
 	d.backend.panics.Store(false)

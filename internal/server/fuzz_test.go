@@ -52,7 +52,7 @@ func (e *echo) Read(_ context.Context, f func(*locktable.Table, locktable.Time))
 	f(e.table, 0)
 	return nil
 }
-func (e *echo) Access() *locktable.Accesses { return e.table.Access() }
+func (e *echo) AccessToken() *locktable.AccessTokens { return e.table.AccessToken() }
 
 func (e *echo) Abandon(node.Queued, node.Policy) {}
 func (e *echo) Status() node.Status              { return node.Status{Ready: true} }

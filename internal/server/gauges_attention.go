@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/doubledutch-lock/doubledutch/internal/insight"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 )
 
 // attentionGauges count the locks that need attention, from the newest survey.
@@ -25,7 +25,7 @@ func (g *attentionGauges) Collect(ch chan<- prometheus.Metric) {
 	if err != nil {
 		return
 	}
-	for _, kind := range insight.Kinds {
+	for _, kind := range diagnostics.Kinds {
 		ch <- prometheus.MustNewConstMetric(g.findings, prometheus.GaugeValue, float64(counts[kind]), string(kind))
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/conn"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 )
 
 const (
@@ -80,7 +80,7 @@ func TestConnectedAfterMoreBytes(t *testing.T) {
 
 // TestGrantJustAfterHangingUp: the lock falls free before anybody has looked at the connection again.
 func TestGrantJustAfterHangingUp(t *testing.T) {
-	if !conn.SeesHangups {
+	if !netutil.SeesHangups {
 		t.Skip("this system does not tell")
 	}
 	d := openDoor(t)

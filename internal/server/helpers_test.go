@@ -18,10 +18,10 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // door is a running server over a volatile node, with everything that a test looks at.
@@ -211,13 +211,13 @@ func openDoor(t *testing.T, change ...func(*Config)) *door {
 // useBackend puts another backend behind the server, with a desk that remembers no settings.
 func (d *door) useBackend(b Backend) { d.server.use(b) }
 
-func statusOf(code desk.Code) int {
-	status, _ := web.Status(code)
+func statusOf(code service.Code) int {
+	status, _ := httpserver.Status(code)
 	return status
 }
 
 // routeTable returns all routes.
-func routeTable() (all []web.Route) {
+func routeTable() (all []httpserver.Route) {
 	for _, door := range (&Server{}).doors() {
 		all = append(all, door.Routes...)
 	}

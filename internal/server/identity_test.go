@@ -19,10 +19,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/identity/issuertest"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // change has a command about accesses applied.
@@ -33,18 +33,18 @@ func (d *door) change(c *command.Command) {
 	}
 }
 
-func (d *door) admit(a *command.Access) {
+func (d *door) admit(a *command.AccessToken) {
 	d.t.Helper()
-	d.change(command.FromPutAccess(&command.PutAccess{Access: a}))
+	d.change(command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
 }
 
 func (d *door) expel(name string) {
 	d.t.Helper()
-	d.change(command.FromRemoveAccess(&command.RemoveAccess{Name: name}))
+	d.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name}))
 }
 
-func from(i *issuertest.Issuer, name, claim, value string, rights ...string) *command.Access {
-	return &command.Access{Name: name, Rights: rights, Issuer: i.URL, Claims: []*command.Claimed{{Name: claim, Values: []string{value}}}}
+func from(i *issuertest.Issuer, name, claim, value string, rights ...string) *command.AccessToken {
+	return &command.AccessToken{Name: name, Rights: rights, Issuer: i.URL, Claims: []*command.Claimed{{Name: claim, Values: []string{value}}}}
 }
 
 func TestTokensOfIssuers(t *testing.T) {
@@ -166,7 +166,7 @@ func TestClientCertificates(t *testing.T) {
 	ca := newAuthority(t, file, time.Unix(1000, 0))
 	d, _, _ := openTLS(t, withPort(false), func(c *Config) { c.APIKey, c.TLSClientCA = plantedAPIKey, file })
 	for name, title := range map[string]string{"dns": "worker.example", "uri": "spiffe://example/ns/ci", "mail": "ann@example.org", "cn": "worker 7"} {
-		d.admit(&command.Access{Name: name, Rights: []string{"lock:" + name + "-*"}, Certificate: title})
+		d.admit(&command.AccessToken{Name: name, Rights: []string{"lock:" + name + "-*"}, Certificate: title})
 	}
 	spiffe, err := url.Parse("spiffe://example/ns/ci")
 	if err != nil {
@@ -207,10 +207,10 @@ func TestClientCertificates(t *testing.T) {
 	conn := d.dialPort()
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["dns"]}})
 	hears(t, secure, "dns-port", "ok")
-	hears(t, secure, "uri-port", string(desk.CodeForbidden))
+	hears(t, secure, "uri-port", string(service.CodeForbidden))
 	d.expel("dns")
-	hears(t, secure, "dns-port2", string(desk.CodeUnauthorized))
-	hears(t, tls.Client(d.dialPort(), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(desk.CodeUnauthorized))
+	hears(t, secure, "dns-port2", string(service.CodeUnauthorized))
+	hears(t, tls.Client(d.dialPort(), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(service.CodeUnauthorized))
 
 	// Another authority takes over: certificates of the old one do not count any more, not even in sessions that are resumed.
 	resumed := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["uri"]}, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"http/1.1"}}

@@ -7,17 +7,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/insight"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Metrics counts what the server does, for GET /metrics. As a node.Observer, it sees each command that was applied. No label has a name, a
 // key or anything else that a client has chosen; only names of nodes are there.
 type Metrics struct {
 	registry *prometheus.Registry
-	lately   *insight.Recorder // what went wrong with single locks
+	lately   *diagnostics.Recorder // what went wrong with single locks
 
 	grants        [4]prometheus.Counter // by kind
 	refusals      map[locktable.Code]prometheus.Counter
@@ -37,7 +37,7 @@ type Metrics struct {
 	wait, hold    prometheus.Histogram
 	commit, batch prometheus.Histogram
 
-	answers web.Metrics
+	answers httpserver.Metrics
 	// Of doors with ports of their own.
 	doorRequests *prometheus.CounterVec
 	doorSeconds  *prometheus.HistogramVec
@@ -66,7 +66,7 @@ var batchBuckets = []float64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 
 // NewMetrics returns counters in a registry of their own, together with those of the process and of the Go runtime.
 func NewMetrics() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), lately: insight.NewRecorder(time.Now), refusals: make(map[locktable.Code]prometheus.Counter)}
+	m := &Metrics{registry: prometheus.NewRegistry(), lately: diagnostics.NewRecorder(time.Now), refusals: make(map[locktable.Code]prometheus.Counter)}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.addLocks()
 	m.addTasks()
@@ -78,10 +78,10 @@ func (m *Metrics) addLocks() {
 	grants := m.counters("grants_total", "Holds granted, re-entrant ones included.", "mode")
 	m.grants = [...]prometheus.Counter{grants.WithLabelValues("exclusive"), grants.WithLabelValues("shared"), grants.WithLabelValues("semaphore"), grants.WithLabelValues("rate")}
 	refusals := m.counters("refusals_total", "Acquires, claims on tasks and sessions refused by the lock table.", "code")
-	for outcome, code := range desk.Codes() {
+	for outcome, code := range service.Codes() {
 		m.refusals[outcome] = refusals.WithLabelValues(string(code))
 	}
-	m.refusals[locktable.Invalid] = refusals.WithLabelValues(string(desk.CodeInvalidRequest))
+	m.refusals[locktable.Invalid] = refusals.WithLabelValues(string(service.CodeInvalidRequest))
 	m.releases = m.counter("releases_total", "Holds that ended by release, or with their session's end.")
 	m.expiries = m.counter("expiries_total", "Holds that ended because their lifetime passed.")
 	m.sessionsEnded = m.counter("session_expiries_total", "Shared sessions whose lifetime passed.")

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/conn"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 )
 
 const askFirst = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -36,7 +36,7 @@ func TestLateFirstRequest(t *testing.T) {
 
 // roomForEight lets a server have so many connections.
 func roomForEight(s *Server, ln net.Listener) net.Listener {
-	return conn.NewLimiter(8, 0, s.stats).Bound(ln, nil)
+	return netutil.NewLimiter(8, 0, s.stats).Bound(ln, nil)
 }
 
 // TestSilenceWhenConnectionsAreScarce: with three quarters of them in use, silent ones make way, those that were there before as well.
@@ -52,12 +52,12 @@ func TestSilenceWhenConnectionsAreScarce(t *testing.T) {
 		start := time.Now()
 		for i, c := range silent {
 			_ = silentFor(c)
-			if took := time.Since(start); took < conn.HurriedTimeout || took > conn.HurriedTimeout+time.Second {
+			if took := time.Since(start); took < netutil.HurriedTimeout || took > netutil.HurriedTimeout+time.Second {
 				t.Errorf("silent connection %d was closed after %v", i, took)
 			}
 		}
 		// There is room again, and time.
-		if took := silentFor(ln.dial()); took < web.PatientTimeout {
+		if took := silentFor(ln.dial()); took < httpserver.PatientTimeout {
 			t.Errorf("with room, a silent connection was closed after %v", took)
 		}
 	})

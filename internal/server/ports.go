@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/conn"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Port is a door for a protocol that is not HTTP, with an address of its own.
@@ -24,7 +24,7 @@ type Port struct {
 	// from the first byte.
 	LateTLS bool
 	// Serve answers one client until it leaves or a Read fails, and returns. It need not close the connection.
-	Serve func(d *desk.Desk, c *desk.Conn)
+	Serve func(d *service.Service, c *service.Conn)
 }
 
 // openPort is a Port that listens.
@@ -34,7 +34,7 @@ type openPort struct {
 	listener net.Listener
 
 	mu    sync.Mutex // guards what follows
-	conns map[*desk.Conn]struct{}
+	conns map[*service.Conn]struct{}
 	ended bool
 	done  sync.WaitGroup // the connections that are served
 }
@@ -42,7 +42,7 @@ type openPort struct {
 // listenPorts binds the addresses of all ports, or none.
 func (s *Server) listenPorts() error {
 	for _, p := range s.config.Ports {
-		ln, err := conn.Listen(p.Listen)
+		ln, err := netutil.Listen(p.Listen)
 		if err != nil {
 			for _, open := range s.ports {
 				_ = open.listener.Close()
@@ -50,7 +50,7 @@ func (s *Server) listenPorts() error {
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 		s.ports = append(s.ports, &openPort{
-			Port: p, server: s, conns: make(map[*desk.Conn]struct{}),
+			Port: p, server: s, conns: make(map[*service.Conn]struct{}),
 			listener: s.limiter.Bound(ln, nil),
 		})
 	}
@@ -98,7 +98,7 @@ func (p *openPort) accept() {
 }
 
 func (p *openPort) enter(nc net.Conn) {
-	var c *desk.Conn
+	var c *service.Conn
 	var config *tls.Config
 	if p.server.cert != nil {
 		config = p.server.cert.Config()
@@ -110,7 +110,7 @@ func (p *openPort) enter(nc net.Conn) {
 	if config != nil && !p.LateTLS {
 		nc, config = tls.Server(nc, config), nil
 	}
-	c = desk.NewConn(nc)
+	c = service.NewConn(nc)
 	c.TLS = config
 	c.Count = func(request, outcome string, took time.Duration) {
 		p.server.stats.answered(p.Name, request, outcome, took)
@@ -126,26 +126,26 @@ func (p *openPort) enter(nc net.Conn) {
 }
 
 // recognize identifies the client by its certificate, if it has one. The door may later identify it by a key.
-func (p *openPort) recognize(c *desk.Conn, s *tls.ConnectionState) {
+func (p *openPort) recognize(c *service.Conn, s *tls.ConnectionState) {
 	if len(s.VerifiedChains) == 0 {
 		return
 	}
-	if who, err := p.server.desk.IdentifyByCertificate(s.PeerCertificates[0]); err == nil {
+	if who, err := p.server.svc.IdentifyByCertificate(s.PeerCertificates[0]); err == nil {
 		c.SetCaller(who)
 	}
 }
 
-func (p *openPort) serve(c *desk.Conn) {
+func (p *openPort) serve(c *service.Conn) {
 	defer func() {
 		if r := recover(); r != nil { // it may hold a key, as in recoverPanic
-			p.server.log.Error("a handler panicked", "door", p.Name, "type", web.PanicType(r), "at", web.Places())
+			p.server.log.Error("a handler panicked", "door", p.Name, "type", httpserver.PanicType(r), "at", httpserver.Places())
 		}
 		_ = c.Close()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		delete(p.conns, c)
 	}()
-	p.Serve(p.server.desk, c)
+	p.Serve(p.server.svc, c)
 }
 
 // shutdown stops accepting and lets every client have the answer to its present request. When ctx ends first, it cuts those that are left.

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // servePlainWords is a door for tests: "secure" starts TLS, "panic" panics, and every other line is a lock to wait for.
-func servePlainWords(d *desk.Desk, c *desk.Conn) {
+func servePlainWords(d *service.Service, c *service.Conn) {
 	s := d.NewSession(c, "words", "")
 	defer s.ReleaseAll()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
@@ -35,7 +35,7 @@ func servePlainWords(d *desk.Desk, c *desk.Conn) {
 		_, err := s.Acquire(lines.Text(), -1)
 		c.Answered("lock", start, err)
 		if err != nil {
-			_, err = fmt.Fprintln(c, desk.AsRefusal(err).Code)
+			_, err = fmt.Fprintln(c, service.AsRefusal(err).Code)
 		} else {
 			_, err = fmt.Fprintln(c, "ok")
 		}

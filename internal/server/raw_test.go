@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
 // TestRawRequests sends what no well-behaved client sends. Each request asks for a lock; taken says whether it may get
@@ -40,9 +40,9 @@ func TestRawRequests(t *testing.T) {
 		{"unknown encoding", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n" + smuggled, "HTTP/1.1 501", false},
 		{"two encodings", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n" + smuggled, "HTTP/1.1 501", false},
 		{"encoding in HTTP/1.0", "GET /getLock/a HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + smuggled, "HTTP/1.0 200 OK", true},
-		{"large header", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\nX: " + strings.Repeat("x", 2*web.MaxHeader) + "\r\n\r\n", "HTTP/1.1 431", false},
-		{"long path", "GET /getLock/" + strings.Repeat("x", 2*web.MaxHeader) + " HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 431", false},
-		{"many headers", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n" + strings.Repeat("X: y\r\n", web.MaxHeader) + "\r\n", "HTTP/1.1 431", false},
+		{"large header", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\nX: " + strings.Repeat("x", 2*httpserver.MaxHeader) + "\r\n\r\n", "HTTP/1.1 431", false},
+		{"long path", "GET /getLock/" + strings.Repeat("x", 2*httpserver.MaxHeader) + " HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 431", false},
+		{"many headers", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n" + strings.Repeat("X: y\r\n", httpserver.MaxHeader) + "\r\n", "HTTP/1.1 431", false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			d := openDoor(t)

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // routeRights says for each route with which of the rights a caller gets past. All rights are on the name a; where the route is about
@@ -91,8 +91,8 @@ var bodies = map[string]string{
 // letIn makes a token whose secret is its name.
 func (d *door) letIn(name string, rights ...string) {
 	d.t.Helper()
-	k := desk.HashKey(name)
-	out, err := d.backend.Backend.Propose(d.t.Context(), command.FromPutAccess(&command.PutAccess{Access: &command.Access{
+	k := service.HashKey(name)
+	out, err := d.backend.Backend.Propose(d.t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: &command.AccessToken{
 		Name: name, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: rights,
 	}}))
 	if err != nil || out.Code != locktable.Done {
@@ -138,7 +138,7 @@ func TestRightsMatrix(t *testing.T) {
 	d.letIn("admin", "admin")
 	known := map[string]bool{}
 	for _, rt := range routeTable() {
-		if rt.Auth == web.AuthNone {
+		if rt.Auth == httpserver.AuthNone {
 			continue
 		}
 		name := rt.Name()

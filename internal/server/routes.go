@@ -3,43 +3,43 @@ package server
 import (
 	"net/http"
 
-	"github.com/doubledutch-lock/doubledutch/internal/door/classic"
-	"github.com/doubledutch-lock/doubledutch/internal/door/seed"
-	"github.com/doubledutch-lock/doubledutch/internal/door/terraform"
-	"github.com/doubledutch-lock/doubledutch/internal/rights"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/classic"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/terraform"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/textapi"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
 // call is one request on its way through a handler.
-type call = web.Call
+type call = httpserver.Call
 
 // doors returns everything that is answered over HTTP. The tests walk it: every route has a rule, a place in the OpenAPI document and
 // an answer to a request without a key.
-func (s *Server) doors() []web.Door {
-	return []web.Door{
-		s.v1.Door(),
+func (s *Server) doors() []httpserver.Frontend {
+	return []httpserver.Frontend{
+		s.v1.Frontend(),
 		{Routes: s.ownRoutes(), Fail: s.v1.Problem, EndsLines: true},
-		{Routes: s.healthRoutes(), Fail: web.Plain},
-		seed.Door(s.desk),
-		classic.Door(s.desk, s.name),
-		terraform.Door(s.desk, s.config.Terraform),
+		{Routes: s.healthRoutes(), Fail: httpserver.Plain},
+		textapi.Frontend(s.svc),
+		classic.Frontend(s.svc, s.name),
+		terraform.Frontend(s.svc, s.config.Terraform),
 	}
 }
 
-func (s *Server) healthRoutes() []web.Route {
-	return []web.Route{
-		{Method: http.MethodGet, Pattern: "/healthz", Auth: web.AuthNone, Head: true, Handle: s.healthz},
-		{Method: http.MethodGet, Pattern: "/readyz", Auth: web.AuthNone, Head: true, Handle: s.readyz},
+func (s *Server) healthRoutes() []httpserver.Route {
+	return []httpserver.Route{
+		{Method: http.MethodGet, Pattern: "/healthz", Auth: httpserver.AuthNone, Head: true, Handle: s.healthz},
+		{Method: http.MethodGet, Pattern: "/readyz", Auth: httpserver.AuthNone, Head: true, Handle: s.readyz},
 	}
 }
 
 // ownRoutes are those that belong to no interface.
-func (s *Server) ownRoutes() []web.Route {
-	return []web.Route{
-		{Method: http.MethodGet, Pattern: "/metrics", Head: true, Streams: true, Needs: rights.Look, Handle: s.metrics},
-		{Method: http.MethodGet, Pattern: "/openapi.json", Head: true, Streams: true, Needs: web.Asks, Handle: s.openapiJSON},
-		{Method: http.MethodGet, Pattern: "/openapi.yaml", Head: true, Streams: true, Needs: web.Asks, Handle: s.openapiYAML},
-		{Method: http.MethodGet, Pattern: "/", Auth: web.AuthNone, Head: true, Linkable: true, Handle: s.frontPage},
-		{Method: http.MethodGet, Pattern: "/console/{file}", Auth: web.AuthNone, Head: true, Linkable: true, Streams: true, Handle: s.consoleFile},
+func (s *Server) ownRoutes() []httpserver.Route {
+	return []httpserver.Route{
+		{Method: http.MethodGet, Pattern: "/metrics", Head: true, Streams: true, Needs: acl.Look, Handle: s.metrics},
+		{Method: http.MethodGet, Pattern: "/openapi.json", Head: true, Streams: true, Needs: httpserver.Asks, Handle: s.openapiJSON},
+		{Method: http.MethodGet, Pattern: "/openapi.yaml", Head: true, Streams: true, Needs: httpserver.Asks, Handle: s.openapiYAML},
+		{Method: http.MethodGet, Pattern: "/", Auth: httpserver.AuthNone, Head: true, Linkable: true, Handle: s.frontPage},
+		{Method: http.MethodGet, Pattern: "/console/{file}", Auth: httpserver.AuthNone, Head: true, Linkable: true, Streams: true, Handle: s.consoleFile},
 	}
 }

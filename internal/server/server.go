@@ -10,29 +10,29 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/doubledutch-lock/doubledutch/internal/conn"
-	"github.com/doubledutch-lock/doubledutch/internal/desk"
-	"github.com/doubledutch-lock/doubledutch/internal/door/v1"
-	"github.com/doubledutch-lock/doubledutch/internal/identity"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/v1"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Server wires the doors to their backend, and the clients to the doors. Its methods may be called from any goroutine; Listen, then Serve,
 // once each.
 type Server struct {
 	backend  Backend
-	desk     *desk.Desk
-	v1       *v1.Door
-	handler  *web.Handler
+	svc      *service.Service
+	v1       *v1.Frontend
+	handler  *httpserver.Handler
 	config   Config
 	log      *slog.Logger
 	name     string
 	loopback bool
-	exposed  []string          // addresses that others can reach
-	cert     *conn.Certificate // nil without TLS
-	issuers  *identity.Issuers
-	limiter  *conn.Limiter
-	http     *web.Server
+	exposed  []string             // addresses that others can reach
+	cert     *netutil.Certificate // nil without TLS
+	issuers  *oidc.Issuers
+	limiter  *netutil.Limiter
+	http     *httpserver.Server
 	ports    []*openPort // since Listen
 	stats    *Metrics
 	audit    *auditor
@@ -48,7 +48,7 @@ type Server struct {
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
-// ServePlain is part of web.Answerer.
+// ServePlain is part of httpserver.Answerer.
 func (s *Server) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 	return s.handler.ServePlain(w, r)
 }
@@ -59,7 +59,7 @@ func (s *Server) Handler() http.Handler { return s }
 // Listen binds the address, and those of all ports. After it, Addr and PortAddr say which they are, and clients can connect; they are
 // answered once Serve runs.
 func (s *Server) Listen() error {
-	ln, err := conn.Listen(s.config.Listen)
+	ln, err := netutil.Listen(s.config.Listen)
 	if err != nil {
 		return err
 	}
@@ -134,9 +134,9 @@ func (s *Server) ReloadCertificate() error {
 // ChangeAPIKey replaces the API key; requests with the old one are refused from then on. A server that was started without one
 // stays open to all, and one that was started with one never becomes so.
 func (s *Server) ChangeAPIKey(key string) error {
-	if !s.desk.HasKey() || key == "" {
+	if !s.svc.HasKey() || key == "" {
 		return errors.New("whether there is an API key is settled when the server starts")
 	}
-	s.desk.SetAPIKey(key)
+	s.svc.SetAPIKey(key)
 	return nil
 }

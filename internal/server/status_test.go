@@ -31,7 +31,7 @@ func (sick) Members(context.Context) []node.MemberStatus {
 	return []node.MemberStatus{{Name: "n1", Reachable: true, AppliedIndex: 9}, {Name: "n2"}}
 }
 
-func (sick) Access() *locktable.Accesses { return &locktable.Accesses{} }
+func (sick) AccessToken() *locktable.AccessTokens { return &locktable.AccessTokens{} }
 
 func (sick) Read(context.Context, func(*locktable.Table, locktable.Time)) error { return errSick }
 

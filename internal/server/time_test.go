@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
 )
 
 // pipeListener hands out in-memory connections, whose deadlines follow the clock of a synctest bubble.
@@ -192,7 +192,7 @@ func TestUnreadGrantIsReleased(t *testing.T) {
 		if st := stats(t, s); st.Held != 1 {
 			t.Errorf("before the deadline of the write: %+v", st)
 		}
-		time.Sleep(web.DeliverTimeout + time.Second)
+		time.Sleep(httpserver.DeliverTimeout + time.Second)
 		if st := stats(t, s); st.Held != 0 || st.LastToken != 2 {
 			t.Errorf("after the deadline of the write: %+v", st)
 		}
@@ -231,10 +231,10 @@ func TestSlowClientsAreCut(t *testing.T) {
 			what, sent, answer string
 			after              time.Duration
 		}{
-			{"nothing", "", "", web.PatientTimeout},
-			{"half a header", "GET /getLock/a HTTP/1.1\r\nHost: loc", "", web.PatientTimeout},
-			{"half a body", "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{", "HTTP/1.1 408 ", web.PatientTimeout},
-			{"an answered request", "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK", web.PatientTimeout},
+			{"nothing", "", "", httpserver.PatientTimeout},
+			{"half a header", "GET /getLock/a HTTP/1.1\r\nHost: loc", "", httpserver.PatientTimeout},
+			{"half a body", "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{", "HTTP/1.1 408 ", httpserver.PatientTimeout},
+			{"an answered request", "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK", httpserver.PatientTimeout},
 		} {
 			took, answer := endsWithin(t, ln, c.sent)
 			if took < c.after || took > c.after+time.Second || !strings.HasPrefix(answer, c.answer) {

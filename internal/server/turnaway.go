@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/web"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
 // lastRequestTimeout is how long a client that is turned away has to send its request. It gets an answer in any case.
@@ -26,7 +26,7 @@ func (s *Server) turnAway(nc net.Conn, crowded bool) {
 		nc = secure
 	}
 	_ = nc.SetReadDeadline(time.Now().Add(lastRequestTimeout))
-	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, web.MaxHeader)))
+	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, httpserver.MaxHeader)))
 	answer := refusal(crowded)
 	if err == nil && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz") {
 		answer = newAnswerer()

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/web"
 )
 
 // TestHangingUpLeavesTheQueue closes the connections of waiting clients of each kind.
@@ -85,7 +85,7 @@ func TestHTTP2(t *testing.T) {
 	d.overHTTP2()
 	key := d.take("a")
 	d.ok("POST", "/v1/locks/b", `{"ttl":10}`)
-	d.problem(413, web.CodeBodyTooLarge, "POST", "/v1/locks/a", `{"metadata":"`+strings.Repeat("x", web.MaxBody)+`"}`)
+	d.problem(413, httpserver.CodeBodyTooLarge, "POST", "/v1/locks/a", `{"metadata":"`+strings.Repeat("x", httpserver.MaxBody)+`"}`)
 	// More waiters than one HTTP/1 connection could carry, parked on one connection.
 	const n = 50
 	got := make(chan string, n)

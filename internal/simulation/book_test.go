@@ -63,8 +63,8 @@ type entry struct {
 
 // wake is a grant that a node has to tell one of its clients.
 type wake struct {
-	life       *life
-	attachment uint64
+	life      *life
+	requestID uint64
 }
 
 // logged is one executed command.
@@ -202,8 +202,8 @@ func (b *book) told(l *life, events []locktable.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range events {
-		if (e.Kind == locktable.EventGranted || e.Kind == locktable.EventTaskClaimed) && e.Attachment != 0 {
-			b.wakes[wake{l, e.Attachment}] = time.Now()
+		if (e.Kind == locktable.EventGranted || e.Kind == locktable.EventTaskClaimed) && e.RequestID != 0 {
+			b.wakes[wake{l, e.RequestID}] = time.Now()
 		}
 	}
 }

@@ -15,10 +15,10 @@ var errNobody = errors.New("connection refused")
 
 // answer is what a client gets for a request.
 type answer struct {
-	out        locktable.Outcome
-	err        error
-	attachment uint64 // of an acquire whose answer came
-	saw        *read  // of a read
+	out       locktable.Outcome
+	err       error
+	requestID uint64 // of an acquire whose answer came
+	saw       *read  // of a read
 }
 
 // certain tells whether the answer says that nothing happened and nothing will (S15).
@@ -78,7 +78,7 @@ func (w *world) acquire(ctx context.Context, m *machine, a *command.Acquire, s n
 			LockDelay: a.LockDelay, Request: a.Request, Set: a.Set, Enough: a.Enough,
 		}
 		o, err := n.Acquire(ctx, mine, s)
-		return answer{out: o, err: err, attachment: mine.GetAttachment()}
+		return answer{out: o, err: err, requestID: mine.GetRequestId()}
 	})
 }
 

@@ -105,8 +105,8 @@ func (w *world) checkOutcomes(c *claim) {
 		var ls []*logged
 		switch a.op {
 		case opAcquire:
-			ls = w.book.acquires[a.attachment]
-			if a.attachment == 0 {
+			ls = w.book.acquires[a.requestID]
+			if a.requestID == 0 {
 				continue
 			}
 		case opRenew:
@@ -176,7 +176,7 @@ func (w *world) checkTakenBack(c *claim) {
 		w.count.add("unfetched grants taken back", 1)
 		for _, a := range c.attempts {
 			was := a.op == opAcquire && !a.copied && a.err == nil && (a.out.Code == locktable.Waiting || a.out.Code == locktable.Granted) &&
-				slices.ContainsFunc(w.book.acquires[a.attachment], func(l *logged) bool { return l.at.Before(g.end) })
+				slices.ContainsFunc(w.book.acquires[a.requestID], func(l *logged) bool { return l.at.Before(g.end) })
 			hungUp := slices.ContainsFunc(c.attempts, func(h *attempt) bool {
 				return h.op == opAcquire && errors.Is(h.err, errLost) && h.answered.After(a.answered) && g.end.Sub(h.answered) >= validity(comeBack)
 			})
@@ -198,10 +198,10 @@ func (w *world) checkWaits(c *claim) {
 		if a.wait >= 0 && took > a.wait+tick+w.trouble(a.sent, a.answered)+w.o.lossAllowance() {
 			w.violated("L1", "a wait of %v for %s was answered after %v (code %d, error %v)", a.wait, c.lock, took, a.out.Code, a.err)
 		}
-		if a.attachment == 0 || a.life == nil {
+		if a.requestID == 0 || a.life == nil {
 			continue
 		}
-		told, ok := w.book.wakes[wake{a.life, a.attachment}]
+		told, ok := w.book.wakes[wake{a.life, a.requestID}]
 		if !ok || a.err != nil && !a.certain() {
 			continue
 		}
@@ -240,7 +240,7 @@ func (w *world) story(c *claim) string {
 	for _, a := range c.attempts {
 		fmt.Fprintf(&b, "\n  attempt %d (copy: %v) from %v to %v: code %d token %d now %v deadline %v, %v", a.op, a.copied, a.sent.Sub(w.began),
 			a.answered.Sub(w.began), a.out.Code, a.out.Token, a.out.Now, a.out.Deadline, a.err)
-		for _, l := range w.book.acquires[a.attachment] {
+		for _, l := range w.book.acquires[a.requestID] {
 			fmt.Fprintf(&b, ", entry %d at %v", l.index, l.at.Sub(w.began))
 		}
 	}

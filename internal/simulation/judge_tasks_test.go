@@ -26,7 +26,7 @@ func (b *book) logTask(i int, c *command.Command, l *logged, o locktable.Outcome
 	case c.GetClaimTask() != nil:
 		a := c.GetClaimTask()
 		b.key(a.GetKey(), taskLock(a.GetName()), a.GetSession()).asked = b.clock
-		b.acquires[a.GetAttachment()] = append(b.acquires[a.GetAttachment()], l)
+		b.acquires[a.GetRequestId()] = append(b.acquires[a.GetRequestId()], l)
 	case c.GetRenewTask() != nil:
 		r := c.GetRenewTask()
 		b.renewals[r.GetTtl()] = append(b.renewals[r.GetTtl()], l)

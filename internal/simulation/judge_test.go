@@ -53,7 +53,7 @@ func (b *book) log(i int, c *command.Command, o locktable.Outcome) {
 		if o.Code == locktable.Deadlock {
 			b.world.count.add("deadlocks refused", 1)
 		}
-		if b.acquires[a.GetAttachment()] = append(b.acquires[a.GetAttachment()], l); len(b.acquires[a.GetAttachment()]) > 1 {
+		if b.acquires[a.GetRequestId()] = append(b.acquires[a.GetRequestId()], l); len(b.acquires[a.GetRequestId()]) > 1 {
 			b.world.count.add("acquires that came into the log again", 1)
 		}
 	case c.GetRenew() != nil:

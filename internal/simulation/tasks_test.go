@@ -105,7 +105,7 @@ func (c *client) claimOnce(ctx context.Context, m *claim, a *command.ClaimTask, 
 			Keep: a.Keep, RetryDelay: a.RetryDelay,
 		}
 		o, err := n.Acquire(ctx, mine, node.Policy{})
-		return answer{out: o, err: err, attachment: mine.GetAttachment()}
+		return answer{out: o, err: err, requestID: mine.GetRequestId()}
 	})
 	c.finish(m, r)
 	c.saw(a.Name, r)

@@ -22,9 +22,9 @@ type View struct {
 	data   []byte
 }
 
-// Look opens the data directory o.Dir to be read, of a server that is stopped. No server can open it until Close. The errors are those of Open, and
+// OpenReadOnly opens the data directory o.Dir to be read, of a server that is stopped. No server can open it until Close. The errors are those of Open, and
 // ErrNoData (wrapped) for a directory without data. Only Dir and Logger of o count.
-func Look(o Options) (*View, error) {
+func OpenReadOnly(o Options) (*View, error) {
 	o = o.withDefaults()
 	g := newQuietGuard()
 	var v *View

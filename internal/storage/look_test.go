@@ -29,7 +29,7 @@ func mustLook(t testing.TB, dir string) *seen {
 		return nil
 	}
 	before := everything(t, dir)
-	v, err := Look(Options{Dir: dir})
+	v, err := OpenReadOnly(Options{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func lookRefuses(t testing.TB, dir string) {
 	t.Helper()
 	before := everything(t, dir)
 	var c *CorruptError
-	if v, err := Look(Options{Dir: dir}); err == nil {
+	if v, err := OpenReadOnly(Options{Dir: dir}); err == nil {
 		t.Fatalf("%s was read", errors.Join(v.Close(), errors.New(dir)))
 	} else if !errors.As(err, &c) {
 		t.Fatalf("not a CorruptError: %v", err)
@@ -141,7 +141,7 @@ func everything(t testing.TB, dir string) string {
 
 func TestLookWhereNothingIs(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	if _, err := Look(Options{Dir: dir}); !errors.Is(err, ErrNoData) {
+	if _, err := OpenReadOnly(Options{Dir: dir}); !errors.Is(err, ErrNoData) {
 		t.Errorf("a missing directory: %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
@@ -150,7 +150,7 @@ func TestLookWhereNothingIs(t *testing.T) {
 	if err := os.Mkdir(dir, dirMode); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Look(Options{Dir: dir}); !errors.Is(err, ErrNoData) || listing(t, dir) != "" {
+	if _, err := OpenReadOnly(Options{Dir: dir}); !errors.Is(err, ErrNoData) || listing(t, dir) != "" {
 		t.Errorf("an empty directory: %v, %s", err, listing(t, dir))
 	}
 }
@@ -160,15 +160,15 @@ func TestLookBesideOthers(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, options(t, dir))
 	fill(t, s, 1, 3, 1)
-	if _, err := Look(Options{Dir: dir}); !errors.Is(err, ErrLocked) {
+	if _, err := OpenReadOnly(Options{Dir: dir}); !errors.Is(err, ErrLocked) {
 		t.Errorf("beside a server: %v", err)
 	}
 	mustClose(t, s)
-	v, err := Look(Options{Dir: dir})
+	v, err := OpenReadOnly(Options{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := Look(Options{Dir: dir})
+	again, err := OpenReadOnly(Options{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}

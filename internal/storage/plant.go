@@ -23,29 +23,29 @@ type Seed struct {
 	Write func(w io.Writer) error
 }
 
-// Planted is who a planted directory belongs to; see Store.
-type Planted struct{ Name, NodeID, ClusterID string }
+// BootstrapResult is who a planted directory belongs to; see Store.
+type BootstrapResult struct{ Name, NodeID, ClusterID string }
 
-// Plant makes the data directory o.Dir with a snapshot in it, the beginning of a cluster of its own. The directory must be
+// Bootstrap makes the data directory o.Dir with a snapshot in it, the beginning of a cluster of its own. The directory must be
 // empty or missing: otherwise the error wraps ErrHasData, and nothing was changed. After any other error what was made is
 // removed again. Everything is on disk when Plant returns; a directory that a crash has left half made is refused by Open
 // and Plant.
-func Plant(o Options, s Seed) (Planted, error) {
+func Bootstrap(o Options, s Seed) (BootstrapResult, error) {
 	o = o.withDefaults()
 	g := newQuietGuard()
-	var p Planted
+	var p BootstrapResult
 	// What comes back after its time has left a whole directory, or one that is refused: nothing has to be undone.
 	_, err := supervise(o, g, func() (_ *Store, err error) {
 		p, err = plant(o, g, s)
 		return nil, err
 	})
 	if err != nil {
-		return Planted{}, startFailure(o.Dir, g, err)
+		return BootstrapResult{}, startFailure(o.Dir, g, err)
 	}
 	return p, nil
 }
 
-func plant(o Options, g *guard, s Seed) (p Planted, err error) {
+func plant(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
 	dir := layout(o.Dir)
 	if o.Name == "" {
 		o.Name = defaultName()
@@ -81,7 +81,7 @@ func plant(o Options, g *guard, s Seed) (p Planted, err error) {
 	if err := dir.sow(o, g, id, s); err != nil {
 		return p, errors.Join(err, dir.clear(!known))
 	}
-	return Planted{Name: id.name, NodeID: id.node, ClusterID: id.cluster}, nil
+	return BootstrapResult{Name: id.name, NodeID: id.node, ClusterID: id.cluster}, nil
 }
 
 // mustBeFresh refuses a directory that has data in it, or is not ours.

@@ -29,7 +29,7 @@ func TestPlant(t *testing.T) {
 	defer umask(umask(0))
 	dir := filepath.Join(t.TempDir(), "data")
 	state := bytes.Repeat([]byte("state"), 10_000)
-	p, err := Plant(Options{Dir: dir, Name: "n1"}, seedOf(state))
+	p, err := Bootstrap(Options{Dir: dir, Name: "n1"}, seedOf(state))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,13 +62,13 @@ func TestPlant(t *testing.T) {
 func TestPlantRefuses(t *testing.T) {
 	used := t.TempDir()
 	s := mustOpen(t, options(t, used))
-	if _, err := Plant(Options{Dir: used}, seedOf(nil)); !errors.Is(err, ErrHasData) && !errors.Is(err, ErrLocked) {
+	if _, err := Bootstrap(Options{Dir: used}, seedOf(nil)); !errors.Is(err, ErrHasData) && !errors.Is(err, ErrLocked) {
 		t.Errorf("a directory in use: %v", err)
 	}
 	fill(t, s, 1, 5, 5)
 	mustClose(t, s)
 	before := listing(t, used)
-	if _, err := Plant(Options{Dir: used}, seedOf(nil)); !errors.Is(err, ErrHasData) {
+	if _, err := Bootstrap(Options{Dir: used}, seedOf(nil)); !errors.Is(err, ErrHasData) {
 		t.Errorf("a used directory: %v", err)
 	}
 	if after := listing(t, used); after != before {
@@ -79,10 +79,10 @@ func TestPlantRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	before = listing(t, foreign)
-	if _, err := Plant(Options{Dir: foreign}, seedOf(nil)); err == nil || listing(t, foreign) != before {
+	if _, err := Bootstrap(Options{Dir: foreign}, seedOf(nil)); err == nil || listing(t, foreign) != before {
 		t.Errorf("somebody else's directory: %v, %s", err, listing(t, foreign))
 	}
-	if _, err := Plant(Options{Dir: filepath.Join(foreign, "new"), Name: "a b"}, seedOf(nil)); err == nil || listing(t, foreign) != before {
+	if _, err := Bootstrap(Options{Dir: filepath.Join(foreign, "new"), Name: "a b"}, seedOf(nil)); err == nil || listing(t, foreign) != before {
 		t.Errorf("a bad name: %v", err)
 	}
 }
@@ -94,17 +94,17 @@ func TestPlantFails(t *testing.T) {
 	parent := t.TempDir()
 	s := seedOf(nil)
 	s.Write = func(io.Writer) error { return errNoState }
-	if _, err := Plant(Options{Dir: filepath.Join(parent, "a", "b")}, s); !errors.Is(err, errNoState) {
+	if _, err := Bootstrap(Options{Dir: filepath.Join(parent, "a", "b")}, s); !errors.Is(err, errNoState) {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(filepath.Join(parent, "a", "b")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the directory is there: %v", err)
 	}
 	dir := t.TempDir()
-	if _, err := Plant(Options{Dir: dir}, s); !errors.Is(err, errNoState) || listing(t, dir) != "" {
+	if _, err := Bootstrap(Options{Dir: dir}, s); !errors.Is(err, errNoState) || listing(t, dir) != "" {
 		t.Errorf("%v; left behind: %s", err, listing(t, dir))
 	}
-	if _, err := Plant(Options{Dir: dir}, seedOf(nil)); err != nil {
+	if _, err := Bootstrap(Options{Dir: dir}, seedOf(nil)); err != nil {
 		t.Errorf("after the failure: %v", err)
 	}
 }
@@ -112,7 +112,7 @@ func TestPlantFails(t *testing.T) {
 // TestHalfPlanted: what a crash leaves before the last step is no empty directory, in which a server would begin anew.
 func TestHalfPlanted(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := Plant(Options{Dir: dir}, seedOf([]byte("state"))); err != nil {
+	if _, err := Bootstrap(Options{Dir: dir}, seedOf([]byte("state"))); err != nil {
 		t.Fatal(err)
 	}
 	whole := layout(dir)
@@ -135,7 +135,7 @@ func TestHalfPlanted(t *testing.T) {
 		if _, err := Open(options(t, string(half))); !errors.Is(err, ErrHalfPlanted) {
 			t.Errorf("open: %v", err)
 		}
-		if _, err := Plant(Options{Dir: string(half)}, seedOf(nil)); !errors.Is(err, ErrHalfPlanted) {
+		if _, err := Bootstrap(Options{Dir: string(half)}, seedOf(nil)); !errors.Is(err, ErrHalfPlanted) {
 			t.Errorf("plant: %v", err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // patience is a deadline that only something that hangs will miss.
@@ -27,7 +27,7 @@ type wrapped struct {
 	t           *testing.T
 	cmd         *exec.Cmd
 	dir         string
-	out, stderr rig.Output
+	out, stderr harness.Output
 	done        chan struct{}
 }
 

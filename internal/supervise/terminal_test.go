@@ -13,14 +13,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // screen is the side of a pseudo terminal at which a person would sit.
 type screen struct {
 	t      *testing.T
 	master *os.File
-	shown  rig.Output
+	shown  harness.Output
 	cmd    *exec.Cmd
 	done   chan struct{}
 }
@@ -28,7 +28,7 @@ type screen struct {
 // onTerminal runs a command as the leader of a session on a terminal of its own.
 func onTerminal(t *testing.T, dir string, argv ...string) *screen {
 	t.Helper()
-	master, slave, err := rig.Terminal()
+	master, slave, err := harness.Terminal()
 	if err != nil {
 		t.Skipf("SKIP: there are no pseudo terminals here: %v", err)
 	}
@@ -98,7 +98,7 @@ func wrapperFor(t *testing.T, script string, flags ...string) (dir string) {
 		"script": script,
 		"w":      "#!/bin/sh\n" + modeVariable + "=wrap exec " + self + " " + strings.Join(flags, " ") + ` -- bash script "$@"` + "\n",
 	} {
-		if err := rig.WriteProgram(dir+"/"+name, text); err != nil {
+		if err := harness.WriteProgram(dir+"/"+name, text); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
 // BenchmarkHTTPPairs takes and releases free names through the seed interface over keep-alive connections. `baseline` is
@@ -194,14 +194,14 @@ func ownCPU(b *testing.B) time.Duration {
 
 // client is a connection of the load generator.
 type client struct {
-	*load.Conn
+	*loadgen.Conn
 	out []byte
 	n   int
 }
 
 func dial(tb testing.TB, addr string) *client {
 	tb.Helper()
-	e, err := load.NewEndpoint("http://"+addr, nil)
+	e, err := loadgen.NewEndpoint("http://"+addr, nil)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // server is what is under load: a process, or three that are a cluster.
@@ -75,7 +75,7 @@ func startServer(b *testing.B, kind string) *server {
 	s := &server{}
 	switch kind {
 	case "baseline":
-		addr := rig.FreeAddresses(1)[0]
+		addr := harness.FreeAddresses(1)[0]
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), baseOf+"="+addr)
 		s.start(b, addr, cmd)
@@ -94,13 +94,13 @@ func startServer(b *testing.B, kind string) *server {
 
 func (s *server) serve(b *testing.B, flags ...string) {
 	b.Helper()
-	addr := rig.FreeAddresses(1)[0]
+	addr := harness.FreeAddresses(1)[0]
 	s.start(b, addr, exec.Command(binary, append([]string{"serve", "--listen", addr, "--log-level", "error"}, flags...)...))
 }
 
 func (s *server) serveThree(b *testing.B) {
 	b.Helper()
-	peers := rig.FreeAddresses(3)
+	peers := harness.FreeAddresses(3)
 	var members []string
 	for i, peer := range peers {
 		members = append(members, fmt.Sprintf("n%d=%s", i, peer))

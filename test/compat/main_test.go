@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // previousRelease is the git revision that the current tree must be compatible with.
@@ -64,7 +64,7 @@ func prepare(dir string) error {
 	if _, err := run(previous.root, "go", "build", "-o", previous.binary, "./cmd/doubledutch"); err != nil {
 		return err
 	}
-	return rig.Build(current.binary)
+	return harness.Build(current.binary)
 }
 
 // run runs a command in dir and returns its standard output.

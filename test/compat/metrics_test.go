@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 )
@@ -22,10 +22,10 @@ func TestMetricsKeepNamesTypesAndLabels(t *testing.T) {
 // metricSurface scrapes a one-node cluster after enough requests for its lazily created metrics to
 // exist.
 func metricSurface(t *testing.T, tr tree) surface {
-	addresses := rig.FreeAddresses(3)
+	addresses := harness.FreeAddresses(3)
 	client, peer, redis := addresses[0], addresses[1], addresses[2]
-	var output rig.Output
-	server, err := rig.Start(rig.Command{
+	var output harness.Output
+	server, err := harness.Start(harness.Command{
 		Argv: []string{
 			tr.binary, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--listen", client,
 			"--cluster-listen", peer, "--cluster", "n1=" + peer, "--redis-listen", redis,

@@ -9,26 +9,26 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/foreign"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // TestConsole runs the tests in the browser, each as a test of its own.
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	foreign.Find(t, "node")
-	chromium := foreign.Find(t, "chromium")
+	external.Find(t, "node")
+	chromium := external.Find(t, "chromium")
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
-		foreign.Missing(t, "playwright-core in test/console (npm ci)")
+		external.Missing(t, "playwright-core in test/console (npm ci)")
 	}
 	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), foreign.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
-	cmd := foreign.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
+	cmd := external.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
 		"fresh.test.js", "incident.test.js", "views.test.js")
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "CHROMIUM="+chromium)
-	foreign.Run(t, cmd, 12)
+	external.Run(t, cmd, 12)
 }

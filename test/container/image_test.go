@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 const user = 65532
@@ -120,7 +120,7 @@ func (e *engine) outlives(t *testing.T) {
 
 // encrypts uses a certificate that the container has no reason to trust.
 func (e *engine) encrypts(t *testing.T) {
-	cert, key, err := rig.Certificate(1, "locks.example")
+	cert, key, err := harness.Certificate(1, "locks.example")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func (e *engine) encrypts(t *testing.T) {
 		}
 	}
 	c := e.run(t, "encrypted", "--volume="+dir+":/certs:ro", "--env=DOUBLEDUTCH_TLS_CERT=/certs/cert.pem", "--env=DOUBLEDUTCH_TLS_KEY=/certs/key.pem")
-	if got := curl(t, "--cacert", filepath.Join(dir, "cert.pem"), "--connect-to", "locks.example:443:"+c.address, "https://locks.example/getLock/a"); len(got) != rig.KeyLength {
+	if got := curl(t, "--cacert", filepath.Join(dir, "cert.pem"), "--connect-to", "locks.example:443:"+c.address, "https://locks.example/getLock/a"); len(got) != harness.KeyLength {
 		t.Errorf("it answers %s", got)
 	}
 	c.stop()

@@ -9,17 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 const tracedPairs = 100
 
 func TestSystemCalls(t *testing.T) {
-	if reason := rig.CannotTrace(); reason != "" {
+	if reason := harness.CannotTrace(); reason != "" {
 		t.Skip("SKIP: " + reason)
 	}
 	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("volatile", func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestSystemCalls(t *testing.T) {
 		tr.pairs()
 		stay := func() { <-time.After(idle) }
 		tr.mark("idle", stay)
-		if key := tr.c.get([]byte("/getLock/held/3600")); len(key) != rig.KeyLength {
+		if key := tr.c.get([]byte("/getLock/held/3600")); len(key) != harness.KeyLength {
 			t.Fatalf("not granted: %s", key)
 		}
 		tr.mark("held", stay)

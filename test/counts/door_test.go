@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // patience bounds what only something that hangs will miss.
@@ -24,7 +24,7 @@ const patience = 2 * time.Minute
 // door is a volatile server in this process, so that its memory can be looked at.
 type door struct {
 	node     *node.Node
-	endpoint *load.Endpoint
+	endpoint *loadgen.Endpoint
 	port     int
 }
 
@@ -53,7 +53,7 @@ func openDoor(t *testing.T) *door {
 			}
 		}
 	})
-	e, err := load.NewEndpoint("http://"+s.Addr().String(), nil)
+	e, err := loadgen.NewEndpoint("http://"+s.Addr().String(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,11 +68,11 @@ func (d *door) dial(t *testing.T) *client {
 // client is a connection that allocates nothing with its requests.
 type client struct {
 	t    *testing.T
-	conn *load.Conn
+	conn *loadgen.Conn
 	out  []byte
 }
 
-func dial(t *testing.T, e *load.Endpoint) *client {
+func dial(t *testing.T, e *loadgen.Endpoint) *client {
 	t.Helper()
 	c, err := e.Dial(context.Background(), patience)
 	if err != nil {
@@ -133,14 +133,14 @@ func newPairs(c *client, n int) *pairs {
 	p := &pairs{c: c}
 	for i := range n {
 		p.names = append(p.names, fmt.Sprintf("/getLock/lock-%d", i))
-		p.keys = append(p.keys, make([]byte, rig.KeyLength))
+		p.keys = append(p.keys, make([]byte, harness.KeyLength))
 	}
 	return p
 }
 
 func (p *pairs) acquire() {
 	for i, name := range p.names {
-		if n := copy(p.keys[i], p.c.get([]byte(name))); n != rig.KeyLength {
+		if n := copy(p.keys[i], p.c.get([]byte(name))); n != harness.KeyLength {
 			p.c.t.Fatalf("%s was not granted", name)
 		}
 	}

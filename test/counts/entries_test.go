@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // logged is a node whose log entries are counted. It lives in a bubble of synctest, where no tick comes unless a test sleeps.
@@ -89,7 +89,7 @@ func (l *logged) set(busy chan struct{}) {
 
 // acquire waits in the queue if it must, and returns the key.
 func (l *logged) acquire(name string) string {
-	key := rig.NewKey()
+	key := harness.NewKey()
 	a := &command.Acquire{Name: name, Key: key, Ttl: int64(30 * time.Second), Wait: -1}
 	if o, err := l.Acquire(l.t.Context(), a, node.Policy{}); err != nil || o.Code != locktable.Granted {
 		l.t.Errorf("acquire: code %d, %v", o.Code, err)

@@ -12,14 +12,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/internal/load"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // traced is the real program, every system call of which that matters is written down.
 type traced struct {
 	file    string
-	process *rig.Process
+	process *harness.Process
 	c       *client
 	calls   []call // set by end
 }
@@ -37,7 +37,7 @@ func trace(t *testing.T, program string, flags ...string) *traced {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := rig.Start(rig.Command{
+	p, err := harness.Start(harness.Command{
 		Argv:   append([]string{program, "serve", "--listen", "127.0.0.1:0", "--log-level", "error"}, flags...),
 		Wrap:   []string{"strace", "-f", "-qq", "-ttt", "-yy", "-s", "100", "-o", tr.file, "-e", "signal=none", "-e", "trace=" + tracedCalls},
 		Env:    []string{"GOMAXPROCS=2"},
@@ -56,7 +56,7 @@ func trace(t *testing.T, program string, flags ...string) *traced {
 				for lines.Scan() {
 				}
 			}()
-			e, err := load.NewEndpoint(m[1], nil)
+			e, err := loadgen.NewEndpoint(m[1], nil)
 			if err != nil {
 				t.Fatal(err)
 			}

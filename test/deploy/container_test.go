@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // patience is a deadline that only something that hangs will miss.
@@ -73,13 +73,13 @@ type process struct {
 	*container
 	t    *testing.T
 	cmd  *exec.Cmd
-	log  *rig.Output
+	log  *harness.Output
 	gone chan struct{} // closed when it has ended
 }
 
 func (c *container) start(t *testing.T) *process {
 	t.Helper()
-	p := &process{container: c, t: t, log: &rig.Output{}, gone: make(chan struct{})}
+	p := &process{container: c, t: t, log: &harness.Output{}, gone: make(chan struct{})}
 	p.cmd = c.command(context.Background(), c.args...)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // The package's script asks this one. The file state has what the service is, and after what a restart makes of it.
@@ -42,7 +42,7 @@ func TestPackageUpgradeEnds(t *testing.T) {
 		for name, text := range map[string]string{
 			"systemctl": fakeSystemctl, "sleep": "#!/bin/sh\n", "useradd": "#!/bin/sh\n", "state": c.state + "\n", "after": c.after + "\n", "log": "",
 		} {
-			if err := rig.WriteProgram(filepath.Join(dir, name), text); err != nil {
+			if err := harness.WriteProgram(filepath.Join(dir, name), text); err != nil {
 				t.Fatal(err)
 			}
 		}

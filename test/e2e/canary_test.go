@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // What clients say of themselves. It is shown to whoever inspects the lock or is refused because of it, and nowhere else.
@@ -22,7 +22,7 @@ const (
 
 // newKey returns a key, or id of a session, as a client makes one.
 func newKey() string {
-	key := rig.NewKey()
+	key := harness.NewKey()
 	evidence.secret(key)
 	return key
 }
@@ -116,11 +116,11 @@ func (a *archive) searchLocked(p piece) []string {
 func (a *archive) hasSecretLocked(text []byte) bool {
 	run := 0
 	for i, c := range text {
-		if strings.IndexByte(rig.KeyAlphabet, c) < 0 {
+		if strings.IndexByte(harness.KeyAlphabet, c) < 0 {
 			run = 0
 			continue
 		}
-		if run++; run >= rig.KeyLength && a.secrets[string(text[i+1-rig.KeyLength:i+1])] {
+		if run++; run >= harness.KeyLength && a.secrets[string(text[i+1-harness.KeyLength:i+1])] {
 			return true
 		}
 	}

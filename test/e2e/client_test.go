@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // newClient returns an HTTP client with its own connections and no time-out.
@@ -245,7 +245,7 @@ func (s *server) seedGet(path string) string {
 	if !r.ok() {
 		s.t.Fatalf("%s: %v", path, r)
 	}
-	if len(r.body) == rig.KeyLength {
+	if len(r.body) == harness.KeyLength {
 		evidence.secret(r.body)
 	}
 	return r.body

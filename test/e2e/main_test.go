@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // minParallel is how many tests run at once at least: most of them wait for most of their time.
@@ -61,8 +61,8 @@ func run(m *testing.M) int {
 
 func buildAll() error {
 	plainBinary, racedBinary = filepath.Join(scratch, "doubledutch"), filepath.Join(scratch, "doubledutch-race")
-	if err := rig.Build(plainBinary); err != nil {
+	if err := harness.Build(plainBinary); err != nil {
 		return err
 	}
-	return rig.BuildRaced(racedBinary)
+	return harness.BuildRaced(racedBinary)
 }

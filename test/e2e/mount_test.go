@@ -5,14 +5,14 @@ package e2e
 import (
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // smallDisk mounts a file system in memory of so many bytes.
 func smallDisk(t *testing.T, size int) string {
 	t.Helper()
 	dir := t.TempDir()
-	unmount, err := rig.SmallDisk(dir, size)
+	unmount, err := harness.SmallDisk(dir, size)
 	if err != nil {
 		t.Skipf("SKIP: %v", err)
 	}
@@ -27,7 +27,7 @@ func smallDisk(t *testing.T, size int) string {
 // fill uses up all space of the disk, and returns what gives it back.
 func fill(t *testing.T, disk string) (free func()) {
 	t.Helper()
-	empty, err := rig.Fill(disk)
+	empty, err := harness.Fill(disk)
 	if err != nil {
 		t.Fatal(err)
 	}

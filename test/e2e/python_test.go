@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // python returns an interpreter that has the module requests.
@@ -32,8 +32,8 @@ func runPython(t *testing.T, s *server, script string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	keys := 0
-	for i := 0; i+rig.KeyLength < len(out); i += rig.KeyLength + 1 { // one key a line
-		evidence.secret(string(out[i : i+rig.KeyLength]))
+	for i := 0; i+harness.KeyLength < len(out); i += harness.KeyLength + 1 { // one key a line
+		evidence.secret(string(out[i : i+harness.KeyLength]))
 		keys++
 	}
 	if keys == 0 {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // curl asks with the command that the README shows, and returns the status and the body to the last byte.
@@ -27,7 +27,7 @@ func curl(t *testing.T, flags ...string) (status int, body string) {
 	if err != nil {
 		t.Fatalf("curl %v: %s", flags, out)
 	}
-	if len(body) == rig.KeyLength {
+	if len(body) == harness.KeyLength {
 		evidence.secret(body)
 	}
 	return status, body
@@ -93,7 +93,7 @@ func TestSeedConversationWithCurl(t *testing.T) {
 func seedBody(want, got string) bool {
 	switch want {
 	case "KEY":
-		return len(got) == rig.KeyLength && strings.Trim(got, rig.KeyAlphabet) == ""
+		return len(got) == harness.KeyLength && strings.Trim(got, harness.KeyAlphabet) == ""
 	case "SENTENCE":
 		return strings.HasSuffix(got, ".") && len(got) > 20 && !strings.Contains(got, "\n")
 	}

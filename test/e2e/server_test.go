@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // Deadlines that only something that hangs will miss.
@@ -41,7 +41,7 @@ type server struct {
 	t        *testing.T
 	options  options
 	dir      string
-	process  *rig.Process
+	process  *harness.Process
 	out, err *capture
 	base     string // such as http://127.0.0.1:1234; set by awaitUp
 	client   *http.Client
@@ -73,7 +73,7 @@ func launch(t *testing.T, o options) *server {
 		env = append(env[:len(env):len(env)], "DOUBLEDUTCH_API_KEY="+o.apiKey)
 	}
 	var err error
-	s.process, err = rig.Start(rig.Command{Argv: s.argv(), Wrap: o.wrap, Env: env, Stdout: s.out, Stderr: s.err})
+	s.process, err = harness.Start(harness.Command{Argv: s.argv(), Wrap: o.wrap, Env: env, Stdout: s.out, Stderr: s.err})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 func needStrace(t *testing.T) {
 	t.Helper()
-	if reason := rig.CannotTrace(); reason != "" {
+	if reason := harness.CannotTrace(); reason != "" {
 		t.Skip("SKIP: " + reason)
 	}
 }
@@ -29,7 +29,7 @@ type syncTrace struct{ file string }
 func traceSyncs(t *testing.T, inject string) (*syncTrace, []string) {
 	t.Helper()
 	tr := &syncTrace{file: filepath.Join(t.TempDir(), "trace")}
-	return tr, rig.TraceSyncs(tr.file, inject)
+	return tr, harness.TraceSyncs(tr.file, inject)
 }
 
 // aSync is one line of the trace.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // certificate is a self-made one for 127.0.0.1, in two files.
@@ -20,7 +20,7 @@ type certificate struct{ cert, key string }
 // write makes a new pair with the serial number and replaces the files by it.
 func (c certificate) write(t *testing.T, serial int64) *x509.CertPool {
 	t.Helper()
-	cert, key, err := rig.Certificate(serial, "localhost")
+	cert, key, err := harness.Certificate(serial, "localhost")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // patience is a deadline that only something that hangs will miss.
@@ -113,7 +113,7 @@ func environment(more ...string) []string {
 // process is a server that runs until it is stopped.
 type process struct {
 	cmd   *osexec.Cmd
-	said  rig.Output
+	said  harness.Output
 	ended chan struct{}
 	err   error // why it ended; set before ended is closed
 }

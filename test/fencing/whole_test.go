@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // TestWholePrograms runs the programs that guard a table, those of the examples, in a database of its own.
@@ -18,7 +18,7 @@ func TestWholePrograms(t *testing.T) {
 	db := openPostgres(t)
 	exec(t, db, "CREATE DATABASE whole")
 	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
 	h := document.Start(t, program)

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/foreign"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 const root = "../.."
@@ -26,11 +26,11 @@ type workshop struct {
 
 func newWorkshop(t *testing.T) *workshop {
 	t.Helper()
-	foreign.Find(t, "javac")
-	foreign.Find(t, "mvn")
+	external.Find(t, "javac")
+	external.Find(t, "mvn")
 	w := &workshop{dir: t.TempDir()}
 	w.program = filepath.Join(w.dir, "doubledutch")
-	if err := rig.Build(w.program); err != nil {
+	if err := harness.Build(w.program); err != nil {
 		t.Fatal(err)
 	}
 	w.shell(t, `
@@ -62,7 +62,7 @@ func (w *workshop) repository() string { return filepath.Join(w.dir, "m2") }
 // maven runs Maven in a directory, and returns what it says.
 func (w *workshop) maven(t *testing.T, dir string, args ...string) (string, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), foreign.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "mvn", append([]string{"--batch-mode", "--no-transfer-progress", "-Dmaven.repo.local=" + w.repository()}, args...)...)
 	cmd.Dir = dir

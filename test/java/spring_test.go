@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // runLog has what a program says.
@@ -62,10 +62,10 @@ func testSpringBoot(t *testing.T, w *workshop) {
 		t.Fatalf("mvn: %v\n%s", err, said)
 	}
 	server := document.Start(t, w.program)
-	var programs []*rig.Process
+	var programs []*harness.Process
 	logs := []*runLog{{}, {}}
 	for _, l := range logs {
-		p, err := rig.Start(rig.Command{
+		p, err := harness.Start(harness.Command{
 			Argv:   []string{"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "jobs-1.jar")},
 			Env:    []string{"DOUBLEDUTCH_SERVER=http://" + server.Address},
 			Stdout: l, Stderr: l,

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // The program for 64-bit ARM takes its first lock, is killed, and starts again on the same directory: the lock is held still.
@@ -18,16 +18,16 @@ func TestFirstLockOnARM64(t *testing.T) {
 	}
 	dir := t.TempDir()
 	program := filepath.Join(dir, "doubledutch")
-	if err := rig.BuildFor("linux", "arm64", program); err != nil {
+	if err := harness.BuildFor("linux", "arm64", program); err != nil {
 		t.Fatal(err)
 	}
-	serve := func() (*rig.Process, string) {
+	serve := func() (*harness.Process, string) {
 		return serve(t, emulator, program, "serve", "--listen", "127.0.0.1:0", "--data-dir", filepath.Join(dir, "data"))
 	}
 
 	server, address := serve()
 	key := get(t, address+"/getLock/db/3600")
-	if len(key) != rig.KeyLength {
+	if len(key) != harness.KeyLength {
 		t.Fatalf("the first lock: %q", key)
 	}
 	server.KillAll()
@@ -40,7 +40,7 @@ func TestFirstLockOnARM64(t *testing.T) {
 	if err != nil {
 		t.Fatalf("release: %v: %s", err, out)
 	}
-	if got := get(t, address+"/getLock/db/3600"); len(got) != rig.KeyLength {
+	if got := get(t, address+"/getLock/db/3600"); len(got) != harness.KeyLength {
 		t.Fatalf("the lock that was released: %q", got)
 	}
 }

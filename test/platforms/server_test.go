@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // patience is a deadline that only something that hangs will miss.
@@ -18,10 +18,10 @@ const patience = 2 * time.Minute
 var servesOn = regexp.MustCompile(`serves on (http://\S+)`)
 
 // serve starts a server and returns it with its URL.
-func serve(t *testing.T, argv ...string) (*rig.Process, string) {
+func serve(t *testing.T, argv ...string) (*harness.Process, string) {
 	t.Helper()
-	var out rig.Output
-	p, err := rig.Start(rig.Command{Argv: argv, Stdout: &out, Stderr: &out})
+	var out harness.Output
+	p, err := harness.Start(harness.Command{Argv: argv, Stdout: &out, Stderr: &out})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // newWindows makes a Windows that the test has for itself, or skips the test.
@@ -64,12 +64,12 @@ func run(t *testing.T, argv ...string) string {
 func TestWindows(t *testing.T) {
 	newWindows(t)
 	program := filepath.Join(t.TempDir(), "doubledutch.exe")
-	if err := rig.BuildFor("windows", "amd64", program); err != nil {
+	if err := harness.BuildFor("windows", "amd64", program); err != nil {
 		t.Fatal(err)
 	}
 	server, address := serve(t, "wine", program, "serve", "--listen", "127.0.0.1:0", "--volatile")
 	key := get(t, address+"/getLock/db/3600")
-	if len(key) != rig.KeyLength {
+	if len(key) != harness.KeyLength {
 		t.Fatalf("the first lock: %q", key)
 	}
 	if got := get(t, address+"/getLock/db"); got != "false" {

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/foreign"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 const client = "../../clients/python"
@@ -27,7 +27,7 @@ func tool(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); err != nil {
-		foreign.Missing(t, name+" in bin/python: run make python-tools")
+		external.Missing(t, name+" in bin/python: run make python-tools")
 	}
 	return path
 }
@@ -38,7 +38,7 @@ func python(t *testing.T) string {
 	if _, err := os.Stat(filepath.Join(tools, "python")); err == nil || os.Getenv("CI") == "true" {
 		return tool(t, "python")
 	}
-	return foreign.Find(t, "python3")
+	return external.Find(t, "python3")
 }
 
 // TestPythonClient runs the tests of the client, each as a test of its own.
@@ -46,16 +46,16 @@ func TestPythonClient(t *testing.T) {
 	t.Parallel()
 	interpreter := python(t)
 	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), foreign.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, interpreter, "-m", "tests")
 	cmd.Dir = client
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "PYTHONDONTWRITEBYTECODE=1")
 	before := status(t)
-	foreign.Run(t, cmd, 196) // without a program to test there would be some 150
+	external.Run(t, cmd, 196) // without a program to test there would be some 150
 	if after := status(t); after != before {
 		t.Errorf("the tests have changed the repository:\n%s\nbefore:\n%s", after, before)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // program is the built binary.
@@ -25,7 +25,7 @@ func run(m *testing.M) int {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	program = filepath.Join(dir, "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // write puts an executable file into a directory of its own.
 func write(t *testing.T, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "script")
-	if err := rig.WriteProgram(path, content); err != nil {
+	if err := harness.WriteProgram(path, content); err != nil {
 		t.Fatal(err)
 	}
 	return path

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // patience is a deadline that only something that hangs will miss.
@@ -50,7 +50,7 @@ func run(m *testing.M) int {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	program = filepath.Join(dir, "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -68,17 +68,17 @@ func eventually(t *testing.T, what string, done func() bool) {
 
 // process is a run of the program.
 type process struct {
-	*rig.Process
+	*harness.Process
 	t           *testing.T
-	out, stderr *rig.Output
+	out, stderr *harness.Output
 }
 
 // begin starts the program. wrap may be a command that runs it.
 func begin(t *testing.T, wrap, env []string, args ...string) *process {
 	t.Helper()
-	p := &process{t: t, out: &rig.Output{}, stderr: &rig.Output{}}
+	p := &process{t: t, out: &harness.Output{}, stderr: &harness.Output{}}
 	var err error
-	p.Process, err = rig.Start(rig.Command{Argv: append([]string{program}, args...), Wrap: wrap, Env: env, Stdout: p.out, Stderr: p.stderr})
+	p.Process, err = harness.Start(harness.Command{Argv: append([]string{program}, args...), Wrap: wrap, Env: env, Stdout: p.out, Stderr: p.stderr})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,18 +7,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // atTerminal runs the program with its standard error on a terminal, and returns what that shows.
-func atTerminal(t *testing.T, address string, args ...string) (*process, *rig.Output) {
+func atTerminal(t *testing.T, address string, args ...string) (*process, *harness.Output) {
 	t.Helper()
-	person, slave, err := rig.Terminal()
+	person, slave, err := harness.Terminal()
 	if err != nil {
 		t.Skipf("SKIP: there are no pseudo terminals here: %v", err)
 	}
-	p := &process{t: t, out: &rig.Output{}, stderr: &rig.Output{}}
-	p.Process, err = rig.Start(rig.Command{
+	p := &process{t: t, out: &harness.Output{}, stderr: &harness.Output{}}
+	p.Process, err = harness.Start(harness.Command{
 		Argv: append([]string{program}, args...), Env: []string{"DOUBLEDUTCH_SERVER=" + address}, Stdout: p.out, Stderr: slave,
 	})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // arena is where faults happen.
@@ -68,7 +68,7 @@ func newArena(c *cluster, clients *clients, seed uint64, stretch float64, able m
 
 // abilities tells what the machine cannot do, and why.
 func abilities(disks error) map[need]string {
-	not := map[need]string{tracing: rig.CannotTrace()}
+	not := map[need]string{tracing: harness.CannotTrace()}
 	if disks != nil {
 		not[smallDisk] = disks.Error()
 	}

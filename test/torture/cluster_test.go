@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // cluster is three nodes that come and go.
@@ -48,7 +48,7 @@ type node struct {
 
 // process is one life of a node.
 type process struct {
-	*rig.Process
+	*harness.Process
 	expected map[int]bool // exit codes with which it may end now; nil: it must not
 }
 
@@ -105,7 +105,7 @@ func useSmallDisks(dir string) (unmount func(), err error) {
 		if err := os.MkdirAll(disk, 0o700); err != nil {
 			return unmount, err
 		}
-		f, err := rig.SmallDisk(disk, diskSize)
+		f, err := harness.SmallDisk(disk, diskSize)
 		if err != nil {
 			return unmount, err
 		}
@@ -133,7 +133,7 @@ func (n *node) start(wrap ...string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	netns := n.c.net.wrap(n.index)
-	p, err := rig.Start(rig.Command{
+	p, err := harness.Start(harness.Command{
 		Argv: append(append([]string{}, netns...), append(wrap, n.argvLocked()...)...), Stdout: log, Stderr: log,
 	})
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 const (
@@ -62,7 +62,7 @@ type commandLock struct {
 
 // commandRun is one `doubledutch run`.
 type commandRun struct {
-	*rig.Process
+	*harness.Process
 	id   string
 	mu   sync.Mutex   // guards may
 	may  map[int]bool // exit codes that are all right
@@ -148,7 +148,7 @@ func (c *commands) start(l *commandLock) (*commandRun, error) {
 	argv = append(argv, c.c.program, "run", "--server="+strings.Join(c.urls(), ","), "--owner=run "+run.id)
 	argv = append(argv, strings.Fields(commandFlags)...)
 	argv = append(argv, l.name, "--", self, "command", fmt.Sprint(life))
-	run.Process, err = rig.Start(rig.Command{
+	run.Process, err = harness.Start(harness.Command{
 		Argv: argv, Env: []string{heartsVariable + "=" + c.dir, runVariable + "=" + run.id}, Stdout: c.log, Stderr: c.log,
 	})
 	if err != nil {

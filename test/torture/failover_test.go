@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 var (
@@ -33,7 +33,7 @@ func TestCompare(t *testing.T) {
 		t.Skip("SKIP: no -torture.compare")
 	}
 	this := filepath.Join(t.TempDir(), "doubledutch")
-	if err := rig.Build(this); err != nil {
+	if err := harness.Build(this); err != nil {
 		t.Fatal(err)
 	}
 	all := []*contender{{name: "this version", program: this, figures: map[string][]float64{}}}
@@ -97,7 +97,7 @@ type plain struct {
 	t         *testing.T
 	dir       string
 	argv      [][]string
-	processes []*rig.Process
+	processes []*harness.Process
 	urls      []string
 }
 
@@ -138,8 +138,8 @@ func (c *contender) measure(t *testing.T, bench string) {
 }
 
 func newPlain(t *testing.T, program string) *plain {
-	p := &plain{t: t, dir: t.TempDir(), processes: make([]*rig.Process, nodeCount)}
-	at := rig.FreeAddresses(2 * nodeCount)
+	p := &plain{t: t, dir: t.TempDir(), processes: make([]*harness.Process, nodeCount)}
+	at := harness.FreeAddresses(2 * nodeCount)
 	peers, addresses := at[:nodeCount], at[nodeCount:]
 	var members []string
 	for i := range nodeCount {
@@ -175,7 +175,7 @@ func (p *plain) run(i int) {
 		p.t.Fatal(err)
 	}
 	defer func() { _ = log.Close() }()
-	if p.processes[i], err = rig.Start(rig.Command{Argv: p.argv[i], Stdout: log, Stderr: log}); err != nil {
+	if p.processes[i], err = harness.Start(harness.Command{Argv: p.argv[i], Stdout: log, Stderr: log}); err != nil {
 		p.t.Fatal(err)
 	}
 }

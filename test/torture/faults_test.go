@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // A fault breaks something for a while and mends it. It tells whether that had an effect that could be seen, and never leaves
@@ -267,7 +267,7 @@ func (a *arena) fillDisk() (effective bool, err error) {
 	}
 	defer n.busy.Unlock()
 	p := n.expect(exitcode.StorageFailed)
-	free, err := rig.Fill(n.data)
+	free, err := harness.Fill(n.data)
 	if err != nil {
 		return false, err
 	}
@@ -300,7 +300,7 @@ func (a *arena) failSync() (bool, error) {
 	defer a.impair(n, "a sync fails")()
 	n.kill()
 	trace := filepath.Join(a.c.dir, n.name+".strace")
-	err := n.start(rig.TraceSyncs(trace, fmt.Sprintf("error=EIO:when=%d", 8+a.rand.IntN(40)))...)
+	err := n.start(harness.TraceSyncs(trace, fmt.Sprintf("error=EIO:when=%d", 8+a.rand.IntN(40)))...)
 	if err != nil {
 		return false, err
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // hold is one acquisition as a careful client sees it: a key of its own, and until when it may believe in it.
@@ -43,7 +43,7 @@ type worker struct {
 // newHold makes the key for an acquisition.
 func (w *worker) newHold(lock string, ttl time.Duration, s *session) *hold {
 	w.serial++
-	h := &hold{lock: lock, key: rig.NewKey(), owner: fmt.Sprintf("%s-%d", w.id, w.serial), ttl: ttl, session: s}
+	h := &hold{lock: lock, key: harness.NewKey(), owner: fmt.Sprintf("%s-%d", w.id, w.serial), ttl: ttl, session: s}
 	if s != nil {
 		s.last++
 		h.number = s.last

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // proxies is the network for machines on which there are no namespaces: everything runs on loopback, and each node is reached
@@ -46,7 +46,7 @@ type disturbed struct {
 
 func newLoopback(nodes int) (network, error) {
 	p := &proxies{pids: map[int]int{}, bad: map[*disturbed]bool{}, conns: map[net.Conn]bool{}}
-	for i, behind := range rig.FreeAddresses(nodes * 2) {
+	for i, behind := range harness.FreeAddresses(nodes * 2) {
 		d, err := newDoor(i/2, i%2 == 1, behind)
 		if err != nil {
 			return nil, errors.Join(err, p.close())

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // probe knows when the cluster, or this machine, was not able to do anything. It renews a hold at each node again and again, with
@@ -37,7 +37,7 @@ func startProbe(c *cluster) *probe {
 }
 
 func (p *probe) watch(n *node) {
-	key := rig.NewKey()
+	key := harness.NewKey()
 	for {
 		lock, body := "/v1/locks/probe-"+n.name, fmt.Sprintf(`{"key":%q,"ttl":600}`, key)
 		err := n.call("POST", lock, body, nil)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // stillBound is more than an election takes, and less than it takes to give up a connection on which nothing comes.
@@ -17,7 +17,7 @@ const stillBound = 2 * time.Second
 // for an election, and for nothing that the old leader could still say. The machine may be slow, so one of several tries has to show it.
 func TestLeaderThatStandsStill(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
 	p := newPlain(t, program)

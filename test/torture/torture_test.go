@@ -15,7 +15,7 @@ import (
 	"time"
 
 	member "github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 var (
@@ -58,7 +58,7 @@ func newRing(t testing.TB) *ring {
 	r := &ring{t: t, dir: dir, seed: seed, history: newHistory()}
 	t.Cleanup(r.leave)
 	program := filepath.Join(dir, "doubledutch")
-	if err := rig.Build(program); err != nil {
+	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
 	r.net = r.network()

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/rig"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // size says how many clients work on how many locks. At most 8 clients share a lock and names change, so that the
@@ -202,7 +202,7 @@ func (w *worker) hangUp(h *hold, wait time.Duration) {
 
 // inSession opens a session and takes locks in it with numbered requests.
 func (w *worker) inSession() {
-	s := &session{id: rig.NewKey(), ttl: w.lifetime() + time.Second, used: map[string]bool{}}
+	s := &session{id: harness.NewKey(), ttl: w.lifetime() + time.Second, used: map[string]bool{}}
 	o, ok := w.again(func() *op { return w.sessionOp(openSession, s) })
 	if !ok || o.fate() != done {
 		return

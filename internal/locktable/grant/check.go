@@ -225,7 +225,7 @@ func (c *checker) set(x *Claim) {
 			"the claims of a set differ")
 		c.must(m.lock.name > last, "a set is out of order")
 		last = m.lock.name
-		c.must(m == x || m.deadline == 0 && m.ttl == 0 && m.attachment == 0, "a set has two primary claims")
+		c.must(m == x || m.deadline == 0 && m.ttl == 0 && m.requestID == 0, "a set has two primary claims")
 		c.must(c.t.Lock(last) == m.lock, "a set is on a lock that is forgotten")
 		c.members++
 	}

@@ -19,10 +19,10 @@ type Claim struct {
 	since      Time // of the grant; while waiting, of joining the queue
 	ttl        time.Duration
 	// Private hold: when it expires. Waiter: when its grace ends. Hold in a shared session: unused.
-	deadline   Time
-	attachment uint64
-	timer      HeapIndex
-	mode       Mode
+	deadline  Time
+	requestID uint64
+	timer     HeapIndex
+	mode      Mode
 }
 
 // extra is the part of a claim that a plain hold does without.
@@ -109,8 +109,8 @@ func (c *Claim) More() any {
 	return c.extra.More
 }
 
-// Attachment returns the connection that c came by, as far as it counts yet.
-func (c *Claim) Attachment() uint64 { return c.attachment }
+// RequestID returns the connection that c came by, as far as it counts yet.
+func (c *Claim) RequestID() uint64 { return c.requestID }
 
 // Lease returns the lifetime and the deadline of the session that c lives in.
 func (c *Claim) Lease() (time.Duration, Time) {
@@ -231,19 +231,19 @@ func (s *set) keep(got []*Claim) {
 
 // Request is who asks for a lock, and on what terms.
 type Request struct {
-	Key        Key
-	Session    *Session // nil: private
-	TTL        time.Duration
-	LockDelay  time.Duration
-	Asked      time.Duration // for how long already, see Table.Queue
-	Attachment uint64
-	Notes      Notes // Texts are copied: those in a command may be small parts of something large.
+	Key       Key
+	Session   *Session // nil: private
+	TTL       time.Duration
+	LockDelay time.Duration
+	Asked     time.Duration // for how long already, see Table.Queue
+	RequestID uint64
+	Notes     Notes // Texts are copied: those in a command may be small parts of something large.
 }
 
 // newClaim makes the claim of a fresh key, of a set its primary. It is in no list of its lock yet.
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
-		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Asked)), mode: m, ttl: r.TTL, attachment: r.Attachment,
+		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Asked)), mode: m, ttl: r.TTL, requestID: r.RequestID,
 	}
 	if r.LockDelay != 0 || r.Notes.Owner != "" || r.Notes.Metadata != "" || r.Notes.More != nil {
 		c.extra = &extra{Notes: r.Notes, lockDelay: r.LockDelay}
@@ -271,7 +271,7 @@ func (c *Claim) sibling(l *Lock, m Mode, take uint32) *Claim {
 // Attach makes a the attachment of c.
 func (t *Table) Attach(c *Claim, a uint64) {
 	t.observer.Changing(c.lock)
-	c.attachment = a
+	c.requestID = a
 }
 
 // SetMore has c keep x for the user.

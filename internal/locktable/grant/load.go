@@ -64,7 +64,7 @@ type Standing struct {
 func (l *Loader) Claim(x *Lock, m Mode, r *Request, s Standing) *Claim {
 	c := &Claim{
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
-		attachment: r.Attachment, mode: m,
+		requestID: r.RequestID, mode: m,
 	}
 	if r.Notes != (Notes{}) || r.LockDelay != 0 || s.Waited != 0 || s.Token == 0 || s.InSet {
 		c.extra = &extra{Notes: r.Notes, lockDelay: r.LockDelay, until: s.Until, waited: s.Waited}

@@ -1,0 +1,143 @@
+package oidc
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Token is what an issuer says of a caller.
+type Token struct {
+	Issuer, Subject string
+	Audience        []string
+	Expires         time.Time
+
+	claims    map[string]jsontext.Value
+	notBefore time.Time
+	signed    *jose.JSONWebSignature
+	Signature
+}
+
+// ErrNoToken says that a text is no JWT at all.
+var ErrNoToken = errors.New("it is no JWT")
+
+// algorithms are those with a public key.
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+}
+
+// read takes a token apart. Nothing in it is proved yet.
+func read(text string) (*Token, error) {
+	if len(text) > maxToken || strings.Count(text, ".") != 2 {
+		return nil, ErrNoToken
+	}
+	signed, err := jose.ParseSignedCompact(text, algorithms)
+	if other := (*jose.ErrUnexpectedSignatureAlgorithm)(nil); errors.As(err, &other) {
+		return nil, fmt.Errorf("it is signed with the algorithm %s, and not with a public key", quoted(string(other.Got)))
+	}
+	if err != nil {
+		return nil, ErrNoToken
+	}
+	payload := signed.UnsafePayloadWithoutVerification()
+	t, about := &Token{signed: signed}, jwt.Claims{}
+	if json.Unmarshal(payload, &t.claims) != nil || json.Unmarshal(payload, &about) != nil {
+		return nil, errors.New("its claims cannot be read")
+	}
+	if about.Expiry == nil {
+		return nil, errors.New("it never expires, which no identity should")
+	}
+	t.Issuer, t.Subject, t.Audience = about.Issuer, about.Subject, about.Audience
+	t.Expires, t.notBefore = about.Expiry.Time(), about.NotBefore.Time()
+	return t, nil
+}
+
+// isValid returns why the token is not valid at the time, or nil.
+func (t *Token) isValid(now time.Time) error {
+	switch {
+	case !now.Before(t.Expires):
+		return errors.New("it expired at " + t.Expires.UTC().Format(time.RFC3339))
+	case now.Add(leeway).Before(t.notBefore):
+		return errors.New("it is not valid before " + t.notBefore.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// Says tells whether a claim has one of the values, or, if it is a list, has one of them in it. A value may end with a star, which stands for
+// the rest. A claim within another is reached by a path, such as kubernetes.io/serviceaccount/name.
+func (t *Token) Says(claim string, values []string) bool {
+	return slices.ContainsFunc(t.texts(claim), func(has string) bool {
+		return slices.ContainsFunc(values, func(want string) bool {
+			start, open := strings.CutSuffix(want, "*")
+			return has == want || open && strings.HasPrefix(has, start)
+		})
+	})
+}
+
+// Claim returns what a claim says, for an error.
+func (t *Token) Claim(name string) string {
+	texts := t.texts(name)
+	if len(texts) == 0 {
+		return "missing"
+	}
+	return quoted(strings.Join(texts, ", "))
+}
+
+// texts returns the values of a claim.
+func (t *Token) texts(claim string) []string {
+	within := t.claims
+	for {
+		if v, ok := within[claim]; ok { // also one whose name has slashes itself, as those of Auth0
+			return texts(v)
+		}
+		outer, inner, ok := strings.Cut(claim, "/")
+		if !ok || within[outer].Kind() != '{' {
+			return nil
+		}
+		var next map[string]jsontext.Value
+		if json.Unmarshal(within[outer], &next) != nil {
+			return nil
+		}
+		within, claim = next, inner
+	}
+}
+
+// texts returns a value, or those in a list. Numbers and truth values are what they are written as.
+func texts(v jsontext.Value) []string {
+	switch v.Kind() {
+	case '"':
+		var s string
+		if json.Unmarshal(v, &s) == nil {
+			return []string{s}
+		}
+	case '0', 't', 'f':
+		return []string{string(v)}
+	case '[':
+		var list []jsontext.Value
+		if json.Unmarshal(v, &list) != nil {
+			return nil
+		}
+		var all []string
+		for _, item := range list {
+			if item.Kind() != '[' {
+				all = append(all, texts(item)...)
+			}
+		}
+		return all
+	}
+	return nil
+}
+
+// quoted is a text from a token as it stands in an error.
+func quoted(s string) string {
+	if len(s) > maxQuoted {
+		s = strings.ToValidUTF8(s[:maxQuoted], "") + "…"
+	}
+	return fmt.Sprintf("%q", s)
+}

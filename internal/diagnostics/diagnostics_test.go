@@ -1,0 +1,156 @@
+package diagnostics
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+const now = locktable.Time(100 * time.Hour)
+
+// held is a lock that somebody has had for so long, with so much of its lifetime left.
+func held(name string, since, left, ttl time.Duration, waiters int) *locktable.LockInfo {
+	return &locktable.LockInfo{
+		Name: name, NumHolders: 1, NumWaiters: waiters,
+		Holders: []locktable.HolderInfo{{Owner: "job", Since: now.Add(-since), Deadline: now.Add(left), TTL: ttl}},
+	}
+}
+
+// past are n holds that took d each.
+func past(n int, d time.Duration) []locktable.PastHold {
+	return slices.Repeat([]locktable.PastHold{{Since: now.Add(-time.Hour), Ended: now.Add(-time.Hour + d)}}, n)
+}
+
+func TestJudge(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		lock    *locktable.LockInfo
+		past    []locktable.PastHold
+		trouble Trouble
+		want    string // kinds, in order
+		says    string
+	}{
+		{"a renewed hold", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
+		{"nobody knows what is usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(4, time.Second), Trouble{}, "", ""},
+		{
+			"longer than usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 2), past(20, time.Minute),
+			Trouble{},
+			"long_hold", "job has held the lock for 1h00m while 2 clients wait. The last 20 holds took at most 1m00s.",
+		},
+		{"longer than usual, but nobody minds", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
+		{
+			"not renewed", held("a", 25*time.Second, 5*time.Second, 30*time.Second, 0), nil,
+			Trouble{},
+			"expiring", "job has not renewed its hold, which ends in 5s.",
+		},
+		{"over already", held("a", 31*time.Second, -time.Second, 30*time.Second, 0), nil, Trouble{}, "", ""},
+		{
+			"a lifetime as long as the work", held("a", time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second),
+			Trouble{},
+			"short_ttl", "Set the lifetime (ttl) to 1m27s",
+		},
+		{"a lifetime as long as the work, renewed", held("a", 20*time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second), Trouble{}, "", ""},
+		{
+			"many wait", &locktable.LockInfo{Name: "a", NumWaiters: 12, Expected: 90 * time.Second}, nil,
+			Trouble{},
+			"long_queue", "12 clients wait. A client that joins the queue now may wait 1m30s.",
+		},
+		{
+			"a wait that nobody can expect", &locktable.LockInfo{
+				Name: "a", NumHolders: 1, NumWaiters: 12, Expected: 90 * time.Second,
+				Holders: []locktable.HolderInfo{{Since: now.Add(-time.Hour), Deadline: now.Add(time.Hour), TTL: time.Hour}},
+			}, past(20, time.Second), Trouble{}, "long_hold long_queue", "12 clients wait. Hold",
+		},
+		{
+			"all that went wrong", &locktable.LockInfo{Name: "a"}, nil,
+			Trouble{
+				Lost: 1, LostFor: 30 * time.Second, Deadlocks: 2, Polls: 20, PollOwner: "cron",
+				Cycle: []locktable.Wait{{Owner: "x", Lock: "a", HeldBy: "y"}, {Owner: "y", Lock: "b", HeldBy: "x"}},
+			},
+			"deadlock lost_lease polling", `x waits for "a", held by y; y waits for "b", held by x.`,
+		},
+		{"few polls", &locktable.LockInfo{Name: "a"}, nil, Trouble{Polls: 19}, "", ""},
+	} {
+		found := Judge(c.lock, c.past, &c.trouble, now)
+		var kinds, texts []string
+		for _, f := range found {
+			kinds = append(kinds, string(f.Kind))
+			texts = append(texts, f.Text+" "+f.Advice)
+			if f.Lock != "a" || f.Weight <= 0 || len(f.Figures) == 0 || f.Advice == "" {
+				t.Errorf("%s: %+v", c.name, f)
+			}
+		}
+		if got := strings.Join(kinds, " "); got != c.want || !strings.Contains(strings.Join(texts, "\n"), c.says) {
+			t.Errorf("%s: %q, want %q and %q in\n%s", c.name, got, c.want, c.says, strings.Join(texts, "\n"))
+		}
+	}
+}
+
+func TestRecorder(t *testing.T) {
+	clock := time.Unix(1_800_000_000, 0)
+	r := NewRecorder(func() time.Time { return clock })
+	poll := func(name string) {
+		r.Applied([]*command.Command{{Op: &command.Command_Acquire{Acquire: &command.Acquire{Name: name, Owner: "cron"}}}},
+			[]locktable.Outcome{{Code: locktable.Held}}, nil)
+	}
+	poll("db")
+	clock = clock.Add(30 * time.Minute)
+	poll("db")
+	r.Applied(nil, nil, []locktable.Event{{Kind: locktable.EventExpired, Lock: "db", Owner: "job", HeldFor: time.Minute}, {Kind: locktable.EventReleased, Lock: "db"}})
+	if got := r.Trouble("db"); got.Polls != 2 || got.PollOwner != "cron" || got.Lost != 1 || got.LostOwner != "job" || got.LostFor != time.Minute {
+		t.Errorf("%+v", got)
+	}
+	clock = clock.Add(40 * time.Minute)
+	if got := r.Trouble("db"); got.Polls != 1 || got.Lost != 1 {
+		t.Errorf("after 70 minutes: %+v", got)
+	}
+	clock = clock.Add(3 * time.Hour)
+	if got := r.Trouble("db"); got.Polls+got.Lost != 0 {
+		t.Errorf("after hours: %+v", got)
+	}
+	r.Each(func(name string, _ Trouble) { t.Errorf("%s is still told", name) })
+
+	// A flood of names neither grows the memory nor drives out what happens now.
+	for i := range 3 * maxTroubled {
+		poll(fmt.Sprint("flood", i))
+	}
+	if len(r.locks) != maxTroubled || r.Trouble("flood0").Polls != 1 {
+		t.Errorf("%d locks are remembered, and %+v of the first", len(r.locks), r.Trouble("flood0"))
+	}
+	clock = clock.Add(period)
+	poll("later")
+	if r.Trouble("later").Polls != 1 {
+		t.Error("what happens later finds no room")
+	}
+}
+
+func TestSurvey(t *testing.T) {
+	s := NewSurvey(3)
+	for i := range 100 {
+		s.Add([]Finding{{Kind: LongQueue, Lock: fmt.Sprint(i), Weight: float64(i * 7 % 100)}})
+	}
+	s.Add(nil)
+	var got []float64
+	for _, f := range s.Findings() {
+		got = append(got, f.Weight)
+	}
+	if !slices.Equal(got, []float64{99, 98, 97}) || s.Count[LongQueue] != 100 || s.Locks != 101 {
+		t.Errorf("%v of %+v", got, s)
+	}
+}
+
+func TestSpoken(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		-time.Second: "0s", 120 * time.Millisecond: "120ms", 12340 * time.Millisecond: "12.3s", 250 * time.Second: "4m10s",
+		125 * time.Minute: "2h05m", 76 * time.Hour: "3d4h",
+	} {
+		if got := Spoken(d); got != want {
+			t.Errorf("%v: %s, want %s", d, got, want)
+		}
+	}
+}

@@ -1,0 +1,241 @@
+package mysql
+
+import (
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Frontend serves all clients of this protocol on one node.
+type Frontend struct {
+	cluster Cluster
+
+	mu      sync.Mutex // guards what follows
+	clients map[uint32]*client
+	last    uint32 // the last connection id
+}
+
+// New returns a door for a node of the cluster.
+func New(cluster Cluster) *Frontend {
+	d := &Frontend{cluster: cluster, clients: make(map[uint32]*client), last: rand.Uint32()}
+	cluster.Answer(killTopic, d.killed)
+	return d
+}
+
+// enter gives the client an id that no other connection of the cluster has: the node's place, and a number of its own.
+func (d *Frontend) enter(c *client) {
+	seat := uint32(d.cluster.Seat()&0x7f) << 24
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for c.id&0xffffff == 0 || d.clients[c.id] != nil {
+		d.last++
+		c.id = seat | d.last&0xffffff
+	}
+	d.clients[c.id] = c
+}
+
+func (d *Frontend) leave(c *client) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.clients, c.id)
+}
+
+// client is one connection.
+type client struct {
+	door   *Frontend
+	svc    *service.Service
+	conn   *service.Conn
+	reader io.Reader
+	id     uint32
+	scramble
+	interrupted atomic.Bool // by KILL QUERY, during the present request
+
+	sequence byte   // of the next packet
+	out      []byte // what flush sends
+
+	user      string
+	charset   charset        // that it has connected with
+	certified service.Caller // whom its certificate is for, if it has one
+	state
+}
+
+// state is what RESET CONNECTION resets.
+type state struct {
+	session                 *service.Session
+	tokens                  map[string][]uint64 // of the holds, by lock
+	database                string
+	autocommit, transaction bool
+	variables               map[string]value // of the user
+	system                  map[string]value // as far as the connection has set them
+	dialect                 dialect
+	results                 charset        // of the answers
+	zone                    *time.Location // of NOW()
+	started                 time.Time      // the present statement
+	until                   time.Time      // when the statement has to end; zero: there is no limit
+	prepared                map[uint32]*prepared
+	lastPrepared            uint32
+	parameters              []value // of the present statement
+}
+
+// reset ends all locks and begins a new session.
+func (c *client) reset(database string) {
+	if c.session != nil {
+		c.session.ReleaseAll()
+	}
+	c.state = state{
+		system: make(map[string]value), dialect: dialect{client: c.charset}, results: c.charset, zone: time.UTC,
+		session: c.svc.NewSession(c.conn, c.user, c.metadata()), tokens: make(map[string][]uint64), database: database, autocommit: true,
+		variables: make(map[string]value), prepared: make(map[uint32]*prepared),
+	}
+}
+
+func (c *client) host() string {
+	host, _, _ := net.SplitHostPort(c.conn.RemoteAddr().String())
+	return host
+}
+
+// Serve serves one connection until it ends.
+func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
+	c := &client{door: d, svc: at, conn: conn, reader: conn}
+	conn.Interrupted = c.interrupted.Load
+	d.enter(c)
+	defer d.leave(c)
+	late := time.AfterFunc(loginTimeout, conn.Cut)
+	err := c.login()
+	if late.Stop(); err != nil {
+		return
+	}
+	// The connection ends before the holds: otherwise the client might believe that it still has a lock that is already free.
+	defer func() {
+		_ = conn.Close()
+		c.session.ReleaseAll()
+	}()
+	for {
+		b, err := c.readPacket(maxPacket)
+		if err != nil || len(b) == 0 || b[0] == comQuit {
+			return
+		}
+		c.interrupted.Store(false)
+		err = c.answer(b[0], b[1:])
+		if errors.Is(err, service.ErrGone) {
+			return
+		}
+		if err != nil {
+			c.sendError(asFailure(err))
+		}
+		if c.flush() != nil {
+			return
+		}
+	}
+}
+
+// Commands of the protocol.
+const (
+	comQuit       = 0x01
+	comInitDB     = 0x02
+	comQuery      = 0x03
+	comFieldList  = 0x04
+	comStatistics = 0x09
+	comKill       = 0x0c
+	comPing       = 0x0e
+	comChangeUser = 0x11
+	comPrepare    = 0x16
+	comExecute    = 0x17
+	comLongData   = 0x18
+	comClose      = 0x19
+	comReset      = 0x1a
+	comSetOption  = 0x1b
+	comFetch      = 0x1c
+	comResetAll   = 0x1f
+)
+
+func (c *client) answer(command byte, b []byte) error {
+	f := &fields{b: b}
+	switch command {
+	case comQuery:
+		return c.query(string(b))
+	case comPrepare:
+		return c.prepare(string(b))
+	case comExecute:
+		return c.execute(b)
+	case comFetch:
+		return c.fetch(f.uint32(), f.uint32())
+	case comClose:
+		delete(c.prepared, f.uint32())
+		return nil // nothing is answered
+	case comLongData:
+		return c.longData(f.uint32())
+	case comPing, comReset:
+		c.sendOK()
+	case comInitDB:
+		c.database = string(b)
+		c.sendOK()
+	case comResetAll:
+		c.reset(c.database)
+		c.sendOK()
+	case comChangeUser:
+		return c.changeUser(f)
+	case comKill:
+		if err := c.kill(int64(f.uint32()), false); err != nil {
+			return err
+		}
+		c.sendOK()
+	case comStatistics:
+		c.packet([]byte("DoubleDutch, a lock server"))
+	case comFieldList, comSetOption:
+		c.sendEnd(0)
+	default:
+		return fail(1047, "08S01", "Unknown command %d", command)
+	}
+	return nil
+}
+
+// longData is a part of a parameter. The client waits for no answer, so the execution will be refused.
+func (c *client) longData(id uint32) error {
+	if st := c.prepared[id]; st != nil {
+		st.run = func(*client) (*result, error) { return nil, unsupported("parameters that are sent in parts") }
+	}
+	return nil
+}
+
+func (c *client) query(s string) error {
+	st, err := parse(s, c.dialect)
+	if err != nil {
+		return err
+	}
+	if st.parameters > 0 {
+		return syntax("?")
+	}
+	return c.run(st, func(r *result) { c.sendResult(r, false) })
+}
+
+// run evaluates a statement and writes its answer. send writes a result.
+func (c *client) run(st *statement, send func(r *result)) error {
+	c.started = time.Now()
+	c.until = c.lastMoment(st)
+	r, err := st.run(c)
+	c.conn.Answered(st.label, c.started, counted(err))
+	switch {
+	case err != nil:
+		return err
+	case r == nil:
+		c.sendOK()
+	default:
+		send(r)
+	}
+	return nil
+}
+
+// counted is the name of an error in the metrics.
+func counted(err error) error {
+	if f := (*failure)(nil); errors.As(err, &f) {
+		return service.Refuse(service.CodeInvalidRequest, f.text)
+	}
+	return err
+}

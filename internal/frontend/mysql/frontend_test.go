@@ -1,0 +1,247 @@
+package mysql
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// house is a server with one client of this door.
+type house struct {
+	t    *testing.T
+	node *node.Node
+	door *Frontend
+	wire net.Conn
+
+	before func() // is called before the server acquires a lock
+}
+
+// newHouse logs a client in, by that name and with that collation.
+func newHouse(t *testing.T, user string, collation byte) *house {
+	t.Helper()
+	n, err := node.Open(t.Context(), node.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ours, theirs := net.Pipe()
+	h := &house{t: t, node: n, door: New(lonely{}), wire: theirs}
+	t.Cleanup(func() { _ = errors.Join(theirs.Close(), ours.Close(), n.Close()) })
+	go h.door.Serve(service.New(meddler{n, h}, func() {}), service.NewConn(ours))
+	h.packet() // the greeting
+	login := binary.LittleEndian.AppendUint32(nil, canProtocol41|canSecure)
+	login = append(append(login, 0, 0, 0, 1, collation), make([]byte, 23)...)
+	h.send(1, append(append(login, user...), 0, 0))
+	if answer := h.packet(); answer[0] != 0 {
+		t.Fatalf("login: %q", answer)
+	}
+	return h
+}
+
+// meddler is the node, with something that happens in between.
+type meddler struct {
+	*node.Node
+	house *house
+}
+
+func (m meddler) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
+	if m.house.before != nil {
+		m.house.before()
+	}
+	return m.Node.Acquire(ctx, a, p)
+}
+
+func (h *house) send(sequence byte, b []byte) {
+	h.t.Helper()
+	if _, err := h.wire.Write(append([]byte{byte(len(b)), byte(len(b) >> 8), byte(len(b) >> 16), sequence}, b...)); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *house) packet() []byte {
+	h.t.Helper()
+	head := make([]byte, 4)
+	_, err := io.ReadFull(h.wire, head)
+	b := make([]byte, int(head[0])|int(head[1])<<8|int(head[2])<<16)
+	if err == nil {
+		_, err = io.ReadFull(h.wire, b)
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return b
+}
+
+// ask sends a statement with one short value, and returns that or the error.
+func (h *house) ask(statement string) string {
+	h.t.Helper()
+	h.send(0, append([]byte{comQuery}, statement...))
+	first := h.packet()
+	if first[0] == 0xff {
+		return fmt.Sprintf("error %d: %s", binary.LittleEndian.Uint16(first[1:]), first[9:])
+	}
+	_, _, row, _ := h.packet(), h.packet(), h.packet(), h.packet() // the column, its end, and that of the rows
+	if row[0] == 0xfb {
+		return "NULL"
+	}
+	return string(row[1:])
+}
+
+func (h *house) expect(statement, want string) {
+	h.t.Helper()
+	if got := h.ask(statement); !strings.HasPrefix(got, want) {
+		h.t.Errorf("%s: got %s, want %s", statement, got, want)
+	}
+}
+
+// TestSlowLogin: whoever has not logged in may be anybody, and keeps others from connecting in the end.
+func TestSlowLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		over := make(chan struct{})
+		go func() {
+			New(lonely{}).Serve(service.New(nil, func() {}), service.NewConn(ours))
+			close(over)
+		}()
+		h := &house{t: t, wire: theirs}
+		h.packet() // the greeting
+		if _, err := theirs.Write([]byte{32}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(loginTimeout + time.Second) // virtual
+		select {
+		case <-over:
+		default:
+			t.Error("the server waits on")
+		}
+		_ = theirs.Close()
+		<-over
+	})
+}
+
+// TestKillOfAWaitThatBegins: KILL QUERY has answered that the statement ends, so it does, also if it had no place in the queue yet.
+func TestKillOfAWaitThatBegins(t *testing.T) {
+	h := newHouse(t, "ann", utf8mb4)
+	held := &command.Acquire{Name: "a", Key: service.NewKey(), Ttl: int64(time.Minute)}
+	if out, err := h.node.Acquire(t.Context(), held, node.Policy{}); err != nil || out.Code != locktable.Granted {
+		t.Fatal(out, err)
+	}
+	id := h.ask("SELECT CONNECTION_ID()")
+	h.before = func() {
+		var n uint32
+		_, _ = fmt.Sscan(id, &n)
+		if !h.door.killed(binary.BigEndian.AppendUint32([]byte{1}, n)) {
+			t.Error("there is no such connection")
+		}
+	}
+	h.expect("SELECT GET_LOCK('a', 3)", "error 1317")
+	h.before = nil
+	h.expect("SELECT GET_LOCK('b', 3)", "1")
+}
+
+// TestLongestWait: programs that wait for as long as it takes write large numbers, too.
+func TestLongestWait(t *testing.T) {
+	h := newHouse(t, "ann", utf8mb4)
+	h.expect("SELECT GET_LOCK('a', 2147483647)", "1")
+}
+
+// TestTokenOfALostHold: the token of a hold that is gone would let its owner write.
+func TestTokenOfALostHold(t *testing.T) {
+	h := newHouse(t, "ann", utf8mb4)
+	h.expect("SELECT GET_LOCK('a', 0)", "1")
+	b := &command.Break{Name: "a", UpToToken: 1 << 60, Reason: "test"}
+	if out, err := h.node.Propose(t.Context(), command.FromBreak(b)); err != nil || out.Code != locktable.Released {
+		t.Fatal(out, err)
+	}
+	h.expect("SELECT RELEASE_LOCK('a')", "error")
+	h.expect("SELECT LOCK_TOKEN('a')", "NULL")
+}
+
+// TestUserInLatin1: the name of the user is the owner of the locks.
+func TestUserInLatin1(t *testing.T) {
+	h := newHouse(t, "J\xf6rg", latin1Swedish)
+	h.expect("SELECT GET_LOCK('a', 0)", "1")
+	err := h.node.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) {
+		if l, _ := table.Lock("a", 1); len(l.Holders) != 1 || l.Holders[0].Owner != "Jörg" {
+			t.Errorf("the holders are %+v", l.Holders)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestLikeTakesNoTime: with each % that a pattern has, it could take twenty times as long.
+func TestLikeTakesNoTime(t *testing.T) {
+	found := make(chan bool)
+	go func() { found <- like("character_set_connection", strings.Repeat("%", 60)+"z") }()
+	select {
+	case <-time.After(30 * time.Second):
+		t.Fatal("it has not ended yet")
+	case yes := <-found:
+		if yes {
+			t.Error("there is no z in the name")
+		}
+	}
+	for pattern, want := range map[string]bool{
+		"": false, "%": true, "a_b": true, "a__": true, "a_": false, "%b": true, "a%": true, "%_%b%": true, `a\_b`: true, `a\%b`: false, "%%%": true, "b%": false, `a_b\`: false,
+	} {
+		if got := like("a_b", pattern); got != want {
+			t.Errorf("%s: %v", pattern, got)
+		}
+	}
+}
+
+// TestLongExpression: evaluating one takes memory for each of its operators at the same time.
+func TestLongExpression(t *testing.T) {
+	h := newHouse(t, "ann", utf8mb4)
+	h.expect("SELECT "+strings.Repeat("1+", 20_000)+"1", "error 1436")
+	h.expect("SELECT "+strings.Repeat("1+", 5_000)+"1", "5001")
+}
+
+// TestUnfinishedStatement says what is wrong.
+func TestUnfinishedStatement(t *testing.T) {
+	for _, s := range []string{"SELECT", "SELECT 1 +", "SELECT GET_LOCK('a',"} {
+		if _, err := answerTo(s); err == nil || !strings.HasSuffix(err.Error(), "the statement ends too early.") {
+			t.Errorf("%s: %v", s, err)
+		}
+	}
+}
+
+// TestLargePreparedStatements: a connection cannot keep a gigabyte of them.
+func TestLargePreparedStatements(t *testing.T) {
+	h := newHouse(t, "ann", utf8mb4)
+	prepare := func() []byte {
+		h.send(0, append([]byte{comPrepare}, "SELECT 1 /*"+strings.Repeat("x", 1_000_000)+"*/"...))
+		answer := h.packet()
+		if answer[0] == 0 {
+			_, _ = h.packet(), h.packet() // the column, and its end
+		}
+		return answer
+	}
+	var first, last []byte
+	for n := 0; n < 20 && (last == nil || last[0] == 0); n++ {
+		last = prepare()
+		if first == nil {
+			first = last
+		}
+	}
+	if last[0] != 0xff || binary.LittleEndian.Uint16(last[1:]) != 1461 {
+		t.Fatalf("20 MB were prepared: %q", last)
+	}
+	h.send(0, append([]byte{comClose}, first[1:5]...))
+	if again := prepare(); again[0] != 0 {
+		t.Errorf("there is room again: %q", again)
+	}
+}

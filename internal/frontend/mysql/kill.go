@@ -1,0 +1,100 @@
+package mysql
+
+import (
+	"context"
+	"encoding/binary"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Cluster connects the doors of several nodes; *node.Node implements it.
+type Cluster interface {
+	// Seat is this node's place among the members of the cluster.
+	Seat() int
+	// Call sends the message to the other nodes, until one says that it has done it.
+	Call(ctx context.Context, topic string, message []byte) bool
+	// Answer has f called for the messages of other nodes.
+	Answer(topic string, f func(message []byte) bool)
+}
+
+const killTopic = "mysql-kill"
+
+// patience is how long KILL waits for the other nodes.
+const patience = 5 * time.Second
+
+// kill reads KILL [CONNECTION | QUERY] id.
+func (p *parser) kill() (*statement, error) {
+	p.word("HARD", "SOFT")
+	query := p.word("CONNECTION", "QUERY") == "QUERY"
+	id, err := p.expression()
+	return &statement{run: func(c *client) (*result, error) {
+		v, err := id.eval(c)
+		if err != nil {
+			return nil, err
+		}
+		return nil, c.kill(v.whole(), query)
+	}}, err
+}
+
+// kill ends a connection, or only its present statement, on whatever node. That node ends the connection before other clients can get its
+// locks.
+func (c *client) kill(id int64, query bool) error {
+	if err := c.svc.May(c.conn.Caller()); err != nil {
+		return err
+	}
+	if id <= 0 || id >= stranger {
+		return unknownThread(id)
+	}
+	message := binary.BigEndian.AppendUint32([]byte{0}, uint32(id))
+	if query {
+		message[0] = 1
+	}
+	if c.svc.Require(c.conn.Caller(), acl.Break, "") != nil { // it may end only its own connections, as in MySQL
+		message = append(message, c.svc.IdentityOf(c.conn.Caller())...)
+	}
+	order := &service.AuditEvent{Action: service.ActionKill, Name: "connection " + strconv.FormatInt(id, 10), Owner: c.user}
+	err := c.svc.CarryOut(c.conn, "", order, func() error {
+		if c.door.killed(message) {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(c.conn.Context(), patience)
+		defer cancel()
+		if !c.door.cluster.Call(ctx, killTopic, message) {
+			return errNobody
+		}
+		return nil
+	})
+	if err == errNobody {
+		return unknownThread(id)
+	}
+	return err
+}
+
+// errNobody is a refusal, so that the audit log knows that nothing was done.
+var errNobody error = service.Refuse(service.CodeNotHeld, "There is no such connection.")
+
+func unknownThread(id int64) error { return fail(1094, "HY000", "Unknown thread id: %d", id) }
+
+// killed ends the connection that a message names, and tells whether it is on this node. The message has the number of the connection and,
+// unless the sender may end all connections, the identity that the connection must have.
+func (d *Frontend) killed(message []byte) bool {
+	if len(message) < 5 {
+		return false
+	}
+	d.mu.Lock()
+	c := d.clients[binary.BigEndian.Uint32(message[1:])]
+	d.mu.Unlock()
+	switch only := string(message[5:]); {
+	case c == nil || only != "" && only != c.svc.IdentityOf(c.conn.Caller()):
+		return false
+	case message[0] == 1:
+		c.interrupted.Store(true)
+		c.conn.Interrupt()
+	default:
+		c.conn.Cut()
+	}
+	return true
+}

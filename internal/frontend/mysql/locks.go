@@ -1,0 +1,202 @@
+package mysql
+
+import (
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// stranger is the connection id that IS_USED_LOCK returns for a client of another protocol. No connection has it.
+const stranger = math.MaxUint32
+
+// lockName returns the name of a lock. As in MySQL, upper and lower case are the same. The answer to a question is no name, as in MariaDB: with ||
+// for OR, 'job-' || 'A' and 'job-' || 'B' would be one lock.
+func lockName(v value) (string, error) {
+	s := v.String()
+	switch {
+	case v.kind == octets && !utf8.ValidString(s):
+		return "", fail(3057, "42000", "Incorrect user-level lock name: it is made of bytes that are no text.")
+	case v.kind == null:
+		return "", fail(3057, "42000", "Incorrect user-level lock name 'NULL'.")
+	case v.answer:
+		return "", fail(3057, "42000", "Incorrect user-level lock name: it is the answer to a question, 1 or 0. Texts are joined by CONCAT, and by || only with sql_mode='PIPES_AS_CONCAT'.")
+	case s == "":
+		return "", fail(3057, "42000", "Incorrect user-level lock name ''.")
+	case utf8.RuneCountInString(s) > maxLockName:
+		return "", fail(3938, "42000", "User-level lock name '%.80s' should not exceed %d characters.", s, maxLockName)
+	}
+	return strings.ToLower(s), nil
+}
+
+// onLock is a function of a lock's name.
+func onLock(k kind, f func(c *client, name string) (value, error)) builtin {
+	return builtin{1, 1, k, func(a []expression) expression {
+		return expression{kind: k, eval: func(c *client) (value, error) {
+			v, err := a[0].eval(c)
+			if err != nil {
+				return v, err
+			}
+			name, err := lockName(v)
+			if err != nil {
+				return v, err
+			}
+			return f(c, name)
+		}}
+	}}
+}
+
+// getLock is GET_LOCK(name, timeout).
+func getLock(a []expression) expression {
+	name, wait := a[0], condition(a[1])
+	return expression{kind: integer, eval: func(c *client) (value, error) {
+		v, err := c.all([]expression{name, wait})
+		if err != nil {
+			return value{}, err
+		}
+		name, err := lockName(v[0])
+		if err != nil {
+			return value{}, err
+		}
+		patience := timeout(v[1])
+		if patience > longestWait {
+			patience = -1 // the lock table refuses what nobody lives to see
+		}
+		token, err := c.acquire(name, patience)
+		if isHeld(err) {
+			return number(0), nil
+		}
+		if err != nil {
+			return value{}, err
+		}
+		c.tokens[name] = append(c.tokens[name], token)
+		return number(1), nil
+	}}
+}
+
+// acquire is interrupted by KILL QUERY.
+func (c *client) acquire(name string, wait time.Duration) (uint64, error) {
+	var token uint64
+	err := c.bounded(wait, func(wait time.Duration) (err error) {
+		token, err = c.session.Acquire(name, wait)
+		return err
+	}, isHeld)
+	if errors.Is(err, service.ErrGone) && c.interrupted.Load() {
+		err = errInterrupted
+	}
+	return token, err
+}
+
+// timeout returns how long to wait; negative: without end. Programs for MySQL write -1 for that. A negative number with a fraction is the
+// rest of a time that has run out. MySQL takes whole seconds, this server also fractions.
+func timeout(v value) time.Duration {
+	s := v.real()
+	switch {
+	case s < 0 && s != math.Trunc(s):
+		return 0
+	case s < 0 || s > service.MaxSeconds:
+		return -1
+	}
+	return time.Duration(s * float64(time.Second))
+}
+
+// sleep is SLEEP(seconds). It returns 1 if KILL QUERY or max_execution_time has ended it.
+func sleep(a []expression) expression {
+	return expression{kind: integer, eval: func(c *client) (value, error) {
+		v, err := a[0].eval(c)
+		if err != nil {
+			return v, err
+		}
+		ctx, end := c.conn.Wait()
+		defer end()
+		err = c.bounded(max(0, timeout(v)), func(wait time.Duration) error {
+			over := time.NewTimer(wait)
+			defer over.Stop()
+			select {
+			case <-over.C:
+				return nil
+			case <-ctx.Done():
+				return service.ErrGone
+			}
+		}, func(err error) bool { return err == nil })
+		if errors.Is(err, errExecutionTime) || errors.Is(err, service.ErrGone) && c.interrupted.Load() {
+			return number(1), nil
+		}
+		return number(0), err
+	}}
+}
+
+func releaseLock(c *client, name string) (value, error) {
+	released, err := c.session.Release(name)
+	if left := c.session.Held(name); left > 0 {
+		c.tokens[name] = c.tokens[name][:left]
+	} else {
+		delete(c.tokens, name) // also if an operator had ended the hold, which is an error
+	}
+	if err != nil {
+		return value{}, err
+	}
+	if released {
+		return number(1), nil
+	}
+	holder, err := c.holder(name)
+	if holder.kind != null {
+		holder = number(0)
+	}
+	return holder, err
+}
+
+func releaseAllLocks(c *client) value {
+	clear(c.tokens)
+	return number(int64(c.session.ReleaseAll()))
+}
+
+func isFreeLock(c *client, name string) (value, error) {
+	holder, err := c.holder(name)
+	return truth(holder.kind == null), err
+}
+
+func isUsedLock(c *client, name string) (value, error) { return c.holder(name) }
+
+// lockToken is LOCK_TOKEN(name), which MySQL does not have: the fencing token of this connection's hold, or null.
+func lockToken(c *client, name string) (value, error) {
+	if t := c.tokens[name]; len(t) > 0 {
+		return number(int64(t[len(t)-1])), nil
+	}
+	return value{}, nil
+}
+
+// holder returns the id of the connection that holds the lock, or null.
+func (c *client) holder(name string) (value, error) {
+	var id value
+	err := c.svc.ReadLock(c.conn, name, func(t *locktable.Table, now locktable.Time) {
+		l, ok := t.Lock(name, 1)
+		if !ok || len(l.Holders) == 0 || l.Holders[0].Deadline <= now {
+			return
+		}
+		id = number(connectionIn(l.Holders[0].Metadata))
+	})
+	return id, err
+}
+
+// The metadata of a hold begins with these words. Other nodes read the id of the connection there.
+const metadataPrefix = "mysql connection "
+
+func (c *client) metadata() string {
+	return metadataPrefix + strconv.FormatUint(uint64(c.id), 10) + " from " + c.conn.RemoteAddr().String()
+}
+
+func connectionIn(metadata string) int64 {
+	rest, ok := strings.CutPrefix(metadata, metadataPrefix)
+	digits, _, _ := strings.Cut(rest, " ")
+	id, err := strconv.ParseUint(digits, 10, 32)
+	if !ok || err != nil {
+		return stranger
+	}
+	return int64(id)
+}

@@ -1,0 +1,210 @@
+package mysql
+
+import (
+	"bufio"
+	"crypto/fips140"
+	"crypto/rand"
+	"crypto/sha1"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/binary"
+	"errors"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Capabilities of client and server.
+const (
+	isMySQL          = 1 << 0 // MariaDB's clients take a server without it for a MariaDB
+	canLongFlags     = 1 << 2
+	canConnectWithDB = 1 << 3
+	canProtocol41    = 1 << 9
+	canTLS           = 1 << 11
+	canTransactions  = 1 << 13
+	canSecure        = 1 << 15
+	canResults       = 1 << 17 // results of several statements; there never are any
+	canPrepared      = 1 << 18
+	canPlugin        = 1 << 19
+	canAttributes    = 1 << 20
+	canLongResponse  = 1 << 21
+
+	capabilities = isMySQL | canLongFlags | canConnectWithDB | canProtocol41 | canTransactions | canSecure | canResults | canPrepared | canPlugin |
+		canAttributes | canLongResponse
+)
+
+// Ways in which a client proves that it knows the password, without sending it.
+const (
+	nativePlugin = "mysql_native_password"
+	sha2Plugin   = "caching_sha2_password"
+)
+
+// scramble is the challenge of the server. None of its bytes is zero.
+type scramble [20]byte
+
+func newScramble() (s scramble) {
+	_, _ = rand.Read(s[:])
+	for i := range s {
+		s[i] = s[i]%94 + 33
+	}
+	return s
+}
+
+var errLogin = errors.New("the client has not logged in")
+
+// login greets the client, starts TLS if it wants that, and finds out who it is.
+func (c *client) login() error {
+	c.scramble = newScramble()
+	can := uint32(capabilities)
+	if c.conn.TLS != nil {
+		can |= canTLS
+	}
+	b := append([]byte{10}, version...)
+	b = binary.LittleEndian.AppendUint32(append(b, 0), c.id)
+	b = append(append(b, c.scramble[:8]...), 0)
+	b = binary.LittleEndian.AppendUint16(b, uint16(can))
+	b = binary.LittleEndian.AppendUint16(append(b, utf8mb4), statusAutocommit)
+	b = binary.LittleEndian.AppendUint16(b, uint16(can>>16))
+	b = append(append(b, byte(len(c.scramble)+1)), make([]byte, 10)...)
+	b = append(append(b, c.scramble[8:]...), 0)
+	first := nativePlugin
+	if fips140.Enabled() {
+		first = sha2Plugin
+	}
+	c.packet(append(append(b, first...), 0))
+	if err := c.flush(); err != nil {
+		return err
+	}
+	response, err := c.readPacket(maxLoginPacket)
+	if err != nil {
+		return err
+	}
+	f := &fields{b: response}
+	flags := f.uint32()
+	if flags&canTLS != 0 && len(response) == 32 {
+		if c.conn.TLS == nil {
+			return errLogin
+		}
+		c.conn.StartTLS()
+		if response, err = c.readPacket(maxLoginPacket); err != nil {
+			return err
+		}
+		f = &fields{b: response}
+		flags = f.uint32()
+	}
+	c.certified = c.conn.Caller()
+	c.reader = bufio.NewReaderSize(c.conn, 1<<10)
+	f.take(4) // the longest packet that the client takes
+	c.charset = charsetNumbered(int(f.byte()))
+	f.take(23) // unused bytes
+	if flags&canProtocol41 == 0 || f.short {
+		return c.deny(fail(1043, "08S01", "Bad handshake: this server wants a client of MySQL 4.1 or newer."))
+	}
+	c.user = f.terminated()
+	var proof []byte
+	if flags&canLongResponse != 0 {
+		proof = f.take(f.length())
+	} else {
+		proof = f.take(uint64(f.byte()))
+	}
+	database := ""
+	if flags&canConnectWithDB != 0 {
+		database = f.terminated()
+	}
+	plugin := nativePlugin
+	if flags&canPlugin != 0 {
+		plugin = f.terminated()
+	}
+	if f.short {
+		return c.deny(errMalformed)
+	}
+	return c.admit(plugin, proof, database)
+}
+
+// deny refuses the client, with the reason.
+func (c *client) deny(f *failure) error {
+	c.sendError(f)
+	return errors.Join(errLogin, c.flush())
+}
+
+// admit checks the client: it must prove that it knows the API key or a token, if there are any, or have a certificate and no password. If
+// it has no proof yet, or one for another plugin, the server asks for one.
+func (c *client) admit(plugin string, proof []byte, database string) error {
+	who, err := c.svc.IdentifyBy(func(k *service.KeyHashes) bool { return c.proves(k, plugin, proof) })
+	if (plugin != nativePlugin || fips140.Enabled()) && (err != nil || len(proof) == 0) {
+		plugin = sha2Plugin
+		c.scramble = newScramble()
+		ask := append(append(append([]byte{0xfe}, plugin...), 0), c.scramble[:]...)
+		c.packet(append(ask, 0))
+		if err := c.flush(); err != nil {
+			return err
+		}
+		if proof, err = c.readPacket(maxLoginPacket); err != nil {
+			return err
+		}
+		who, err = c.svc.IdentifyBy(func(k *service.KeyHashes) bool { return c.proves(k, plugin, proof) })
+	}
+	if err != nil && len(proof) <= 1 && !c.svc.IsAnybody(c.certified) { // there is no password
+		who, err = c.certified, c.svc.May(c.certified)
+	}
+	if err != nil && service.AsRefusal(err).Code != service.CodeUnauthorized { // this node does not know yet who may connect
+		return c.deny(asFailure(err))
+	}
+	if err != nil {
+		return c.deny(fail(1045, "28000", "Access denied for user '%.80s': the password must be the API key of this server, or an access token.", c.user))
+	}
+	if user, err := c.charset.decode(c.user); err == nil { // it becomes the owner of locks
+		c.user = user
+	} else {
+		c.user = strings.ToValidUTF8(c.user, "?")
+	}
+	if len(c.user) > maxUser {
+		return c.deny(fail(1470, "HY000", "The user name is longer than %d bytes.", maxUser))
+	}
+	c.conn.SetCaller(who)
+	c.reset(database)
+	if plugin == sha2Plugin && len(proof) > 1 {
+		c.packet([]byte{1, 3}) // the proof is enough, no need for the password itself
+	}
+	c.sendOK()
+	return c.flush()
+}
+
+// proves reports whether the client has shown that it knows the key.
+func (c *client) proves(k *service.KeyHashes, plugin string, proof []byte) bool {
+	switch {
+	case plugin == nativePlugin && len(proof) == sha1.Size && !fips140.Enabled():
+		// The proof is SHA1(key) XOR SHA1(scramble, SHA1(SHA1(key))).
+		mask := sha1.Sum(append(c.scramble[:], k.SHA1Twice[:]...))
+		once := make([]byte, sha1.Size)
+		subtle.XORBytes(once, proof, mask[:])
+		twice := sha1.Sum(once)
+		return subtle.ConstantTimeCompare(twice[:], k.SHA1Twice[:]) == 1
+	case plugin == sha2Plugin && len(proof) == sha256.Size:
+		// The proof is SHA256(key) XOR SHA256(SHA256(SHA256(key)), scramble).
+		twice := sha256.Sum256(k.SHA256[:])
+		mask := sha256.Sum256(append(twice[:], c.scramble[:]...))
+		want := make([]byte, sha256.Size)
+		subtle.XORBytes(want, k.SHA256[:], mask[:])
+		return subtle.ConstantTimeCompare(want, proof) == 1
+	}
+	return false
+}
+
+// changeUser answers COM_CHANGE_USER: the connection gets another user, and all its locks end.
+func (c *client) changeUser(f *fields) error {
+	c.user = f.terminated()
+	proof := f.take(uint64(f.byte()))
+	database := f.terminated()
+	if set := f.take(2); !f.short {
+		c.charset = charsetNumbered(int(set[0]) | int(set[1])<<8)
+	}
+	plugin := nativePlugin
+	if !f.short && len(f.b) > 0 {
+		plugin = f.terminated()
+	}
+	if err := c.admit(plugin, proof, database); err != nil {
+		return service.ErrGone
+	}
+	return nil
+}

@@ -1,0 +1,204 @@
+package mysql
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"testing"
+	"time"
+)
+
+func newClient() *client {
+	return &client{state: state{system: map[string]value{}, variables: map[string]value{}, zone: time.UTC}}
+}
+
+// TestDigits: names of locks are made of numbers, and two that differ in a digit are two. test/protocols asks MariaDB for many more.
+func TestDigits(t *testing.T) {
+	for s, want := range map[string]string{
+		`18446744073709551615`: `18446744073709551615`, `9223372036854775808`: `9223372036854775808`, `99999999999999999999`: `99999999999999999999`,
+		`1.50`: `1.50`, `1.5 * 2.0`: `3.00`, `1e15`: `1e15`, `1e14`: `100000000000000`, `2374747205744522.5e0`: `2374747205744522.5`, `0.1e0 + 0.2e0`: `0.30000000000000004`,
+		`CAST(-1 AS UNSIGNED)`: `18446744073709551615`, `CAST('abc' AS CHAR(2))`: `ab`, `IF(1, 5, 'x')`: `5`, `CAST(2.345 AS DECIMAL(10, 2))`: `2.35`,
+		`SUBSTRING('abcdef', -3, 2)`: `de`, `SUBSTRING('abc' FROM 2)`: `bc`, `CRC32('a')`: `3904355907`, `CONCAT_WS('-', 'a', NULL, 2)`: `a-2`,
+		`SHA2('1', NULL)`: `6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b`, `LEFT('abc', '2e0')`: `ab`, `LEFT('abc', '1e1')`: `a`,
+		`-2.50 % 0.10`: `-0.00`, `'1e999' + 0`: `1.7976931348623157e308`, `CAST(5 AS CHAR) + 1`: `6`,
+		`'shard', CRC32('customer 7') % 16`: `shard5`, `-7 MOD 3`: `-1`, `MOD(7.5, 2)`: `1.5`, `COALESCE(7 % 0, 'none')`: `none`,
+	} {
+		if got, err := newClient().answerTo("SELECT CONCAT(" + s + ") AS x"); err != nil || got != "x="+want {
+			t.Errorf("%s is %s, %v, and not %s", s, got, err, want)
+		}
+	}
+}
+
+// TestSettings: what a connection sets changes what its next statements mean.
+func TestSettings(t *testing.T) {
+	for _, c := range []struct{ set, ask, want string }{
+		{`SET sql_mode='PIPES_AS_CONCAT'`, `SELECT 'job-' || 'A' AS x, 1 || 2 * 3 AS y`, `x=job-A, y=36`},
+		{`SET sql_mode=(SELECT CONCAT(@@sql_mode, ',PIPES_AS_CONCAT')), time_zone='+00:00', NAMES utf8mb4 COLLATE utf8mb4_unicode_ci`, `SELECT 'a' || 'b' AS x`, `x=ab`},
+		{`SET sql_mode=DEFAULT`, `SELECT 'a' || 1 AS x`, `x=1`},
+		{`SET SESSION sql_mode=ANSI`, `SELECT 'a' "b""c"`, `b"c=a`},
+		{`SET @@sql_mode='NO_BACKSLASH_ESCAPES'`, `SELECT 'a\' AS x`, `x=a\`},
+		{`SET NAMES latin1`, "SELECT '\xfc\x80' AS x", `x=ü€`},
+		{`SET NAMES latin1`, `SELECT @@character_set_client AS a, @@character_set_results AS b`, `a=latin1, b=latin1`},
+		{`SET NAMES gbk`, `SELECT 'a' AS x`, `x=a`},
+		{`SET time_zone='+02:00'`, `SELECT NOW() AS x`, `x=2026-01-02 01:30:00`},
+		{`SET time_zone='+02:00', @t=NOW()`, `SELECT @t AS x`, `x=2026-01-01 23:30:00`},
+		{`SET @n='B', @l=CONCAT_WS('-', 'j', @n)`, `SELECT @l AS x`, `x=j`},
+		{`SET @n=COALESCE(@n, 0) + 1, @d=1.50`, `SELECT @n + 1 AS x, CONCAT(@d) AS y, CAST(@d AS DECIMAL(20, 2)) * 2 AS z`, `x=2, y=1.50, z=3.00`},
+		{`SET time_zone='America/New_York'`, `SELECT CURDATE() AS x, NOW(3) AS y`, `x=2026-01-01, y=2026-01-01 18:30:00.250`},
+	} {
+		a := newClient()
+		a.started = time.Date(2026, 1, 1, 23, 30, 0, 250_000_000, time.UTC)
+		if got, err := a.answerTo(c.set, c.ask); err != nil || got != c.want {
+			t.Errorf("%s; %s\n  %s, %v\n  want %s", c.set, c.ask, got, err, c.want)
+		}
+	}
+}
+
+// TestNothingIsGuessed has what MySQL and MariaDB take for something else than this server would.
+func TestNothingIsGuessed(t *testing.T) {
+	for _, c := range []struct {
+		set, ask string
+		want     uint16
+	}{
+		{`SET sql_mode='HIGH_NOT_PRECEDENCE'`, ``, 1231},
+		{`SET sql_mode='ORACLE'`, ``, 1231},
+		{`SET GLOBAL sql_mode='ANSI'`, ``, 1235},
+		{`SET character_set_connection=latin1`, ``, 1235},
+		{`SET timestamp=5`, ``, 1235},
+		{`SET time_zone='Nowhere/Atall'`, ``, 1298},
+		{`SET NAMES gbk`, "SELECT '\xc3\xbc'", 1300},
+		{`SET NAMES latin1`, "SELECT MD5('\xfc')", 1235},
+		{`SET NAMES utf8mb4 COLLATE utf8mb4_bin`, `SELECT 'a' = 'A'`, 1235},
+		{``, `SELECT 'é' = 'e'`, 1235},
+		{``, `SELECT 'a ' = 'a'`, 1235},
+		{``, `SELECT '_' < 'a'`, 1235},
+		{``, `SELECT _latin1'ü'`, 1235},
+		{``, `SELECT x'41' + 0`, 1235},
+		{``, `SELECT NOW() + 0`, 1235},
+		{``, `SELECT IF(1, 1, 1.5)`, 1235},
+		{``, `SELECT 18446744073709551615 + 1`, 1690},
+		{`SET @d=1.50`, `SELECT @d * 2`, 1235},
+		{`SET @d=1.50`, `SELECT -@d`, 1235},
+		{`SET @d=1.50`, `SELECT COALESCE(@d)`, 1235},
+		{`SET @u=9223372036854775808`, `SELECT -@u`, 1690},
+		{`SET @u=9223372036854775808`, `SELECT IF(1, @u, 2)`, 1235},
+		{`SET @u=9223372036854775808`, `SELECT @u > 0.5`, 1235},
+		{`SET @u=9223372036854775808`, `SELECT CAST(@u AS DOUBLE)`, 1235},
+		{`SET @u=9223372036854775808`, `SELECT CAST(@u AS DECIMAL(20))`, 1235},
+		{`SET @m=IF(1, 7, CAST(5 AS UNSIGNED))`, `SELECT @m + 1`, 1235},
+		{`SET @zero=1.5 - 1.5`, ``, 1235},
+		{``, `SELECT COALESCE(@unset, 5) * 1.50`, 1235},
+		{``, `SELECT COALESCE(@unset, 0) = ''`, 1235},
+		{``, `SELECT CAST('1.5' AS CHAR) * 1`, 1235},
+		{``, `SELECT CAST('1.5' AS CHAR) = 2`, 1235},
+		{``, `SELECT 'B', @n INTO @n, @m`, 1235},
+		{``, `SELECT CONCAT_WS('-', 'nightly', CONVERT_TZ('2026-01-01 00:00:00', '+00:00', '+02:00'))`, 1235},
+		{``, `SELECT CONCAT_WS('-', 'nightly', CONVERT_TZ('2026-01-01 00:00:00', 'UTC', 'Europe/Berlin'))`, 1235},
+		{``, `SELECT CONVERT_TZ('2026-01-01 00:00:00', '+00:00', '+02:00') IS NULL`, 1235},
+		{``, `SELECT CONCAT('a' /*!80000 , 'b' */)`, 1235},
+		{``, `SELECT CONCAT('a' /*!100100 , 'b' */)`, 1235},
+		{``, `SELECT CONCAT('a' /*M! , 'b' */)`, 1235},
+		{``, `SELECT CONVERT('😀' USING utf8)`, 1235},
+		{`SET collation_connection='latin1_swedish_ci'`, ``, 1235},
+		{``, `SELECT CAST(1 AS DATE)`, 1235},
+		{``, `SELECT GET_LOCK(x'ff', 0)`, 3057},
+		{``, `SELECT GET_LOCK('job-' || 'A', 0)`, 3057},
+		{``, `SELECT IS_FREE_LOCK('a' = 'a')`, 3057},
+		{``, `SELECT UPPER('ǆ')`, 1235},
+		{``, `SELECT id FROM jobs`, 1235},
+		{``, "SELECT `schema_migrations`.`version` FROM `schema_migrations`", 1235},
+	} {
+		statements := []string{c.set, c.ask}
+		if c.set == "" {
+			statements = statements[1:]
+		} else if c.ask == "" {
+			statements = statements[:1]
+		}
+		got, err := newClient().answerTo(statements...)
+		if f := (*failure)(nil); !errors.As(err, &f) || f.number != c.want {
+			t.Errorf("%q: %s, %v, and not error %d", statements, got, err, c.want)
+		}
+	}
+}
+
+// TestRefusedSetting: SET changes all of its variables or none, and SELECT … INTO those before the mistake.
+func TestRefusedSetting(t *testing.T) {
+	c := newClient()
+	for _, s := range []string{`SET @a='new', time_zone='Nowhere/Atall'`, `SET time_zone='+02:00', @a=18446744073709551615 + 1`, `SELECT 'new', 18446744073709551615 + 1 INTO @b, @a`} {
+		if _, err := c.answerTo(s); err == nil {
+			t.Errorf("%s is accepted", s)
+		}
+	}
+	if got, err := c.answerTo(`SELECT @a AS a, @b AS b, @@time_zone AS zone`); got != "a=NULL, b=new, zone=SYSTEM" {
+		t.Error(got, err)
+	}
+}
+
+func TestParameters(t *testing.T) {
+	long := func(s string) []byte { return appendString(nil, s) }
+	wide := func(u uint64) []byte { return binary.LittleEndian.AppendUint64(nil, u) }
+	for _, c := range []struct {
+		sent     []byte
+		typ      byte
+		unsigned bool
+		from     charset
+		want     string
+	}{
+		{wide(1 << 63), 8, true, utf8Charset, "9223372036854775808"},
+		{wide(math.MaxUint64), 8, true, utf8Charset, "18446744073709551615"},
+		{wide(math.MaxUint64), 8, false, utf8Charset, "-1"},
+		{[]byte{200}, 1, true, utf8Charset, "200"},
+		{wide(math.Float64bits(0.1)), 5, false, utf8Charset, "0.1"},
+		{long("1.50"), typeNewDecimal, false, utf8Charset, "1.50"},
+		{long("-1.50"), 0, false, utf8Charset, "-1.50"},
+		{long("ü"), typeVarString, false, utf8Charset, "ü"},
+		{long("\xfc"), typeVarString, false, latin1, "ü"},
+		{long("Ã¼"), typeVarString, false, latin1, "ÃƒÂ¼"},
+		{long("\xfc"), typeVarString, false, utf8Charset, ""},
+		{long("x"), 12, false, utf8Charset, ""},
+		{binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.5)), 4, false, utf8Charset, "0.5"},
+		{binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.1)), 4, false, utf8Charset, ""},
+	} {
+		v, err := (&fields{b: c.sent}).parameter(c.typ, c.unsigned, c.from)
+		if (err != nil) != (c.want == "") || err == nil && v.String() != c.want {
+			t.Errorf("type %d, %q: %s, %v, and not %q", c.typ, c.sent, v, err, c.want)
+		}
+	}
+}
+
+func TestTimeout(t *testing.T) {
+	for v, want := range map[value]time.Duration{
+		number(-1): -1, floating(-1): -1, words("-1"): -1, floating(-0.003): 0, floating(-1.2): 0, {kind: decimal, s: "-0.5"}: 0, {}: 0, floating(0.25): 250 * time.Millisecond,
+		floating(1e300): -1,
+	} {
+		if got := timeout(v); got != want {
+			t.Errorf("%s: %v, and not %v", v, got, want)
+		}
+	}
+}
+
+func TestLastMoment(t *testing.T) {
+	for _, c := range []struct {
+		statements []string
+		want       time.Duration
+	}{
+		{[]string{`SET max_execution_time=1500`, `SELECT SLEEP(9)`}, 1500 * time.Millisecond},
+		{[]string{`SET max_execution_time=1500`, `DO SLEEP(9)`}, 0},
+		{[]string{`SET max_statement_time=0.5`, `DO SLEEP(9)`}, 500 * time.Millisecond},
+		{[]string{`SET max_execution_time=1500`, `SELECT /*+ MAX_EXECUTION_TIME(200) */ SLEEP(9)`}, 200 * time.Millisecond},
+		{[]string{`SET max_execution_time=0`, `SELECT SLEEP(9)`}, 0},
+	} {
+		a := newClient()
+		a.started = time.Unix(1, 0)
+		if _, err := a.answerTo(c.statements[0]); err != nil {
+			t.Fatal(err)
+		}
+		st, err := parse(c.statements[1], a.dialect)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if at := a.lastMoment(st); at.IsZero() != (c.want == 0) || c.want > 0 && at.Sub(a.started) != c.want {
+			t.Errorf("%q: %v", c.statements, at)
+		}
+	}
+}

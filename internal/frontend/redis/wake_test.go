@@ -1,0 +1,46 @@
+package redis
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// slowToListen is a node on a busy machine: a reader of its events begins late.
+type slowToListen struct{ *node.Node }
+
+func (s slowToListen) Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error) {
+	time.Sleep(100 * time.Millisecond)
+	return s.Node.Events(ctx, after, want)
+}
+
+// Libraries subscribe, try the lock once more, and then rely on the message.
+func TestReleaseRightAfterSubscribing(t *testing.T) {
+	for library, c := range map[string]struct{ command, topic, message string }{
+		"Redisson":           {"SUBSCRIBE", "redisson_lock__channel:{r:job}", "[message redisson_lock__channel:{r:job} 0]"},
+		"Spring Integration": {"PSUBSCRIBE", "r-channel:*", "[pmessage r-channel:* r-channel:r:job r:job]"},
+	} {
+		t.Run(library, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				holder, waiter := newHouse(t), newHouse(t)
+				waiter.svc = service.New(slowToListen{holder.node}, func() {})
+				holder.open()
+				waiter.open()
+				holder.expect("+OK", "SET", "r:job", "a", "NX", "PX", "60000")
+				waiter.expect("[", c.command, c.topic)
+				holder.expect(":1", "DEL", "r:job")
+				if err := waiter.wire.SetReadDeadline(time.Now().Add(500 * time.Millisecond)); err != nil {
+					t.Fatal(err)
+				}
+				if got := waiter.answer(); got != c.message {
+					t.Errorf("got %s, want %s", got, c.message)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,223 @@
+// Package terraform locks for the backend "http" of Terraform and OpenTofu. Their state is kept elsewhere.
+//
+// A run chooses an ID for its lock, which nobody else learns. The server makes the key of the hold from it, so that a repeated request
+// finds its own lock. Other clients see another ID, by which they can force the lock open, but not release it. Terraform never renews.
+package terraform
+
+import (
+	"crypto/sha256"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+type door struct{ svc *service.Service }
+
+var errOff = service.Refuse(httpserver.CodeNotFound, "This is DoubleDutch, a lock server. It locks for Terraform when it was started with --terraform.")
+
+// Frontend returns the interface. If it is off, it says how to switch it on.
+func Frontend(d *service.Service, on bool) httpserver.Frontend {
+	t := &door{d}
+	lock, unlock := t.lock, t.unlock
+	if !on {
+		off := func(*httpserver.Call) error { return errOff }
+		lock, unlock = off, off
+	}
+	return httpserver.Frontend{Fail: fail, EndsLines: true, Routes: []httpserver.Route{
+		{Method: http.MethodPost, Also: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Needs: acl.Lock, Handle: lock},
+		{Method: http.MethodDelete, Also: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Needs: httpserver.Asks, Handle: unlock},
+	}}
+}
+
+func (t *door) lock(c *httpserver.Call) error {
+	body, err := c.Body()
+	if err != nil {
+		return err
+	}
+	run, ok := parse(body)
+	if !ok {
+		return service.Refuse(httpserver.CodeInvalidBody, "This address locks for Terraform and keeps no state: the body must be the JSON of a lock, with its ID.")
+	}
+	shown := run.shown(c.Params[0])
+	a := &command.Acquire{Name: c.Params[0], Key: keyOf(c, run.ID), Owner: shown.owner(), Metadata: shown.metadata()}
+	if err := t.times(c, a); err != nil {
+		return err
+	}
+	if err := t.svc.CheckAcquire(c, a); err != nil {
+		return err
+	}
+	out, err := t.svc.Acquire(c, a, service.Policy{})
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Granted {
+		return t.svc.Refused(c, a.GetKey(), &out)
+	}
+	c.Buf = appendGrant(c.Buf[:0], run.ID, &out)
+	c.Deliver(t.svc, a, service.Policy{}, httpserver.JSONType)
+	return nil
+}
+
+const keyAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+
+// keyOf returns the key that stands for the ID of a run, which may be any text.
+func keyOf(c *httpserver.Call, id string) string {
+	hash := sha256.Sum256([]byte(c.Params[0] + "\x00" + id))
+	for i, b := range hash {
+		hash[i] = keyAlphabet[int(b)%len(keyAlphabet)]
+	}
+	return string(hash[:locktable.KeyLen])
+}
+
+// times reads ttl and wait from the query. If a lock ended before its run, another run could begin: so the default is the longest lifetime
+// that the server grants.
+func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
+	q, err := c.Query()
+	if err != nil {
+		return err
+	}
+	longest, err := t.svc.MaxTTL(c)
+	if err != nil {
+		return err
+	}
+	if a.Ttl, err = duration(q, longest, "ttl", "lifetime"); err != nil {
+		return err
+	}
+	if a.GetTtl() == 0 {
+		return service.RefuseField("ttl", "The parameter ttl must be greater than 0.")
+	}
+	a.Wait, err = duration(q, 0, "wait", "timeout")
+	return err
+}
+
+// duration reads one such as 12h, or a number of seconds.
+func duration(q url.Values, otherwise time.Duration, words ...string) (int64, error) {
+	if httpserver.Word(q, words...) == nil {
+		return int64(otherwise), nil
+	}
+	text, err := httpserver.Param(q, words...)
+	if err != nil {
+		return 0, err
+	}
+	d, err := values.Duration(text)
+	if err != nil {
+		return 0, service.RefuseField(words[0], "The parameter "+words[0]+" must be a duration such as 90s, 12h or 2d, or a number of seconds.")
+	}
+	return int64(service.AtLeastMinTTL(d)), nil
+}
+
+func (t *door) unlock(c *httpserver.Call) error {
+	body, err := c.Body()
+	if err != nil {
+		return err
+	}
+	if len(body) == 0 {
+		return t.force(c)
+	}
+	run, ok := parse(body)
+	if !ok {
+		return service.Refuse(httpserver.CodeInvalidBody, "The body must be the JSON of the lock, with its ID.")
+	}
+	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
+		return err
+	}
+	key := keyOf(c, run.ID)
+	out, err := t.svc.Do(c, command.FromRelease(&command.Release{Name: c.Params[0], Key: key}))
+	if err != nil {
+		return err
+	}
+	switch out.Code {
+	case locktable.Released:
+	case locktable.NotHeld, locktable.KeySpent:
+		token, err := t.shownFor(c, run.ID)
+		if err != nil {
+			return err
+		}
+		if token > 0 {
+			return t.breakUpTo(c, token, "forced open by the ID that Terraform shows")
+		}
+		again, err := t.hasReleased(c, run)
+		if err != nil {
+			return err
+		}
+		if !again {
+			return errNotHeld
+		}
+	default:
+		return t.svc.Refused(c, key, &out)
+	}
+	return c.Text("")
+}
+
+var errNotHeld = service.Refuse(service.CodeNotHeld, "This run does not hold the lock: it has expired, or somebody has forced it open. Another run may have had it meanwhile.")
+
+// shownFor returns the fencing token of the hold that others see under this ID, or 0.
+func (t *door) shownFor(c *httpserver.Call, id string) (token uint64, err error) {
+	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) {
+		l, _ := tb.Lock(c.Params[0], 1)
+		for _, h := range l.Holders {
+			if i, ok := described(h.Metadata); ok && i.ID == id && h.Deadline > now {
+				token = h.Token
+			}
+		}
+	})
+	return token, err
+}
+
+// hasReleased reports whether the run has released the lock before: a request is repeated when its answer was lost.
+func (t *door) hasReleased(c *httpserver.Call, run *info) (yes bool, err error) {
+	const newest = 100
+	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, _ locktable.Time) {
+		for _, past := range tb.History(c.Params[0], newest) {
+			if _, owner := locktable.SplitOwner(past.Owner); owner == run.shown(c.Params[0]).owner() {
+				yes = past.How == locktable.EventReleased
+				return
+			}
+		}
+	})
+	return yes, err
+}
+
+// force answers an UNLOCK without an ID, as `terraform force-unlock` sends it. It might hit a run that has got the lock in between, so the
+// address has to allow it.
+func (t *door) force(c *httpserver.Call) error {
+	q, err := c.Query()
+	if err != nil {
+		return err
+	}
+	if force, err := httpserver.Param(q, "force"); err != nil || force != "true" {
+		return service.Refuse(service.CodeRefused, "This UNLOCK does not say which lock it means. To end the hold of whoever has it now, add ?force=true to the address, or use doubledutch break.")
+	}
+	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
+		return err
+	}
+	var newest uint64
+	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) { newest = tb.Newest(c.Params[0], now) })
+	if err != nil {
+		return err
+	}
+	if newest == 0 {
+		return c.Text("") // the lock is free
+	}
+	return t.breakUpTo(c, newest, "forced open by an UNLOCK without an ID")
+}
+
+// breakUpTo ends the holds with tokens up to this one, if the caller may break them.
+func (t *door) breakUpTo(c *httpserver.Call, token uint64, why string) error {
+	b := &command.Break{Name: c.Params[0], UpToToken: token, Owner: "terraform force-unlock", Reason: why}
+	out, err := t.svc.Do(c, command.FromBreak(b))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Released && out.Code != locktable.NotHeld {
+		return service.Refused(&out)
+	}
+	return c.Text("")
+}

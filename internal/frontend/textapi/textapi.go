@@ -1,0 +1,72 @@
+// Package textapi is the first interface: GET /getLock/{name}, GET /getLock/{name}/{lifetime} and GET /releaseLock/{name}/{key}. Answers are
+// bare words. It is the example to read before writing a door for HTTP.
+package textapi
+
+import (
+	"net/http"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+type door struct{ svc *service.Service }
+
+// Frontend returns the interface.
+func Frontend(d *service.Service) httpserver.Frontend {
+	s := &door{d}
+	return httpserver.Frontend{Fail: httpserver.Plain, Routes: []httpserver.Route{
+		{Method: http.MethodGet, Pattern: "/getLock/{name}", Auth: httpserver.AuthQuery, Needs: acl.Lock, Acts: true, Handle: s.get},
+		{Method: http.MethodGet, Pattern: "/getLock/{name}/{lifetime}", Auth: httpserver.AuthQuery, Needs: acl.Lock, Acts: true, Handle: s.getFor},
+		{Method: http.MethodGet, Pattern: "/releaseLock/{name}/{key}", Auth: httpserver.AuthQuery, Needs: acl.Lock, Acts: true, Handle: s.release},
+	}}
+}
+
+func (s *door) get(c *httpserver.Call) error { return s.acquire(c, nil) }
+
+func (s *door) getFor(c *httpserver.Call) error { return s.acquire(c, c.Params[1:2]) }
+
+// acquire answers with a new key, or false. lifetime is the lifetime in the path, if there is one.
+func (s *door) acquire(c *httpserver.Call, lifetime []string) error {
+	ttl, wait, err := c.Times(s.svc, lifetime)
+	if err != nil {
+		return err
+	}
+	a, out, err := s.svc.TakeOrPark(c, c.Params[0], ttl, wait, c.Parks())
+	if wait, ok := err.(*service.Parked); ok { //nolint:errorlint // as it comes
+		return s.answerLater(c, a, wait)
+	}
+	return s.answer(c, a, &out, err)
+}
+
+// answerLater calls answer at the end of the wait.
+func (s *door) answerLater(c *httpserver.Call, a service.Queued, wait *service.Parked) error {
+	return c.Later(wait, func() error {
+		out, err := wait.End()
+		return s.answer(c, a, &out, err)
+	})
+}
+
+func (s *door) answer(c *httpserver.Call, a service.Queued, out *locktable.Outcome, err error) error {
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Granted {
+		return c.Text("false")
+	}
+	c.Buf = append(c.Buf[:0], a.GetKey()...)
+	c.Deliver(s.svc, a, service.Policy{NewKey: true}, httpserver.PlainType)
+	return nil
+}
+
+func (s *door) release(c *httpserver.Call) error {
+	released, err := s.svc.Release(c, c.Params[0], c.Params[1])
+	if err != nil {
+		return err
+	}
+	if !released {
+		return c.Text("false")
+	}
+	return c.Text("released")
+}

@@ -1,0 +1,90 @@
+package v1
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// backupPiece is how much of a backup is sent at a time, in bytes. Each piece has httpserver.DeliverTimeout.
+const backupPiece = 64 << 10
+
+var (
+	binaryType = []string{"application/octet-stream"}
+	requestID  = []string{`attachment; filename="doubledutch.backup"`}
+)
+
+// sendBackup answers GET /v1/cluster/backup. After the first piece, an error can only cut the answer off. The backup itself marks its end.
+func (s *Frontend) sendBackup(c *call) error {
+	if s.svc.IsAnybody(c.Caller()) && !fromLoopback(c.R) {
+		// This answer contains the keys of all clients.
+		return service.Refuse(service.CodeUnauthorized, "A backup holds the keys of all locks; a server without an API key gives it to clients on its own machine only.")
+	}
+	var b io.ReadCloser
+	err := s.svc.CarryOut(c, acl.Admin, &service.AuditEvent{Action: service.ActionTakeBackup}, func() (err error) {
+		b, err = s.backend.Backup(c.R.Context(), s.config.Version)
+		switch {
+		case errors.Is(err, node.ErrOverloaded):
+			return &service.Refusal{Code: service.CodeOverloaded, Detail: "Another backup is being made here; ask again when it is done.", Cause: err}
+		case err != nil:
+			return service.Failure(c.R.Context(), err)
+		}
+		return nil
+	})
+	if b != nil {
+		defer func() { _ = b.Close() }() // it was only read
+	}
+	if err != nil {
+		return err
+	}
+	n, err := s.stream(c, b)
+	s.config.Log.Info("a backup was sent", "bytes", n, "complete", err == nil)
+	return err
+}
+
+// fromLoopback tells whether the client is on this machine.
+func fromLoopback(r *http.Request) bool {
+	host, _, err := net.SplitHostPort(r.RemoteAddr)
+	if err != nil {
+		return false
+	}
+	addr, err := netip.ParseAddr(host)
+	return err == nil && addr.Unmap().IsLoopback()
+}
+
+// stream answers with the content of b. After the first piece, every error is service.ErrGone, which cuts the answer off.
+func (s *Frontend) stream(c *call, b io.Reader) (sent int64, err error) {
+	h := c.W.Header()
+	piece := make([]byte, backupPiece)
+	for {
+		n, err := io.ReadFull(b, piece)
+		last := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if s.config.Stopped() && !last {
+			err = node.ErrStopping
+		}
+		switch {
+		case err != nil && !last && sent == 0:
+			return 0, service.Failure(c.R.Context(), err)
+		case err != nil && !last:
+			return sent, service.ErrGone
+		}
+		if sent == 0 {
+			h["Content-Type"], h["Content-Disposition"] = binaryType, requestID
+			c.Status = http.StatusOK
+			c.W.WriteHeader(c.Status)
+		}
+		c.Deadline()
+		if _, err := c.W.Write(piece[:n]); err != nil {
+			return sent, service.ErrGone
+		}
+		if sent += int64(n); last {
+			return sent, nil
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package v1
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// The routes below /v1/cluster are for operators. A single server answers them as well: as a cluster of one.
+
+// showCluster answers GET /v1/cluster with what this node knows, also when there is no majority.
+func (s *Frontend) showCluster(c *call) error {
+	hash := false
+	if err := readQuery(c, params{"state_hash": asWord(&hash, "true", "false"), others: nil}); err != nil {
+		return err
+	}
+	members := s.backend.Members(c.R.Context())
+	if c.R.Context().Err() != nil {
+		return service.ErrGone
+	}
+	if members == nil {
+		return errNoTable
+	}
+	c.Buf = appendCluster(c.Buf[:0], s.backend.Status(), members)
+	if hash {
+		c.Buf = append(s.appendStateHash(c.Buf[:len(c.Buf)-1]), '}')
+	}
+	return c.JSON(http.StatusOK)
+}
+
+// showClusterID answers GET /v1/cluster/id without asking the other members: a client with several addresses compares their answers.
+func (s *Frontend) showClusterID(c *call) error {
+	id := s.backend.Status().ClusterID
+	if id == "" {
+		return errNoTable
+	}
+	c.Buf = append(appendString(c.Buf[:0], `{"cluster_id":`, id), '}')
+	return c.JSON(http.StatusOK)
+}
+
+func appendCluster(b []byte, st node.Status, members []node.MemberStatus) []byte {
+	name, leader := "", ""
+	for i := range members {
+		if members[i].Self {
+			name = members[i].Name
+		}
+		if members[i].Leader {
+			leader = members[i].Name
+		}
+	}
+	b = appendString(b, `{"cluster_id":`, st.ClusterID)
+	b = appendString(b, `,"name":`, name)
+	b = appendText(b, "leader", leader)
+	b = appendBool(b, `,"volatile":`, st.Volatile)
+	b = appendNumber(b, `,"applied_index":`, st.AppliedIndex)
+	b = appendNumber(b, `,"level":`, st.Level)
+	return append(appendList(b, `,"members":`, members, appendMember), '}')
+}
+
+// appendMember leaves out what only the member itself knows, if it did not answer.
+func appendMember(b []byte, m *node.MemberStatus) []byte {
+	b = appendString(b, `{"name":`, m.Name)
+	b = appendString(b, `,"address":`, m.Address)
+	b = appendBool(b, `,"voter":`, m.Voter)
+	b = appendBool(b, `,"leader":`, m.Leader)
+	b = appendBool(b, `,"reachable":`, m.Reachable)
+	if m.Reachable {
+		b = appendNumber(b, `,"applied_index":`, m.AppliedIndex)
+		b = appendMillis(b, `,"last_contact":`, m.LastContact)
+		b = appendBool(b, `,"disk_full":`, m.DiskFull)
+		b = appendString(b, `,"version":`, m.Version)
+		b = appendNumber(b, `,"knows_level":`, m.Knows)
+	}
+	return append(b, '}')
+}
+
+// membersBody is the body of POST /v1/cluster/members: it adds a node, or promotes one.
+type membersBody struct{ add, address, promote string }
+
+var membersMembers = []member[membersBody]{
+	set("add", readString, func(b *membersBody) *string { return &b.add }),
+	set("address", readString, func(b *membersBody) *string { return &b.address }),
+	set("promote", readString, func(b *membersBody) *string { return &b.promote }),
+}
+
+// changeMember answers POST /v1/cluster/members.
+func (s *Frontend) changeMember(c *call) error {
+	var body membersBody
+	if err := httpserver.ReadBody(c, &body, membersMembers); err != nil {
+		return err
+	}
+	switch {
+	case body.add != "" && body.promote != "":
+		return service.RefuseField("promote", "The members add and promote exclude each other.")
+	case body.add != "":
+		return s.addMember(c, &body)
+	case body.address != "":
+		return service.RefuseField("address", "The member address goes with add, the name of the node that waits there.")
+	case body.promote != "":
+		return s.changeCluster(c, "promoted", &service.AuditEvent{Action: service.ActionPromoteMember, Name: body.promote}, s.backend.Promote)
+	}
+	return service.RefuseField("promote", "One of the members add and promote is needed; it names a node.")
+}
+
+// addMember adds a node that waits for it.
+func (s *Frontend) addMember(c *call, body *membersBody) error {
+	if body.address == "" {
+		return service.RefuseField("address", "The member address is missing; it says where the other nodes reach the new one.")
+	}
+	if err := node.CheckAddress(body.address); err != nil {
+		return service.RefuseField("address", service.Sentence(err.Error()))
+	}
+	return s.changeCluster(c, "added", &service.AuditEvent{Action: service.ActionAddMember, Name: body.add, Detail: "at " + body.address}, func(name string) error { return s.backend.Add(name, body.address) })
+}
+
+// removeMember answers DELETE /v1/cluster/members/{name}.
+func (s *Frontend) removeMember(c *call) error {
+	return s.changeCluster(c, "removed", &service.AuditEvent{Action: service.ActionRemoveMember, Name: c.Params[0]}, s.backend.Remove)
+}
+
+// transferBody is the body of POST /v1/cluster/transfer.
+type transferBody struct{ to string }
+
+var transferMembers = []member[transferBody]{
+	set("to", readString, func(b *transferBody) *string { return &b.to }),
+}
+
+// transferLeadership answers POST /v1/cluster/transfer. Without a name, the node that is most up to date gets to lead.
+func (s *Frontend) transferLeadership(c *call) error {
+	var body transferBody
+	if err := httpserver.ReadBody(c, &body, transferMembers); err != nil {
+		return err
+	}
+	order := &service.AuditEvent{Action: service.ActionTransferLeadership, Name: body.to}
+	if body.to == "" {
+		return s.change(c, "transferred", order, s.backend.Transfer)
+	}
+	return s.changeCluster(c, "transferred", order, s.backend.Transfer)
+}
+
+// changeCluster makes a change that concerns the node which the order names.
+func (s *Frontend) changeCluster(c *call, done string, o *service.AuditEvent, change func(name string) error) error {
+	if err := node.CheckName(o.Name); err != nil {
+		return service.RefuseField("name", service.Sentence(err.Error()))
+	}
+	return s.change(c, done, o, change)
+}
+
+// change changes the cluster, and answers with the member done.
+func (s *Frontend) change(c *call, done string, o *service.AuditEvent, change func(name string) error) error {
+	err := s.svc.CarryOut(c, acl.Admin, o, func() error {
+		if err := change(o.Name); err != nil {
+			return clusterError(c.R.Context(), err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return answer(c, `{"`+done+`":true}`)
+}
+
+// clusterError is service.Failure for changes of the cluster, whose refusals are sentences for people.
+func clusterError(ctx context.Context, err error) error {
+	var refused *node.RefusedError
+	switch {
+	case errors.As(err, &refused):
+		return &service.Refusal{Code: service.CodeRefused, Detail: service.Sentence(refused.Sentence), Cause: err}
+	case errors.Is(err, node.ErrUnknown):
+		return &service.Refusal{Code: service.CodeUnknown, Detail: "The server could not learn whether the change was made; look at the cluster before you repeat it.", Cause: err}
+	case errors.Is(err, node.ErrUnavailable), errors.Is(err, node.ErrStopping):
+		return service.Failure(ctx, err)
+	}
+	return &service.Refusal{Code: service.CodeRefused, Detail: service.Sentence(err.Error()), Cause: err}
+}
+
+// errNoTable is the answer of a node that has not found the other nodes yet.
+var errNoTable = service.Refuse(service.CodeUnavailable, "This node has not found the other nodes yet; ask another one, or again in a moment.")

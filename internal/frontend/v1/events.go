@@ -1,0 +1,260 @@
+package v1
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+const (
+	// A stream without events gets a comment this often, so that clients, proxies and server keep it open.
+	eventBeat = 15 * time.Second
+	// Events that are read at once, and bytes after which they are written out: an event can have some 100 KiB.
+	eventBatch = 256
+	eventWrite = 64 << 10
+
+	headerLastEvent = "Last-Event-Id"
+)
+
+var eventStream = []string{"text/event-stream"}
+
+// eventNames are the names of the events that clients can follow. Other kinds are only for the server and single clients.
+var eventNames = map[locktable.EventKind]string{
+	locktable.EventGranted:       "granted",
+	locktable.EventReleased:      "released",
+	locktable.EventExpired:       "expired",
+	locktable.EventBroken:        "revoked",
+	locktable.EventHandedOver:    "handed_over",
+	locktable.EventQueued:        "queued",
+	locktable.EventCancelled:     "cancelled",
+	locktable.EventTimedOut:      "timed_out",
+	locktable.EventWithdrawn:     "withdrawn",
+	locktable.EventAsked:         "asked",
+	locktable.EventLimitSet:      "limit_set",
+	locktable.EventLimitRemoved:  "limit_removed",
+	locktable.EventTaskClaimed:   "task_claimed",
+	locktable.EventTaskProgress:  "task_progress",
+	locktable.EventTaskDone:      "task_done",
+	locktable.EventTaskFailed:    "task_failed",
+	locktable.EventTaskLost:      "task_lost",
+	locktable.EventTaskTakenBack: "task_taken_back",
+	locktable.EventTaskSettled:   "task_settled",
+	locktable.EventTaskForgotten: "task_forgotten",
+}
+
+// What a stream is about.
+const (
+	aboutLocks = 1 << iota
+	aboutTasks
+)
+
+// lockEvents answers GET /v1/locks/{name}/events.
+func (s *Frontend) lockEvents(c *call) error { return s.namedEvents(c, aboutLocks) }
+
+// taskEvents answers GET /v1/tasks/{name}/events.
+func (s *Frontend) taskEvents(c *call) error { return s.namedEvents(c, aboutTasks) }
+
+func (s *Frontend) namedEvents(c *call, about int) error {
+	name := c.Params[0]
+	if err := s.svc.CheckName(c, name); err != nil {
+		return err
+	}
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	return s.streamEvents(c, node.About{Name: name}, func(e *locktable.Event) bool { return isAbout(e, about) })
+}
+
+// allEvents answers GET /v1/events.
+func (s *Frontend) allEvents(c *call) error {
+	prefix, about := "", aboutLocks|aboutTasks
+	err := readQuery(c, params{"prefix": asText(&prefix), "of": func(value string) error {
+		switch value {
+		case "locks":
+			about = aboutLocks
+		case "tasks":
+			about = aboutTasks
+		default:
+			return errors.New("must be locks or tasks")
+		}
+		return nil
+	}})
+	if err != nil {
+		return err
+	}
+	return s.streamEvents(c, node.About{Name: prefix, Prefix: true}, func(e *locktable.Event) bool { return isAbout(e, about) })
+}
+
+func isAbout(e *locktable.Event, about int) bool {
+	name, ok := eventNames[e.Kind]
+	if !ok {
+		return false
+	}
+	if strings.HasPrefix(name, "task_") {
+		return about&aboutTasks != 0
+	}
+	return about&aboutLocks != 0
+}
+
+// streamEvents writes the events on those names that want accepts until the client goes, the server stops, or the client is too slow.
+func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.Event) bool) error {
+	after, err := lastEvent(c)
+	if err != nil {
+		return err
+	}
+	if err := s.openStream(); err != nil {
+		return err
+	}
+	defer s.closeStream()
+	sees := s.svc.Sees(c.Caller())
+	events, err := s.backend.Events(c.R.Context(), after, func(e *locktable.Event) bool { return want(e) && sees(e.Lock) })
+	if err != nil {
+		return service.Failure(c.R.Context(), err)
+	}
+	events.Only(names)
+	h := c.W.Header()
+	h["Content-Type"] = eventStream
+	h["X-Accel-Buffering"] = []string{"no"} // a proxy in between passes each event on at once
+	c.Status = http.StatusOK
+	c.W.WriteHeader(http.StatusOK)
+	c.Buf = append(c.Buf[:0], "retry: 1000\n\n"...)
+	resumed := after != nil
+	for s.writeEvents(c) {
+		c.Buf = c.Buf[:0]
+		batch, err := events.Next(c.R.Context(), eventBatch, eventBeat)
+		switch {
+		case errors.Is(err, node.ErrMissed):
+			c.Buf = appendMissed(c.Buf, events.At())
+			if !resumed { // it reads too slowly
+				s.config.Streams.Cut()
+				s.writeEvents(c)
+				return nil
+			}
+		case err != nil:
+			return nil // the client left, or the server stops: the end of the stream says so
+		case len(batch) == 0:
+			c.Buf = append(c.Buf, ":\n\n"...)
+		}
+		resumed = false
+		if s.svc.May(c.Caller()) != nil { // its token was revoked
+			return nil
+		}
+		for i := range batch {
+			if len(c.Buf) > eventWrite {
+				if !s.writeEvents(c) {
+					return nil
+				}
+				c.Buf = c.Buf[:0]
+			}
+			c.Buf = appendEvent(c.Buf, &batch[i])
+		}
+	}
+	return nil
+}
+
+// openStream counts one more stream, unless there are too many.
+func (s *Frontend) openStream() error {
+	if s.streams.Add(1) > maxEventStreams {
+		s.streams.Add(-1)
+		return service.Refuse(httpserver.CodeTooManyStreams, "As many clients follow events here as may; ask again later, or another node.")
+	}
+	s.config.Streams.Opened()
+	return nil
+}
+
+func (s *Frontend) closeStream() {
+	s.streams.Add(-1)
+	s.config.Streams.Closed()
+}
+
+// writeEvents writes out what has been gathered, and tells whether the client took it in time. Between writes there is no deadline, since
+// HTTP/2 would reset an idle stream at it.
+func (s *Frontend) writeEvents(c *call) bool {
+	c.Deadline()
+	if _, err := c.W.Write(c.Buf); err != nil {
+		return false
+	}
+	if httpserver.Flush(c.W) != nil {
+		return false
+	}
+	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Time{})
+	return true
+}
+
+// lastEvent returns the id of the last event that the client has seen, or nil.
+func lastEvent(c *call) (*node.EventID, error) {
+	v, err := headerValue(c, headerLastEvent)
+	if err != nil || v == "" {
+		return nil, err
+	}
+	id, err := node.ParseEventID(v)
+	if err != nil {
+		return nil, service.RefuseField("Last-Event-ID", "The header Last-Event-ID must be the id of an event.")
+	}
+	return &id, nil
+}
+
+// appendMissed tells a client that it has missed events, and has to look at the present state.
+func appendMissed(b []byte, at node.EventID) []byte {
+	b = append(b, "id: "...)
+	b = append(b, at.String()...)
+	b = append(b, "\nevent: missed\ndata: {\"detail\":\"Events have passed that are no longer kept. Look at the present state, and continue from here.\"}\n\n"...)
+	return b
+}
+
+// appendEvent writes one event. Its data is a single line, since JSON text has no raw line ends.
+func appendEvent(b []byte, e *node.StampedEvent) []byte {
+	b = append(b, "id: "...)
+	b = append(b, e.ID.String()...)
+	b = append(b, "\nevent: "...)
+	b = append(b, eventNames[e.Kind]...)
+	b = appendString(b, "\ndata: {\"name\":", e.Lock)
+	if e.Wall != 0 {
+		b = appendTime(b, `,"at":`, time.Unix(0, e.Wall))
+	}
+	if e.Token != 0 {
+		b = appendNumber(b, `,"token":`, e.Token)
+	}
+	if e.Task == nil {
+		b = appendPermits(appendKind(b, e.Mode, e.Slots, e.Permits.Per), e.Permits)
+	}
+	if who := appendWho(nil, e.Owner, e.Metadata); len(who) > 0 {
+		b = append(append(b, ','), who[:len(who)-1]...)
+	}
+	b = appendEventDetails(appendSetSize(b, e.Set), e)
+	return append(b, "}\n\n"...)
+}
+
+func appendEventDetails(b []byte, e *node.StampedEvent) []byte {
+	for _, member := range [...]struct {
+		name string
+		d    time.Duration
+	}{{`,"ttl":`, e.TTL}, {`,"waited":`, e.Waited}, {`,"held_for":`, e.HeldFor}} {
+		if member.d > 0 {
+			b = appendMillis(b, member.name, member.d)
+		}
+	}
+	b = appendText(b, "by", locktable.Spoken(e.By))
+	b = appendText(b, "reason", e.Reason)
+	if e.Task != nil {
+		b = appendEventTask(b, e.Task)
+	}
+	if e.Kind == locktable.EventAsked {
+		b = appendMillis(b, `,"within":`, e.Deadline.Sub(e.At))
+	}
+	return b
+}
+
+// appendEventTask tells how the task stands after the event.
+func appendEventTask(b []byte, t *locktable.TaskInfo) []byte {
+	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
+	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	b = appendText(b, "progress", t.Progress)
+	return appendText(b, textName(t), t.Text)
+}

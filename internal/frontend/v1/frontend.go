@@ -1,0 +1,145 @@
+// Package v1 is the interface with all features: JSON with problem documents, described by the OpenAPI document of package api. It is also
+// the interface for operators. So, unlike other doors, it asks the node itself for members, events and backups.
+package v1
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Backend is what this door needs of a member of the cluster, in addition to the desk. Its methods are called from many goroutines at once.
+type Backend interface {
+	// ReadStale calls f with the table of this node, the index of its newest entry, and its age: the table has everything that was
+	// acknowledged that long ago. A node without a table does not call f. ReadStale waits for no other node. f must be brief and keep no
+	// reference to the table.
+	ReadStale(f func(t *locktable.Table, index uint64, age time.Duration))
+	// SettleAccess returns when all earlier changes of accesses count on every node.
+	SettleAccess(ctx context.Context)
+	// Events returns the events that want accepts, from after on, or from now on. want must be fast.
+	Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error)
+	// Members asks all members how they are; it takes a second at most. nil: the node is not a member yet.
+	Members(ctx context.Context) []node.MemberStatus
+	// SetCalendar sets the calendar to the leader's wall clock, with force also backwards.
+	SetCalendar(ctx context.Context, force bool) (locktable.Outcome, error)
+	// Add, Remove, Promote and Transfer change the cluster. A *node.RefusedError says in a sentence for people why not.
+	Add(name, addr string) error
+	Remove(name string) error
+	Promote(name string) error
+	Transfer(name string) error
+	// Backup returns a backup of everything that was acknowledged before. It is made while the caller reads it, and must be closed. version
+	// is that of this program.
+	Backup(ctx context.Context, version string) (io.ReadCloser, error)
+	// Status does not block.
+	Status() node.Status
+}
+
+// Streams counts the clients that follow events.
+type Streams interface {
+	Opened()
+	Closed()
+	Cut() // its client read too slowly
+}
+
+// Config has the parts that the door works with.
+type Config struct {
+	Service *service.Service
+	Backend Backend
+	Log     *slog.Logger
+	Version string                // of this program
+	Lately  *diagnostics.Recorder // what went wrong with single locks
+	Streams Streams
+	Stopped func() bool // if it returns true, backups end
+}
+
+// Frontend is the interface. Its methods may be called from any goroutine.
+type Frontend struct {
+	svc     *service.Service
+	backend Backend
+	config  Config
+
+	streams   atomic.Int64 // of events, open now
+	attention attention
+	hashing   sync.Mutex // held while the state is hashed, which only one request does at a time
+}
+
+// New returns the interface for c.
+func New(c Config) *Frontend { return &Frontend{svc: c.Service, backend: c.Backend, config: c} }
+
+// Frontend returns the routes of the interface.
+func (s *Frontend) Frontend() httpserver.Frontend {
+	return httpserver.Frontend{Routes: s.routes(), Fail: s.Problem, EndsLines: true}
+}
+
+func (s *Frontend) routes() []httpserver.Route {
+	return []httpserver.Route{
+		{Method: http.MethodGet, Pattern: "/v1/locks", Head: true, Streams: true, Needs: httpserver.Asks, Handle: s.listLocks},
+		{Method: http.MethodPost, Pattern: "/v1/locks", Needs: httpserver.Asks, Handle: s.acquireSet},
+		{Method: http.MethodPost, Pattern: "/v1/locks/{name}", Needs: acl.Lock, Handle: s.acquireLock},
+		{Method: http.MethodGet, Pattern: "/v1/locks/{name}", Head: true, Needs: acl.Look, Handle: s.showLock},
+		{Method: http.MethodDelete, Pattern: "/v1/locks/{name}", Needs: acl.Lock, Handle: s.releaseLock},
+		{Method: http.MethodPost, Pattern: "/v1/locks/{name}/renew", Needs: acl.Lock, Handle: s.renewLock},
+		{Method: http.MethodGet, Pattern: "/v1/locks/{name}/history", Head: true, Needs: acl.Look, Handle: s.lockHistory},
+		{Method: http.MethodPost, Pattern: "/v1/locks/{name}/ask", Needs: acl.Break, Handle: s.askHolders},
+		{Method: http.MethodPost, Pattern: "/v1/locks/{name}/handover", Needs: acl.Break, Order: service.ActionHandOver, Handle: s.handOver},
+		{Method: http.MethodDelete, Pattern: "/v1/locks/{name}/holders", Needs: acl.Break, Order: service.ActionBreak, Handle: s.breakHolds},
+		{Method: http.MethodGet, Pattern: "/v1/limits", Head: true, Needs: httpserver.Asks, Handle: s.listLimits},
+		{Method: http.MethodPut, Pattern: "/v1/limits/{name}", Needs: acl.Break, Order: service.ActionPutLimit, Handle: s.putLimit},
+		{Method: http.MethodGet, Pattern: "/v1/limits/{name}", Head: true, Needs: acl.Look, Handle: s.showLimit},
+		{Method: http.MethodDelete, Pattern: "/v1/limits/{name}", Needs: acl.Break, Order: service.ActionRemoveLimit, Handle: s.removeLimit},
+		{Method: http.MethodGet, Pattern: "/v1/holds", Head: true, Needs: httpserver.Asks, Handle: s.showHolds},
+		{Method: http.MethodDelete, Pattern: "/v1/holds", Needs: httpserver.Asks, Handle: s.releaseHolds},
+		{Method: http.MethodPost, Pattern: "/v1/holds/renew", Needs: httpserver.Asks, Handle: s.renewHolds},
+		{Method: http.MethodPost, Pattern: "/v1/sessions", Needs: httpserver.Asks, Handle: s.openSession},
+		{Method: http.MethodGet, Pattern: "/v1/sessions/{id}", Head: true, Needs: httpserver.Asks, Handle: s.showSession},
+		{Method: http.MethodDelete, Pattern: "/v1/sessions/{id}", Needs: httpserver.Asks, Handle: s.endSession},
+		{Method: http.MethodPost, Pattern: "/v1/sessions/{id}/renew", Needs: httpserver.Asks, Handle: s.renewSession},
+		{Method: http.MethodGet, Pattern: "/v1/cluster", Head: true, Needs: httpserver.Asks, Handle: s.showCluster},
+		{Method: http.MethodGet, Pattern: "/v1/cluster/id", Head: true, Needs: httpserver.Asks, Handle: s.showClusterID},
+		{Method: http.MethodPost, Pattern: "/v1/cluster/members", Needs: acl.Admin, Order: service.ActionChangeMember, Handle: s.changeMember},
+		{Method: http.MethodDelete, Pattern: "/v1/cluster/members/{name}", Needs: acl.Admin, Order: service.ActionRemoveMember, Handle: s.removeMember},
+		{Method: http.MethodPost, Pattern: "/v1/cluster/transfer", Needs: acl.Admin, Order: service.ActionTransferLeadership, Handle: s.transferLeadership},
+		{Method: http.MethodPost, Pattern: "/v1/cluster/calendar", Needs: acl.Admin, Order: service.ActionSetCalendar, Handle: s.setCalendar},
+		{Method: http.MethodGet, Pattern: "/v1/cluster/backup", Streams: true, Needs: acl.Admin, Order: service.ActionTakeBackup, Handle: s.sendBackup},
+
+		// Before the route with {name}, which matches self, too.
+		{Method: http.MethodGet, Pattern: "/v1/tokens/self", Head: true, Needs: httpserver.Asks, Handle: s.showSelf},
+		{Method: http.MethodGet, Pattern: "/v1/tokens", Head: true, Needs: acl.Admin, Handle: s.listAccesses},
+		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}", Needs: acl.Admin, Order: service.ActionCreateToken, Handle: s.createAccess},
+		{Method: http.MethodGet, Pattern: "/v1/tokens/{name}", Head: true, Needs: acl.Admin, Handle: s.showAccess},
+		{Method: http.MethodDelete, Pattern: "/v1/tokens/{name}", Needs: acl.Admin, Order: service.ActionRemoveToken, Handle: s.revokeAccess},
+		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/change", Needs: acl.Admin, Order: service.ActionChangeToken, Handle: s.editAccess},
+		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/rotate", Needs: acl.Admin, Order: service.ActionRotateToken, Handle: s.rotateAccess},
+
+		{Method: http.MethodGet, Pattern: "/v1/tasks", Head: true, Streams: true, Needs: httpserver.Asks, Handle: s.listTasks},
+		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}", Needs: acl.Task, Handle: s.postTask},
+		{Method: http.MethodGet, Pattern: "/v1/tasks/{name}", Head: true, Needs: acl.Look, Handle: s.showTask},
+		{Method: http.MethodDelete, Pattern: "/v1/tasks/{name}", Needs: acl.Task, Handle: s.forgetTask},
+		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}/complete", Needs: acl.Task, Handle: s.completeTask},
+		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}/fail", Needs: acl.Task, Handle: s.failTask},
+		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}/renew", Needs: acl.Task, Handle: s.renewTask},
+		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}/settle", Needs: acl.Task, Handle: s.settleTask},
+		{Method: http.MethodPost, Pattern: "/v1/verify", Needs: httpserver.Asks, Handle: s.verifyToken},
+		{Method: http.MethodGet, Pattern: "/v1/forward-auth", Any: true, Auth: httpserver.AuthProxy, Linkable: true, Needs: httpserver.Asks, Handle: s.forwardAuth},
+		{Method: http.MethodGet, Pattern: "/v1/forward-auth/{path}", Any: true, Below: true, Linkable: true, Needs: httpserver.Asks, Handle: s.forwardAuthBelow},
+
+		{Method: http.MethodGet, Pattern: "/v1/attention", Head: true, Needs: httpserver.Asks, Handle: s.showAttention},
+		{Method: http.MethodGet, Pattern: "/v1/events", Streams: true, Needs: httpserver.Asks, Handle: s.allEvents},
+		{Method: http.MethodGet, Pattern: "/v1/locks/{name}/events", Streams: true, Needs: acl.Look, Handle: s.lockEvents},
+		{Method: http.MethodGet, Pattern: "/v1/tasks/{name}/events", Streams: true, Needs: acl.Look, Handle: s.taskEvents},
+	}
+}
+
+// call is one request on its way through a handler.
+type call = httpserver.Call

@@ -1,0 +1,144 @@
+package v1
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// endNames say how a hold ended, by the names of events.
+var endNames = map[locktable.EventKind]string{
+	locktable.EventReleased:   "released",
+	locktable.EventExpired:    "expired",
+	locktable.EventBroken:     "revoked",
+	locktable.EventHandedOver: "handed_over",
+}
+
+// A moment this little ahead of the cluster's calendar counts as now: the clock of the client may be ahead.
+const historySkew = time.Minute
+
+// historyQuery is what a request for past holds asks for.
+type historyQuery struct {
+	limit int
+	at    time.Time // zero: not one moment
+	stale bool
+}
+
+// chapter has the present and past holds of one lock.
+type chapter struct {
+	holders []locktable.HolderInfo
+	past    []locktable.PastHold
+	first   *locktable.PastHold // the oldest one that is remembered, or nil
+	count   int                 // present holders, shown or not
+	day     daytime
+}
+
+// lockHistory answers GET /v1/locks/{name}/history.
+func (s *Frontend) lockHistory(c *call) error {
+	q, err := readHistoryQuery(c)
+	if err != nil {
+		return err
+	}
+	name := c.Params[0]
+	var h chapter
+	st, err := s.readLock(c, name, q.stale, func(t *locktable.Table, now locktable.Time) { h.take(t, name, now) })
+	if err != nil {
+		return err
+	}
+	if err := h.choose(&q); err != nil {
+		return err
+	}
+	c.Buf = append(appendStaleness(h.append(c.Buf[:0], name, &q), st), '}')
+	return c.JSON(http.StatusOK)
+}
+
+func readHistoryQuery(c *call) (historyQuery, error) {
+	q := historyQuery{limit: defaultListLimit}
+	err := readQuery(c, params{
+		"limit":          asNumber(&q.limit, 1, maxListLimit),
+		consistencyParam: asWord(&q.stale, "stale", "linearizable"),
+		"at": func(value string) (err error) {
+			if q.at, err = time.Parse(time.RFC3339, value); err != nil || q.at.Unix() < 0 {
+				return errors.New("must be a time such as 2026-11-24T02:03:00Z; a + in it is written %2B")
+			}
+			return nil
+		},
+	})
+	return q, err
+}
+
+// take reads the holds of a lock from the table.
+func (h *chapter) take(t *locktable.Table, name string, now locktable.Time) {
+	info, _ := t.Lock(name, maxShown)
+	h.holders, h.count = info.Holders, info.NumHolders
+	h.past = t.History(name, locktable.MaxHistoryPerLock(t.Settings()))
+	if n := len(h.past); n > 0 {
+		h.first = &h.past[n-1]
+	}
+	h.day = daytimeOf(t, now, 0)
+}
+
+// choose keeps what q asks for.
+func (h *chapter) choose(q *historyQuery) error {
+	if !q.at.IsZero() {
+		if q.at.After(h.day.at(h.day.now).Add(historySkew)) {
+			return service.RefuseField("at", "The time that the parameter at names is yet to come.")
+		}
+		h.keepAt(q.at)
+	}
+	h.past = h.past[:min(len(h.past), q.limit)]
+	return nil
+}
+
+// keepAt keeps the holds of that time of day. The moment between two holds belongs to the later one. A time without a fraction is the whole
+// second: people take it from a listing or a log, and a hold may have begun within it.
+func (h *chapter) keepAt(at time.Time) {
+	until := at
+	if at.Nanosecond() == 0 {
+		until = at.Add(time.Second - 1)
+	}
+	var holders []locktable.HolderInfo
+	for i := range h.holders {
+		if !h.day.at(h.holders[i].Since).After(until) {
+			holders = append(holders, h.holders[i])
+		}
+	}
+	var past []locktable.PastHold
+	for i := range h.past {
+		if !h.day.at(h.past[i].Since).After(until) && h.day.at(h.past[i].Ended).After(at) {
+			past = append(past, h.past[i])
+		}
+	}
+	h.holders, h.past, h.count = holders, past, len(holders)
+}
+
+// append appends the chapter without its closing brace.
+func (h *chapter) append(b []byte, name string, q *historyQuery) []byte {
+	b = appendString(b, `{"name":`, name)
+	if !q.at.IsZero() {
+		b = appendTime(b, `,"at":`, q.at)
+	}
+	b = appendHolders(b, &locktable.LockInfo{Holders: h.holders, NumHolders: h.count}, &h.day)
+	b = appendList(b, `,"holds":`, h.past, func(b []byte, p *locktable.PastHold) []byte { return appendPastHold(b, p, &h.day) })
+	if h.first != nil {
+		b = appendDay(b, `,"remembered_since":`, h.first.Since, &h.day)
+	}
+	return b
+}
+
+func appendPastHold(b []byte, p *locktable.PastHold, day *daytime) []byte {
+	b = append(b, '{')
+	b = appendWho(b, p.Owner, "")
+	b = appendNumber(b, `"token":`, p.Token)
+	b = appendPermits(appendKind(b, p.Mode, p.Slots, p.Permits.Per), p.Permits)
+	b = appendSince(append(b, ','), p.Since, day)
+	b = appendDay(b, `,"ended":`, p.Ended, day)
+	b = appendMillis(b, `,"held_for":`, p.Ended.Sub(p.Since))
+	b = appendMillis(b, `,"waited":`, p.Waited)
+	b = appendString(b, `,"end":`, endNames[p.How])
+	b = appendText(b, "by", locktable.Spoken(p.By))
+	return append(appendText(b, "reason", p.Reason), '}')
+}

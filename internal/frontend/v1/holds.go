@@ -1,0 +1,117 @@
+package v1
+
+import (
+	"net/http"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// The routes below /v1/holds take a key without a name. The key may hold one lock, all locks of a set, or a task.
+
+// showHolds answers GET /v1/holds.
+func (s *Frontend) showHolds(c *call) error {
+	key, err := lockKey(c)
+	if err != nil {
+		return err
+	}
+	info, day, err := s.lookUp(c, key)
+	if err != nil {
+		return err
+	}
+	b := appendBool(c.Buf[:0], `{"held":`, info.Held)
+	if info.Held {
+		b = appendLease(b, &locktable.Outcome{TTL: info.TTL, Deadline: info.Deadline, Now: day.now})
+	}
+	b = append(b, `,"locks":[`...)
+	b = appendSessionKey(b, &info, &day)
+	c.Buf = append(b, `]}`...)
+	return c.JSON(http.StatusOK)
+}
+
+// renewHolds answers POST /v1/holds/renew.
+func (s *Frontend) renewHolds(c *call) error {
+	var body renewBody
+	if err := httpserver.ReadBody(c, &body, holdsMembers); err != nil {
+		return err
+	}
+	if body.key == "" {
+		return errKeyMissing
+	}
+	if _, err := requestNumber(c, ""); err != nil {
+		return err
+	}
+	if err := s.checkTTL(c, body.ttl); err != nil {
+		return err
+	}
+	info, _, err := s.lookUp(c, body.key)
+	if err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromRenew(&command.Renew{Name: nameOf(&info), Key: body.key, Ttl: int64(body.ttl)}))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Renewed {
+		return s.refusalOfHold(c, body.key, &out)
+	}
+	c.Buf = append(s.appendRenewed(appendNames(c.Buf[:0], `{"names":`, &info), &out), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// releaseHolds answers DELETE /v1/holds.
+func (s *Frontend) releaseHolds(c *call) error {
+	key, err := lockKey(c)
+	if err != nil {
+		return err
+	}
+	if _, err := requestNumber(c, ""); err != nil {
+		return err
+	}
+	info, _, err := s.lookUp(c, key)
+	if err != nil {
+		return err
+	}
+	return s.release(c, &command.Release{Name: nameOf(&info), Key: key})
+}
+
+// appendNames appends the locks of a key.
+func appendNames(b []byte, before string, info *locktable.KeyInfo) []byte {
+	if len(info.Names) == 0 {
+		return appendTexts(b, before, []string{info.Lock})
+	}
+	return appendTexts(b, before, info.Names)
+}
+
+// nameOf is the name that a command about the key needs. For a task the key is enough, and also for a place for a pool, which may have got
+// another lock by now.
+func nameOf(info *locktable.KeyInfo) string {
+	if info.Task || info.Enough > 0 {
+		return ""
+	}
+	return info.Lock
+}
+
+// lookUp returns the hold or place of the key.
+func (s *Frontend) lookUp(c *call, key string) (info locktable.KeyInfo, day daytime, err error) {
+	k, _ := locktable.ParseKey(key)
+	found := false
+	var broken *service.BrokenBy
+	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
+		if info, found = t.Key(k); !found {
+			broken = service.BrokenIn(t, k)
+		}
+		day = daytimeOf(t, now, info.Since)
+	})
+	switch {
+	case err != nil:
+		return info, day, err
+	case broken != nil:
+		return info, day, broken.Refusal()
+	case !found:
+		return info, day, service.Refused(&locktable.Outcome{Code: locktable.NotHeld})
+	}
+	return info, day, nil
+}

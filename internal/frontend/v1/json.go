@@ -1,0 +1,78 @@
+package v1
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Answers of v1 are written member by member, which costs a tenth of reflection. The functions of this file append one member each: before
+// is what stands in front of its value, such as `,"name":`.
+
+func appendString(b []byte, before, text string) []byte {
+	return httpserver.AppendString(append(b, before...), text)
+}
+
+// appendNumber is for numbers below 2^63.
+func appendNumber[N int | uint32 | uint64](b []byte, before string, n N) []byte {
+	return strconv.AppendInt(append(b, before...), int64(n), 10)
+}
+
+func appendBool(b []byte, before string, is bool) []byte {
+	return strconv.AppendBool(append(b, before...), is)
+}
+
+func appendMillis(b []byte, before string, d time.Duration) []byte {
+	return service.AppendMillis(append(b, before...), d)
+}
+
+func appendSeconds(b []byte, before string, d time.Duration) []byte {
+	return service.AppendSeconds(append(b, before...), d)
+}
+
+// appendMillisUp is appendSeconds rounded up to the millisecond: nobody may be told that something is newer than it is.
+func appendMillisUp(b []byte, before string, d time.Duration) []byte {
+	if rest := d % time.Millisecond; rest > 0 {
+		d += time.Millisecond - rest
+	}
+	return appendSeconds(b, before, d)
+}
+
+func appendTime(b []byte, before string, at time.Time) []byte {
+	b = append(append(b, before...), '"')
+	return append(at.UTC().AppendFormat(b, dayFormat), '"')
+}
+
+// appendText appends a member with a comma before it, unless its text is empty.
+func appendText(b []byte, name, text string) []byte {
+	if text == "" {
+		return b
+	}
+	b = append(append(b, `,"`...), name...)
+	return appendString(b, `":`, text)
+}
+
+// appendList appends an array. one appends an element.
+func appendList[T any](b []byte, before string, list []T, one func([]byte, *T) []byte) []byte {
+	b = append(append(b, before...), '[')
+	for i := range list {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = one(b, &list[i])
+	}
+	return append(b, ']')
+}
+
+func appendTexts(b []byte, before string, texts []string) []byte {
+	return appendList(b, before, texts, func(b []byte, text *string) []byte { return httpserver.AppendString(b, *text) })
+}
+
+// answer answers 200 with a JSON object that is known beforehand.
+func answer(c *call, object string) error {
+	c.Buf = append(c.Buf[:0], object...)
+	return c.JSON(http.StatusOK)
+}

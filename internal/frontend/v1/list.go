@@ -1,0 +1,218 @@
+package v1
+
+import (
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// showLock answers GET /v1/locks/{name}. A lock that nobody uses exists all the same: it is free.
+func (s *Frontend) showLock(c *call) error {
+	stale, err := wantsStale(c)
+	if err != nil {
+		return err
+	}
+	key, err := headerSecret(c, headerKey)
+	if err != nil {
+		return err
+	}
+	var l look
+	name, trouble := c.Params[0], s.config.Lately.Trouble(c.Params[0])
+	st, err := s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.take(t, name, key, now, &trouble) })
+	if err != nil {
+		return err
+	}
+	s.hide(c, &l)
+	c.Buf = append(appendStaleness(l.append(c.Buf[:0]), st), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// answerPages answers with a listing: the items that read finds, each as one writes it. Between two pages, others can use the table.
+func answerPages[T any](s *Frontend, c *call, list string, q *listQuery, read func(t *locktable.Table, prefix, after string, limit int) []T,
+	name func(*T) string, one func([]byte, *T, *daytime) []byte,
+) error {
+	b := append(c.Buf[:0], `{"`+list+`":[`...)
+	last, more := q.after, true
+	for left := q.limit; left > 0 && more; {
+		step := min(left, listStep)
+		var page []T
+		var day daytime
+		err := s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
+			page = service.Page(s.svc, c.Caller(), q.prefix, last, step, name,
+				func(prefix, after string, limit int) []T { return read(t, prefix, after, limit) })
+			day = daytimeOf(t, now, 0)
+		})
+		if err != nil {
+			return err
+		}
+		more = len(page) == step
+		for i := range page {
+			if left < q.limit {
+				b = append(b, ',')
+			}
+			b, last = one(b, &page[i], &day), name(&page[i])
+			left--
+		}
+	}
+	return endList(c, b, last, more, nil)
+}
+
+// endList ends a listing: last is the cursor if there is more.
+func endList(c *call, b []byte, last string, more bool, st *staleness) error {
+	b = append(b, ']')
+	if more {
+		b = appendString(b, `,"cursor":`, encodeCursor(last))
+	}
+	c.Buf = append(appendStaleness(b, st), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// listLocks answers GET /v1/locks.
+func (s *Frontend) listLocks(c *call) error {
+	q, err := readListQuery(c)
+	if err != nil {
+		return err
+	}
+	b := append(c.Buf[:0], `{"locks":[`...)
+	last, more := q.after, true
+	var oldest *staleness // of the first step
+	for left, scanned := q.limit, 0; left > 0 && more && scanned < maxSearched; {
+		step := listStep
+		if !q.searches() {
+			step = min(left, listStep)
+		}
+		var page []locktable.LockInfo
+		var day daytime
+		st, err := s.read(c, q.stale, func(t *locktable.Table, now locktable.Time) {
+			page = q.searchOwners(t, s.page(c, t, q.prefix, last, step, maxShownListed))
+			day = daytimeOf(t, now, 0)
+		})
+		if err != nil {
+			return err
+		}
+		if oldest == nil {
+			oldest = st
+		}
+		more = len(page) == step || q.cut
+		scanned += len(page) + q.owners
+		for i := range page {
+			if left == 0 {
+				more = true
+				break
+			}
+			last = page[i].Name
+			if !q.finds(&page[i]) {
+				continue
+			}
+			if left < q.limit {
+				b = append(b, ',')
+			}
+			b = appendLock(b, &page[i], &day)
+			left--
+		}
+	}
+	return endList(c, b, last, more, oldest)
+}
+
+// page returns locks at which the caller may look.
+func (s *Frontend) page(c *call, t *locktable.Table, prefix, after string, limit, perLock int) []locktable.LockInfo {
+	return service.Page(s.svc, c.Caller(), prefix, after, limit, func(l *locktable.LockInfo) string { return l.Name },
+		func(prefix, after string, limit int) []locktable.LockInfo {
+			return t.Locks(prefix, after, limit, perLock)
+		})
+}
+
+type listQuery struct {
+	prefix, after string
+	// What the name of the lock, and the owner of a holder or waiting client, must contain, in lower case; empty: anything.
+	contains, owner string
+	// Only locks for which somebody waits without an end, as candidates of an election do.
+	candidates bool
+	limit      int
+	stale      bool
+
+	// Results of searchOwners in the present step.
+	owned  map[string]bool // locks with the owner that is looked for
+	owners int             // how many it has looked at
+	cut    bool            // it has left out the last locks of the step
+}
+
+func readListQuery(c *call) (listQuery, error) {
+	q := listQuery{limit: defaultListLimit}
+	err := readQuery(c, params{
+		"prefix":         asText(&q.prefix),
+		"contains":       asLower(&q.contains),
+		"owner":          asLower(&q.owner),
+		"candidates":     asWord(&q.candidates, "true", "false"),
+		"limit":          asNumber(&q.limit, 1, maxListLimit),
+		consistencyParam: asWord(&q.stale, "stale", "linearizable"),
+		"cursor": func(value string) (err error) {
+			q.after, err = decodeCursor(value)
+			return err
+		},
+	})
+	return q, err
+}
+
+// searches reports whether the listing leaves out some of the locks that it reads.
+func (q *listQuery) searches() bool { return q.contains != "" || q.owner != "" || q.candidates }
+
+// searchOwners looks for the owner among the holders and waiting clients of each lock, as many as an answer can show. After ownersStep owners it
+// leaves out the rest of the page, because nobody else can use the table meanwhile.
+func (q *listQuery) searchOwners(t *locktable.Table, page []locktable.LockInfo) []locktable.LockInfo {
+	q.owned, q.owners, q.cut = nil, 0, false
+	if q.owner == "" {
+		return page
+	}
+	q.owned = make(map[string]bool)
+	for i := range page {
+		if q.owners >= ownersStep {
+			q.cut = true
+			return page[:i]
+		}
+		name := page[i].Name
+		q.owners += t.Owners(name, maxShown, func(owner string) bool {
+			q.owned[name] = q.owned[name] || containsFold(owner, q.owner)
+			return !q.owned[name]
+		})
+	}
+	return page
+}
+
+// finds reports whether the lock belongs into the answer.
+func (q *listQuery) finds(l *locktable.LockInfo) bool {
+	if q.contains != "" && !strings.Contains(strings.ToLower(l.Name), q.contains) {
+		return false
+	}
+	if q.owner != "" && !q.owned[l.Name] {
+		return false
+	}
+	if q.candidates && !slices.ContainsFunc(l.Waiters, func(w locktable.WaiterInfo) bool { return w.WaitUntil == locktable.Never }) {
+		return false
+	}
+	return true
+}
+
+// containsFold reports whether s contains lower, in upper or lower case.
+func containsFold(s, lower string) bool { return strings.Contains(strings.ToLower(s), lower) }
+
+// A cursor is the last name of a page, made opaque. Its first character leaves room for other kinds of cursors.
+const cursorName = "n"
+
+func encodeCursor(after string) string {
+	return cursorName + base64.RawURLEncoding.EncodeToString([]byte(after))
+}
+
+func decodeCursor(cursor string) (string, error) {
+	name, ok := strings.CutPrefix(cursor, cursorName)
+	after, err := base64.RawURLEncoding.DecodeString(name)
+	if !ok || name == "" || err != nil {
+		return "", errors.New("must be what an earlier answer said")
+	}
+	return string(after), nil
+}

@@ -1,0 +1,190 @@
+package v1
+
+import (
+	"net/http"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// acquireLock answers POST /v1/locks/{name}.
+func (s *Frontend) acquireLock(c *call) error {
+	var body acquireBody
+	if err := httpserver.ReadBody(c, &body, acquireMembers); err != nil {
+		return err
+	}
+	a, err := body.command()
+	if err != nil {
+		return err
+	}
+	a.Name = c.Params[0]
+	if a.Request, err = numberOfNew(c, a.GetSession(), a.GetKey()); err != nil {
+		return err
+	}
+	v := body.visit()
+	if err := s.complete(c, a); err != nil {
+		return err
+	}
+	if err := s.svc.CheckAcquire(c, a); err != nil {
+		return err
+	}
+	return s.acquire(c, a, v)
+}
+
+// acquire acquires a lock or a set, and answers with the result.
+func (s *Frontend) acquire(c *call, a *command.Acquire, v service.Policy) error {
+	v.Parks = c.Parks()
+	out, err := s.svc.Acquire(c, a, v)
+	if wait, ok := err.(*service.Parked); ok { //nolint:errorlint // as it comes
+		return s.answerLater(c, a, v, wait)
+	}
+	return s.answerAcquired(c, a, v, &out, err)
+}
+
+// answerLater calls answerAcquired at the end of the wait.
+func (s *Frontend) answerLater(c *call, a *command.Acquire, v service.Policy, wait *service.Parked) error {
+	return c.Later(wait, func() error {
+		out, err := wait.End()
+		return s.answerAcquired(c, a, v, &out, err)
+	})
+}
+
+func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy, out *locktable.Outcome, err error) error {
+	if err != nil {
+		return err
+	}
+	set := len(a.GetSet()) > 0
+	switch {
+	case out.Code == locktable.Granted && set:
+		c.Buf = appendSetGrant(c.Buf[:0], a, out)
+		c.Deliver(s.svc, a, v, httpserver.JSONType)
+	case out.Code == locktable.Granted:
+		c.Buf = appendGrant(c.Buf[:0], a, out)
+		c.Deliver(s.svc, a, v, httpserver.JSONType)
+	case out.Code == locktable.Waiting:
+		c.Buf = appendPlace(c.Buf[:0], a, out)
+		c.DeliverPlace(s.svc, a, v, http.StatusAccepted)
+	default:
+		refused := *out // only a refusal needs the copy on the heap
+		if set {
+			return s.refusalOfSet(a, &refused)
+		}
+		if out.Code == locktable.Held {
+			refused.Slots = a.GetSlots() // the outcome does not say that the request was for permits
+		}
+		return s.svc.Refused(c, a.GetKey(), &refused)
+	}
+	return nil
+}
+
+// complete fills in the key and the lifetime that the client left to the server.
+func (s *Frontend) complete(c *call, a *command.Acquire) error {
+	return s.fillIn(c, a.GetSession(), &a.Key, &a.Ttl)
+}
+
+// fillIn makes a key if there is none, and sets the default lifetime if there is neither a lifetime nor a session.
+func (s *Frontend) fillIn(c *call, session string, key *string, ttl *int64) error {
+	if *key == "" {
+		*key = node.NewKey()
+	}
+	if session != "" || *ttl != 0 {
+		return nil
+	}
+	d, err := s.svc.DefaultTTL(c)
+	*ttl = int64(d)
+	return err
+}
+
+// renewLock answers POST /v1/locks/{name}/renew.
+func (s *Frontend) renewLock(c *call) error {
+	var body renewBody
+	if err := httpserver.ReadBody(c, &body, renewMembers); err != nil {
+		return err
+	}
+	if body.key == "" {
+		return errKeyMissing
+	}
+	request, err := requestNumber(c, body.session)
+	if err != nil {
+		return err
+	}
+	r := &command.Renew{Name: c.Params[0], Key: body.key, Ttl: int64(body.ttl), Session: body.session, Request: request}
+	if err := s.svc.CheckName(c, r.GetName()); err != nil {
+		return err
+	}
+	if err := s.checkTTL(c, body.ttl); err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromRenew(r))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Renewed {
+		refused := out
+		return s.refusalOfHold(c, r.GetKey(), &refused)
+	}
+	c.Buf = append(s.appendRenewed(appendString(c.Buf[:0], `{"name":`, r.GetName()), &out), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// releaseLock answers DELETE /v1/locks/{name}.
+func (s *Frontend) releaseLock(c *call) error {
+	key, err := lockKey(c)
+	if err != nil {
+		return err
+	}
+	session, err := headerSecret(c, headerSession)
+	if err != nil {
+		return err
+	}
+	request, err := requestNumber(c, session)
+	if err != nil {
+		return err
+	}
+	if err := s.svc.CheckName(c, c.Params[0]); err != nil {
+		return err
+	}
+	used, err := usedParam(c)
+	if err != nil {
+		return err
+	}
+	return s.release(c, &command.Release{Name: c.Params[0], Key: key, Session: session, Request: request, Used: used})
+}
+
+// usedParam returns how many slots of a rate were really used, or nil if the client does not say it. Other parameters mean nothing here.
+func usedParam(c *call) (*uint32, error) {
+	if c.R.URL.RawQuery == "" {
+		return nil, nil
+	}
+	used := -1
+	err := readQuery(c, params{"used": asNumber(&used, 0, locktable.MaxRate), others: nil})
+	if used < 0 {
+		return nil, err
+	}
+	return proto.Uint32(uint32(used)), err
+}
+
+func (s *Frontend) release(c *call, r *command.Release) error {
+	out, err := s.svc.Do(c, command.FromRelease(r))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Released {
+		refused := out
+		return s.refusalOfHold(c, r.GetKey(), &refused)
+	}
+	return answer(c, `{"released":true}`)
+}
+
+// refusalOfHold is for requests by the key of a hold. A spent key holds nothing.
+func (s *Frontend) refusalOfHold(c *call, key string, out *locktable.Outcome) error {
+	if out.Code == locktable.KeySpent {
+		return service.Refused(&locktable.Outcome{Code: locktable.NotHeld})
+	}
+	return s.svc.Refused(c, key, out)
+}

@@ -1,0 +1,144 @@
+package v1
+
+import (
+	"slices"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// maxChain is how many steps of a chain of waits an answer shows.
+const maxChain = 32
+
+// look is the description of one lock.
+type look struct {
+	lock  locktable.LockInfo
+	chain locktable.Explanation
+	// mine is the hold or place of the caller's own key, if it is one on this lock.
+	mine *locktable.KeyInfo
+	day  daytime
+	// found are the findings about the lock.
+	found []diagnostics.Finding
+}
+
+// take looks at the lock of that name. key may be empty.
+func (l *look) take(t *locktable.Table, name, key string, now locktable.Time, trouble *diagnostics.Trouble) {
+	var ok bool
+	if l.lock, ok = t.Lock(name, maxShown); !ok {
+		l.lock = locktable.LockInfo{Name: name}
+	}
+	l.day = daytimeOf(t, now, oldest(&l.lock, now))
+	l.chain = t.Explain(name, maxChain)
+	l.found = diagnostics.Judge(&l.lock, t.History(name, usualHolds), trouble, now)
+	if k, ok := locktable.ParseKey(key); ok {
+		if info, ok := t.Key(k); ok && !info.Task && (info.Lock == name || slices.Contains(info.Names, name)) {
+			l.mine = &info
+			l.day = daytimeOf(t, now, 0) // the key may be older than the holders and waiters in the answer
+		}
+	}
+}
+
+// hide removes the names of locks at which the caller may not look.
+func (s *Frontend) hide(c *call, l *look) {
+	l.chain.Waits = s.svc.HideWaits(c.Caller(), l.chain.Waits)
+	l.found = s.visible(c, l.found)
+}
+
+// append appends the lock without its closing brace.
+func (l *look) append(b []byte) []byte {
+	b = appendLock(b, &l.lock, &l.day)
+	b = b[:len(b)-1]
+	b = appendChain(b, &l.chain)
+	b = l.appendAdvice(b)
+	return l.appendMine(b)
+}
+
+// appendAdvice appends the findings about the lock, if there are any.
+func (l *look) appendAdvice(b []byte) []byte {
+	if len(l.found) == 0 {
+		return b
+	}
+	return appendList(b, `,"attention":`, l.found, func(b []byte, f *diagnostics.Finding) []byte { return appendFinding(b, f, false) })
+}
+
+// appendChain tells what the first holder waits for, what the holder of that waits for, and so on.
+func appendChain(b []byte, e *locktable.Explanation) []byte {
+	if len(e.Waits) == 0 {
+		return b
+	}
+	b = appendList(b, `,"waits_for":`, e.Waits, appendWait)
+	if e.Loop {
+		b = append(b, `,"waits_in_circle":true`...)
+	}
+	if e.More {
+		b = append(b, `,"waits_cut_off":true`...)
+	}
+	return b
+}
+
+func appendWait(b []byte, w *locktable.Wait) []byte {
+	b = appendString(b, `{"owner":`, locktable.Spoken(w.Owner))
+	b = appendString(b, `,"waits_for":`, w.Lock)
+	b = appendString(b, `,"held_by":`, locktable.Spoken(w.HeldBy))
+	if w.Token > 0 {
+		b = appendNumber(b, `,"token":`, w.Token)
+	}
+	if w.Queued {
+		b = append(b, `,"queued":true`...)
+	}
+	return append(b, '}')
+}
+
+// appendMine tells the caller of its own hold or place.
+func (l *look) appendMine(b []byte) []byte {
+	k := l.mine
+	switch {
+	case k == nil:
+		return b
+	case k.Held:
+		b = appendNumber(b, `,"hold":{"token":`, k.Token)
+		b = appendSince(append(b, ','), k.Since, &l.day)
+		b = appendLease(b, &locktable.Outcome{TTL: k.TTL, Deadline: k.Deadline, Now: l.day.now})
+		return append(b, '}')
+	}
+	b = appendNumber(b, `,"place":{"position":`, k.Position)
+	b = appendSince(append(b, ','), k.Since, &l.day)
+	if k.Deadline != locktable.Never {
+		b = appendMillis(b, `,"gives_up_in":`, k.Deadline.Sub(l.day.now))
+	}
+	b = appendExpected(b, k.Expected)
+	return append(b, '}')
+}
+
+// appendExpected appends how long something may take, with a comma before it, if that is known.
+func appendExpected(b []byte, d time.Duration) []byte {
+	if d <= 0 {
+		return b
+	}
+	return appendMillis(b, `,"expected_wait":`, d)
+}
+
+// appendAsked appends the request to the holders, with a comma before it, if there is one.
+func appendAsked(b []byte, a *locktable.AskInfo, day *daytime) []byte {
+	if a == nil {
+		return b
+	}
+	b = append(b, `,"asked":{`...)
+	b = appendWho(b, a.Owner, "")
+	b = appendString(b, `"reason":`, a.Reason)
+	b = appendSince(append(b, ','), a.At, day)
+	b = appendSeconds(b, `,"within":`, a.Until.Sub(a.At))
+	b = appendMillis(b, `,"due_in":`, a.Until.Sub(day.now))
+	return append(b, '}')
+}
+
+// appendRenewed is appendLease for an answer to a renewal, with the request to the holder.
+func (s *Frontend) appendRenewed(b []byte, out *locktable.Outcome) []byte {
+	b = appendLease(b, out)
+	if out.Ask == nil {
+		return b
+	}
+	day := s.daytimeSince(out.Now, out.Ask.At)
+	return appendAsked(b, out.Ask, &day)
+}

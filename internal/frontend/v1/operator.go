@@ -1,0 +1,208 @@
+package v1
+
+import (
+	"errors"
+	"math"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// What people do about a lock that somebody holds: they ask for it, or break the hold. Its holder can hand it over.
+
+// defaultWithin is how much time a request to make way gives the holders.
+const defaultWithin = time.Minute
+
+// askBody is the body of POST /v1/locks/{name}/ask.
+type askBody struct {
+	owner, reason string
+	within        time.Duration
+}
+
+var askMembers = []member[askBody]{
+	set("owner", readString, func(b *askBody) *string { return &b.owner }),
+	set("reason", readString, func(b *askBody) *string { return &b.reason }),
+	set("within", readTTL, func(b *askBody) *time.Duration { return &b.within }),
+}
+
+// askHolders answers POST /v1/locks/{name}/ask. Asking the same again changes nothing.
+func (s *Frontend) askHolders(c *call) error {
+	var body askBody
+	if err := httpserver.ReadBody(c, &body, askMembers); err != nil {
+		return err
+	}
+	if body.reason == "" {
+		return service.RefuseField("reason", "The member reason is missing; it says why you ask.")
+	}
+	if _, err := requestNumber(c, ""); err != nil {
+		return err
+	}
+	if body.within == 0 {
+		body.within = defaultWithin
+	}
+	a := &command.Ask{Name: c.Params[0], Owner: body.owner, Reason: body.reason, Within: int64(body.within)}
+	if err := s.checkOrder(c, a.GetName(), func(set *command.Settings) error { return locktable.CheckAsk(set, a) }); err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromAsk(a))
+	switch {
+	case err != nil:
+		return err
+	case out.Code == locktable.NotHeld:
+		return errNobodyHolds
+	case out.Code != locktable.Done:
+		return service.Refused(&out)
+	}
+	b := append(c.Buf[:0], `{"asked":true`...)
+	if h := out.Holder; h != nil {
+		day := s.daytimeSince(out.Now, h.Since)
+		b = appendFirstHolder(b, &out, &day)
+		b = appendNumber(b, `,"holder_count":`, h.Holders)
+	}
+	c.Buf = append(b, '}')
+	return c.JSON(http.StatusOK)
+}
+
+var errNobodyHolds = service.Refuse(service.CodeNotHeld, "Nobody holds this lock.")
+
+// checkOrder checks the name of a lock, and what else an order about it says.
+func (s *Frontend) checkOrder(c *call, name string, rule func(*command.Settings) error) error {
+	if err := s.svc.CheckName(c, name); err != nil {
+		return err
+	}
+	return s.check(c, service.CodeInvalidRequest, rule)
+}
+
+// check refuses a request with that code if it breaks a rule of the lock table.
+func (s *Frontend) check(c *call, code service.Code, rule func(*command.Settings) error) error {
+	return s.svc.Check(c, func(set *command.Settings) error {
+		if err := rule(set); err != nil {
+			return service.Refuse(code, service.Sentence(err.Error()))
+		}
+		return nil
+	})
+}
+
+// checkMember is check for one member, which the refusal names.
+func (s *Frontend) checkMember(c *call, name string, rule func(*command.Settings) error) error {
+	return s.svc.Check(c, func(set *command.Settings) error {
+		if err := rule(set); err != nil {
+			return service.RefuseField(name, service.Sentence(err.Error()))
+		}
+		return nil
+	})
+}
+
+// breakHolds answers DELETE /v1/locks/{name}/holders.
+func (s *Frontend) breakHolds(c *call) error {
+	b, err := readBreakQuery(c)
+	if err != nil {
+		return err
+	}
+	if _, err := requestNumber(c, ""); err != nil {
+		return err
+	}
+	b.Name = c.Params[0]
+	newest := b.GetUpToToken() == 0
+	if newest {
+		b.UpToToken = math.MaxUint64 // only for the check
+	}
+	if err := s.checkOrder(c, b.GetName(), func(set *command.Settings) error { return locktable.CheckBreak(set, b) }); err != nil {
+		return err
+	}
+	if newest {
+		if b.UpToToken, err = s.newestToken(c, b.GetName()); err != nil {
+			return err
+		}
+	}
+	out, err := s.svc.Do(c, command.FromBreak(b))
+	switch {
+	case errors.Is(err, node.ErrUnknown):
+		return &service.Refusal{Code: service.CodeUnknown, Cause: err, Detail: "The server could not learn whether the holds were broken. Look at the lock; repeating the request with the token " +
+			strconv.FormatUint(b.GetUpToToken(), 10) + " breaks no later hold."}
+	case err != nil:
+		return err
+	case out.Code == locktable.NotHeld:
+		return service.Refuse(service.CodeNotHeld, "Nobody holds this lock with that token or an older one.")
+	case out.Code != locktable.Released:
+		return service.Refused(&out)
+	}
+	c.Buf = append(appendNumber(c.Buf[:0], `{"broken":`, out.Released), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// newestToken returns the greatest token by which the lock is held now. With it, a repeated break cannot hit the next holder.
+func (s *Frontend) newestToken(c *call, name string) (newest uint64, err error) {
+	err = s.svc.Read(c, func(t *locktable.Table, _ locktable.Time) {
+		info, _ := t.Lock(name, math.MaxInt)
+		for i := range info.Holders {
+			newest = max(newest, info.Holders[i].Token)
+		}
+	})
+	switch {
+	case err != nil:
+		return 0, err
+	case newest == 0:
+		return 0, errNobodyHolds
+	}
+	return newest, nil
+}
+
+func readBreakQuery(c *call) (*command.Break, error) {
+	b := &command.Break{}
+	err := readQuery(c, params{"reason": asText(&b.Reason), "owner": asText(&b.Owner), "token": func(value string) (err error) {
+		if b.UpToToken, err = strconv.ParseUint(value, 10, 64); err != nil || b.GetUpToToken() == 0 || !service.Digits(value) {
+			return errors.New("must be a whole number, 1 or more")
+		}
+		return nil
+	}})
+	if err == nil && b.GetReason() == "" {
+		err = service.RefuseField("reason", "The parameter reason is missing; the holder and the log are told why the lock was broken.")
+	}
+	return b, err
+}
+
+// handOverBody is the body of POST /v1/locks/{name}/handover.
+type handOverBody struct{ key, to, session string }
+
+var handOverMembers = []member[handOverBody]{
+	set("key", readKey, func(b *handOverBody) *string { return &b.key }),
+	set("to", readString, func(b *handOverBody) *string { return &b.to }),
+	set("session", readKey, func(b *handOverBody) *string { return &b.session }),
+}
+
+// handOver answers POST /v1/locks/{name}/handover.
+func (s *Frontend) handOver(c *call) error {
+	var body handOverBody
+	if err := httpserver.ReadBody(c, &body, handOverMembers); err != nil {
+		return err
+	}
+	if body.key == "" {
+		return errKeyMissing
+	}
+	if body.to == "" {
+		return service.RefuseField("to", "The member to is missing; it names the owner who waits for the lock and shall have it next.")
+	}
+	request, err := requestNumber(c, body.session)
+	if err != nil {
+		return err
+	}
+	h := &command.HandOver{Name: c.Params[0], Key: body.key, To: body.to, Session: body.session, Request: request}
+	if err := s.checkOrder(c, h.GetName(), func(set *command.Settings) error { return locktable.CheckHandOver(set, h) }); err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromHandOver(h))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Released {
+		return s.refusalOfHold(c, h.GetKey(), &out)
+	}
+	return answer(c, `{"released":true}`)
+}

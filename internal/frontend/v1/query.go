@@ -1,0 +1,79 @@
+package v1
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// params says how a route reads the parameters of its query, by their names. nil ignores a parameter. An error goes on after the name:
+// "must be …".
+type params map[string]func(value string) error
+
+// others stands for all parameters that a route does not name. Without it, the route refuses them.
+const others = "*"
+
+// readQuery reads the query of a request. It refuses parameters that come twice.
+func readQuery(c *call, known params) error {
+	q, err := c.Query()
+	for name, values := range q {
+		read, ok := known[name]
+		if !ok {
+			read, ok = known[others]
+		}
+		switch {
+		case !ok:
+			return service.RefuseField(httpserver.Short(name), "There is no parameter "+httpserver.QuoteShort(name)+" here.")
+		case read == nil:
+			continue
+		case len(values) > 1:
+			return service.RefuseField(httpserver.Short(name), "The parameter "+httpserver.QuoteShort(name)+" is there more than once.")
+		}
+		if err := read(values[0]); err != nil {
+			return service.RefuseField(name, "The parameter "+name+" "+err.Error()+".")
+		}
+	}
+	return err
+}
+
+// asText reads a text.
+func asText(into *string) func(string) error {
+	return func(value string) error {
+		*into = value
+		return nil
+	}
+}
+
+// asLower reads a text that is looked for in whatever case.
+func asLower(into *string) func(string) error {
+	return func(value string) error {
+		*into = strings.ToLower(value)
+		return nil
+	}
+}
+
+// asNumber reads a whole number.
+func asNumber(into *int, least, most int) func(string) error {
+	return func(value string) error {
+		n, err := strconv.Atoi(value)
+		if err != nil || !service.Digits(value) || n < least || n > most {
+			return errors.New("must be a whole number from " + strconv.Itoa(least) + " to " + strconv.Itoa(most))
+		}
+		*into = n
+		return nil
+	}
+}
+
+// asWord reads one of two words, and tells whether it is the first.
+func asWord(into *bool, first, second string) func(string) error {
+	return func(value string) error {
+		if value != first && value != second {
+			return errors.New("must be " + first + " or " + second)
+		}
+		*into = value == first
+		return nil
+	}
+}

@@ -1,0 +1,136 @@
+package v1
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// openSession answers POST /v1/sessions.
+func (s *Frontend) openSession(c *call) error {
+	var body sessionBody
+	err := httpserver.ReadBody(c, &body, sessionMembers)
+	if err != nil {
+		return err
+	}
+	if _, err := requestNumber(c, ""); err != nil {
+		return err
+	}
+	if body.ttl == 0 {
+		if body.ttl, err = s.svc.DefaultTTL(c); err != nil {
+			return err
+		}
+	}
+	if body.id == "" {
+		body.id = node.NewKey()
+	}
+	o := &command.OpenSession{Id: body.id, Ttl: int64(body.ttl), Owner: body.owner, Metadata: body.metadata}
+	if err := s.check(c, service.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckOpenSession(set, o) }); err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromOpenSession(o))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Opened {
+		return service.Refused(&out)
+	}
+	return answerLease(c, o.GetId(), &out)
+}
+
+// checkTTL refuses a lifetime beyond the server's maximum; 0 stands for none.
+func (s *Frontend) checkTTL(c *call, ttl time.Duration) error {
+	if ttl == 0 {
+		return nil
+	}
+	return s.checkMember(c, "ttl", func(set *command.Settings) error { return locktable.CheckTTL(set, ttl) })
+}
+
+// answerLease answers with the lifetime of a session.
+func answerLease(c *call, id string, out *locktable.Outcome) error {
+	c.Buf = append(appendLease(appendString(c.Buf[:0], `{"id":`, id), out), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// sessionID takes the id from the path. An invalid id is answered like that of a session that does not exist.
+func sessionID(c *call) (string, locktable.Key, error) {
+	k, ok := locktable.ParseKey(c.Params[0])
+	if !ok {
+		return "", k, service.Refused(&locktable.Outcome{Code: locktable.NoSession})
+	}
+	return c.Params[0], k, nil
+}
+
+// renewSession answers POST /v1/sessions/{id}/renew.
+func (s *Frontend) renewSession(c *call) error {
+	id, _, err := sessionID(c)
+	if err != nil {
+		return err
+	}
+	var body ttlBody
+	if err := httpserver.ReadBody(c, &body, ttlMembers); err != nil {
+		return err
+	}
+	request, err := requestNumber(c, id)
+	if err != nil {
+		return err
+	}
+	if err := s.checkTTL(c, body.ttl); err != nil {
+		return err
+	}
+	r := &command.RenewSession{Id: id, Ttl: int64(body.ttl), Request: request}
+	out, err := s.svc.Do(c, command.FromRenewSession(r))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Renewed {
+		return s.svc.Refused(c, id, &out)
+	}
+	c.Buf = append(s.appendRenewed(appendString(c.Buf[:0], `{"id":`, id), &out), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// endSession answers DELETE /v1/sessions/{id}.
+func (s *Frontend) endSession(c *call) error {
+	id, _, err := sessionID(c)
+	if err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromEndSession(&command.EndSession{Id: id}))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Ended {
+		return service.Refused(&out)
+	}
+	c.Buf = append(appendNumber(c.Buf[:0], `{"released":`, out.Released), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// showSession answers GET /v1/sessions/{id}, with the first maxShown of its keys.
+func (s *Frontend) showSession(c *call) error {
+	_, id, err := sessionID(c)
+	if err != nil {
+		return err
+	}
+	var info locktable.SessionInfo
+	var day daytime
+	var found bool
+	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
+		info, found = t.Session(id, maxShown)
+		day = daytimeOf(t, now, 0)
+	})
+	if err != nil {
+		return err
+	}
+	if !found {
+		return service.Refused(&locktable.Outcome{Code: locktable.NoSession})
+	}
+	c.Buf = appendSession(c.Buf[:0], c.Params[0], &info, &day)
+	return c.JSON(http.StatusOK)
+}

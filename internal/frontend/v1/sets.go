@@ -1,0 +1,248 @@
+package v1
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// setBody is the body of POST /v1/locks: an acquire whose mode and slots stand with each name. It has all of names, or count of any.
+type setBody struct {
+	acquireBody
+	names, any []*command.SetMember
+	count      uint32
+}
+
+var setMembers = []member[setBody]{
+	set("names", readSet, func(b *setBody) *[]*command.SetMember { return &b.names }),
+	set("any", readSet, func(b *setBody) *[]*command.SetMember { return &b.any }),
+	set("count", readSlots, func(b *setBody) *uint32 { return &b.count }),
+	set("ttl", readTTL, func(b *setBody) *time.Duration { return &b.ttl }),
+	set("wait", readSeconds, func(b *setBody) *time.Duration { return &b.wait }),
+	set("poll", readTTL, func(b *setBody) *time.Duration { return &b.poll }),
+	set("key", readKey, func(b *setBody) *string { return &b.key }),
+	set("session", readKey, func(b *setBody) *string { return &b.session }),
+	set("owner", readString, func(b *setBody) *string { return &b.owner }),
+	set("metadata", readString, func(b *setBody) *string { return &b.metadata }),
+	set("lock_delay", readDelay, func(b *setBody) *time.Duration { return &b.lockDelay }),
+}
+
+// setNameMembers are those of an element of names that is an object.
+var setNameMembers = []member[command.SetMember]{
+	set("name", readString, func(m *command.SetMember) *string { return &m.Name }),
+	set("mode", readMode, func(m *command.SetMember) *locktable.Mode { return &m.Mode }),
+	set("slots", readSlots, func(m *command.SetMember) *uint32 { return &m.Slots }),
+	set("take", readSlots, func(m *command.SetMember) *uint32 { return &m.Take }),
+	set("per", readPer, func(m *command.SetMember) *int64 { return &m.Per }),
+}
+
+var errNames = errors.New(`must be an array, each of whose elements is a name or an object such as {"name": "a", "mode": "shared"}`)
+
+// readSet reads the names of a set, each a string or an object. The table checks how many names there may be, and their form.
+func readSet(v jsontext.Value) ([]*command.SetMember, error) {
+	set, err := readList(v, errNames, maxSetNames, readSetName)
+	for i, m := range set {
+		if slices.ContainsFunc(set[:i], func(o *command.SetMember) bool { return o.GetName() == m.GetName() }) {
+			return nil, errors.New("has the name of element " + strconv.Itoa(i+1) + " twice")
+		}
+	}
+	return set, err
+}
+
+// readList reads an array with at least one element, and at most so many. wrong says what it must look like.
+func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsontext.Value) (T, error)) ([]T, error) {
+	dec := jsontext.NewDecoder(bytes.NewReader(v))
+	if t, err := dec.ReadToken(); err != nil || t.Kind() != '[' {
+		return nil, wrong
+	}
+	var out []T
+	for dec.PeekKind() != ']' {
+		e, err := dec.ReadValue()
+		if err != nil {
+			return nil, wrong
+		}
+		x, err := readOne(e)
+		if err != nil {
+			return nil, errors.New("is wrong at element " + strconv.Itoa(len(out)+1) + ": " + err.Error())
+		}
+		if out = append(out, x); len(out) > most {
+			return nil, errors.New("must have at most " + strconv.Itoa(most) + " elements")
+		}
+	}
+	if len(out) == 0 {
+		return nil, errors.New("must have at least one element")
+	}
+	return out, nil
+}
+
+// readObject reads an element that is an object. Its error goes on in the middle of a sentence.
+func readObject[T any](v jsontext.Value, into *T, members []member[T]) error {
+	err := httpserver.DecodeObject(jsontext.NewDecoder(bytes.NewReader(v)), into, members)
+	if err == nil {
+		return nil
+	}
+	detail := service.AsRefusal(err).Detail
+	return errors.New(strings.ToLower(detail[:1]) + strings.TrimSuffix(detail[1:], "."))
+}
+
+// readSetName reads one element of names. Its error goes on in the middle of a sentence.
+func readSetName(v jsontext.Value) (*command.SetMember, error) {
+	m := &command.SetMember{}
+	switch v.Kind() {
+	case '"':
+		m.Name = httpserver.Unquote(v)
+		return m, nil
+	case '{':
+	default:
+		return nil, errors.New("it is neither a name nor an object")
+	}
+	if err := readObject(v, m, setNameMembers); err != nil {
+		return nil, err
+	}
+	switch {
+	case m.GetName() == "":
+		return nil, errors.New("it has no name")
+	case m.GetSlots() > 0 && m.GetMode() == locktable.Shared:
+		return nil, errors.New("the member slots does not go with the mode shared")
+	case m.GetPer() > 0 && m.GetSlots() == 0:
+		return nil, errors.New("the member per goes with the member slots only")
+	case m.GetSlots() > 0 && m.GetTake() > m.GetSlots():
+		return nil, errors.New("the member take must be at most as much as the member slots")
+	}
+	return m, nil
+}
+
+// acquireSet answers POST /v1/locks.
+func (s *Frontend) acquireSet(c *call) error {
+	var body setBody
+	if err := httpserver.ReadBody(c, &body, setMembers); err != nil {
+		return err
+	}
+	if err := body.check(); err != nil {
+		return err
+	}
+	a, err := body.command()
+	if err != nil {
+		return err
+	}
+	a.Set, a.Enough = body.names, 0
+	if body.any != nil {
+		a.Set, a.Enough = body.any, max(1, body.count)
+		if int(a.GetEnough()) == len(a.GetSet()) {
+			a.Enough = 0
+		}
+	}
+	if a.Request, err = numberOfNew(c, a.GetSession(), a.GetKey()); err != nil {
+		return err
+	}
+	v := body.visit()
+	if err := s.complete(c, a); err != nil {
+		return err
+	}
+	if err := s.checkSet(c, a); err != nil {
+		return err
+	}
+	return s.acquire(c, a, v)
+}
+
+// check checks members that depend on each other.
+func (b *setBody) check() error {
+	switch {
+	case b.names == nil && b.any == nil:
+		return service.RefuseField("names", "The member names is missing, and so is any: one of them says which locks are wanted.")
+	case b.names != nil && b.any != nil:
+		return service.RefuseField("any", "The members names and any do not go together: names wants all of its locks, any wants some.")
+	case b.any == nil && b.count > 0:
+		return service.RefuseField("count", "The member count goes with the member any only.")
+	case b.any != nil && int(b.count) > len(b.any):
+		return service.RefuseField("count", "The member count must be at most as many as the elements of the member any.")
+	}
+	return nil
+}
+
+func (s *Frontend) checkSet(c *call, a *command.Acquire) error {
+	return s.svc.Check(c, func(set *command.Settings) error {
+		for _, m := range a.GetSet() {
+			if err := service.NameRule(set, m.GetName()); err != nil {
+				return err
+			}
+		}
+		if err := locktable.CheckAcquire(set, a); err != nil {
+			return service.Refuse(service.CodeInvalidRequest, service.Sentence(err.Error()))
+		}
+		return nil
+	})
+}
+
+// refusalOfSet is the refusal of a set, with the lock that is not free.
+func (s *Frontend) refusalOfSet(a *command.Acquire, out *locktable.Outcome) error {
+	err := service.Refused(out)
+	e := service.AsRefusal(err)
+	if e.Code != service.CodeHeld || out.Holder == nil || out.Holder.Token == 0 {
+		return err
+	}
+	if name := s.heldName(a.GetSet(), out.Holder.Token); name != "" {
+		e.HeldName = name
+		e.Detail = "Somebody else holds " + strconv.Quote(name) + ", one of the locks of the set."
+		if a.GetEnough() > 0 {
+			e.Detail = "Too few of the locks are free. Somebody else holds " + strconv.Quote(name) + "."
+		}
+	}
+	return e
+}
+
+// heldName returns the first of the names whose lock is held with that token, as far as this node has heard; "" if none.
+func (s *Frontend) heldName(names []*command.SetMember, token uint64) (name string) {
+	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
+		for _, m := range names {
+			l, _ := t.Lock(m.GetName(), maxShown)
+			if slices.ContainsFunc(l.Holders, func(h locktable.HolderInfo) bool { return h.Token == token }) {
+				name = m.GetName()
+				return
+			}
+		}
+	})
+	return name
+}
+
+func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
+	permits := out.Permits.Numbers
+	if a.GetEnough() == 1 && permits != "" { // a hold on one lock is no set
+		permits = locktable.JoinNumbers([]locktable.Numbers{permits})
+	}
+	b = appendString(b, `{"key":`, a.GetKey())
+	b = appendNumber(b, `,"token":`, out.Token)
+	b = appendLease(b, out)
+	b = appendSetNames(b, `,"names":`, granted(a, out), permits)
+	return append(appendMillis(b, `,"waited":`, out.Waited), '}')
+}
+
+// granted returns the members of a that were granted: all of a set, or some of a pool.
+func granted(a *command.Acquire, out *locktable.Outcome) []*command.SetMember {
+	if a.GetEnough() == 0 {
+		return a.GetSet()
+	}
+	got := locktable.SplitNames(out.Locks)
+	return slices.DeleteFunc(slices.Clone(a.GetSet()), func(m *command.SetMember) bool { return !slices.Contains(got, m.GetName()) })
+}
+
+// appendSetNames appends the member names, as the client asked for them, with the permits that it has.
+func appendSetNames(b []byte, before string, set []*command.SetMember, all locktable.Numbers) []byte {
+	permits := permitsByName(set, all)
+	return appendList(b, before, set, func(b []byte, each **command.SetMember) []byte {
+		m := *each
+		b = appendString(b, `{"name":`, m.GetName())
+		b = appendKind(b, m.GetMode(), m.GetSlots(), time.Duration(m.GetPer()))
+		return append(appendPermits(b, locktable.Permits{Take: m.GetTake(), Numbers: permits[m.GetName()]}), '}')
+	})
+}

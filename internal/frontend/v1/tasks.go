@@ -1,0 +1,339 @@
+package v1
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/schedule"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// postTask answers POST /v1/tasks/{name}: a claim. Whatever it finds is an answer of 200 that says how the task stands.
+func (s *Frontend) postTask(c *call) error {
+	var body claimBody
+	if err := httpserver.ReadBody(c, &body, claimMembers); err != nil {
+		return err
+	}
+	a, err := body.command()
+	if err != nil {
+		return err
+	}
+	plan, err := body.schedule()
+	if err != nil {
+		return err
+	}
+	a.Name = c.Params[0]
+	if a.Request, err = numberOfNew(c, a.GetSession(), a.GetKey()); err != nil {
+		return err
+	}
+	v := service.Policy{NewKey: a.GetKey() == "", Poll: body.poll}
+	if err := s.fillIn(c, a.GetSession(), &a.Key, &a.Ttl); err != nil {
+		return err
+	}
+	if err := s.checkTaskName(c, a.GetName()); err != nil {
+		return err
+	}
+	if err := s.check(c, service.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckClaimTask(set, a) }); err != nil {
+		return err
+	}
+	a, out, err := s.claimSlot(c, a, plan, v)
+	if err != nil {
+		return err
+	}
+	return s.answerClaim(c, a, v, &out)
+}
+
+func (s *Frontend) checkTaskName(c *call, name string) error {
+	return s.check(c, service.CodeInvalidName, func(set *command.Settings) error { return locktable.CheckTaskName(set, name) })
+}
+
+// How often a claim is repeated if its slot had passed before it was applied.
+const slotTries = 5
+
+// claimSlot makes the claim, for the present slot of the schedule if there is one, and returns it as it was made.
+func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Schedule, v service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {
+	if plan == nil {
+		out, err = s.svc.Acquire(c, a, v)
+		return a, out, err
+	}
+	for range slotTries {
+		at, err := s.calendar(c)
+		if err != nil {
+			return nil, out, err
+		}
+		start, end, err := plan.Slot(at)
+		if err != nil {
+			return nil, out, service.Refuse(service.CodeInvalidRequest, service.Sentence(err.Error()))
+		}
+		left := end.Sub(at)
+		isEarly := left <= earlyCall(end.Sub(start)) && a.GetRequest() == 0
+		if isEarly && s.isLeft(a.GetName(), start) {
+			if err := untilNext(c, left); err != nil {
+				return nil, out, err
+			}
+			continue
+		}
+		// A new message for each try: the node may still read the last one.
+		made = &command.ClaimTask{
+			Name: a.GetName(), Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Wait: a.GetWait(), Keep: a.GetKeep(),
+			MaxAttempts: a.GetMaxAttempts(), RetryDelay: a.GetRetryDelay(), AtMostOnce: a.GetAtMostOnce(), AtLeast: a.GetAtLeast(),
+			SlotStart: start.UnixNano(), SlotEnd: end.UnixNano(), Owner: a.GetOwner(), Metadata: a.GetMetadata(), Request: a.GetRequest(),
+		}
+		out, err = s.svc.Acquire(c, made, v)
+		switch {
+		case err != nil:
+			return nil, out, err
+		case out.Code == locktable.SlotPassed:
+		case !isEarly || !isOver(&out):
+			return made, out, nil
+		default:
+			if err := untilNext(c, left); err != nil {
+				return nil, out, err
+			}
+		}
+	}
+	return made, out, nil
+}
+
+// earlyCall is how long before a slot a claim counts for it, unless somebody works at the slot before: the clock by which jobs are started may be
+// ahead of the cluster's calendar. It is less than the time in which clients expect an answer.
+func earlyCall(slot time.Duration) time.Duration { return min(slot/8, 2*time.Second) }
+
+// untilNext waits for the slot that a claim is for which came early.
+func untilNext(c *call, left time.Duration) error {
+	select {
+	case <-time.After(left + time.Millisecond):
+		return nil
+	case <-c.R.Context().Done():
+		return service.ErrGone
+	}
+}
+
+// isLeft reports whether nobody does the task in the slot that began at start, or waits for it, although it is not over. An early claim must not
+// be for that: the run would be late, and come again at once.
+func (s *Frontend) isLeft(name string, start time.Time) bool {
+	t := s.taskNow(name)
+	isOver := t.Status >= locktable.TaskDone && t.SlotStart >= start.UnixNano()
+	return t.Status != locktable.TaskRunning && t.Waiters == 0 && !isOver
+}
+
+// isOver reports whether nobody will do the task in its present slot.
+func isOver(out *locktable.Outcome) bool {
+	return out.Code == locktable.NotClaimable && out.Task != nil && out.Task.Status >= locktable.TaskDone
+}
+
+// answerClaim answers a claim.
+func (s *Frontend) answerClaim(c *call, a *command.ClaimTask, v service.Policy, out *locktable.Outcome) error {
+	switch out.Code {
+	case locktable.Granted:
+		if out.Task == nil {
+			out.Task = s.taskNow(a.GetName())
+		}
+		c.Buf = appendClaim(c.Buf[:0], a, out)
+		c.Deliver(s.svc, a, v, httpserver.JSONType)
+		return nil
+	case locktable.Waiting:
+		return s.answerPlace(c, a, v, out)
+	case locktable.NotClaimable:
+		if out.Task == nil || out.Task.Status == 0 {
+			return service.Refused(&locktable.Outcome{Code: locktable.NoTask})
+		}
+		day := s.daytimeSince(out.Now, 0)
+		c.Buf = append(appendTask(c.Buf[:0], out.Task, &day, true), '}')
+		return c.JSON(http.StatusOK)
+	}
+	return service.Refused(out)
+}
+
+// answerPlace answers a client whose claim still waits at the end of its poll, or whose task is over by now.
+func (s *Frontend) answerPlace(c *call, a *command.ClaimTask, v service.Policy, out *locktable.Outcome) error {
+	day := s.daytimeSince(out.Now, 0)
+	b := appendTask(c.Buf[:0], out.Task, &day, true)
+	if out.Task.Status < locktable.TaskDone {
+		b = appendString(b, `,"waiting":true,"key":`, a.GetKey())
+		b = appendNumber(b, `,"position":`, out.Position)
+		b = appendKept(b, out)
+	}
+	c.Buf = append(b, '}')
+	c.DeliverPlace(s.svc, a, v, http.StatusOK)
+	return nil
+}
+
+// taskNow returns the task as this node has it.
+func (s *Frontend) taskNow(name string) *locktable.TaskInfo {
+	info := locktable.TaskInfo{Name: name}
+	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
+		if i, ok := t.Task(name); ok {
+			info = i
+		}
+	})
+	return &info
+}
+
+// completeTask answers POST /v1/tasks/{name}/complete.
+func (s *Frontend) completeTask(c *call) error {
+	out, err := s.finish(c, completeMembers, false)
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Finished {
+		return refusalOfTask(out)
+	}
+	return answer(c, `{"status":"done"}`)
+}
+
+// failTask answers POST /v1/tasks/{name}/fail.
+func (s *Frontend) failTask(c *call) error {
+	out, err := s.finish(c, failMembers, true)
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Finished {
+		return refusalOfTask(out)
+	}
+	c.Buf = append(appendFailed(c.Buf[:0], out), '}')
+	return c.JSON(http.StatusOK)
+}
+
+func (s *Frontend) finish(c *call, members []member[finishBody], failed bool) (*locktable.Outcome, error) {
+	var body finishBody
+	if err := httpserver.ReadBody(c, &body, members); err != nil {
+		return nil, err
+	}
+	if body.key == "" {
+		return nil, errKeyMissing
+	}
+	request, err := requestNumber(c, body.session)
+	if err != nil {
+		return nil, err
+	}
+	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, Text: body.text, Session: body.session, Request: request}
+	if err := s.checkTaskName(c, f.GetName()); err != nil {
+		return nil, err
+	}
+	if err := s.checkTaskText(c, members[1].Name, body.text); err != nil {
+		return nil, err
+	}
+	out, err := s.svc.Do(c, command.FromFinishTask(f))
+	return &out, err
+}
+
+func (s *Frontend) checkTaskText(c *call, field, text string) error {
+	return s.checkMember(c, field, func(set *command.Settings) error { return locktable.CheckTaskText(set, text) })
+}
+
+// renewTask answers POST /v1/tasks/{name}/renew.
+func (s *Frontend) renewTask(c *call) error {
+	var body renewTaskBody
+	if err := httpserver.ReadBody(c, &body, renewTaskMembers); err != nil {
+		return err
+	}
+	if body.key == "" {
+		return errKeyMissing
+	}
+	request, err := requestNumber(c, body.session)
+	if err != nil {
+		return err
+	}
+	r := &command.RenewTask{Name: c.Params[0], Key: body.key, Ttl: int64(body.ttl), Progress: body.progress, Session: body.session, Request: request}
+	if err := s.checkTaskName(c, r.GetName()); err != nil {
+		return err
+	}
+	if err := s.checkTaskText(c, "progress", r.GetProgress()); err != nil {
+		return err
+	}
+	if err := s.checkTTL(c, body.ttl); err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromRenewTask(r))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Renewed {
+		return refusalOfTask(&out)
+	}
+	c.Buf = append(appendLease(appendString(c.Buf[:0], `{"name":`, r.GetName()), &out), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// forgetTask answers DELETE /v1/tasks/{name}. Without a token it forgets the present record, unless the task runs. It finds the token
+// first, so that a repetition cannot hit a later record.
+func (s *Frontend) forgetTask(c *call) error {
+	var token uint64
+	err := readQuery(c, params{"token": func(value string) (err error) {
+		token, err = parseToken(value)
+		return err
+	}})
+	if err != nil {
+		return err
+	}
+	name := c.Params[0]
+	if err := s.checkTaskName(c, name); err != nil {
+		return err
+	}
+	if token == 0 {
+		info, _, err := s.readTask(c, name)
+		if err != nil {
+			return err
+		}
+		if info.Status == locktable.TaskRunning {
+			return service.Refuse(service.CodeTaskChanged, "The task is running; to take the claim away from whoever has it, name its token.")
+		}
+		token = info.Token
+	}
+	out, err := s.svc.Do(c, command.FromForgetTask(&command.ForgetTask{Name: name, Token: token}))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Done {
+		return refusalOfTask(&out)
+	}
+	return answer(c, `{"forgotten":true}`)
+}
+
+// settleTask answers POST /v1/tasks/{name}/settle.
+func (s *Frontend) settleTask(c *call) error {
+	var body settleBody
+	if err := httpserver.ReadBody(c, &body, settleMembers); err != nil {
+		return err
+	}
+	if err := body.check(); err != nil {
+		return err
+	}
+	st := &command.SettleTask{Name: c.Params[0], Token: body.token, Verdict: body.verdict, Text: body.result + body.error}
+	if err := s.checkTaskName(c, st.GetName()); err != nil {
+		return err
+	}
+	field := "result"
+	if body.error != "" {
+		field = "error"
+	}
+	if err := s.checkTaskText(c, field, st.GetText()); err != nil {
+		return err
+	}
+	out, err := s.svc.Do(c, command.FromSettleTask(st))
+	if err != nil {
+		return err
+	}
+	if out.Code != locktable.Done {
+		return refusalOfTask(&out)
+	}
+	return answer(c, `{"status":"`+settled[body.verdict]+`"}`)
+}
+
+var settled = map[command.TaskVerdict]string{
+	command.TaskVerdict_VERDICT_DONE: "done", command.TaskVerdict_VERDICT_FAILED: "failed", command.TaskVerdict_VERDICT_RETRY: "open",
+}
+
+// refusalOfTask is the refusal of a request about a task, with its state.
+func refusalOfTask(out *locktable.Outcome) error {
+	e := service.AsRefusal(service.Refused(out))
+	if t := out.Task; t != nil && (out.Code == locktable.NotClaimant || out.Code == locktable.TaskChanged) {
+		e.Task = t
+		e.Detail += " " + taskSentence(t)
+	}
+	return e
+}

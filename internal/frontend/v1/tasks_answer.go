@@ -1,0 +1,205 @@
+package v1
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+var taskStatusNames = map[locktable.TaskStatus]string{
+	locktable.TaskOpen: "open", locktable.TaskRunning: "running", locktable.TaskDone: "done",
+	locktable.TaskFailed: "failed", locktable.TaskUnknown: "unknown",
+}
+
+// calendar returns the cluster's time of day, which schedules follow. If the cluster has no calendar yet, the leader's clock begins one.
+func (s *Frontend) calendar(c *call) (time.Time, error) {
+	at, known, err := s.readCalendar(c)
+	if err != nil || known {
+		return at, err
+	}
+	if _, err := s.svc.Do(c, command.FromCalendar(&command.Calendar{})); err != nil { // the leader fills in its clock
+		return at, err
+	}
+	at, known, err = s.readCalendar(c)
+	if err == nil && !known {
+		at = time.Now()
+	}
+	return at, err
+}
+
+func (s *Frontend) readCalendar(c *call) (at time.Time, known bool, err error) {
+	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
+		var wall int64
+		wall, known = t.Calendar(now)
+		at = time.Unix(0, wall).UTC()
+	})
+	return at, known, err
+}
+
+// readTask reads a task; a task without a record is no_task.
+func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, day daytime, err error) {
+	found := false
+	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
+		info, found = t.Task(name)
+		day = daytimeOf(t, now, 0)
+	})
+	switch {
+	case err != nil:
+		return info, day, err
+	case !found:
+		return info, day, service.Refused(&locktable.Outcome{Code: locktable.NoTask})
+	}
+	return info, day, nil
+}
+
+// showTask answers GET /v1/tasks/{name}.
+func (s *Frontend) showTask(c *call) error {
+	name := c.Params[0]
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	if err := s.checkTaskName(c, name); err != nil {
+		return err
+	}
+	info, day, err := s.readTask(c, name)
+	if err != nil {
+		return err
+	}
+	c.Buf = append(appendTask(c.Buf[:0], &info, &day, true), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// listTasks answers GET /v1/tasks. Results, errors and progress are left out: a page of them could be large.
+func (s *Frontend) listTasks(c *call) error {
+	q, err := readListQuery(c)
+	if err != nil {
+		return err
+	}
+	if q.stale {
+		return service.RefuseField(consistencyParam, "There are no stale reads of tasks.")
+	}
+	if q.searches() {
+		return service.Refuse(service.CodeInvalidRequest, "Tasks can be listed by prefix, limit and cursor.")
+	}
+	return answerPages(s, c, "tasks", &q, (*locktable.Table).Tasks, func(t *locktable.TaskInfo) string { return t.Name },
+		func(b []byte, t *locktable.TaskInfo, day *daytime) []byte {
+			return append(appendTask(b, t, day, false), '}')
+		})
+}
+
+// appendClaim answers a client that has got the claim.
+func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte {
+	b = appendString(b, `{"name":`, a.GetName())
+	b = appendString(b, `,"status":"claimed","key":`, a.GetKey())
+	b = appendNumber(b, `,"token":`, out.Token)
+	b = appendNumber(b, `,"attempt":`, max(out.Task.Attempts, 1))
+	b = appendLease(b, out)
+	b = appendMillis(b, `,"waited":`, out.Waited)
+	b = appendText(b, "error", out.Task.Text)
+	return append(appendSlot(b, out.Task), '}')
+}
+
+// appendTask tells how a task stands, without the brace at the end; with texts, also its result, error and progress.
+func appendTask(b []byte, t *locktable.TaskInfo, day *daytime, texts bool) []byte {
+	b = appendString(b, `{"name":`, t.Name)
+	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
+	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	if t.MaxAttempts > 0 {
+		b = appendNumber(b, `,"max_attempts":`, t.MaxAttempts)
+	}
+	if t.AtMostOnce {
+		b = append(b, `,"at_most_once":true`...)
+	}
+	if t.Token > 0 {
+		b = appendNumber(b, `,"token":`, t.Token)
+		b = appendSince(append(b, ','), t.Since, day)
+	}
+	identity, owner := locktable.SplitOwner(t.Owner)
+	b = appendText(b, "identity", identity)
+	b = appendText(b, "owner", owner)
+	b = appendText(b, "metadata", t.Metadata)
+	if texts {
+		b = appendText(b, "progress", t.Progress)
+		b = appendText(b, textName(t), t.Text)
+	}
+	b = appendTaskTimes(b, t, day)
+	b = appendSlot(b, t)
+	return appendNumber(b, `,"queue_length":`, t.Waiters)
+}
+
+// appendTaskBriefly tells a refused client how the task stands; a comma comes first.
+func appendTaskBriefly(b []byte, t *locktable.TaskInfo) []byte {
+	b = appendString(b, `,"task":{"status":`, taskStatusNames[t.Status])
+	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	if t.Token > 0 {
+		b = appendNumber(b, `,"token":`, t.Token)
+	}
+	return append(b, '}')
+}
+
+// textName says whether the text of a task is its result or an error.
+func textName(t *locktable.TaskInfo) string {
+	if t.Status == locktable.TaskDone {
+		return "result"
+	}
+	return "error"
+}
+
+func appendTaskTimes(b []byte, t *locktable.TaskInfo, day *daytime) []byte {
+	if t.Status == locktable.TaskRunning {
+		return appendLease(b, &locktable.Outcome{TTL: t.TTL, Deadline: t.Deadline, Now: day.now})
+	}
+	if t.Ended > 0 {
+		b = appendDay(b, `,"ended":`, t.Ended, day)
+	}
+	if t.ClaimableAt != locktable.Never {
+		b = appendMillisUp(b, `,"claimable_in":`, max(0, t.ClaimableAt.Sub(day.now)))
+	}
+	if t.Status >= locktable.TaskDone && t.KeepUntil != locktable.Never {
+		b = appendMillisUp(b, `,"forgotten_in":`, max(0, t.KeepUntil.Sub(day.now)))
+	}
+	return b
+}
+
+// appendSlot appends the slot of the schedule that the run belongs to, if any.
+func appendSlot(b []byte, t *locktable.TaskInfo) []byte {
+	if t.SlotEnd == 0 {
+		return b
+	}
+	b = appendTime(b, `,"slot":{"start":`, time.Unix(0, t.SlotStart))
+	return append(appendTime(b, `,"end":`, time.Unix(0, t.SlotEnd)), '}')
+}
+
+// appendFailed answers a report of a failed attempt, without the brace at the end.
+func appendFailed(b []byte, out *locktable.Outcome) []byte {
+	status := "failed" // the status if there is no record
+	if out.Task != nil && out.Task.Status != 0 {
+		status = taskStatusNames[out.Task.Status]
+	}
+	b = appendString(b, `{"status":`, status)
+	if out.Task != nil && out.Task.Status == locktable.TaskOpen {
+		b = appendMillisUp(b, `,"claimable_in":`, max(0, out.Task.ClaimableAt.Sub(out.Now)))
+	}
+	return b
+}
+
+// taskSentence says for people how a task stands.
+func taskSentence(t *locktable.TaskInfo) string {
+	switch t.Status {
+	case locktable.TaskRunning:
+		return "It is running as attempt " + strconv.Itoa(int(t.Attempts)) + " under the token " + strconv.FormatUint(t.Token, 10) + "."
+	case locktable.TaskOpen:
+		return "It is open: its last attempt ended without success."
+	case locktable.TaskDone:
+		return "It is done."
+	case locktable.TaskFailed:
+		return "It has failed."
+	case locktable.TaskUnknown:
+		return "Its claimant was lost, and nobody knows how far it came."
+	}
+	return "There is no record of it."
+}

@@ -1,0 +1,287 @@
+package v1
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Administrators manage the tokens of callers here. The replicated state calls them accesses, to distinguish them from fencing tokens.
+
+// secretPrefix begins the secret of every token, so that tools that search for leaked secrets recognise it.
+const secretPrefix = "ddt_"
+
+// selfName cannot be the name of a token, because of GET /v1/tokens/self.
+const selfName = "self"
+
+var (
+	errNoAccess     = service.Refuse(httpserver.CodeNotFound, "There is no token of this name.")
+	errAccessExists = service.Refuse(service.CodeRefused, "There is a token of this name. Change or rotate it, or choose another name.")
+	errNoSecret     = service.Refuse(service.CodeRefused, "This token has no secret that could be replaced: an issuer or a certificate identifies its callers.")
+)
+
+// listAccesses answers GET /v1/tokens. There are so few that one page has them all.
+func (s *Frontend) listAccesses(c *call) error {
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	all, err := s.accesses(c)
+	if err != nil {
+		return err
+	}
+	now := time.Now()
+	b := appendList(c.Buf[:0], `{"tokens":`, all, func(b []byte, a **command.AccessToken) []byte { return append(appendAccess(b, *a, now), '}') })
+	c.Buf = append(b, '}')
+	return c.JSON(http.StatusOK)
+}
+
+// accesses returns all tokens, with every change that was acknowledged before.
+func (s *Frontend) accesses(c *call) ([]*command.AccessToken, error) {
+	list, err := s.accessList(c)
+	return list.All, err
+}
+
+func (s *Frontend) accessList(c *call) (list *locktable.AccessTokens, err error) {
+	list = &locktable.AccessTokens{}
+	err = s.svc.Read(c, func(t *locktable.Table, _ locktable.Time) { list = t.AccessToken() })
+	return list, err
+}
+
+func findAccess(all []*command.AccessToken, name string) (int, error) {
+	i := slices.IndexFunc(all, func(a *command.AccessToken) bool { return a.GetName() == name })
+	if i < 0 {
+		return i, errNoAccess
+	}
+	return i, nil
+}
+
+// showAccess answers GET /v1/tokens/{name}.
+func (s *Frontend) showAccess(c *call) error {
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	all, err := s.accesses(c)
+	if err != nil {
+		return err
+	}
+	i, err := findAccess(all, c.Params[0])
+	if err != nil {
+		return err
+	}
+	c.Buf = append(appendAccess(c.Buf[:0], all[i], time.Now()), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// showSelf answers GET /v1/tokens/self: every caller may see its own rights.
+func (s *Frontend) showSelf(c *call) error {
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	// The identity begins with the name of the token, which has no blank.
+	identity := s.svc.IdentityOf(c.Caller())
+	name, _, _ := strings.Cut(identity, " ")
+	self := &command.AccessToken{Rights: []string{string(acl.Admin)}}
+	if name != "" {
+		all, err := s.accesses(c)
+		if err != nil {
+			return err
+		}
+		i, err := findAccess(all, name)
+		if err != nil {
+			return err
+		}
+		self = all[i]
+	}
+	c.Buf = append(appendBool(appendSelf(c.Buf[:0], self, identity, time.Now()), `,"api_key":`, s.svc.HasKey()), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// createAccess answers POST /v1/tokens/{name}. The secret is in the answer, and nowhere else.
+func (s *Frontend) createAccess(c *call) error {
+	body, err := readAccessBody(c)
+	if err != nil {
+		return err
+	}
+	a := &command.AccessToken{Name: c.Params[0], By: s.svc.Principal(c.Caller())}
+	if a.GetName() == selfName {
+		return service.Refuse(service.CodeInvalidName, "No token can be called self: that path tells callers about their own.")
+	}
+	now := moment()
+	a.Created = now.UnixNano()
+	if err := body.apply(a, now); err != nil {
+		return err
+	}
+	secret := ""
+	if a.GetIssuer() == "" && a.GetCertificate() == "" {
+		secret = newSecret(a)
+	}
+	return s.changeAccess(c, service.ActionCreateToken, a.GetName(), secret, func(old *command.AccessToken) (*command.AccessToken, error) {
+		if old != nil {
+			return nil, errAccessExists
+		}
+		return a, nil
+	})
+}
+
+// editAccess answers POST /v1/tokens/{name}/change. What the body leaves out stays as it is.
+func (s *Frontend) editAccess(c *call) error {
+	body, err := readAccessBody(c)
+	if err != nil {
+		return err
+	}
+	return s.changeAccess(c, service.ActionChangeToken, c.Params[0], "", func(old *command.AccessToken) (*command.AccessToken, error) {
+		if old == nil {
+			return nil, errNoAccess
+		}
+		a := proto.CloneOf(old)
+		if err := body.apply(a, moment()); err != nil {
+			return nil, err
+		}
+		if hasSecret(a) != hasSecret(old) || (a.GetIssuer() == "") != (old.GetIssuer() == "") || (a.GetCertificate() == "") != (old.GetCertificate() == "") {
+			return nil, service.Refuse(service.CodeRefused, "A token cannot change between a secret, an issuer and a certificate. Revoke it, and create it again.")
+		}
+		return a, nil
+	})
+}
+
+// rotateAccess answers POST /v1/tokens/{name}/rotate.
+func (s *Frontend) rotateAccess(c *call) error {
+	if err := httpserver.ReadBody(c, &struct{}{}, nil); err != nil {
+		return err
+	}
+	fresh := &command.AccessToken{}
+	return s.changeAccess(c, service.ActionRotateToken, c.Params[0], newSecret(fresh), func(old *command.AccessToken) (*command.AccessToken, error) {
+		switch {
+		case old == nil:
+			return nil, errNoAccess
+		case !hasSecret(old):
+			return nil, errNoSecret
+		}
+		a := proto.CloneOf(old)
+		a.Sha256, a.Sha1Twice = fresh.GetSha256(), fresh.GetSha1Twice()
+		return a, nil
+	})
+}
+
+// revokeAccess answers DELETE /v1/tokens/{name}.
+func (s *Frontend) revokeAccess(c *call) error {
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	return s.changeAccess(c, service.ActionRemoveToken, c.Params[0], "", func(old *command.AccessToken) (*command.AccessToken, error) {
+		if old == nil {
+			return nil, errNoAccess
+		}
+		return nil, nil
+	})
+}
+
+// newSecret makes a secret for a, which gets its hashes.
+func newSecret(a *command.AccessToken) string {
+	secret := secretPrefix + service.NewKey()
+	k := service.HashKey(secret)
+	a.Sha256, a.Sha1Twice = k.SHA256[:], k.SHA1Twice[:]
+	return secret
+}
+
+func hasSecret(a *command.AccessToken) bool { return len(a.GetSha256()) > 0 }
+
+// moment is now, to the millisecond, as in answers.
+func moment() time.Time { return time.Now().Truncate(time.Millisecond) }
+
+// changeAccess replaces the token of that name by the result of change, and answers with it. nil means that there is no token, before or
+// after. action is for the audit log.
+func (s *Frontend) changeAccess(c *call, action, name, secret string, change func(old *command.AccessToken) (*command.AccessToken, error)) error {
+	list, err := s.accessList(c)
+	if err != nil {
+		return err
+	}
+	all := list.All
+	var old *command.AccessToken
+	rest := slices.Clone(all)
+	if i, err := findAccess(all, name); err == nil {
+		old, rest = all[i], slices.Delete(rest, i, i+1)
+	}
+	a, err := change(old)
+	if err != nil {
+		return err
+	}
+	cmd := command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name, Seen: list.Seen()})
+	if a != nil {
+		if err := locktable.CheckAccessToken(a); err != nil {
+			return service.Refuse(service.CodeInvalidRequest, service.Sentence(err.Error()))
+		}
+		rest = append(rest, a)
+		cmd = command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a, Seen: list.Seen()})
+	}
+	if err := s.staysOpen(all, rest); err != nil {
+		return err
+	}
+	out, err := s.svc.DoOrder(c, &service.AuditEvent{Action: action, Name: name, Detail: changesOf(old, a)}, cmd)
+	switch {
+	case errors.Is(err, node.ErrUnknown):
+		return &service.Refusal{Code: service.CodeUnknown, Cause: err, Detail: "The server could not learn whether this took effect. Look at the token; " +
+			"if its secret is unknown, rotate it."}
+	case err != nil:
+		return err
+	case out.Code == locktable.AccessChanged: // another request has changed the tokens meanwhile
+		return s.changeAccess(c, action, name, secret, change)
+	case out.Code == locktable.NotHeld:
+		return errNoAccess
+	case out.Code != locktable.Done:
+		return service.Refused(&out)
+	}
+	s.backend.SettleAccess(c.Context())
+	if a == nil {
+		return answer(c, `{"revoked":true}`)
+	}
+	c.Buf = append(appendText(appendAccess(c.Buf[:0], a, time.Now()), "secret", secret), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// staysOpen refuses a change after which nobody could manage tokens any more. With an API key, somebody always can.
+func (s *Frontend) staysOpen(before, after []*command.AccessToken) error {
+	switch {
+	case s.svc.HasKey() || keeper(after) >= keeper(before) && len(before) > 0 || keeper(after) == forGood:
+		return nil
+	case len(before) == 0:
+		return service.Refuse(service.CodeRefused, "This server has no API key, and the first token closes it to all who have none. "+
+			"So the first one needs the right admin and a secret, and must not expire. Create such a token first, or start the server with an API key.")
+	}
+	return service.Refuse(service.CodeRefused, "This server has no API key, and after this change nobody could manage its tokens permanently. "+
+		"First create another token with the right admin, a secret and no expiry, or start the server with an API key.")
+}
+
+// How long a list of tokens has an administrator.
+const (
+	never = iota
+	forNow
+	forGood
+)
+
+// keeper tells how long a list of tokens has an administrator. Only one with a secret counts permanently, since issuers and certificates
+// may lose their trust.
+func keeper(all []*command.AccessToken) int {
+	best := never
+	for _, a := range all {
+		switch {
+		case !acl.Known(a.GetRights()).Everywhere(acl.Admin):
+		case hasSecret(a) && a.GetExpires() == 0:
+			return forGood
+		case a.GetExpires() == 0 || a.GetExpires() > time.Now().UnixNano():
+			best = forNow
+		}
+	}
+	return best
+}

@@ -1,0 +1,55 @@
+package v1
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// appendAccess appends a token without the closing brace. Its hashes stay secret.
+func appendAccess(b []byte, a *command.AccessToken, now time.Time) []byte {
+	b = appendString(b, `{"name":`, a.GetName())
+	b = appendAllowed(b, a, now)
+	b = appendText(b, "issuer", a.GetIssuer())
+	b = appendText(b, "audience", a.GetAudience())
+	before := `,"claims":{`
+	for _, claim := range a.GetClaims() {
+		b = appendTexts(appendString(b, before, claim.GetName()), ":", claim.GetValues())
+		before = ","
+	}
+	if len(a.GetClaims()) > 0 {
+		b = append(b, '}')
+	}
+	b = appendText(b, "certificate", a.GetCertificate())
+	b = appendTime(b, `,"created":`, time.Unix(0, a.GetCreated()))
+	return appendText(b, "by", a.GetBy())
+}
+
+// appendAllowed appends rights, expiry and limits, with a comma before each.
+func appendAllowed(b []byte, a *command.AccessToken, now time.Time) []byte {
+	b = appendTexts(b, `,"rights":`, a.GetRights())
+	if a.GetExpires() != 0 {
+		at := time.Unix(0, a.GetExpires())
+		b = appendTime(b, `,"expires":`, at)
+		b = appendMillis(b, `,"expires_in":`, at.Sub(now))
+	}
+	for _, limit := range [...]struct {
+		name string
+		n    uint32
+	}{{`,"max_locks":`, a.GetMaxLocks()}, {`,"max_waiting":`, a.GetMaxWaiting()}, {`,"max_requests":`, a.GetMaxRequests()}} {
+		if limit.n > 0 {
+			b = appendNumber(b, limit.name, limit.n)
+		}
+	}
+	return b
+}
+
+// appendSelf tells a caller what it may do, without the closing brace. There is no name for the API key, nor on a server that is open to
+// all.
+func appendSelf(b []byte, a *command.AccessToken, identity string, now time.Time) []byte {
+	start := len(b)
+	b = appendAllowed(b, a, now)
+	b[start] = '{' // instead of the comma
+	b = appendText(b, "name", a.GetName())
+	return appendText(b, "identity", identity)
+}

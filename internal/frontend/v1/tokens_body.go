@@ -1,0 +1,197 @@
+package v1
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// accessBody is the body of POST /v1/tokens/{name} and …/change: one change of a token for each member.
+type accessBody struct {
+	changes []func(a *command.AccessToken, now time.Time)
+	dates   map[string]bool // the members about the expiry that are there
+}
+
+// about makes a member out of a reader and a function that sets the value in a token.
+func about[V any](name string, read func(jsontext.Value) (V, error), put func(*command.AccessToken, V)) member[accessBody] {
+	return member[accessBody]{Name: name, Read: func(b *accessBody, v jsontext.Value) error {
+		x, err := read(v)
+		if err == nil {
+			b.changes = append(b.changes, func(a *command.AccessToken, _ time.Time) { put(a, x) })
+		}
+		return err
+	}}
+}
+
+// until is about, for members that set the expiry; 0: never.
+func until[V any](name string, read func(jsontext.Value) (V, error), at func(x V, now time.Time) int64) member[accessBody] {
+	return member[accessBody]{Name: name, Read: func(b *accessBody, v jsontext.Value) error {
+		x, err := read(v)
+		if err == nil {
+			b.dates[name] = true
+			b.changes = append(b.changes, func(a *command.AccessToken, now time.Time) { a.Expires = at(x, now) })
+		}
+		return err
+	}}
+}
+
+var accessMembers = []member[accessBody]{
+	about("rights", readRights, func(a *command.AccessToken, x []string) { a.Rights = x }),
+	until("expires", readExpiry, func(x time.Time, _ time.Time) int64 {
+		if x.IsZero() {
+			return 0
+		}
+		return x.UnixNano()
+	}),
+	until("expires_in", readTTL, func(x time.Duration, now time.Time) int64 { return now.Add(x).UnixNano() }),
+	about("issuer", readNonEmpty, func(a *command.AccessToken, x string) { a.Issuer = x }),
+	about("audience", readString, func(a *command.AccessToken, x string) { a.Audience = x }),
+	about("claims", readClaims, func(a *command.AccessToken, x []*command.Claimed) { a.Claims = x }),
+	about("certificate", readNonEmpty, func(a *command.AccessToken, x string) { a.Certificate = x }),
+	about("max_locks", readBound, func(a *command.AccessToken, x uint32) { a.MaxLocks = x }),
+	about("max_waiting", readBound, func(a *command.AccessToken, x uint32) { a.MaxWaiting = x }),
+	about("max_requests", readBound, func(a *command.AccessToken, x uint32) { a.MaxRequests = x }),
+}
+
+func readAccessBody(c *call) (*accessBody, error) {
+	body := &accessBody{dates: map[string]bool{}}
+	if err := httpserver.ReadBody(c, body, accessMembers); err != nil {
+		return nil, err
+	}
+	if len(body.dates) > 1 {
+		return nil, service.RefuseField("expires_in", "The members expires and expires_in contradict each other; send one of them.")
+	}
+	return body, nil
+}
+
+// apply makes the changes in a.
+func (b *accessBody) apply(a *command.AccessToken, now time.Time) error {
+	before := a.GetExpires()
+	for _, change := range b.changes {
+		change(a, now)
+	}
+	switch {
+	case len(a.GetRights()) == 0:
+		return service.RefuseField("rights", `The member rights is missing; it lists what the token allows, such as ["lock:web/*", "look:*"].`)
+	case a.GetExpires() != before && a.GetExpires() != 0 && a.GetExpires() <= now.UnixNano():
+		return service.RefuseField("expires", "The member expires is in the past; to end a token now, revoke it.")
+	case a.GetIssuer() == "" && (a.GetAudience() != "" || len(a.GetClaims()) > 0):
+		return service.RefuseField("issuer", "The members audience and claims need an issuer.")
+	case a.GetIssuer() != "" && a.GetCertificate() != "":
+		return service.RefuseField("certificate", "The members issuer and certificate contradict each other; a token has one of them, or a secret.")
+	}
+	if a.GetIssuer() != "" {
+		if err := oidc.CheckIssuer(a.GetIssuer()); err != nil {
+			return service.RefuseField("issuer", service.Sentence(err.Error()))
+		}
+	}
+	return nil
+}
+
+var (
+	errTexts  = errors.New("must be a list of strings")
+	errClaims = errors.New(`must be an object of names with lists of values, such as {"repository": ["acme/web"]}`)
+	errExpiry = errors.New(`must be a time such as "2027-01-31T00:00:00Z", or "never"`)
+	errBound  = errors.New("must be a whole number; 0 stands for no limit")
+)
+
+// readTexts reads a list of strings.
+func readTexts(v jsontext.Value) ([]string, error) {
+	if v.Kind() != '[' {
+		return nil, errTexts
+	}
+	texts := []string{}
+	dec := jsontext.NewDecoder(bytes.NewReader(v))
+	_, err := dec.ReadToken()
+	for err == nil && dec.PeekKind() != ']' {
+		var item jsontext.Value
+		if item, err = dec.ReadValue(); err == nil {
+			var s string
+			s, err = readString(item)
+			texts = append(texts, s)
+		}
+	}
+	if err != nil {
+		return nil, errTexts
+	}
+	return texts, nil
+}
+
+// readRights returns rights in their usual spelling.
+func readRights(v jsontext.Value) ([]string, error) {
+	texts, err := readTexts(v)
+	if err != nil {
+		return nil, err
+	}
+	set, err := acl.ParseAll(texts)
+	if err != nil {
+		return nil, errors.New("is wrong: " + err.Error())
+	}
+	return set.Texts(), nil
+}
+
+// readClaims reads {"repository": ["acme/web"]}. A single value may stand without its list.
+func readClaims(v jsontext.Value) ([]*command.Claimed, error) {
+	if v.Kind() != '{' {
+		return nil, errClaims
+	}
+	var claims []*command.Claimed
+	dec := jsontext.NewDecoder(bytes.NewReader(v))
+	_, err := dec.ReadToken()
+	for err == nil && dec.PeekKind() != '}' {
+		var name, value jsontext.Value
+		if name, err = dec.ReadValue(); err != nil {
+			break
+		}
+		claim := &command.Claimed{Name: httpserver.Unquote(name)}
+		if value, err = dec.ReadValue(); err != nil {
+			break
+		}
+		if value.Kind() == '"' {
+			claim.Values = []string{httpserver.Unquote(value)}
+		} else if claim.Values, err = readTexts(value); err != nil {
+			break
+		}
+		claims = append(claims, claim)
+	}
+	if err != nil {
+		return nil, errClaims
+	}
+	return claims, nil
+}
+
+// readExpiry reads a time of day, or the word never, for which it returns the zero time.
+func readExpiry(v jsontext.Value) (time.Time, error) {
+	s, err := readString(v)
+	if err != nil {
+		return time.Time{}, errExpiry
+	}
+	if s == "never" {
+		return time.Time{}, nil
+	}
+	t, err := time.Parse(time.RFC3339, s)
+	if err != nil || t.Before(time.Unix(1, 0)) || t.After(latest) {
+		return time.Time{}, errExpiry
+	}
+	return t, nil
+}
+
+// latest is the last moment that the state can hold.
+var latest = time.Unix(0, 1<<63-1)
+
+func readBound(v jsontext.Value) (uint32, error) {
+	n, err := strconv.ParseUint(string(v), 10, 32)
+	if err != nil || v.Kind() != '0' {
+		return 0, errBound
+	}
+	return uint32(n), nil
+}

@@ -1,0 +1,61 @@
+package v1
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// changesOf describes a change of a token for the audit log, without its secret. nil means that there is no token.
+func changesOf(old, a *command.AccessToken) string {
+	if a == nil {
+		return ""
+	}
+	var changes []string
+	before, after := aspectsOf(old), aspectsOf(a)
+	for i := range after {
+		is, was := after[i].text, before[i].text
+		switch {
+		case is == was:
+		case old == nil:
+			changes = append(changes, after[i].name+" "+is)
+		default:
+			changes = append(changes, after[i].name+" "+cmp.Or(was, "none")+" -> "+cmp.Or(is, "none"))
+		}
+	}
+	return strings.Join(changes, "; ")
+}
+
+// aspect is one property of a token; "": it is not set.
+type aspect struct{ name, text string }
+
+func aspectsOf(a *command.AccessToken) []aspect {
+	claims := make([]string, len(a.GetClaims()))
+	for i, c := range a.GetClaims() {
+		claims[i] = c.GetName() + "=" + strings.Join(c.GetValues(), "|")
+	}
+	expires := ""
+	if a.GetExpires() != 0 {
+		expires = time.Unix(0, a.GetExpires()).UTC().Format(dayFormat)
+	}
+	limit := func(n uint32) string {
+		if n == 0 {
+			return ""
+		}
+		return strconv.FormatUint(uint64(n), 10)
+	}
+	return []aspect{
+		{"rights", strings.Join(a.GetRights(), ", ")},
+		{"expires", expires},
+		{"issuer", a.GetIssuer()},
+		{"audience", a.GetAudience()},
+		{"claims", strings.Join(claims, ", ")},
+		{"certificate", a.GetCertificate()},
+		{"max_locks", limit(a.GetMaxLocks())},
+		{"max_waiting", limit(a.GetMaxWaiting())},
+		{"max_requests", limit(a.GetMaxRequests())},
+	}
+}

@@ -1,0 +1,133 @@
+package v1
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// fence is a token to verify. It is valid if it belongs to the newest grant of the lock, and that is still held.
+type fence struct {
+	name  string
+	token uint64
+	valid bool
+}
+
+// verifyBody is the body of POST /v1/verify: one token, or many.
+type verifyBody struct {
+	one  fence
+	many []fence
+}
+
+var (
+	fenceMembers = []member[fence]{
+		set("name", readNonEmpty, func(f *fence) *string { return &f.name }),
+		set("token", readToken, func(f *fence) *uint64 { return &f.token }),
+	}
+	verifyMembers = []member[verifyBody]{
+		set("name", readNonEmpty, func(b *verifyBody) *string { return &b.one.name }),
+		set("token", readToken, func(b *verifyBody) *uint64 { return &b.one.token }),
+		set("tokens", readFences, func(b *verifyBody) *[]fence { return &b.many }),
+	}
+)
+
+var errFences = errors.New(`must be an array, each of whose elements is an object such as {"name": "a", "token": 42}`)
+
+func readFences(v jsontext.Value) ([]fence, error) {
+	return readList(v, errFences, maxVerified, readFence)
+}
+
+// readFence reads one element of tokens. Its error goes on in the middle of a sentence.
+func readFence(v jsontext.Value) (fence, error) {
+	var f fence
+	if v.Kind() != '{' {
+		return f, errors.New("it is no object")
+	}
+	err := readObject(v, &f, fenceMembers)
+	switch {
+	case err != nil:
+		return f, err
+	case f.name == "":
+		return f, errors.New("it has no name")
+	case f.token == 0:
+		return f, errors.New("it has no token")
+	}
+	return f, nil
+}
+
+// verifyToken answers POST /v1/verify.
+func (s *Frontend) verifyToken(c *call) error {
+	var body verifyBody
+	if err := httpserver.ReadBody(c, &body, verifyMembers); err != nil {
+		return err
+	}
+	asked := []fence{body.one}
+	switch {
+	case body.many != nil && body.one != fence{}:
+		return service.RefuseField("tokens", "The member tokens does not go with name and token.")
+	case body.many != nil:
+		asked = body.many
+	case body.one.name == "":
+		return service.RefuseField("name", "The member name is missing.")
+	case body.one.token == 0:
+		return service.RefuseField("token", "The member token is missing.")
+	}
+	if err := s.verify(c, asked); err != nil {
+		return err
+	}
+	c.Buf = append(appendVerified(c.Buf[:0], asked, body.many != nil), '}')
+	return c.JSON(http.StatusOK)
+}
+
+// verify sets valid in all of them, by the state at one moment after the call.
+func (s *Frontend) verify(c *call, asked []fence) error {
+	err := s.svc.Check(c, func(set *command.Settings) error {
+		for i := range asked {
+			if err := locktable.CheckName(set, asked[i].name); err != nil {
+				return service.Refuse(service.CodeInvalidName, service.Sentence(err.Error()))
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for i := range asked {
+		if err := s.svc.Require(c.Caller(), acl.Look, asked[i].name); err != nil {
+			return err
+		}
+	}
+	newest := make(map[string]uint64, len(asked)) // so that no lock with many holders is read twice
+	return s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
+		for i := range asked {
+			f := &asked[i]
+			token, known := newest[f.name]
+			if !known {
+				token = t.Newest(f.name, now)
+				newest[f.name] = token
+			}
+			f.valid = token == f.token
+		}
+	})
+}
+
+// appendVerified appends whether all are valid and, for many, which ones. It leaves out the brace at the end.
+func appendVerified(b []byte, asked []fence, many bool) []byte {
+	b = appendBool(b, `{"valid":`, !slices.ContainsFunc(asked, func(f fence) bool { return !f.valid }))
+	if !many {
+		return b
+	}
+	return appendList(b, `,"results":`, asked, func(b []byte, f *fence) []byte {
+		b = appendString(b, `{"name":`, f.name)
+		b = appendNumber(b, `,"token":`, f.token)
+		return append(appendBool(b, `,"valid":`, f.valid), '}')
+	})
+}

@@ -1,0 +1,101 @@
+package httpserver
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// authenticate applies the rule of the call's route. It reads the header and the query, never the body.
+func (h *Handler) authenticate(c *Call) error {
+	if c.route.Auth == AuthNone {
+		return nil
+	}
+	refused := h.svc.May(c.caller)
+	if refused == nil { // no key is wanted
+		return nil
+	}
+	if err := h.identify(c, refused); err != nil {
+		return err
+	}
+	return h.authorize(c)
+}
+
+// authorize asks for the right that the route takes.
+func (h *Handler) authorize(c *Call) error {
+	if !c.route.changes(c.R.Method) { // the desk counts the requests that take something
+		if err := h.svc.Pace(c.caller); err != nil {
+			return err
+		}
+	}
+	name := ""
+	if c.route.named {
+		name = c.Params[0]
+	}
+	switch right := c.route.Needs; right {
+	case Asks:
+		return nil
+	case "":
+		return h.svc.Require(c.caller, acl.Admin, "")
+	default:
+		return h.svc.Require(c.caller, right, name)
+	}
+}
+
+// identify finds out who asks. refused is what to tell somebody who shows nothing.
+func (h *Handler) identify(c *Call, refused error) error {
+	presented, found := "", false
+	if c.route.Auth == AuthProxy || c.route.Auth == AuthBasic {
+		presented, found = queryAuth(c.R.URL.RawQuery)
+	}
+	if !found {
+		presented, found = bearerToken(c.R.Header["Authorization"])
+	}
+	if !found && c.route.Auth == AuthQuery {
+		presented, found = queryAuth(c.R.URL.RawQuery)
+	}
+	if !found && c.route.Auth == AuthBasic {
+		_, presented, found = c.R.BasicAuth()
+	}
+	if !found && c.R.TLS != nil && len(c.R.TLS.VerifiedChains) > 0 {
+		// A browser shows its certificate also for pages of other sites. Those the guard has refused: with TLS, browsers say where from they ask.
+		var err error
+		c.caller, err = h.svc.IdentifyByCertificate(c.R.TLS.PeerCertificates[0])
+		return err
+	}
+	switch {
+	case !found && c.route.NoKey != nil && service.AsRefusal(refused).Code == service.CodeUnauthorized:
+		return c.route.NoKey
+	case !found:
+		return refused
+	}
+	var err error
+	c.caller, err = h.svc.Identify(presented)
+	return err
+}
+
+// bearerToken returns the token of a single Authorization header with the scheme Bearer.
+func bearerToken(values []string) (string, bool) {
+	if len(values) != 1 {
+		return "", false
+	}
+	scheme, token, ok := strings.Cut(values[0], " ")
+	if !ok || !strings.EqualFold(scheme, "Bearer") {
+		return "", false
+	}
+	return strings.TrimSpace(token), true
+}
+
+// queryAuth returns the parameter auth, if it is there exactly once.
+func queryAuth(raw string) (string, bool) {
+	if !strings.Contains(raw, "auth") {
+		return "", false
+	}
+	q, err := url.ParseQuery(raw)
+	if err != nil || len(q["auth"]) != 1 {
+		return "", false
+	}
+	return q["auth"][0], true
+}

@@ -1,0 +1,226 @@
+package httpserver
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"mime"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Member says how one member of a JSON object is read into T.
+type Member[T any] struct {
+	Name string
+	// Read gets the raw value. Its error is a sentence that goes on after the member's name: "must be …".
+	Read func(into *T, v jsontext.Value) error
+}
+
+// bodyReader is what reading one body needs; it is kept for the next one.
+type bodyReader struct {
+	buf bytes.Buffer
+	dec jsontext.Decoder
+}
+
+var bodies = sync.Pool{New: func() any { return new(bodyReader) }}
+
+func (b *bodyReader) free() {
+	if b.buf.Cap() > maxKeptBuffer {
+		return
+	}
+	b.buf.Reset()
+	clear(b.buf.AvailableBuffer()[:b.buf.Available()]) // there may be keys in it
+	bodies.Put(b)
+}
+
+// ReadBody reads a JSON object from the call's body into a T. No body at all is an empty object. Unknown, repeated and
+// null members, wrong types and anything after the object are refused with a message that names the member. What the body leaves out may
+// stand in the query.
+func ReadBody[T any](c *Call, into *T, members []Member[T]) error {
+	if c.R.URL.RawQuery != "" {
+		if err := readParams(c, into, members); err != nil {
+			return err
+		}
+	}
+	if c.R.ContentLength == 0 {
+		return nil
+	}
+	if whole, ok := c.R.Body.(wholeBody); ok && isJSON(c.R.Header["Content-Type"]) && readPlain(whole.Bytes(), into, members) {
+		c.bodyRead = true
+		return nil
+	}
+	b, _ := bodies.Get().(*bodyReader)
+	defer b.free()
+	if err := slurp(c, &b.buf); err != nil {
+		return err
+	}
+	if b.buf.Len() == 0 {
+		return nil
+	}
+	if !isJSON(c.R.Header["Content-Type"]) {
+		return service.Refuse(CodeUnsupportedMedia, "Send the body as JSON, with the header Content-Type: application/json.")
+	}
+	b.dec.Reset(&b.buf)
+	return DecodeObject(&b.dec, into, members)
+}
+
+// Body returns the body, of whatever type it is.
+func (c *Call) Body() ([]byte, error) {
+	if c.R.ContentLength == 0 {
+		return nil, nil
+	}
+	var buf bytes.Buffer
+	err := slurp(c, &buf)
+	return buf.Bytes(), err
+}
+
+// wholeBody is the body of a plain request: all of it is there.
+type wholeBody interface{ Bytes() []byte }
+
+func slurp(c *Call, buf *bytes.Buffer) error {
+	if c.R.ContentLength > MaxBody {
+		return errBodyTooLarge
+	}
+	c.bodyRead = true
+	if whole, ok := c.R.Body.(wholeBody); ok {
+		_, _ = buf.Write(whole.Bytes())
+		return nil
+	}
+	_, err := buf.ReadFrom(http.MaxBytesReader(c.W, c.R.Body, MaxBody))
+	var tooLarge *http.MaxBytesError
+	switch {
+	case errors.As(err, &tooLarge):
+		return errBodyTooLarge
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return service.Refuse(CodeBodyTimeout, "The body did not arrive in time.")
+	case err != nil && c.R.Context().Err() != nil:
+		return service.ErrGone
+	case err != nil:
+		return &service.Refusal{Code: service.CodeInvalidRequest, Detail: "The body could not be read.", Cause: err}
+	}
+	return nil
+}
+
+var errBodyTooLarge = service.Refuse(CodeBodyTooLarge, "The body may have at most "+strconv.Itoa(MaxBody)+" bytes.")
+
+func isJSON(contentType []string) bool {
+	if len(contentType) != 1 {
+		return false
+	}
+	if contentType[0] == "application/json" {
+		return true
+	}
+	t, params, err := mime.ParseMediaType(contentType[0])
+	charset, has := params["charset"]
+	return err == nil && t == "application/json" && (!has || strings.EqualFold(charset, "utf-8"))
+}
+
+// DecodeObject reads exactly one JSON object.
+func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Member[T]) error {
+	if dec.PeekKind() != '{' {
+		return service.Refuse(CodeInvalidBody, "The body must be a JSON object.")
+	}
+	if _, err := dec.ReadToken(); err != nil {
+		return syntaxError(err)
+	}
+	for dec.PeekKind() == '"' {
+		name, err := dec.ReadValue()
+		if err != nil {
+			return syntaxError(err)
+		}
+		m := findMember(name, members)
+		if m == nil {
+			return unknownMember(Unquote(name), members)
+		}
+		v, err := dec.ReadValue()
+		if err != nil {
+			return syntaxError(err)
+		}
+		if err := m.take(v, into); err != nil {
+			return err
+		}
+	}
+	if _, err := dec.ReadToken(); err != nil {
+		return syntaxError(err)
+	}
+	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
+		return service.Refuse(CodeInvalidBody, "There is something after the JSON object.")
+	}
+	return nil
+}
+
+// findMember returns the member with the given name, which is still in its quotes.
+func findMember[T any](quoted jsontext.Value, members []Member[T]) *Member[T] {
+	name := quoted[1 : len(quoted)-1]
+	if bytes.IndexByte(name, '\\') >= 0 {
+		name = []byte(Unquote(quoted))
+	}
+	if i := indexOf(name, members); i >= 0 {
+		return &members[i]
+	}
+	return nil
+}
+
+func indexOf[T any](name []byte, members []Member[T]) int {
+	return slices.IndexFunc(members, func(m Member[T]) bool { return m.Name == string(name) })
+}
+
+func (m *Member[T]) take(v jsontext.Value, into *T) error {
+	if v.Kind() == 'n' {
+		return service.RefuseField(m.Name, "The member "+m.Name+" must not be null; leave it out instead.")
+	}
+	if err := m.Read(into, v); err != nil {
+		return service.RefuseField(m.Name, "The member "+m.Name+" "+err.Error()+".")
+	}
+	return nil
+}
+
+// unquote returns the string that the JSON string v, which the decoder has found to be valid, spells.
+func Unquote(v jsontext.Value) string {
+	if bytes.IndexByte(v, '\\') < 0 {
+		return string(v[1 : len(v)-1])
+	}
+	s, _ := jsontext.AppendUnquote(nil, v)
+	return string(s)
+}
+
+func unknownMember[T any](name string, members []Member[T]) error {
+	for i := range members {
+		if strings.EqualFold(members[i].Name, name) {
+			return service.RefuseField(Short(name), "There is no member "+QuoteShort(name)+"; it is written "+members[i].Name+".")
+		}
+	}
+	return service.RefuseField(Short(name), "There is no member "+QuoteShort(name)+" here.")
+}
+
+// Longer names than this are cut before they are told back, so that a key in the wrong place is not.
+const maxEcho = 24
+
+func Short(s string) string {
+	if len(s) > maxEcho {
+		s = strings.ToValidUTF8(s[:maxEcho], "") + "…"
+	}
+	return s
+}
+
+func QuoteShort(s string) string { return strconv.Quote(Short(s)) }
+
+func syntaxError(err error) error {
+	var syn *jsontext.SyntacticError
+	if errors.As(err, &syn) && errors.Is(err, jsontext.ErrDuplicateName) {
+		name := syn.JSONPointer.LastToken()
+		return service.RefuseField(Short(name), "The member "+QuoteShort(name)+" is there twice.")
+	}
+	if errors.As(err, &syn) {
+		return service.Refuse(CodeInvalidBody, "The body is not valid JSON; the mistake is at or before byte "+strconv.FormatInt(syn.ByteOffset, 10)+".")
+	}
+	return service.Refuse(CodeInvalidBody, "The body is not valid JSON; it ends too early.")
+}

@@ -1,0 +1,146 @@
+package httpserver
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"syscall"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// A call is the desk's Client for HTTP. net/http reads ahead only up to the first byte: after a late line end or a pipelined request it
+// sees no end of the connection. So, as long as a request waits, package conn watches for it.
+
+type connKey struct{}
+
+// withConn lets the requests of a connection find it.
+func withConn(ctx context.Context, nc net.Conn) context.Context {
+	if raw := netutil.Raw(nc); raw != nil {
+		return context.WithValue(ctx, connKey{}, raw)
+	}
+	return ctx
+}
+
+// http1Conn returns the connection of an HTTP/1 request; nil for HTTP/2, which tells the ends of its requests apart, and for connections
+// that the system does not know.
+func http1Conn(r *http.Request) syscall.RawConn {
+	if r.ProtoMajor != 1 {
+		return nil
+	}
+	raw, _ := r.Context().Value(connKey{}).(syscall.RawConn)
+	return raw
+}
+
+// Caller is who asks, as far as authenticate has found out.
+func (c *Call) Caller() service.Caller { return c.caller }
+
+// Context is the context of what does not wait: it goes on when the connection ends, since that may be the end of its sending half
+// only, as `nc -N` does it.
+func (c *Call) Context() context.Context {
+	ctx := c.R.Context()
+	if ctx.Done() == nil {
+		return ctx // as for all plain requests
+	}
+	return context.WithoutCancel(ctx)
+}
+
+// Wait begins a wait, which the client ends by hanging up.
+func (c *Call) Wait() (ctx context.Context, end func()) {
+	// The WriteTimeout counts from the request, and HTTP/2 would reset the stream at it. The ReadTimeout is no danger: it ends
+	// with the body.
+	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Time{})
+	ctx = c.R.Context()
+	from := http1Conn(c.R)
+	if from == nil {
+		return ctx, c.Deadline
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	watch := netutil.Watch(from, cancel)
+	return ctx, func() {
+		netutil.Forget(from, watch)
+		cancel()
+		c.Deadline()
+	}
+}
+
+// Deadline gives the answer, or its next piece, its time.
+func (c *Call) Deadline() {
+	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Now().Add(DeliverTimeout))
+}
+
+// HasLeft tells whether the client of an HTTP/1 request has hung up by now, or ended its sending half.
+func (c *Call) HasLeft() bool {
+	from := http1Conn(c.R)
+	return c.R.Context().Err() != nil || from != nil && netutil.SeesHangups && netutil.HungUp(from)
+}
+
+// Arrived tells whether the answer may have got to the client.
+func (c *Call) Arrived(left bool) bool {
+	if !left && c.R.Context().Err() == nil {
+		return true
+	}
+	from := http1Conn(c.R)
+	return from != nil && !netutil.TurnedAway(from)
+}
+
+// Deliver answers 200 to a grant by d, and hands the answer to the kernel. If that fails, the desk takes the grant back.
+func (c *Call) Deliver(d *service.Service, a service.Queued, p service.Policy, contentType []string) {
+	d.Deliver(c, a, p, func() error { return c.send(http.StatusOK, contentType, c.Buf) })
+}
+
+// DeliverPlace is Deliver for an answer about a place in a queue.
+func (c *Call) DeliverPlace(d *service.Service, a service.Queued, p service.Policy, status int) {
+	d.DeliverPlace(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
+}
+
+// send writes an answer and hands it to the kernel.
+func (c *Call) send(status int, contentType []string, body []byte) error {
+	if err := c.Answer(status, contentType, body); err != nil {
+		return err
+	}
+	return Flush(c.W)
+}
+
+// Flush hands what was written to the kernel.
+func Flush(w http.ResponseWriter) error {
+	if f, ok := w.(interface{ FlushError() error }); ok {
+		return f.FlushError()
+	}
+	if err := http.NewResponseController(w).Flush(); !errors.Is(err, http.ErrNotSupported) {
+		return err
+	}
+	return nil
+}
+
+// parker is an answer that can be made later, by another goroutine.
+type parker interface {
+	// Park ends the handling of the request. begin has its argument called, once and in a goroutine of its own, when answer is to be called.
+	Park(begin func(func()), answer func())
+}
+
+// Parks tells whether this request can be answered by Later.
+func (c *Call) Parks() bool { return c.parks }
+
+// Later goes on with a request that waits, as soon as its end has come: rest gets what Acquire would have returned, and does what the handler would
+// have done. The handler returns the error of Later at once.
+func (c *Call) Later(wait *service.Parked, rest func() error) error {
+	c.rest = rest
+	return wait
+}
+
+// postpone leaves the call to its wait.
+func (h *Handler) postpone(c *Call, door *Frontend, start time.Time, wait *service.Parked) {
+	c.Buf = nil
+	c.W.(parker).Park(wait.Wake, func() {
+		defer h.recoverPanic(c, door, start)
+		if err := c.rest(); err != nil {
+			h.writeError(c, door, err)
+		}
+		h.done(c, start)
+		c.free()
+	})
+}

@@ -1,0 +1,39 @@
+package httpserver
+
+import (
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+
+	"github.com/doubledutch-lock/doubledutch/api"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// TestDocumentedCodes: the OpenAPI document and the table have the same codes.
+func TestDocumentedCodes(t *testing.T) {
+	doc, err := openapi3.NewLoader().LoadFromData(api.JSON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	documented := map[service.Code]bool{}
+	for _, v := range doc.Components.Schemas["Code"].Value.Enum {
+		s, _ := v.(string)
+		documented[service.Code(s)] = true
+		if _, ok := codeTable[service.Code(s)]; !ok {
+			t.Errorf("the document has the code %s, the server has not", s)
+		}
+	}
+	for code, info := range codeTable {
+		if !documented[code] {
+			t.Errorf("the code %s is not in the document", code)
+		}
+		if info.status < 400 || info.title == "" {
+			t.Errorf("the code %s is not whole: %+v", code, info)
+		}
+	}
+	for outcome, code := range service.Codes() {
+		if _, ok := codeTable[code]; !ok {
+			t.Errorf("outcome %d has the code %s, which is not in the table", outcome, code)
+		}
+	}
+}

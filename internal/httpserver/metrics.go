@@ -1,0 +1,39 @@
+package httpserver
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Metrics count the answers.
+type Metrics struct {
+	Requests *prometheus.CounterVec   // by route and class of status
+	Seconds  *prometheus.HistogramVec // by route
+}
+
+// routeStats are the counters of one route, found once.
+type routeStats struct {
+	// By the first digit of the status; [0] is for requests that were never answered.
+	classes [6]prometheus.Counter
+	seconds prometheus.Observer
+}
+
+var classNames = [6]string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"}
+
+func (m *Metrics) route(name string) *routeStats {
+	st := &routeStats{seconds: m.Seconds.WithLabelValues(name)}
+	for i, class := range classNames {
+		st.classes[i] = m.Requests.WithLabelValues(name, class)
+	}
+	return st
+}
+
+func (st *routeStats) observe(status int, took time.Duration) {
+	class := status / 100
+	if class < 0 || class >= len(st.classes) {
+		class = 0
+	}
+	st.classes[class].Inc()
+	st.seconds.Observe(took.Seconds())
+}

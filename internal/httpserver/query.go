@@ -1,0 +1,157 @@
+package httpserver
+
+import (
+	"errors"
+	"net/url"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Query returns the parameters after the question mark; nil if there are none.
+func (c *Call) Query() (url.Values, error) {
+	if c.R.URL.RawQuery == "" {
+		return nil, nil
+	}
+	q, err := url.ParseQuery(c.R.URL.RawQuery)
+	if err != nil {
+		return nil, service.Refuse(service.CodeInvalidRequest, "The part of the address after the question mark cannot be read.")
+	}
+	return q, nil
+}
+
+// Word returns the values of the first of the words that the query has. People know one interface and use another, so that each takes the
+// words of the others for the same thing, after its own.
+func Word(q url.Values, words ...string) []string {
+	for _, w := range words {
+		if v := q[w]; len(v) > 0 {
+			return v
+		}
+	}
+	return nil
+}
+
+// Param returns the only value of a parameter that must be there. Its name is the first of the words.
+func Param(q url.Values, words ...string) (string, error) {
+	switch v := Word(q, words...); len(v) {
+	case 0:
+		return "", service.RefuseField(words[0], "The parameter "+words[0]+" is missing.")
+	case 1:
+		return v[0], nil
+	}
+	return "", errTwice(words[0])
+}
+
+func errTwice(name string) error {
+	return service.RefuseField(name, "The parameter "+name+" is there more than once.")
+}
+
+// readParams reads members from the query. Parameters that are no members are ignored.
+func readParams[T any](c *Call, into *T, members []Member[T]) error {
+	q, err := c.Query()
+	if err != nil {
+		return err
+	}
+	for i := range members {
+		m := &members[i]
+		if values := q[m.Name]; len(values) > 0 {
+			if err := m.readParam(into, values); err != nil {
+				return service.RefuseField(m.Name, "The parameter "+m.Name+" "+err.Error()+".")
+			}
+		}
+	}
+	return nil
+}
+
+// readParam takes a value for the text that it is or, if the member is none, for the JSON that it is. Several values are a list of texts.
+func (m *Member[T]) readParam(into *T, values []string) error {
+	texts := make([]jsontext.Value, len(values))
+	for i, v := range values {
+		text, err := jsontext.AppendQuote(nil, v)
+		if err != nil {
+			return errNotUTF8
+		}
+		texts[i] = text
+	}
+	if len(values) > 1 {
+		if m.Read(into, listOf(texts)) != nil {
+			return errSeveral
+		}
+		return nil
+	}
+	err := m.Read(into, texts[0])
+	if err == nil {
+		return nil
+	}
+	if v := jsontext.Value(values[0]); v.IsValid() && v.Kind() != '"' && v.Kind() != 'n' {
+		return m.Read(into, v)
+	}
+	if m.Read(into, listOf(texts)) == nil {
+		return nil
+	}
+	return err
+}
+
+var (
+	errNotUTF8 = errors.New("is not UTF-8")
+	errSeveral = errors.New("is there more than once")
+)
+
+func listOf(values []jsontext.Value) jsontext.Value {
+	list := jsontext.Value("[")
+	for i, v := range values {
+		if i > 0 {
+			list = append(list, ',')
+		}
+		list = append(list, v...)
+	}
+	return append(list, ']')
+}
+
+// Times returns how long a lock is to last, which is up to d if nothing is said, and how long to wait for it, by default not at all. lifetime is
+// what the path says of the first; nil: the query says it.
+func (c *Call) Times(d *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
+	q, err := c.Query()
+	if err != nil {
+		return 0, 0, err
+	}
+	hint := " In a name, a slash is %2F."
+	if lifetime == nil {
+		lifetime, hint = Word(q, "lifetime", "ttl"), ""
+	}
+	switch len(lifetime) {
+	case 0:
+		ttl, err = d.DefaultTTL(c)
+	case 1:
+		ttl, err = readLifetime(lifetime[0], hint)
+	default:
+		err = errTwice("lifetime")
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	wait, err = readTimeout(Word(q, "timeout", "wait"))
+	return ttl, wait, err
+}
+
+func readLifetime(text, hint string) (time.Duration, error) {
+	d, ok := service.ParseSeconds(text)
+	if !ok || d == 0 {
+		return 0, service.RefuseField("lifetime", "The lifetime must be a number of seconds greater than 0, such as 30 or 0.5."+hint)
+	}
+	return service.AtLeastMinTTL(d), nil
+}
+
+func readTimeout(values []string) (time.Duration, error) {
+	if values == nil {
+		return 0, nil
+	}
+	if len(values) == 1 {
+		if d, ok := service.ParseWait(values[0]); ok {
+			return d, nil
+		}
+	}
+	return 0, service.RefuseField("timeout", "The timeout must be one number of seconds, such as 10 or 0.5; a negative one waits as long as the connection lasts.")
+}

@@ -1,0 +1,429 @@
+package loadgen_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+)
+
+// house is a real server in this process.
+type house struct {
+	t   *testing.T
+	url string
+}
+
+func open(t *testing.T) *house {
+	t.Helper()
+	log := slog.New(slog.NewTextHandler(io.Discard, nil))
+	n, err := node.Open(t.Context(), node.Config{Logger: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := server.New(server.Config{Backend: n, Listen: "127.0.0.1:0", Version: "test", Logger: log, APIKey: "open"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Listen(); err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	go func() { served <- s.Serve() }()
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		defer cancel()
+		if err := errors.Join(s.Shutdown(ctx), <-served, n.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	return &house{t, "http://" + s.Addr().String()}
+}
+
+// get fetches a page as JSON.
+func (h *house) get(method, path string, into any) {
+	h.t.Helper()
+	req, err := http.NewRequestWithContext(h.t.Context(), method, h.url+path, nil)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer open")
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if err := json.NewDecoder(res.Body).Decode(into); err != nil || res.StatusCode != http.StatusOK {
+		h.t.Fatalf("%s %s: %d, %v", method, path, res.StatusCode, err)
+	}
+}
+
+// grants is how many grants there ever were, which the next token tells.
+func (h *house) grants() int64 {
+	h.t.Helper()
+	var grant struct{ Token int64 }
+	h.get(http.MethodPost, fmt.Sprintf("/v1/locks/probe-%d", time.Now().UnixNano()), &grant)
+	return grant.Token - 1
+}
+
+// empty complains about every lock but the probes.
+func (h *house) empty() {
+	h.t.Helper()
+	var list struct{ Locks []struct{ Name string } }
+	h.get(http.MethodGet, "/v1/locks?prefix=t%20e-", &list)
+	if len(list.Locks) > 0 {
+		h.t.Errorf("locks are left: %v", list.Locks)
+	}
+}
+
+func plan(t *testing.T, workload string, urls ...string) loadgen.Plan {
+	t.Helper()
+	p := loadgen.Plan{
+		Workload: workload, Interface: loadgen.V1, APIKey: "open", Connections: 4, Duration: 200 * time.Millisecond,
+		Timeout: 30 * time.Second, TTL: time.Minute, Prefix: "t e", Names: 100, Locks: 50,
+	}
+	for _, url := range urls {
+		e, err := loadgen.NewEndpoint(url, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Endpoints = append(p.Endpoints, e)
+	}
+	return p
+}
+
+func run(t *testing.T, p loadgen.Plan, o loadgen.Options) *loadgen.Report {
+	t.Helper()
+	r, err := loadgen.Run(t.Context(), p, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// busy runs a plan until something was done in the time that is measured, on however slow a machine, and calls again before it
+// tries with more time.
+func busy(t *testing.T, p loadgen.Plan, o loadgen.Options, again func()) *loadgen.Report {
+	t.Helper()
+	return runUntil(t, p, o, func(r *loadgen.Report) bool {
+		consistent(t, r)
+		return r.Phases[0].Operations > 0
+	}, again)
+}
+
+// runUntil is busy for something else than operations.
+func runUntil(t *testing.T, p loadgen.Plan, o loadgen.Options, happened func(*loadgen.Report) bool, again func()) *loadgen.Report {
+	t.Helper()
+	for {
+		r := run(t, p, o)
+		if happened(r) {
+			return r
+		}
+		if p.Duration *= 2; p.Duration > time.Minute {
+			t.Fatalf("it never happens: %+v", r)
+		}
+		again()
+	}
+}
+
+// consistent checks what holds for every phase: each operation is in the histogram once.
+func consistent(t *testing.T, r *loadgen.Report) {
+	t.Helper()
+	for _, p := range r.Phases {
+		for _, l := range p.Latency {
+			if l.Count != p.Operations {
+				t.Errorf("%s: %d operations, and %d times of %s", p.Name, p.Operations, l.Count, l.Of)
+			}
+			if l.P50 > l.P90 || l.P90 > l.P99 || l.P99 > l.P999 || l.P999 > l.Max || l.Count > 0 && l.P50 <= 0 {
+				t.Errorf("%s: times of %s: %+v", p.Name, l.Of, l)
+			}
+		}
+		if p.Seconds <= 0 || p.PerSecond != float64(p.Operations)/p.Seconds || len(p.Errors) > 0 {
+			t.Errorf("%+v", p)
+		}
+		if n := int64(r.Connections); p.LeastServed*n > p.Operations || p.MostServed > 0 && p.MostServed*n < p.Operations {
+			t.Errorf("%s: %d operations, %d and %d at most and least", p.Name, p.Operations, p.MostServed, p.LeastServed)
+		}
+	}
+	if r.Interrupted || r.Left != 0 {
+		t.Errorf("interrupted: %v, left: %d", r.Interrupted, r.Left)
+	}
+}
+
+func phases(r *loadgen.Report) string {
+	var names []string
+	for _, p := range r.Phases {
+		names = append(names, p.Name)
+	}
+	return strings.Join(names, " ")
+}
+
+// The server has granted what the report says, and nothing is left.
+func TestPairsAndHandoff(t *testing.T) {
+	t.Parallel()
+	for _, workload := range []string{loadgen.Pairs, loadgen.Handoff} {
+		for _, face := range []string{loadgen.V1, loadgen.Seed} {
+			t.Run(workload+" "+face, func(t *testing.T) {
+				t.Parallel()
+				h := open(t)
+				p := plan(t, workload, h.url, h.url+"/")
+				p.Interface, p.WarmUp = face, 50*time.Millisecond
+				before := h.grants()
+				r := busy(t, p, loadgen.Options{PIDs: []int{os.Getpid()}}, func() { before = h.grants() })
+				if phases(r) != workload {
+					t.Fatalf("phases %q", phases(r))
+				}
+				got := r.Phases[0]
+				if granted := h.grants() - before - 1; got.Operations+got.Outside != granted {
+					t.Errorf("%d operations and %d outside, but %d grants", got.Operations, got.Outside, granted)
+				}
+				if got.ServerMemory == nil || *got.ServerMemory == 0 || got.ServerCPU == nil {
+					t.Errorf("nothing is known of the server's process: %+v", got)
+				}
+				h.empty()
+			})
+		}
+	}
+}
+
+func TestHold(t *testing.T) {
+	t.Parallel()
+	h := open(t)
+	p := plan(t, loadgen.Hold, h.url)
+	p.Rate, p.Owner, p.Metadata, p.Duration = 500, 256, 4096, time.Second
+	r := run(t, p, loadgen.Options{})
+	consistent(t, r)
+	if phases(r) != "take renew release" || r.Phases[0].Operations != 50 || r.Phases[1].Operations == 0 || r.Phases[2].Operations != 50 {
+		t.Errorf("%+v", r.Phases)
+	}
+	if got := h.grants(); got != 50 {
+		t.Errorf("%d grants", got)
+	}
+	h.empty()
+}
+
+func TestWait(t *testing.T) {
+	t.Parallel()
+	h := open(t)
+	p := plan(t, loadgen.Wait, h.url)
+	p.Connections = 70 // more than connect at a time
+	r := run(t, p, loadgen.Options{})
+	consistent(t, r)
+	if phases(r) != "park stay drain" || r.Phases[0].Operations != 70 || r.Phases[2].Operations != 70 {
+		t.Errorf("%+v", r.Phases)
+	}
+	if got := h.grants(); got != 71 {
+		t.Errorf("%d grants", got)
+	}
+	h.empty()
+}
+
+// Whenever a run is interrupted, it says so, and gives back what it has.
+func TestInterrupted(t *testing.T) {
+	t.Parallel()
+	for _, workload := range []string{loadgen.Pairs, loadgen.Handoff, loadgen.Hold, loadgen.Wait} {
+		t.Run(workload, func(t *testing.T) {
+			t.Parallel()
+			h := open(t)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			p := plan(t, workload, h.url)
+			p.Duration = time.Hour
+			r, err := loadgen.Run(ctx, p, loadgen.Options{Watch: func(loadgen.Moment) { cancel() }})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !r.Interrupted || len(r.Phases) == 0 || r.Left != 0 {
+				t.Errorf("%+v", r)
+			}
+			h.empty()
+		})
+	}
+}
+
+// A broken server is counted, not believed.
+func TestFailuresAreCounted(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, code string
+		handle     http.HandlerFunc
+	}{
+		{"problem", "too_many_locks", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusTooManyRequests)
+			_, _ = io.WriteString(w, `{"code":"too_many_locks","x":1}`)
+		}},
+		{"no problem", "http_502", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }},
+		{"hangs up", "connection_lost", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			s := httptest.NewServer(tt.handle)
+			defer s.Close()
+			for _, workload := range []string{loadgen.Pairs, loadgen.Handoff, loadgen.Hold, loadgen.Wait} {
+				p := plan(t, workload, s.URL)
+				p.Duration = time.Second // on a slow machine, too, somebody fails in that
+				r := run(t, p, loadgen.Options{})
+				var failures int64
+				for _, p := range r.Phases {
+					if p.Operations != 0 || len(p.Errors) > 1 || len(p.Errors) == 1 && p.Errors[tt.code] == 0 {
+						t.Errorf("%s: %+v", workload, p)
+					}
+					failures += p.Errors[tt.code]
+				}
+				if failures == 0 {
+					t.Errorf("%s: nothing was counted: %+v", workload, r)
+				}
+			}
+		})
+	}
+}
+
+// A silent server is waited for until the time-out, and then cut off.
+func TestSilence(t *testing.T) {
+	t.Parallel()
+	release := make(chan struct{})
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
+	defer s.Close()
+	defer close(release)
+	p := plan(t, loadgen.Pairs, s.URL)
+	p.Timeout = 200 * time.Millisecond
+	r := run(t, p, loadgen.Options{})
+	if r.Phases[0].Operations != 0 || r.Left == 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
+// The connections of an endpoint that fails move on to the next one.
+func TestNextEndpoint(t *testing.T) {
+	t.Parallel()
+	h := open(t)
+	var refused atomic.Int64
+	bad := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		refused.Add(1)
+		panic(http.ErrAbortHandler)
+	}))
+	defer bad.Close()
+	r := run(t, plan(t, loadgen.Hold, bad.URL, h.url), loadgen.Options{})
+	if refused.Load() == 0 || r.Phases[2].Operations < 40 || r.Left != 0 {
+		t.Errorf("%+v", r)
+	}
+	h.empty()
+}
+
+// A lock that the server has lost is an error, and is not renewed again.
+func TestLostHold(t *testing.T) {
+	t.Parallel()
+	h := open(t)
+	p := plan(t, loadgen.Hold, h.url)
+	p.Rate, p.Locks, p.Duration = 100, 4, time.Hour
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	broken := false
+	r, err := loadgen.Run(ctx, p, loadgen.Options{Watch: func(m loadgen.Moment) {
+		if m.Phase == "renew" && !broken {
+			broken = true
+			h.breakOne()
+		} else if m.Errors > 0 {
+			cancel()
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Phases[1].Errors["broken"]+r.Phases[1].Errors["not_held"] != 1 {
+		t.Errorf("%+v", r.Phases[1])
+	}
+	h.empty()
+}
+
+// breakOne ends a hold of the run by order.
+func (h *house) breakOne() {
+	var list struct{ Locks []struct{ Name string } }
+	h.get(http.MethodGet, "/v1/locks?prefix=t%20e-", &list)
+	if len(list.Locks) == 0 {
+		h.t.Error("nothing is held")
+		return
+	}
+	path := "/v1/locks/" + strings.ReplaceAll(list.Locks[0].Name, " ", "%20") + "/holders?reason=test"
+	var answer any
+	h.get(http.MethodDelete, path, &answer)
+}
+
+func TestNonsense(t *testing.T) {
+	for name, change := range map[string]func(*loadgen.Plan){
+		"no workload":         func(p *loadgen.Plan) { p.Workload = "dance" },
+		"no interface":        func(p *loadgen.Plan) { p.Interface = "v0" },
+		"seed cannot wait":    func(p *loadgen.Plan) { p.Interface, p.Workload = loadgen.Seed, loadgen.Wait },
+		"seed has no owner":   func(p *loadgen.Plan) { p.Interface, p.Owner = loadgen.Seed, 1 },
+		"no server":           func(p *loadgen.Plan) { p.Endpoints = nil },
+		"no connections":      func(p *loadgen.Plan) { p.Connections = 0 },
+		"no time":             func(p *loadgen.Plan) { p.Duration = 0 },
+		"short ttl":           func(p *loadgen.Plan) { p.TTL = time.Millisecond },
+		"big owner":           func(p *loadgen.Plan) { p.Owner = 257 },
+		"big metadata":        func(p *loadgen.Plan) { p.Metadata = -1 },
+		"too few names":       func(p *loadgen.Plan) { p.Names = 3 },
+		"too few locks":       func(p *loadgen.Plan) { p.Workload, p.Locks = loadgen.Hold, 3 },
+		"slow renewals":       func(p *loadgen.Plan) { p.Workload, p.Rate = loadgen.Hold, 1 },
+		"negative rate":       func(p *loadgen.Plan) { p.Rate = -1 },
+		"hand-offs at a rate": func(p *loadgen.Plan) { p.Workload, p.Rate = loadgen.Handoff, 1 },
+		"long prefix":         func(p *loadgen.Plan) { p.Prefix = strings.Repeat("x", 300) },
+	} {
+		p := plan(t, loadgen.Pairs, "http://127.0.0.1:1")
+		change(&p)
+		if _, err := loadgen.Run(t.Context(), p, loadgen.Options{}); err == nil {
+			t.Errorf("%s: it ran", name)
+		}
+	}
+	if _, err := loadgen.Run(t.Context(), plan(t, loadgen.Pairs, "http://127.0.0.1:1"), loadgen.Options{PIDs: []int{1 << 30}}); err == nil {
+		t.Error("it saw a process that is not there")
+	}
+	for _, url := range []string{"ftp://x", "http://a b"} {
+		if _, err := loadgen.NewEndpoint(url, nil); err == nil {
+			t.Errorf("%q is an endpoint", url)
+		}
+	}
+}
+
+// Through TLS, with a certificate that is trusted by name, and not without.
+func TestTLS(t *testing.T) {
+	t.Parallel()
+	h := open(t)
+	real, err := url.Parse(h.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httptest.NewTLSServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(real) }})
+	defer proxy.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(proxy.Certificate())
+	p := plan(t, loadgen.Pairs)
+	e, err := loadgen.NewEndpoint(proxy.URL+"/", &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Endpoints = append(p.Endpoints, e)
+	busy(t, p, loadgen.Options{}, func() {})
+	h.empty()
+
+	stranger := plan(t, loadgen.Pairs, proxy.URL)
+	lost := func(r *loadgen.Report) bool { return r.Phases[0].Errors["connection_lost"] > 0 }
+	if r := runUntil(t, stranger, loadgen.Options{}, lost, func() {}); r.Phases[0].Operations != 0 {
+		t.Errorf("%+v", r.Phases[0])
+	}
+}

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package plainhttp
-
-// firstRead waits for the next bytes of the connection.
-func (c *conn) firstRead() error { return c.plainRead() }

@@ -1,0 +1,137 @@
+package service
+
+import (
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// admit refuses a command whose caller lacks the right on one of the names that needs returns; without names, on any. Before the owner in the
+// command, unless that is nil, it writes as whom the server knows the caller.
+func (d *Service) admit(who Caller, owner *string, needs func() (acl.Right, []string)) error {
+	set, err := d.rightsOf(who)
+	if err != nil {
+		return err
+	}
+	if owner != nil { // it takes something; giving back and renewing always work
+		if err := d.Pace(who); err != nil {
+			return err
+		}
+		told, err := d.verified(who, *owner)
+		if err != nil {
+			return err
+		}
+		if told != *owner { // the log may still have a command that is given again
+			*owner = told
+		}
+	}
+	return permits(set, needs)
+}
+
+// permits refuses what a caller with these rights may not do.
+func permits(set acl.Set, needs func() (acl.Right, []string)) error {
+	if len(set) == 1 && set[0].Right == acl.Admin { // nearly always
+		return nil
+	}
+	right, names := needs()
+	if len(names) == 0 && !set.Somewhere(right) {
+		return lacks(right, "")
+	}
+	for _, name := range names {
+		if !set.Allows(right, name) {
+			return lacks(right, name)
+		}
+	}
+	return nil
+}
+
+// needed returns which right a command needs, and on which names; none: on any. Whoever has a key or the id of a session has proved by
+// it that a hold is its own. What is not listed is for administrators.
+func needed(c *command.Command) (acl.Right, []string) {
+	one := func(name string) []string {
+		if name == "" {
+			return nil
+		}
+		return []string{name}
+	}
+	switch op := c.GetOp().(type) {
+	case *command.Command_Acquire:
+		return neededToTake(op.Acquire)
+	case *command.Command_Release:
+		return acl.Lock, one(op.Release.GetName())
+	case *command.Command_Renew:
+		return acl.Lock, one(op.Renew.GetName())
+	case *command.Command_OpenSession, *command.Command_RenewSession, *command.Command_EndSession:
+		return acl.Look, nil
+	case *command.Command_Calendar:
+		if !op.Calendar.GetForce() {
+			return acl.Look, nil
+		}
+	case *command.Command_ClaimTask:
+		return neededToTake(op.ClaimTask)
+	case *command.Command_FinishTask:
+		return acl.Task, one(op.FinishTask.GetName())
+	case *command.Command_RenewTask:
+		return acl.Task, one(op.RenewTask.GetName())
+	case *command.Command_ForgetTask:
+		return acl.Task, one(op.ForgetTask.GetName())
+	case *command.Command_SettleTask:
+		return acl.Task, one(op.SettleTask.GetName())
+	case *command.Command_Ask:
+		return acl.Break, one(op.Ask.GetName())
+	case *command.Command_Break:
+		return acl.Break, one(op.Break.GetName())
+	case *command.Command_HandOver:
+		return acl.Break, one(op.HandOver.GetName())
+	case *command.Command_PutLimit:
+		return acl.Break, one(op.PutLimit.GetName())
+	case *command.Command_RemoveLimit:
+		return acl.Break, one(op.RemoveLimit.GetName())
+	}
+	return acl.Admin, nil
+}
+
+// neededToTake is needed for a command that may wait in a queue.
+func neededToTake(a Queued) (acl.Right, []string) {
+	if t, ok := a.(*command.ClaimTask); ok {
+		return acl.Task, []string{t.GetName()}
+	}
+	l := a.(*command.Acquire)
+	if len(l.GetSet()) == 0 {
+		return acl.Lock, []string{l.GetName()}
+	}
+	names := make([]string, len(l.GetSet()))
+	for i, m := range l.GetSet() {
+		names[i] = m.GetName()
+	}
+	return acl.Lock, names
+}
+
+// ownerIn returns where a command names its caller, or nil.
+func ownerIn(c *command.Command) *string {
+	switch op := c.GetOp().(type) {
+	case *command.Command_Acquire:
+		return &op.Acquire.Owner
+	case *command.Command_OpenSession:
+		return &op.OpenSession.Owner
+	case *command.Command_ClaimTask:
+		return &op.ClaimTask.Owner
+	case *command.Command_Ask:
+		return &op.Ask.Owner
+	case *command.Command_Break:
+		return &op.Break.Owner
+	}
+	return nil
+}
+
+// verified returns the owner with the identity of the caller before it. A client that sends an identity of its own making is refused.
+func (d *Service) verified(who Caller, owner string) (string, error) {
+	identity := d.IdentityOf(who)
+	if claimed, rest := locktable.SplitOwner(owner); claimed != "" || rest != owner {
+		if claimed == identity && claimed != "" { // asked for the second time with the same command
+			return owner, nil
+		}
+		return "", Refuse(CodeInvalidRequest, "The owner contains a control character.")
+	}
+	return locktable.Verified(identity, owner), nil
+}

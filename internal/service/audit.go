@@ -1,0 +1,197 @@
+package service
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// AuditEvent is something that its caller may have to answer for: it ends the hold of somebody else, or changes who may do what, or the cluster.
+// It has no secret in it.
+type AuditEvent struct {
+	Action string // a word or two, such as break or add_member
+	Name   string // of the lock, token or member
+	Detail string // what else belongs to the action
+	// Owner is what the client calls itself, and Reason why it gives the order.
+	Owner, Reason string
+	// Holds is how many holds have ended. It is set while the order is carried out.
+	Holds int
+}
+
+// The actions that Do carries out.
+const (
+	ActionBreak       = "break"
+	ActionHandOver    = "hand_over"
+	ActionRenew       = "renew" // somebody else's hold
+	ActionPutToken    = "put_token"
+	ActionRemoveToken = "remove_token"
+	ActionPutLimit    = "put_limit"
+	ActionRemoveLimit = "remove_limit"
+	ActionKill        = "kill" // a connection, with all that it holds
+)
+
+// The actions that doors carry out themselves, with CarryOut.
+const (
+	ActionChangeMember       = "change_member" // to add or to promote; a refused caller's body is not read
+	ActionAddMember          = "add_member"
+	ActionPromoteMember      = "promote_member"
+	ActionRemoveMember       = "remove_member"
+	ActionTransferLeadership = "transfer_leadership"
+	ActionSetCalendar        = "set_calendar"
+	ActionTakeBackup         = "take_backup"
+	ActionCreateToken        = "create_token"
+	ActionChangeToken        = "change_token"
+	ActionRotateToken        = "rotate_token"
+)
+
+// Audit writes down who gave which order.
+type Audit interface {
+	// Ready returns why nothing can be written at the moment, or nil.
+	Ready() error
+	// Write writes that c gave the order, and that it ended with err. It returns when the line is safe.
+	Write(c Client, o *AuditEvent, err error) error
+}
+
+// SetAudit has all orders written down by a. It is called before there are clients.
+func (d *Service) SetAudit(a Audit) { d.audit = a }
+
+// CarryOut has do carry out an order, and the audit tell of it before CarryOut returns. It is for orders that are no command: those go through
+// Do. do is called only if the caller has the right at that moment, whatever was found out before its request was read, and if the audit can
+// write. A caller with the right "" only has to be let in.
+func (d *Service) CarryOut(c Client, right acl.Right, o *AuditEvent, do func() error) error {
+	may := d.May(c.Caller())
+	if right != "" {
+		may = d.MayOrder(c, right, o)
+	}
+	if may != nil {
+		return may
+	}
+	return d.carryOut(c, o, do)
+}
+
+func (d *Service) carryOut(c Client, o *AuditEvent, do func() error) error {
+	if err := d.auditReady(); err != nil {
+		return err
+	}
+	err := do()
+	if failed := d.write(c, o, err); failed != nil {
+		return failed
+	}
+	return err
+}
+
+// MayOrder is Require for an order, on the name in it. An attempt without the right is written down.
+func (d *Service) MayOrder(c Client, right acl.Right, o *AuditEvent) error {
+	return d.refuse(c, o, d.Require(c.Caller(), right, o.Name))
+}
+
+// obey has a command applied that is the order o, and whose caller has the right.
+func (d *Service) obey(c Client, o *AuditEvent, cmd *command.Command) (out locktable.Outcome, err error) {
+	var no error // of the lock table, which the caller of Do gets as an outcome
+	err = d.carryOut(c, o, func() (err error) {
+		if out, err = d.propose(c, cmd); err != nil {
+			return err
+		}
+		if o.Holds = out.Released; out.Code != locktable.Released && out.Code != locktable.Renewed && out.Code != locktable.Done {
+			no = Refused(&out)
+		}
+		return no
+	})
+	if no != nil {
+		return out, nil
+	}
+	return out, err
+}
+
+// Succeed has a hold end in favour of a client that waits for its lock. If the hold is the caller's own, as the door has found out, o is nil, and it
+// takes the right to lock only; otherwise it is the order o to break the hold.
+func (d *Service) Succeed(c Client, h *command.HandOver, o *AuditEvent) (out locktable.Outcome, err error) {
+	if o == nil {
+		if err := d.Require(c.Caller(), acl.Lock, h.GetName()); err != nil {
+			return out, err
+		}
+		return d.propose(c, command.FromHandOver(h))
+	}
+	if err := d.MayOrder(c, acl.Break, o); err != nil {
+		return out, err
+	}
+	return d.obey(c, o, command.FromHandOver(h))
+}
+
+// Prolong is Do for the renewal of a hold that is not the caller's own, which is the order o.
+func (d *Service) Prolong(c Client, r *command.Renew, o *AuditEvent) (out locktable.Outcome, err error) {
+	if err := d.MayOrder(c, acl.Break, o); err != nil {
+		return out, err
+	}
+	return d.obey(c, o, command.FromRenew(r))
+}
+
+// refuse has the audit tell of an order whose caller lacks the right, and returns err. Strangers are not written down: anybody on the network
+// can be one.
+func (d *Service) refuse(c Client, o *AuditEvent, err error) error {
+	if r := (*Refusal)(nil); o != nil && errors.As(err, &r) && r.Code == CodeForbidden {
+		_ = d.write(c, o, err) // nothing was changed in any case
+	}
+	return err
+}
+
+func (d *Service) auditReady() error {
+	if d.audit == nil {
+		return nil
+	}
+	if err := d.audit.Ready(); err != nil {
+		return &Refusal{Code: CodeUnavailable, Detail: "The server cannot write its audit log at the moment; nothing was changed.", Cause: err}
+	}
+	return nil
+}
+
+// write returns what the client is told if an order that may have taken effect could not be written down.
+func (d *Service) write(c Client, o *AuditEvent, err error) error {
+	if d.audit == nil {
+		return nil
+	}
+	failed := d.audit.Write(c, o, err)
+	if failed == nil || err != nil && !Unsure(err) {
+		return nil
+	}
+	return &Refusal{Code: CodeUnknown, Detail: "The server cannot write its audit log; what was asked may have taken effect all the same.", Cause: failed}
+}
+
+// Unsure tells whether a request that came back with err may have taken effect.
+func Unsure(err error) bool {
+	switch {
+	case err == nil:
+		return false
+	case errors.Is(err, ErrGone):
+		return true
+	}
+	code := AsRefusal(err).Code
+	return code == CodeUnknown || code == CodeInternal
+}
+
+// orderIn returns the order that a command is, or nil.
+func orderIn(c *command.Command) *AuditEvent {
+	switch op := c.GetOp().(type) {
+	case *command.Command_Break:
+		b := op.Break
+		_, owner := locktable.SplitOwner(b.GetOwner())
+		return &AuditEvent{Action: ActionBreak, Name: b.GetName(), Detail: "tokens up to " + strconv.FormatUint(b.GetUpToToken(), 10), Owner: owner, Reason: b.GetReason()}
+	case *command.Command_HandOver:
+		return &AuditEvent{Action: ActionHandOver, Name: op.HandOver.GetName(), Detail: "to " + op.HandOver.GetTo()}
+	case *command.Command_PutAccessToken:
+		a := op.PutAccessToken.GetAccessToken()
+		return &AuditEvent{Action: ActionPutToken, Name: a.GetName(), Detail: strings.Join(a.GetRights(), ", ")}
+	case *command.Command_RemoveAccessToken:
+		return &AuditEvent{Action: ActionRemoveToken, Name: op.RemoveAccessToken.GetName()}
+	case *command.Command_PutLimit:
+		return &AuditEvent{Action: ActionPutLimit, Name: op.PutLimit.GetName(), Detail: "slots: " + strconv.FormatUint(uint64(op.PutLimit.GetSlots()), 10) + perTime(time.Duration(op.PutLimit.GetPer()))}
+	case *command.Command_RemoveLimit:
+		return &AuditEvent{Action: ActionRemoveLimit, Name: op.RemoveLimit.GetName()}
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package service
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// letIn is a Backend that only knows who is let in.
+type letIn struct {
+	Backend
+	access locktable.AccessTokens
+}
+
+func (l *letIn) AccessToken() *locktable.AccessTokens { return &l.access }
+
+// BenchmarkCheck is all that rights add to an acquire over HTTP: who it is, whether it may, and under which name it is written down. To take
+// and release a lock costs a server some 100 µs (docs/performance.md).
+func BenchmarkCheck(b *testing.B) {
+	l := &letIn{}
+	for i := range 1000 {
+		k := HashKey("secret " + strconv.Itoa(i))
+		l.access.All = append(l.access.All, &command.AccessToken{
+			Name: "team" + strconv.Itoa(i), Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: []string{"look:*", "task:web/*", "lock:web/*"},
+		})
+	}
+	d := New(l, nil)
+	b.ReportAllocs()
+	for b.Loop() {
+		who, err := d.Identify("secret 500")
+		if err != nil {
+			b.Fatal(err)
+		}
+		owner := "worker-7"
+		if err := d.Require(who, acl.Lock, "web/1"); err != nil {
+			b.Fatal(err)
+		}
+		if err := d.admit(who, &owner, func() (acl.Right, []string) { return acl.Lock, []string{"web/1"} }); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package service
+
+import (
+	"cmp"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// BrokenBy is who ended a hold by order, and why.
+type BrokenBy struct{ By, Reason string }
+
+// BrokenIn returns why the hold of the key was broken, or nil if it was not or that is forgotten.
+func BrokenIn(t *locktable.Table, key locktable.Key) *BrokenBy {
+	by, reason, ok := t.Broken(key)
+	if !ok {
+		return nil
+	}
+	return &BrokenBy{by, reason}
+}
+
+// Refusal is CodeBroken, with the reason.
+func (b *BrokenBy) Refusal() error {
+	r := Refuse(CodeBroken, Sentence(brokenSentence+" by "+orOperator(b.By)+": "+b.Reason))
+	r.Broken = b
+	return r
+}
+
+const brokenSentence = "The hold of this key was ended"
+
+// orOperator names who gave an order, in a sentence.
+func orOperator(by string) string {
+	return cmp.Or(locktable.Spoken(by), "an operator")
+}
+
+// brokenDetail is the sentence for an outcome Broken.
+func brokenDetail(out *locktable.Outcome) string {
+	if out.Detail == "" {
+		return outcomes[locktable.Broken].Detail
+	}
+	return Sentence(brokenSentence + " " + out.Detail)
+}
+
+// Refused is the function Refused for a request by a key: of a broken one it finds out by whom and why.
+func (d *Service) Refused(c Client, key string, out *locktable.Outcome) error {
+	err := Refused(out)
+	if out.Code != locktable.Broken {
+		return err
+	}
+	k, _ := locktable.ParseKey(key)
+	var broken *BrokenBy
+	_ = d.Read(c, func(t *locktable.Table, _ locktable.Time) { broken = BrokenIn(t, k) })
+	if broken == nil {
+		return err
+	}
+	return broken.Refusal()
+}

@@ -1,0 +1,35 @@
+package service
+
+import (
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// TestEveryCommandHasARule: whoever adds a kind of command says here which right it takes.
+func TestEveryCommandHasARule(t *testing.T) {
+	rule := map[string]acl.Right{
+		"acquire": acl.Lock, "release": acl.Lock, "renew": acl.Lock,
+		"open_session": acl.Look, "renew_session": acl.Look, "end_session": acl.Look,
+		"claim_task": acl.Task, "finish_task": acl.Task, "renew_task": acl.Task, "forget_task": acl.Task, "settle_task": acl.Task,
+		"ask": acl.Break, "break": acl.Break, "hand_over": acl.Break,
+		"put_access_token": acl.Admin, "remove_access_token": acl.Admin, "put_limit": acl.Break, "remove_limit": acl.Break, "configure": acl.Admin, "raise": acl.Admin,
+		"calendar": acl.Look,  // the leader's own clock; with force, which sets it back, it is for administrators
+		"abandon":  acl.Admin, // these two are between the nodes
+		"poll":     acl.Admin,
+	}
+	fields := (&command.Command{}).ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		c := &command.Command{}
+		f := fields.Get(i)
+		c.ProtoReflect().Set(f, c.ProtoReflect().NewField(f))
+		want, ok := rule[string(f.Name())]
+		if got, _ := needed(c); !ok || got != want {
+			t.Errorf("%s takes the right %s; the rule is %q", f.Name(), got, want)
+		}
+	}
+	if got, _ := needed(command.FromCalendar(&command.Calendar{Force: true})); got != acl.Admin {
+		t.Errorf("to set the calendar back takes the right %s", got)
+	}
+}

@@ -1,0 +1,189 @@
+package service
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+)
+
+// Backend is what the desk needs of a member of the cluster; *node.Node is one. Its methods are called from many
+// goroutines at once.
+type Backend interface {
+	// Propose has c applied and returns what came of it. Errors wrap the sentinels of package node, or are ctx.Err().
+	Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error)
+	// Acquire is Propose for a command that may wait in the queue, if a asks for that, and as p says. If ctx, or that of the wait, ends first,
+	// the place or the grant is given up as by Abandon, and the error is that of the context. It sets the attachment of a.
+	Acquire(ctx context.Context, a Queued, p Policy) (locktable.Outcome, error)
+	// Abandon takes back what a got and its client cannot have heard of: if the client comes back with its key, as p says, only when it has had
+	// some seconds for that. It does not wait.
+	Abandon(a Queued, p Policy)
+	// Read calls f with the table and the present cluster time. f must be brief and keep no reference to the table.
+	Read(ctx context.Context, f func(t *locktable.Table, now locktable.Time)) error
+	// Events returns a reader of the events that want accepts, from after on, or, without, from now on.
+	Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error)
+	// AccessToken returns who is let in, as this node knows it, or nil before it knows all that was decided before it started. It does not block.
+	AccessToken() *locktable.AccessTokens
+}
+
+// Client is one request of a client, as its door sees it. There are two kinds: package web has one for HTTP, and Conn is that of
+// a connection with a protocol of its own, so that a new door writes none.
+type Client interface {
+	// Caller is who asks, as far as it has proved that.
+	Caller() Caller
+	// Context is that of what does not wait. It goes on when the client may have ended its sending half only, and still reads.
+	Context() context.Context
+	// Wait is called when the request got a place in a queue. ctx ends when the client hangs up. The desk calls end after the wait.
+	Wait() (ctx context.Context, end func())
+	// HasLeft tells whether the client has hung up by now, or ended its sending half.
+	HasLeft() bool
+	// Arrived tells whether an answer that was written without an error may have got there. left is what HasLeft said before it was written.
+	Arrived(left bool) bool
+}
+
+// Service serves the clients of all doors. Its methods may be called from any goroutine.
+type Service struct {
+	backend     Backend
+	undelivered func()
+	key         atomic.Pointer[KeyHashes] // opens everything; nil: there is none
+	known       atomic.Pointer[roll]
+	pace        pace
+	issuers     *oidc.Issuers // nil: none is trusted
+	settings    atomic.Pointer[settingsCopy]
+	audit       Audit // nil: nobody writes orders down
+}
+
+// New returns a desk that wants no API key. undelivered is called for each grant that was taken back because its answer could not be
+// written.
+func New(b Backend, undelivered func()) *Service {
+	d := &Service{backend: b, undelivered: undelivered}
+	d.settings.Store(&settingsCopy{settings: &command.Settings{}}) // allows nothing: the first request fetches the true ones
+	return d
+}
+
+// NewKey returns a new key or session id.
+func NewKey() string { return node.NewKey() }
+
+// Do has cmd applied, also if its client has gone meanwhile. It is for whatever needs no place in a queue: releases, renewals, sessions.
+// A refusal by the lock table is an outcome, which Refused turns into an error. If cmd is an Order, the audit tells of it before Do returns.
+func (d *Service) Do(c Client, cmd *command.Command) (locktable.Outcome, error) {
+	return d.DoOrder(c, orderIn(cmd), cmd)
+}
+
+// DoOrder is Do for a command of which the audit is told as order; nil: it is none.
+func (d *Service) DoOrder(c Client, order *AuditEvent, cmd *command.Command) (locktable.Outcome, error) {
+	err := d.admit(c.Caller(), ownerIn(cmd), func() (acl.Right, []string) { return needed(cmd) })
+	if err != nil {
+		return locktable.Outcome{}, d.refuse(c, order, err)
+	}
+	if order != nil {
+		return d.obey(c, order, cmd)
+	}
+	return d.propose(c, cmd)
+}
+
+func (d *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, error) {
+	ctx := c.Context()
+	out, err := d.backend.Propose(ctx, cmd)
+	if err != nil {
+		return out, Failure(ctx, err)
+	}
+	return out, nil
+}
+
+// Read calls f with the table and the present cluster time: whatever was acknowledged before is in it. f must be brief, and keep no
+// reference to the table. The caller may be told only of what it may look at: ask Allows or Require.
+func (d *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time)) error {
+	if err := d.May(c.Caller()); err != nil {
+		return err
+	}
+	ctx := c.Context()
+	if err := d.backend.Read(ctx, f); err != nil {
+		return Failure(ctx, err)
+	}
+	return d.May(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
+}
+
+// Take acquires an exclusive lock under a new key, for clients that bring none; its grant has to be delivered with the policy NewKey. Any
+// outcome but Granted means that the lock is not to be had; limits and failures are errors. wait may be 0, or negative: without end.
+func (d *Service) Take(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
+	return d.TakeOrPark(c, name, ttl, wait, false)
+}
+
+// TakeOrPark is Take, but if postpones is set the error may be a Postponed.
+func (d *Service) TakeOrPark(c Client, name string, ttl, wait time.Duration, parks bool) (a *command.Acquire, out locktable.Outcome, err error) {
+	a = &command.Acquire{Name: name, Key: NewKey(), Ttl: int64(ttl), Wait: int64(wait)}
+	if err := d.checkTake(c, a); err != nil {
+		return nil, out, err
+	}
+	out, err = d.Acquire(c, a, Policy{NewKey: true, Parks: parks})
+	if later, ok := err.(*Parked); ok { //nolint:errorlint // as it comes
+		end := later.End
+		later.End = func() (locktable.Outcome, error) {
+			out, err := end()
+			return out, taken(&out, err)
+		}
+		return a, out, later
+	}
+	return a, out, taken(&out, err)
+}
+
+// taken returns the error of Take.
+func taken(out *locktable.Outcome, err error) error {
+	if err != nil {
+		return err
+	}
+	switch out.Code {
+	case locktable.Granted, locktable.Held, locktable.Cancelled, locktable.ModeMismatch:
+		return nil
+	}
+	return refusal(out)
+}
+
+// checkTake refuses bad input in one sentence, before anything is taken.
+func (d *Service) checkTake(c Client, a *command.Acquire) error {
+	return d.Check(c, func(set *command.Settings) error {
+		if err := NameRule(set, a.GetName()); err != nil {
+			return err
+		}
+		if a.GetTtl() > set.GetMaxTtl() {
+			return RefuseField("lifetime", "The lifetime may be at most "+SecondsText(time.Duration(set.GetMaxTtl()))+" seconds.")
+		}
+		if a.GetWait() > set.GetMaxWait() {
+			return RefuseField("timeout", "The timeout may be at most "+SecondsText(time.Duration(set.GetMaxWait()))+" seconds.")
+		}
+		return nil
+	})
+}
+
+// Release ends the hold of key on name. false means that there was none, which a place in the queue counts as, too.
+func (d *Service) Release(c Client, name, key string) (released bool, err error) {
+	if err := d.CheckName(c, name); err != nil {
+		return false, err
+	}
+	if _, ok := locktable.ParseKey(key); !ok {
+		return false, nil
+	}
+	out, err := d.Do(c, command.FromRelease(&command.Release{Name: name, Key: key}))
+	if err != nil {
+		return false, err
+	}
+	switch out.Code {
+	case locktable.Released:
+		return out.Released > 0, nil
+	case locktable.NotHeld, locktable.KeySpent, locktable.NoSession, locktable.Broken:
+		return false, nil
+	}
+	return false, refusal(&out)
+}
+
+// refusal is Refused for a copy of out, which may then stay off the heap for all who are not refused.
+func refusal(out *locktable.Outcome) error {
+	refused := *out
+	return Refused(&refused)
+}

@@ -1,0 +1,459 @@
+package service_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// patience bounds what only something that hangs will miss. In a bubble it is virtual.
+const patience = time.Minute
+
+// cutOff is a node that can lose touch with its cluster.
+type cutOff struct {
+	*node.Node
+	alone  atomic.Bool
+	opened atomic.Int64
+	slow   atomic.Bool // grants are told late
+	lag    atomic.Bool // releases take a second
+}
+
+func (b *cutOff) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
+	out, err := b.Node.Acquire(ctx, a, p)
+	for b.slow.Load() {
+		time.Sleep(time.Millisecond)
+	}
+	return out, err
+}
+
+func (b *cutOff) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	if b.alone.Load() {
+		return locktable.Outcome{}, node.ErrUnavailable
+	}
+	if c.GetOpenSession() != nil {
+		b.opened.Add(1)
+	}
+	if c.GetRelease() != nil && b.lag.Load() {
+		time.Sleep(time.Second) // virtual
+	}
+	return b.Node.Propose(ctx, c)
+}
+
+// toyServer is a toy door with a node behind it.
+type toyServer struct {
+	toy
+	t    *testing.T
+	node *cutOff
+	pipe bool // in-memory connections, whose ends the system does not tell
+}
+
+func serveToy(t *testing.T, pipe bool) *toyServer {
+	t.Helper()
+	n, err := node.Open(t.Context(), node.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &cutOff{Node: n}
+	t.Cleanup(func() {
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return &toyServer{toy: toy{service.New(b, func() {})}, t: t, node: b, pipe: pipe}
+}
+
+// toyClient is one connection to a toy door.
+type toyClient struct {
+	net.Conn
+	t     *testing.T
+	lines *bufio.Reader
+	ended chan struct{} // closed when the door has done with the connection
+}
+
+func (s *toyServer) dial() *toyClient {
+	s.t.Helper()
+	client, server := s.connect()
+	c := &toyClient{Conn: client, t: s.t, lines: bufio.NewReader(client), ended: make(chan struct{})}
+	go func() {
+		defer close(c.ended)
+		defer server.Close()
+		s.serve(service.NewConn(server))
+	}()
+	s.t.Cleanup(func() {
+		_ = client.Close()
+		<-c.ended
+	})
+	return c
+}
+
+func (s *toyServer) connect() (client, server net.Conn) {
+	if s.pipe {
+		return net.Pipe()
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer ln.Close()
+	if client, err = net.Dial("tcp", ln.Addr().String()); err != nil {
+		s.t.Fatal(err)
+	}
+	if server, err = ln.Accept(); err != nil {
+		s.t.Fatal(err)
+	}
+	_ = client.SetDeadline(time.Now().Add(patience))
+	return client, server
+}
+
+func (c *toyClient) send(text string) {
+	c.t.Helper()
+	if _, err := io.WriteString(c, text); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *toyClient) next() string {
+	c.t.Helper()
+	line, err := c.lines.ReadString('\n')
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return strings.TrimSuffix(line, "\n")
+}
+
+// says sends a line and checks how the answer begins.
+func (c *toyClient) says(line, want string) {
+	c.t.Helper()
+	c.send(line + "\n")
+	if got := c.next(); !strings.HasPrefix(got, want) {
+		c.t.Errorf("%s: %q, want %q", line, got, want)
+	}
+}
+
+// lock returns how the lock stands.
+func (s *toyServer) lock(name string) (l locktable.LockInfo) {
+	s.t.Helper()
+	if err := s.node.Read(s.t.Context(), func(t *locktable.Table, _ locktable.Time) { l, _ = t.Lock(name, 1) }); err != nil {
+		s.t.Fatal(err)
+	}
+	return l
+}
+
+func (s *toyServer) until(what string, ok func() bool) {
+	s.t.Helper()
+	deadline := time.After(patience)
+	for !ok() {
+		select {
+		case <-time.After(time.Millisecond):
+		case <-deadline:
+			s.t.Fatalf("%s: not within %v", what, patience)
+		}
+	}
+}
+
+// onBoth runs f over sockets and over connections whose end only a reader sees.
+func onBoth(t *testing.T, f func(t *testing.T, s *toyServer)) {
+	for _, pipe := range []bool{false, true} {
+		t.Run(fmt.Sprintf("pipe=%t", pipe), func(t *testing.T) { f(t, serveToy(t, pipe)) })
+	}
+}
+
+func TestToy(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *toyServer) {
+		a, b := s.dial(), s.dial()
+		a.says("lock x", "ok 1")
+		a.says("lock x", "ok 1") // once more, with the same token
+		b.says("lock x", "no held Somebody else holds the lock.")
+		b.says("lock x 0.01", "no held Somebody else held the lock until the wait ran out.")
+		b.says("unlock x", "no not_held")
+		a.says("unlock x", "ok")
+		b.says("lock x", "no held")
+		a.says("unlock x", "ok")
+		b.says("lock x", "ok 2")
+		a.says("lock y", "ok 3")
+		a.says("lock x soon", "no invalid_field")
+		a.says("lock "+strings.Repeat("x", 600), "no invalid_name")
+		a.says("hello", "no invalid_request This is a lock server")
+		b.send("lock y 60\n")
+		s.until("a place", func() bool { return s.lock("y").NumWaiters == 1 })
+		a.says("lock x 60", "no deadlock This would wait for itself: toy waits for")
+		_ = a.Close()
+		if got := b.next(); got != "ok 4" {
+			t.Errorf("when the holder left: %q", got)
+		}
+	})
+}
+
+// TestTakeAndGive: a hold under a key outlives its connection, and one whose key nobody has learnt does not.
+func TestTakeAndGive(t *testing.T) {
+	s := serveToy(t, false)
+	a, b := s.dial(), s.dial()
+	a.send("take x 60\n")
+	key, _ := strings.CutPrefix(a.next(), "ok ")
+	_ = a.Close()
+	b.says("take x 60", "no held Somebody else holds the lock.")
+	b.says("give x nonsense", "no not_held")
+	b.says("give x "+key, "ok")
+	b.says("give x "+key, "no not_held")
+
+	s.node.slow.Store(true)
+	c := s.dial()
+	c.send("take x 60\n")
+	s.until("a grant", func() bool { return s.lock("x").NumHolders == 1 })
+	_ = c.Close()
+	s.node.slow.Store(false)
+	s.until("its end", func() bool { return s.lock("x").NumHolders == 0 })
+}
+
+// TestManyWaitsOfOneClient: a protocol may answer several requests of a connection at a time, and each of them sees its end.
+func TestManyWaitsOfOneClient(t *testing.T) {
+	s := serveToy(t, false)
+	client, server := s.connect()
+	c := service.NewConn(server)
+	defer func() { _ = c.Close() }()
+	first, endFirst := c.Wait()
+	second, endSecond := c.Wait()
+	endFirst()
+	if first.Err() == nil || second.Err() != nil {
+		t.Error("the end of one wait is not that of the other")
+	}
+	third, endThird := c.Wait()
+	_ = client.Close()
+	for _, ctx := range []context.Context{second, third} {
+		select {
+		case <-ctx.Done():
+		case <-time.After(patience):
+			t.Fatal("nobody noticed that the client hung up")
+		}
+	}
+	endSecond()
+	endThird()
+}
+
+// TestHangingUpLeavesTheQueue: also behind a line that nobody has read yet. A pipe has no end before that has been read.
+func TestHangingUpLeavesTheQueue(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *toyServer) {
+		a, b := s.dial(), s.dial()
+		a.says("lock x", "ok")
+		b.send("lock x -1\n")
+		s.until("a place", func() bool { return s.lock("x").NumWaiters == 1 })
+		if !s.pipe {
+			b.send("lock z\n")
+		}
+		_ = b.Close()
+		s.until("an empty queue", func() bool { return s.lock("x").NumWaiters == 0 })
+		<-b.ended
+		a.says("unlock x", "ok")
+		a.says("lock x", "ok 2") // nobody was granted the lock meanwhile
+	})
+}
+
+// TestPipelinedLinesAreKept: what is sent during a wait is answered after it.
+func TestPipelinedLinesAreKept(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *toyServer) {
+		a, b := s.dial(), s.dial()
+		a.says("lock x", "ok 1")
+		b.send("lock x 60\n")
+		s.until("a place", func() bool { return s.lock("x").NumWaiters == 1 })
+		go func() { _, _ = io.WriteString(b, "lock y\nunlock x\n") }() // a pipe takes no more than is read
+		a.says("unlock x", "ok")
+		for _, want := range []string{"ok 2", "ok 3", "ok"} {
+			if got := b.next(); got != want {
+				t.Errorf("%q, want %q", got, want)
+			}
+		}
+	})
+}
+
+func TestAPIKey(t *testing.T) {
+	s := serveToy(t, false)
+	s.svc.SetAPIKey("open sesame")
+	c := s.dial()
+	c.says("lock x", "no unauthorized This server wants an API key or a token.")
+	c.says("auth sesame", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	c.says("lock x", "no unauthorized")
+	s.svc.SetAPIKey("sesame")
+	c.says("auth sesame", "ok")
+	c.says("lock x", "ok 1")
+	s.svc.SetAPIKey("sesame") // read again, and the same
+	c.says("unlock x", "ok")
+	s.svc.SetAPIKey("another")
+	c.says("lock x", "no unauthorized")
+	s.svc.SetAPIKey("")
+	c.says("auth whatever", "ok")
+	c.says("lock x", "ok 2")
+}
+
+// inBubble runs f with a toy door in virtual time.
+func inBubble(t *testing.T, f func(t *testing.T, s *toyServer)) {
+	synctest.Test(t, func(t *testing.T) { f(t, serveToy(t, true)) })
+}
+
+// cutAfter returns how long it takes until the server closes the connection.
+func (c *toyClient) cutAfter() time.Duration {
+	c.t.Helper()
+	start := time.Now()
+	_ = c.SetReadDeadline(start.Add(time.Hour))
+	if _, err := c.lines.ReadByte(); !errors.Is(err, io.EOF) {
+		c.t.Errorf("the connection did not end: %v", err)
+	}
+	return time.Since(start)
+}
+
+// TestSilentClient: one that never says anything is given up, and one that has may be silent.
+func TestSilentClient(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		silent, quiet := s.dial(), s.dial()
+		quiet.says("lock x", "ok 1")
+		if after := silent.cutAfter(); after != time.Minute {
+			t.Errorf("given up after %v", after)
+		}
+		time.Sleep(10 * time.Minute)
+		quiet.says("unlock x", "ok")
+	})
+}
+
+// TestReleaseBesideARenewal: a lease that nothing is left in lasts until the release of its last hold is through.
+func TestReleaseBesideARenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		c := s.dial()
+		c.says("lock x", "ok 1")
+		time.Sleep(9500 * time.Millisecond) // a renewal is due after ten seconds
+		s.node.lag.Store(true)
+		c.says("unlock x", "ok")
+	})
+}
+
+// TestCutBeforeTheLockPasses is the safety rule: a client whose connection stands has its lock.
+func TestCutBeforeTheLockPasses(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		holder, idle := s.dial(), s.dial()
+		holder.says("lock x", "ok 1")
+		idle.says("lock y", "ok 2")
+		idle.says("unlock y", "ok")
+		time.Sleep(10 * time.Minute) // many lifetimes
+		if l := s.lock("x"); l.NumHolders != 1 {
+			t.Fatal("the lock of a connection that stands has passed")
+		}
+		s.node.alone.Store(true)
+		after := holder.cutAfter()
+		if after < 10*time.Second || after > 27*time.Second {
+			t.Errorf("the connection was cut after %v without renewal", after)
+		}
+		if l := s.lock("x"); l.NumHolders != 1 {
+			t.Error("the lock had passed before")
+		}
+		s.node.alone.Store(false)
+		idle.says("lock x 60", "ok 3") // this one had nothing to lose, and was not cut
+	})
+}
+
+// TestShortOutage: the cluster may elect a leader without a connection being cut.
+func TestShortOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		c := s.dial()
+		c.says("lock x", "ok 1")
+		for range 10 {
+			s.node.alone.Store(true)
+			time.Sleep(14 * time.Second)
+			s.node.alone.Store(false)
+			time.Sleep(4 * time.Second)
+		}
+		c.says("lock x", "ok 1")
+	})
+}
+
+// TestBrokenHoldCutsTheConnection: the client has no other way to learn of it.
+func TestBrokenHoldCutsTheConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		c := s.dial()
+		c.says("lock x", "ok 1")
+		c.says("lock y", "ok 2")
+		out, err := s.node.Propose(t.Context(), command.FromBreak(&command.Break{Name: "x", UpToToken: 1, Reason: "a test"}))
+		if err != nil || out.Code != locktable.Released {
+			t.Fatal(out.Code, err)
+		}
+		if after := c.cutAfter(); after > 11*time.Second {
+			t.Errorf("cut after %v", after)
+		}
+		s.until("the end of the other hold", func() bool { return s.lock("y").NumHolders == 0 })
+	})
+}
+
+// TestIdleSessionEnds: a connection that holds nothing costs no renewals, and opens a session anew when it needs one.
+func TestIdleSessionEnds(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		c := s.dial()
+		for range 3 {
+			c.says("lock x", "ok")
+			c.says("unlock x", "ok")
+		}
+		if n := s.node.opened.Load(); n != 1 {
+			t.Errorf("%d sessions for three locks in a row", n)
+		}
+		time.Sleep(time.Minute)
+		var sessions int
+		if err := s.node.Read(t.Context(), func(t *locktable.Table, _ locktable.Time) { sessions = t.Stats().Sessions }); err != nil || sessions != 0 {
+			t.Errorf("%d sessions are open, %v", sessions, err)
+		}
+		c.says("lock x", "ok 4")
+	})
+}
+
+// TestReleaseDuringAnOutage: a lock that could not be released is still held, and the session says so.
+func TestReleaseDuringAnOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		c := s.dial()
+		c.says("lock x", "ok 1")
+		s.node.alone.Store(true)
+		c.says("unlock x", "no unavailable")
+		s.node.alone.Store(false)
+		c.says("unlock x", "ok")
+		c.says("unlock x", "no not_held")
+	})
+}
+
+// TestSettingsChange: a new limit counts for a desk that has seen the old one.
+func TestSettingsChange(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *toyServer) {
+		c := s.client()
+		if d, err := s.svc.DefaultTTL(c); err != nil || d != 30*time.Second {
+			t.Errorf("%v, %v", d, err)
+		}
+		set := locktable.DefaultSettings()
+		set.MaxTtl = int64(10 * time.Second)
+		if out, err := s.node.Propose(t.Context(), command.FromConfigure(&command.Configure{Settings: set})); err != nil || out.Code != locktable.Done {
+			t.Fatal(out.Code, err)
+		}
+		time.Sleep(2 * time.Second)
+		if d, err := s.svc.DefaultTTL(c); err != nil || d != 10*time.Second {
+			t.Errorf("%v, %v", d, err)
+		}
+		if d, err := s.svc.MaxTTL(c); err != nil || d != 10*time.Second {
+			t.Errorf("%v, %v", d, err)
+		}
+		if _, _, err := s.svc.Take(c, "x", 20*time.Second, 0); service.AsRefusal(err).Code != service.CodeInvalidField {
+			t.Errorf("20 s: %v", err)
+		}
+	})
+}
+
+// client is somebody who asks without a door.
+func (s *toyServer) client() service.Client {
+	client, server := s.connect()
+	s.t.Cleanup(func() { _ = errors.Join(client.Close(), server.Close()) })
+	return service.NewConn(server)
+}

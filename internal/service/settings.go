@@ -1,0 +1,104 @@
+package service
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// The lock table's settings are replicated and may change. The desk keeps a copy to answer bad requests without asking
+// the table; before it refuses something by an old copy it fetches a new one, and what passes an old copy by mistake is
+// refused by the table itself.
+
+type settingsCopy struct {
+	settings *command.Settings
+	at       time.Time
+}
+
+// Check returns the error of rule under the present settings. It may call rule more than once.
+func (d *Service) Check(c Client, rule func(*command.Settings) error) error {
+	held := d.settings.Load()
+	if rule(held.settings) == nil {
+		return nil
+	}
+	if time.Since(held.at) < settingsFresh {
+		return rule(held.settings)
+	}
+	ctx := c.Context()
+	fresh, err := d.readSettings(ctx)
+	if err != nil {
+		return Failure(ctx, err)
+	}
+	return rule(fresh)
+}
+
+func (d *Service) readSettings(ctx context.Context) (*command.Settings, error) {
+	var set *command.Settings
+	err := d.backend.Read(ctx, func(t *locktable.Table, _ locktable.Time) {
+		set, _ = proto.Clone(t.Settings()).(*command.Settings)
+	})
+	if err != nil {
+		return nil, err
+	}
+	d.settings.Store(&settingsCopy{set, time.Now()})
+	return set, nil
+}
+
+// DefaultTTL is how long a hold or session lasts whose client did not say: 30 seconds, or the maximum if that is less.
+func (d *Service) DefaultTTL(c Client) (time.Duration, error) {
+	set, err := d.present(c.Context())
+	return min(defaultTTL, time.Duration(set.GetMaxTtl())), err
+}
+
+// MaxTTL is the longest lifetime that the server grants, for clients that never renew.
+func (d *Service) MaxTTL(c Client) (time.Duration, error) {
+	set, err := d.present(c.Context())
+	return time.Duration(set.GetMaxTtl()), err
+}
+
+// present returns settings that are not older than settingsFresh.
+func (d *Service) present(ctx context.Context) (*command.Settings, error) {
+	held := d.settings.Load()
+	if time.Since(held.at) < settingsFresh {
+		return held.settings, nil
+	}
+	set, err := d.readSettings(ctx)
+	if err != nil {
+		return nil, Failure(ctx, err)
+	}
+	return set, nil
+}
+
+// CheckName refuses names that the table would refuse.
+func (d *Service) CheckName(c Client, name string) error {
+	return d.Check(c, func(set *command.Settings) error { return NameRule(set, name) })
+}
+
+// NameRule refuses a name that the table would refuse, and one that only looks like another.
+func NameRule(set *command.Settings, name string) error {
+	if err := locktable.CheckName(set, name); err != nil {
+		return Refuse(CodeInvalidName, Sentence(err.Error()))
+	}
+	if strings.HasPrefix(name, "\ufeff") {
+		return Refuse(CodeInvalidName, "The name begins with a byte-order mark, which comes from the file that it was read from.")
+	}
+	return nil
+}
+
+// CheckAcquire refuses an acquire of one lock that the table would refuse for what it says, whoever holds the lock.
+func (d *Service) CheckAcquire(c Client, a *command.Acquire) error {
+	return d.Check(c, func(set *command.Settings) error {
+		if err := NameRule(set, a.GetName()); err != nil {
+			return err
+		}
+		if err := locktable.CheckAcquire(set, a); err != nil {
+			return Refuse(CodeInvalidRequest, Sentence(err.Error()))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,64 @@
+package service
+
+import (
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// Sees returns what tells whether the caller may look at the lock or task of a name, at the moment when it is asked.
+func (d *Service) Sees(who Caller) func(name string) bool {
+	return func(name string) bool { return d.Allows(who, acl.Look, name) }
+}
+
+// ReadLock is Read for what the caller is told about one lock or task: it must have the right to look at it.
+func (d *Service) ReadLock(c Client, name string, f func(t *locktable.Table, now locktable.Time)) error {
+	if err := d.Require(c.Caller(), acl.Look, name); err != nil {
+		return err
+	}
+	if err := d.Read(c, f); err != nil {
+		return err
+	}
+	return d.Require(c.Caller(), acl.Look, name) // see Read
+}
+
+// Page reads at most limit of the items whose names begin with prefix and come after the name after, in order, and only those at which the caller
+// may look. read returns such a page of all items.
+func Page[T any](d *Service, who Caller, prefix, after string, limit int, name func(*T) string, read func(prefix, after string, limit int) []T) []T {
+	set, _ := d.rightsOf(who)
+	var page []T
+	for _, span := range set.Spans(prefix) {
+		if !span.Alone {
+			page = append(page, read(span.Prefix, after, limit-len(page))...)
+		} else if span.Prefix > after {
+			// The name itself is the first that begins so.
+			for _, x := range read(span.Prefix, "", 1) {
+				if name(&x) == span.Prefix {
+					page = append(page, x)
+				}
+			}
+		}
+		if len(page) == limit {
+			break
+		}
+	}
+	return page
+}
+
+// HideWaits leaves of a chain of clients that wait for each other only what the caller may look at. The others stay as steps without names.
+func (d *Service) HideWaits(who Caller, waits []locktable.Wait) []locktable.Wait {
+	sees, seen := d.Sees(who), make([]locktable.Wait, len(waits))
+	for i, w := range waits {
+		if !sees(w.Lock) {
+			w = locktable.Wait{Queued: w.Queued}
+		}
+		seen[i] = w
+	}
+	return seen
+}
+
+// hide takes out of an answer what its caller may not look at.
+func (d *Service) hide(who Caller, out *locktable.Outcome) {
+	if out.Cycle != nil {
+		out.Cycle = &locktable.Chain{Waits: d.HideWaits(who, out.Cycle.Waits)}
+	}
+}

@@ -1,0 +1,233 @@
+//go:build linux
+
+package protocols
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
+)
+
+// A client is somebody's library or program. argv starts what uses it, in the directory clients.
+type client struct {
+	protocol, name string
+	argv           []string
+	least          int // operations, with the version
+}
+
+var clients = slices.Concat(
+	[]client{{"seed", "curl", []string{"bash", "curl.sh"}, 5}},
+	redisClients,
+	mysqlClients,
+)
+
+// program is the built binary.
+var program string
+
+func TestMain(m *testing.M) { os.Exit(run(m)) }
+
+func run(m *testing.M) int {
+	dir, err := os.MkdirTemp("", "doubledutch-doors")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	program = filepath.Join(dir, "doubledutch")
+	if err := harness.Build(program); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return m.Run()
+}
+
+// python starts a program in the environment of make protocol-clients.
+func python(program ...string) []string {
+	interpreter, err := filepath.Abs(filepath.Join(document.Root, "bin/protocol-clients/bin/python"))
+	if err != nil {
+		panic(err)
+	}
+	return append([]string{interpreter}, program...)
+}
+
+// java starts a class of the project in clients/java, which make protocol-clients has compiled.
+func java(class string) []string {
+	return []string{"java", "-cp", "java/target/classes:java/target/jars/*", "clients." + class}
+}
+
+// ports are where the protocols are served, here and by real servers.
+var ports = map[string]string{"seed": "7333", "Redis": "6379", "MySQL": "3306"}
+
+func TestClients(t *testing.T) {
+	here := serve(t)
+	realServers := map[string]string{"Redis": serveRedis(t), "MySQL": serveMariaDB(t)}
+	rows := make([]row, len(clients))
+	t.Run("all", func(t *testing.T) {
+		for i, c := range clients {
+			t.Run(c.name, func(t *testing.T) {
+				t.Parallel()
+				rows[i] = rowOf(c, c.run(t, here))
+			})
+			if host := realServers[c.protocol]; host != "" {
+				t.Run(c.name+" with a real server", func(t *testing.T) {
+					t.Parallel()
+					c.run(t, host)
+				})
+			}
+		}
+	})
+	if !t.Failed() {
+		compare(t, rows)
+	}
+}
+
+// run returns the operations that passed, after the version of the client; none if that is not on this machine.
+func (c client) run(t *testing.T, host string) []external.Outcome {
+	t.Helper()
+	external.Find(t, c.argv[0])
+	if _, err := os.Stat("clients/java/target/jars"); err != nil && c.argv[0] == "java" {
+		external.Missing(t, c.name+": run make protocol-clients")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, c.argv[0], append(c.argv[1:len(c.argv):len(c.argv)], host, ports[c.protocol])...)
+	cmd.Dir = "clients"
+	cmd.Env = append(document.Environment(), "PYTHONDONTWRITEBYTECODE=1")
+	passed := external.Run(t, cmd, 0)
+	switch {
+	case len(passed) == 0 && !t.Failed():
+		external.Missing(t, c.name)
+	case len(passed) < c.least:
+		t.Errorf("only %d operations passed, of at least %d", len(passed), c.least)
+	}
+	return passed
+}
+
+// serve runs the program with all its doors open until the end of the test, and returns its address.
+func serve(t *testing.T, flags ...string) string {
+	t.Helper()
+	host := loopback(1)
+	argv := []string{program, "serve", "--volatile", "--listen", at(host, "seed"), "--terraform", "--redis-listen", at(host, "Redis"), "--mysql-listen", at(host, "MySQL")}
+	start(t, serves(host), append(argv, flags...)...)
+	return host
+}
+
+// at is where a host serves the protocol.
+func at(host, protocol string) string { return net.JoinHostPort(host, ports[protocol]) }
+
+// serves tells whether our program can be used there.
+func serves(host string) func() error {
+	return func() error {
+		answer, err := http.Get("http://" + at(host, "seed") + "/readyz")
+		if err != nil {
+			return err
+		}
+		_ = answer.Body.Close()
+		if answer.StatusCode != http.StatusOK {
+			return fmt.Errorf("status %d", answer.StatusCode)
+		}
+		return nil
+	}
+}
+
+// serveRedis runs a real Redis until the end of the test, and returns its address, or "" if there is none on this machine.
+func serveRedis(t *testing.T) string {
+	t.Helper()
+	program, err := exec.LookPath("redis-server")
+	if err != nil {
+		return ""
+	}
+	host := loopback(2)
+	start(t, accepts(host, "Redis"), program, "--bind", host, "--port", ports["Redis"], "--dir", t.TempDir(), "--save", "")
+	return host
+}
+
+// serveMariaDB runs a real MariaDB until the end of the test, and returns its address, or "" if there is none on this machine. It lets
+// everybody in, so it can do without the tables of a real installation, and has an empty database "app".
+func serveMariaDB(t *testing.T) string {
+	t.Helper()
+	program, err := exec.LookPath("mariadbd")
+	if err != nil {
+		return ""
+	}
+	host, dir := loopback(3), t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "data", "app"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	start(t, accepts(host, "MySQL"), program, "--no-defaults", "--skip-grant-tables", "--user=root", "--bind-address="+host, "--port="+ports["MySQL"],
+		"--datadir="+filepath.Join(dir, "data"), "--socket="+filepath.Join(dir, "socket"), "--pid-file="+filepath.Join(dir, "pid"))
+	return host
+}
+
+// accepts tells whether somebody serves the protocol there.
+func accepts(host, protocol string) func() error {
+	return func() error {
+		c, err := net.Dial("tcp", at(host, protocol))
+		if err == nil {
+			_ = c.Close()
+		}
+		return err
+	}
+}
+
+// loopback returns an address that no other process uses on this machine.
+func loopback(n int) string {
+	pid := os.Getpid()
+	return fmt.Sprintf("127.%d.%d.%d", 1+pid%250, pid/250%250, 100+n)
+}
+
+// start runs a server until the end of the test, and returns when it is ready.
+func start(t *testing.T, ready func() error, argv ...string) {
+	t.Helper()
+	launch(t, argv...).await(t, ready)
+}
+
+// server is a program that runs until the end of the test.
+type server struct {
+	*harness.Process
+	name string
+	said harness.Output
+}
+
+func launch(t *testing.T, argv ...string) *server {
+	t.Helper()
+	s := &server{name: argv[0]}
+	var err error
+	if s.Process, err = harness.Start(harness.Command{Argv: argv, Stdout: &s.said, Stderr: &s.said}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.KillAll)
+	return s
+}
+
+// await returns when the server is ready.
+func (s *server) await(t *testing.T, ready func() error) {
+	t.Helper()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	give := time.After(document.Patience)
+	for {
+		err := ready()
+		if err == nil {
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-s.Ended():
+			t.Fatalf("%s ended: %s", s.name, s.said.String())
+		case <-give:
+			t.Fatalf("%s did not come up: %v: %s", s.name, err, s.said.String())
+		}
+	}
+}

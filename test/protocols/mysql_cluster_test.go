@@ -1,0 +1,222 @@
+//go:build linux
+
+package protocols
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/external"
+)
+
+// TestMySQLOnThreeNodes has MariaDB's client lock at a cluster, with a connection to each node.
+func TestMySQLOnThreeNodes(t *testing.T) {
+	external.Find(t, "mariadb")
+	nodes := serveCluster(t)
+	t.Run("connections have ids of their own", nodes.look)
+	t.Run("other protocols have the same locks", nodes.others)
+	t.Run("KILL ends a connection of another node", nodes.kill)
+	t.Run("KILL QUERY ends a wait at another node", nodes.killQuery)
+	t.Run("a deadlock over two nodes is an error", nodes.deadlock)
+	t.Run("without a majority the connection ends before its lock passes on", nodes.loseMajority) // the last: it disturbs the others
+}
+
+type mysqlNode struct {
+	*server
+	host string
+}
+
+type mysqlNodes [3]mysqlNode
+
+// serveCluster runs three nodes, on which the lock of a connection that is not renewed ends after 5 seconds.
+func serveCluster(t *testing.T) (nodes mysqlNodes) {
+	t.Helper()
+	var members []string
+	for i := range nodes {
+		nodes[i].host = loopback(11 + i)
+		members = append(members, fmt.Sprintf("n%d=%s:7334", i+1, nodes[i].host))
+	}
+	for i, n := range nodes {
+		nodes[i].server = launch(t, program, "serve", "--volatile", "--name", fmt.Sprintf("n%d", i+1), "--listen", at(n.host, "seed"),
+			"--mysql-listen", at(n.host, "MySQL"), "--redis-listen", at(n.host, "Redis"), "--cluster-listen", n.host+":7334", "--cluster", strings.Join(members, ","), "--max-ttl", "5s")
+	}
+	for _, n := range nodes {
+		n.await(t, serves(n.host))
+	}
+	return nodes
+}
+
+// mysqlConnection is one of MariaDB's client, which asks what it is told.
+type mysqlConnection struct {
+	t       *testing.T
+	in      io.Writer
+	answers *bufio.Scanner
+}
+
+func (n mysqlNode) connect(t *testing.T) *mysqlConnection {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	cmd := exec.CommandContext(ctx, "mariadb", "--no-defaults", "--host="+n.host, "--port="+ports["MySQL"], "--user=worker", "--batch", "--unbuffered",
+		"--skip-column-names", "--force", "--skip-reconnect", "--skip-print-query-on-error")
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cancel()
+		_ = cmd.Wait()
+	})
+	return &mysqlConnection{t, in, bufio.NewScanner(out)}
+}
+
+// ask returns the value that an expression has, or the error.
+func (c *mysqlConnection) ask(expression string) string { return c.do("SELECT " + expression) }
+
+// do returns the one line that the statements print.
+func (c *mysqlConnection) do(statements string) string {
+	if _, err := io.WriteString(c.in, statements+";\n"); err != nil {
+		c.t.Error(err)
+	}
+	c.answers.Scan()
+	return c.answers.Text()
+}
+
+// later is ask for what has to wait.
+func (c *mysqlConnection) later(expression string) <-chan string {
+	answer := make(chan string, 1)
+	go func() { answer <- c.ask(expression) }()
+	return answer
+}
+
+func (c *mysqlConnection) want(expression, answer string) {
+	c.t.Helper()
+	if got := c.ask(expression); got != answer {
+		c.t.Errorf("%s is %s, and not %s", expression, got, answer)
+	}
+}
+
+func expect(t *testing.T, what, got, begins string) {
+	t.Helper()
+	if !strings.HasPrefix(got, begins) {
+		t.Errorf("%s: %s, and not %s", what, got, begins)
+	}
+}
+
+func (nodes *mysqlNodes) look(t *testing.T) {
+	for i, n := range nodes {
+		holder := n.connect(t)
+		name := fmt.Sprintf("'look%d'", i)
+		holder.want("GET_LOCK("+name+", 0)", "1")
+		id := holder.ask("CONNECTION_ID()")
+		for _, other := range nodes {
+			c := other.connect(t)
+			c.want("IS_USED_LOCK("+name+")", id)
+			c.want("CONNECTION_ID() = "+id, "0")
+		}
+	}
+}
+
+func (nodes *mysqlNodes) others(t *testing.T) {
+	get := func(path string) string {
+		answer, err := http.Get("http://" + at(nodes[1].host, "seed") + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = answer.Body.Close() }()
+		text, err := io.ReadAll(answer.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(string(text))
+	}
+	c := nodes[0].connect(t)
+	key := get("/getLock/others")
+	c.want("IS_USED_LOCK('Others')", "4294967295")
+	c.want("GET_LOCK('Others', 0)", "0")
+	expect(t, "releaseLock", get("/releaseLock/others/"+key), "released")
+	c.want("GET_LOCK('Others', 0)", "1")
+	expect(t, "getLock", get("/getLock/others"), "false")
+	if token, found := c.ask("LOCK_TOKEN('Others')"), get("/v1/locks/others"); !strings.Contains(found, `"token":`+token+`,`) {
+		t.Errorf("the fencing token is %s, in %s", token, found)
+	}
+}
+
+func (nodes *mysqlNodes) kill(t *testing.T) {
+	holder, other := nodes[0].connect(t), nodes[1].connect(t)
+	holder.want("GET_LOCK('kill', 0)", "1")
+	other.want("GET_LOCK('kill', 0)", "0")
+	expect(t, "KILL", other.do("KILL "+holder.ask("CONNECTION_ID()")+"; SELECT 'done'"), "done")
+	other.want("GET_LOCK('kill', 60)", "1")
+	expect(t, "the connection", holder.ask("1"), "ERROR 20") // 2006 or 2013: it is lost
+}
+
+func (nodes *mysqlNodes) killQuery(t *testing.T) {
+	holder, waiter, killer := nodes[0].connect(t), nodes[1].connect(t), nodes[2].connect(t)
+	holder.want("GET_LOCK('query', 0)", "1")
+	kill := "KILL QUERY " + waiter.ask("CONNECTION_ID()") + "; SELECT 'done'"
+	for answer := waiter.later("GET_LOCK('query', 600)"); ; {
+		expect(t, "KILL QUERY", killer.do(kill), "done") // again and again: it may come before the wait
+		select {
+		case got := <-answer:
+			expect(t, "the wait", got, "ERROR 1317")
+			waiter.want("IS_FREE_LOCK('query')", "0")
+			return
+		default:
+		}
+	}
+}
+
+func (nodes *mysqlNodes) deadlock(t *testing.T) {
+	a, b := nodes[0].connect(t), nodes[1].connect(t)
+	a.want("GET_LOCK('a', 0)", "1")
+	b.want("GET_LOCK('b', 0)", "1")
+	first, second := a.later("GET_LOCK('b', 600)"), b.later("GET_LOCK('a', 600)")
+	var refused string
+	loser, other := a, second
+	select {
+	case refused = <-first:
+	case refused = <-second:
+		loser, other = b, first
+	}
+	expect(t, "the deadlock", refused, "ERROR 3058")
+	loser.want("RELEASE_ALL_LOCKS()", "1")
+	expect(t, "the other", <-other, "1")
+}
+
+func (nodes *mysqlNodes) loseMajority(t *testing.T) {
+	holder := nodes[0].connect(t)
+	holder.want("GET_LOCK('majority', 0)", "1")
+	for _, n := range nodes[1:] {
+		if err := n.Signal(syscall.SIGSTOP); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ended := holder.ask("SLEEP(6000)")
+	for _, n := range nodes[1:] {
+		if err := n.Signal(syscall.SIGCONT); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect(t, "the connection", ended, "ERROR 20")
+	other, answer := nodes[1].connect(t), ""
+	for answer != "1" { // it may be refused until there is a leader
+		if answer = other.ask("GET_LOCK('majority', 60)"); answer == "" {
+			t.Fatal("nobody gets the lock")
+		}
+	}
+}

@@ -1,0 +1,156 @@
+//go:build linux
+
+package protocols
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+const apiKey = "for-the-tests-of-the-doors"
+
+// What clients of Redis meet only here, or do not do by themselves.
+func TestRedisDoor(t *testing.T) {
+	host := serve(t, "--api-key", apiKey)
+	login := func(t *testing.T) *wire {
+		w := open(t, host, "2")
+		w.expect("+OK", "AUTH", "worker", apiKey)
+		return w
+	}
+	t.Run("password", func(t *testing.T) {
+		w := open(t, host, "2")
+		for _, command := range []string{"GET a", "SET a 1 NX", "PING", "INFO", "SUBSCRIBE redisson_lock__channel:{a}", "EVAL 'return 1' 0", "BLPOP lock-signal:a 0"} {
+			w.expect("-NOAUTH", wordsOf(command)...)
+		}
+		w.expect("-WRONGPASS", "AUTH", "wrong")
+		w.expect("-WRONGPASS", "HELLO", "3", "AUTH", "default", "wrong")
+		w.expect("%[", "HELLO", "3", "AUTH", "default", apiKey)
+		w.expect("+PONG", "PING")
+		w.expect("+RESET", "RESET")
+		w.expect("-NOAUTH", "PING")
+	})
+	t.Run("client-side caching", func(t *testing.T) { // rueidis asks for it when it connects
+		w := login(t)
+		w.expect("+OK", "CLIENT", "TRACKING", "ON", "OPTIN")
+		w.expect("-ERR unknown command 'client|CACHING'", "CLIENT", "CACHING", "YES")
+		w.expect("-ERR unknown command 'client|TRACKING'", "CLIENT", "TRACKING", "ON")
+	})
+	t.Run("many commands at once", func(t *testing.T) {
+		w := login(t)
+		go func() {
+			_, _ = io.WriteString(w.conn, strings.Repeat("SET many 1 NX PX 60000\r\nGET many\r\nDEL many\r\n\r\n", 500))
+		}()
+		for range 500 {
+			if got := w.answer() + w.answer() + w.answer(); got != `+OK"1":1` {
+				t.Fatal(got)
+			}
+		}
+	})
+	t.Run("nonsense", func(t *testing.T) {
+		for sent, want := range map[string]string{
+			"*3\r\n$3\r\nSET\r\n:1\r\n":         "-ERR Protocol error: expected '$'",
+			"*1\r\n$-5\r\n":                     "-ERR Protocol error: invalid bulk length",
+			"*100000000\r\n":                    "-ERR Protocol error: invalid multibulk length",
+			strings.Repeat("\x00", 100_000):     "-ERR Protocol error: too big inline request",
+			"*1\r\n$4\r\nGET\n\r\n":             "-ERR unknown command",
+			"GET a b c\r\n\r\n":                 "-ERR wrong number of arguments for 'get' command",
+			"*2\r\n$3\r\nGET\r\n$1\r\n\xff\r\n": "-ERR The lock's name is not valid UTF-8.",
+		} {
+			w := login(t)
+			if _, err := io.WriteString(w.conn, sent); err != nil {
+				t.Fatal(err)
+			}
+			if got := w.answer(); !strings.HasPrefix(got, want) {
+				t.Errorf("%.40q: got %s, want %s", sent, got, want)
+			}
+		}
+		w := login(t)
+		if _, err := io.WriteString(w.conn, "POST / HTTP/1.1\r\n\r\nDEL a\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if rest, _ := io.ReadAll(w.in); len(rest) > 0 {
+			t.Errorf("a browser is told %q", rest)
+		}
+	})
+	t.Run("lifetimes", func(t *testing.T) {
+		w := login(t)
+		w.expect("-ERR invalid expire time: this server keeps a lock for ", "SET", "long", "1", "NX", "EX", "63072000") // two years
+		w.expect("+OK", "SET", "long", "1", "NX", "PX", "31557600000000")                                               // php-lock's thousand years
+		w.expect(":-1", "PTTL", "long")
+		w.expect(":1", "DEL", "long")
+	})
+	t.Run("subscriptions", func(t *testing.T) {
+		w := login(t)
+		// Redisson tells only the one who has called the command that is named, and lets all others run into a time-out.
+		w.expect("-ERR SUBSCRIBE refused: this is DoubleDutch", "SUBSCRIBE", "news")
+		w.expect("-ERR PSUBSCRIBE refused: this is DoubleDutch", "PSUBSCRIBE", "news*")
+		w.expect(`*["subscribe"`, "SUBSCRIBE", "redisson_lock__channel:{a}")
+		w.expect(`*["unsubscribe" "news" :1]`, "UNSUBSCRIBE", "news")
+		w.expect(`*["unsubscribe" "redisson_lock__channel:{a}" :0]`, "UNSUBSCRIBE", "redisson_lock__channel:{a}")
+		if rest, err := io.ReadAll(w.in); err != nil || len(rest) > 0 {
+			t.Errorf("Redisson would wait: %q, %v", rest, err)
+		}
+	})
+	t.Run("other protocols", func(t *testing.T) {
+		key := ask(t, host, "getLock/shared/600")
+		w, redisson := login(t), login(t)
+		w.expect("$-1", "SET", "shared", "1", "NX")
+		w.expect(`"held with the token `, "GET", "shared")
+		w.expect("-LOCKED", "DEL", "shared")
+		redisson.expect(":1", "EVAL", redissonLock, "1", "shared", "60000", "me")
+		redisson.expect("*[\"subscribe\"", "SUBSCRIBE", "redisson_lock__channel:{shared}")
+		ask(t, host, "releaseLock/shared/"+key)
+		if got := redisson.answer(); got != `*["message" "redisson_lock__channel:{shared}" "0"]` {
+			t.Error(got)
+		}
+		w.expect("$-1", "EVAL", redissonLock, "1", "shared", "60000", "me")
+		if got := ask(t, host, "getLock/shared"); got != "false" {
+			t.Errorf("a lock that Redisson holds was granted: %s", got)
+		}
+		w.expect(":", "LOCK.TOKEN", "shared", "me")
+		w.expect(":1", "DEL", "shared")
+	})
+}
+
+// Libraries try again if a server says that it is loading, and only then.
+func TestRedisWhileANodeStarts(t *testing.T) {
+	host := loopback(31)
+	members := "n1=" + host + ":7334,n2=" + loopback(32) + ":7334,n3=" + loopback(33) + ":7334"
+	start(t, accepts(host, "Redis"), program, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--cluster-listen", host+":7334", "--cluster", members,
+		"--listen", at(host, "seed"), "--redis-listen", at(host, "Redis"))
+	w := open(t, host, "2")
+	for _, command := range []string{"PING", "HELLO 3 AUTH default secret", "AUTH secret", "SET a 1 NX PX 60000", "EVAL 'return 1' 0", "SUBSCRIBE redisson_lock__channel:{a}"} {
+		w.expect("-LOADING ", wordsOf(command)...)
+	}
+}
+
+// ask asks the first interface of the server.
+func ask(t *testing.T, host, path string) string {
+	t.Helper()
+	request, err := http.NewRequest(http.MethodGet, "http://"+net.JoinHostPort(host, ports["seed"])+"/"+path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set("Authorization", "Bearer "+apiKey)
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = answer.Body.Close() }()
+	text, err := io.ReadAll(answer.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(string(text))
+}
+
+// expect sends a command whose answer has to begin so.
+func (w *wire) expect(want string, words ...string) {
+	w.t.Helper()
+	if got := w.ask(words...); !strings.HasPrefix(got, want) {
+		w.t.Errorf("%.200q: got %s, want %s", words, got, want)
+	}
+}

@@ -1,0 +1,92 @@
+//go:build linux
+
+package protocols
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/external"
+)
+
+const page = "docs/other-clients.md"
+
+var update = flag.Bool("update", false, "write the table of "+page)
+
+// row is a line of the table. It is empty if the client was not on this machine.
+type row struct{ protocol, name, version, passes string }
+
+func rowOf(c client, passed []external.Outcome) row {
+	if len(passed) == 0 {
+		return row{}
+	}
+	var names []string
+	for _, o := range passed[1:] {
+		names = append(names, o.Test)
+	}
+	return row{c.protocol, c.name, passed[0].Text, strings.Join(names, ", ")}
+}
+
+func (r row) String() string {
+	return "| " + strings.Join([]string{r.protocol, r.name, r.version, r.passes}, " | ") + " |"
+}
+
+// readRow reads a line of the page.
+func readRow(line string) (r row, ok bool) {
+	cells := strings.Split(strings.TrimSuffix(strings.TrimPrefix(line, "| "), " |"), " | ")
+	if len(cells) != 4 {
+		return row{}, false
+	}
+	return row{cells[0], cells[1], cells[2], cells[3]}, true
+}
+
+const (
+	tableBegins = "|---|---|---|---|\n"
+	tableEnds   = "\n\n"
+)
+
+// compare holds the table of the page against what was seen, or writes it. Machines have different versions of a client, and some have
+// not all: neither makes the table wrong.
+func compare(t *testing.T, seen []row) {
+	t.Helper()
+	path := filepath.Join(document.Root, page)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, begins := strings.Cut(string(text), tableBegins)
+	table, after, ends := strings.Cut(rest, tableEnds)
+	if !begins || !ends {
+		t.Fatalf("%s has no table", page)
+	}
+	old := map[string]row{}
+	for line := range strings.Lines(table) {
+		if r, ok := readRow(strings.TrimSpace(line)); ok {
+			old[r.protocol+r.name] = r
+		}
+	}
+	var lines []string
+	for i, r := range seen {
+		was := old[clients[i].protocol+clients[i].name]
+		if r == (row{}) {
+			r = was
+		} else if !*update {
+			r.version = was.version
+		}
+		lines = append(lines, r.String())
+	}
+	now := strings.Join(lines, "\n")
+	switch {
+	case now == table:
+	case *update:
+		if err := os.WriteFile(path, []byte(before+tableBegins+now+tableEnds+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	default:
+		t.Errorf("the table of %s is not what was seen; run: go test ./test/protocols -update\n%s", page, now)
+	}
+}
