@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // serveTampered runs a server on a new directory with inject done to its system calls, until it ends by itself.
@@ -16,7 +17,7 @@ func serveTampered(t *testing.T, inject string, args ...string) result {
 	t.Helper()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		t.Skip("needs strace, to make system calls fail")
+		prereq.Missing(t, "strace")
 	}
 	args = append([]string{"serve", "--listen", "127.0.0.1:0", "--data-dir", filepath.Join(t.TempDir(), "data")}, args...)
 	cmd := doubledutch(t, args...).command(t.Context())

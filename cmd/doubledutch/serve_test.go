@@ -22,6 +22,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // running is a server in its own process.
@@ -392,7 +393,7 @@ func TestServeWithAPIKey(t *testing.T) {
 func (r *running) pasted(env ...string) {
 	r.t.Helper()
 	if _, err := exec.LookPath("curl"); err != nil {
-		r.t.Skip("needs curl")
+		prereq.Missing(r.t, "curl")
 	}
 	_, line, _ := strings.Cut(r.block, "try ")
 	cmd := exec.Command("sh", "-c", strings.TrimSpace(line))

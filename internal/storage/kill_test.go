@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // TestHelperAppend is the process that TestKillAtSync kills: it appends, takes snapshots, truncates and votes, and says on
@@ -45,7 +47,7 @@ func TestHelperAppend(t *testing.T) {
 // A process that is killed at any of its first syncs, in a first start or a later one, has lost nothing that it had acknowledged.
 func TestKillAtSync(t *testing.T) {
 	if _, err := exec.LookPath("strace"); err != nil {
-		t.Skip("needs strace, to kill a process at a certain sync")
+		prereq.Missing(t, "strace")
 	}
 	used := filepath.Join(t.TempDir(), "used")
 	if out, err := appendElsewhere(used); err != nil {

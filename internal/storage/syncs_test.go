@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const (
@@ -56,7 +58,7 @@ var (
 func TestEveryBatchIsSynced(t *testing.T) {
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		t.Skip("needs strace, to see the syncs of a process")
+		prereq.Missing(t, "strace")
 	}
 	trace := filepath.Join(t.TempDir(), "trace")
 	c := exec.Command(strace, "-f", "-qq", "-y", "-o", trace, "-e", "signal=none", "-e", "trace=fsync,fdatasync,sync,msync,sync_file_range,write",

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package console
 
@@ -11,15 +11,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/document"
 	"github.com/doubledutch-lock/doubledutch/test/external"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // TestConsole runs the tests in the browser, each as a test of its own.
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	external.Find(t, "node")
-	chromium := external.Find(t, "chromium")
+	prereq.Tool(t, "node")
+	chromium := prereq.Tool(t, "chromium")
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
-		external.Missing(t, "playwright-core in test/console (npm ci)")
+		prereq.Missing(t, "playwright-core in test/console (npm ci)")
 	}
 	program := filepath.Join(t.TempDir(), "doubledutch")
 	if err := harness.Build(program); err != nil {

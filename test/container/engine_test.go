@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package container
 
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const (
@@ -30,11 +31,11 @@ type engine struct{ dir string }
 func newEngine(t *testing.T) *engine {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("SKIP: containers are built and run as root only")
+		prereq.Missing(t, "root, to build and run containers")
 	}
 	for _, program := range []string{"podman", "runc", "slirp4netns", "busybox", "tar", "curl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("SKIP: there is no %s", program)
+			prereq.Missing(t, program)
 		}
 	}
 	dir, err := os.MkdirTemp("", "doubledutch-container")

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package container
 
@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const user = 65532
@@ -143,7 +144,7 @@ func (e *engine) encrypts(t *testing.T) {
 func (e *engine) composes(t *testing.T) {
 	for _, program := range []string{"docker-compose", "unshare", "ip", "iptables", "/usr/lib/podman/netavark", "/usr/lib/podman/aardvark-dns"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("SKIP: there is no %s", program)
+			prereq.Missing(t, program)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const tracedPairs = 100
 
 func TestSystemCalls(t *testing.T) {
 	if reason := harness.CannotTrace(); reason != "" {
-		t.Skip("SKIP: " + reason)
+		prereq.Missing(t, reason)
 	}
 	program := filepath.Join(t.TempDir(), "doubledutch")
 	if err := harness.Build(program); err != nil {

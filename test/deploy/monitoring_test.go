@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package deploy
 
@@ -13,13 +13,13 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // promtool runs Prometheus's own checks.
 func promtool(t *testing.T, argv ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), external.Find(t, "promtool"), argv...)
+	cmd := exec.CommandContext(t.Context(), prereq.Tool(t, "promtool"), argv...)
 	cmd.Dir = filepath.Join(root, "deploy/monitoring")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("promtool %s: %v\n%s", strings.Join(argv, " "), err, out)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // Test runs the blocks of a file of the repository that follow the line mark in order, each as a subtest, and skips those that need what is not on this machine.
@@ -28,7 +30,7 @@ func Test(t *testing.T, h *House, path, mark string, least map[string]int) {
 			err := h.Run(&b)
 			switch {
 			case errors.Is(err, ErrSkip):
-				t.Skip(err)
+				prereq.Missing(t, err)
 			case err != nil:
 				t.Error(err)
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // python returns an interpreter that has the module requests.
@@ -18,7 +19,7 @@ func python(t *testing.T) string {
 			return name
 		}
 	}
-	t.Skip("SKIP: there is no python3 with the module requests")
+	prereq.Missing(t, "python3 with the module requests")
 	return ""
 }
 

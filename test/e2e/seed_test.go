@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // curl asks with the command that the README shows, and returns the status and the body to the last byte.
@@ -36,7 +37,7 @@ func curl(t *testing.T, flags ...string) (status int, body string) {
 func needCurl(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("SKIP: curl is not installed")
+		prereq.Missing(t, "curl")
 	}
 }
 

@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 func needStrace(t *testing.T) {
 	t.Helper()
 	if reason := harness.CannotTrace(); reason != "" {
-		t.Skip("SKIP: " + reason)
+		prereq.Missing(t, reason)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -23,25 +22,6 @@ type Outcome struct {
 	Outcome string  `json:"outcome"` // ok, failed, skipped; end after the last
 	Text    string  `json:"text"`
 	Seconds float64 `json:"seconds"`
-}
-
-// Missing skips a test for lack of something; in CI it fails instead.
-func Missing(t *testing.T, what string) {
-	t.Helper()
-	if os.Getenv("CI") == "true" {
-		t.Fatalf("There is no %s on this machine; .ci/run has to install it.", what)
-	}
-	t.Skipf("SKIP: there is no %s", what)
-}
-
-// Find returns the path of a program, or calls Missing.
-func Find(t *testing.T, program string) string {
-	t.Helper()
-	path, err := exec.LookPath(program)
-	if err != nil {
-		Missing(t, program)
-	}
-	return path
 }
 
 // Run runs a command that prints a line of JSON for each of its tests, makes a test of each line, and returns those that passed. It wants

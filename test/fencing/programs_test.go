@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // patience is a deadline that only something that hangs will miss.
@@ -35,11 +36,7 @@ func find(t *testing.T, program, debian string) string {
 	if len(found) > 0 {
 		return slices.Max(found)
 	}
-	missing := fmt.Sprintf("there is no %s on this machine (Debian: apt-get install %s)", program, debian)
-	if os.Getenv("CI") == "true" {
-		t.Fatal(missing + "; .ci/run has to install it")
-	}
-	t.Skip("SKIP: " + missing)
+	prereq.Missing(t, fmt.Sprintf("%s (Debian: %s)", program, debian))
 	return ""
 }
 

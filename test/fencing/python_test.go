@@ -13,6 +13,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/client/fence"
 	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // saveInMariaDB writes a total with the fence of the Python client. PostgreSQL has its turn with the whole programs, SQLite with the tests of the client.
@@ -31,10 +32,7 @@ func TestPythonFenceInMariaDB(t *testing.T) {
 	t.Parallel()
 	python := document.Python("MySQLdb")
 	if python == "" {
-		if os.Getenv("CI") == "true" {
-			t.Error("there is no python3 with the module MySQLdb; .ci/run has to install it")
-		}
-		t.Skip("there is no python3 with the module MySQLdb")
+		prereq.Missing(t, "python3 with the module MySQLdb")
 	}
 	program := filepath.Join(t.TempDir(), "save.py")
 	ok(t, os.WriteFile(program, []byte(saveInMariaDB), 0o600))

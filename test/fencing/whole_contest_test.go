@@ -42,7 +42,7 @@ func TestWholeProgramsUnderContention(t *testing.T) {
 	pythonFile := file("save.py", "import sys\n"+piece(t, "examples/fenced_report.py", "(import psycopg2.*?)\ndd = Client")+
 		"db = psycopg2.connect('')\nsave(int(sys.argv[1]), int(sys.argv[2]))\n")
 	psql, python := find(t, "psql", "postgresql"), document.Python("psycopg2")
-	if python == "" && os.Getenv("CI") == "true" {
+	if python == "" && os.Getenv("TEST_TIER") != "" {
 		t.Error("there is no python3 with the module psycopg2; .ci/run has to install it")
 	}
 	for name, c := range map[string]struct {

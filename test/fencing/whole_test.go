@@ -22,7 +22,7 @@ func TestWholePrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := document.Start(t, program)
-	if h.Python = document.Python("psycopg2"); h.Python == "" && os.Getenv("CI") == "true" {
+	if h.Python = document.Python("psycopg2"); h.Python == "" && os.Getenv("TEST_TIER") != "" {
 		t.Error("there is no python3 with the module psycopg2; .ci/run has to install it")
 	}
 	h.Env = append(h.Env, "PGHOST="+pg.place.dir, "PGDATABASE=whole", "PGUSER=postgres", "PGSSLMODE=disable")

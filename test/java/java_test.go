@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package java
 
@@ -14,6 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/document"
 	"github.com/doubledutch-lock/doubledutch/test/external"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const root = "../.."
@@ -26,8 +27,8 @@ type workshop struct {
 
 func newWorkshop(t *testing.T) *workshop {
 	t.Helper()
-	external.Find(t, "javac")
-	external.Find(t, "mvn")
+	prereq.Tool(t, "javac")
+	prereq.Tool(t, "mvn")
 	w := &workshop{dir: t.TempDir()}
 	w.program = filepath.Join(w.dir, "doubledutch")
 	if err := harness.Build(w.program); err != nil {

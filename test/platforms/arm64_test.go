@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package platforms
 
@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // The program for 64-bit ARM takes its first lock, is killed, and starts again on the same directory: the lock is held still.
 func TestFirstLockOnARM64(t *testing.T) {
 	emulator, err := exec.LookPath("qemu-aarch64")
 	if err != nil {
-		t.Skip("SKIP: no qemu-aarch64 here (Debian: qemu-user)")
+		prereq.Missing(t, "qemu-aarch64 (Debian: qemu-user)")
 	}
 	dir := t.TempDir()
 	program := filepath.Join(dir, "doubledutch")

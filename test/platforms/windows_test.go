@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package platforms
 
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // newWindows makes a Windows that the test has for itself, or skips the test.
@@ -18,7 +19,7 @@ func newWindows(t *testing.T) {
 	t.Helper()
 	for _, program := range []string{"wine", "wineserver"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("SKIP: no %s here", program)
+			prereq.Missing(t, program)
 		}
 	}
 	dir := t.TempDir()
@@ -39,7 +40,7 @@ func addRandomness(t *testing.T, library string) {
 	}
 	const tools = "x86_64-w64-mingw32-"
 	if _, err := exec.LookPath(tools + "ld"); err != nil {
-		t.Skipf("SKIP: this Wine is too old for programs in Go, and there is no %sld to help it (Debian: binutils-mingw-w64-x86-64)", tools)
+		prereq.Missing(t, tools+"ld, which an old Wine needs to run Go binaries (Debian: binutils-mingw-w64-x86-64)")
 	}
 	dir := t.TempDir()
 	exports, object := filepath.Join(dir, "exports.def"), filepath.Join(dir, "empty.o")

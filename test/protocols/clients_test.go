@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -17,6 +17,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/document"
 	"github.com/doubledutch-lock/doubledutch/test/external"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // A client is somebody's library or program. argv starts what uses it, in the directory clients.
@@ -95,9 +96,9 @@ func TestClients(t *testing.T) {
 // run returns the operations that passed, after the version of the client; none if that is not on this machine.
 func (c client) run(t *testing.T, host string) []external.Outcome {
 	t.Helper()
-	external.Find(t, c.argv[0])
+	prereq.Tool(t, c.argv[0])
 	if _, err := os.Stat("clients/java/target/jars"); err != nil && c.argv[0] == "java" {
-		external.Missing(t, c.name+": run make protocol-clients")
+		prereq.Missing(t, c.name+": run make protocol-clients")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
@@ -107,7 +108,7 @@ func (c client) run(t *testing.T, host string) []external.Outcome {
 	passed := external.Run(t, cmd, 0)
 	switch {
 	case len(passed) == 0 && !t.Failed():
-		external.Missing(t, c.name)
+		prereq.Missing(t, c.name)
 	case len(passed) < c.least:
 		t.Errorf("only %d operations passed, of at least %d", len(passed), c.least)
 	}

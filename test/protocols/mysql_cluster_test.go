@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -14,11 +14,12 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // TestMySQLOnThreeNodes has MariaDB's client lock at a cluster, with a connection to each node.
 func TestMySQLOnThreeNodes(t *testing.T) {
-	external.Find(t, "mariadb")
+	prereq.Tool(t, "mariadb")
 	nodes := serveCluster(t)
 	t.Run("connections have ids of their own", nodes.look)
 	t.Run("other protocols have the same locks", nodes.others)

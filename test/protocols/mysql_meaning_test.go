@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -9,15 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // TestMySQLMeansTheSame asks MariaDB and our door for the values of many expressions. Names of locks are made by them, so ours has to be the same,
 // character for character, or an error.
 func TestMySQLMeansTheSame(t *testing.T) {
-	external.Find(t, "mariadb")
+	prereq.Tool(t, "mariadb")
 	if _, err := exec.LookPath("mariadbd"); err != nil {
-		external.Missing(t, "MariaDB")
+		prereq.Missing(t, "MariaDB")
 	}
 	there, here := mysqlNode{host: serveMariaDB(t)}.connect(t), mysqlNode{host: serve(t)}.connect(t)
 	const each = 400

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 var mysqlClients = []client{
@@ -33,7 +33,7 @@ func TestGetLockPage(t *testing.T) {
 	}
 	interpreter := python()[0]
 	if _, err := os.Stat(interpreter); err != nil {
-		external.Missing(t, "PyMySQL: run make protocol-clients")
+		prereq.Missing(t, "PyMySQL: run make protocol-clients")
 	}
 	const apiKey = "the-key-of-this-test"
 	host := serve(t, "--api-key", apiKey)
@@ -52,7 +52,7 @@ func TestGetLockPage(t *testing.T) {
 // TestStatementsOfLibraries has what libraries send whose languages are on few machines, in this order on one connection. MariaDB gives the same
 // answers.
 func TestStatementsOfLibraries(t *testing.T) {
-	external.Find(t, "mariadb")
+	prereq.Tool(t, "mariadb")
 	hosts := []string{serve(t)}
 	if real := serveMariaDB(t); real != "" {
 		hosts = append(hosts, real)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // asked are commands that a real Redis and this server answer alike, errors included. Each line has a connection of its own, and begins
@@ -83,7 +84,7 @@ var differs = []struct{ why, before, command, here, there string }{
 func TestRedisAnswers(t *testing.T) {
 	there := serveRedis(t)
 	if there == "" {
-		external.Missing(t, "redis-server")
+		prereq.Missing(t, "redis-server")
 	}
 	here := serve(t)
 	for _, version := range []string{"2", "3"} {

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // around are the programs in which the examples of docs/redis.md run: the file, its text, and what runs it in the directory clients.
@@ -66,9 +66,9 @@ func TestRedisDocument(t *testing.T) {
 	for _, b := range blocks {
 		t.Run(b.Language, func(t *testing.T) {
 			p := around[b.Language]
-			external.Find(t, p.run[0])
+			prereq.Tool(t, p.run[0])
 			if _, err := os.Stat("clients/java/target/jars"); err != nil {
-				external.Missing(t, "client: run make protocol-clients")
+				prereq.Missing(t, "client: run make protocol-clients")
 			}
 			code := strings.ReplaceAll(p.before, "$KEY", strconv.Quote(apiKey)) + strings.Join(b.Code, "\n") + p.after
 			file := filepath.Join(t.TempDir(), p.file)

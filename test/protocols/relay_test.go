@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/external"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // relay is a test in which one lock goes round between programs in five languages, over all protocols and three nodes, while leaders are
@@ -73,7 +73,7 @@ type line struct {
 func TestRelay(t *testing.T) {
 	for _, needed := range []string{python()[0], "clients/node_modules", "clients/java/target/jars"} {
 		if _, err := os.Stat(needed); err != nil {
-			external.Missing(t, needed+": run make protocol-clients")
+			prereq.Missing(t, needed+": run make protocol-clients")
 		}
 	}
 	inGo := filepath.Join(t.TempDir(), "relay")

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package protocols
 
@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
-	"github.com/doubledutch-lock/doubledutch/test/external"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // ways are how a team takes a lock through each protocol, with the secret of its token. They return what was answered if it was refused.
@@ -70,7 +70,7 @@ func send(t *testing.T, method, url string, change func(*http.Request)) (ok bool
 // said runs a program and returns all that it prints.
 func said(t *testing.T, argv ...string) string {
 	t.Helper()
-	external.Find(t, argv[0])
+	prereq.Tool(t, argv[0])
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	cmd.Env = document.Environment()
 	out, _ := cmd.CombinedOutput() // it says what is wrong

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package python
 
@@ -12,6 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/document"
 	"github.com/doubledutch-lock/doubledutch/test/external"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const client = "../../clients/python"
@@ -27,7 +28,7 @@ func tool(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); err != nil {
-		external.Missing(t, name+" in bin/python: run make python-tools")
+		prereq.Missing(t, name+" in bin/python: run make python-tools")
 	}
 	return path
 }
@@ -35,10 +36,10 @@ func tool(t *testing.T, name string) string {
 // python returns the interpreter: that of the tools, or any other, with which some tests are skipped.
 func python(t *testing.T) string {
 	t.Helper()
-	if _, err := os.Stat(filepath.Join(tools, "python")); err == nil || os.Getenv("CI") == "true" {
+	if _, err := os.Stat(filepath.Join(tools, "python")); err == nil || os.Getenv("TEST_TIER") != "" {
 		return tool(t, "python")
 	}
-	return external.Find(t, "python3")
+	return prereq.Tool(t, "python3")
 }
 
 // TestPythonClient runs the tests of the client, each as a test of its own.

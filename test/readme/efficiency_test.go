@@ -1,3 +1,5 @@
+//go:build clients
+
 package readme
 
 import (
@@ -8,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // dialects say where a client is, how it is used, and what runs it.
@@ -58,7 +61,7 @@ func TestEfficiencyMode(t *testing.T) {
 				}
 				out, err := d.run(h, append(strings.Split(code, "\n"), line))
 				if errors.Is(err, document.ErrSkip) {
-					t.Skip(err)
+					prereq.Missing(t, err)
 				}
 				if err != nil {
 					t.Fatal(err)

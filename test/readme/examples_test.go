@@ -1,3 +1,5 @@
+//go:build clients
+
 package readme
 
 import (
@@ -11,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // example runs a script of examples/ against a server of its own, and returns the lines that it printed, sorted: who is first
@@ -19,7 +22,7 @@ func example(t *testing.T, script string, needs ...string) []string {
 	t.Helper()
 	for _, need := range append(needs, "sh") {
 		if _, err := exec.LookPath(need); err != nil {
-			t.Skip(err)
+			prereq.Missing(t, err)
 		}
 	}
 	h := startServer(t)
@@ -76,7 +79,7 @@ func TestExampleHold(t *testing.T) {
 	}
 	err = startServer(t).Run(&document.Block{Line: 1, Language: "python", Code: strings.Split(string(code), "\n")})
 	if errors.Is(err, document.ErrSkip) {
-		t.Skip(err)
+		prereq.Missing(t, err)
 	}
 	if err != nil {
 		t.Error(err)

@@ -1,3 +1,5 @@
+//go:build clients
+
 package readme
 
 import (
@@ -10,6 +12,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // program is the built binary.
@@ -92,7 +95,7 @@ func TestUntruthIsFound(t *testing.T) {
 		t.Run(lie.name, func(t *testing.T) {
 			err := h.Run(&document.Block{Line: 1, Language: lie.language, Code: strings.Split(lie.code, "\n")})
 			if errors.Is(err, document.ErrSkip) {
-				t.Skip(err)
+				prereq.Missing(t, err)
 			}
 			if err == nil || !strings.Contains(err.Error(), lie.complaint) {
 				t.Errorf("got %v, want a complaint that says %q", err, lie.complaint)

@@ -1,3 +1,5 @@
+//go:build clients
+
 package readme
 
 import (
@@ -8,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // transcripts are the scripts of the directory examples that run against a server, with what they must print, in this order.
@@ -28,7 +31,7 @@ func TestTranscripts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath("bash"); err != nil {
-				t.Skip("SKIP: there is no bash")
+				prereq.Missing(t, "bash")
 			}
 			h := startServer(t)
 			ctx, cancel := context.WithTimeout(t.Context(), document.Patience)

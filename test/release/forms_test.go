@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package release_test
 
@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // download installs the program of a release as a stranger does.
@@ -47,7 +49,7 @@ func download(t *testing.T, dist string) {
 // runImage starts the image of a release.
 func runImage(t *testing.T, dist string) {
 	if _, err := exec.LookPath("podman"); err != nil || os.Getuid() != 0 {
-		t.Skip("SKIP: running an image needs podman and root")
+		prereq.Missing(t, "podman and root, to run the image")
 	}
 	store := t.TempDir()
 	text := shell(t, dist, []string{"STORE=" + store}, `

@@ -1,4 +1,5 @@
-// Package release_test uses a release as strangers do, before there is one.
+//go:build release
+
 package release_test
 
 import (

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && release
 
 package release_test
 
@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 //go:embed install.sh
@@ -70,7 +72,7 @@ func TestRelease(t *testing.T) {
 	t.Run("debian", func(t *testing.T) {
 		t.Parallel()
 		if _, err := exec.LookPath("dpkg"); err != nil || os.Getuid() != 0 {
-			t.Skip("SKIP: installing a Debian package needs dpkg and root")
+			prereq.Missing(t, "dpkg and root, to install the Debian package")
 		}
 		if text, err := exec.Command("unshare", "--mount", "--net", "sh", "-c", "mount -t tmpfs none /mnt && mkdir /mnt/1 /mnt/2 /mnt/3 && "+
 			"mount -t overlay -o lowerdir=/,upperdir=/mnt/1,workdir=/mnt/2 none /mnt/3").CombinedOutput(); err != nil {

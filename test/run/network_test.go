@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // swallower stands between a client and a server. Once it is told so, it takes what it gets and passes nothing on, in both
@@ -91,7 +93,7 @@ func newIsland(t *testing.T) *island {
 		t.Skip("only root can make network namespaces")
 	}
 	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("ip is not installed")
+		prereq.Missing(t, "ip")
 	}
 	n, pid := islands.Add(1), os.Getpid()
 	i := &island{name: fmt.Sprintf("ddrun%dn%d", pid, n)}

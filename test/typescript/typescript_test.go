@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && clients
 
 package typescript
 
@@ -11,6 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/document"
 	"github.com/doubledutch-lock/doubledutch/test/external"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const client = "../../clients/typescript"
@@ -18,9 +19,9 @@ const client = "../../clients/typescript"
 // TestTypeScriptClient runs the tests of the client, each as a test of its own.
 func TestTypeScriptClient(t *testing.T) {
 	t.Parallel()
-	node := external.Find(t, "node")
+	node := prereq.Tool(t, "node")
 	if _, err := os.Stat(filepath.Join(client, "node_modules", "tsc")); err != nil {
-		external.Missing(t, "the compiler in clients/typescript (npm ci)")
+		prereq.Missing(t, "the compiler in clients/typescript (npm ci)")
 	}
 	program := filepath.Join(t.TempDir(), "doubledutch")
 	if err := harness.Build(program); err != nil {

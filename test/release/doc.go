@@ -1,0 +1,2 @@
+// Package release tests the artifacts of a release as their users would, without publishing them.
+package release
