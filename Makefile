@@ -108,7 +108,7 @@ fmt-check: ## all files are formatted
 	@bad=$$($(TOOL) gofumpt -l .); \
 	if [ -n "$$bad" ]; then echo "gofumpt would change:"; echo "$$bad"; exit 1; fi
 
-# Everything that is built for others than this machine. What of it is run, and how, is in docs/testing.md.
+# Everything that is built for others than this machine. What of it is run, and how, is in docs/contribute/testing.md.
 PLATFORMS ?= linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
 platforms: ## build and vet for every platform of PLATFORMS
 	@for p in $(PLATFORMS); do \
@@ -241,7 +241,7 @@ torture: ## break a cluster of real processes for MINUTES, and restart its nodes
 	$(GO) test ./test/torture -run '^(TestTorture|TestClientHoldsThroughRollingRestarts)$$' -v -timeout 0 \
 		-torture.minutes=$(MINUTES) -torture.rolling=$(MINUTES)
 
-fault-report: ## run both for HOURS and MINUTES, and put what they have seen into docs/fault-tests.md
+fault-report: ## run both for HOURS and MINUTES, and put what they have seen into docs/reference/fault-tests.md
 	@mkdir -p $(BIN)
 	$(MAKE) --no-print-directory simulate >$(BIN)/simulate.log
 	$(MAKE) --no-print-directory torture >$(BIN)/torture.log
@@ -252,10 +252,10 @@ BESIDE ?=
 bench-failover: ## measure how the loss of a leader is felt and what three nodes cost, in ROUNDS of a minute, by turns with the program BESIDE
 	$(GO) test ./test/torture -run '^TestCompare$$' -v -timeout 0 -torture.compare=$(ROUNDS) -torture.beside=$(abspath $(BESIDE))
 
-bench-peers: ## measure others at the same work (Redis, etcd, PostgreSQL, MariaDB, ZooKeeper) into docs/performance.md, 12 minutes
+bench-peers: ## measure others at the same work (Redis, etcd, PostgreSQL, MariaDB, ZooKeeper) into docs/reference/performance.md, 12 minutes
 	cd $(BENCH_PEERS) && $(GO) run . -root ..
 
-bench-scale: ## measure a million locks, ten thousand waiters and the like into docs/performance.md, 6 minutes
+bench-scale: ## measure a million locks, ten thousand waiters and the like into docs/reference/performance.md, 6 minutes
 	cd $(BENCH_PEERS) && $(GO) run . -scale
 
 bench-test: ## do the locks of those others exclude, as bench-peers uses them? What is not installed is skipped

@@ -1,7 +1,7 @@
 # Three nodes of one cluster on http://127.0.0.1:7331, :7332 and :7333; any of them answers: docker compose up
 #
 # All three are on one machine: this survives the end of a process and an upgrade, and not that of the machine. For
-# several machines see docs/cluster.md. One server alone: compose.single.yaml.
+# several machines see docs/operate/cluster.md. One server alone: compose.single.yaml.
 name: doubledutch
 
 x-node: &node

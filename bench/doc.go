@@ -1,5 +1,5 @@
 // Command bench does the same lock work with DoubleDutch and with those whom people use for locks today, one after the other in
-// one run on one machine, and writes what it measured into docs/performance.md and docs/plots.
+// one run on one machine, and writes what it measured into docs/reference/performance.md and docs/plots.
 //
 // It is a module of its own, so that the clients of the others are no dependencies of the product. It starts and stops all
 // servers itself, from the distribution's packages or, etcd, from the Go module proxy, on free ports of the loopback

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// marks are the lines of docs/performance.md between which the results of a program stand.
+// marks are the lines of docs/reference/performance.md between which the results of a program stand.
 type marks struct{ begin, end string }
 
 var peerMarks = marks{
@@ -29,9 +29,9 @@ func publish(root string, r *results) error {
 	return nil
 }
 
-// rewritePage puts text between the marks of docs/performance.md.
+// rewritePage puts text between the marks of docs/reference/performance.md.
 func rewritePage(root string, m marks, text string) error {
-	page := filepath.Join(root, "docs", "performance.md")
+	page := filepath.Join(root, "docs", "reference", "performance.md")
 	old, err := os.ReadFile(page)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (r *results) text() string {
 	p("Measured on %s: %d cores (%s), Linux %s, %s; load before the run %.1f. 4 KiB appended and synced took %.0f µs. Each figure is the",
 		r.Date, r.Machine.Cores, r.Machine.CPU, r.Machine.Kernel, r.Machine.Go, r.Machine.Load, r.Machine.SyncUS)
 	p("median of %d rounds of %g s, in which the systems took turns. The clients run on the same cores; CPU is that of all processes of a", r.Rounds, r.Seconds)
-	p("system, without its clients. All figures: [peers.json](plots/peers.json).\n")
+	p("system, without its clients. All figures: [peers.json](../plots/peers.json).\n")
 	r.plainTable(p)
 	r.pairsTable(p)
 	r.handoffTable(p)
@@ -114,8 +114,8 @@ func (r *results) pairsTable(p printer) {
 		}
 		p("| %s | %s | %s | %s | %s / %s |", s.title(), s.Kept, strings.Join(rates, " / "), digits(at.ServerCPU), digits(at.P50), digits(at.P99))
 	}
-	p("\n![pairs per second by the number of clients](plots/pairs.svg)\n")
-	p("![server CPU of a pair](plots/cpu.svg)\n")
+	p("\n![pairs per second by the number of clients](../plots/pairs.svg)\n")
+	p("![server CPU of a pair](../plots/cpu.svg)\n")
 }
 
 func (r *results) handoffTable(p printer) {
@@ -135,7 +135,7 @@ func (r *results) handoffTable(p printer) {
 		}
 		p("| %s | %s | %s / %s | %s | %s |", s.title(), thousands(h.PerSecond), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
 	}
-	p("\n![hand-off](plots/handoff.svg)\n")
+	p("\n![hand-off](../plots/handoff.svg)\n")
 }
 
 func (r *results) holdTable(p printer) {

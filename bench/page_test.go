@@ -62,7 +62,7 @@ func TestPage(t *testing.T) {
 }
 
 func TestPageHasItsPlace(t *testing.T) {
-	page, err := os.ReadFile("../docs/performance.md")
+	page, err := os.ReadFile("../docs/reference/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,14 +146,14 @@ func TestChoose(t *testing.T) {
 // The page can be written anew from the figures.
 func TestRender(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(dir+"/docs/plots", 0o755); err != nil {
+	if err := errors.Join(os.MkdirAll(dir+"/docs/plots", 0o755), os.MkdirAll(dir+"/docs/reference", 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	text, err := json.Marshal(sample())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, content := range map[string]string{"plots/peers.json": string(text), "performance.md": "a\n" + peerMarks.begin + "\nold\n" + peerMarks.end + "\nz\n"} {
+	for name, content := range map[string]string{"plots/peers.json": string(text), "reference/performance.md": "a\n" + peerMarks.begin + "\nold\n" + peerMarks.end + "\nz\n"} {
 		if err := os.WriteFile(dir+"/docs/"+name, []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestRender(t *testing.T) {
 	if err := run(t.Context(), &options{render: true, out: dir}); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(dir + "/docs/performance.md")
+	page, err := os.ReadFile(dir + "/docs/reference/performance.md")
 	if err != nil || !strings.Contains(string(page), strings.TrimSpace(sample().text())) || !strings.HasPrefix(string(page), "a\n") || !strings.HasSuffix(string(page), "\nz\n") {
 		t.Errorf("%v in %s", err, page)
 	}

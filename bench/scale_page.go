@@ -31,7 +31,7 @@ func (r *scaleResults) text() string {
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	p("Measured on %s with version %s: %d cores (%s), Linux %s, %s; load before the run %.1f. 4 KiB appended and synced took %.0f µs. One run, one", r.Date,
 		orDash(r.Version), r.Machine.Cores, r.Machine.CPU, r.Machine.Kernel, r.Machine.Go, r.Machine.Load, r.Machine.SyncUS)
-	p("durable node, %d connections, the clients on the same cores. All figures, also of waiting clients, sessions and names that come and go: [scale.json](plots/scale.json).\n", busy)
+	p("durable node, %d connections, the clients on the same cores. All figures, also of waiting clients, sessions and names that come and go: [scale.json](../plots/scale.json).\n", busy)
 	r.tableTable(p)
 	r.heldTable(p)
 	r.snapshotTable(p)
@@ -70,7 +70,7 @@ func (r *scaleResults) tableTable(p printer) {
 		}
 		p("%s", row)
 	}
-	p("\n![cost of an operation of the lock table by the number of locks held](plots/scale-table.svg)\n")
+	p("\n![cost of an operation of the lock table by the number of locks held](../plots/scale-table.svg)\n")
 }
 
 func (r *scaleResults) heldTable(p printer) {
@@ -85,7 +85,7 @@ func (r *scaleResults) heldTable(p printer) {
 		}
 		p("| %s | %s | %s | %s | %s | %.2f / %.2f | %s |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Pair, digits(h.Bytes), h.Restart, h.Recover, snapshot)
 	}
-	p("\n![server CPU of a request by the number of locks held](plots/scale-held.svg)\n")
+	p("\n![server CPU of a request by the number of locks held](../plots/scale-held.svg)\n")
 }
 
 func (r *scaleResults) snapshotTable(p printer) {

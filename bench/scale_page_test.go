@@ -54,7 +54,7 @@ func TestScalePageAndPlots(t *testing.T) {
 // The page has a place for the figures, and can be written anew from them.
 func TestScaleRender(t *testing.T) {
 	dir := t.TempDir()
-	page, err := os.ReadFile("../docs/performance.md")
+	page, err := os.ReadFile("../docs/reference/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,10 +62,10 @@ func TestScaleRender(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.MkdirAll(dir+"/docs/plots", 0o755); err != nil {
+	if err := errors.Join(os.MkdirAll(dir+"/docs/plots", 0o755), os.MkdirAll(dir+"/docs/reference", 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	for name, content := range map[string][]byte{"plots/scale.json": text, "performance.md": page} {
+	for name, content := range map[string][]byte{"plots/scale.json": text, "reference/performance.md": page} {
 		if err := os.WriteFile(dir+"/docs/"+name, content, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +73,7 @@ func TestScaleRender(t *testing.T) {
 	if err := scale(t.Context(), &options{render: true, out: dir}); err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile(dir + "/docs/performance.md")
+	got, err := os.ReadFile(dir + "/docs/reference/performance.md")
 	if err != nil || !strings.Contains(string(got), strings.TrimSpace(scaleSample().text())) {
 		t.Errorf("%v in %s", err, got)
 	}

@@ -65,7 +65,7 @@ func ending(how, url string) {
 	}
 }
 
-// Every row of the table "When the program ends" in docs/clients-go.md.
+// Every row of the table "When the program ends" in docs/clients/go.md.
 func TestEndOfAProgram(t *testing.T) {
 	for _, tt := range []struct {
 		how    string

@@ -196,7 +196,7 @@ func InSessionOf(id string) WaitOption {
 	return claimOption(func(o *sessionOptions) { o.within = id })
 }
 
-// Answer stores the server's last answer, in JSON as docs/api.md describes it, for what this package does not return. The key is in it. The
+// Answer stores the server's last answer, in JSON as docs/reference/http-api.md describes it, for what this package does not return. The key is in it. The
 // answer counts if there is no error, or an error that says how a task stands.
 func Answer(into *json.RawMessage) WaitOption {
 	return claimOption(func(o *sessionOptions) { o.answer = into })

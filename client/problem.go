@@ -13,7 +13,7 @@ import (
 )
 
 // Problem is the answer of a server that refused a request. Branch on Code: the meaning of a code never changes, but new codes may come.
-// They are listed in docs/api.md.
+// They are listed in docs/reference/http-api.md.
 type Problem struct {
 	Status int    // of HTTP
 	Code   string // such as "held"; empty if the answer did not come from a DoubleDutch server

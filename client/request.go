@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Request is a request of the HTTP interface, which docs/api.md describes. It is for what this package has no method for, such as the orders
+// Request is a request of the HTTP interface, which docs/reference/http-api.md describes. It is for what this package has no method for, such as the orders
 // of operators.
 type Request struct {
 	Method string // such as "POST"; "" is GET

@@ -1,4 +1,4 @@
-# docs/identities.md says how pipelines use this.
+# docs/operate/oidc.md says how pipelines use this.
 spec:
   inputs:
     job: {description: The name of the job}

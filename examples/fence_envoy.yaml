@@ -1,4 +1,4 @@
-# Envoy asks DoubleDutch whether the fencing token of a request is still good: see docs/fencing.md. reports is the name of the lock.
+# Envoy asks DoubleDutch whether the fencing token of a request is still good: see docs/concepts/fencing.md. reports is the name of the lock.
 http_filters:
   - name: envoy.filters.http.ext_authz
     typed_config:

@@ -1,4 +1,4 @@
-# Traefik asks DoubleDutch whether the fencing token of a request is still good: see docs/fencing.md. reports is the name of the lock.
+# Traefik asks DoubleDutch whether the fencing token of a request is still good: see docs/concepts/fencing.md. reports is the name of the lock.
 http:
   middlewares:
     fence:

@@ -1,4 +1,4 @@
-# A holder that comes too late writes nothing: see docs/fencing.md. It needs psycopg2, and a PostgreSQL with the tables that fenced_report.sh makes.
+# A holder that comes too late writes nothing: see docs/concepts/fencing.md. It needs psycopg2, and a PostgreSQL with the tables that fenced_report.sh makes.
 import psycopg2
 from doubledutch import Client, fence
 

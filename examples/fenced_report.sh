@@ -1,4 +1,4 @@
-# A nightly job writes its total into a table of PostgreSQL, and a holder that comes too late writes nothing: see docs/fencing.md. psql finds
+# A nightly job writes its total into a table of PostgreSQL, and a holder that comes too late writes nothing: see docs/concepts/fencing.md. psql finds
 # the database by PGHOST, PGDATABASE and so on.
 #
 # The table of tokens is the one that fence.Create makes.

@@ -1,4 +1,4 @@
-# What a client must do that has nothing but HTTP. docs/api.md has the rules.
+# What a client must do that has nothing but HTTP. docs/reference/http-api.md has the rules.
 import secrets
 import string
 import time

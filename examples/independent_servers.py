@@ -1,4 +1,4 @@
-# A client of several independent servers: see docs/original.md.
+# A client of several independent servers: see docs/reference/text-api.md.
 import requests
 
 SERVERS = ["http://127.0.0.1:7331", "http://127.0.0.1:7332", "http://127.0.0.1:7333"]

@@ -1,4 +1,4 @@
-# A client of several independent servers: see docs/original.md.
+# A client of several independent servers: see docs/reference/text-api.md.
 SERVERS="http://127.0.0.1:7331 http://127.0.0.1:7332 http://127.0.0.1:7333"
 
 # Prints the server and the key, or "false" if somebody has the lock there.

@@ -1,4 +1,4 @@
--- A table of PostgreSQL that only lets writers in whose token is not stale: see "A trigger" in docs/fencing.md. It needs the table
+-- A table of PostgreSQL that only lets writers in whose token is not stale: see "A trigger" in docs/concepts/fencing.md. It needs the table
 -- fence of that page. Here reports is the name of the table and of the lock that protects it.
 
 -- take_fence is called once in each transaction, before the first write.

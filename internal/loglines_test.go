@@ -128,7 +128,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 	if len(lines) < 30 {
 		t.Fatalf("only %d lines were found: %v", len(lines), lines)
 	}
-	documented := documentedLines(t, "../docs/monitoring.md")
+	documented := documentedLines(t, "../docs/operate/monitoring.md")
 	for line, bad := range lines {
 		if bad && !slices.ContainsFunc(documented, func(d string) bool { return isLine(d, line) }) {
 			t.Errorf("the program logs %q, which the page does not explain", line)

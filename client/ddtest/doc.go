@@ -13,7 +13,7 @@
 //	}
 //
 // The server is the one of the command doubledutch, down to the replicated log; only the disk and the channel between nodes are in
-// memory. What it promises (see docs/api.md) holds here as well, except for what the test breaks.
+// memory. What it promises (see docs/reference/http-api.md) holds here as well, except for what the test breaks.
 //
 //   - [Server.Expire], [Server.Break] and [Server.Take] change who holds a lock; [Server.Holders] and [Server.Waiters] look.
 //   - [Server.Advance] lets time pass for the server and not for the client.

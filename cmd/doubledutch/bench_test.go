@@ -44,10 +44,10 @@ func TestBenchPrintsATable(t *testing.T) {
 	r.client("ls", "--api-key", "open", "--json").check(exitcode.OK, `"locks": []`)
 }
 
-// The members of the JSON are those of loadgen.Report, and docs/benchmarks.md has all of them.
+// The members of the JSON are those of loadgen.Report, and docs/operate/benchmarking.md has all of them.
 func TestBenchJSON(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/benchmarks.md")
+	page, err := os.ReadFile("../../docs/operate/benchmarking.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,14 +66,14 @@ func TestBenchJSON(t *testing.T) {
 	}
 	for _, m := range members {
 		if !bytes.Contains(page, []byte("`"+m[1]+"`")) {
-			t.Errorf("docs/benchmarks.md does not tell what %q is", m[1])
+			t.Errorf("docs/operate/benchmarking.md does not tell what %q is", m[1])
 		}
 	}
 }
 
 func TestBenchFlagsAreOnThePage(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/benchmarks.md")
+	page, err := os.ReadFile("../../docs/operate/benchmarking.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestBenchFlagsAreOnThePage(t *testing.T) {
 		out := doubledutch(t, "bench", workload, "--help").check(exitcode.OK, "--connections").out
 		for _, m := range regexp.MustCompile(`(?m)^ +(?:-\w, )?(?:    )?(--[a-z-]+)`).FindAllStringSubmatch(out, -1) {
 			if flags++; m[1] != "--help" && m[1] != "--config" && !bytes.Contains(page, []byte("`"+m[1])) {
-				t.Errorf("docs/benchmarks.md does not explain %s", m[1])
+				t.Errorf("docs/operate/benchmarking.md does not explain %s", m[1])
 			}
 		}
 	}

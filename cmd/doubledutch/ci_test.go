@@ -18,7 +18,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// ciJobs runs the jobs that docs/identities.md has for GitHub and GitLab as these do, with tokens of our own.
+// ciJobs runs the jobs that docs/operate/oidc.md has for GitHub and GitLab as these do, with tokens of our own.
 func (r *running) ciJobs(server []string, token func() string) {
 	r.t.Helper()
 	for _, tool := range []string{"bash", "curl", "jq"} {
@@ -124,10 +124,10 @@ func fill(t *testing.T, text string, known map[string]input, given map[string]st
 	})
 }
 
-// example is the first example behind a text in docs/identities.md.
+// example is the first example behind a text in docs/operate/oidc.md.
 func example(t *testing.T, behind string) string {
 	t.Helper()
-	_, rest, _ := strings.Cut(file(t, "../../docs/identities.md"), behind)
+	_, rest, _ := strings.Cut(file(t, "../../docs/operate/oidc.md"), behind)
 	_, rest, _ = strings.Cut(rest, "```yaml\n")
 	text, _, _ := strings.Cut(rest, "```")
 	return text

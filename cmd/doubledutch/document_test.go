@@ -14,7 +14,7 @@ import (
 // TestManualKnowsCommandsFlagsAndCodes: the manual has every command, every flag of serve and every exit code.
 func TestManualKnowsCommandsFlagsAndCodes(t *testing.T) {
 	var book string
-	for _, page := range []string{"commands.md", "run.md", "operations.md", "cluster.md"} {
+	for _, page := range []string{"reference/cli.md", "guides/run.md", "operate/server.md", "operate/cluster.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

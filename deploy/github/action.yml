@@ -1,4 +1,4 @@
-# docs/identities.md says how jobs use this.
+# docs/operate/oidc.md says how jobs use this.
 name: Run with a lock of DoubleDutch
 description: Jobs of all repositories that name the same lock take turns
 inputs:

@@ -14,7 +14,7 @@ founders: 3
 # Numbers of pods that join although they are founders, since their disk was lost: [2]
 joining: []
 
-# A Secret with ca.pem, and POD.pem and POD-key.pem for each pod: docs/cluster.md says how it is made.
+# A Secret with ca.pem, and POD.pem and POD-key.pem for each pod: docs/operate/cluster.md says how it is made.
 clusterSecret: doubledutch-cluster
 apiKey:
   secret: doubledutch-api-key
@@ -27,7 +27,7 @@ tls:
 storage:
   # A local or block volume with a working fsync and flock; no NFS. Empty: the cluster's default class.
   className: ""
-  # Volumes that are there keep their size: docs/cluster.md says how they grow.
+  # Volumes that are there keep their size: docs/operate/cluster.md says how they grow.
   size: 2Gi
   # persistentVolumeClaimRetentionPolicy. With {whenScaled: Delete}, scaling to zero deletes all locks.
   retention: {}

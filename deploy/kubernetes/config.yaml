@@ -3,7 +3,7 @@
 #
 # A pod whose disk was lost, and every pod beyond these three, joins: it gets
 #   {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
-# or the address of any other pod that runs. See "Kubernetes" in docs/cluster.md.
+# or the address of any other pod that runs. See "Kubernetes" in docs/operate/cluster.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

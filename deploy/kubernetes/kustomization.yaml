@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes, after the two Secrets that statefulset.yaml names were made: see docs/cluster.md.
+# kubectl apply -k deploy/kubernetes, after the two Secrets that statefulset.yaml names were made: see docs/operate/cluster.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Three nodes of one cluster. It needs two Secrets, made as docs/cluster.md says:
+# Three nodes of one cluster. It needs two Secrets, made as docs/operate/cluster.md says:
 #   doubledutch-api-key  key
 #   doubledutch-cluster  ca.pem, and POD.pem and POD-key.pem for each pod
 apiVersion: apps/v1

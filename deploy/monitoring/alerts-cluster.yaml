@@ -15,7 +15,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The node {{ $labels.member }} cannot be reached"
-          description: One more failure, and there may be no quorum. Bring the node back, or replace it as docs/cluster.md says.
+          description: One more failure, and there may be no quorum. Bring the node back, or replace it as docs/operate/cluster.md says.
       - alert: DoubleDutchNodeCutOff
         expr: doubledutch_leader_contact_seconds > 5
         for: 30s
@@ -45,7 +45,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} changes again and again"
-          description: If no machine fails, see "Timing" in docs/cluster.md.
+          description: If no machine fails, see "Timing" in docs/operate/cluster.md.
       - alert: DoubleDutchStrangers
         expr: increase(doubledutch_peer_connections_total{outcome=~"stranger|refused"}[5m]) > 0
         labels: {severity: warning}

@@ -105,4 +105,4 @@ tests:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, member: a}
             exp_annotations:
               summary: The node a cannot be reached
-              description: One more failure, and there may be no quorum. Bring the node back, or replace it as docs/cluster.md says.
+              description: One more failure, and there may be no quorum. Bring the node back, or replace it as docs/operate/cluster.md says.

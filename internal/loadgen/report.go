@@ -4,7 +4,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Report is what a run has measured. Its form in JSON is described in docs/benchmarks.md; times are seconds, sizes bytes.
+// Report is what a run has measured. Its form in JSON is described in docs/operate/benchmarking.md; times are seconds, sizes bytes.
 type Report struct {
 	Workload    string   `json:"workload"`
 	Interface   string   `json:"interface"`

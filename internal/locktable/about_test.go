@@ -4,7 +4,7 @@ package locktable
 //
 //   - Golden scripts (testdata/*/*.script): the rules of doc.go and grant/doc.go in examples. The comment at the top of a script says the rule.
 //   - A model (model*_test.go): the rules again, as naive code, which must give the same answers.
-//   - Judges (judge*_test.go): they know only the history, and check the promises of docs/testing.md that are about the table.
+//   - Judges (judge*_test.go): they know only the history, and check the promises of docs/contribute/testing.md that are about the table.
 //   - Random commands (random*_test.go): TestRandom drives table, model and judges, with snapshots, and `make search` does so for long.
 //     TestRandomDeadlocks has sessions that hold and wait all the time. TestRapid finds short failures.
 //   - Every order (explore_test.go): all orders of some 15 moves of two clients with one lock, one task or two locks, 4 to 7 in a row.

@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// The tests of docs/get-lock.md: each row of its tables has one, and so has each thing that it says of MySQL. connection speaks to the server as the page says that a
+// The tests of docs/migrate/mysql.md: each row of its tables has one, and so has each thing that it says of MySQL. connection speaks to the server as the page says that a
 // program does that knew GET_LOCK.
 
 // connection is what a connection to MySQL was: a session with the keys of its locks.

@@ -18,7 +18,7 @@ type letIn struct {
 func (l *letIn) AccessToken() *locktable.AccessTokens { return &l.access }
 
 // BenchmarkCheck is all that rights add to an acquire over HTTP: who it is, whether it may, and under which name it is written down. To take
-// and release a lock costs a server some 100 µs (docs/performance.md).
+// and release a lock costs a server some 100 µs (docs/reference/performance.md).
 func BenchmarkCheck(b *testing.B) {
 	l := &letIn{}
 	for i := range 1000 {

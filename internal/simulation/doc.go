@@ -23,7 +23,7 @@
 // # What is judged
 //
 // book_test.go executes every entry once more when the first node applies it, with the real time. So it knows the truth, to compare with what
-// the clients were told. The promises stand in docs/testing.md.
+// the clients were told. The promises stand in docs/contribute/testing.md.
 //
 //   - S1, L4: CheckInvariants after each entry; a grant reaches its parked client at once.
 //   - S1, S2, S3, S5, S6: the times in which clients believed in their holds, permits and claims, and what they used of rates; tokens; breaks.

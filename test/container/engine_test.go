@@ -131,19 +131,19 @@ type container struct {
 	address string // its port 80, as the machine reaches it
 }
 
-// printed is the command with its flags that people copy from docs/install.md.
+// printed is the command with its flags that people copy from docs/getting-started/install.md.
 var printed = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
 
-// run starts a container of the image on a volume, as docs/install.md says and with these flags besides, and waits until it is healthy.
+// run starts a container of the image on a volume, as docs/getting-started/install.md says and with these flags besides, and waits until it is healthy.
 func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "docs/install.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/getting-started/install.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	command := printed.FindSubmatch(page)
 	if command == nil {
-		t.Fatal("docs/install.md does not say how to run the image")
+		t.Fatal("docs/getting-started/install.md does not say how to run the image")
 	}
 	own := strings.NewReplacer("127.0.0.1:7333:80", "127.0.0.1::80", "doubledutch:/data", volume+":/data")
 	args := append(strings.Fields(own.Replace(string(command[1]))), "--detach", "--network=slirp4netns", "--ulimit=nofile=4096", "--ulimit=nproc=4096")
@@ -189,7 +189,7 @@ func curl(t *testing.T, args ...string) string {
 func (c *container) converse() {
 	c.t.Helper()
 	h := &document.House{Address: c.address}
-	for page, first := range map[string]int{"README.md": 1, "docs/api.md": 2} {
+	for page, first := range map[string]int{"README.md": 1, "docs/reference/http-api.md": 2} {
 		blocks, err := document.Read(page, document.RunMark)
 		if err != nil {
 			c.t.Fatal(err)

@@ -80,7 +80,7 @@ func (k *kubelet) address(pod string, last int) string {
 	return ip
 }
 
-// makeCerts does what docs/cluster.md says.
+// makeCerts does what docs/operate/cluster.md says.
 func (k *kubelet) makeCerts(pods ...string) {
 	k.t.Helper()
 	c := &container{env: map[string]string{}}
@@ -209,7 +209,7 @@ func (k *kubelet) move(t *testing.T, running []*process, ips []string, held func
 	}
 }
 
-// replace does what docs/cluster.md says about a pod whose disk was lost.
+// replace does what docs/operate/cluster.md says about a pod whose disk was lost.
 func (k *kubelet) replace(t *testing.T, running []*process, ips []string, held func(*container)) {
 	pod := podName(2)
 	running[2].stop(syscall.SIGKILL)

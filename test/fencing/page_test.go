@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-const page = "docs/fencing.md"
+const page = "docs/concepts/fencing.md"
 
 var marked = regexp.MustCompile("(?ms)^<!-- ([a-z][^\n]*) -->\n+```[a-z]+\n(.*?)^```$")
 
@@ -52,7 +52,7 @@ func example(t *testing.T, file string) string {
 
 // What the pages show of a Go file stands there to the letter, and so is compiled and tested.
 func TestPagesShowWhatIsTested(t *testing.T) {
-	for path, least := range map[string]int{page: 2, "docs/testing-your-program.md": 2} {
+	for path, least := range map[string]int{page: 2, "docs/guides/testing-your-application.md": 2} {
 		shown := 0
 		for _, m := range findBlocks(t, path) {
 			file, ok := strings.CutPrefix(m.mark, "from ")

@@ -36,7 +36,7 @@ func newWorkshop(t *testing.T) *workshop {
 	}
 	w.shell(t, `
 		mkdir "$CLONE"
-		git ls-files -z --cached --others --exclude-standard -- clients/java test/cases docs/clients-java.md examples/spring-boot |
+		git ls-files -z --cached --others --exclude-standard -- clients/java test/cases docs/clients/java.md examples/spring-boot |
 			xargs -0 cp --parents -t "$CLONE"
 		mkdir -p "$HOME/.m2/repository"
 		cp -al "$HOME/.m2/repository" "$M2" 2>/dev/null || cp -a "$HOME/.m2/repository" "$M2"`)

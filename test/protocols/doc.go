@@ -1,4 +1,4 @@
-// Package protocols has clients that nobody here wrote lock at this server, and keeps the table of them in docs/other-clients.md. There is
+// Package protocols has clients that nobody here wrote lock at this server, and keeps the table of them in docs/migrate/client-libraries.md. There is
 // no code here but tests. In the relay (relay_test.go), clients of all protocols take turns with one lock.
 //
 // To add a client, write a small program in the directory clients that uses it, and name it in the list of clients_test.go. The program

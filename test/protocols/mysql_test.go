@@ -25,9 +25,9 @@ var mysqlClients = []client{
 	{"MySQL", "MariaDB Connector/J", java("MariaDB"), 6},
 }
 
-// TestGetLockPage runs the examples of docs/get-lock.md. Its tables are tested in internal/server.
+// TestGetLockPage runs the examples of docs/migrate/mysql.md. Its tables are tested in internal/server.
 func TestGetLockPage(t *testing.T) {
-	blocks, err := document.Read("docs/get-lock.md", "<!-- run mysql -->")
+	blocks, err := document.Read("docs/migrate/mysql.md", "<!-- run mysql -->")
 	if err != nil || len(blocks) == 0 {
 		t.Fatalf("the page has %d examples: %v", len(blocks), err)
 	}

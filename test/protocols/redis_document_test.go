@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// around are the programs in which the examples of docs/redis.md run: the file, its text, and what runs it in the directory clients.
+// around are the programs in which the examples of docs/migrate/redis.md run: the file, its text, and what runs it in the directory clients.
 var around = map[string]struct {
 	file, before, after string
 	run                 []string
@@ -55,7 +55,7 @@ class Example {
 
 // TestRedisDocument runs each example of the page with its library, and sees that a lock was taken.
 func TestRedisDocument(t *testing.T) {
-	blocks, err := document.Read("docs/redis.md", "<!-- run redis -->")
+	blocks, err := document.Read("docs/migrate/redis.md", "<!-- run redis -->")
 	if err != nil {
 		t.Fatal(err)
 	}

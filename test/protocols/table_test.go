@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/external"
 )
 
-const page = "docs/other-clients.md"
+const page = "docs/migrate/client-libraries.md"
 
 var update = flag.Bool("update", false, "write the table of "+page)
 

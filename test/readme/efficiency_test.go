@@ -36,7 +36,7 @@ var dialects = map[string]struct {
 	},
 }
 
-// TestEfficiencyMode plays with three independent servers what docs/original.md says, the warning included.
+// TestEfficiencyMode plays with three independent servers what docs/reference/text-api.md says, the warning included.
 func TestEfficiencyMode(t *testing.T) {
 	t.Parallel()
 	for language, d := range dialects {

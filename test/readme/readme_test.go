@@ -42,18 +42,18 @@ var documents = []struct {
 	blocks map[string]int
 }{
 	{"README.md", map[string]int{"sh": 3, "python": 1}},
-	{"docs/concepts.md", map[string]int{"sh": 1}},
-	{"docs/api.md", map[string]int{"sh": 7}},
-	{"docs/original.md", map[string]int{"sh": 1}},
-	{"docs/clients-go.md", map[string]int{"go": 7}},
-	{"docs/fencing.md", map[string]int{"sh": 2}},
-	{"docs/limits.md", map[string]int{"sh": 3}},
-	{"docs/tasks.md", map[string]int{"sh": 3}},
-	{"docs/elections.md", map[string]int{"sh": 1}},
-	{"docs/run.md", map[string]int{"sh": 3}},
-	{"docs/who-holds-it.md", map[string]int{"sh": 4}},
-	{"docs/teams.md", map[string]int{"sh": 2}},
-	{"docs/clients-python.md", map[string]int{"python": 10}},
+	{"docs/concepts/locks.md", map[string]int{"sh": 1}},
+	{"docs/reference/http-api.md", map[string]int{"sh": 7}},
+	{"docs/reference/text-api.md", map[string]int{"sh": 1}},
+	{"docs/clients/go.md", map[string]int{"go": 7}},
+	{"docs/concepts/fencing.md", map[string]int{"sh": 2}},
+	{"docs/guides/semaphores.md", map[string]int{"sh": 3}},
+	{"docs/guides/tasks.md", map[string]int{"sh": 3}},
+	{"docs/guides/leader-election.md", map[string]int{"sh": 1}},
+	{"docs/guides/run.md", map[string]int{"sh": 3}},
+	{"docs/operate/troubleshooting.md", map[string]int{"sh": 4}},
+	{"docs/operate/access-control.md", map[string]int{"sh": 2}},
+	{"docs/clients/python.md", map[string]int{"python": 10}},
 }
 
 func TestDocumentsAreTrue(t *testing.T) {

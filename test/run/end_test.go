@@ -35,7 +35,7 @@ func TestOneTerm(t *testing.T) {
 	}
 }
 
-// Every row of the table "When run ends" in docs/run.md.
+// Every row of the table "When run ends" in docs/guides/run.md.
 func TestEndOfRun(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")

@@ -20,7 +20,7 @@ func (v *verdict) add(property, format string, args ...any) {
 // Answers say their times to the nanosecond, but a float of seconds holds somewhat less.
 const rounding = int64(time.Microsecond)
 
-// judge applies all judges but the linearizability checker. The names are those of the properties in docs/testing.md.
+// judge applies all judges but the linearizability checker. The names are those of the properties in docs/contribute/testing.md.
 func judge(h *history) []string {
 	v := &verdict{}
 	known := study(h.ops)

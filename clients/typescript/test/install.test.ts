@@ -23,7 +23,7 @@ dd.lock("installed")
 
 /** Blocks of the documentation, which are whole programs, and what they promise to print. */
 function documented(): Map<string, { code: string; promised: string[] }> {
-	const page = readFileSync(join(ROOT, "docs/clients-typescript.md"), "utf8");
+	const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
 	const blocks = Array.from(page.matchAll(/<!-- run -->\n```ts\n([^]*?)\n```/g), ([, code = ""]) => code);
 	assert.ok(blocks.length >= 3, "marks were lost");
 	const promises = (code: string) => Array.from(code.matchAll(/\/\/ → (.*?)(?: {2}\(.*)?$/gm), ([, text = ""]) => text);

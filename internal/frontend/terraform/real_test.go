@@ -90,7 +90,7 @@ func openProject(t *testing.T, password string) *project {
 // asThePageSays adds the variables of the page's first lines, with the server of this test.
 func (p *project) asThePageSays() {
 	p.t.Helper()
-	page, err := os.ReadFile("../../../docs/terraform.md")
+	page, err := os.ReadFile("../../../docs/migrate/terraform.md")
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ class DocumentTest extends Served {
 
 	@TestFactory
 	Stream<DynamicTest> examples() throws IOException {
-		List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/clients-java.md"))).results().map(found -> found.group(1)).toList();
+		List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/clients/java.md"))).results().map(found -> found.group(1)).toList();
 		assertTrue(blocks.size() >= 4, "marks were lost");
 		return blocks.stream().map(block -> DynamicTest.dynamicTest(block.lines().findFirst().orElseThrow(), () -> {
 			String promised = PROMISE.matcher(block).results().map((MatchResult found) -> found.group(1)).collect(Collectors.joining("\n"));
