@@ -1,207 +1,167 @@
-# `make help` lists what there is. Only Go is needed for run, build and test; the tools of `make check` are fetched as Go
-# modules, pinned in tools/go.mod.
+# "make help" lists the targets. run, build and test need only Go, make and bash. The other test
+# tiers install their language-level dependencies and name any missing system package.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 
 GO ?= go
-# Where built programs go.
 BIN := bin
-TOOL := $(GO) tool -modfile=tools/go.mod
-# Of the tags of a release, that of the client stands on the branch.
+# A release is tagged once per Go module, and only the client's tag is on the branch.
 VERSION ?= $(shell (git describe --tags --always --dirty 2>/dev/null || echo 0.0.0-dev) | sed 's,^client/,,')
 IMAGE ?= doubledutch
-# Executions, not seconds: at the end of a duration a target can fail that has found nothing (go.dev/issue/75804, before Go 1.27).
-FUZZTIME ?= 2000x
-# Builds for coverage guidance, which compiles all packages anew.
-FUZZBUILD ?= -fuzz .
-BENCH ?= .
-BENCHTIME ?= 1s
 
-# Packages in which the race detector has nothing to find: those of ALONE, which only compute, and tests of whole processes, which choose for
-# themselves what runs under it. Of both, RACED and SHORT do so nevertheless: a cluster with its command line, and a few minutes of the
-# simulation, whose virtual hours would take real ones. With the tag plain, run does without what only Linux has.
-ALONE := /internal/(locktable|command|simulation)$$
-NO_RACE := $(ALONE)|/cmd/doubledutch$$|/test/
-RACED := ./cmd/doubledutch -short -run '^(TestClusterOfThree|TestBackupUnderLoad)$$'
-SHORT := ./internal/simulation -short -run '^TestSimulation$$'
-# make quick tests what differs from BASE, and of the tests of whole programs those that WHOLE finds for a changed file.
-BASE ?= main
-WHOLE := s,^(test/[a-z0-9]+)/.*,./\1,p; s,^clients/(python|typescript|java)/.*,./test/\1,p; s,^(README|docs/).*,./test/readme,p; s,^deploy/.*,./test/deploy,p; s,^internal/console/.*,./test/console,p
-TIMES ?= 300
-# The race detector needs a C compiler. Without one the tests run without it, and say so. All else is built as it is shipped.
-RACE := $(if $(filter 1,$(shell $(GO) env CGO_ENABLED)),-race)
-GO_TEST := $(GO) test -json -exec '$(CURDIR)/$(BIN)/testsum measure'
-RACE_TEST := $(if $(RACE),CGO_ENABLED=1) $(GO_TEST) $(RACE)
+# Everything is compiled with the flags of a release, so that each package is compiled only once.
 export CGO_ENABLED := 0
-# As in a release, so that each package is compiled once.
 export GOFLAGS += -trimpath
-# Or each process under the race detector would linger for a second, of which the tests start hundreds.
+# By default a process under the race detector sleeps for a second at exit; the tests start hundreds.
 export GORACE := atexit_sleep_ms=0
-# The programs of Java, too, end before it pays to compile them well.
+# The tests' JVMs exit before optimizing compilation pays off.
 export JAVA_TOOL_OPTIONS ?= -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
-# Not from the cache: it does not know what the programs that the tests build and run are made of. And without vet, which make check runs
-# on everything.
-TESTFLAGS ?= -timeout 30m -count=1 -vet=off
-# ./... leaves out the client, which is a module of its own.
+
+# ./... omits the Go client, which is a separate module.
 ALL := ./... github.com/doubledutch-lock/doubledutch/client/...
 PKGS ?= $(ALL)
-# So is the server for users' tests.
-DDTEST := client/ddtest
-IN_DDTEST := cd $(DDTEST) && $(GO) tool -modfile=../../tools/go.mod
-# A module of its own: the drivers of databases are no dependencies of the product.
-FENCING := test/fencing
-IN_FENCING := cd $(FENCING) && $(GO) tool -modfile=../../tools/go.mod
-# Another one, for the clients of those with whom we compare ourselves.
-BENCH_PEERS := bench
-IN_BENCH := cd $(BENCH_PEERS) && $(GO) tool -modfile=../tools/go.mod
-# And one for the clients in Go of other systems.
+# Modules with dependencies that the server must not have.
 PROTOCOL_CLIENTS := test/protocols/clients/go
-IN_PROTOCOL_CLIENTS := cd $(PROTOCOL_CLIENTS) && $(GO) tool -modfile=../../../../tools/go.mod
+MODULES := client/ddtest test/fencing bench $(PROTOCOL_CLIENTS)
+TAGS := -tags bench,clients,compat,release,torture
 
-.PHONY: run build test test-compat check fmt-check platforms vet staticcheck errcheck deadcode tidy-check proto proto-check lint golden bench bench-failover bench-peers bench-scale bench-test release fuzz simulate torture fault-report quick often night search image python-tools protocol-clients protocol-suites clean help
+.PHONY: $(shell sed -nE 's/^([a-z-]+):.*\#\# .*/\1/p' Makefile) test-binary npm-tools
 
-# Not `go run`: that ends with an error when Ctrl-C has stopped the server in peace.
-run: ## start a server in this directory
-	@[ -e $(BIN)/doubledutch ] || echo 'building the server, which can take minutes the first time'
-	@$(GO) build -trimpath -ldflags '-s -w -X main.buildVersion=$(VERSION)' -o $(BIN)/doubledutch ./cmd/doubledutch && exec $(BIN)/doubledutch serve
+##@ Build
+
+# Not "go run", which reports an error after a clean shutdown by Ctrl-C.
+run: build ## start a server in this directory
+	@exec $(BIN)/doubledutch serve
 
 build: ## build bin/doubledutch, a static binary
-	$(GO) build -trimpath -ldflags '-s -w -X main.buildVersion=$(VERSION)' -o $(BIN)/doubledutch ./cmd/doubledutch
+	@[ -e $(BIN)/doubledutch ] || echo 'The first build takes a minute or two.'
+	$(GO) build -ldflags '-s -w -X main.buildVersion=$(VERSION)' -o $(BIN)/doubledutch ./cmd/doubledutch
 
-# Whole runs of the program wait most of the time, and run three packages at once beside the tests under the race detector. What is ALONE knows
-# no real time, and lets the others go first. In reverse order the torture begins first, which takes long.
-test: ## run all tests of PKGS, concurrent packages under the race detector
-	@$(if $(RACE),,echo 'no C compiler: the tests run without the race detector')
-	@$(GO) build -C tools -o ../$(BIN)/testsum ./testsum
-	@all=$$($(GO) list $(PKGS)); \
-	alone=$$(grep -E '$(NO_RACE)' <<<"$$all" | grep -E '$(ALONE)' | xargs || true); \
-	whole=$$(grep -E '$(NO_RACE)' <<<"$$all" | grep -vE '$(ALONE)' | sort -r | xargs || true); \
-	racy=$$(grep -vE '$(NO_RACE)' <<<"$$all" | xargs || true); \
-	racing=() waiting=() computing=(); \
-	[ -z "$$racy" ] || racing+=("$(RACE_TEST) $(TESTFLAGS) $$racy"); \
-	[ -z "$$whole" ] || waiting+=("$(GO_TEST) -p 3 $(TESTFLAGS) $$whole"); \
-	[ -z "$$alone" ] || computing+=("nice -n 5 $(GO_TEST) $(TESTFLAGS) $$alone"); \
-	if [ "$(PKGS)" = "$(ALL)" ]; then \
-		export BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built'; \
-		$(GO) build -o $(BIN)/built/doubledutch ./cmd/doubledutch; \
-		$(if $(RACE),CGO_ENABLED=1 $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch;) \
-		racing+=( \
-			"$(RACE_TEST) $(TESTFLAGS) $(RACED)" \
-			"$(GO_TEST) $(TESTFLAGS) -run Moved\$$ ./internal/node" \
-			"$(GO_TEST) $(TESTFLAGS) -tags plain ./internal/supervise" \
-			"cd $(DDTEST) && $(RACE_TEST) $(TESTFLAGS) ./..." \
-			"cd tools && $(GO_TEST) $(TESTFLAGS) ./..." \
-			"cd $(FENCING) && $(GO_TEST) $(TESTFLAGS) ./..." \
-			"cd $(BENCH_PEERS) && $(GO_TEST) $(TESTFLAGS) -short ./..."); \
-		computing=("$(if $(RACE),CGO_ENABLED=1) nice -n 5 $(GO_TEST) $(RACE) $(TESTFLAGS) $(SHORT)" "$${computing[@]}"); \
-	fi; \
-	$(BIN)/testsum "$${racing[@]}" -- "$${waiting[@]}" -- "$${computing[@]}"
+image: ## build the container image
+	docker build --build-arg VERSION=$(VERSION) -t $(IMAGE) .
+
+release: ## build the archives, packages and checksums of VERSION for all platforms into dist
+	$(GO) run -C tools/release . -version '$(VERSION)'
+
+clean: ## remove build outputs
+	rm -rf $(BIN)
+
+##@ Test
+
+# -count=1 because the test cache does not see the binaries that tests build and run. -p 4 because
+# many tests mostly wait. "make check" runs vet.
+TESTFLAGS ?= -count=1 -p 4 -vet=off -timeout 30m
+GO_TEST = BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' $(GO) test
+# With TEST_TIER set, a missing tool fails a test instead of skipping it (see test/prereq).
+test-race test-clients test-compat test-release: export TEST_TIER = $(@:test-%=%)
+
+# The server binary that the black-box tests share.
+test-binary:
+	@$(GO) build -o $(BIN)/built/doubledutch ./cmd/doubledutch
+	@rm -f $(BIN)/built/doubledutch-raced
+
+test: test-binary ## run the tests that need only Go, in about five minutes
+	$(GO_TEST) -short $(TESTFLAGS) $(PKGS)
+	$(GO_TEST) -C client/ddtest -short $(TESTFLAGS) ./...
+
+# The race detector finds nothing in packages without goroutines, and black-box tests choose for
+# themselves which servers run under it. The simulation would take hours.
+NO_RACE := /internal/(locktable|command|simulation|cli)|/cmd/|/test/
+test-race: ## run the long tests, the race detector, and 90 seconds of fault injection
+	@tools/system-packages check race
+	@$(MAKE) --no-print-directory test-binary
+	CGO_ENABLED=1 $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch
+	CGO_ENABLED=1 $(GO_TEST) -race $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
+	CGO_ENABLED=1 $(GO_TEST) -C client/ddtest -race $(TESTFLAGS) ./...
+	CGO_ENABLED=1 $(GO_TEST) -race -short $(TESTFLAGS) ./internal/simulation ./internal/cli/... ./cmd/... \
+		-run '^(TestSimulation|TestClusterOfThree|TestBackupUnderLoad)$$'
+	$(GO_TEST) $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(NO_RACE)')
+	$(GO_TEST) $(TESTFLAGS) -run 'Moved$$' ./internal/node/...
+	$(GO_TEST) $(TESTFLAGS) -tags plain ./internal/supervise
+	$(GO_TEST) $(TESTFLAGS) -tags torture ./test/torture
+	@$(MAKE) --no-print-directory fuzz FUZZTIME=200x FUZZBUILD=
+
+CLIENT_SUITES := conformance console java protocols python readme typescript
+test-clients: ## test the Python, TypeScript and Java clients, third-party clients, the console and the manual
+	@tools/system-packages check clients
+	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients
+	$(GO_TEST) $(TESTFLAGS) -tags clients $(CLIENT_SUITES:%=./test/%)
+	$(GO_TEST) -C test/fencing $(TESTFLAGS) ./...
 
 test-compat: ## compare the public interfaces with the previous release, and run its tests against this build
-	$(GO) test -tags compat $(TESTFLAGS) ./test/compat
+	@tools/system-packages check compat
+	@$(MAKE) --no-print-directory test-binary npm-tools
+	$(GO_TEST) $(TESTFLAGS) -tags compat ./test/compat
 
-check: fmt-check vet staticcheck errcheck deadcode tidy-check proto-check lint ## everything that is checked without running the product
+RELEASE_SUITES := container deploy platforms release
+test-release: ## test the packages, the image, the manifests and the other platforms
+	@tools/system-packages check release
+	@$(MAKE) --no-print-directory test-binary python-tools platforms
+	$(GO_TEST) $(TESTFLAGS) -tags release $(RELEASE_SUITES:%=./test/%)
+	$(GO_TEST) -C tools $(TESTFLAGS) ./...
+	$(GO_TEST) -C tools/release $(TESTFLAGS) ./...
+	$(GO_TEST) -C bench -short $(TESTFLAGS) ./...
 
-fmt-check: ## all files are formatted
-	@bad=$$($(TOOL) gofumpt -l .); \
-	if [ -n "$$bad" ]; then echo "gofumpt would change:"; echo "$$bad"; exit 1; fi
+test-all: ## run every tier
+	@for tier in test test-race test-clients test-compat test-release; do $(MAKE) --no-print-directory $$tier; done
 
-# Everything that is built for others than this machine. What of it is run, and how, is in docs/contribute/testing.md.
 PLATFORMS ?= linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
-platforms: ## build and vet for every platform of PLATFORMS
+platforms: ## build and vet for each of PLATFORMS
 	@for p in $(PLATFORMS); do \
 		echo "$$p"; export GOOS=$${p%/*} GOARCH=$${p#*/}; \
 		$(GO) build -o /dev/null ./cmd/doubledutch; \
 		$(GO) vet $(ALL); \
 	done
 
-vet: ## go vet
-	$(GO) vet $(ALL)
-	$(GO) vet -C $(DDTEST) ./...
-	$(GO) vet -C tools ./...
-	$(GO) vet -C tools/release ./...
-	$(GO) vet -C $(FENCING) ./...
-	$(GO) vet -C $(BENCH_PEERS) ./...
-	$(GO) vet -C $(PROTOCOL_CLIENTS) ./...
+TIMES ?= 300
+often: ## run the tests that match TEST, TIMES times, under the race detector
+	@files=$$(grep -rlE --include='*_test.go' --exclude-dir=node_modules '^func ($(TEST))\(' .) && [ -n '$(TEST)' ] || \
+		{ echo 'usage: make often TEST=TestName [TIMES=300]'; exit 2; }; \
+	for file in $$files; do \
+		race=-race; ! grep -q '^//go:build.*!race' "$$file" || race=; \
+		CGO_ENABLED=$${race:+1} $(GO) test -C "$$(dirname "$$file")" $(TAGS) $$race -vet=off -timeout 0 -failfast \
+			-count=$(TIMES) -run '^($(TEST))$$' .; \
+	done
 
-staticcheck: ## staticcheck
-	$(TOOL) staticcheck $(ALL)
-	$(IN_DDTEST) staticcheck ./...
-	$(IN_FENCING) staticcheck ./...
-	$(IN_BENCH) staticcheck ./...
-	$(IN_PROTOCOL_CLIENTS) staticcheck ./...
-
-errcheck: ## no error is dropped without saying so, but for tools/errcheck.txt
-	$(TOOL) errcheck -exclude tools/errcheck.txt $(ALL)
-	$(IN_DDTEST) errcheck -exclude ../../tools/errcheck.txt ./...
-	$(IN_FENCING) errcheck ./...
-	$(IN_BENCH) errcheck ./...
-	$(IN_PROTOCOL_CLIENTS) errcheck ./...
-
-deadcode: ## nothing is unreachable, tests counted as callers
-	@dead=$$($(TOOL) deadcode -test $(ALL)); \
-	if [ -n "$$dead" ]; then echo "unreachable:"; echo "$$dead"; exit 1; fi
-
-# For test/python, in an environment of their own.
-python-tools: ## install what the tests of the Python client use into bin/python
+python-tools: ## install the Python client's development tools into bin/python
 	@[ -x $(BIN)/python/bin/pip ] || python3 -m venv $(BIN)/python
 	@$(BIN)/python/bin/pip install --quiet --disable-pip-version-check -r clients/python/requirements-dev.txt
 
-protocol-clients: ## install the clients of other systems that test/protocols lets lock here
+NPM_CI := npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
+npm-tools: clients/typescript/node_modules/.package-lock.json test/console/node_modules/.package-lock.json
+%/node_modules/.package-lock.json: %/package-lock.json
+	@$(NPM_CI) --prefix $*
+
+protocol-clients: test/protocols/clients/node_modules/.package-lock.json ## install the third-party clients that test/protocols runs
 	@[ -x $(BIN)/protocol-clients/bin/pip ] || /usr/bin/python3 -m venv --system-site-packages $(BIN)/protocol-clients
 	@$(BIN)/protocol-clients/bin/pip install --quiet --disable-pip-version-check -r test/protocols/clients/requirements.txt
-	@npm ci --prefix test/protocols/clients --ignore-scripts --loglevel=error
 	@$(GO) build -C $(PROTOCOL_CLIENTS) -o $(CURDIR)/$(BIN)/protocol-clients/bin/clients .
 	@rm -rf test/protocols/clients/java/target/jars # Maven leaves older versions there
 	@mvn --quiet --batch-mode --file test/protocols/clients/java/pom.xml compile dependency:copy-dependencies
 
-protocol-suites: ## run the test suites of other people's libraries against our doors: SUITES=DIR has checkouts of them
-	@[ -d '$(SUITES)' ] || { echo 'usage: make protocol-suites SUITES=DIR, where DIR has checkouts of what test/protocols/suites/suites.txt lists'; exit 2; }
-	@$(GO) build -o $(BIN)/doubledutch ./cmd/doubledutch && python3 test/protocols/suites/run.py $(BIN)/doubledutch '$(SUITES)'
+protocol-suites: build ## run third-party libraries' own test suites, checked out in SUITES, against the server
+	@[ -d '$(SUITES)' ] || { echo 'usage: make protocol-suites SUITES=DIR (see test/protocols/suites/suites.txt)'; exit 2; }
+	@python3 test/protocols/suites/run.py $(BIN)/doubledutch '$(SUITES)'
 
-tidy-check: ## go.mod and go.sum say what is used
-	$(GO) mod tidy -diff
-	$(GO) mod tidy -C client -diff
-	$(GO) mod tidy -C $(DDTEST) -diff
-	$(GO) mod tidy -C tools -diff
-	$(GO) mod tidy -C tools/release -diff
-	$(GO) mod tidy -C $(FENCING) -diff
-	$(GO) mod tidy -C $(BENCH_PEERS) -diff
-	$(GO) mod tidy -C $(PROTOCOL_CLIENTS) -diff
-	$(GO) mod verify
+##@ Long searches
 
-PROTOS := $(sort $(wildcard internal/command/*.proto))
-proto: ## generate the .pb.go files beside the .proto files of internal/command
-	@mkdir -p $(BIN)
-	@$(GO) build -modfile=tools/go.mod -o $(BIN)/protoc-gen-go google.golang.org/protobuf/cmd/protoc-gen-go
-	protoc --plugin=$(BIN)/protoc-gen-go --go_out=. --go_opt=paths=source_relative $(PROTOS)
+night: SEED := $(shell date +%s)
+night: MINUTES := 60
+night: FUZZTIME := 10000x
+night: fuzz search simulate torture test-release ## run all long searches with new seeds (SEED=N repeats them), and the release tier
 
-proto-check: ## the generated code is up to date (needs protoc)
-	@command -v protoc >/dev/null || { echo 'no protoc: generated code not checked'; exit 0; }; \
-	$(GO) build -modfile=tools/go.mod -o $(BIN)/protoc-gen-go google.golang.org/protobuf/cmd/protoc-gen-go; \
-	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
-	protoc --plugin=$(BIN)/protoc-gen-go --go_out="$$dir" --go_opt=paths=source_relative $(PROTOS); \
-	for file in $(PROTOS:.proto=.pb.go); do \
-		diff -u <(grep -v 'protoc  *v' "$$file") <(grep -v 'protoc  *v' "$$dir/$$file") || { echo 'run make proto'; exit 1; }; \
-	done
-
-lint: ## types and style of what is not written in Go
-	@tools/lint
-
-golden: ## write the golden files of a new version of the log (test/golden), never over those that are there
-	$(GO) test ./internal/command ./internal/locktable ./internal/node -run 'Released' -args -update-golden
-
-bench: ## run the benchmarks that BENCH selects
-	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) $(PKGS)
-
-# One build for all targets of a package.
+# A count, not a duration: before Go 1.27, a target can fail when its duration ends
+# (go.dev/issue/75804).
+FUZZTIME ?= 2000x
+# Coverage instrumentation, which recompiles every package.
+FUZZBUILD ?= -fuzz .
 fuzz: ## run every fuzz target for FUZZTIME
 	@mkdir -p $(BIN); \
 	$(GO) list -f '{{.Dir}} {{.ImportPath}}' $(PKGS) | while read -r dir pkg; do \
 		grep -qs '^func Fuzz' "$$dir"/*_test.go || continue; \
-		$(GO) test -c $(FUZZBUILD) -o $(BIN)/fuzz.test "$$pkg"; \
+		$(GO) test -c -vet=off $(FUZZBUILD) -o $(BIN)/fuzz.test "$$pkg"; \
 		for target in $$(cd "$$dir" && "$(CURDIR)/$(BIN)/fuzz.test" -test.list '^Fuzz'); do \
 			echo "$$pkg $$target"; \
 			(cd "$$dir" && "$(CURDIR)/$(BIN)/fuzz.test" -test.run '^$$' -test.fuzz "^$$target$$" -test.fuzztime $(FUZZTIME) \
@@ -209,66 +169,105 @@ fuzz: ## run every fuzz target for FUZZTIME
 		done; \
 	done
 
-quick: ## test what a change touches, in less than two minutes
-	@$(GO) build -C tools -o ../$(BIN)/testsum ./testsum
-	@whole=$$({ git diff --name-only "$$(git merge-base HEAD $(BASE))"; git ls-files --others --exclude-standard; } | sed -nE '$(WHOLE)' | sort -u | xargs); \
-	$(BIN)/testsum "$(GO) test -json -short -p 4 -parallel 4 -vet=off $$($(GO) list ./... | grep -v /test/ | xargs)" \
-		-- "$(GO_TEST) -short -parallel 4 $(TESTFLAGS) github.com/doubledutch-lock/doubledutch/client/... $$whole"
-
-often: ## run the tests whose names match TEST so many TIMES under the race detector
-	@files=$$(grep -rlE --include='*_test.go' --exclude-dir=node_modules '^func ($(TEST))\(' .) && [ -n '$(TEST)' ] || { echo 'usage: make often TEST=TestThis [TIMES=300]'; exit 2; }; \
-	for file in $$files; do \
-		race='$(RACE)'; ! grep -q '^//go:build.*!race' "$$file" || race=; \
-		CGO_ENABLED=$${race:+1} $(GO) test -C "$$(dirname "$$file")" $$race -vet=off -timeout 0 -failfast -count=$(TIMES) -run '^($(TEST))$$' .; \
-	done
-
-night: SEED := $(shell date +%s)
-night: MINUTES := 60
-night: FUZZTIME := 10000x
-night: fuzz search simulate torture ## all long searches, with seeds of their own: SEED=N repeats them
-
+SEED ?= 1
 STEPS ?= 50000000
-search: ## compare the lock table with its model for STEPS entries, with seeds from SEED on
+search: ## compare the lock table with its model for STEPS entries, starting at SEED
 	LOCKTABLE_SEED=$(SEED) $(GO) test ./internal/locktable -run '^TestRandom$$' -v -timeout 0 -locktable.steps=$(STEPS)
 
 HOURS ?= 8
-SEED ?= 1
-simulate: ## run clusters for HOURS of virtual time with faults, with seeds from SEED on
-	$(GO) test ./internal/simulation -run '^TestSimulation$$' -v -timeout 0 -simulate.first=$(SEED) -simulate.seeds=$$(( $(HOURS) * 2 )) -simulate.minutes=30
+simulate: ## simulate clusters with faults for HOURS of virtual time, starting at SEED
+	$(GO) test ./internal/simulation -run '^TestSimulation$$' -v -timeout 0 \
+		-simulate.first=$(SEED) -simulate.seeds=$$(( $(HOURS) * 2 )) -simulate.minutes=30
 
 MINUTES ?= 10
-torture: ## break a cluster of real processes for MINUTES, and restart its nodes under the Go client for as long
-	$(GO) test ./test/torture -run '^(TestTorture|TestClientHoldsThroughRollingRestarts)$$' -v -timeout 0 \
+torture: ## inject faults into a cluster of real processes, and restart its nodes under the Go client, for MINUTES
+	$(GO) test -tags torture ./test/torture -run '^(TestTorture|TestClientHoldsThroughRollingRestarts)$$' -v -timeout 0 \
 		-torture.minutes=$(MINUTES) -torture.rolling=$(MINUTES)
 
-fault-report: ## run both for HOURS and MINUTES, and put what they have seen into docs/reference/fault-tests.md
+fault-report: ## run simulate and torture, and write their results to docs/reference/fault-tests.md
 	@mkdir -p $(BIN)
 	$(MAKE) --no-print-directory simulate >$(BIN)/simulate.log
 	$(MAKE) --no-print-directory torture >$(BIN)/torture.log
 	tools/fault-report $(BIN)/simulate.log $(BIN)/torture.log
 
+##@ Static checks
+
+# The linters are Go modules, pinned in tools/go.mod.
+TOOL = $$($(GO) tool -C '$(CURDIR)' -modfile=tools/go.mod -n $(1))
+# Runs a command on the packages of the server, the client and MODULES.
+IN_MODULES = $(1) $(ALL); for module in $(MODULES); do (cd $$module && $(1) ./...); done
+
+check: fmt-check vet staticcheck errcheck deadcode tidy-check proto-check lint ## run all static checks
+
+fmt-check: ## check formatting with gofumpt
+	@bad=$$($(call TOOL,gofumpt) -l .); \
+	if [ -n "$$bad" ]; then echo "gofumpt would change:"; echo "$$bad"; exit 1; fi
+
+vet: ## run go vet
+	$(call IN_MODULES,$(GO) vet $(TAGS))
+	$(GO) vet -C tools ./...
+	$(GO) vet -C tools/release ./...
+
+staticcheck: ## run staticcheck
+	$(call IN_MODULES,$(call TOOL,staticcheck) $(TAGS))
+
+errcheck: ## check that no error is ignored silently, except as listed in tools/errcheck.txt
+	$(call IN_MODULES,$(call TOOL,errcheck) $(TAGS) -exclude '$(CURDIR)/tools/errcheck.txt')
+
+deadcode: ## check that no function is unreachable, counting tests as callers
+	@dead=$$($(call TOOL,deadcode) $(TAGS) -test $(ALL)); \
+	if [ -n "$$dead" ]; then echo "unreachable:"; echo "$$dead"; exit 1; fi
+
+tidy-check: ## check that go.mod and go.sum are tidy
+	for module in . client tools tools/release $(MODULES); do $(GO) mod tidy -C $$module -diff; done
+	$(GO) mod verify
+
+lint: ## check the types and style of the Python, TypeScript and JavaScript code
+	@tools/system-packages check check
+	@$(MAKE) --no-print-directory python-tools npm-tools
+	@tools/lint
+
+##@ Generated files
+
+PROTOS := $(sort $(wildcard internal/command/*.proto))
+PROTOC = protoc --plugin=protoc-gen-go=$(call TOOL,protoc-gen-go) --go_opt=paths=source_relative
+proto: ## generate the .pb.go files in internal/command
+	$(PROTOC) --go_out=. $(PROTOS)
+
+proto-check: ## check that the .pb.go files are up to date
+	@tools/system-packages check check
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
+	$(PROTOC) --go_out="$$dir" $(PROTOS); \
+	for file in $(PROTOS:.proto=.pb.go); do \
+		diff -u <(grep -v 'protoc  *v' "$$file") <(grep -v 'protoc  *v' "$$dir/$$file") || { echo 'run make proto'; exit 1; }; \
+	done
+
+golden: ## write the golden files of a new log version to test/golden; never overwrites
+	$(GO) test ./internal/command ./internal/locktable ./internal/node -run 'Released' -args -update-golden
+
+##@ Benchmarks
+
+BENCH ?= .
+BENCHTIME ?= 1s
+bench: ## run the Go benchmarks that match BENCH
+	$(GO) test -tags bench -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) $(PKGS)
+
 ROUNDS ?= 4
 BESIDE ?=
-bench-failover: ## measure how the loss of a leader is felt and what three nodes cost, in ROUNDS of a minute, by turns with the program BESIDE
-	$(GO) test ./test/torture -run '^TestCompare$$' -v -timeout 0 -torture.compare=$(ROUNDS) -torture.beside=$(abspath $(BESIDE))
+bench-failover: ## measure failover time and cluster CPU for ROUNDS minutes, alternating with the binary BESIDE
+	$(GO) test -tags torture ./test/torture -run '^TestCompare$$' -v -timeout 0 \
+		-torture.compare=$(ROUNDS) -torture.beside=$(abspath $(BESIDE))
 
-bench-peers: ## measure others at the same work (Redis, etcd, PostgreSQL, MariaDB, ZooKeeper) into docs/reference/performance.md, 12 minutes
-	cd $(BENCH_PEERS) && $(GO) run . -root ..
+bench-peers: ## compare with Redis, etcd, PostgreSQL, MariaDB and ZooKeeper, and update the performance page
+	cd bench && $(GO) run . -root ..
 
-bench-scale: ## measure a million locks, ten thousand waiters and the like into docs/reference/performance.md, 6 minutes
-	cd $(BENCH_PEERS) && $(GO) run . -scale
+bench-scale: ## measure a million locks, ten thousand waiters and similar loads, and update the performance page
+	cd bench && $(GO) run . -scale
 
-bench-test: ## do the locks of those others exclude, as bench-peers uses them? What is not installed is skipped
-	$(GO) test -C $(BENCH_PEERS) ./...
+bench-test: ## check that the locks that bench-peers compares are mutually exclusive
+	$(GO) test -C bench ./...
 
-release: ## build archives, packages and checksums of VERSION for all platforms into dist
-	$(GO) run -C tools/release . -version '$(VERSION)'
+##@ Help
 
-image: ## build the container image
-	docker build --build-arg VERSION=$(VERSION) -t $(IMAGE) .
-
-clean: ## remove what was built
-	rm -rf $(BIN)
-
-help: ## list what there is
-	@grep -hE '^[a-z-]+:.*## ' Makefile | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
+help: ## list the targets
+	@sed -nE 's/^##@ (.*)/\n\1/p; s/^([a-z-]+):.*## /  \1\t/p' Makefile | expand -t 20

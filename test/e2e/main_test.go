@@ -64,5 +64,9 @@ func buildAll() error {
 	if err := harness.Build(plainBinary); err != nil {
 		return err
 	}
+	if testing.Short() {
+		racedBinary = plainBinary
+		return nil
+	}
 	return harness.BuildRaced(racedBinary)
 }

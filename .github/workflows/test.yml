@@ -1,0 +1,40 @@
+# Runs the checks and each test tier in a job of its own. docs/contribute/testing.md describes them.
+name: test
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  tier:
+    name: ${{ matrix.tier }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: [test, check, race, clients, compat, release]
+    # .ci/run installs Debian packages. Fault injection needs namespaces, mounts and ptrace.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          fetch-depth: 0 # the compat tier builds the previous release
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Debian 12 has Node.js 18, which is too old for the TypeScript client.
+      - if: matrix.tier != 'test' && matrix.tier != 'race'
+        uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        with:
+          node-version: 20
+      - run: .ci/run "$TIER"
+        env:
+          TIER: ${{ matrix.tier }}
+          CI_BASE: ${{ github.event.pull_request.base.sha }}
