@@ -1,58 +1,77 @@
-// Package command is the wire and log form of everything that can change a lock table: protobuf messages (command.proto),
-// with the version rule that keeps old servers from misreading new logs.
+// Package command defines the protobuf messages of the Raft log and of snapshots (command.proto)
+// and of the protocol between nodes (wire.proto). It also implements the versioning rule that keeps
+// an old server from misreading a newer log; see [Version].
 package command
 
 import (
 	"errors"
 	"fmt"
-	"unicode/utf8"
+	"sync"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Bounds of one entry. An entry beyond them is never written by a server and is refused when read.
+// Size limits of one entry. A server never writes a larger entry, and rejects one when reading.
 const (
 	MaxCommandsPerEntry = 1024
 	MaxEntryBytes       = 8 << 20
 )
 
-// ErrNotUnderstood marks an entry that was written by a newer server, or is no entry at all. It must never be skipped: a
-// server that skips what others apply disagrees with them from then on.
+// ErrNotUnderstood means that an entry is malformed or was written by a newer server. Such an entry
+// must never be skipped: a replica that skips what the others apply diverges from them.
 var ErrNotUnderstood = errors.New("log entry not understood")
 
-// Encode returns the bytes of e. It fails if a string is not valid UTF-8; Check tells beforehand which command that is.
+var (
+	errUnknownCommand = errors.New("is of a kind that this server does not know")
+	errUnknownField   = errors.New("has a field that this server does not know")
+	errNotUTF8        = errors.New("contains a string that is not valid UTF-8")
+)
+
+// Encode serializes e. It fails if a string is not valid UTF-8; use Check to find such a command
+// before it is batched with others.
 func Encode(e *Entry) ([]byte, error) {
-	out, err := appendEntry(make([]byte, 0, maxEntryHead+sizeCommands(entryCommands, e.Commands)), e)
+	out, err := proto.Marshal(e)
 	if err != nil {
 		return nil, fmt.Errorf("encode entry: %w", err)
 	}
 	return out, nil
 }
 
-var (
-	errUnknownCommand = errors.New("is of a kind that this server does not know")
-	errUnknownField   = errors.New("has a field that this server does not know")
+// Size returns the encoded size of c in bytes.
+func Size(c *Command) int { return proto.Size(c) }
 
-	errUnknownEntryField = errors.New("it has a field that this server does not know")
-	errNotUTF8           = errors.New("a text is not valid UTF-8")
-)
+// scratch holds the buffers of Check.
+var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// checkKnown reports whether every part of c is known to this version.
-func checkKnown(c *Command) error {
-	if field, _ := c.plain(); field != 0 {
-		return nil
+// Check returns an error unless c can be encoded: it must have an operation, and all its strings
+// must be valid UTF-8.
+func Check(c *Command) (err error) {
+	if c.GetOp() == nil {
+		return errUnknownCommand
 	}
+	// A trial encoding is faster than visiting the strings by reflection.
+	buf := scratch.Get().(*[]byte)
+	defer scratch.Put(buf)
+	if *buf, err = (proto.MarshalOptions{}).MarshalAppend((*buf)[:0], c); err != nil {
+		return errNotUTF8
+	}
+	return nil
+}
+
+// checkKnown returns an error if c contains anything that this version does not know.
+func checkKnown(c *Command) error {
 	m := opMessage(c)
 	if m == nil {
 		return errUnknownCommand
 	}
-	if !isKnown(c.ProtoReflect()) || !everywhere(m, isKnown) {
+	if len(c.unknownFields) > 0 || hasUnknownFields(m) {
 		return errUnknownField
 	}
 	return nil
 }
 
-// opMessage returns the command inside the envelope, or nil if there is none.
+// opMessage returns the operation inside c, or nil if there is none.
 func opMessage(c *Command) protoreflect.Message {
 	m := c.ProtoReflect()
 	op := m.WhichOneof(m.Descriptor().Oneofs().Get(0))
@@ -62,86 +81,26 @@ func opMessage(c *Command) protoreflect.Message {
 	return m.Get(op).Message()
 }
 
-// everywhere reports whether is holds for m and all messages in it. So a new kind of command needs no code here.
-func everywhere(m protoreflect.Message, is func(protoreflect.Message) bool) bool {
-	if !is(m) {
-		return false
+// hasUnknownFields reports whether m or any message inside it has unknown fields.
+func hasUnknownFields(m protoreflect.Message) bool {
+	if len(m.GetUnknown()) > 0 {
+		return true
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
-		f := fields.Get(i)
-		switch {
+		switch f := fields.Get(i); {
 		case f.Message() == nil || !m.Has(f):
 		case !f.IsList():
-			if !everywhere(m.Get(f).Message(), is) {
-				return false
+			if hasUnknownFields(m.Get(f).Message()) {
+				return true
 			}
 		default:
 			for list, j := m.Get(f).List(), 0; j < list.Len(); j++ {
-				if !everywhere(list.Get(j).Message(), is) {
-					return false
+				if hasUnknownFields(list.Get(j).Message()) {
+					return true
 				}
 			}
 		}
 	}
-	return true
-}
-
-func isKnown(m protoreflect.Message) bool { return len(m.GetUnknown()) == 0 }
-
-// hasValidTexts reports whether all texts of m itself are UTF-8.
-func hasValidTexts(m protoreflect.Message) bool {
-	fields := m.Descriptor().Fields()
-	for i := range fields.Len() {
-		f := fields.Get(i)
-		switch {
-		case f.Kind() != protoreflect.StringKind:
-		case !f.IsList():
-			if !utf8.ValidString(m.Get(f).String()) {
-				return false
-			}
-		default:
-			for list, j := m.Get(f).List(), 0; j < list.Len(); j++ {
-				if !utf8.ValidString(list.Get(j).String()) {
-					return false
-				}
-			}
-		}
-	}
-	return true
-}
-
-// Check reports whether c can be written: it has an operation and all its strings are valid UTF-8.
-func Check(c *Command) error {
-	if c.GetOp() == nil {
-		return errUnknownCommand
-	}
-	if !validTexts(c) {
-		return errNotUTF8
-	}
-	return nil
-}
-
-// validTexts reports whether all texts of c are UTF-8. The usual commands are looked at without reflection.
-func validTexts(c *Command) bool {
-	switch op := c.GetOp().(type) {
-	case *Command_Acquire:
-		if a := op.Acquire; a.isPlain() {
-			return valid(a.GetName(), a.GetKey(), a.GetSession(), a.GetOwner(), a.GetMetadata())
-		}
-	case *Command_Release:
-		return valid(op.Release.GetName(), op.Release.GetKey(), op.Release.GetSession())
-	case *Command_Renew:
-		return valid(op.Renew.GetName(), op.Renew.GetKey(), op.Renew.GetSession())
-	}
-	return everywhere(opMessage(c), hasValidTexts)
-}
-
-func valid(texts ...string) bool {
-	for _, s := range texts {
-		if !utf8.ValidString(s) {
-			return false
-		}
-	}
-	return true
+	return false
 }

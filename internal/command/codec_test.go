@@ -3,11 +3,13 @@ package command
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // everyCommand returns one command of each kind, with all fields set.
@@ -240,4 +242,80 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal("encoding is not stable")
 		}
 	})
+}
+
+func TestEncodeRejectsInvalidUTF8(t *testing.T) {
+	for _, c := range []*Command{
+		FromAcquire(&Acquire{Name: "\xff"}), FromRelease(&Release{Key: "\xff"}), FromAcquire(&Acquire{Set: []*SetMember{{Name: "\xff"}}}), FromAsk(&Ask{Name: "\xff"}),
+	} {
+		if data, err := Encode(NewEntry(1, 1, []*Command{c})); err == nil {
+			t.Errorf("%x was written", data)
+		}
+		if data, err := EncodeRequest(&PeerRequest{Op: &PeerRequest_Forward{Forward: &Forward{Commands: []*Command{c}}}}); err == nil {
+			t.Errorf("%x was written", data)
+		}
+	}
+}
+
+// Replicas diverge if the proposer applies a field that the log drops, so each field is set alone,
+// at every depth, and sent through both the log and the forwarding protocol.
+func TestEveryFieldRoundTrips(t *testing.T) {
+	eachField((&Command{}).ProtoReflect().Descriptor(), nil, func(path []protoreflect.FieldDescriptor) {
+		c := &Command{}
+		m, last, version := c.ProtoReflect(), path[len(path)-1], uint32(1)
+		for _, f := range path {
+			version = max(version, declaredSince(f))
+			if f.Message() != nil {
+				m = enter(m, f)
+			}
+		}
+		switch {
+		case last.Message() != nil:
+		case last.IsList():
+			m.Mutable(last).List().Append(nonZero(t, last))
+		default:
+			m.Set(last, nonZero(t, last))
+		}
+		if got := Current.Of(c); got != version {
+			t.Errorf("%s: got version %d, want %d", last.FullName(), got, version)
+		}
+		e, err := Decode(mustEncode(t, c))
+		if err != nil || !proto.Equal(e.GetCommands()[0], c) {
+			t.Errorf("%s in the log: got %v, %v, want %v", last.FullName(), e, err, c)
+		}
+		data, err := EncodeRequest(&PeerRequest{Op: &PeerRequest_Forward{Forward: &Forward{Commands: []*Command{c}}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := DecodeRequest(data)
+		if err != nil || !proto.Equal(r.GetForward().GetCommands()[0], c) {
+			t.Errorf("%s forwarded: got %v, %v, want %v", last.FullName(), r, err, c)
+		}
+	})
+}
+
+// eachField calls f with the path to every field below m.
+func eachField(m protoreflect.MessageDescriptor, path []protoreflect.FieldDescriptor, f func([]protoreflect.FieldDescriptor)) {
+	for i := range m.Fields().Len() {
+		field := m.Fields().Get(i)
+		below := append(slices.Clone(path), field)
+		f(below)
+		if field.Message() != nil {
+			eachField(field.Message(), below, f)
+		}
+	}
+}
+
+// nonZero returns a value of a scalar field that differs from the default.
+func nonZero(t *testing.T, f protoreflect.FieldDescriptor) protoreflect.Value {
+	t.Helper()
+	v, ok := map[protoreflect.Kind]any{
+		protoreflect.BoolKind: true, protoreflect.StringKind: "x", protoreflect.BytesKind: []byte("x"),
+		protoreflect.Int64Kind: int64(1), protoreflect.Uint32Kind: uint32(1), protoreflect.Uint64Kind: uint64(1),
+		protoreflect.Fixed64Kind: uint64(1), protoreflect.EnumKind: protoreflect.EnumNumber(1),
+	}[f.Kind()]
+	if !ok {
+		t.Fatalf("add a value of kind %s for %s", f.Kind(), f.FullName())
+	}
+	return protoreflect.ValueOf(v)
 }

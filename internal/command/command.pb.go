@@ -16,6 +16,7 @@ package command
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	descriptorpb "google.golang.org/protobuf/types/descriptorpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -4630,16 +4631,52 @@ func (x *SnapshotTrailer) GetBroken() uint64 {
 	return 0
 }
 
+var file_internal_command_command_proto_extTypes = []protoimpl.ExtensionInfo{
+	{
+		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
+		ExtensionType: (*uint32)(nil),
+		Field:         50001,
+		Name:          "doubledutch.command.added_in",
+		Tag:           "varint,50001,opt,name=added_in",
+		Filename:      "internal/command/command.proto",
+	},
+	{
+		ExtendedType:  (*descriptorpb.EnumValueOptions)(nil),
+		ExtensionType: (*uint32)(nil),
+		Field:         50001,
+		Name:          "doubledutch.command.value_added_in",
+		Tag:           "varint,50001,opt,name=value_added_in",
+		Filename:      "internal/command/command.proto",
+	},
+}
+
+// Extension fields to descriptorpb.FieldOptions.
+var (
+	// The format version that introduced the field. The default is 1. Fields of a message that is
+	// only reachable through a newer field do not need the option.
+	//
+	// optional uint32 added_in = 50001;
+	E_AddedIn = &file_internal_command_command_proto_extTypes[0]
+)
+
+// Extension fields to descriptorpb.EnumValueOptions.
+var (
+	// The format version that introduced the value. The default is 1.
+	//
+	// optional uint32 value_added_in = 50001;
+	E_ValueAddedIn = &file_internal_command_command_proto_extTypes[1]
+)
+
 var File_internal_command_command_proto protoreflect.FileDescriptor
 
 const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1einternal/command/command.proto\x12\x13doubledutch.command\"\x83\x01\n" +
+	"\x1einternal/command/command.proto\x12\x13doubledutch.command\x1a google/protobuf/descriptor.proto\"\x83\x01\n" +
 	"\x05Entry\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x128\n" +
 	"\bcommands\x18\x03 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xc6\v\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\"\x9a\f\n" +
 	"\aCommand\x128\n" +
 	"\aacquire\x18\x01 \x01(\v2\x1c.doubledutch.command.AcquireH\x00R\aacquire\x128\n" +
 	"\arelease\x18\x02 \x01(\v2\x1c.doubledutch.command.ReleaseH\x00R\arelease\x122\n" +
@@ -4650,28 +4687,28 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\rrenew_session\x18\a \x01(\v2!.doubledutch.command.RenewSessionH\x00R\frenewSession\x12B\n" +
 	"\vend_session\x18\b \x01(\v2\x1f.doubledutch.command.EndSessionH\x00R\n" +
 	"endSession\x12>\n" +
-	"\tconfigure\x18\t \x01(\v2\x1e.doubledutch.command.ConfigureH\x00R\tconfigure\x122\n" +
+	"\tconfigure\x18\t \x01(\v2\x1e.doubledutch.command.ConfigureH\x00R\tconfigure\x128\n" +
 	"\x05raise\x18\n" +
-	" \x01(\v2\x1a.doubledutch.command.RaiseH\x00R\x05raise\x12?\n" +
+	" \x01(\v2\x1a.doubledutch.command.RaiseB\x04\x88\xb5\x18\x02H\x00R\x05raise\x12E\n" +
 	"\n" +
-	"claim_task\x18\v \x01(\v2\x1e.doubledutch.command.ClaimTaskH\x00R\tclaimTask\x12B\n" +
-	"\vfinish_task\x18\f \x01(\v2\x1f.doubledutch.command.FinishTaskH\x00R\n" +
-	"finishTask\x12?\n" +
+	"claim_task\x18\v \x01(\v2\x1e.doubledutch.command.ClaimTaskB\x04\x88\xb5\x18\x02H\x00R\tclaimTask\x12H\n" +
+	"\vfinish_task\x18\f \x01(\v2\x1f.doubledutch.command.FinishTaskB\x04\x88\xb5\x18\x02H\x00R\n" +
+	"finishTask\x12E\n" +
 	"\n" +
-	"renew_task\x18\r \x01(\v2\x1e.doubledutch.command.RenewTaskH\x00R\trenewTask\x12B\n" +
-	"\vforget_task\x18\x0e \x01(\v2\x1f.doubledutch.command.ForgetTaskH\x00R\n" +
-	"forgetTask\x12B\n" +
-	"\vsettle_task\x18\x0f \x01(\v2\x1f.doubledutch.command.SettleTaskH\x00R\n" +
-	"settleTask\x12,\n" +
-	"\x03ask\x18\x10 \x01(\v2\x18.doubledutch.command.AskH\x00R\x03ask\x122\n" +
-	"\x05break\x18\x11 \x01(\v2\x1a.doubledutch.command.BreakH\x00R\x05break\x12<\n" +
-	"\thand_over\x18\x12 \x01(\v2\x1d.doubledutch.command.HandOverH\x00R\bhandOver\x12;\n" +
-	"\bcalendar\x18\x13 \x01(\v2\x1d.doubledutch.command.CalendarH\x00R\bcalendar\x12O\n" +
-	"\x10put_access_token\x18\x14 \x01(\v2#.doubledutch.command.PutAccessTokenH\x00R\x0eputAccessToken\x12X\n" +
-	"\x13remove_access_token\x18\x15 \x01(\v2&.doubledutch.command.RemoveAccessTokenH\x00R\x11removeAccessToken\x12<\n" +
-	"\tput_limit\x18\x16 \x01(\v2\x1d.doubledutch.command.PutLimitH\x00R\bputLimit\x12E\n" +
-	"\fremove_limit\x18\x17 \x01(\v2 .doubledutch.command.RemoveLimitH\x00R\vremoveLimitB\x04\n" +
-	"\x02op\"\xc4\x03\n" +
+	"renew_task\x18\r \x01(\v2\x1e.doubledutch.command.RenewTaskB\x04\x88\xb5\x18\x02H\x00R\trenewTask\x12H\n" +
+	"\vforget_task\x18\x0e \x01(\v2\x1f.doubledutch.command.ForgetTaskB\x04\x88\xb5\x18\x02H\x00R\n" +
+	"forgetTask\x12H\n" +
+	"\vsettle_task\x18\x0f \x01(\v2\x1f.doubledutch.command.SettleTaskB\x04\x88\xb5\x18\x02H\x00R\n" +
+	"settleTask\x122\n" +
+	"\x03ask\x18\x10 \x01(\v2\x18.doubledutch.command.AskB\x04\x88\xb5\x18\x02H\x00R\x03ask\x128\n" +
+	"\x05break\x18\x11 \x01(\v2\x1a.doubledutch.command.BreakB\x04\x88\xb5\x18\x02H\x00R\x05break\x12B\n" +
+	"\thand_over\x18\x12 \x01(\v2\x1d.doubledutch.command.HandOverB\x04\x88\xb5\x18\x02H\x00R\bhandOver\x12A\n" +
+	"\bcalendar\x18\x13 \x01(\v2\x1d.doubledutch.command.CalendarB\x04\x88\xb5\x18\x02H\x00R\bcalendar\x12U\n" +
+	"\x10put_access_token\x18\x14 \x01(\v2#.doubledutch.command.PutAccessTokenB\x04\x88\xb5\x18\x03H\x00R\x0eputAccessToken\x12^\n" +
+	"\x13remove_access_token\x18\x15 \x01(\v2&.doubledutch.command.RemoveAccessTokenB\x04\x88\xb5\x18\x03H\x00R\x11removeAccessToken\x12B\n" +
+	"\tput_limit\x18\x16 \x01(\v2\x1d.doubledutch.command.PutLimitB\x04\x88\xb5\x18\x04H\x00R\bputLimit\x12K\n" +
+	"\fremove_limit\x18\x17 \x01(\v2 .doubledutch.command.RemoveLimitB\x04\x88\xb5\x18\x04H\x00R\vremoveLimitB\x04\n" +
+	"\x02op\"\xe2\x03\n" +
 	"\aAcquire\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -4687,33 +4724,33 @@ const file_internal_command_command_proto_rawDesc = "" +
 	" \x01(\x03R\tlockDelay\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\v \x01(\x06R\trequestId\x12\x18\n" +
-	"\arequest\x18\f \x01(\x04R\arequest\x120\n" +
-	"\x03set\x18\r \x03(\v2\x1e.doubledutch.command.SetMemberR\x03set\x12\x12\n" +
-	"\x04take\x18\x0e \x01(\rR\x04take\x12\x14\n" +
-	"\x05asked\x18\x0f \x01(\x03R\x05asked\x12\x10\n" +
-	"\x03per\x18\x10 \x01(\x03R\x03per\x12\x16\n" +
-	"\x06enough\x18\x11 \x01(\rR\x06enough\"\x8a\x01\n" +
+	"\arequest\x18\f \x01(\x04R\arequest\x126\n" +
+	"\x03set\x18\r \x03(\v2\x1e.doubledutch.command.SetMemberB\x04\x88\xb5\x18\x02R\x03set\x12\x18\n" +
+	"\x04take\x18\x0e \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12\x1a\n" +
+	"\x05asked\x18\x0f \x01(\x03B\x04\x88\xb5\x18\x04R\x05asked\x12\x16\n" +
+	"\x03per\x18\x10 \x01(\x03B\x04\x88\xb5\x18\x04R\x03per\x12\x1c\n" +
+	"\x06enough\x18\x11 \x01(\rB\x04\x88\xb5\x18\x04R\x06enough\"\x96\x01\n" +
 	"\tSetMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x19.doubledutch.command.ModeR\x04mode\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\rR\x05slots\x12\x12\n" +
-	"\x04take\x18\x04 \x01(\rR\x04take\x12\x10\n" +
-	"\x03per\x18\x05 \x01(\x03R\x03per\"\x85\x01\n" +
+	"\x05slots\x18\x03 \x01(\rR\x05slots\x12\x18\n" +
+	"\x04take\x18\x04 \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12\x16\n" +
+	"\x03per\x18\x05 \x01(\x03B\x04\x88\xb5\x18\x04R\x03per\"\x8b\x01\n" +
 	"\aRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
 	"\asession\x18\x03 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x04 \x01(\x04R\arequest\x12\x17\n" +
-	"\x04used\x18\x05 \x01(\rH\x00R\x04used\x88\x01\x01B\a\n" +
-	"\x05_used\"\x92\x01\n" +
+	"\arequest\x18\x04 \x01(\x04R\arequest\x12\x1d\n" +
+	"\x04used\x18\x05 \x01(\rB\x04\x88\xb5\x18\x04H\x00R\x04used\x88\x01\x01B\a\n" +
+	"\x05_used\"\x98\x01\n" +
 	"\x05Renew\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
 	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x18\n" +
 	"\asession\x18\x04 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x05 \x01(\x04R\arequest\x12\x1d\n" +
+	"\arequest\x18\x05 \x01(\x04R\arequest\x12#\n" +
 	"\n" +
-	"request_id\x18\x06 \x01(\x06R\trequestId\":\n" +
+	"request_id\x18\x06 \x01(\x06B\x04\x88\xb5\x18\x03R\trequestId\":\n" +
 	"\aAbandon\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
@@ -4835,7 +4872,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\tConfigure\x129\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1d.doubledutch.command.SettingsR\bsettings\"!\n" +
 	"\x05Raise\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\rR\aversion\"\xe8\x06\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"\x8c\a\n" +
 	"\bSettings\x12\x17\n" +
 	"\amax_ttl\x18\x01 \x01(\x03R\x06maxTtl\x12\x19\n" +
 	"\bmax_wait\x18\x02 \x01(\x03R\amaxWait\x12$\n" +
@@ -4856,35 +4893,35 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x14max_holders_per_lock\x18\x10 \x01(\rR\x11maxHoldersPerLock\x12\x1d\n" +
 	"\n" +
 	"max_claims\x18\x11 \x01(\rR\tmaxClaims\x12$\n" +
-	"\x0emax_text_bytes\x18\x12 \x01(\x04R\fmaxTextBytes\x12\x17\n" +
-	"\amax_set\x18\x13 \x01(\rR\x06maxSet\x12\x1b\n" +
-	"\tmax_tasks\x18\x14 \x01(\rR\bmaxTasks\x12\x1d\n" +
+	"\x0emax_text_bytes\x18\x12 \x01(\x04R\fmaxTextBytes\x12\x1d\n" +
+	"\amax_set\x18\x13 \x01(\rB\x04\x88\xb5\x18\x02R\x06maxSet\x12!\n" +
+	"\tmax_tasks\x18\x14 \x01(\rB\x04\x88\xb5\x18\x02R\bmaxTasks\x12#\n" +
 	"\n" +
-	"max_result\x18\x15 \x01(\rR\tmaxResult\x12\x1f\n" +
-	"\vmax_history\x18\x16 \x01(\rR\n" +
-	"maxHistory\x12/\n" +
-	"\x14max_history_per_lock\x18\x17 \x01(\rR\x11maxHistoryPerLock\x12+\n" +
-	"\x11history_retention\x18\x18 \x01(\x03R\x10historyRetention\"\xf6\x03\n" +
+	"max_result\x18\x15 \x01(\rB\x04\x88\xb5\x18\x02R\tmaxResult\x12%\n" +
+	"\vmax_history\x18\x16 \x01(\rB\x04\x88\xb5\x18\x02R\n" +
+	"maxHistory\x125\n" +
+	"\x14max_history_per_lock\x18\x17 \x01(\rB\x04\x88\xb5\x18\x02R\x11maxHistoryPerLock\x121\n" +
+	"\x11history_retention\x18\x18 \x01(\x03B\x04\x88\xb5\x18\x02R\x10historyRetention\"\x88\x04\n" +
 	"\x06Record\x12=\n" +
 	"\x06header\x18\x01 \x01(\v2#.doubledutch.command.SnapshotHeaderH\x00R\x06header\x12>\n" +
 	"\asession\x18\x02 \x01(\v2\".doubledutch.command.SessionRecordH\x00R\asession\x125\n" +
 	"\x04lock\x18\x03 \x01(\v2\x1f.doubledutch.command.LockRecordH\x00R\x04lock\x128\n" +
 	"\x05spent\x18\x04 \x01(\v2 .doubledutch.command.SpentRecordH\x00R\x05spent\x12@\n" +
-	"\atrailer\x18\x05 \x01(\v2$.doubledutch.command.SnapshotTrailerH\x00R\atrailer\x125\n" +
-	"\x04task\x18\x06 \x01(\v2\x1f.doubledutch.command.TaskRecordH\x00R\x04task\x12>\n" +
-	"\ahistory\x18\a \x01(\v2\".doubledutch.command.HistoryRecordH\x00R\ahistory\x12;\n" +
-	"\x06broken\x18\b \x01(\v2!.doubledutch.command.BrokenRecordH\x00R\x06brokenB\x06\n" +
-	"\x04kind\"\xde\x02\n" +
+	"\atrailer\x18\x05 \x01(\v2$.doubledutch.command.SnapshotTrailerH\x00R\atrailer\x12;\n" +
+	"\x04task\x18\x06 \x01(\v2\x1f.doubledutch.command.TaskRecordB\x04\x88\xb5\x18\x02H\x00R\x04task\x12D\n" +
+	"\ahistory\x18\a \x01(\v2\".doubledutch.command.HistoryRecordB\x04\x88\xb5\x18\x02H\x00R\ahistory\x12A\n" +
+	"\x06broken\x18\b \x01(\v2!.doubledutch.command.BrokenRecordB\x04\x88\xb5\x18\x02H\x00R\x06brokenB\x06\n" +
+	"\x04kind\"\xf0\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1d\n" +
 	"\n" +
 	"last_token\x18\x03 \x01(\x04R\tlastToken\x12\x19\n" +
 	"\blast_seq\x18\x04 \x01(\x04R\alastSeq\x129\n" +
-	"\bsettings\x18\x05 \x01(\v2\x1d.doubledutch.command.SettingsR\bsettings\x12?\n" +
-	"\bcalendar\x18\x06 \x03(\v2#.doubledutch.command.CalendarAnchorR\bcalendar\x12C\n" +
-	"\faccess_token\x18\a \x03(\v2 .doubledutch.command.AccessTokenR\vaccessToken\x12%\n" +
-	"\x0eaccess_changes\x18\b \x01(\x04R\raccessChanges\"6\n" +
+	"\bsettings\x18\x05 \x01(\v2\x1d.doubledutch.command.SettingsR\bsettings\x12E\n" +
+	"\bcalendar\x18\x06 \x03(\v2#.doubledutch.command.CalendarAnchorB\x04\x88\xb5\x18\x02R\bcalendar\x12I\n" +
+	"\faccess_token\x18\a \x03(\v2 .doubledutch.command.AccessTokenB\x04\x88\xb5\x18\x03R\vaccessToken\x12+\n" +
+	"\x0eaccess_changes\x18\b \x01(\x04B\x04\x88\xb5\x18\x03R\raccessChanges\"6\n" +
 	"\x0eCalendarAnchor\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x12\n" +
 	"\x04wall\x18\x02 \x01(\x03R\x04wall\"\xfd\x01\n" +
@@ -4903,7 +4940,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x02op\x18\x02 \x01(\rR\x02op\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x12\n" +
 	"\x04code\x18\x04 \x01(\rR\x04code\x12\x1a\n" +
-	"\breleased\x18\x05 \x01(\rR\breleased\"\xe3\x02\n" +
+	"\breleased\x18\x05 \x01(\rR\breleased\"\xf5\x02\n" +
 	"\n" +
 	"LockRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -4912,10 +4949,10 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\vblocked_seq\x18\x04 \x01(\x04R\n" +
 	"blockedSeq\x124\n" +
 	"\aholders\x18\x05 \x03(\v2\x1a.doubledutch.command.ClaimR\aholders\x124\n" +
-	"\awaiters\x18\x06 \x03(\v2\x1a.doubledutch.command.ClaimR\awaiters\x120\n" +
-	"\x03ask\x18\a \x01(\v2\x1e.doubledutch.command.AskRecordR\x03ask\x12\x18\n" +
-	"\alimited\x18\b \x01(\bR\alimited\x12-\n" +
-	"\x04rate\x18\t \x01(\v2\x19.doubledutch.command.RateR\x04rate\"T\n" +
+	"\awaiters\x18\x06 \x03(\v2\x1a.doubledutch.command.ClaimR\awaiters\x126\n" +
+	"\x03ask\x18\a \x01(\v2\x1e.doubledutch.command.AskRecordB\x04\x88\xb5\x18\x02R\x03ask\x12\x1e\n" +
+	"\alimited\x18\b \x01(\bB\x04\x88\xb5\x18\x04R\alimited\x123\n" +
+	"\x04rate\x18\t \x01(\v2\x19.doubledutch.command.RateB\x04\x88\xb5\x18\x04R\x04rate\"T\n" +
 	"\x04Rate\x12\x10\n" +
 	"\x03per\x18\x01 \x01(\x03R\x03per\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
@@ -4925,7 +4962,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x03R\x02at\x12\x14\n" +
-	"\x05until\x18\x04 \x01(\x03R\x05until\"\xce\x04\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\"\xf8\x04\n" +
 	"\x05Claim\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x10\n" +
@@ -4944,14 +4981,14 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"request_id\x18\v \x01(\x06R\trequestId\x12\x14\n" +
 	"\x05owner\x18\f \x01(\tR\x05owner\x12\x1a\n" +
 	"\bmetadata\x18\r \x01(\tR\bmetadata\x12\x16\n" +
-	"\x06waited\x18\x0e \x01(\x03R\x06waited\x12\x10\n" +
-	"\x03set\x18\x0f \x03(\tR\x03set\x125\n" +
-	"\x05first\x18\x10 \x01(\v2\x1f.doubledutch.command.FirstGrantR\x05first\x12\x12\n" +
-	"\x04take\x18\x11 \x01(\rR\x04take\x12\x18\n" +
-	"\apermits\x18\x12 \x03(\rR\apermits\x12\x12\n" +
-	"\x04from\x18\x13 \x01(\x03R\x04from\x124\n" +
-	"\x05terms\x18\x14 \x01(\v2\x1e.doubledutch.command.TaskTermsR\x05terms\x12\x16\n" +
-	"\x06enough\x18\x15 \x01(\rR\x06enough\":\n" +
+	"\x06waited\x18\x0e \x01(\x03R\x06waited\x12\x16\n" +
+	"\x03set\x18\x0f \x03(\tB\x04\x88\xb5\x18\x02R\x03set\x12;\n" +
+	"\x05first\x18\x10 \x01(\v2\x1f.doubledutch.command.FirstGrantB\x04\x88\xb5\x18\x02R\x05first\x12\x18\n" +
+	"\x04take\x18\x11 \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12\x1e\n" +
+	"\apermits\x18\x12 \x03(\rB\x04\x88\xb5\x18\x04R\apermits\x12\x18\n" +
+	"\x04from\x18\x13 \x01(\x03B\x04\x88\xb5\x18\x04R\x04from\x12:\n" +
+	"\x05terms\x18\x14 \x01(\v2\x1e.doubledutch.command.TaskTermsB\x04\x88\xb5\x18\x02R\x05terms\x12\x1c\n" +
+	"\x06enough\x18\x15 \x01(\rB\x04\x88\xb5\x18\x04R\x06enough\":\n" +
 	"\n" +
 	"FirstGrant\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
@@ -4995,7 +5032,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\awaiters\x18\x17 \x03(\v2\x1a.doubledutch.command.ClaimR\awaiters\x12\x19\n" +
 	"\blast_run\x18\x18 \x01(\x03R\alastRun\"D\n" +
 	"\rHistoryRecord\x123\n" +
-	"\x05holds\x18\x01 \x03(\v2\x1d.doubledutch.command.PastHoldR\x05holds\"\xcd\x02\n" +
+	"\x05holds\x18\x01 \x03(\v2\x1d.doubledutch.command.PastHoldR\x05holds\"\xdf\x02\n" +
 	"\bPastHold\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12-\n" +
@@ -5008,10 +5045,10 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x03how\x18\t \x01(\rR\x03how\x12\x0e\n" +
 	"\x02by\x18\n" +
 	" \x01(\tR\x02by\x12\x16\n" +
-	"\x06reason\x18\v \x01(\tR\x06reason\x12\x12\n" +
-	"\x04take\x18\f \x01(\rR\x04take\x12\x18\n" +
-	"\apermits\x18\r \x03(\rR\apermits\x12\x10\n" +
-	"\x03per\x18\x0e \x01(\x03R\x03per\"X\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\x12\x18\n" +
+	"\x04take\x18\f \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12\x1e\n" +
+	"\apermits\x18\r \x03(\rB\x04\x88\xb5\x18\x04R\apermits\x12\x16\n" +
+	"\x03per\x18\x0e \x01(\x03B\x04\x88\xb5\x18\x04R\x03per\"X\n" +
 	"\fBrokenRecord\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x0e\n" +
@@ -5021,15 +5058,15 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04keys\x18\x01 \x03(\v2\x1a.doubledutch.command.SpentR\x04keys\")\n" +
 	"\x05Spent\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x03R\x02at\"\xb9\x01\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\"\xcb\x01\n" +
 	"\x0fSnapshotTrailer\x12\x1a\n" +
 	"\bsessions\x18\x01 \x01(\x04R\bsessions\x12\x14\n" +
 	"\x05locks\x18\x02 \x01(\x04R\x05locks\x12\x14\n" +
 	"\x05spent\x18\x03 \x01(\x04R\x05spent\x12\x16\n" +
-	"\x06sha256\x18\x04 \x01(\fR\x06sha256\x12\x14\n" +
-	"\x05tasks\x18\x05 \x01(\x04R\x05tasks\x12\x18\n" +
-	"\ahistory\x18\x06 \x01(\x04R\ahistory\x12\x16\n" +
-	"\x06broken\x18\a \x01(\x04R\x06broken*!\n" +
+	"\x06sha256\x18\x04 \x01(\fR\x06sha256\x12\x1a\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x88\xb5\x18\x02R\x05tasks\x12\x1e\n" +
+	"\ahistory\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x02R\ahistory\x12\x1c\n" +
+	"\x06broken\x18\a \x01(\x04B\x04\x88\xb5\x18\x02R\x06broken*!\n" +
 	"\x04Mode\x12\r\n" +
 	"\tEXCLUSIVE\x10\x00\x12\n" +
 	"\n" +
@@ -5038,7 +5075,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fVERDICT_DONE\x10\x01\x12\x12\n" +
 	"\x0eVERDICT_FAILED\x10\x02\x12\x11\n" +
-	"\rVERDICT_RETRY\x10\x03B:Z8github.com/doubledutch-lock/doubledutch/internal/commandb\x06proto3"
+	"\rVERDICT_RETRY\x10\x03::\n" +
+	"\badded_in\x12\x1d.google.protobuf.FieldOptions\x18ц\x03 \x01(\rR\aaddedIn:I\n" +
+	"\x0evalue_added_in\x12!.google.protobuf.EnumValueOptions\x18ц\x03 \x01(\rR\fvalueAddedInB:Z8github.com/doubledutch-lock/doubledutch/internal/commandb\x06proto3"
 
 var (
 	file_internal_command_command_proto_rawDescOnce sync.Once
@@ -5055,55 +5094,57 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_internal_command_command_proto_goTypes = []any{
-	(Mode)(0),                 // 0: doubledutch.command.Mode
-	(TaskVerdict)(0),          // 1: doubledutch.command.TaskVerdict
-	(*Entry)(nil),             // 2: doubledutch.command.Entry
-	(*Command)(nil),           // 3: doubledutch.command.Command
-	(*Acquire)(nil),           // 4: doubledutch.command.Acquire
-	(*SetMember)(nil),         // 5: doubledutch.command.SetMember
-	(*Release)(nil),           // 6: doubledutch.command.Release
-	(*Renew)(nil),             // 7: doubledutch.command.Renew
-	(*Abandon)(nil),           // 8: doubledutch.command.Abandon
-	(*Poll)(nil),              // 9: doubledutch.command.Poll
-	(*OpenSession)(nil),       // 10: doubledutch.command.OpenSession
-	(*RenewSession)(nil),      // 11: doubledutch.command.RenewSession
-	(*EndSession)(nil),        // 12: doubledutch.command.EndSession
-	(*ClaimTask)(nil),         // 13: doubledutch.command.ClaimTask
-	(*FinishTask)(nil),        // 14: doubledutch.command.FinishTask
-	(*RenewTask)(nil),         // 15: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),        // 16: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),        // 17: doubledutch.command.SettleTask
-	(*Ask)(nil),               // 18: doubledutch.command.Ask
-	(*Break)(nil),             // 19: doubledutch.command.Break
-	(*AccessToken)(nil),       // 20: doubledutch.command.AccessToken
-	(*Claimed)(nil),           // 21: doubledutch.command.Claimed
-	(*PutAccessToken)(nil),    // 22: doubledutch.command.PutAccessToken
-	(*RemoveAccessToken)(nil), // 23: doubledutch.command.RemoveAccessToken
-	(*PutLimit)(nil),          // 24: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),       // 25: doubledutch.command.RemoveLimit
-	(*HandOver)(nil),          // 26: doubledutch.command.HandOver
-	(*Calendar)(nil),          // 27: doubledutch.command.Calendar
-	(*Configure)(nil),         // 28: doubledutch.command.Configure
-	(*Raise)(nil),             // 29: doubledutch.command.Raise
-	(*Settings)(nil),          // 30: doubledutch.command.Settings
-	(*Record)(nil),            // 31: doubledutch.command.Record
-	(*SnapshotHeader)(nil),    // 32: doubledutch.command.SnapshotHeader
-	(*CalendarAnchor)(nil),    // 33: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),     // 34: doubledutch.command.SessionRecord
-	(*Reply)(nil),             // 35: doubledutch.command.Reply
-	(*LockRecord)(nil),        // 36: doubledutch.command.LockRecord
-	(*Rate)(nil),              // 37: doubledutch.command.Rate
-	(*AskRecord)(nil),         // 38: doubledutch.command.AskRecord
-	(*Claim)(nil),             // 39: doubledutch.command.Claim
-	(*FirstGrant)(nil),        // 40: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),         // 41: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),        // 42: doubledutch.command.TaskRecord
-	(*HistoryRecord)(nil),     // 43: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),          // 44: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),      // 45: doubledutch.command.BrokenRecord
-	(*SpentRecord)(nil),       // 46: doubledutch.command.SpentRecord
-	(*Spent)(nil),             // 47: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),   // 48: doubledutch.command.SnapshotTrailer
+	(Mode)(0),                             // 0: doubledutch.command.Mode
+	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
+	(*Entry)(nil),                         // 2: doubledutch.command.Entry
+	(*Command)(nil),                       // 3: doubledutch.command.Command
+	(*Acquire)(nil),                       // 4: doubledutch.command.Acquire
+	(*SetMember)(nil),                     // 5: doubledutch.command.SetMember
+	(*Release)(nil),                       // 6: doubledutch.command.Release
+	(*Renew)(nil),                         // 7: doubledutch.command.Renew
+	(*Abandon)(nil),                       // 8: doubledutch.command.Abandon
+	(*Poll)(nil),                          // 9: doubledutch.command.Poll
+	(*OpenSession)(nil),                   // 10: doubledutch.command.OpenSession
+	(*RenewSession)(nil),                  // 11: doubledutch.command.RenewSession
+	(*EndSession)(nil),                    // 12: doubledutch.command.EndSession
+	(*ClaimTask)(nil),                     // 13: doubledutch.command.ClaimTask
+	(*FinishTask)(nil),                    // 14: doubledutch.command.FinishTask
+	(*RenewTask)(nil),                     // 15: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),                    // 16: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),                    // 17: doubledutch.command.SettleTask
+	(*Ask)(nil),                           // 18: doubledutch.command.Ask
+	(*Break)(nil),                         // 19: doubledutch.command.Break
+	(*AccessToken)(nil),                   // 20: doubledutch.command.AccessToken
+	(*Claimed)(nil),                       // 21: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),                // 22: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil),             // 23: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),                      // 24: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),                   // 25: doubledutch.command.RemoveLimit
+	(*HandOver)(nil),                      // 26: doubledutch.command.HandOver
+	(*Calendar)(nil),                      // 27: doubledutch.command.Calendar
+	(*Configure)(nil),                     // 28: doubledutch.command.Configure
+	(*Raise)(nil),                         // 29: doubledutch.command.Raise
+	(*Settings)(nil),                      // 30: doubledutch.command.Settings
+	(*Record)(nil),                        // 31: doubledutch.command.Record
+	(*SnapshotHeader)(nil),                // 32: doubledutch.command.SnapshotHeader
+	(*CalendarAnchor)(nil),                // 33: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 34: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 35: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 36: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 37: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 38: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 39: doubledutch.command.Claim
+	(*FirstGrant)(nil),                    // 40: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 41: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 42: doubledutch.command.TaskRecord
+	(*HistoryRecord)(nil),                 // 43: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 44: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 45: doubledutch.command.BrokenRecord
+	(*SpentRecord)(nil),                   // 46: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 47: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 48: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 49: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 50: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
@@ -5161,10 +5202,12 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	44, // 52: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
 	0,  // 53: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
 	47, // 54: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
+	49, // 55: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	50, // 56: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	55, // [55:57] is the sub-list for extension extendee
 	0,  // [0:55] is the sub-list for field type_name
 }
 
@@ -5217,13 +5260,14 @@ func file_internal_command_command_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
 			NumEnums:      2,
 			NumMessages:   47,
-			NumExtensions: 0,
+			NumExtensions: 2,
 			NumServices:   0,
 		},
 		GoTypes:           file_internal_command_command_proto_goTypes,
 		DependencyIndexes: file_internal_command_command_proto_depIdxs,
 		EnumInfos:         file_internal_command_command_proto_enumTypes,
 		MessageInfos:      file_internal_command_command_proto_msgTypes,
+		ExtensionInfos:    file_internal_command_command_proto_extTypes,
 	}.Build()
 	File_internal_command_command_proto = out.File
 	file_internal_command_command_proto_goTypes = nil

@@ -3,318 +3,205 @@ package command
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Version is the newest version of the log that this server knows. It is raised by one for a release that adds a kind of
-// command, a field with a meaning, a value of an enumeration, or another effect of what there was. The cluster works at
-// the newest version that all its members know, its level.
+// Version is the newest format version that this server supports. A release increments it when it
+// adds a command, a field or an enum value, or changes the effect of an existing command. The
+// cluster version ("level") is the newest version that all members support.
 //
-//	1  locks, sessions
-//	2  sets of locks, tasks, asking, breaking, handing over, past holds, the calendar
-//	3  named tokens with rights, identities before owners, renewals before the client has heard
-//	4  permits by weight and with numbers, limits
+//	1  locks and sessions
+//	2  multi-lock sets, tasks, ask, break, hand-over, lease history, the cluster's wall clock
+//	3  access tokens, identities, renewal of grants that have not been delivered yet
+//	4  weighted and numbered permits, operator limits, rate limits, pools
+//	5  head starts, task revisions, subtree locks, paused limits, quotas for idle rate limits
 //
-// To add something:
+// To extend the format:
 //
-//  1. Raise Version, unless no release has the present one yet, and list what is new in since. TestSchemaKeepsWhatWasReleased fails
-//     until then.
-//  2. Make every new effect, default and record depend on Table.Level. New limits in Settings are 0 below their level, and
-//     CheckSettings allows that.
-//  3. Run make golden when the version is complete. Old golden files stay: every later release must replay them with the same hashes,
-//     answers and bytes.
-const Version = 4
+//  1. Increment Version, unless the current version is unreleased, and mark each new field with
+//     the option [(added_in) = N]. TestSchemaKeepsWhatWasReleased fails until you do.
+//  2. Make every new effect, default and snapshot record depend on Table.Level. New limits in
+//     Settings are 0 below their version, and CheckSettings must allow that.
+//  3. Run "make golden" when the version is complete. Keep the older golden files: every later
+//     release must replay them with the same hashes, outcomes and bytes.
+const Version = 5
 
-// since says with which version a kind of command (the field of Command), a field, or a value came, by its full name. What
-// is not listed came with version 1. A test holds it against the schemas of all released versions in test/golden. Raise
-// is not here because the version that it needs stands in it.
-var since = map[protoreflect.FullName]uint32{
-	"doubledutch.command.Acquire.set":                   2,
-	"doubledutch.command.Command.claim_task":            2,
-	"doubledutch.command.Command.finish_task":           2,
-	"doubledutch.command.Command.renew_task":            2,
-	"doubledutch.command.Command.forget_task":           2,
-	"doubledutch.command.Command.settle_task":           2,
-	"doubledutch.command.Command.ask":                   2,
-	"doubledutch.command.Command.break":                 2,
-	"doubledutch.command.Command.hand_over":             2,
-	"doubledutch.command.Command.calendar":              2,
-	"doubledutch.command.Settings.max_set":              2,
-	"doubledutch.command.Settings.max_tasks":            2,
-	"doubledutch.command.Settings.max_result":           2,
-	"doubledutch.command.Settings.max_history":          2,
-	"doubledutch.command.Settings.max_history_per_lock": 2,
-	"doubledutch.command.Settings.history_retention":    2,
-	// In snapshots:
-	"doubledutch.command.Record.task":             2,
-	"doubledutch.command.Record.history":          2,
-	"doubledutch.command.Record.broken":           2,
-	"doubledutch.command.SnapshotHeader.calendar": 2,
-	"doubledutch.command.LockRecord.ask":          2,
-	"doubledutch.command.Claim.set":               2,
-	"doubledutch.command.Claim.first":             2,
-	"doubledutch.command.Claim.terms":             2,
-	"doubledutch.command.SnapshotTrailer.tasks":   2,
-	"doubledutch.command.SnapshotTrailer.history": 2,
-	"doubledutch.command.SnapshotTrailer.broken":  2,
-
-	"doubledutch.command.Renew.request_id":              3,
-	"doubledutch.command.Command.put_access_token":      3,
-	"doubledutch.command.Command.remove_access_token":   3,
-	"doubledutch.command.SnapshotHeader.access_token":   3,
-	"doubledutch.command.SnapshotHeader.access_changes": 3,
-
-	"doubledutch.command.Command.put_limit":    4,
-	"doubledutch.command.Command.remove_limit": 4,
-	"doubledutch.command.LockRecord.limited":   4,
-	"doubledutch.command.LockRecord.rate":      4,
-	"doubledutch.command.Acquire.take":         4,
-	"doubledutch.command.Acquire.asked":        4,
-	"doubledutch.command.Acquire.per":          4,
-	"doubledutch.command.Acquire.enough":       4,
-	"doubledutch.command.Claim.enough":         4,
-	"doubledutch.command.SetMember.per":        4,
-	"doubledutch.command.Release.used":         4,
-	"doubledutch.command.Claim.from":           4,
-	"doubledutch.command.PastHold.per":         4,
-	"doubledutch.command.SetMember.take":       4,
-	"doubledutch.command.Claim.take":           4,
-	"doubledutch.command.Claim.permits":        4,
-	"doubledutch.command.PastHold.take":        4,
-	"doubledutch.command.PastHold.permits":     4,
-}
-
-// raiseSince is the first version that can be raised to.
+// raiseSince is the lowest version that a Raise can name.
 const raiseSince = 2
 
-// Current is what this server knows.
-var Current = NewSchema(Version, since)
+// Current is the schema that this server supports.
+var Current = newSchema(Version, declaredSince)
 
-// Schema is what a server of some version knows of commands. It is immutable.
+// Schema computes which format version a command requires. It is immutable.
 type Schema struct {
 	version uint32
-	// Returns what came after version 1, by the message that it is in or whose fields lead to it. The descriptors that it
-	// needs are not there yet while variables of this package are initialised.
-	newer func() newerParts
-	// Returns those of Command, by the number of their field: they are asked for with each command, several times.
-	ops func() []*part
-	// Returns whether no acquire or release needs more than version 1 unless it has a field of laterInLocks.
-	plainLocks func() bool
+	// ops returns the versioned fields of Command, indexed by field number. It is computed lazily
+	// because descriptors are not available while package variables are initialised.
+	ops   func() []*versionedField
+	since sinceFunc
 }
 
-type newerParts map[protoreflect.FullName][]part
+// sinceFunc returns the version that introduced a field or an enum value; 0 means 1.
+type sinceFunc func(protoreflect.Descriptor) uint32
 
-// part is a field that came later, or in which something may be that did.
-type part struct {
+// versionedField is a field that is newer than version 1, or that can contain something newer.
+type versionedField struct {
 	field  protoreflect.FieldDescriptor
 	since  uint32
-	values map[protoreflect.EnumNumber]uint32
-	leads  []part // of the message that it leads to
+	values map[protoreflect.EnumNumber]uint32 // newer values of an enum field
+	nested []versionedField                   // versioned fields of a message field
 }
 
-// NewSchema returns the schema of a server that knows everything up to version; since is as the variable of that name.
-// Servers have Current, and tests make up others.
+// declaredSince reads the added_in and value_added_in options of command.proto.
+func declaredSince(d protoreflect.Descriptor) uint32 {
+	option := E_AddedIn
+	if _, ok := d.(protoreflect.EnumValueDescriptor); ok {
+		option = E_ValueAddedIn
+	}
+	return proto.GetExtension(d.Options(), option).(uint32)
+}
+
+// NewSchema returns a hypothetical schema for tests of rolling upgrades. The map replaces the
+// options in command.proto: it gives the version of each field or enum value by its full name.
 func NewSchema(version uint32, since map[protoreflect.FullName]uint32) *Schema {
-	newer := sync.OnceValue(func() newerParts {
-		n := newerParts{}
-		if len(since) > 0 {
-			n.learn((&Command{}).ProtoReflect().Descriptor(), since)
+	return newSchema(version, func(d protoreflect.Descriptor) uint32 { return since[d.FullName()] })
+}
+
+func newSchema(version uint32, since sinceFunc) *Schema {
+	ops := sync.OnceValue(func() (ops []*versionedField) {
+		for _, f := range versionedFields((&Command{}).ProtoReflect().Descriptor(), since) {
+			for len(ops) <= int(f.field.Number()) {
+				ops = append(ops, nil)
+			}
+			ops[f.field.Number()] = &f
 		}
-		return n
+		return ops
 	})
-	return &Schema{
-		version: version, newer: newer,
-		ops:        sync.OnceValue(func() []*part { return newer().ops() }),
-		plainLocks: sync.OnceValue(func() bool { return newer().plainLocks() }),
-	}
+	return &Schema{version: version, ops: ops, since: since}
 }
 
-// laterInLocks are the fields of Acquire and Release that came after version 1; one that has none of them is plain.
-const laterInLocks = " set take asked per enough used "
-
-func (n newerParts) plainLocks() bool {
-	for _, m := range []protoreflect.ProtoMessage{&Acquire{}, &Release{}} {
-		for _, p := range n[m.ProtoReflect().Descriptor().FullName()] {
-			if !strings.Contains(laterInLocks, " "+string(p.field.Name())+" ") {
-				return false
-			}
-		}
-	}
-	for _, p := range n[(&Command{}).ProtoReflect().Descriptor().FullName()] {
-		if p.since > 1 && (p.field.Name() == "acquire" || p.field.Name() == "release") {
-			return false
-		}
-	}
-	return true
-}
-
-// ops returns the parts of Command by the number of their field.
-func (n newerParts) ops() (ops []*part) {
-	parts := n[(&Command{}).ProtoReflect().Descriptor().FullName()]
-	for i := range parts {
-		p := &parts[i]
-		if missing := int(p.field.Number()) + 1 - len(ops); missing > 0 {
-			ops = append(ops, make([]*part, missing)...)
-		}
-		ops[p.field.Number()] = p
-	}
-	return ops
-}
-
-// learn notes the parts of m and returns them. Messages do not contain themselves.
-func (n newerParts) learn(m protoreflect.MessageDescriptor, since map[protoreflect.FullName]uint32) []part {
-	var parts []part
+// versionedFields returns the versioned fields of m. No message contains itself.
+func versionedFields(m protoreflect.MessageDescriptor, since sinceFunc) []versionedField {
+	var fields []versionedField
 	for i := range m.Fields().Len() {
-		f := m.Fields().Get(i)
-		p := part{field: f, since: max(1, since[f.FullName()])}
-		if e := f.Enum(); e != nil {
-			p.values = newerValues(e, since)
+		field := m.Fields().Get(i)
+		f := versionedField{field: field, since: max(1, since(field))}
+		if e := field.Enum(); e != nil {
+			f.values = versionedValues(e, since)
 		}
-		if sub := f.Message(); sub != nil {
-			p.leads = n.learn(sub, since)
+		if sub := field.Message(); sub != nil {
+			f.nested = versionedFields(sub, since)
 		}
-		if p.since > 1 || p.leads != nil || p.values != nil {
-			parts = append(parts, p)
+		if f.since > 1 || f.nested != nil || len(f.values) > 0 {
+			fields = append(fields, f)
 		}
 	}
-	if parts != nil {
-		n[m.FullName()] = parts
-	}
-	return parts
+	return fields
 }
 
-func newerValues(e protoreflect.EnumDescriptor, since map[protoreflect.FullName]uint32) map[protoreflect.EnumNumber]uint32 {
-	var values map[protoreflect.EnumNumber]uint32
+func versionedValues(e protoreflect.EnumDescriptor, since sinceFunc) map[protoreflect.EnumNumber]uint32 {
+	values := map[protoreflect.EnumNumber]uint32{}
 	for i := range e.Values().Len() {
-		v := e.Values().Get(i)
-		if at := since[v.FullName()]; at > 1 {
-			if values == nil {
-				values = map[protoreflect.EnumNumber]uint32{}
-			}
-			values[v.Number()] = at
+		if v := e.Values().Get(i); since(v) > 1 {
+			values[v.Number()] = since(v)
 		}
 	}
 	return values
 }
 
-// op returns the part that is the field of Command with that number, or nil if the field came with version 1 and leads nowhere.
-func (s *Schema) op(number protoreflect.FieldNumber) *part {
-	if ops := s.ops(); int(number) < len(ops) {
-		return ops[number]
-	}
-	return nil
-}
-
-// Version returns the newest version that is known.
+// Version returns the newest version that the schema supports.
 func (s *Schema) Version() uint32 { return s.version }
 
-// Of returns the lowest version that a server must know to apply c.
+// Of returns the lowest version that a server must support to apply c.
 func (s *Schema) Of(c *Command) uint32 {
-	switch op := c.GetOp().(type) {
-	case *Command_Raise:
-		return max(raiseSince, op.Raise.GetVersion())
-	case *Command_Acquire: // nearly all commands are this or the next
-		if op.Acquire.isPlain() && s.plainLocks() {
-			return 1
-		}
-	case *Command_Release:
-		if op.Release.Used == nil && s.plainLocks() {
-			return 1
-		}
+	if raise := c.GetRaise(); raise != nil {
+		return max(raiseSince, raise.GetVersion())
 	}
-	// All fields of a command are of one oneof, and looking at the one that is set takes a tenth of looking at each.
 	m := c.ProtoReflect()
-	set := m.WhichOneof(m.Descriptor().Oneofs().Get(0))
-	if set == nil {
+	op, ops := m.WhichOneof(m.Descriptor().Oneofs().Get(0)), s.ops()
+	if op == nil || int(op.Number()) >= len(ops) || ops[op.Number()] == nil {
 		return 1
 	}
-	p := s.op(set.Number())
-	if p == nil {
-		return 1
-	}
-	return max(p.since, p.needOf(m.Get(set)))
+	return ops[op.Number()].required(m)
 }
 
-// needOfAll returns what the parts of m need.
-func needOfAll(parts []part, m protoreflect.Message) uint32 {
-	need := uint32(1)
-	for i := range parts {
-		if p := &parts[i]; m.Has(p.field) {
-			need = max(need, p.since, p.needOf(m.Get(p.field)))
+// required returns the version that the field requires, given that it is set in m.
+func (f *versionedField) required(m protoreflect.Message) uint32 {
+	v := m.Get(f.field)
+	if !f.field.IsList() {
+		return max(f.since, f.requiredByValue(v))
+	}
+	version := f.since
+	for i := range v.List().Len() {
+		version = max(version, f.requiredByValue(v.List().Get(i)))
+	}
+	return version
+}
+
+// requiredByValue returns the version that a single value of the field requires.
+func (f *versionedField) requiredByValue(v protoreflect.Value) uint32 {
+	if len(f.values) > 0 {
+		return f.values[v.Enum()]
+	}
+	version := uint32(1)
+	for i := range f.nested {
+		if sub := &f.nested[i]; v.Message().Has(sub.field) {
+			version = max(version, sub.required(v.Message()))
 		}
 	}
-	return need
+	return version
 }
 
-// needOf returns what the value of a field needs.
-func (p *part) needOf(v protoreflect.Value) uint32 {
-	if !p.field.IsList() {
-		return p.needOne(v)
-	}
-	need := uint32(1)
-	for i := range v.List().Len() {
-		need = max(need, p.needOne(v.List().Get(i)))
-	}
-	return need
-}
-
-func (p *part) needOne(v protoreflect.Value) uint32 {
-	switch {
-	case p.leads != nil:
-		return needOfAll(p.leads, v.Message())
-	case p.values != nil:
-		return max(1, p.values[v.Enum()])
-	}
-	return 1
-}
-
-// Trim clears all fields of settings that came after the given level. Settings that were written for a newer version can
-// so be proposed before it is reached.
+// Trim clears the fields of settings that are newer than level, so that a newer server can propose
+// its settings before the cluster has been upgraded.
 func (s *Schema) Trim(settings *Settings, level uint32) {
 	m := settings.ProtoReflect()
-	for _, p := range s.newer()[m.Descriptor().FullName()] {
-		if p.since > level {
-			m.Clear(p.field)
+	for _, f := range versionedFields(m.Descriptor(), s.since) {
+		if f.since > level {
+			m.Clear(f.field)
 		}
 	}
 }
 
-// NewEntry returns an entry that holds cmds, with a clock reading (nanoseconds of cluster time) that was taken in the
-// given term. Its version is the lowest that all of cmds can do with.
+// NewEntry returns an entry with cmds and a reading of cluster time, in nanoseconds, that was taken
+// in the given Raft term. The entry's version is the lowest that supports all of cmds.
 func (s *Schema) NewEntry(term uint64, time int64, cmds []*Command) *Entry {
-	need := uint32(1)
+	version := uint32(1)
 	for _, c := range cmds {
-		need = max(need, s.Of(c))
+		version = max(version, s.Of(c))
 	}
-	return &Entry{Version: need, Term: term, Time: time, Commands: cmds}
+	return &Entry{Version: version, Term: term, Time: time, Commands: cmds}
 }
 
-// NewEntry is that of Current.
+// NewEntry calls Current.NewEntry.
 func NewEntry(term uint64, time int64, cmds []*Command) *Entry {
 	return Current.NewEntry(term, time, cmds)
 }
 
-// Decode is that of Current.
+// Decode calls Current.Decode.
 func Decode(data []byte) (*Entry, error) { return Current.Decode(data) }
 
-// Decode reads an entry. The error wraps ErrNotUnderstood when the entry asks for a newer version, carries a command or
-// field that this version does not know or that is newer than the entry says, or is out of bounds.
+// Decode parses an entry. The error wraps ErrNotUnderstood if the entry is malformed or too large,
+// requires a newer version, contains an unknown command or field, or understates its version.
 func (s *Schema) Decode(data []byte) (*Entry, error) {
 	if len(data) > MaxEntryBytes {
-		return nil, fmt.Errorf("%w: %d bytes, more than %d", ErrNotUnderstood, len(data), MaxEntryBytes)
+		return nil, fmt.Errorf("%w: it has %d bytes, the limit is %d", ErrNotUnderstood, len(data), MaxEntryBytes)
 	}
-	e, err := parseEntry(data)
-	if err != nil {
+	e := &Entry{}
+	if err := proto.Unmarshal(data, e); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotUnderstood, err)
 	}
 	if err := s.CheckVersion(e.GetVersion()); err != nil {
 		return nil, err
 	}
+	if len(e.unknownFields) > 0 {
+		return nil, fmt.Errorf("%w: it %w", ErrNotUnderstood, errUnknownField)
+	}
 	if len(e.GetCommands()) > MaxCommandsPerEntry {
-		return nil, fmt.Errorf("%w: %d commands, more than %d", ErrNotUnderstood, len(e.GetCommands()), MaxCommandsPerEntry)
+		return nil, fmt.Errorf("%w: it has %d commands, the limit is %d", ErrNotUnderstood, len(e.GetCommands()), MaxCommandsPerEntry)
 	}
 	for i, c := range e.GetCommands() {
 		err := checkKnown(c)
@@ -328,9 +215,9 @@ func (s *Schema) Decode(data []byte) (*Entry, error) {
 	return e, nil
 }
 
-var errTooNew = errors.New("is newer than its entry says")
+var errTooNew = errors.New("requires a newer version than its entry declares")
 
-// CheckVersion returns an error that wraps ErrNotUnderstood if something of that version cannot be read.
+// CheckVersion returns an error that wraps ErrNotUnderstood if data of version v cannot be read.
 func (s *Schema) CheckVersion(v uint32) error {
 	if v < 1 || v > s.version {
 		return fmt.Errorf("%w: it has format version %d, this server knows up to %d; run a newer server on this data",

@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -29,12 +30,8 @@ type describer struct {
 	lines   []string
 }
 
-func (d *describer) came(name protoreflect.FullName) bool {
-	at := max(1, since[name])
-	if name == "doubledutch.command.Command.raise" {
-		at = raiseSince
-	}
-	return at <= d.version
+func (d *describer) includes(desc protoreflect.Descriptor) bool {
+	return declaredSince(desc) <= d.version
 }
 
 func (d *describer) message(m protoreflect.MessageDescriptor) {
@@ -44,7 +41,7 @@ func (d *describer) message(m protoreflect.MessageDescriptor) {
 	d.seen[m.FullName()] = true
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
-		if !d.came(f.FullName()) {
+		if !d.includes(f) {
 			continue
 		}
 		kind := f.Kind().String()
@@ -66,7 +63,7 @@ func (d *describer) enum(e protoreflect.EnumDescriptor) {
 	}
 	d.seen[e.FullName()] = true
 	for i := range e.Values().Len() {
-		if v := e.Values().Get(i); d.came(v.FullName()) {
+		if v := e.Values().Get(i); d.includes(v) {
 			d.lines = append(d.lines, fmt.Sprintf("%s = %d", v.FullName(), v.Number()))
 		}
 	}
@@ -97,7 +94,7 @@ func TestSchemaKeepsWhatWasReleased(t *testing.T) {
 		got := schemaLines(v)
 		for _, line := range got {
 			if !slices.Contains(want, line) {
-				t.Errorf("version %d has no %q: list it in since, with the version that it comes with", v, line)
+				t.Errorf("version %d has no %q: mark it with the added_in option", v, line)
 			}
 		}
 		for _, line := range want {
@@ -106,10 +103,8 @@ func TestSchemaKeepsWhatWasReleased(t *testing.T) {
 			}
 		}
 	}
-	for name, at := range since {
-		if at < 2 || at > Version {
-			t.Errorf("%s came with version %d, and this is version %d", name, at, Version)
-		}
+	if !slices.Equal(schemaLines(Version), schemaLines(math.MaxUint32)) {
+		t.Errorf("an added_in option names a version above %d", Version)
 	}
 }
 
@@ -206,7 +201,7 @@ func TestChecksReachEveryField(t *testing.T) {
 	ops := (&Command{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {
 		op := ops.Get(i)
-		walk(op.Message(), nil, func(path []protoreflect.FieldDescriptor) {
+		eachField(op.Message(), nil, func(path []protoreflect.FieldDescriptor) {
 			c := &Command{}
 			m := c.ProtoReflect().Mutable(op).Message()
 			last := path[len(path)-1]
@@ -218,6 +213,8 @@ func TestChecksReachEveryField(t *testing.T) {
 				m.Mutable(last).List().Append(protoreflect.ValueOfString("\xff"))
 			case last.Kind() == protoreflect.StringKind:
 				m.Set(last, protoreflect.ValueOfString("\xff"))
+			case last.Message() == nil:
+				return
 			default:
 				enter(m, last).SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 999, protowire.VarintType), 1))
 				if checkKnown(c) == nil {
@@ -229,21 +226,6 @@ func TestChecksReachEveryField(t *testing.T) {
 				t.Errorf("a bad text in %s is not noticed", last.FullName())
 			}
 		})
-	}
-}
-
-// walk calls f for every text and message below m.
-func walk(m protoreflect.MessageDescriptor, path []protoreflect.FieldDescriptor, f func([]protoreflect.FieldDescriptor)) {
-	for i := range m.Fields().Len() {
-		field := m.Fields().Get(i)
-		below := append(slices.Clone(path), field)
-		switch field.Kind() {
-		case protoreflect.StringKind:
-			f(below)
-		case protoreflect.MessageKind:
-			f(below)
-			walk(field.Message(), below, f)
-		}
 	}
 }
 

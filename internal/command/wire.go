@@ -17,13 +17,7 @@ const requestVersion = 1
 // EncodeRequest returns the bytes of r, with the version that its receiver must know.
 func EncodeRequest(r *PeerRequest) ([]byte, error) {
 	r.Version = requestVersion
-	var out []byte
-	var err error
-	if f := r.GetForward(); f != nil && len(f.unknownFields)+len(r.unknownFields) == 0 {
-		out, err = encodeForward(r.Version, f)
-	} else {
-		out, err = proto.Marshal(r)
-	}
+	out, err := proto.Marshal(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)
 	}
@@ -32,12 +26,9 @@ func EncodeRequest(r *PeerRequest) ([]byte, error) {
 
 // DecodeRequest reads a request of another node. Requests of a newer protocol are refused.
 func DecodeRequest(data []byte) (*PeerRequest, error) {
-	r := parseForward(data)
-	if r == nil {
-		r = &PeerRequest{}
-		if err := proto.Unmarshal(data, r); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrNotUnderstood, err)
-		}
+	r := &PeerRequest{}
+	if err := proto.Unmarshal(data, r); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotUnderstood, err)
 	}
 	if r.GetVersion() < 1 || r.GetVersion() > PeerVersion {
 		return nil, fmt.Errorf("%w: a request of peer protocol %d, this server speaks up to %d", ErrNotUnderstood, r.GetVersion(), PeerVersion)

@@ -254,6 +254,7 @@ var lastOf = map[uint32]struct {
 	2: {NoSuccessor, EventTaskForgotten},
 	3: {AccessChanged, EventTaskForgotten},
 	4: {TooFewSlots, EventLimitRemoved},
+	5: {TooFewSlots, EventLimitRemoved},
 }
 
 func newCoverage(version uint32) coverage {
