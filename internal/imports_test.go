@@ -69,6 +69,13 @@ var bans = []struct {
 	{"internal/simulation", module + "internal/server", "the simulation's clients call nodes; sockets would stop its clock"},
 	{"internal/netutil", module + "internal/", "it knows connections, and no protocol"},
 	{"internal/netutil", "net/http", "it knows connections, and no protocol"},
+	{"internal/apierr", "net/http", "error codes are the same in every protocol; each frontend maps them"},
+	{"internal/apierr", module + "internal/service", "imports go down: the service returns these errors"},
+	{"internal/apierr", module + "internal/auth", "imports go down: authentication returns these errors"},
+	{"internal/apierr", module + "internal/node", "the service translates the node's errors"},
+	{"internal/auth", "net/http", "each frontend extracts credentials from its own protocol"},
+	{"internal/auth", module + "internal/service", "imports go down: the service asks it who the caller is"},
+	{"internal/auth", module + "internal/node", "it needs only the list of access tokens, which it is given"},
 	{"internal/service", "net/http", "it serves the doors of all protocols"},
 	{"internal/service", module + "internal/server", "imports go down: doors come to the desk"},
 	{"internal/service", module + "internal/storage", "the desk asks the node"},
@@ -107,7 +114,7 @@ func TestRoomsAreKeptApart(t *testing.T) {
 
 // TestDoorsKnowTheDeskOnly: the author of a door reads the desk and one example, and no door can break another one.
 func TestDoorsKnowTheDeskOnly(t *testing.T) {
-	allowed := []string{"internal/service", "internal/httpserver", "internal/command", "internal/locktable", "internal/auth/acl", "client/values"}
+	allowed := []string{"internal/service", "internal/apierr", "internal/auth", "internal/httpserver", "internal/command", "internal/locktable", "internal/auth/acl", "client/values"}
 	// It has everything, also what only operators ask for.
 	ofV1 := append([]string{"internal/node", "internal/diagnostics", "internal/schedule", "internal/auth/oidc"}, allowed...)
 	doors := 0

@@ -4,8 +4,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // authenticate applies the rule of the call's route. It reads the header and the query, never the body.
@@ -13,7 +13,7 @@ func (h *Handler) authenticate(c *Call) error {
 	if c.route.Auth == AuthNone {
 		return nil
 	}
-	refused := h.svc.May(c.caller)
+	refused := h.svc.Admit(c.caller)
 	if refused == nil { // no key is wanted
 		return nil
 	}
@@ -26,7 +26,7 @@ func (h *Handler) authenticate(c *Call) error {
 // authorize asks for the right that the route takes.
 func (h *Handler) authorize(c *Call) error {
 	if !c.route.changes(c.R.Method) { // the desk counts the requests that take something
-		if err := h.svc.Pace(c.caller); err != nil {
+		if err := h.svc.Throttle(c.caller); err != nil {
 			return err
 		}
 	}
@@ -34,8 +34,8 @@ func (h *Handler) authorize(c *Call) error {
 	if c.route.named {
 		name = c.Params[0]
 	}
-	switch right := c.route.Needs; right {
-	case Asks:
+	switch right := c.route.Requires; right {
+	case CheckedByHandler:
 		return nil
 	case "":
 		return h.svc.Require(c.caller, acl.Admin, "")
@@ -66,8 +66,8 @@ func (h *Handler) identify(c *Call, refused error) error {
 		return err
 	}
 	switch {
-	case !found && c.route.NoKey != nil && service.AsRefusal(refused).Code == service.CodeUnauthorized:
-		return c.route.NoKey
+	case !found && c.route.MissingAuth != nil && apierr.From(refused).Code == apierr.CodeUnauthorized:
+		return c.route.MissingAuth
 	case !found:
 		return refused
 	}

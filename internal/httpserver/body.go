@@ -14,11 +14,11 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// Member says how one member of a JSON object is read into T.
-type Member[T any] struct {
+// Field says how one member of a JSON object is read into T.
+type Field[T any] struct {
 	Name string
 	// Read gets the raw value. Its error is a sentence that goes on after the member's name: "must be …".
 	Read func(into *T, v jsontext.Value) error
@@ -44,7 +44,7 @@ func (b *bodyReader) free() {
 // ReadBody reads a JSON object from the call's body into a T. No body at all is an empty object. Unknown, repeated and
 // null members, wrong types and anything after the object are refused with a message that names the member. What the body leaves out may
 // stand in the query.
-func ReadBody[T any](c *Call, into *T, members []Member[T]) error {
+func ReadBody[T any](c *Call, into *T, members []Field[T]) error {
 	if c.R.URL.RawQuery != "" {
 		if err := readParams(c, into, members); err != nil {
 			return err
@@ -66,7 +66,7 @@ func ReadBody[T any](c *Call, into *T, members []Member[T]) error {
 		return nil
 	}
 	if !isJSON(c.R.Header["Content-Type"]) {
-		return service.Refuse(CodeUnsupportedMedia, "Send the body as JSON, with the header Content-Type: application/json.")
+		return apierr.New(CodeUnsupportedMedia, "Send the body as JSON, with the header Content-Type: application/json.")
 	}
 	b.dec.Reset(&b.buf)
 	return DecodeObject(&b.dec, into, members)
@@ -100,16 +100,16 @@ func slurp(c *Call, buf *bytes.Buffer) error {
 	case errors.As(err, &tooLarge):
 		return errBodyTooLarge
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return service.Refuse(CodeBodyTimeout, "The body did not arrive in time.")
+		return apierr.New(CodeBodyTimeout, "The body did not arrive in time.")
 	case err != nil && c.R.Context().Err() != nil:
-		return service.ErrGone
+		return apierr.ErrGone
 	case err != nil:
-		return &service.Refusal{Code: service.CodeInvalidRequest, Detail: "The body could not be read.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeInvalidRequest, Detail: "The body could not be read.", Cause: err}
 	}
 	return nil
 }
 
-var errBodyTooLarge = service.Refuse(CodeBodyTooLarge, "The body may have at most "+strconv.Itoa(MaxBody)+" bytes.")
+var errBodyTooLarge = apierr.New(CodeBodyTooLarge, "The body may have at most "+strconv.Itoa(MaxBody)+" bytes.")
 
 func isJSON(contentType []string) bool {
 	if len(contentType) != 1 {
@@ -124,9 +124,9 @@ func isJSON(contentType []string) bool {
 }
 
 // DecodeObject reads exactly one JSON object.
-func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Member[T]) error {
+func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Field[T]) error {
 	if dec.PeekKind() != '{' {
-		return service.Refuse(CodeInvalidBody, "The body must be a JSON object.")
+		return apierr.New(CodeInvalidBody, "The body must be a JSON object.")
 	}
 	if _, err := dec.ReadToken(); err != nil {
 		return syntaxError(err)
@@ -152,13 +152,13 @@ func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Member[T]) er
 		return syntaxError(err)
 	}
 	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
-		return service.Refuse(CodeInvalidBody, "There is something after the JSON object.")
+		return apierr.New(CodeInvalidBody, "There is something after the JSON object.")
 	}
 	return nil
 }
 
 // findMember returns the member with the given name, which is still in its quotes.
-func findMember[T any](quoted jsontext.Value, members []Member[T]) *Member[T] {
+func findMember[T any](quoted jsontext.Value, members []Field[T]) *Field[T] {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {
 		name = []byte(Unquote(quoted))
@@ -169,16 +169,16 @@ func findMember[T any](quoted jsontext.Value, members []Member[T]) *Member[T] {
 	return nil
 }
 
-func indexOf[T any](name []byte, members []Member[T]) int {
-	return slices.IndexFunc(members, func(m Member[T]) bool { return m.Name == string(name) })
+func indexOf[T any](name []byte, members []Field[T]) int {
+	return slices.IndexFunc(members, func(m Field[T]) bool { return m.Name == string(name) })
 }
 
-func (m *Member[T]) take(v jsontext.Value, into *T) error {
+func (m *Field[T]) take(v jsontext.Value, into *T) error {
 	if v.Kind() == 'n' {
-		return service.RefuseField(m.Name, "The member "+m.Name+" must not be null; leave it out instead.")
+		return apierr.InvalidField(m.Name, "The member "+m.Name+" must not be null; leave it out instead.")
 	}
 	if err := m.Read(into, v); err != nil {
-		return service.RefuseField(m.Name, "The member "+m.Name+" "+err.Error()+".")
+		return apierr.InvalidField(m.Name, "The member "+m.Name+" "+err.Error()+".")
 	}
 	return nil
 }
@@ -192,35 +192,35 @@ func Unquote(v jsontext.Value) string {
 	return string(s)
 }
 
-func unknownMember[T any](name string, members []Member[T]) error {
+func unknownMember[T any](name string, members []Field[T]) error {
 	for i := range members {
 		if strings.EqualFold(members[i].Name, name) {
-			return service.RefuseField(Short(name), "There is no member "+QuoteShort(name)+"; it is written "+members[i].Name+".")
+			return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+"; it is written "+members[i].Name+".")
 		}
 	}
-	return service.RefuseField(Short(name), "There is no member "+QuoteShort(name)+" here.")
+	return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+" here.")
 }
 
 // Longer names than this are cut before they are told back, so that a key in the wrong place is not.
 const maxEcho = 24
 
-func Short(s string) string {
+func Truncate(s string) string {
 	if len(s) > maxEcho {
 		s = strings.ToValidUTF8(s[:maxEcho], "") + "…"
 	}
 	return s
 }
 
-func QuoteShort(s string) string { return strconv.Quote(Short(s)) }
+func QuoteTruncated(s string) string { return strconv.Quote(Truncate(s)) }
 
 func syntaxError(err error) error {
 	var syn *jsontext.SyntacticError
 	if errors.As(err, &syn) && errors.Is(err, jsontext.ErrDuplicateName) {
 		name := syn.JSONPointer.LastToken()
-		return service.RefuseField(Short(name), "The member "+QuoteShort(name)+" is there twice.")
+		return apierr.InvalidField(Truncate(name), "The member "+QuoteTruncated(name)+" is there twice.")
 	}
 	if errors.As(err, &syn) {
-		return service.Refuse(CodeInvalidBody, "The body is not valid JSON; the mistake is at or before byte "+strconv.FormatInt(syn.ByteOffset, 10)+".")
+		return apierr.New(CodeInvalidBody, "The body is not valid JSON; the mistake is at or before byte "+strconv.FormatInt(syn.ByteOffset, 10)+".")
 	}
-	return service.Refuse(CodeInvalidBody, "The body is not valid JSON; it ends too early.")
+	return apierr.New(CodeInvalidBody, "The body is not valid JSON; it ends too early.")
 }

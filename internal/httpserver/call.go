@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 )
 
 // Call is one request on its way through a handler, and the desk's Client for it. It belongs to the handler's goroutine and is reused afterwards.
@@ -21,7 +21,7 @@ type Call struct {
 	Buf []byte
 
 	route  *Route
-	caller service.Caller
+	caller auth.Caller
 	// allow lists the methods of a path that does not take this one.
 	allow string
 	// bodyRead says that the body was read, or tried to be.
@@ -73,9 +73,9 @@ var lengths = func() (l [512][]string) {
 }()
 
 // Answer writes a whole answer. The error says that the client cannot have got it; only acquires look at it.
-func (c *Call) Answer(status int, contentType []string, body []byte) error {
+func (c *Call) Respond(status int, contentType []string, body []byte) error {
 	c.Status = status
-	if c.route != nil && c.route.door.EndsLines && bytes.HasSuffix(body, []byte("}")) {
+	if c.route != nil && c.route.door.TrailingNewline && bytes.HasSuffix(body, []byte("}")) {
 		body = append(body, '\n')
 	}
 	if w, ok := c.W.(interface {
@@ -102,8 +102,8 @@ func (c *Call) Answer(status int, contentType []string, body []byte) error {
 // Text answers 200 and exactly s.
 func (c *Call) Text(s string) error {
 	c.Buf = append(c.Buf[:0], s...)
-	return c.Answer(http.StatusOK, PlainType, c.Buf)
+	return c.Respond(http.StatusOK, PlainType, c.Buf)
 }
 
 // JSON answers with what was built in c.Buf.
-func (c *Call) JSON(status int) error { return c.Answer(status, JSONType, c.Buf) }
+func (c *Call) JSON(status int) error { return c.Respond(status, JSONType, c.Buf) }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -36,7 +37,7 @@ func http1Conn(r *http.Request) syscall.RawConn {
 }
 
 // Caller is who asks, as far as authenticate has found out.
-func (c *Call) Caller() service.Caller { return c.caller }
+func (c *Call) Caller() auth.Caller { return c.caller }
 
 // Context is the context of what does not wait: it goes on when the connection ends, since that may be the end of its sending half
 // only, as `nc -N` does it.
@@ -56,30 +57,30 @@ func (c *Call) Wait() (ctx context.Context, end func()) {
 	ctx = c.R.Context()
 	from := http1Conn(c.R)
 	if from == nil {
-		return ctx, c.Deadline
+		return ctx, c.ExtendWriteDeadline
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	watch := netutil.Watch(from, cancel)
 	return ctx, func() {
 		netutil.Forget(from, watch)
 		cancel()
-		c.Deadline()
+		c.ExtendWriteDeadline()
 	}
 }
 
 // Deadline gives the answer, or its next piece, its time.
-func (c *Call) Deadline() {
+func (c *Call) ExtendWriteDeadline() {
 	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Now().Add(DeliverTimeout))
 }
 
-// HasLeft tells whether the client of an HTTP/1 request has hung up by now, or ended its sending half.
-func (c *Call) HasLeft() bool {
+// Disconnected tells whether the client of an HTTP/1 request has hung up by now, or ended its sending half.
+func (c *Call) Disconnected() bool {
 	from := http1Conn(c.R)
 	return c.R.Context().Err() != nil || from != nil && netutil.SeesHangups && netutil.HungUp(from)
 }
 
-// Arrived tells whether the answer may have got to the client.
-func (c *Call) Arrived(left bool) bool {
+// MayHaveReceived tells whether the answer may have got to the client.
+func (c *Call) MayHaveReceived(left bool) bool {
 	if !left && c.R.Context().Err() == nil {
 		return true
 	}
@@ -92,14 +93,14 @@ func (c *Call) Deliver(d *service.Service, a service.Queued, p service.Policy, c
 	d.Deliver(c, a, p, func() error { return c.send(http.StatusOK, contentType, c.Buf) })
 }
 
-// DeliverPlace is Deliver for an answer about a place in a queue.
-func (c *Call) DeliverPlace(d *service.Service, a service.Queued, p service.Policy, status int) {
-	d.DeliverPlace(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
+// DeliverPosition is Deliver for an answer about a place in a queue.
+func (c *Call) DeliverPosition(d *service.Service, a service.Queued, p service.Policy, status int) {
+	d.DeliverPosition(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
 }
 
 // send writes an answer and hands it to the kernel.
 func (c *Call) send(status int, contentType []string, body []byte) error {
-	if err := c.Answer(status, contentType, body); err != nil {
+	if err := c.Respond(status, contentType, body); err != nil {
 		return err
 	}
 	return Flush(c.W)
@@ -125,9 +126,9 @@ type parker interface {
 // Parks tells whether this request can be answered by Later.
 func (c *Call) Parks() bool { return c.parks }
 
-// Later goes on with a request that waits, as soon as its end has come: rest gets what Acquire would have returned, and does what the handler would
+// Park goes on with a request that waits, as soon as its end has come: rest gets what Acquire would have returned, and does what the handler would
 // have done. The handler returns the error of Later at once.
-func (c *Call) Later(wait *service.Parked, rest func() error) error {
+func (c *Call) Park(wait *service.Parked, rest func() error) error {
 	c.rest = rest
 	return wait
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/doubledutch-lock/doubledutch/api"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // TestDocumentedCodes: the OpenAPI document and the table have the same codes.
@@ -15,11 +15,11 @@ func TestDocumentedCodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	documented := map[service.Code]bool{}
+	documented := map[apierr.Code]bool{}
 	for _, v := range doc.Components.Schemas["Code"].Value.Enum {
 		s, _ := v.(string)
-		documented[service.Code(s)] = true
-		if _, ok := codeTable[service.Code(s)]; !ok {
+		documented[apierr.Code(s)] = true
+		if _, ok := codeTable[apierr.Code(s)]; !ok {
 			t.Errorf("the document has the code %s, the server has not", s)
 		}
 	}
@@ -31,7 +31,7 @@ func TestDocumentedCodes(t *testing.T) {
 			t.Errorf("the code %s is not whole: %+v", code, info)
 		}
 	}
-	for outcome, code := range service.Codes() {
+	for outcome, code := range apierr.OutcomeCodes() {
 		if _, ok := codeTable[code]; !ok {
 			t.Errorf("outcome %d has the code %s, which is not in the table", outcome, code)
 		}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // The guard refuses what a page of another origin has talked a browser into sending. An origin is a scheme, a host and a port: a page on another
@@ -90,17 +90,17 @@ func (g *guard) check(c *Call) error {
 	}
 	told := c.R.Header.Get("Sec-Fetch-Site") != ""
 	if !c.route.Linkable && (told || c.R.TLS != nil) && g.fromElsewhere(c.R) {
-		return service.Refuse(CodeCrossSite, "A page of another web site, port or subdomain made this request; it is refused.")
+		return apierr.New(CodeCrossSite, "A page of another web site, port or subdomain made this request; it is refused.")
 	}
 	if g.rule == anyHost {
 		return nil
 	}
 	page := !c.route.Linkable && mayBePage(c.R.Header)
 	if (page || g.rule == allNameUs) && !g.hostAllowed(c.R.Host) {
-		return service.Refuse(CodeWrongHost, "This server does not answer under this host name. Start it with the name in --allowed-host, or with an API key.")
+		return apierr.New(CodeWrongHost, "This server does not answer under this host name. Start it with the name in --allowed-host, or with an API key.")
 	}
 	if page && !told && c.route.changes(c.R.Method) && isBrowser(c.R.Header) && !g.fromOwnPage(c.R) {
-		return service.Refuse(CodeCrossSite, "A web browser sent this, and nothing shows that it was not for a page of another web site. Use a program such as curl, or an API key.")
+		return apierr.New(CodeCrossSite, "A web browser sent this, and nothing shows that it was not for a page of another web site. Use a program such as curl, or an API key.")
 	}
 	return nil
 }

@@ -8,17 +8,18 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Config says what a Handler answers, and to whom.
 type Config struct {
 	Service *service.Service
-	// Doors are the interfaces. The first also tells of paths that are nobody's.
-	Doors   []Frontend
-	Site    Site
-	Metrics Metrics
-	Log     *slog.Logger
+	// Frontends are the interfaces. The first also tells of paths that are nobody's.
+	Frontends []Frontend
+	Site      Site
+	Metrics   Metrics
+	Log       *slog.Logger
 	// Trace, if it is not nil, begins the span of a request, and returns it with what ends the span.
 	Trace func(r *http.Request, route string) (*http.Request, func(status int))
 }
@@ -35,7 +36,7 @@ type Handler struct {
 
 // New returns a Handler for c.
 func New(c Config) *Handler {
-	return &Handler{svc: c.Service, log: c.Log, router: newRouter(c.Doors, &c.Metrics), unrouted: c.Metrics.route("none"), guard: newGuard(c.Site), trace: c.Trace}
+	return &Handler{svc: c.Service, log: c.Log, router: newRouter(c.Frontends, &c.Metrics), unrouted: c.Metrics.route("none"), guard: newGuard(c.Site), trace: c.Trace}
 }
 
 // ServeHTTP answers one request. Here errors are written, requests counted and panics caught, and nowhere else.
@@ -65,13 +66,13 @@ func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // Find returns the route for a call and fills in its parameters, or returns the refusal to answer. The door is the one that tells of errors.
-func (h *Handler) Find(c *Call) (*Route, *Frontend, *service.Refusal) { return h.router.find(c) }
+func (h *Handler) Find(c *Call) (*Route, *Frontend, *apierr.Error) { return h.router.find(c) }
 
 // everyAnswer is in the header of every answer.
 var everyAnswer = http.Header{"Cache-Control": noStore, "X-Content-Type-Options": noSniff}
 
 // serve answers the request of c, which is for the given route, or for none because of e.
-func (h *Handler) serve(c *Call, rt *Route, door *Frontend, e *service.Refusal) {
+func (h *Handler) serve(c *Call, rt *Route, door *Frontend, e *apierr.Error) {
 	start := time.Now()
 	defer h.recoverPanic(c, door, start)
 	status := http.StatusInternalServerError // of a request whose handler panics
@@ -93,7 +94,7 @@ func (h *Handler) serve(c *Call, rt *Route, door *Frontend, e *service.Refusal) 
 		return
 	}
 	if err != nil {
-		if errors.Is(err, service.ErrGone) {
+		if errors.Is(err, apierr.ErrGone) {
 			status = 0 // nobody was there for an answer
 		}
 		h.writeError(c, door, err)
@@ -144,10 +145,10 @@ func knownMethod(m string) string {
 // writeError answers with err as the door says it. If the client is gone or the answer has begun, it cuts the connection or
 // resets the stream instead: to return without an answer would be an empty 200.
 func (h *Handler) writeError(c *Call, door *Frontend, err error) {
-	if errors.Is(err, service.ErrGone) {
+	if errors.Is(err, apierr.ErrGone) {
 		panic(http.ErrAbortHandler)
 	}
-	e := service.AsRefusal(err)
+	e := apierr.From(err)
 	h.logError(c, e)
 	if c.Status != 0 {
 		// Half an answer is out; cutting the connection is the only way to say that the rest will not come.
@@ -155,11 +156,11 @@ func (h *Handler) writeError(c *Call, door *Frontend, err error) {
 	}
 	c.errorHeaders(e)
 	var contentType []string
-	c.Buf, contentType = door.Fail(c.Buf[:0], e)
-	_ = c.Answer(codeTable[e.Code].status, contentType, c.Buf)
+	c.Buf, contentType = door.FormatError(c.Buf[:0], e)
+	_ = c.Respond(codeTable[e.Code].status, contentType, c.Buf)
 }
 
-func (c *Call) errorHeaders(e *service.Refusal) {
+func (c *Call) errorHeaders(e *apierr.Error) {
 	h := c.W.Header()
 	info := codeTable[e.Code]
 	if info.retryAfter != "" {
@@ -169,27 +170,27 @@ func (c *Call) errorHeaders(e *service.Refusal) {
 		h["Allow"] = []string{c.allow}
 	}
 	switch e.Code {
-	case service.CodeUnauthorized:
+	case apierr.CodeUnauthorized:
 		h["Www-Authenticate"] = bearer
 	case CodeTokenMissing:
 		h["Www-Authenticate"] = fencing
 	}
-	c.LeaveBody()
+	c.SkipBody()
 	if e.Code == CodeBodyTimeout && c.R.ProtoMajor == 1 {
 		h["Connection"] = closing
 	}
 }
 
-// LeaveBody makes ready for an answer before the request's body was read: net/http would wait for the body first.
-func (c *Call) LeaveBody() {
+// SkipBody makes ready for an answer before the request's body was read: net/http would wait for the body first.
+func (c *Call) SkipBody() {
 	if c.R.ContentLength != 0 && !c.bodyRead && c.R.ProtoMajor == 1 {
 		c.W.Header()["Connection"] = closing
 	}
 }
 
 // logError writes down what the operator has to know: mistakes of the server. Refusals are counted, not logged.
-func (h *Handler) logError(c *Call, e *service.Refusal) {
-	if e.Code != service.CodeInternal {
+func (h *Handler) logError(c *Call, e *apierr.Error) {
+	if e.Code != apierr.CodeInternal {
 		return
 	}
 	h.log.Error("a request failed inside the server", "route", c.pattern(), "error", e.Cause)
@@ -213,10 +214,10 @@ func (h *Handler) recoverPanic(c *Call, door *Frontend, start time.Time) {
 		h.done(c, start)
 		panic(p)
 	}
-	h.log.Error("a handler panicked", "route", c.pattern(), "type", PanicType(p), "at", Places())
+	h.log.Error("a handler panicked", "route", c.pattern(), "type", PanicType(p), "at", StackFrames())
 	began := c.Status != 0
 	if !began {
-		h.writeError(c, door, service.Refuse(service.CodeInternal, "Something went wrong inside the server."))
+		h.writeError(c, door, apierr.New(apierr.CodeInternal, "Something went wrong inside the server."))
 	}
 	h.done(c, start)
 	if began {
@@ -238,8 +239,8 @@ func PanicType(p any) string {
 	return "other"
 }
 
-// Places lists the functions and lines of the stack, without the arguments that a usual trace shows.
-func Places() []string {
+// StackFrames lists the functions and lines of the stack, without the arguments that a usual trace shows.
+func StackFrames() []string {
 	pc := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pc[:runtime.Callers(3, pc)])
 	var out []string

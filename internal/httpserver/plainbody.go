@@ -7,7 +7,7 @@ import (
 // readPlain reads a JSON object as nearly every client writes it: known names, each once, texts of printable ASCII without escapes, and
 // numbers without an exponent. That takes a fifth of what the decoder takes, which does all the rest: whatever is wrong, or only
 // unusual, makes readPlain return false, and the decoder begins anew. FuzzPlainBody holds the two against each other.
-func readPlain[T any](b []byte, into *T, members []Member[T]) bool {
+func readPlain[T any](b []byte, into *T, members []Field[T]) bool {
 	var seen uint32 // a bit for each of members
 	for before := byte('{'); ; before = ',' {
 		name, rest, ok := plainValue(b, before)

@@ -18,14 +18,14 @@ var usualBodies = []string{
 // usualBody keeps the values of members as they came.
 type usualBody struct{ ttl, wait, delay, key, mode, owner, metadata string }
 
-func raw(name string, place func(*usualBody) *string) Member[usualBody] {
-	return Member[usualBody]{Name: name, Read: func(into *usualBody, v jsontext.Value) error {
+func raw(name string, place func(*usualBody) *string) Field[usualBody] {
+	return Field[usualBody]{Name: name, Read: func(into *usualBody, v jsontext.Value) error {
 		*place(into) = string(v)
 		return nil
 	}}
 }
 
-var usualMembers = []Member[usualBody]{
+var usualMembers = []Field[usualBody]{
 	raw("ttl", func(b *usualBody) *string { return &b.ttl }), raw("wait", func(b *usualBody) *string { return &b.wait }),
 	raw("lock_delay", func(b *usualBody) *string { return &b.delay }), raw("key", func(b *usualBody) *string { return &b.key }),
 	raw("mode", func(b *usualBody) *string { return &b.mode }), raw("owner", func(b *usualBody) *string { return &b.owner }),

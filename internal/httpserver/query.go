@@ -7,6 +7,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -17,14 +18,14 @@ func (c *Call) Query() (url.Values, error) {
 	}
 	q, err := url.ParseQuery(c.R.URL.RawQuery)
 	if err != nil {
-		return nil, service.Refuse(service.CodeInvalidRequest, "The part of the address after the question mark cannot be read.")
+		return nil, apierr.New(apierr.CodeInvalidRequest, "The part of the address after the question mark cannot be read.")
 	}
 	return q, nil
 }
 
-// Word returns the values of the first of the words that the query has. People know one interface and use another, so that each takes the
+// FirstParam returns the values of the first of the words that the query has. People know one interface and use another, so that each takes the
 // words of the others for the same thing, after its own.
-func Word(q url.Values, words ...string) []string {
+func FirstParam(q url.Values, words ...string) []string {
 	for _, w := range words {
 		if v := q[w]; len(v) > 0 {
 			return v
@@ -35,9 +36,9 @@ func Word(q url.Values, words ...string) []string {
 
 // Param returns the only value of a parameter that must be there. Its name is the first of the words.
 func Param(q url.Values, words ...string) (string, error) {
-	switch v := Word(q, words...); len(v) {
+	switch v := FirstParam(q, words...); len(v) {
 	case 0:
-		return "", service.RefuseField(words[0], "The parameter "+words[0]+" is missing.")
+		return "", apierr.InvalidField(words[0], "The parameter "+words[0]+" is missing.")
 	case 1:
 		return v[0], nil
 	}
@@ -45,11 +46,11 @@ func Param(q url.Values, words ...string) (string, error) {
 }
 
 func errTwice(name string) error {
-	return service.RefuseField(name, "The parameter "+name+" is there more than once.")
+	return apierr.InvalidField(name, "The parameter "+name+" is there more than once.")
 }
 
 // readParams reads members from the query. Parameters that are no members are ignored.
-func readParams[T any](c *Call, into *T, members []Member[T]) error {
+func readParams[T any](c *Call, into *T, members []Field[T]) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
@@ -58,7 +59,7 @@ func readParams[T any](c *Call, into *T, members []Member[T]) error {
 		m := &members[i]
 		if values := q[m.Name]; len(values) > 0 {
 			if err := m.readParam(into, values); err != nil {
-				return service.RefuseField(m.Name, "The parameter "+m.Name+" "+err.Error()+".")
+				return apierr.InvalidField(m.Name, "The parameter "+m.Name+" "+err.Error()+".")
 			}
 		}
 	}
@@ -66,7 +67,7 @@ func readParams[T any](c *Call, into *T, members []Member[T]) error {
 }
 
 // readParam takes a value for the text that it is or, if the member is none, for the JSON that it is. Several values are a list of texts.
-func (m *Member[T]) readParam(into *T, values []string) error {
+func (m *Field[T]) readParam(into *T, values []string) error {
 	texts := make([]jsontext.Value, len(values))
 	for i, v := range values {
 		text, err := jsontext.AppendQuote(nil, v)
@@ -110,16 +111,16 @@ func listOf(values []jsontext.Value) jsontext.Value {
 	return append(list, ']')
 }
 
-// Times returns how long a lock is to last, which is up to d if nothing is said, and how long to wait for it, by default not at all. lifetime is
+// TTLAndWait returns how long a lock is to last, which is up to d if nothing is said, and how long to wait for it, by default not at all. lifetime is
 // what the path says of the first; nil: the query says it.
-func (c *Call) Times(d *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
+func (c *Call) TTLAndWait(d *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
 	q, err := c.Query()
 	if err != nil {
 		return 0, 0, err
 	}
 	hint := " In a name, a slash is %2F."
 	if lifetime == nil {
-		lifetime, hint = Word(q, "lifetime", "ttl"), ""
+		lifetime, hint = FirstParam(q, "lifetime", "ttl"), ""
 	}
 	switch len(lifetime) {
 	case 0:
@@ -132,14 +133,14 @@ func (c *Call) Times(d *service.Service, lifetime []string) (ttl, wait time.Dura
 	if err != nil {
 		return 0, 0, err
 	}
-	wait, err = readTimeout(Word(q, "timeout", "wait"))
+	wait, err = readTimeout(FirstParam(q, "timeout", "wait"))
 	return ttl, wait, err
 }
 
 func readLifetime(text, hint string) (time.Duration, error) {
 	d, ok := service.ParseSeconds(text)
 	if !ok || d == 0 {
-		return 0, service.RefuseField("lifetime", "The lifetime must be a number of seconds greater than 0, such as 30 or 0.5."+hint)
+		return 0, apierr.InvalidField("lifetime", "The lifetime must be a number of seconds greater than 0, such as 30 or 0.5."+hint)
 	}
 	return service.AtLeastMinTTL(d), nil
 }
@@ -153,5 +154,5 @@ func readTimeout(values []string) (time.Duration, error) {
 			return d, nil
 		}
 	}
-	return 0, service.RefuseField("timeout", "The timeout must be one number of seconds, such as 10 or 0.5; a negative one waits as long as the connection lasts.")
+	return 0, apierr.InvalidField("timeout", "The timeout must be one number of seconds, such as 10 or 0.5; a negative one waits as long as the connection lasts.")
 }

@@ -6,21 +6,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Frontend is one interface: what it answers, and how it says that something is wrong.
 type Frontend struct {
 	Routes []Route
-	// Fail appends the body that tells of a refusal to b, and returns its content type. Status and headers follow from the code.
-	Fail func(b []byte, r *service.Refusal) (body []byte, contentType []string)
-	// EndsLines: a line end follows on JSON, for people at a prompt.
-	EndsLines bool
+	// FormatError appends the body that tells of a refusal to b, and returns its content type. Status and headers follow from the code.
+	FormatError func(b []byte, r *apierr.Error) (body []byte, contentType []string)
+	// TrailingNewline: a line end follows on JSON, for people at a prompt.
+	TrailingNewline bool
 }
 
-// Plain is a Door's Fail that says one sentence of text.
-func Plain(b []byte, r *service.Refusal) (body []byte, contentType []string) {
+// PlainError is a Door's Fail that says one sentence of text.
+func PlainError(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	return append(b, r.Detail...), PlainType
 }
 
@@ -42,40 +42,40 @@ const (
 	AuthNone
 )
 
-// Right is what a route wants its caller to be allowed. With a pattern that has {name}, it is a right on that name, otherwise on all names.
-type Right = acl.Right
+// Permission is what a route wants its caller to be allowed. With a pattern that has {name}, it is a right on that name, otherwise on all names.
+type Permission = acl.Permission
 
-// Asks is for routes whose handlers ask for the rights themselves: by the commands that they give to the desk, or since they tell only of
+// CheckedByHandler is for routes whose handlers ask for the rights themselves: by the commands that they give to the desk, or since they tell only of
 // what the caller may look at. Whoever is let in at all may come that far.
-const Asks Right = "asks"
+const CheckedByHandler Permission = "asks"
 
 // Route is one line of a door's table.
 type Route struct {
 	Method string
-	// Also is another method that is answered alike; empty: none. The OpenAPI document cannot have it.
-	Also string
+	// AltMethod is another method that is answered alike; empty: none. The OpenAPI document cannot have it.
+	AltMethod string
 	// Pattern is a path. A piece such as {name} stands for any; Call.Params has what was there.
 	Pattern string
 	Auth    Auth
-	// Needs is the right that it takes. Empty: admin, unless Auth is AuthNone.
-	Needs Right
-	// Order is what an attempt without the right is called in the audit log. Empty: nobody has to answer for it.
-	Order string
-	// Any: every method is answered alike. Method is the one that the OpenAPI document has.
-	Any bool
-	// Below: the last segment of the pattern stands for all the rest of a path, of whatever form.
-	Below bool
+	// Requires is the right that it takes. Empty: admin, unless Auth is AuthNone.
+	Requires Permission
+	// AuditAction is what an attempt without the right is called in the audit log. Empty: nobody has to answer for it.
+	AuditAction string
+	// AnyMethod: every method is answered alike. Method is the one that the OpenAPI document has.
+	AnyMethod bool
+	// Subtree: the last segment of the pattern stands for all the rest of a path, of whatever form.
+	Subtree bool
 	// Head: HEAD is answered like GET, without the body.
 	Head bool
 	// Linkable: pages of other web sites may link here.
 	Linkable bool
-	// Acts: its GET takes or releases locks.
-	Acts bool
+	// Mutates: its GET takes or releases locks.
+	Mutates bool
 	// Streams: the answer may be written in pieces.
 	Streams bool
-	// NoKey is what a request without an API key is told; nil: the usual.
-	NoKey error
-	// Handle answers a request. After it has begun to write itself, it returns nil or service.ErrGone; any other error is written for it.
+	// MissingAuth is what a request without an API key is told; nil: the usual.
+	MissingAuth error
+	// Handle answers a request. After it has begun to write itself, it returns nil or apierr.ErrGone; any other error is written for it.
 	Handle func(c *Call) error
 
 	segments []string
@@ -146,17 +146,17 @@ func (rt *Route) match(g *segments, params *[maxParams]string) bool {
 }
 
 func (rt *Route) takes(method string) bool {
-	return rt.Any || method == rt.Method || method == rt.Also || rt.Head && method == http.MethodHead
+	return rt.AnyMethod || method == rt.Method || method == rt.AltMethod || rt.Head && method == http.MethodHead
 }
 
 // changes tells whether a request with this method may change something.
 func (rt *Route) changes(method string) bool {
-	return rt.Acts || method != http.MethodGet && method != http.MethodHead
+	return rt.Mutates || method != http.MethodGet && method != http.MethodHead
 }
 
 // Name is that of the route for metrics.
 func (rt *Route) Name() string {
-	if rt.Any {
+	if rt.AnyMethod {
 		return "any " + rt.Pattern
 	}
 	return rt.Method + " " + rt.Pattern
@@ -190,7 +190,7 @@ func newRouter(doors []Frontend, m *Metrics) *router {
 }
 
 func (r *router) add(rt *Route) {
-	if rt.Below {
+	if rt.Subtree {
 		r.below = append(r.below, rt)
 		return
 	}
@@ -200,7 +200,7 @@ func (r *router) add(rt *Route) {
 	r.byFirst[first] = append(r.byFirst[first], rt)
 }
 
-func (r *router) find(c *Call) (*Route, *Frontend, *service.Refusal) {
+func (r *router) find(c *Call) (*Route, *Frontend, *apierr.Error) {
 	for _, rt := range r.below {
 		if rt.isAbove(c.R.URL) && rt.takes(c.R.Method) {
 			return rt, rt.door, nil
@@ -220,16 +220,16 @@ func (r *router) find(c *Call) (*Route, *Frontend, *service.Refusal) {
 		return nil, r.doorOf(g.at[0]), r.nothingAt(g.at[0])
 	}
 	c.allow = strings.Join(allow, ", ")
-	return nil, r.doorOf(g.at[0]), service.Refuse(CodeMethodNotAllowed, "This path takes "+c.allow+" only.")
+	return nil, r.doorOf(g.at[0]), apierr.New(CodeMethodNotAllowed, "This path takes "+c.allow+" only.")
 }
 
 var (
-	errNothingHere = service.Refuse(CodeNotFound, "There is nothing at this path.")
-	errNoSuchName  = service.Refuse(CodeNotFound, "There is nothing at this path. In a name, a slash is %2F.")
+	errNothingHere = apierr.New(CodeNotFound, "There is nothing at this path.")
+	errNoSuchName  = apierr.New(CodeNotFound, "There is nothing at this path. In a name, a slash is %2F.")
 )
 
 // nothingAt is the answer for a path that no route matches, by its first segment.
-func (r *router) nothingAt(first string) *service.Refusal {
+func (r *router) nothingAt(first string) *apierr.Error {
 	if slices.ContainsFunc(r.byFirst[first], func(rt *Route) bool { return rt.named }) {
 		return errNoSuchName
 	}
@@ -243,8 +243,8 @@ func (r *router) allowed(g *segments, params *[maxParams]string) (methods []stri
 			continue
 		}
 		methods = append(methods, rt.Method)
-		if rt.Also != "" {
-			methods = append(methods, rt.Also)
+		if rt.AltMethod != "" {
+			methods = append(methods, rt.AltMethod)
 		}
 		if rt.Head {
 			methods = append(methods, http.MethodHead)

@@ -44,10 +44,10 @@ func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server
 		Handler:           a,
 		Protocols:         &p,
 		TLSConfig:         config,
-		ReadHeaderTimeout: PatientTimeout,
-		ReadTimeout:       PatientTimeout,
+		ReadHeaderTimeout: IdleTimeout,
+		ReadTimeout:       IdleTimeout,
 		WriteTimeout:      writeTimeout,
-		IdleTimeout:       PatientTimeout,
+		IdleTimeout:       IdleTimeout,
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       withConn,
 		HTTP2: &http.HTTP2Config{
@@ -100,7 +100,7 @@ func (s *Server) plainFirst(ln net.Listener) net.Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.plain = fastpath.Listen(ln, fastpath.Config{
-		Serve: s.answerer.ServePlain, Context: plainContext, IdleTimeout: PatientTimeout, WriteTimeout: DeliverTimeout,
+		Serve: s.answerer.ServePlain, Context: plainContext, IdleTimeout: IdleTimeout, WriteTimeout: DeliverTimeout,
 		Header: everyAnswer,
 	})
 	return s.plain

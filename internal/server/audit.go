@@ -6,24 +6,25 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/audit"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// audited changes the routes of orders: they check the right of the caller by MayOrder, which also writes refusals to the audit log.
+// audited changes the routes of orders: they check the right of the caller by RequireAudited, which also writes refusals to the audit log.
 func (s *Server) audited(doors []httpserver.Frontend) []httpserver.Frontend {
 	for _, door := range doors {
 		for i := range door.Routes {
 			rt := &door.Routes[i]
-			if rt.Order == "" {
+			if rt.AuditAction == "" {
 				continue
 			}
-			order, right, handle := rt.Order, cmp.Or(rt.Needs, acl.Admin), rt.Handle
-			rt.Needs = httpserver.Asks
+			order, right, handle := rt.AuditAction, cmp.Or(rt.Requires, acl.Admin), rt.Handle
+			rt.Requires = httpserver.CheckedByHandler
 			rt.Handle = func(c *call) error {
-				if err := s.svc.MayOrder(c, right, &service.AuditEvent{Action: order, Name: c.Params[0]}); err != nil {
+				if err := s.svc.RequireAudited(c, right, &service.AuditEvent{Action: order, Name: c.Params[0]}); err != nil {
 					return err
 				}
 				return handle(c)
@@ -83,10 +84,10 @@ func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) erro
 	}
 	l.Protocol, l.Remote = a.server.whence(c)
 	switch {
-	case service.Unsure(err):
+	case apierr.Indeterminate(err):
 		l.Outcome = audit.Unknown
 	case err != nil:
-		l.Outcome, l.Code = audit.Refused, string(service.AsRefusal(err).Code)
+		l.Outcome, l.Code = audit.Refused, string(apierr.From(err).Code)
 	}
 	if err == nil || l.Outcome == audit.Unknown {
 		a.log(&l, now)

@@ -18,7 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/audit"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis"
@@ -52,7 +54,7 @@ func openAudited(t *testing.T, change ...func(*Config)) *audited {
 }
 
 func access(name, secret string, rights ...string) *command.AccessToken {
-	k := service.HashKey(secret)
+	k := auth.HashKey(secret)
 	return &command.AccessToken{Name: name, Rights: rights, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:]}
 }
 
@@ -82,7 +84,7 @@ func (a *audited) lines() (lines []audit.Line) {
 		lines = append(lines, l)
 	}
 	for _, secret := range []string{plantedAPIKey, opsSecret, webSecret, "canary-value"} {
-		k := service.HashKey(secret)
+		k := auth.HashKey(secret)
 		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
 			if strings.Contains(string(text), hex.EncodeToString(hash)) || strings.Contains(string(text), base64.StdEncoding.EncodeToString(hash)) {
 				a.t.Errorf("the hash of %s is in the audit log", secret)
@@ -280,7 +282,7 @@ func TestAuditOfTokens(t *testing.T) {
 	}
 	put := command.FromPutAccessToken(&command.PutAccessToken{AccessToken: access("ci", "canary-value", "lock:ci/*", "look:*")})
 	remove := command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "ci"})
-	if err := do(opsSecret, put); err == nil || service.AsRefusal(err).Code != service.CodeForbidden {
+	if err := do(opsSecret, put); err == nil || apierr.From(err).Code != apierr.CodeForbidden {
 		t.Errorf("ops made a token: %v", err)
 	}
 	if err := errors.Join(do(plantedAPIKey, put), do(plantedAPIKey, remove), do(plantedAPIKey, remove)); err != nil {
@@ -334,7 +336,7 @@ func TestFullAuditLog(t *testing.T) {
 	d := openDoor(t, func(c *Config) { c.AuditLog = path })
 	d.hold("a", 1, "")
 	d.hold("b", 2, "")
-	p := d.problem(503, service.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
+	p := d.problem(503, apierr.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "may have taken effect") {
 		t.Errorf("the answer is %v", p)
 	}
@@ -342,8 +344,8 @@ func TestFullAuditLog(t *testing.T) {
 		t.Error("the log does not tell of it")
 	}
 	// From now on nothing happens that nobody could be told of. Everything else goes on.
-	d.problem(503, service.CodeUnavailable, "DELETE", "/v1/locks/b/holders?reason=gone", "")
-	d.problem(503, service.CodeUnavailable, "GET", "/v1/cluster/backup", "")
+	d.problem(503, apierr.CodeUnavailable, "DELETE", "/v1/locks/b/holders?reason=gone", "")
+	d.problem(503, apierr.CodeUnavailable, "GET", "/v1/cluster/backup", "")
 	d.ok("POST", "/v1/locks/b/renew", `{"key":"`+key(2)+`"}`)
 	d.hold("a", 3, "")
 
@@ -383,9 +385,9 @@ func TestRefusedAttemptsAreBounded(t *testing.T) {
 // TestOrdersAreAudited: whoever adds a route for operators says what an attempt without the right is called.
 func TestOrdersAreAudited(t *testing.T) {
 	for _, rt := range routeTable() {
-		order := rt.Needs == acl.Admin || rt.Needs == acl.Break && rt.Pattern != "/v1/locks/{name}/ask"
+		order := rt.Requires == acl.Admin || rt.Requires == acl.Break && rt.Pattern != "/v1/locks/{name}/ask"
 		reads := rt.Method == http.MethodGet && rt.Pattern != backupPath
-		if order && !reads && rt.Order == "" {
+		if order && !reads && rt.AuditAction == "" {
 			t.Errorf("%s does not say which order it is", rt.Name())
 		}
 	}

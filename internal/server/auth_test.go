@@ -112,7 +112,7 @@ func TestAuthRulesAreThoseOfTheDocument(t *testing.T) {
 				if _, ok := s["basic"]; ok {
 					want = httpserver.AuthBasic
 				}
-				if rt.Any && want == httpserver.AuthQuery {
+				if rt.AnyMethod && want == httpserver.AuthQuery {
 					want = httpserver.AuthProxy
 				}
 			}

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/backup"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 const backupPath = "/v1/cluster/backup"
@@ -73,13 +73,13 @@ func TestBackupRefusals(t *testing.T) {
 	for _, tt := range []struct {
 		err    error
 		status int
-		code   service.Code
+		code   apierr.Code
 		detail string
 	}{
-		{node.ErrUnavailable, 503, service.CodeUnavailable, "majority"},
-		{node.ErrStopping, 503, service.CodeUnavailable, "stopping"},
-		{node.ErrOverloaded, 429, service.CodeOverloaded, "Another backup"},
-		{errors.New("odd"), 500, service.CodeInternal, "wrong"},
+		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "majority"},
+		{node.ErrStopping, 503, apierr.CodeUnavailable, "stopping"},
+		{node.ErrOverloaded, 429, apierr.CodeOverloaded, "Another backup"},
+		{errors.New("odd"), 500, apierr.CodeInternal, "wrong"},
 	} {
 		b.err = tt.err
 		p := d.problem(tt.status, tt.code, "GET", backupPath, "")
@@ -90,7 +90,7 @@ func TestBackupRefusals(t *testing.T) {
 	// What fails before the first piece is told; what fails later cuts the answer off.
 	b.err = nil
 	b.read = iotest.ErrReader(node.ErrStopping)
-	d.problem(503, service.CodeUnavailable, "GET", backupPath, "")
+	d.problem(503, apierr.CodeUnavailable, "GET", backupPath, "")
 	b.read = io.MultiReader(bytes.NewReader(make([]byte, 3*64<<10/2)), iotest.ErrReader(node.ErrStopping))
 	if a, err := d.unchecked(backupPath); err == nil {
 		t.Errorf("half a backup was answered as a whole one: %d, %d bytes", a.status, len(a.body))

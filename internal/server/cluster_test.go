@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -102,8 +103,8 @@ func TestStateHash(t *testing.T) {
 			t.Errorf("%s answers with a hash", path)
 		}
 	}
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/cluster?state_hash=yes", "")
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/cluster?state_hash=true&state_hash=true", "")
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/cluster?state_hash=yes", "")
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/cluster?state_hash=true&state_hash=true", "")
 }
 
 // TestSingleServerIsAClusterOfOne asks a real node.
@@ -120,9 +121,9 @@ func TestSingleServerIsAClusterOfOne(t *testing.T) {
 	if len(got.Members) != 1 || got.Name == "" || got.Leader != got.Name || got.Members[0].Name != got.Name {
 		t.Errorf("%s", a.body)
 	}
-	d.problem(409, service.CodeRefused, "DELETE", "/v1/cluster/members/"+got.Name, "")
-	d.problem(409, service.CodeRefused, "DELETE", "/v1/cluster/members/stranger", "")
-	d.problem(409, service.CodeRefused, "POST", "/v1/cluster/transfer", "")
+	d.problem(409, apierr.CodeRefused, "DELETE", "/v1/cluster/members/"+got.Name, "")
+	d.problem(409, apierr.CodeRefused, "DELETE", "/v1/cluster/members/stranger", "")
+	d.problem(409, apierr.CodeRefused, "POST", "/v1/cluster/transfer", "")
 	d.take("a") // it still leads
 }
 
@@ -139,13 +140,13 @@ func TestChangeCluster(t *testing.T) {
 		t.Errorf("asked for %s", got)
 	}
 	c.asked = nil
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/cluster/members", "")
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/cluster/members", `{"promote":"a/b"}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/members", "")
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/members", `{"promote":"a/b"}`)
 	for _, body := range []string{
 		`{"add":"n4"}`, `{"address":"host4:7334"}`, `{"add":"n4","address":"host4:7334","promote":"n4"}`, `{"add":"a/b","address":"host4:7334"}`,
 		`{"promote":"n4","address":"host4:7334"}`,
 	} {
-		d.problem(400, service.CodeInvalidField, "POST", "/v1/cluster/members", body)
+		d.problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/members", body)
 	}
 	// H16: no address that leads elsewhere than to a node.
 	for _, addr := range []string{
@@ -153,10 +154,10 @@ func TestChangeCluster(t *testing.T) {
 		"0.0.0.0:7334", "[::]:7334", "169.254.169.254:80", "[fe80::1]:7334", "[fe80::1%eth0]:7334", "[::ffff:169.254.169.254]:80",
 		"224.0.0.1:7334", "[ff02::1]:7334", "[::ffff:0.0.0.0]:7334",
 	} {
-		d.problem(400, service.CodeInvalidField, "POST", "/v1/cluster/members", `{"add":"n4","address":"`+addr+`"}`)
+		d.problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/members", `{"add":"n4","address":"`+addr+`"}`)
 	}
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/cluster/transfer", `{"to":3}`)
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/cluster/members/"+strings.Repeat("n", 65), "")
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/transfer", `{"to":3}`)
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/cluster/members/"+strings.Repeat("n", 65), "")
 	if c.asked != nil {
 		t.Errorf("asked for %v", c.asked)
 	}
@@ -169,13 +170,13 @@ func TestRefusedChanges(t *testing.T) {
 	for _, tt := range []struct {
 		err    error
 		status int
-		code   service.Code
+		code   apierr.Code
 		detail string
 	}{
-		{fmt.Errorf("%w: %w", node.ErrUnavailable, &node.RefusedError{Sentence: "there is no node n9 in this cluster"}), 409, service.CodeRefused, "There is no node n9 in this cluster."},
-		{errors.New("the last voter of a cluster can't be removed"), 409, service.CodeRefused, "The last voter of a cluster can't be removed."},
-		{node.ErrUnavailable, 503, service.CodeUnavailable, "nothing was changed"},
-		{node.ErrUnknown, 503, service.CodeUnknown, "look at the cluster"},
+		{fmt.Errorf("%w: %w", node.ErrUnavailable, &node.RefusedError{Sentence: "there is no node n9 in this cluster"}), 409, apierr.CodeRefused, "There is no node n9 in this cluster."},
+		{errors.New("the last voter of a cluster can't be removed"), 409, apierr.CodeRefused, "The last voter of a cluster can't be removed."},
+		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "nothing was changed"},
+		{node.ErrUnknown, 503, apierr.CodeUnknown, "look at the cluster"},
 	} {
 		c.err = tt.err
 		p := d.problem(tt.status, tt.code, "DELETE", "/v1/cluster/members/n9", "")
@@ -194,8 +195,8 @@ func TestNotYetSupported(t *testing.T) {
 		{&node.NotYetError{Behind: []string{"node n2 runs an older version"}}, "that knows it: node n2 runs an older version."},
 		{fmt.Errorf("%w (at the leader)", node.ErrNotYetSupported), "doubledutch cluster status shows their versions."},
 	} {
-		e := service.AsRefusal(service.Failure(t.Context(), tt.err))
-		if e.Code != service.CodeNotYetSupported || statusOf(e.Code) != 501 || !strings.HasSuffix(e.Detail, tt.want) {
+		e := apierr.From(service.BackendError(t.Context(), tt.err))
+		if e.Code != apierr.CodeNotYetSupported || statusOf(e.Code) != 501 || !strings.HasSuffix(e.Detail, tt.want) {
 			t.Errorf("%v is told as %s (%d): %s", tt.err, e.Code, statusOf(e.Code), e.Detail)
 		}
 	}
@@ -206,9 +207,9 @@ func TestStaleReads(t *testing.T) {
 	d := openDoor(t)
 	d.take("a")
 	d.backend.Backend = &cluster{Backend: d.backend.Backend}
-	d.problem(503, service.CodeUnavailable, "GET", "/v1/locks/a", "")
-	d.problem(503, service.CodeUnavailable, "GET", "/v1/locks", "")
-	d.problem(503, service.CodeUnavailable, "GET", "/v1/locks/a?consistency=linearizable", "")
+	d.problem(503, apierr.CodeUnavailable, "GET", "/v1/locks/a", "")
+	d.problem(503, apierr.CodeUnavailable, "GET", "/v1/locks", "")
+	d.problem(503, apierr.CodeUnavailable, "GET", "/v1/locks/a?consistency=linearizable", "")
 	for path, want := range map[string]string{"/v1/locks/a": `{"name":"a","held":true,`, "/v1/locks": `{"locks":[{"name":"a","held":true,`, "/v1/locks?prefix=b": `{"locks":[]`} {
 		a := d.want(200, "*", "GET", withQuery(path, "consistency=stale"), "")
 		var got struct {
@@ -223,10 +224,10 @@ func TestStaleReads(t *testing.T) {
 			t.Errorf("%s: %s", path, a.body)
 		}
 	}
-	d.problem(400, service.CodeInvalidName, "GET", "/v1/locks/..?consistency=stale", "")
+	d.problem(400, apierr.CodeInvalidName, "GET", "/v1/locks/..?consistency=stale", "")
 	for _, q := range []string{"consistency=", "consistency=STALE", "consistency=stale&consistency=stale"} {
-		d.problem(400, service.CodeInvalidField, "GET", "/v1/locks/a?"+q, "")
-		d.problem(400, service.CodeInvalidField, "GET", "/v1/locks?"+q, "")
+		d.problem(400, apierr.CodeInvalidField, "GET", "/v1/locks/a?"+q, "")
+		d.problem(400, apierr.CodeInvalidField, "GET", "/v1/locks?"+q, "")
 	}
 }
 

@@ -116,13 +116,13 @@ func (s *Server) use(b Backend) {
 	s.svc = service.New(b, s.stats.undelivered.Inc)
 	s.svc.SetAPIKey(s.config.APIKey)
 	s.svc.SetAudit(s.audit)
-	s.svc.TrustIssuers(s.issuers)
+	s.svc.SetIssuers(s.issuers)
 	s.v1 = v1.New(v1.Config{
 		Service: s.svc, Backend: b, Log: s.log, Version: s.config.Version, Lately: s.stats.lately, Streams: streamMetrics{s.stats}, Stopped: s.stopping.Load,
 	})
 	s.handler = httpserver.New(httpserver.Config{
-		Service: s.svc, Doors: s.audited(s.doors()), Metrics: s.stats.answers, Log: s.log, Trace: trace,
-		Site: httpserver.Site{Loopback: s.loopback, TLS: s.cert != nil, APIKey: s.svc.HasKey(), Names: s.config.AllowedHosts},
+		Service: s.svc, Frontends: s.audited(s.doors()), Metrics: s.stats.answers, Log: s.log, Trace: trace,
+		Site: httpserver.Site{Loopback: s.loopback, TLS: s.cert != nil, APIKey: s.svc.HasAPIKey(), Names: s.config.AllowedHosts},
 	})
 }
 
@@ -173,7 +173,7 @@ func appendExposed(to []string, listen string) []string {
 // MayOpen refuses to let the network in where there is neither an API key nor a token, unless Insecure allows it. It is called when the
 // accesses are known, and before the first client can connect.
 func (s *Server) MayOpen(known *locktable.AccessTokens) error {
-	if len(s.exposed) == 0 || s.config.Insecure || s.svc.HasKey() || known != nil && len(known.All) > 0 {
+	if len(s.exposed) == 0 || s.config.Insecure || s.svc.HasAPIKey() || known != nil && len(known.All) > 0 {
 		return nil
 	}
 	return fmt.Errorf("refusing to listen on %s for the whole network without an API key: set --api-key, or first create a token while the server listens on %s, or say --insecure if the network itself is trusted",
@@ -206,7 +206,7 @@ func (s *Server) remind(risk func() string) {
 // risk is riskOf this server. Until the node knows whether there are tokens, the server lets nobody in without a key.
 func (s *Server) risk() string {
 	known := s.backend.AccessToken()
-	return riskOf(s.cert != nil, s.svc.HasKey() || known == nil || len(known.All) > 0)
+	return riskOf(s.cert != nil, s.svc.HasAPIKey() || known == nil || len(known.All) > 0)
 }
 
 // riskOf says what others on the network can do where TLS, or an API key and tokens, are missing.

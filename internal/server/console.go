@@ -3,9 +3,9 @@ package server
 import (
 	"net/http"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/console"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // The files of the console need no API key, since they are the same on every server. The page asks for its data like every client.
@@ -18,11 +18,11 @@ func (s *Server) consoleFile(c *call) error { return s.consolePage(c, c.Params[0
 func (s *Server) consolePage(c *call, name string) error {
 	f := console.Find(name)
 	if f == nil {
-		return service.Refuse(httpserver.CodeNotFound, "There is nothing at this path.")
+		return apierr.New(httpserver.CodeNotFound, "There is nothing at this path.")
 	}
 	h := c.W.Header()
 	h["Content-Security-Policy"] = consolePolicy
 	h["X-Frame-Options"] = []string{"DENY"}
 	h["Referrer-Policy"] = []string{"no-referrer"}
-	return c.Answer(http.StatusOK, []string{f.Type}, f.Body)
+	return c.Respond(http.StatusOK, []string{f.Type}, f.Body)
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 
 	"github.com/doubledutch-lock/doubledutch/api"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // document is the OpenAPI document, made stricter: an answer may have no member that it does not describe.
@@ -196,7 +196,7 @@ func (c *checker) judgeUnrouted(r *http.Request, res *http.Response, body []byte
 	if r.Method == http.MethodHead {
 		return
 	}
-	_, contentType := door.Fail(nil, &service.Refusal{})
+	_, contentType := door.FormatError(nil, &apierr.Error{})
 	want := map[string]string{"text/plain; charset=utf-8": "PlainBadRequest", "application/json": "ClassicBadRequest", "application/problem+json": "BadRequest"}[contentType[0]]
 	if strings.HasPrefix(door.Routes[0].Pattern, "/terraform/") {
 		want = "TerraformRefusal"

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // early is a Backend whose node has not found the others yet.
@@ -29,7 +29,7 @@ func TestNodeThatHasNotFoundTheOthers(t *testing.T) {
 	d := openDoor(t)
 	d.backend.Backend = early{d.backend.Backend}
 	for _, path := range []string{"/v1/cluster", "/v1/locks?consistency=stale", "/v1/locks/a?consistency=stale", "/v1/locks/a"} {
-		d.problem(503, service.CodeUnavailable, "GET", path, "")
+		d.problem(503, apierr.CodeUnavailable, "GET", path, "")
 	}
 	d.want(200, "ok", "GET", "/healthz", "")
 }
@@ -51,7 +51,7 @@ func TestNobodyIsLetInUnknown(t *testing.T) {
 			}
 		}
 	}
-	hears(t, d.dialPort(), "a", string(service.CodeUnavailable))
+	hears(t, d.dialPort(), "a", string(apierr.CodeUnavailable))
 	if n := d.backend.asked(); n != 0 {
 		t.Errorf("%d acquires reached the table", n)
 	}

@@ -5,18 +5,18 @@ import (
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/api"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/console"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 var yamlType = []string{"application/yaml"}
 
 func (s *Server) openapiJSON(c *call) error {
-	return c.Answer(http.StatusOK, httpserver.JSONType, api.JSON)
+	return c.Respond(http.StatusOK, httpserver.JSONType, api.JSON)
 }
 
-func (s *Server) openapiYAML(c *call) error { return c.Answer(http.StatusOK, yamlType, api.YAML) }
+func (s *Server) openapiYAML(c *call) error { return c.Respond(http.StatusOK, yamlType, api.YAML) }
 
 // frontPage is the console for browsers, and an introduction in plain text for other clients.
 func (s *Server) frontPage(c *call) error {
@@ -24,7 +24,7 @@ func (s *Server) frontPage(c *call) error {
 	if strings.Contains(c.R.Header.Get("Accept"), "text/html") {
 		return s.consolePage(c, console.Page)
 	}
-	return c.Answer(http.StatusOK, httpserver.PlainType, []byte(s.frontText()))
+	return c.Respond(http.StatusOK, httpserver.PlainType, []byte(s.frontText()))
 }
 
 // frontText shows the address that the server has bound, never the host in the request.
@@ -36,23 +36,23 @@ func (s *Server) frontText() string {
 	if s.cert != nil {
 		at = strings.Replace(at, "http:", "https:", 1)
 	}
-	auth := ""
-	if s.svc.May(service.Caller{}) != nil {
-		auth = " -H 'Authorization: Bearer …'"
+	header := ""
+	if s.svc.Admit(auth.Caller{}) != nil {
+		header = " -H 'Authorization: Bearer …'"
 	}
 	lines := []string{
 		"This is DoubleDutch, a lock service: whoever gets the key holds the lock until it is released or its time is up.",
 		"",
 		"Take a lock for 30 seconds; the answer is its key, or false if somebody else holds it:",
-		"  curl" + auth + " " + at + "/getLock/my-lock",
+		"  curl" + header + " " + at + "/getLock/my-lock",
 		"Wait up to 10 seconds for it, and hold it for 60:",
-		"  curl" + auth + " '" + at + "/getLock/my-lock/60?timeout=10'",
+		"  curl" + header + " '" + at + "/getLock/my-lock/60?timeout=10'",
 		"Give it back:",
-		"  curl" + auth + " " + at + "/releaseLock/my-lock/KEY",
+		"  curl" + header + " " + at + "/releaseLock/my-lock/KEY",
 		"",
 		"With JSON, renewal, fencing tokens, shared locks, semaphores and sessions:",
-		"  curl" + auth + " -X POST " + at + "/v1/locks/my-lock -H 'Content-Type: application/json' -d '{\"ttl\": 60, \"wait\": 10}'",
-		"  curl" + auth + " " + at + "/v1/locks",
+		"  curl" + header + " -X POST " + at + "/v1/locks/my-lock -H 'Content-Type: application/json' -d '{\"ttl\": 60, \"wait\": 10}'",
+		"  curl" + header + " " + at + "/v1/locks",
 		"",
 		"Everything it can do: /openapi.json or /openapi.yaml. How it is: /healthz, /readyz, /metrics.",
 		"",

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/api"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/console"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestHealthAndReadiness(t *testing.T) {
@@ -127,7 +127,7 @@ func TestMetricsStaySmall(t *testing.T) {
 func TestPanicsAreAnswered(t *testing.T) {
 	d := openDoor(t)
 	d.backend.panics.Store(true)
-	d.problem(500, service.CodeInternal, "POST", "/v1/sessions", `{"id":"`+plantedSession+`"}`)
+	d.problem(500, apierr.CodeInternal, "POST", "/v1/sessions", `{"id":"`+plantedSession+`"}`)
 	d.want(500, "Something went wrong inside the server.", "GET", "/releaseLock/canary-name/"+plantedKey, "")
 	d.want(500, `{"servername":"DoubleDutch/test","error":"Something went wrong inside the server."}`, "DELETE", "/releaselock?lockname=canary-name&token="+plantedKey, "")
 	d.backend.panics.Store(false)

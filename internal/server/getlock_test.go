@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // The tests of docs/migrate/mysql.md: each row of its tables has one, and so has each thing that it says of MySQL. connection speaks to the server as the page says that a
@@ -45,9 +45,9 @@ func (c *connection) getLock(name, timeout string) string {
 	case a.status == http.StatusOK:
 		c.keys[name] = append(c.keys[name], k)
 		return "1"
-	case code == service.CodeHeld:
+	case code == apierr.CodeHeld:
 		return "0"
-	case code == service.CodeInvalidName:
+	case code == apierr.CodeInvalidName:
 		return "3057"
 	case code == "deadlock":
 		return "3058"
@@ -65,7 +65,7 @@ func (c *connection) releaseLock(name string) string {
 	switch {
 	case a.status == http.StatusOK:
 		return "1"
-	case codeOf(a) != service.CodeNotHeld:
+	case codeOf(a) != apierr.CodeNotHeld:
 		return null
 	case c.isFreeLock(name) == "1":
 		return null
@@ -109,8 +109,8 @@ func (c *connection) later(name, timeout string, waiters int) <-chan string {
 	return got
 }
 
-func codeOf(a *answer) service.Code {
-	var p struct{ Code service.Code }
+func codeOf(a *answer) apierr.Code {
+	var p struct{ Code apierr.Code }
 	_ = json.Unmarshal([]byte(a.body), &p)
 	return p.Code
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // healthz says that the process works. It depends on nothing else.
@@ -15,14 +15,14 @@ func (s *Server) healthz(c *call) error { return c.Text("ok") }
 // readyz says whether this node grants locks. If not, it gives a reason for people, without names.
 func (s *Server) readyz(c *call) error {
 	if s.stopping.Load() {
-		return service.Refuse(service.CodeUnavailable, "The server is stopping.")
+		return apierr.New(apierr.CodeUnavailable, "The server is stopping.")
 	}
 	if st := s.backend.Status(); !st.Ready {
 		reason := "The server is not ready yet."
 		if st.Reason != "" {
-			reason = service.Sentence(st.Reason)
+			reason = apierr.Sentence(st.Reason)
 		}
-		return service.Refuse(service.CodeUnavailable, reason)
+		return apierr.New(apierr.CodeUnavailable, reason)
 	}
 	return c.Text("ok")
 }
@@ -31,16 +31,16 @@ func (s *Server) readyz(c *call) error {
 func (s *Server) metrics(c *call) error {
 	families, err := s.stats.registry.Gather()
 	if err != nil && len(families) == 0 {
-		return &service.Refusal{Code: service.CodeInternal, Detail: "The metrics could not be read.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeInternal, Detail: "The metrics could not be read.", Cause: err}
 	}
 	var buf bytes.Buffer
 	enc := expfmt.NewEncoder(&buf, expfmt.NewFormat(expfmt.TypeTextPlain))
 	for _, f := range families {
 		if err := enc.Encode(f); err != nil {
-			return &service.Refusal{Code: service.CodeInternal, Detail: "The metrics could not be written.", Cause: err}
+			return &apierr.Error{Code: apierr.CodeInternal, Detail: "The metrics could not be written.", Cause: err}
 		}
 	}
-	return c.Answer(http.StatusOK, metricsType, buf.Bytes())
+	return c.Respond(http.StatusOK, metricsType, buf.Bytes())
 }
 
 var metricsType = []string{string(expfmt.NewFormat(expfmt.TypeTextPlain))}

@@ -17,11 +17,11 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // door is a running server over a volatile node, with everything that a test looks at.
@@ -211,7 +211,7 @@ func openDoor(t *testing.T, change ...func(*Config)) *door {
 // useBackend puts another backend behind the server, with a desk that remembers no settings.
 func (d *door) useBackend(b Backend) { d.server.use(b) }
 
-func statusOf(code service.Code) int {
+func statusOf(code apierr.Code) int {
 	status, _ := httpserver.Status(code)
 	return status
 }

@@ -19,10 +19,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // change has a command about accesses applied.
@@ -207,10 +207,10 @@ func TestClientCertificates(t *testing.T) {
 	conn := d.dialPort()
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["dns"]}})
 	hears(t, secure, "dns-port", "ok")
-	hears(t, secure, "uri-port", string(service.CodeForbidden))
+	hears(t, secure, "uri-port", string(apierr.CodeForbidden))
 	d.expel("dns")
-	hears(t, secure, "dns-port2", string(service.CodeUnauthorized))
-	hears(t, tls.Client(d.dialPort(), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(service.CodeUnauthorized))
+	hears(t, secure, "dns-port2", string(apierr.CodeUnauthorized))
+	hears(t, tls.Client(d.dialPort(), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(apierr.CodeUnauthorized))
 
 	// Another authority takes over: certificates of the old one do not count any more, not even in sessions that are resumed.
 	resumed := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["uri"]}, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"http/1.1"}}

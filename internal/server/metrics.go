@@ -6,11 +6,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Metrics counts what the server does, for GET /metrics. As a node.Observer, it sees each command that was applied. No label has a name, a
@@ -78,10 +78,10 @@ func (m *Metrics) addLocks() {
 	grants := m.counters("grants_total", "Holds granted, re-entrant ones included.", "mode")
 	m.grants = [...]prometheus.Counter{grants.WithLabelValues("exclusive"), grants.WithLabelValues("shared"), grants.WithLabelValues("semaphore"), grants.WithLabelValues("rate")}
 	refusals := m.counters("refusals_total", "Acquires, claims on tasks and sessions refused by the lock table.", "code")
-	for outcome, code := range service.Codes() {
+	for outcome, code := range apierr.OutcomeCodes() {
 		m.refusals[outcome] = refusals.WithLabelValues(string(code))
 	}
-	m.refusals[locktable.Invalid] = refusals.WithLabelValues(string(service.CodeInvalidRequest))
+	m.refusals[locktable.Invalid] = refusals.WithLabelValues(string(apierr.CodeInvalidRequest))
 	m.releases = m.counter("releases_total", "Holds that ended by release, or with their session's end.")
 	m.expiries = m.counter("expiries_total", "Holds that ended because their lifetime passed.")
 	m.sessionsEnded = m.counter("session_expiries_total", "Shared sessions whose lifetime passed.")

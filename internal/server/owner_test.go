@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // TestOwnerOfTheSessionIsShown: who opened a session with an owner does not have to name it with each acquire and claim.
@@ -19,7 +19,7 @@ func TestOwnerOfTheSessionIsShown(t *testing.T) {
 		}
 	}
 	owner := func(a map[string]any) any { return a["owner"] }
-	held := d.problem(409, service.CodeHeld, "POST", "/v1/locks/a", "")
+	held := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	if h, _ := held["holder"].(map[string]any); owner(h) != "worker-3" {
 		t.Errorf("held: %v", held)
 	}

@@ -57,7 +57,7 @@ func TestSilenceWhenConnectionsAreScarce(t *testing.T) {
 			}
 		}
 		// There is room again, and time.
-		if took := silentFor(ln.dial()); took < httpserver.PatientTimeout {
+		if took := silentFor(ln.dial()); took < httpserver.IdleTimeout {
 			t.Errorf("with room, a silent connection was closed after %v", took)
 		}
 	})

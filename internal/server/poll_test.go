@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // In this file a slice lasts long enough to be hung up in, or so short that it is over at once.
@@ -39,7 +39,7 @@ func TestPollAnswersWithThePlace(t *testing.T) {
 	if again := d.ok("POST", "/v1/locks/q", `{"key":"`+key(2)+`",`+shortSlice+`}`); again["token"] != g["token"] {
 		t.Errorf("%v, then %v", g, again)
 	}
-	d.problem(409, service.CodeHeld, "POST", "/v1/locks/q", `{"key":"`+key(3)+`"}`) // its wait is over
+	d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/q", `{"key":"`+key(3)+`"}`) // its wait is over
 	d.waiting("q", 0)
 }
 
@@ -66,13 +66,13 @@ func TestPollOfASet(t *testing.T) {
 	}
 	d.want(200, "released", "GET", "/releaseLock/b/"+k, "")
 	d.want(202, "*", "POST", "/v1/locks", ask) // somebody is before it, whose place lasts for its grace
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks", `{"names":["a"],"poll":1}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks", `{"names":["a"],"poll":1}`)
 }
 
 func TestPollOfATask(t *testing.T) {
 	d := openDoor(t)
 	d.ok("POST", "/v1/tasks/job", `{"key":"`+key(1)+`"}`)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/tasks/job", `{"poll":1}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/job", `{"poll":1}`)
 	for range 2 {
 		p := d.ok("POST", "/v1/tasks/job", `{"key":"`+key(2)+`",`+shortSlice+`}`)
 		if left, _ := p["keeps_place_for"].(float64); p["status"] != "running" || p["waiting"] != true || p["key"] != key(2) || p["position"] != 1.0 || left <= 0 {

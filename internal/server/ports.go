@@ -138,7 +138,7 @@ func (p *openPort) recognize(c *service.Conn, s *tls.ConnectionState) {
 func (p *openPort) serve(c *service.Conn) {
 	defer func() {
 		if r := recover(); r != nil { // it may hold a key, as in recoverPanic
-			p.server.log.Error("a handler panicked", "door", p.Name, "type", httpserver.PanicType(r), "at", httpserver.Places())
+			p.server.log.Error("a handler panicked", "door", p.Name, "type", httpserver.PanicType(r), "at", httpserver.StackFrames())
 		}
 		_ = c.Close()
 		p.mu.Lock()
@@ -170,7 +170,7 @@ func (p *openPort) shutdown(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.conns {
-		c.Cut()
+		c.Abort()
 	}
 	return fmt.Errorf("%s: %w", p.Name, ctx.Err())
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -33,9 +34,9 @@ func servePlainWords(d *service.Service, c *service.Conn) {
 			continue
 		}
 		_, err := s.Acquire(lines.Text(), -1)
-		c.Answered("lock", start, err)
+		c.Observe("lock", start, err)
 		if err != nil {
-			_, err = fmt.Fprintln(c, service.AsRefusal(err).Code)
+			_, err = fmt.Fprintln(c, apierr.From(err).Code)
 		} else {
 			_, err = fmt.Fprintln(c, "ok")
 		}

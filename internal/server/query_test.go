@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // TestWordsOfOtherInterfaces: whoever knows one interface is understood by the others.
@@ -67,11 +67,11 @@ func TestMembersInTheQuery(t *testing.T) {
 		"owner=%FF":     "The parameter owner is not UTF-8.",
 		"key=too-short": "The parameter key must be 32 characters of 0-9, A-Z, a-z.",
 	} {
-		if p := d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/z?"+query, ""); p["detail"] != detail {
+		if p := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/z?"+query, ""); p["detail"] != detail {
 			t.Errorf("%s: %v", query, p["detail"])
 		}
 	}
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/z?%zz", "")
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/z?%zz", "")
 	if l := d.ok("GET", "/v1/locks/z", ""); l["held"] != false {
 		t.Error("a request that was refused took the lock")
 	}

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // routeRights says for each route with which of the rights a caller gets past. All rights are on the name a; where the route is about
@@ -91,7 +91,7 @@ var bodies = map[string]string{
 // letIn makes a token whose secret is its name.
 func (d *door) letIn(name string, rights ...string) {
 	d.t.Helper()
-	k := service.HashKey(name)
+	k := auth.HashKey(name)
 	out, err := d.backend.Backend.Propose(d.t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: &command.AccessToken{
 		Name: name, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: rights,
 	}}))

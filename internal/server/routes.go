@@ -18,8 +18,8 @@ type call = httpserver.Call
 func (s *Server) doors() []httpserver.Frontend {
 	return []httpserver.Frontend{
 		s.v1.Frontend(),
-		{Routes: s.ownRoutes(), Fail: s.v1.Problem, EndsLines: true},
-		{Routes: s.healthRoutes(), Fail: httpserver.Plain},
+		{Routes: s.ownRoutes(), FormatError: s.v1.Problem, TrailingNewline: true},
+		{Routes: s.healthRoutes(), FormatError: httpserver.PlainError},
 		textapi.Frontend(s.svc),
 		classic.Frontend(s.svc, s.name),
 		terraform.Frontend(s.svc, s.config.Terraform),
@@ -36,9 +36,9 @@ func (s *Server) healthRoutes() []httpserver.Route {
 // ownRoutes are those that belong to no interface.
 func (s *Server) ownRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		{Method: http.MethodGet, Pattern: "/metrics", Head: true, Streams: true, Needs: acl.Look, Handle: s.metrics},
-		{Method: http.MethodGet, Pattern: "/openapi.json", Head: true, Streams: true, Needs: httpserver.Asks, Handle: s.openapiJSON},
-		{Method: http.MethodGet, Pattern: "/openapi.yaml", Head: true, Streams: true, Needs: httpserver.Asks, Handle: s.openapiYAML},
+		{Method: http.MethodGet, Pattern: "/metrics", Head: true, Streams: true, Requires: acl.Read, Handle: s.metrics},
+		{Method: http.MethodGet, Pattern: "/openapi.json", Head: true, Streams: true, Requires: httpserver.CheckedByHandler, Handle: s.openapiJSON},
+		{Method: http.MethodGet, Pattern: "/openapi.yaml", Head: true, Streams: true, Requires: httpserver.CheckedByHandler, Handle: s.openapiYAML},
 		{Method: http.MethodGet, Pattern: "/", Auth: httpserver.AuthNone, Head: true, Linkable: true, Handle: s.frontPage},
 		{Method: http.MethodGet, Pattern: "/console/{file}", Auth: httpserver.AuthNone, Head: true, Linkable: true, Streams: true, Handle: s.consoleFile},
 	}

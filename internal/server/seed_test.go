@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 var keyPattern = regexp.MustCompile(`^[0-9A-Za-z]{32}$`)
@@ -194,7 +194,7 @@ func TestReleasingAPlaceIsNoRelease(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			d.problem(409, service.CodeCancelled, "POST", "/v1/locks/q", `{"wait":60,"key":"`+k+`"}`)
+			d.problem(409, apierr.CodeCancelled, "POST", "/v1/locks/q", `{"wait":60,"key":"`+k+`"}`)
 		}()
 		d.waiting("q", 1)
 		if a := d.do(c[0], c[1], ""); strings.Contains(a.body, "released\":true") || a.body == "released" {

@@ -134,7 +134,7 @@ func (s *Server) ReloadCertificate() error {
 // ChangeAPIKey replaces the API key; requests with the old one are refused from then on. A server that was started without one
 // stays open to all, and one that was started with one never becomes so.
 func (s *Server) ChangeAPIKey(key string) error {
-	if !s.svc.HasKey() || key == "" {
+	if !s.svc.HasAPIKey() || key == "" {
 		return errors.New("whether there is an API key is settled when the server starts")
 	}
 	s.svc.SetAPIKey(key)

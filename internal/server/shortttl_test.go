@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // limitTTL sets the greatest lifetime of the table and lets the door notice.
@@ -46,5 +46,5 @@ func TestDefaultLifetimeFitsTheMaximum(t *testing.T) {
 	}
 	// What is asked for is still refused when it is too much.
 	d.want(400, "*", "GET", "/getLock/b/30", "")
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/b", `{"ttl":30}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/b", `{"ttl":30}`)
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // TestTeamsDoNotSeeEachOther: nothing that one team is told names a lock of the other.
@@ -125,7 +125,7 @@ func TestTokensOnALoneNode(t *testing.T) {
 	d.letIn("web", "look:*")
 	d.useBackend(old{d.backend})
 	for _, path := range []string{"/v1/locks?consistency=stale", "/v1/locks/a?consistency=stale", "/v1/locks/a/history?consistency=stale", "/v1/attention"} {
-		d.problem(503, service.CodeUnavailable, "GET", path, "", bearer("web")...)
+		d.problem(503, apierr.CodeUnavailable, "GET", path, "", bearer("web")...)
 		d.want(200, "*", "GET", path, "", bearer(plantedAPIKey)...)
 	}
 }

@@ -231,10 +231,10 @@ func TestSlowClientsAreCut(t *testing.T) {
 			what, sent, answer string
 			after              time.Duration
 		}{
-			{"nothing", "", "", httpserver.PatientTimeout},
-			{"half a header", "GET /getLock/a HTTP/1.1\r\nHost: loc", "", httpserver.PatientTimeout},
-			{"half a body", "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{", "HTTP/1.1 408 ", httpserver.PatientTimeout},
-			{"an answered request", "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK", httpserver.PatientTimeout},
+			{"nothing", "", "", httpserver.IdleTimeout},
+			{"half a header", "GET /getLock/a HTTP/1.1\r\nHost: loc", "", httpserver.IdleTimeout},
+			{"half a body", "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{", "HTTP/1.1 408 ", httpserver.IdleTimeout},
+			{"an answered request", "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK", httpserver.IdleTimeout},
 		} {
 			took, answer := endsWithin(t, ln, c.sent)
 			if took < c.after || took > c.after+time.Second || !strings.HasPrefix(answer, c.answer) {

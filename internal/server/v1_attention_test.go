@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 func TestAttention(t *testing.T) {
@@ -13,7 +13,7 @@ func TestAttention(t *testing.T) {
 	d.ok("POST", "/v1/locks/quiet", "")
 	d.ok("POST", "/v1/locks/busy", `{"ttl":600,"owner":"holder"}`)
 	for range 25 {
-		d.problem(409, service.CodeHeld, "POST", "/v1/locks/busy", `{"owner":"impatient"}`)
+		d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/busy", `{"owner":"impatient"}`)
 	}
 	a := d.ok("GET", "/v1/attention", "")
 	findings, _ := a["findings"].([]any)
@@ -37,7 +37,7 @@ func TestAttention(t *testing.T) {
 		t.Errorf("%v", quiet)
 	}
 	for _, query := range []string{"limit=0", "limit=201", "limit=x", "limit=1&limit=2", "prefix=a"} {
-		d.problem(400, service.CodeInvalidField, "GET", "/v1/attention?"+query, "")
+		d.problem(400, apierr.CodeInvalidField, "GET", "/v1/attention?"+query, "")
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // sse is one event as a client reads it.
@@ -201,12 +201,12 @@ func TestLongEventsAreWrittenInPieces(t *testing.T) {
 func TestEventsRefuseBadInput(t *testing.T) {
 	d := openDoor(t)
 	for _, path := range []string{"/v1/events?of=x", "/v1/events?x=1", "/v1/events?of=locks&of=tasks", "/v1/locks/a/events?prefix=a", "/v1/tasks/a/events?of=tasks"} {
-		d.problem(400, service.CodeInvalidField, "GET", path, "")
+		d.problem(400, apierr.CodeInvalidField, "GET", path, "")
 	}
 	for _, id := range []string{"x", "1", "-", "1-", "1-x", "-1-1", "1-4294967296"} {
-		d.problem(400, service.CodeInvalidField, "GET", "/v1/events", "", "Last-Event-ID", id)
+		d.problem(400, apierr.CodeInvalidField, "GET", "/v1/events", "", "Last-Event-ID", id)
 	}
-	d.problem(400, service.CodeInvalidName, "GET", "/v1/locks/../events", "")
+	d.problem(400, apierr.CodeInvalidName, "GET", "/v1/locks/../events", "")
 }
 
 // TestSlowReaderIsCutOff: whoever does not read gets no more once it has missed something, and nobody waits for it.

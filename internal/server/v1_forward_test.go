@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // These are the requests that the proxies send, as they are on the wire. The client's part of each is a POST with a body, an
@@ -100,7 +100,7 @@ func TestForwardAuth(t *testing.T) {
 	d.want(200, "", "POST", "/v1/forward-auth", `{"a body":"that nobody reads`, "Lock-Name", name, "Lock-Token", token)
 	for _, c := range []struct {
 		status int
-		code   service.Code
+		code   apierr.Code
 		path   string
 		header []string
 	}{
@@ -111,12 +111,12 @@ func TestForwardAuth(t *testing.T) {
 		{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=x", []string{"Lock-Token", token}},
 		{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=x", []string{"Lock-Token", token, "Lock-Name", name}},
 		{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=caf%C3%A9+/1", []string{"Lock-Token", token, "Lock-Name", "x"}},
-		{400, service.CodeInvalidField, "/v1/forward-auth?name=x&name=x", []string{"Lock-Token", token}},
-		{400, service.CodeInvalidField, "/v1/forward-auth?name=", []string{"Lock-Token", token, "Lock-Name", name}},
-		{400, service.CodeInvalidField, "/v1/forward-auth?Name=x", []string{"Lock-Token", token, "Lock-Name", name}},
-		{400, service.CodeInvalidField, "/v1/forward-auth?lock=x&auth=", []string{"Lock-Token", token, "Lock-Name", name}},
-		{400, service.CodeInvalidRequest, "/v1/forward-auth?name=x;y", []string{"Lock-Token", token}},
-		{400, service.CodeInvalidName, "/v1/forward-auth?name=..", []string{"Lock-Token", token}},
+		{400, apierr.CodeInvalidField, "/v1/forward-auth?name=x&name=x", []string{"Lock-Token", token}},
+		{400, apierr.CodeInvalidField, "/v1/forward-auth?name=", []string{"Lock-Token", token, "Lock-Name", name}},
+		{400, apierr.CodeInvalidField, "/v1/forward-auth?Name=x", []string{"Lock-Token", token, "Lock-Name", name}},
+		{400, apierr.CodeInvalidField, "/v1/forward-auth?lock=x&auth=", []string{"Lock-Token", token, "Lock-Name", name}},
+		{400, apierr.CodeInvalidRequest, "/v1/forward-auth?name=x;y", []string{"Lock-Token", token}},
+		{400, apierr.CodeInvalidName, "/v1/forward-auth?name=..", []string{"Lock-Token", token}},
 		{404, httpserver.CodeNotFound, "/v1/forward-authx", []string{"Lock-Token", token, "Lock-Name", name}},
 		{404, httpserver.CodeNotFound, "/v1%2Fforward-auth/x", []string{"Lock-Token", token, "Lock-Name", name}},
 	} {
@@ -175,7 +175,7 @@ func TestVerifyMany(t *testing.T) {
 		many[i] = element("a", a)
 	}
 	ask(true, many...)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/verify", `{"tokens":[`+strings.Join(append(many, many[0]), ",")+`]}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"tokens":[`+strings.Join(append(many, many[0]), ",")+`]}`)
 	d.want(200, `{"valid":false,"results":[{"name":"a","token":`+s+`,"valid":false},{"name":"b","token":1,"valid":false},{"name":"a","token":`+a+`,"valid":true}]}`,
 		"POST", "/v1/verify", `{"tokens":[`+element("a", s)+`,`+element("b", "1")+`,`+element("a", a)+`]}`)
 	d.want(200, `{"released":true}`, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
@@ -184,8 +184,8 @@ func TestVerifyMany(t *testing.T) {
 		`[]`, `{}`, `7`, `null`, `[7]`, `["a"]`, `[{}]`, `[{"name":"a"}]`, `[{"token":1}]`, `[{"name":"","token":1}]`, `[{"name":"a","token":0}]`,
 		`[{"name":"a","token":1.5}]`, `[{"name":"a","token":1,"x":1}]`, `[{"name":"a","name":"a","token":1}]`,
 	} {
-		d.problem(400, service.CodeInvalidField, "POST", "/v1/verify", `{"tokens":`+bad+`}`)
+		d.problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"tokens":`+bad+`}`)
 	}
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/verify", `{"name":"a","token":1,"tokens":[`+element("a", a)+`]}`)
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/verify", `{"tokens":[`+element("a", a)+`,`+element("..", a)+`]}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"name":"a","token":1,"tokens":[`+element("a", a)+`]}`)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/verify", `{"tokens":[`+element("a", a)+`,`+element("..", a)+`]}`)
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestHistoryAnswersWhoHeldItThen(t *testing.T) {
@@ -57,7 +57,7 @@ func TestHistoryAnswersWhoHeldItThen(t *testing.T) {
 			t.Errorf("at %s it was held by %q, want %q", at, got, want)
 		}
 	}
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/locks/a/history?at=2100-02-03T04:35:00Z", "")
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/locks/a/history?at=2100-02-03T04:35:00Z", "")
 	if m := d.ok("GET", "/v1/locks/a/history?consistency=stale&at=2020-02-03T02:03:00Z", ""); m["consistency"] != "stale" || len(parts(t, m, "holds")) != 1 {
 		t.Errorf("a stale answer is %v", m)
 	}
@@ -147,7 +147,7 @@ func TestExpectedWait(t *testing.T) {
 	m := d.ok("GET", "/v1/locks/a", "", "Lock-Key", key(4))
 	mine, _ := part(t, m, "place")["expected_wait"].(float64)
 	next, _ := m["expected_wait"].(float64)
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks/a", "")
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	told, _ := p["expected_wait"].(float64)
 	// What is left of the first hold is not known here; it is between nothing and the whole.
 	for what, c := range map[string]struct{ got, places float64 }{"my place": {mine, 1}, "the next": {next, 2}, "the refused": {told, 2}} {

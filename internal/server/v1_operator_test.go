@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // countOf returns the value of a counter.
@@ -136,7 +136,7 @@ func TestAskingIsToldToTheHolder(t *testing.T) {
 		t.Errorf("the newest does not count: %v", asked)
 	}
 	d.ok("DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
-	d.problem(404, service.CodeNotHeld, "POST", "/v1/locks/a/ask", `{"reason":"late"}`)
+	d.problem(404, apierr.CodeNotHeld, "POST", "/v1/locks/a/ask", `{"reason":"late"}`)
 }
 
 func TestBreakingIsToldAndLogged(t *testing.T) {
@@ -158,7 +158,7 @@ func TestBreakingIsToldAndLogged(t *testing.T) {
 		{"DELETE", "/v1/holds", "", "Lock-Key", key(1)},
 		{"GET", "/v1/holds", "", "Lock-Key", key(1)},
 	} {
-		p := d.problem(409, service.CodeBroken, request[0], request[1], request[2], request[3:]...)
+		p := d.problem(409, apierr.CodeBroken, request[0], request[1], request[2], request[3:]...)
 		if p["by"] != "ops" || p["reason"] != `gone "mad"` || p["detail"] != `The hold of this key was ended by ops: gone "mad".` {
 			t.Errorf("%v is told %v", request, p)
 		}
@@ -184,11 +184,11 @@ func TestBreakingBlocksAsAnExpiryDoes(t *testing.T) {
 	d := openDoor(t)
 	d.hold("a", 1, `"lock_delay":60`)
 	d.want(200, `{"broken":1}`, "DELETE", "/v1/locks/a/holders?reason=gone", "")
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks/a", "")
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	if left, _ := p["blocked_for"].(float64); left <= 50 || p["holder"] != nil {
 		t.Errorf("it is refused as %v", p)
 	}
-	d.problem(404, service.CodeNotHeld, "DELETE", "/v1/locks/a/holders?reason=gone", "")
+	d.problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 }
 
 // TestBreakingTwiceSparesTheNextHolder repeats a break as somebody does who got no answer.
@@ -200,10 +200,10 @@ func TestBreakingTwiceSparesTheNextHolder(t *testing.T) {
 	if a := <-next; a.status != 200 {
 		t.Errorf("who waited got %d %s", a.status, a.body)
 	}
-	d.problem(404, service.CodeNotHeld, "DELETE", path, "")
+	d.problem(404, apierr.CodeNotHeld, "DELETE", path, "")
 	d.ok("POST", "/v1/locks/a/renew", `{"key":"`+key(2)+`"}`)
 	d.ok("DELETE", "/v1/locks/a", "", "Lock-Key", key(2))
-	d.problem(404, service.CodeNotHeld, "DELETE", "/v1/locks/a/holders?reason=gone", "")
+	d.problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 	if n := strings.Count(d.logs.String(), "holds of a lock were broken"); n != 1 {
 		t.Errorf("%d breaks are in the log, want 1", n)
 	}
@@ -214,7 +214,7 @@ func TestAnUnsureBreakNamesItsToken(t *testing.T) {
 	d := openDoor(t)
 	token := tokenOf(d.hold("a", 1, ""))
 	d.backend.failWith(errUnknownForTest)
-	p := d.problem(503, service.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
+	p := d.problem(503, apierr.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "the token "+token+" ") {
 		t.Errorf("the answer is %v", p)
 	}
@@ -228,7 +228,7 @@ func TestHandingOver(t *testing.T) {
 	d.hold("a", 1, `"owner":"first"`)
 	other := d.queue("a", 2, `"owner":"other"`)
 	chosen := d.queue("a", 3, `"owner":"chosen"`)
-	p := d.problem(409, service.CodeNoSuccessor, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"nobody"}`)
+	p := d.problem(409, apierr.CodeNoSuccessor, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"nobody"}`)
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "owner") {
 		t.Errorf("the answer is %v", p)
 	}
@@ -236,7 +236,7 @@ func TestHandingOver(t *testing.T) {
 	if a := <-chosen; a.status != 200 {
 		t.Errorf("the successor got %d %s", a.status, a.body)
 	}
-	d.problem(404, service.CodeNotHeld, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"chosen"}`)
+	d.problem(404, apierr.CodeNotHeld, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"chosen"}`)
 	past := parts(t, d.ok("GET", "/v1/locks/a/history", ""), "holds")
 	if len(past) != 1 || past[0]["end"] != "handed_over" || past[0]["by"] != "chosen" || past[0]["owner"] != "first" {
 		t.Errorf("the history says %v", past)
@@ -296,24 +296,24 @@ func TestCareRefusesBadInput(t *testing.T) {
 		{"GET", "/v1/locks/a/history?from=x", ``, "from"},
 		{"GET", "/v1/locks/a/history?consistency=none", ``, "consistency"},
 	} {
-		if p := d.problem(400, service.CodeInvalidField, c.method, c.path, c.body); p["field"] != c.field {
+		if p := d.problem(400, apierr.CodeInvalidField, c.method, c.path, c.body); p["field"] != c.field {
 			t.Errorf("%s %s %s: the field is %v, want %s", c.method, c.path, c.body, p["field"], c.field)
 		}
 	}
 	long := strings.Repeat("x", 20_000)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a/ask", `{"reason":"`+long+`"}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a/ask", `{"reason":"r","owner":"`+long[:300]+`"}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a/ask", `{"reason":"r","within":1e9}`)
-	d.problem(400, service.CodeInvalidRequest, "DELETE", "/v1/locks/a/holders?reason=a%00b", "")
-	d.problem(400, service.CodeInvalidRequest, "DELETE", "/v1/locks/a/holders?reason=%FF", "")
-	d.problem(400, service.CodeInvalidRequest, "DELETE", "/v1/locks/a/holders?reason=x&owner="+long[:300], "")
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a/handover", `{`+k+`,"to":"`+long[:300]+`"}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a/ask", `{"reason":"`+long+`"}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a/ask", `{"reason":"r","owner":"`+long[:300]+`"}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a/ask", `{"reason":"r","within":1e9}`)
+	d.problem(400, apierr.CodeInvalidRequest, "DELETE", "/v1/locks/a/holders?reason=a%00b", "")
+	d.problem(400, apierr.CodeInvalidRequest, "DELETE", "/v1/locks/a/holders?reason=%FF", "")
+	d.problem(400, apierr.CodeInvalidRequest, "DELETE", "/v1/locks/a/holders?reason=x&owner="+long[:300], "")
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a/handover", `{`+k+`,"to":"`+long[:300]+`"}`)
 	for _, call := range [][2]string{{"POST", "/ask"}, {"POST", "/handover"}, {"DELETE", "/holders?reason=x"}, {"GET", "/history"}} {
 		body := map[string]string{"/ask": `{"reason":"r"}`, "/handover": `{` + k + `,"to":"x"}`}[call[1]]
-		d.problem(400, service.CodeInvalidName, call[0], "/v1/locks/.."+call[1], body)
+		d.problem(400, apierr.CodeInvalidName, call[0], "/v1/locks/.."+call[1], body)
 	}
 	for _, c := range refusals {
-		if c.code == service.CodeDiskFull {
+		if c.code == apierr.CodeDiskFull {
 			continue // which none of these meets
 		}
 		c.set(d.backend)

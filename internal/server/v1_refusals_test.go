@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestV1RefusesBadFields(t *testing.T) {
@@ -54,7 +54,7 @@ func TestV1RefusesBadFields(t *testing.T) {
 		{`{"":1}`, ""},
 		{`{"` + strings.Repeat("x", 100) + `":1}`, strings.Repeat("x", 24) + "…"},
 	} {
-		p := d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a", c.body)
+		p := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", c.body)
 		if f, _ := p["field"].(string); f != c.field {
 			t.Errorf("%s: the field is %q, want %q", c.body, f, c.field)
 		}
@@ -62,7 +62,7 @@ func TestV1RefusesBadFields(t *testing.T) {
 			t.Errorf("%s: the detail does not name %q: %s", c.body, c.field, detail)
 		}
 	}
-	if detail, _ := d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a", `{"owner":null}`)["detail"].(string); !strings.Contains(detail, "null") {
+	if detail, _ := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"owner":null}`)["detail"].(string); !strings.Contains(detail, "null") {
 		t.Errorf("null is refused with %q", detail)
 	}
 	if n := d.backend.asked(); n != 0 {
@@ -78,20 +78,20 @@ func TestV1RefusesBadBodies(t *testing.T) {
 	} {
 		d.problem(400, httpserver.CodeInvalidBody, "POST", "/v1/locks/a", body)
 	}
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a", `{"ttl":31622401}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a", `{"wait":31622401}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a", `{"owner":"`+strings.Repeat("o", 257)+`"}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a", `{"metadata":"`+strings.Repeat("o", 4097)+`"}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a", `{"owner":"a\u0000b"}`)
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/locks/a", `{"slots":4294967295}`)
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/locks/..", ``)
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/locks/", ``)
-	d.problem(400, service.CodeInvalidName, "GET", "/v1/locks/%00", ``)
-	d.problem(400, service.CodeInvalidName, "DELETE", "/v1/locks/%FF", ``, "Lock-Key", key(1))
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/locks/./renew", `{"key":"`+key(1)+`"}`)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a/renew", ``)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`","ttl":31622401}`)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`","wait":1}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"ttl":31622401}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"wait":31622401}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"owner":"`+strings.Repeat("o", 257)+`"}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"metadata":"`+strings.Repeat("o", 4097)+`"}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"owner":"a\u0000b"}`)
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"slots":4294967295}`)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/locks/..", ``)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/locks/", ``)
+	d.problem(400, apierr.CodeInvalidName, "GET", "/v1/locks/%00", ``)
+	d.problem(400, apierr.CodeInvalidName, "DELETE", "/v1/locks/%FF", ``, "Lock-Key", key(1))
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/locks/./renew", `{"key":"`+key(1)+`"}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a/renew", ``)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`","ttl":31622401}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`","wait":1}`)
 	d.problem(413, httpserver.CodeBodyTooLarge, "POST", "/v1/locks/a", `{"metadata":"`+strings.Repeat("x", httpserver.MaxBody)+`"}`)
 	for _, ct := range []string{"text/plain", "application/x-www-form-urlencoded", "application/json; charset=latin1", "application/jsonp", "/"} {
 		d.problem(415, httpserver.CodeUnsupportedMedia, "POST", "/v1/locks/a", `{}`, "Content-Type", ct)
@@ -104,15 +104,15 @@ func TestV1RefusesBadBodies(t *testing.T) {
 
 func TestV1Headers(t *testing.T) {
 	d := openDoor(t)
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/locks/a", "")
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/locks/a", "", "Lock-Key", "short")
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1), "Lock-Session", "short")
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1), "Idempotency-Key", "1")
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a", "", "Idempotency-Key", "1")
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/sessions", "", "Idempotency-Key", "1")
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`"}`, "Idempotency-Key", "1")
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/locks/a", "")
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/locks/a", "", "Lock-Key", "short")
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1), "Lock-Session", "short")
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1), "Idempotency-Key", "1")
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", "", "Idempotency-Key", "1")
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/sessions", "", "Idempotency-Key", "1")
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`"}`, "Idempotency-Key", "1")
 	for _, n := range []string{"0", "-1", "+1", "1.0", "x", "18446744073709551616", "0x1", "8e03978e-40d5-43e8-bc93-6894a57f9324"} {
-		d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a", `{"session":"`+key(1)+`"}`, "Idempotency-Key", n)
+		d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"session":"`+key(1)+`"}`, "Idempotency-Key", n)
 	}
 	if n := d.backend.asked(); n != 0 {
 		t.Errorf("%d acquires reached the table", n)
@@ -131,11 +131,11 @@ func TestV1LimitsAndFailures(t *testing.T) {
 		if (a.header.Get("Retry-After") != "") != (c.status != 500) {
 			t.Errorf("%d has Retry-After %q", c.status, a.header.Get("Retry-After"))
 		}
-		if c.code == service.CodeUnknown && !strings.Contains(a.body, "same key is safe") {
+		if c.code == apierr.CodeUnknown && !strings.Contains(a.body, "same key is safe") {
 			t.Errorf("%s", a.body)
 		}
 		d.problem(c.status, c.code, "POST", "/v1/sessions", "")
-		if c.code != service.CodeDiskFull { // which never meets a renewal
+		if c.code != apierr.CodeDiskFull { // which never meets a renewal
 			d.problem(c.status, c.code, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`"}`)
 		}
 		d.backend.recover()
@@ -144,7 +144,7 @@ func TestV1LimitsAndFailures(t *testing.T) {
 
 func TestV1OutcomeCodes(t *testing.T) {
 	d := openDoor(t)
-	for outcome, code := range service.Codes() {
+	for outcome, code := range apierr.OutcomeCodes() {
 		d.backend.answerWith(outcome)
 		d.problem(statusOf(code), code, "POST", "/v1/locks/a", "")
 	}

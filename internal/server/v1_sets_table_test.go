@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestSetConversation(t *testing.T) {
@@ -20,7 +20,7 @@ func TestSetConversation(t *testing.T) {
 	if again := d.ok("POST", "/v1/locks", body); again["token"] != g["token"] {
 		t.Errorf("again %v", again)
 	}
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks", `{"names":["z","b"]}`)
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks", `{"names":["z","b"]}`)
 	if h, _ := p["holder"].(map[string]any); h["owner"] != "one" || p["name"] != "b" {
 		t.Errorf("held %v", p)
 	}
@@ -45,7 +45,7 @@ func TestSetConversation(t *testing.T) {
 			t.Errorf("after the release %v", l)
 		}
 	}
-	d.problem(404, service.CodeNotHeld, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
+	d.problem(404, apierr.CodeNotHeld, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
 }
 
 func TestSetsWaitInAllQueues(t *testing.T) {
@@ -60,7 +60,7 @@ func TestSetsWaitInAllQueues(t *testing.T) {
 		got <- a
 	}()
 	d.waiting("c", 1)
-	d.problem(409, service.CodeHeld, "POST", "/v1/locks/c", "")
+	d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/c", "")
 	d.ok("DELETE", "/v1/holds", "", "Lock-Key", key(1))
 	if a := <-got; a.status != 200 {
 		t.Errorf("%d %s", a.status, a.body)
@@ -84,7 +84,7 @@ func TestAnyOfSeveralLocks(t *testing.T) {
 	if g := d.ok("POST", "/v1/locks", `{"any":["c",{"name":"a","slots":2},"b"],"key":"`+key(2)+`"}`); got(g) != "b" {
 		t.Errorf("granted %v", g)
 	}
-	if p := d.problem(409, service.CodeHeld, "POST", "/v1/locks", `{"any":["b","c"]}`); p["name"] != "b" {
+	if p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks", `{"any":["b","c"]}`); p["name"] != "b" {
 		t.Errorf("held %v", p)
 	}
 	d.want(202, "*", "POST", "/v1/locks", `{"any":["b","c"],"wait":9,"poll":0.01,"key":"`+key(3)+`"}`)
@@ -115,7 +115,7 @@ func TestSessionsDeadlock(t *testing.T) {
 		first <- a
 	}()
 	d.until("one who waits", func(tb *locktable.Table) bool { l, _ := tb.Lock("y", 0); return l.NumWaiters == 1 })
-	p := d.problem(409, service.CodeDeadlock, "POST", "/v1/locks/x", `{"session":"`+key(11)+`","owner":"s1","wait":10}`)
+	p := d.problem(409, apierr.CodeDeadlock, "POST", "/v1/locks/x", `{"session":"`+key(11)+`","owner":"s1","wait":10}`)
 	if cycle, _ := p["cycle"].([]any); len(cycle) != 2 {
 		t.Errorf("%v", p)
 	}

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestSetRefusesBadInput(t *testing.T) {
@@ -38,15 +38,15 @@ func TestSetRefusesBadInput(t *testing.T) {
 		{`{"names":["a","b"],"count":1}`, "count"},
 		{`{"names":["` + strings.Repeat(`a","b`, 1024) + `"]}`, "names"},
 	} {
-		p := d.problem(400, service.CodeInvalidField, "POST", "/v1/locks", c.body)
+		p := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks", c.body)
 		if f, _ := p["field"].(string); f != c.field {
 			t.Errorf("%s: the field is %q, want %q", c.body, f, c.field)
 		}
 	}
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/locks", `{"names":["a",".."]}`)
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/locks", `{"names":["a","b\u0000"]}`)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/locks", `{"names":["a"]}`, "Idempotency-Key", "1")
-	p := d.problem(400, service.CodeInvalidField, "POST", "/v1/locks", `{"names":["a",{"name":"b","mode":"x"}]}`)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/locks", `{"names":["a",".."]}`)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/locks", `{"names":["a","b\u0000"]}`)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks", `{"names":["a"]}`, "Idempotency-Key", "1")
+	p := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks", `{"names":["a",{"name":"b","mode":"x"}]}`)
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "element 2") || !strings.Contains(detail, "mode") {
 		t.Errorf("the detail does not say what is wrong: %s", detail)
 	}
@@ -60,7 +60,7 @@ func TestDeadlockIsTold(t *testing.T) {
 	d.backend.plan(locktable.Outcome{Code: locktable.Deadlock, Cycle: &locktable.Chain{Waits: []locktable.Wait{
 		{Owner: "a", Lock: "x", HeldBy: "b", Token: 7}, {Owner: "b", Lock: "y", HeldBy: "", Queued: true},
 	}}})
-	p := d.problem(409, service.CodeDeadlock, "POST", "/v1/locks/x", "")
+	p := d.problem(409, apierr.CodeDeadlock, "POST", "/v1/locks/x", "")
 	if p["detail"] != `This would wait for itself: a waits for "x", held by b; b waits for "y", behind somebody without a name in the queue.` {
 		t.Errorf("the detail is %s", p["detail"])
 	}
@@ -74,7 +74,7 @@ func TestDeadlockIsTold(t *testing.T) {
 		t.Errorf("the cycle is %v", cycle)
 	}
 	d.backend.plan(locktable.Outcome{Code: locktable.Deadlock}) // as it is repeated under a request's number
-	if p := d.problem(409, service.CodeDeadlock, "POST", "/v1/locks/x", ""); p["cycle"] != nil {
+	if p := d.problem(409, apierr.CodeDeadlock, "POST", "/v1/locks/x", ""); p["cycle"] != nil {
 		t.Errorf("%v", p)
 	}
 }

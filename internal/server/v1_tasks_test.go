@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func TestTaskConversation(t *testing.T) {
 	d := openDoor(t)
-	d.problem(404, service.CodeNoTask, "GET", "/v1/tasks/migrate", "")
+	d.problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/migrate", "")
 	g := d.ok("POST", "/v1/tasks/migrate", `{"ttl":60,"owner":"one","metadata":"why","max_attempts":3,"retry_delay":0}`)
 	k, _ := g["key"].(string)
 	if !keyPattern.MatchString(k) || g["status"] != "claimed" || g["attempt"] != 1.0 || g["ttl"] != 60.0 || g["expires_in"] != 60.0 || g["waited"] != 0.0 {
@@ -33,7 +33,7 @@ func TestTaskConversation(t *testing.T) {
 	if s := d.ok("GET", "/v1/tasks/migrate", ""); s["progress"] != "3 of 7" || s["ttl"] != 90.0 || s["status"] != "running" {
 		t.Errorf("shown %v", s)
 	}
-	p := d.problem(409, service.CodeNotClaimant, "POST", "/v1/tasks/migrate/complete", `{"key":"`+key(9)+`","result":"stolen"}`)
+	p := d.problem(409, apierr.CodeNotClaimant, "POST", "/v1/tasks/migrate/complete", `{"key":"`+key(9)+`","result":"stolen"}`)
 	if task, _ := p["task"].(map[string]any); task["status"] != "running" || task["attempt"] != 1.0 {
 		t.Errorf("refused with %v", p)
 	}
@@ -45,7 +45,7 @@ func TestTaskConversation(t *testing.T) {
 	if again["status"] != "claimed" || again["attempt"] != 2.0 || again["error"] != "disk" || again["token"] == g["token"] {
 		t.Errorf("claimed again %v", again)
 	}
-	d.problem(409, service.CodeNotClaimant, "POST", "/v1/tasks/migrate/complete", `{"key":"`+k+`"}`)
+	d.problem(409, apierr.CodeNotClaimant, "POST", "/v1/tasks/migrate/complete", `{"key":"`+k+`"}`)
 	for range 2 {
 		d.want(200, `{"status":"done"}`, "POST", "/v1/tasks/migrate/complete", `{"key":"`+key(1)+`","result":"v42"}`)
 		if s := d.ok("POST", "/v1/tasks/migrate", `{"wait":5}`); s["status"] != "done" || s["result"] != "v42" || s["ended"] == nil {
@@ -53,7 +53,7 @@ func TestTaskConversation(t *testing.T) {
 		}
 	}
 	d.want(200, `{"forgotten":true}`, "DELETE", "/v1/tasks/migrate", "")
-	d.problem(404, service.CodeNoTask, "DELETE", "/v1/tasks/migrate", "")
+	d.problem(404, apierr.CodeNoTask, "DELETE", "/v1/tasks/migrate", "")
 }
 
 // TestTaskWaiters: who waits gets the result, and the claim when the first claimant fails.
@@ -92,7 +92,7 @@ func TestTaskInASession(t *testing.T) {
 	if first["token"] != second["token"] || second["status"] != "claimed" {
 		t.Errorf("%v, then %v", first, second)
 	}
-	d.problem(422, service.CodeRequestMismatch, "POST", "/v1/tasks/t/complete", `{"key":"`+key(2)+`","session":"`+key(1)+`"}`, "Idempotency-Key", "1")
+	d.problem(422, apierr.CodeRequestMismatch, "POST", "/v1/tasks/t/complete", `{"key":"`+key(2)+`","session":"`+key(1)+`"}`, "Idempotency-Key", "1")
 	s := d.ok("GET", "/v1/sessions/"+key(1), "")
 	if locks, _ := s["locks"].([]any); len(locks) != 1 || locks[0].(map[string]any)["task"] != true {
 		t.Errorf("session %v", s)
@@ -102,19 +102,19 @@ func TestTaskInASession(t *testing.T) {
 	}
 	d.ok("POST", "/v1/holds/renew", `{"key":"`+key(2)+`"}`)
 	d.ok("POST", "/v1/tasks/t/complete", `{"key":"`+key(2)+`","session":"`+key(1)+`"}`, "Idempotency-Key", "2")
-	d.problem(404, service.CodeNoSession, "POST", "/v1/tasks/u", `{"session":"`+key(8)+`"}`)
+	d.problem(404, apierr.CodeNoSession, "POST", "/v1/tasks/u", `{"session":"`+key(8)+`"}`)
 }
 
 func TestTaskAtMostOnceIsSettled(t *testing.T) {
 	d := openDoor(t)
 	g := d.ok("POST", "/v1/tasks/pay", `{"key":"`+key(1)+`","at_most_once":true,"owner":"one"}`)
-	d.problem(409, service.CodeTaskChanged, "DELETE", "/v1/tasks/pay", "")
+	d.problem(409, apierr.CodeTaskChanged, "DELETE", "/v1/tasks/pay", "")
 	d.want(200, `{"released":true}`, "DELETE", "/v1/holds", "", "Lock-Key", key(1)) // as far as it came, nobody knows
 	u := d.ok("POST", "/v1/tasks/pay", ``)
 	if u["status"] != "unknown" || u["owner"] != "one" || u["at_most_once"] != true {
 		t.Errorf("unknown %v", u)
 	}
-	d.problem(409, service.CodeTaskChanged, "POST", "/v1/tasks/pay/settle", `{"verdict":"done","token":9007199254740991}`)
+	d.problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/pay/settle", `{"verdict":"done","token":9007199254740991}`)
 	body := fmt.Sprintf(`{"verdict":"done","token":%.0f,"result":"seen"}`, g["token"])
 	for range 2 {
 		d.want(200, `{"status":"done"}`, "POST", "/v1/tasks/pay/settle", body)
@@ -122,8 +122,8 @@ func TestTaskAtMostOnceIsSettled(t *testing.T) {
 	if s := d.ok("GET", "/v1/tasks/pay", ""); s["result"] != "seen" {
 		t.Errorf("settled %v", s)
 	}
-	d.problem(404, service.CodeNoTask, "POST", "/v1/tasks/none/settle", body)
-	d.problem(409, service.CodeTaskChanged, "DELETE", "/v1/tasks/pay?token=9007199254740991", "")
+	d.problem(404, apierr.CodeNoTask, "POST", "/v1/tasks/none/settle", body)
+	d.problem(409, apierr.CodeTaskChanged, "DELETE", "/v1/tasks/pay?token=9007199254740991", "")
 	d.want(200, `{"forgotten":true}`, "DELETE", fmt.Sprintf("/v1/tasks/pay?token=%.0f", g["token"]), "")
 }
 
@@ -187,7 +187,7 @@ func TestTaskSlotWithoutACalendar(t *testing.T) {
 		t.Errorf("claimed %v", g)
 	}
 	d.backend.answerWith(locktable.SlotPassed)
-	d.problem(503, service.CodeSlotPassed, "POST", "/v1/tasks/u", `{"every":900}`)
+	d.problem(503, apierr.CodeSlotPassed, "POST", "/v1/tasks/u", `{"every":900}`)
 }
 
 func TestTaskList(t *testing.T) {
@@ -218,8 +218,8 @@ func TestTaskList(t *testing.T) {
 	if got := strings.Join(names, " "); got != "a0 a1 a2 a3 a4" {
 		t.Errorf("listed %s", got)
 	}
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/tasks?consistency=stale", "")
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/tasks?x=1", "")
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?consistency=stale", "")
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?x=1", "")
 }
 
 func TestTaskRefusesBadInput(t *testing.T) {
@@ -263,19 +263,19 @@ func TestTaskRefusesBadInput(t *testing.T) {
 		{"/settle", `{"verdict":"failed","token":1,"result":"x"}`, "result"},
 		{"/settle", `{"verdict":"done","token":1,"error":"x"}`, "error"},
 	} {
-		p := d.problem(400, service.CodeInvalidField, "POST", "/v1/tasks/a"+c.path, c.body)
+		p := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/a"+c.path, c.body)
 		if f, _ := p["field"].(string); f != c.field {
 			t.Errorf("%s %s: the field is %q, want %q", c.path, c.body, f, c.field)
 		}
 	}
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/tasks/..", ``)
-	d.problem(400, service.CodeInvalidName, "GET", "/v1/tasks/%00", ``)
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/tasks/a?token=x", ``)
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/tasks/a?token=1&token=2", ``)
-	d.problem(400, service.CodeInvalidField, "DELETE", "/v1/tasks/a?all=1", ``)
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/tasks/a", ``, "Idempotency-Key", "1")
-	d.problem(400, service.CodeInvalidRequest, "POST", "/v1/tasks/a", `{"ttl":31622401}`)
-	d.problem(404, service.CodeNoTask, "GET", "/v1/tasks/a", ``)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/tasks/..", ``)
+	d.problem(400, apierr.CodeInvalidName, "GET", "/v1/tasks/%00", ``)
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/tasks/a?token=x", ``)
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/tasks/a?token=1&token=2", ``)
+	d.problem(400, apierr.CodeInvalidField, "DELETE", "/v1/tasks/a?all=1", ``)
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/a", ``, "Idempotency-Key", "1")
+	d.problem(400, apierr.CodeInvalidRequest, "POST", "/v1/tasks/a", `{"ttl":31622401}`)
+	d.problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/a", ``)
 }
 
 func TestTaskLimitsAndFailures(t *testing.T) {
@@ -285,7 +285,7 @@ func TestTaskLimitsAndFailures(t *testing.T) {
 		d.problem(c.status, c.code, "POST", "/v1/tasks/a", "")
 		d.backend.recover()
 	}
-	for outcome, code := range service.Codes() {
+	for outcome, code := range apierr.OutcomeCodes() {
 		d.backend.answerWith(outcome)
 		d.problem(statusOf(code), code, "POST", "/v1/tasks/a/complete", `{"key":"`+key(1)+`"}`)
 		d.backend.recover()
@@ -319,7 +319,7 @@ func TestVerify(t *testing.T) {
 	d.want(200, `{"valid":false}`, "POST", "/v1/verify", fmt.Sprintf(`{"name":"s","token":%.0f}`, s1["token"]))
 	d.want(200, `{"valid":true}`, "POST", "/v1/verify", fmt.Sprintf(`{"name":"s","token":%.0f}`, s2["token"]))
 	for _, bad := range []string{``, `{"name":"a"}`, `{"token":1}`, `{"name":"","token":1}`, `{"name":"a","token":-1}`, `{"name":"a","token":"1"}`, `{"name":"a","token":9007199254740992}`} {
-		d.problem(400, service.CodeInvalidField, "POST", "/v1/verify", bad)
+		d.problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", bad)
 	}
-	d.problem(400, service.CodeInvalidName, "POST", "/v1/verify", `{"name":"..","token":1}`)
+	d.problem(400, apierr.CodeInvalidName, "POST", "/v1/verify", `{"name":"..","token":1}`)
 }

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // problem checks status and code of a refusal and returns the document.
-func (d *door) problem(status int, code service.Code, method, path, body string, headers ...string) map[string]any {
+func (d *door) problem(status int, code apierr.Code, method, path, body string, headers ...string) map[string]any {
 	d.t.Helper()
 	a := d.do(method, path, body, headers...)
 	if a.status != status || !strings.HasPrefix(a.header.Get("Content-Type"), "application/problem+json") {
@@ -40,7 +40,7 @@ func TestV1Conversation(t *testing.T) {
 	if !keyPattern.MatchString(k) || g["name"] != "my-lock" || g["ttl"] != 60.0 || g["mode"] != "exclusive" || g["waited"] != 0.0 || g["expires_in"] != 60.0 {
 		t.Errorf("grant %v", g)
 	}
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks/my-lock", "")
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/my-lock", "")
 	h, _ := p["holder"].(map[string]any)
 	if h["owner"] != "me" || h["metadata"] != "why\nso" || h["token"] != g["token"] || p["holder_count"] != 1.0 || p["queue_length"] != 0.0 {
 		t.Errorf("held by %v", p)
@@ -55,9 +55,9 @@ func TestV1Conversation(t *testing.T) {
 		t.Errorf("lock %v", l)
 	}
 	d.want(200, `{"released":true}`, "DELETE", "/v1/locks/my-lock", "", "Lock-Key", k)
-	d.problem(404, service.CodeNotHeld, "DELETE", "/v1/locks/my-lock", "", "Lock-Key", k)
-	d.problem(404, service.CodeNotHeld, "POST", "/v1/locks/my-lock/renew", `{"key":"`+k+`"}`)
-	d.problem(409, service.CodeKeySpent, "POST", "/v1/locks/my-lock", `{"key":"`+k+`"}`)
+	d.problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/my-lock", "", "Lock-Key", k)
+	d.problem(404, apierr.CodeNotHeld, "POST", "/v1/locks/my-lock/renew", `{"key":"`+k+`"}`)
+	d.problem(409, apierr.CodeKeySpent, "POST", "/v1/locks/my-lock", `{"key":"`+k+`"}`)
 	d.want(200, `{"name":"my-lock","held":false,"holder_count":0,"holders":[],"queue_length":0,"queue":[]}`, "GET", "/v1/locks/my-lock", "")
 	g2 := d.ok("POST", "/v1/locks/my-lock", `{}`)
 	a, _ := g["token"].(float64)
@@ -73,21 +73,21 @@ func TestV1SameKeyIsSameRequest(t *testing.T) {
 	if one["token"] != two["token"] || one["key"] != key(1) {
 		t.Errorf("%v and %v", one, two)
 	}
-	d.problem(409, service.CodeKeyInUse, "POST", "/v1/locks/b", body)
+	d.problem(409, apierr.CodeKeyInUse, "POST", "/v1/locks/b", body)
 }
 
 func TestV1Modes(t *testing.T) {
 	d := openDoor(t)
 	d.ok("POST", "/v1/locks/rw", `{"mode":"shared"}`)
 	d.ok("POST", "/v1/locks/rw", `{"mode":"shared"}`)
-	d.problem(409, service.CodeHeld, "POST", "/v1/locks/rw", `{"mode":"exclusive"}`)
-	d.problem(409, service.CodeModeMismatch, "POST", "/v1/locks/rw", `{"slots":2}`)
+	d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/rw", `{"mode":"exclusive"}`)
+	d.problem(409, apierr.CodeModeMismatch, "POST", "/v1/locks/rw", `{"slots":2}`)
 	g := d.ok("POST", "/v1/locks/sem", `{"slots":2}`)
 	if g["slots"] != 2.0 || g["mode"] != "exclusive" {
 		t.Errorf("permit %v", g)
 	}
 	d.ok("POST", "/v1/locks/sem", `{"slots":2}`)
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks/sem", `{"slots":2}`)
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/sem", `{"slots":2}`)
 	if p["holder_count"] != 2.0 || p["detail"] != "All permits of the lock are taken." {
 		t.Errorf("held %v", p)
 	}
@@ -100,7 +100,7 @@ func TestV1LockDelay(t *testing.T) {
 	d := openDoor(t)
 	d.ok("POST", "/v1/locks/a", `{"ttl":0.001,"lock_delay":60}`)
 	d.until("expiry", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks/a", "")
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	if b, _ := p["blocked_for"].(float64); b <= 50 || p["holder"] != nil {
 		t.Errorf("held %v", p)
 	}
@@ -139,7 +139,7 @@ func TestV1GivingUpAPlace(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		d.problem(409, service.CodeCancelled, "POST", "/v1/locks/q", `{"wait":-1,"key":"`+key(2)+`"}`)
+		d.problem(409, apierr.CodeCancelled, "POST", "/v1/locks/q", `{"wait":-1,"key":"`+key(2)+`"}`)
 	}()
 	d.waiting("q", 1)
 	d.want(200, `{"released":true}`, "DELETE", "/v1/locks/q", "", "Lock-Key", key(2))
@@ -149,7 +149,7 @@ func TestV1GivingUpAPlace(t *testing.T) {
 func TestV1WaitRunsOut(t *testing.T) {
 	d := openDoor(t)
 	d.ok("POST", "/v1/locks/q", `{"owner":"first"}`)
-	p := d.problem(409, service.CodeHeld, "POST", "/v1/locks/q", `{"wait":0.05}`)
+	p := d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/q", `{"wait":0.05}`)
 	h, _ := p["holder"].(map[string]any)
 	if waited, _ := p["waited"].(float64); waited < 0.05 || h["owner"] != "first" || p["detail"] != "Somebody else held the lock until the wait ran out." {
 		t.Errorf("held %v", p)
@@ -221,7 +221,7 @@ func TestV1Sessions(t *testing.T) {
 		t.Errorf("re-entrant %v", reentrant)
 	}
 	d.ok("POST", "/v1/locks/b", `{`+in+`,"mode":"shared"}`)
-	d.problem(422, service.CodeRequestMismatch, "POST", "/v1/locks/c", `{`+in+`,"key":"`+key(3)+`"}`, "Idempotency-Key", "1")
+	d.problem(422, apierr.CodeRequestMismatch, "POST", "/v1/locks/c", `{`+in+`,"key":"`+key(3)+`"}`, "Idempotency-Key", "1")
 	d.ok("POST", "/v1/sessions/"+key(9)+"/renew", `{"ttl":40}`, "Idempotency-Key", "3")
 	d.ok("POST", "/v1/sessions/"+key(9)+"/renew", ``)
 	d.ok("POST", "/v1/locks/a/renew", `{"key":"`+one["key"].(string)+`",`+in+`}`, "Idempotency-Key", "4")
@@ -229,14 +229,14 @@ func TestV1Sessions(t *testing.T) {
 	if locks, _ := show["locks"].([]any); len(locks) != 3 || show["key_count"] != 3.0 || show["owner"] != "worker" || show["ttl"] != 40.0 {
 		t.Errorf("session %v", show)
 	}
-	d.problem(404, service.CodeNotHeld, "DELETE", "/v1/locks/b", "", "Lock-Key", key(4))
+	d.problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/b", "", "Lock-Key", key(4))
 	d.want(200, `{"released":3}`, "DELETE", "/v1/sessions/"+key(9), "")
-	d.problem(404, service.CodeNoSession, "DELETE", "/v1/sessions/"+key(9), "")
-	d.problem(404, service.CodeNoSession, "GET", "/v1/sessions/"+key(9), "")
-	d.problem(404, service.CodeNoSession, "GET", "/v1/sessions/no-id", "")
-	d.problem(404, service.CodeNoSession, "POST", "/v1/sessions/"+key(9)+"/renew", "")
-	d.problem(404, service.CodeNoSession, "POST", "/v1/locks/a", `{`+in+`}`)
-	d.problem(409, service.CodeKeySpent, "POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
+	d.problem(404, apierr.CodeNoSession, "DELETE", "/v1/sessions/"+key(9), "")
+	d.problem(404, apierr.CodeNoSession, "GET", "/v1/sessions/"+key(9), "")
+	d.problem(404, apierr.CodeNoSession, "GET", "/v1/sessions/no-id", "")
+	d.problem(404, apierr.CodeNoSession, "POST", "/v1/sessions/"+key(9)+"/renew", "")
+	d.problem(404, apierr.CodeNoSession, "POST", "/v1/locks/a", `{`+in+`}`)
+	d.problem(409, apierr.CodeKeySpent, "POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
 }
 
 // TestV1HeldIsToldAsItIs repeats a numbered try that was refused, after the lock fell free.
@@ -245,7 +245,7 @@ func TestV1HeldIsToldAsItIs(t *testing.T) {
 	d.ok("POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
 	d.ok("POST", "/v1/locks/a", `{"key":"`+key(1)+`"}`)
 	try := func() map[string]any {
-		return d.problem(409, service.CodeHeld, "POST", "/v1/locks/a", `{"session":"`+key(9)+`","key":"`+key(2)+`"}`, "Idempotency-Key", "1")
+		return d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", `{"session":"`+key(9)+`","key":"`+key(2)+`"}`, "Idempotency-Key", "1")
 	}
 	if p := try(); p["detail"] != "Somebody else holds the lock." {
 		t.Errorf("held %v", p)
@@ -261,7 +261,7 @@ func TestV1HeldIsToldAsItIs(t *testing.T) {
 func TestV1NumberedAcquireNeedsAKey(t *testing.T) {
 	d := openDoor(t)
 	d.ok("POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
-	p := d.problem(400, service.CodeInvalidField, "POST", "/v1/locks/a", `{"session":"`+key(9)+`"}`, "Idempotency-Key", "1")
+	p := d.problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"session":"`+key(9)+`"}`, "Idempotency-Key", "1")
 	if p["field"] != "key" || d.backend.asked() != 0 {
 		t.Errorf("%v, %d acquires reached the table", p, d.backend.asked())
 	}
@@ -297,9 +297,9 @@ func TestV1Holds(t *testing.T) {
 		t.Errorf("renewed %v", r)
 	}
 	d.want(200, `{"released":true}`, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
-	d.problem(404, service.CodeNotHeld, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
-	d.problem(404, service.CodeNotHeld, "GET", "/v1/holds", "", "Lock-Key", key(1))
-	d.problem(404, service.CodeNotHeld, "POST", "/v1/holds/renew", `{"key":"`+key(1)+`"}`)
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/holds", "")
-	d.problem(400, service.CodeInvalidField, "POST", "/v1/holds/renew", `{"key":"`+key(1)+`","session":"`+key(2)+`"}`)
+	d.problem(404, apierr.CodeNotHeld, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
+	d.problem(404, apierr.CodeNotHeld, "GET", "/v1/holds", "", "Lock-Key", key(1))
+	d.problem(404, apierr.CodeNotHeld, "POST", "/v1/holds/renew", `{"key":"`+key(1)+`"}`)
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/holds", "")
+	d.problem(400, apierr.CodeInvalidField, "POST", "/v1/holds/renew", `{"key":"`+key(1)+`","session":"`+key(2)+`"}`)
 }

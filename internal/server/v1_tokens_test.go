@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 var secretForm = regexp.MustCompile(`^ddt_[0-9A-Za-z]{32,}$`)
@@ -38,9 +39,9 @@ func TestTokenFromCreationToRevocation(t *testing.T) {
 	key := bearer(plantedAPIKey)
 	web1 := bearer(d.enrol("ci-web", `"rights":["lock:web/*"," LOOK:db"],"expires_in":3600,"max_locks":5`, key))
 	d.ok("POST", "/v1/locks/web%2F1", "", web1...)
-	d.problem(403, service.CodeForbidden, "POST", "/v1/locks/db", "", web1...)
-	d.problem(403, service.CodeForbidden, "GET", "/v1/tokens", "", web1...)
-	d.problem(403, service.CodeForbidden, "POST", "/v1/tokens/mine", `{"rights":["admin"]}`, web1...)
+	d.problem(403, apierr.CodeForbidden, "POST", "/v1/locks/db", "", web1...)
+	d.problem(403, apierr.CodeForbidden, "GET", "/v1/tokens", "", web1...)
+	d.problem(403, apierr.CodeForbidden, "POST", "/v1/tokens/mine", `{"rights":["admin"]}`, web1...)
 
 	self := d.ok("GET", "/v1/tokens/self", "", web1...)
 	if left, _ := self["expires_in"].(float64); self["name"] != "ci-web" || self["identity"] != "ci-web" || self["max_locks"] != 5.0 || left <= 3500 || left > 3600 || !equal(self["rights"], "lock:web/*", "look:db") {
@@ -50,7 +51,7 @@ func TestTokenFromCreationToRevocation(t *testing.T) {
 		t.Errorf("the API key is told %v", self)
 	}
 
-	p := d.problem(409, service.CodeRefused, "POST", "/v1/tokens/ci-web", `{"rights":["admin"]}`, key...)
+	p := d.problem(409, apierr.CodeRefused, "POST", "/v1/tokens/ci-web", `{"rights":["admin"]}`, key...)
 	if s, _ := p["detail"].(string); !strings.Contains(s, "There is a token of this name") {
 		t.Error(s)
 	}
@@ -59,15 +60,15 @@ func TestTokenFromCreationToRevocation(t *testing.T) {
 		t.Errorf("after the change it is %v", changed)
 	}
 	d.ok("POST", "/v1/locks/db", "", web1...)
-	d.problem(403, service.CodeForbidden, "POST", "/v1/locks/web%2F2", "", web1...)
+	d.problem(403, apierr.CodeForbidden, "POST", "/v1/locks/web%2F2", "", web1...)
 
 	rotated := d.ok("POST", "/v1/tokens/ci-web/rotate", "", key...)
-	d.problem(401, service.CodeUnauthorized, "GET", "/v1/tokens/self", "", web1...)
+	d.problem(401, apierr.CodeUnauthorized, "GET", "/v1/tokens/self", "", web1...)
 	web2 := bearer(rotated["secret"])
 	d.ok("GET", "/v1/tokens/self", "", web2...)
 
 	d.want(200, `{"revoked":true}`, "DELETE", "/v1/tokens/ci-web", "", key...)
-	d.problem(401, service.CodeUnauthorized, "GET", "/v1/tokens/self", "", web2...)
+	d.problem(401, apierr.CodeUnauthorized, "GET", "/v1/tokens/self", "", web2...)
 	for _, r := range [][2]string{{"GET", ""}, {"DELETE", ""}, {"POST", "/change"}, {"POST", "/rotate"}} {
 		d.problem(404, httpserver.CodeNotFound, r[0], "/v1/tokens/ci-web"+r[1], "", key...)
 	}
@@ -85,7 +86,7 @@ func TestNoAnswerHasAHash(t *testing.T) {
 	key := bearer(plantedAPIKey)
 	secret := d.enrol("b", `"rights":["admin"]`, key)
 	d.enrol("a", `"rights":["look:*"]`, key)
-	k := service.HashKey(secret)
+	k := auth.HashKey(secret)
 	for _, path := range []string{"/v1/tokens", "/v1/tokens/b", "/v1/tokens/self"} {
 		a := d.get(path, key...)
 		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
@@ -105,7 +106,7 @@ func TestServerWithoutKeyKeepsAnAdministrator(t *testing.T) {
 	d := openDoor(t)
 	refused := func(method, path, body, says string, headers []string) {
 		t.Helper()
-		p := d.problem(409, service.CodeRefused, method, path, body, headers...)
+		p := d.problem(409, apierr.CodeRefused, method, path, body, headers...)
 		if s, _ := p["detail"].(string); !strings.Contains(s, says) || !strings.Contains(s, "start the server with an API key") {
 			t.Errorf("%s %s %s is told %s", method, path, body, s)
 		}
@@ -117,7 +118,7 @@ func TestServerWithoutKeyKeepsAnAdministrator(t *testing.T) {
 		t.Errorf("everybody is told %v", self)
 	}
 	ann := bearer(d.enrol("ann", `"rights":["admin"]`, nil))
-	d.problem(401, service.CodeUnauthorized, "GET", "/v1/locks", "")
+	d.problem(401, apierr.CodeUnauthorized, "GET", "/v1/locks", "")
 	d.enrol("web", `"rights":["lock:web/*"]`, ann)
 	refused("DELETE", "/v1/tokens/ann", "", "First create another token", ann)
 	refused("POST", "/v1/tokens/ann/change", `{"rights":["lock:*"]}`, "First create another token", ann)
@@ -165,10 +166,10 @@ func TestTokensWithoutSecrets(t *testing.T) {
 		t.Errorf("it is %v", a)
 	}
 	d.ok("POST", "/v1/tokens/ci/change", `{"claims":{"repository":["acme/app"]}}`, key...)
-	d.problem(409, service.CodeRefused, "POST", "/v1/tokens/ci/rotate", "", key...)
+	d.problem(409, apierr.CodeRefused, "POST", "/v1/tokens/ci/rotate", "", key...)
 	d.enrol("plain", `"rights":["look:*"]`, key)
-	d.problem(409, service.CodeRefused, "POST", "/v1/tokens/plain/change", `{"certificate":"x"}`, key...)
-	d.problem(409, service.CodeRefused, "POST", "/v1/tokens/plain/change", `{"issuer":"https://x","claims":{"a":"b"}}`, key...)
+	d.problem(409, apierr.CodeRefused, "POST", "/v1/tokens/plain/change", `{"certificate":"x"}`, key...)
+	d.problem(409, apierr.CodeRefused, "POST", "/v1/tokens/plain/change", `{"issuer":"https://x","claims":{"a":"b"}}`, key...)
 }
 
 func TestTokensRefuseNonsense(t *testing.T) {
@@ -212,9 +213,9 @@ func TestTokensRefuseNonsense(t *testing.T) {
 		{`{` + look + `,"secret":"x"}`, "secret"},
 		{`{` + look + `,"Rights":["admin"]}`, "Rights"},
 	} {
-		code := service.CodeInvalidField
+		code := apierr.CodeInvalidField
 		if c.field == "" {
-			code = service.CodeInvalidRequest
+			code = apierr.CodeInvalidRequest
 		}
 		p := d.problem(400, code, "POST", "/v1/tokens/a", c.body, bearer(plantedAPIKey)...)
 		if field, _ := p["field"].(string); field != c.field {
@@ -227,7 +228,7 @@ func TestTokensRefuseNonsense(t *testing.T) {
 		}
 	}
 	d.problem(400, httpserver.CodeInvalidBody, "POST", "/v1/tokens/a", `[]`, bearer(plantedAPIKey)...)
-	d.problem(400, service.CodeInvalidField, "GET", "/v1/tokens?limit=1", "", bearer(plantedAPIKey)...)
+	d.problem(400, apierr.CodeInvalidField, "GET", "/v1/tokens?limit=1", "", bearer(plantedAPIKey)...)
 	if list := parts(t, d.ok("GET", "/v1/tokens", "", bearer(plantedAPIKey)...), "tokens"); len(list) != 0 {
 		t.Errorf("nonsense has created %v", list)
 	}
@@ -266,7 +267,7 @@ func TestIdentityIsNextToTheOwner(t *testing.T) {
 	is("a waiting client", parts(t, lock, "queue")[0])
 	is("who asks", part(t, lock, "asked"))
 	is("a holder in a list", parts(t, parts(t, d.ok("GET", "/v1/locks", "", web...), "locks")[0], "holders")[0])
-	is("a holder in a refusal", part(t, d.problem(409, service.CodeHeld, "POST", "/v1/locks/a", "", web...), "holder"))
+	is("a holder in a refusal", part(t, d.problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "", web...), "holder"))
 	d.ok("DELETE", "/v1/locks/a", "", append([]string{"Lock-Key", key(1)}, web...)...)
 	is("a past hold", parts(t, d.ok("GET", "/v1/locks/a/history", "", web...), "holds")[0])
 	d.ok("POST", "/v1/tasks/a", `{`+bob+`}`, web...)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -35,7 +36,7 @@ const (
 	ActionKill        = "kill" // a connection, with all that it holds
 )
 
-// The actions that doors carry out themselves, with CarryOut.
+// The actions that doors carry out themselves, with RunAudited.
 const (
 	ActionChangeMember       = "change_member" // to add or to promote; a refused caller's body is not read
 	ActionAddMember          = "add_member"
@@ -60,13 +61,13 @@ type Audit interface {
 // SetAudit has all orders written down by a. It is called before there are clients.
 func (d *Service) SetAudit(a Audit) { d.audit = a }
 
-// CarryOut has do carry out an order, and the audit tell of it before CarryOut returns. It is for orders that are no command: those go through
+// RunAudited has do carry out an order, and the audit tell of it before RunAudited returns. It is for orders that are no command: those go through
 // Do. do is called only if the caller has the right at that moment, whatever was found out before its request was read, and if the audit can
 // write. A caller with the right "" only has to be let in.
-func (d *Service) CarryOut(c Client, right acl.Right, o *AuditEvent, do func() error) error {
-	may := d.May(c.Caller())
+func (d *Service) RunAudited(c Client, right acl.Permission, o *AuditEvent, do func() error) error {
+	may := d.Admit(c.Caller())
 	if right != "" {
-		may = d.MayOrder(c, right, o)
+		may = d.RequireAudited(c, right, o)
 	}
 	if may != nil {
 		return may
@@ -85,8 +86,8 @@ func (d *Service) carryOut(c Client, o *AuditEvent, do func() error) error {
 	return err
 }
 
-// MayOrder is Require for an order, on the name in it. An attempt without the right is written down.
-func (d *Service) MayOrder(c Client, right acl.Right, o *AuditEvent) error {
+// RequireAudited is Require for an order, on the name in it. An attempt without the right is written down.
+func (d *Service) RequireAudited(c Client, right acl.Permission, o *AuditEvent) error {
 	return d.refuse(c, o, d.Require(c.Caller(), right, o.Name))
 }
 
@@ -98,7 +99,7 @@ func (d *Service) obey(c Client, o *AuditEvent, cmd *command.Command) (out lockt
 			return err
 		}
 		if o.Holds = out.Released; out.Code != locktable.Released && out.Code != locktable.Renewed && out.Code != locktable.Done {
-			no = Refused(&out)
+			no = apierr.FromOutcome(&out)
 		}
 		return no
 	})
@@ -108,24 +109,24 @@ func (d *Service) obey(c Client, o *AuditEvent, cmd *command.Command) (out lockt
 	return out, err
 }
 
-// Succeed has a hold end in favour of a client that waits for its lock. If the hold is the caller's own, as the door has found out, o is nil, and it
+// HandOver has a hold end in favour of a client that waits for its lock. If the hold is the caller's own, as the door has found out, o is nil, and it
 // takes the right to lock only; otherwise it is the order o to break the hold.
-func (d *Service) Succeed(c Client, h *command.HandOver, o *AuditEvent) (out locktable.Outcome, err error) {
+func (d *Service) HandOver(c Client, h *command.HandOver, o *AuditEvent) (out locktable.Outcome, err error) {
 	if o == nil {
 		if err := d.Require(c.Caller(), acl.Lock, h.GetName()); err != nil {
 			return out, err
 		}
 		return d.propose(c, command.FromHandOver(h))
 	}
-	if err := d.MayOrder(c, acl.Break, o); err != nil {
+	if err := d.RequireAudited(c, acl.Break, o); err != nil {
 		return out, err
 	}
 	return d.obey(c, o, command.FromHandOver(h))
 }
 
-// Prolong is Do for the renewal of a hold that is not the caller's own, which is the order o.
-func (d *Service) Prolong(c Client, r *command.Renew, o *AuditEvent) (out locktable.Outcome, err error) {
-	if err := d.MayOrder(c, acl.Break, o); err != nil {
+// RenewOther is Do for the renewal of a hold that is not the caller's own, which is the order o.
+func (d *Service) RenewOther(c Client, r *command.Renew, o *AuditEvent) (out locktable.Outcome, err error) {
+	if err := d.RequireAudited(c, acl.Break, o); err != nil {
 		return out, err
 	}
 	return d.obey(c, o, command.FromRenew(r))
@@ -134,7 +135,7 @@ func (d *Service) Prolong(c Client, r *command.Renew, o *AuditEvent) (out lockta
 // refuse has the audit tell of an order whose caller lacks the right, and returns err. Strangers are not written down: anybody on the network
 // can be one.
 func (d *Service) refuse(c Client, o *AuditEvent, err error) error {
-	if r := (*Refusal)(nil); o != nil && errors.As(err, &r) && r.Code == CodeForbidden {
+	if r := (*apierr.Error)(nil); o != nil && errors.As(err, &r) && r.Code == apierr.CodeForbidden {
 		_ = d.write(c, o, err) // nothing was changed in any case
 	}
 	return err
@@ -145,7 +146,7 @@ func (d *Service) auditReady() error {
 		return nil
 	}
 	if err := d.audit.Ready(); err != nil {
-		return &Refusal{Code: CodeUnavailable, Detail: "The server cannot write its audit log at the moment; nothing was changed.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeUnavailable, Detail: "The server cannot write its audit log at the moment; nothing was changed.", Cause: err}
 	}
 	return nil
 }
@@ -156,22 +157,10 @@ func (d *Service) write(c Client, o *AuditEvent, err error) error {
 		return nil
 	}
 	failed := d.audit.Write(c, o, err)
-	if failed == nil || err != nil && !Unsure(err) {
+	if failed == nil || err != nil && !apierr.Indeterminate(err) {
 		return nil
 	}
-	return &Refusal{Code: CodeUnknown, Detail: "The server cannot write its audit log; what was asked may have taken effect all the same.", Cause: failed}
-}
-
-// Unsure tells whether a request that came back with err may have taken effect.
-func Unsure(err error) bool {
-	switch {
-	case err == nil:
-		return false
-	case errors.Is(err, ErrGone):
-		return true
-	}
-	code := AsRefusal(err).Code
-	return code == CodeUnknown || code == CodeInternal
+	return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The server cannot write its audit log; what was asked may have taken effect all the same.", Cause: failed}
 }
 
 // orderIn returns the order that a command is, or nil.
@@ -189,9 +178,18 @@ func orderIn(c *command.Command) *AuditEvent {
 	case *command.Command_RemoveAccessToken:
 		return &AuditEvent{Action: ActionRemoveToken, Name: op.RemoveAccessToken.GetName()}
 	case *command.Command_PutLimit:
-		return &AuditEvent{Action: ActionPutLimit, Name: op.PutLimit.GetName(), Detail: "slots: " + strconv.FormatUint(uint64(op.PutLimit.GetSlots()), 10) + perTime(time.Duration(op.PutLimit.GetPer()))}
+		return &AuditEvent{Action: ActionPutLimit, Name: op.PutLimit.GetName(), Detail: describeLimit(op.PutLimit)}
 	case *command.Command_RemoveLimit:
 		return &AuditEvent{Action: ActionRemoveLimit, Name: op.RemoveLimit.GetName()}
 	}
 	return nil
+}
+
+// describeLimit returns the audit detail for a new limit.
+func describeLimit(l *command.PutLimit) string {
+	detail := "slots: " + strconv.FormatUint(uint64(l.GetSlots()), 10)
+	if l.GetPer() > 0 {
+		detail += " per " + SecondsText(time.Duration(l.GetPer())) + " seconds"
+	}
+	return detail
 }

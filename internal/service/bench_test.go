@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -22,7 +23,7 @@ func (l *letIn) AccessToken() *locktable.AccessTokens { return &l.access }
 func BenchmarkCheck(b *testing.B) {
 	l := &letIn{}
 	for i := range 1000 {
-		k := HashKey("secret " + strconv.Itoa(i))
+		k := auth.HashKey("secret " + strconv.Itoa(i))
 		l.access.All = append(l.access.All, &command.AccessToken{
 			Name: "team" + strconv.Itoa(i), Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: []string{"look:*", "task:web/*", "lock:web/*"},
 		})
@@ -38,7 +39,7 @@ func BenchmarkCheck(b *testing.B) {
 		if err := d.Require(who, acl.Lock, "web/1"); err != nil {
 			b.Fatal(err)
 		}
-		if err := d.admit(who, &owner, func() (acl.Right, []string) { return acl.Lock, []string{"web/1"} }); err != nil {
+		if err := d.admit(who, &owner, func() (acl.Permission, []string) { return acl.Lock, []string{"web/1"} }); err != nil {
 			b.Fatal(err)
 		}
 	}

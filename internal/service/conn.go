@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 )
 
@@ -33,7 +35,7 @@ type Conn struct {
 	ctx     context.Context // ends when the client is known to have gone
 	gone    context.CancelFunc
 	stopped atomic.Bool
-	caller  atomic.Pointer[Caller]
+	caller  atomic.Pointer[auth.Caller]
 
 	reading sync.Mutex // guards what follows, and is held by whoever reads
 	ahead   []byte     // at most a byte, which was read during a wait
@@ -68,17 +70,17 @@ func (c *Conn) StartTLS() {
 	_ = c.SetReadDeadline(time.Now().Add(firstWords))
 }
 
-// Answered counts a request that came at start, and was answered with err or, if that is nil, with success. request is one of the door's own
+// Observe counts a request that came at start, and was answered with err or, if that is nil, with success. request is one of the door's own
 // words, never one of the client's.
-func (c *Conn) Answered(request string, start time.Time, err error) {
+func (c *Conn) Observe(request string, start time.Time, err error) {
 	if c.Count == nil {
 		return
 	}
 	outcome := "ok"
-	if errors.Is(err, ErrGone) {
+	if errors.Is(err, apierr.ErrGone) {
 		outcome = "gone"
 	} else if err != nil {
-		outcome = string(AsRefusal(err).Code)
+		outcome = string(apierr.From(err).Code)
 	}
 	c.Count(request, outcome, time.Since(start))
 }
@@ -138,21 +140,21 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// Cut closes the connection at once, below TLS: a farewell would wait for a client that does not read.
-func (c *Conn) Cut() {
+// Abort closes the connection at once, below TLS: a farewell would wait for a client that does not read.
+func (c *Conn) Abort() {
 	c.gone()
 	_ = c.base.Close()
 }
 
 // SetCaller notes who the client is, once it has logged in. It is called before the requests that need it.
-func (c *Conn) SetCaller(who Caller) { c.caller.Store(&who) }
+func (c *Conn) SetCaller(who auth.Caller) { c.caller.Store(&who) }
 
 // Caller is whom SetCaller named.
-func (c *Conn) Caller() Caller {
+func (c *Conn) Caller() auth.Caller {
 	if who := c.caller.Load(); who != nil {
 		return *who
 	}
-	return Caller{}
+	return auth.Caller{}
 }
 
 // Context never ends: a client that has ended its sending half still reads the answers to what it has sent.
@@ -236,10 +238,12 @@ func (c *Conn) readAhead() {
 	}
 }
 
-// HasLeft tells whether the client has hung up by now, or ended its sending half.
-func (c *Conn) HasLeft() bool { return c.ctx.Err() != nil || c.raw != nil && netutil.HungUp(c.raw) }
+// Disconnected tells whether the client has hung up by now, or ended its sending half.
+func (c *Conn) Disconnected() bool {
+	return c.ctx.Err() != nil || c.raw != nil && netutil.HungUp(c.raw)
+}
 
-// Arrived tells whether an answer that was written may have got to the client.
-func (c *Conn) Arrived(left bool) bool {
+// MayHaveReceived tells whether an answer that was written may have got to the client.
+func (c *Conn) MayHaveReceived(left bool) bool {
 	return !left && c.ctx.Err() == nil || !netutil.TurnedAway(c.raw)
 }

@@ -25,7 +25,7 @@
 //			start := time.Now()
 //			token, err := s.Acquire(name, 10*time.Second)
 //			if err != nil {
-//				write the answer for service.AsRefusal(err)
+//				write the answer for apierr.From(err)
 //			}
 //			c.Answered("get_lock", start, err) // for the metrics
 //		}

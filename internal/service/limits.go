@@ -9,8 +9,6 @@ const (
 	MinTTL = time.Millisecond
 	// MaxSeconds bounds what is read: no duration that a client sends is longer; the settings are stricter still. 100 years fit an int64 of nanoseconds.
 	MaxSeconds = 3_200_000_000
-	// How many steps of a cycle the sentence about it tells.
-	maxCycleTold = 8
 	// How long a client may say nothing after it has connected, or started TLS.
 	firstWords = time.Minute
 	// Copies of the settings that are younger than this are believed.

@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
-	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -35,25 +36,22 @@ type Backend interface {
 // a connection with a protocol of its own, so that a new door writes none.
 type Client interface {
 	// Caller is who asks, as far as it has proved that.
-	Caller() Caller
+	Caller() auth.Caller
 	// Context is that of what does not wait. It goes on when the client may have ended its sending half only, and still reads.
 	Context() context.Context
 	// Wait is called when the request got a place in a queue. ctx ends when the client hangs up. The desk calls end after the wait.
 	Wait() (ctx context.Context, end func())
-	// HasLeft tells whether the client has hung up by now, or ended its sending half.
-	HasLeft() bool
-	// Arrived tells whether an answer that was written without an error may have got there. left is what HasLeft said before it was written.
-	Arrived(left bool) bool
+	// Disconnected tells whether the client has hung up by now, or ended its sending half.
+	Disconnected() bool
+	// MayHaveReceived tells whether an answer that was written without an error may have got there. left is what Disconnected said before it was written.
+	MayHaveReceived(left bool) bool
 }
 
 // Service serves the clients of all doors. Its methods may be called from any goroutine.
 type Service struct {
+	*auth.Authenticator
 	backend     Backend
 	undelivered func()
-	key         atomic.Pointer[KeyHashes] // opens everything; nil: there is none
-	known       atomic.Pointer[roll]
-	pace        pace
-	issuers     *oidc.Issuers // nil: none is trusted
 	settings    atomic.Pointer[settingsCopy]
 	audit       Audit // nil: nobody writes orders down
 }
@@ -61,7 +59,7 @@ type Service struct {
 // New returns a desk that wants no API key. undelivered is called for each grant that was taken back because its answer could not be
 // written.
 func New(b Backend, undelivered func()) *Service {
-	d := &Service{backend: b, undelivered: undelivered}
+	d := &Service{Authenticator: auth.New(b.AccessToken), backend: b, undelivered: undelivered}
 	d.settings.Store(&settingsCopy{settings: &command.Settings{}}) // allows nothing: the first request fetches the true ones
 	return d
 }
@@ -72,12 +70,12 @@ func NewKey() string { return node.NewKey() }
 // Do has cmd applied, also if its client has gone meanwhile. It is for whatever needs no place in a queue: releases, renewals, sessions.
 // A refusal by the lock table is an outcome, which Refused turns into an error. If cmd is an Order, the audit tells of it before Do returns.
 func (d *Service) Do(c Client, cmd *command.Command) (locktable.Outcome, error) {
-	return d.DoOrder(c, orderIn(cmd), cmd)
+	return d.DoAudited(c, orderIn(cmd), cmd)
 }
 
-// DoOrder is Do for a command of which the audit is told as order; nil: it is none.
-func (d *Service) DoOrder(c Client, order *AuditEvent, cmd *command.Command) (locktable.Outcome, error) {
-	err := d.admit(c.Caller(), ownerIn(cmd), func() (acl.Right, []string) { return needed(cmd) })
+// DoAudited is Do for a command of which the audit is told as order; nil: it is none.
+func (d *Service) DoAudited(c Client, order *AuditEvent, cmd *command.Command) (locktable.Outcome, error) {
+	err := d.admit(c.Caller(), ownerIn(cmd), func() (acl.Permission, []string) { return needed(cmd) })
 	if err != nil {
 		return locktable.Outcome{}, d.refuse(c, order, err)
 	}
@@ -91,7 +89,7 @@ func (d *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, er
 	ctx := c.Context()
 	out, err := d.backend.Propose(ctx, cmd)
 	if err != nil {
-		return out, Failure(ctx, err)
+		return out, BackendError(ctx, err)
 	}
 	return out, nil
 }
@@ -99,24 +97,24 @@ func (d *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, er
 // Read calls f with the table and the present cluster time: whatever was acknowledged before is in it. f must be brief, and keep no
 // reference to the table. The caller may be told only of what it may look at: ask Allows or Require.
 func (d *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time)) error {
-	if err := d.May(c.Caller()); err != nil {
+	if err := d.Admit(c.Caller()); err != nil {
 		return err
 	}
 	ctx := c.Context()
 	if err := d.backend.Read(ctx, f); err != nil {
-		return Failure(ctx, err)
+		return BackendError(ctx, err)
 	}
-	return d.May(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
+	return d.Admit(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
 }
 
-// Take acquires an exclusive lock under a new key, for clients that bring none; its grant has to be delivered with the policy NewKey. Any
+// AcquireExclusive acquires an exclusive lock under a new key, for clients that bring none; its grant has to be delivered with the policy NewKey. Any
 // outcome but Granted means that the lock is not to be had; limits and failures are errors. wait may be 0, or negative: without end.
-func (d *Service) Take(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
-	return d.TakeOrPark(c, name, ttl, wait, false)
+func (d *Service) AcquireExclusive(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
+	return d.AcquireExclusiveOrPark(c, name, ttl, wait, false)
 }
 
-// TakeOrPark is Take, but if postpones is set the error may be a Postponed.
-func (d *Service) TakeOrPark(c Client, name string, ttl, wait time.Duration, parks bool) (a *command.Acquire, out locktable.Outcome, err error) {
+// AcquireExclusiveOrPark is Take, but if postpones is set the error may be a Postponed.
+func (d *Service) AcquireExclusiveOrPark(c Client, name string, ttl, wait time.Duration, parks bool) (a *command.Acquire, out locktable.Outcome, err error) {
 	a = &command.Acquire{Name: name, Key: NewKey(), Ttl: int64(ttl), Wait: int64(wait)}
 	if err := d.checkTake(c, a); err != nil {
 		return nil, out, err
@@ -152,10 +150,10 @@ func (d *Service) checkTake(c Client, a *command.Acquire) error {
 			return err
 		}
 		if a.GetTtl() > set.GetMaxTtl() {
-			return RefuseField("lifetime", "The lifetime may be at most "+SecondsText(time.Duration(set.GetMaxTtl()))+" seconds.")
+			return apierr.InvalidField("lifetime", "The lifetime may be at most "+SecondsText(time.Duration(set.GetMaxTtl()))+" seconds.")
 		}
 		if a.GetWait() > set.GetMaxWait() {
-			return RefuseField("timeout", "The timeout may be at most "+SecondsText(time.Duration(set.GetMaxWait()))+" seconds.")
+			return apierr.InvalidField("timeout", "The timeout may be at most "+SecondsText(time.Duration(set.GetMaxWait()))+" seconds.")
 		}
 		return nil
 	})
@@ -185,5 +183,5 @@ func (d *Service) Release(c Client, name, key string) (released bool, err error)
 // refusal is Refused for a copy of out, which may then stay off the heap for all who are not refused.
 func refusal(out *locktable.Outcome) error {
 	refused := *out
-	return Refused(&refused)
+	return apierr.FromOutcome(&refused)
 }

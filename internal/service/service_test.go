@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -445,7 +446,7 @@ func TestSettingsChange(t *testing.T) {
 		if d, err := s.svc.MaxTTL(c); err != nil || d != 10*time.Second {
 			t.Errorf("%v, %v", d, err)
 		}
-		if _, _, err := s.svc.Take(c, "x", 20*time.Second, 0); service.AsRefusal(err).Code != service.CodeInvalidField {
+		if _, _, err := s.svc.AcquireExclusive(c, "x", 20*time.Second, 0); apierr.From(err).Code != apierr.CodeInvalidField {
 			t.Errorf("20 s: %v", err)
 		}
 	})

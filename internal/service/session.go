@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -49,7 +50,7 @@ const (
 	endAgain = 200 * time.Millisecond
 )
 
-var errLost = Refuse(CodeUnavailable, "The server could not keep the session of this connection; ask again in a moment.")
+var errLost = apierr.New(apierr.CodeUnavailable, "The server could not keep the session of this connection; ask again in a moment.")
 
 // NewSession returns a session that holds nothing yet. Whoever looks at a lock that it holds sees owner and metadata. When the connection
 // ends, the door calls ReleaseAll.
@@ -79,7 +80,7 @@ func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err er
 		s.lose(l)
 		return 0, errLost
 	case out.Code != locktable.Granted:
-		return 0, Refused(&out)
+		return 0, apierr.FromOutcome(&out)
 	case !s.add(l, hold{name, a.GetKey()}):
 		s.svc.backend.Abandon(a, p)
 		return 0, errLost
@@ -99,13 +100,13 @@ func (s *Session) Release(name string) (released bool, err error) {
 	switch {
 	case err != nil:
 		if !s.add(l, h) {
-			s.conn.Cut() // the client believes that it holds the lock
+			s.conn.Abort() // the client believes that it holds the lock
 		}
 		return false, err
 	case out.Code == locktable.Released || out.Code == locktable.KeySpent: // spent: an earlier try came through
 		return true, nil
 	}
-	return false, Refused(&out)
+	return false, apierr.FromOutcome(&out)
 }
 
 // ReleaseAll ends all holds and returns how many there were. If the cluster does not answer, it returns when the lifetime of the holds is
@@ -188,7 +189,7 @@ func (s *Session) open() (*lease, error) {
 		return nil, err
 	}
 	if out.Code != locktable.Opened {
-		return nil, Refused(&out)
+		return nil, apierr.FromOutcome(&out)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,7 +225,7 @@ func (s *Session) renew(l *lease) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), l.ttl/renewPart)
 	defer cancel()
 	until := time.Now().Add(l.ttl - l.ttl/cutPart)
-	if err := s.svc.May(s.conn.Caller()); err != nil && AsRefusal(err).Code == CodeUnauthorized { // its token was revoked
+	if err := s.svc.Admit(s.conn.Caller()); err != nil && apierr.From(err).Code == apierr.CodeUnauthorized { // its token was revoked
 		s.lose(l)
 		s.end(l)
 		return false
@@ -289,7 +290,7 @@ func (s *Session) lose(l *lease) {
 		return
 	}
 	if len(s.holds) > 0 {
-		s.conn.Cut()
+		s.conn.Abort()
 	}
 	s.dropLocked()
 }

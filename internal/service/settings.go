@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
@@ -32,7 +33,7 @@ func (d *Service) Check(c Client, rule func(*command.Settings) error) error {
 	ctx := c.Context()
 	fresh, err := d.readSettings(ctx)
 	if err != nil {
-		return Failure(ctx, err)
+		return BackendError(ctx, err)
 	}
 	return rule(fresh)
 }
@@ -69,7 +70,7 @@ func (d *Service) present(ctx context.Context) (*command.Settings, error) {
 	}
 	set, err := d.readSettings(ctx)
 	if err != nil {
-		return nil, Failure(ctx, err)
+		return nil, BackendError(ctx, err)
 	}
 	return set, nil
 }
@@ -82,10 +83,10 @@ func (d *Service) CheckName(c Client, name string) error {
 // NameRule refuses a name that the table would refuse, and one that only looks like another.
 func NameRule(set *command.Settings, name string) error {
 	if err := locktable.CheckName(set, name); err != nil {
-		return Refuse(CodeInvalidName, Sentence(err.Error()))
+		return apierr.New(apierr.CodeInvalidName, apierr.Sentence(err.Error()))
 	}
 	if strings.HasPrefix(name, "\ufeff") {
-		return Refuse(CodeInvalidName, "The name begins with a byte-order mark, which comes from the file that it was read from.")
+		return apierr.New(apierr.CodeInvalidName, "The name begins with a byte-order mark, which comes from the file that it was read from.")
 	}
 	return nil
 }
@@ -97,7 +98,7 @@ func (d *Service) CheckAcquire(c Client, a *command.Acquire) error {
 			return err
 		}
 		if err := locktable.CheckAcquire(set, a); err != nil {
-			return Refuse(CodeInvalidRequest, Sentence(err.Error()))
+			return apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
 		}
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -30,11 +31,11 @@ func (t *toy) serve(c *service.Conn) {
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		start, words := time.Now(), append(strings.Fields(lines.Text()), "", "", "")
 		text, grant, err := t.answer(c, s, words)
-		if errors.Is(err, service.ErrGone) {
+		if errors.Is(err, apierr.ErrGone) {
 			return
 		}
 		if err != nil {
-			r := service.AsRefusal(err)
+			r := apierr.From(err)
 			text = "no " + string(r.Code) + " " + r.Detail
 		}
 		write := func() error {
@@ -46,7 +47,7 @@ func (t *toy) serve(c *service.Conn) {
 		} else {
 			t.svc.Deliver(c, grant, service.Policy{NewKey: true}, write)
 		}
-		c.Answered(words[0], start, err)
+		c.Observe(words[0], start, err)
 	}
 }
 
@@ -61,7 +62,7 @@ func (t *toy) answer(c *service.Conn, s *service.Session, words []string) (text 
 	case "lock":
 		wait, ok := service.ParseWait(cmp.Or(value, "0"))
 		if !ok {
-			return "", nil, service.RefuseField("seconds", "The wait must be a number of seconds.")
+			return "", nil, apierr.InvalidField("seconds", "The wait must be a number of seconds.")
 		}
 		token, err := s.Acquire(name, wait)
 		return fmt.Sprint("ok ", token), nil, err
@@ -71,11 +72,11 @@ func (t *toy) answer(c *service.Conn, s *service.Session, words []string) (text 
 	case "take":
 		ttl, ok := service.ParseSeconds(value)
 		if !ok || ttl == 0 {
-			return "", nil, service.RefuseField("seconds", "The lifetime must be a number of seconds.")
+			return "", nil, apierr.InvalidField("seconds", "The lifetime must be a number of seconds.")
 		}
-		a, out, err := t.svc.Take(c, name, ttl, 0)
+		a, out, err := t.svc.AcquireExclusive(c, name, ttl, 0)
 		if err == nil && out.Code != locktable.Granted {
-			err = service.Refused(&out)
+			err = apierr.FromOutcome(&out)
 		}
 		if err != nil {
 			return "", nil, err
@@ -86,7 +87,7 @@ func (t *toy) answer(c *service.Conn, s *service.Session, words []string) (text 
 		return "ok", nil, cmp.Or(err, unless(released))
 	}
 	words[0] = "other" // the metrics have no labels of a client's making
-	return "", nil, service.Refuse(service.CodeInvalidRequest, "This is a lock server; it knows auth, lock, unlock, take and give.")
+	return "", nil, apierr.New(apierr.CodeInvalidRequest, "This is a lock server; it knows auth, lock, unlock, take and give.")
 }
 
 // unless refuses to end a hold that is none.
@@ -94,5 +95,5 @@ func unless(released bool) error {
 	if released {
 		return nil
 	}
-	return service.Refuse(service.CodeNotHeld, "This is not held here.")
+	return apierr.New(apierr.CodeNotHeld, "This is not held here.")
 }

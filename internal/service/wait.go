@@ -3,6 +3,8 @@ package service
 import (
 	"context"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -18,7 +20,7 @@ type Queued = node.Queued
 // Acquire has a applied, and waits if a asks for that. Any outcome but Granted comes back as an outcome as well; the error is a refusal,
 // or ErrGone; if p allows it, it may be a *Postponed. A grant belongs to the client once Deliver has told it. a is not used for another request.
 func (d *Service) Acquire(c Client, a Queued, p Policy) (out locktable.Outcome, err error) {
-	if err := d.admit(c.Caller(), ownerOf(a), func() (acl.Right, []string) { return neededToTake(a) }); err != nil {
+	if err := d.admit(c.Caller(), ownerOf(a), func() (acl.Permission, []string) { return neededToTake(a) }); err != nil {
 		return out, err
 	}
 	r := request{svc: d, client: c, a: a, policy: p}
@@ -84,16 +86,16 @@ func (r *request) settle(out *locktable.Outcome, err error) error {
 		ctx = r.ctx
 	}
 	if err != nil {
-		return Failure(ctx, err)
+		return BackendError(ctx, err)
 	}
 	got := out.Code == locktable.Granted || out.Code == locktable.Waiting
 	switch {
-	case ctx.Err() != nil || got && r.a.GetWait() != 0 && r.client.HasLeft():
-		err = ErrGone
+	case ctx.Err() != nil || got && r.a.GetWait() != 0 && r.client.Disconnected():
+		err = apierr.ErrGone
 	case got && waited: // it may have lost its rights meanwhile
 		var set acl.Set
-		if set, err = r.svc.rightsOf(r.client.Caller()); err == nil {
-			err = permits(set, func() (acl.Right, []string) { return neededToTake(r.a) })
+		if set, err = r.svc.Permissions(r.client.Caller()); err == nil {
+			err = auth.Check(set, func() (acl.Permission, []string) { return neededToTake(r.a) })
 		}
 	}
 	if err != nil && got {
@@ -106,24 +108,24 @@ func (r *request) settle(out *locktable.Outcome, err error) error {
 // Deliver tells the client of the grant to a, by write, which returns once the answer is handed to the system. If the client cannot have
 // got it, the grant is taken back, since nobody knows of it.
 func (d *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
-	if !d.DeliverPlace(c, a, p, write) && !p.ComesBack() {
+	if !d.DeliverPosition(c, a, p, write) && !p.ComesBack() {
 		d.undelivered()
 	}
 }
 
-// DeliverPlace is Deliver for an answer about a place in a queue. It tells whether the client may have got that.
-func (d *Service) DeliverPlace(c Client, a Queued, p Policy, write func() error) bool {
+// DeliverPosition is Deliver for an answer about a place in a queue. It tells whether the client may have got that.
+func (d *Service) DeliverPosition(c Client, a Queued, p Policy, write func() error) bool {
 	// Before, since a client that has its answer may go. Whether one that would wait was there, Acquire has just seen.
-	left := a.GetWait() == 0 && c.HasLeft()
-	if write() == nil && c.Arrived(left) {
+	left := a.GetWait() == 0 && c.Disconnected()
+	if write() == nil && c.MayHaveReceived(left) {
 		return true
 	}
 	d.backend.Abandon(a, p)
 	return false
 }
 
-// TakeBack gives up a grant of which the client was not told, as if it had never been, and returns when that is done, or cannot be.
-func (d *Service) TakeBack(c Client, a Queued) {
+// Revoke gives up a grant of which the client was not told, as if it had never been, and returns when that is done, or cannot be.
+func (d *Service) Revoke(c Client, a Queued) {
 	if _, err := d.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()})); err != nil {
 		d.backend.Abandon(a, Policy{NewKey: true})
 	}

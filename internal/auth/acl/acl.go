@@ -10,26 +10,26 @@ import (
 	"unicode/utf8"
 )
 
-// Right is what somebody may do with a name.
-type Right string
+// Permission is what somebody may do with a name.
+type Permission string
 
 // The rights. Whoever may do something with a name may also look at it. Admin is every right on every name.
 const (
-	Look  Right = "look"  // see who holds a lock, who waits, and its past
-	Lock  Right = "lock"  // acquire, renew, release
-	Task  Right = "task"  // claim, complete, settle and forget tasks
-	Break Right = "break" // ask holders to make way, hand over, break
-	Admin Right = "admin" // tokens, members of the cluster, backups
+	Read  Permission = "look"  // see who holds a lock, who waits, and its past
+	Lock  Permission = "lock"  // acquire, renew, release
+	Task  Permission = "task"  // claim, complete, settle and forget tasks
+	Break Permission = "break" // ask holders to make way, hand over, break
+	Admin Permission = "admin" // tokens, members of the cluster, backups
 )
 
 // All are the rights that somebody can be given.
-var All = []Right{Look, Lock, Task, Break, Admin}
+var All = []Permission{Read, Lock, Task, Break, Admin}
 
 // Grant is one right on one name, or on all names that begin so.
 type Grant struct {
-	Right  Right
-	Name   string
-	Prefix bool
+	Permission Permission
+	Name       string
+	Prefix     bool
 }
 
 // maxName is more than the longest name of a lock.
@@ -41,24 +41,24 @@ func Parse(s string) (Grant, error) {
 	if named {
 		s = right + ":" + strings.TrimSpace(name)
 	}
-	return read(s)
+	return parseStored(s)
 }
 
-// read is Parse for what is kept, where a blank is one.
-func read(s string) (Grant, error) {
+// parseStored is Parse for what is kept, where a blank is one.
+func parseStored(s string) (Grant, error) {
 	right, name, named := strings.Cut(strings.TrimSpace(s), ":")
-	g := Grant{Right: Right(strings.ToLower(strings.TrimSpace(right)))}
-	if !slices.Contains(All, g.Right) {
+	g := Grant{Permission: Permission(strings.ToLower(strings.TrimSpace(right)))}
+	if !slices.Contains(All, g.Permission) {
 		return g, fmt.Errorf("%q is no right; there are look, lock, task, break and admin", right)
 	}
-	if g.Right == Admin {
+	if g.Permission == Admin {
 		if named && name != "*" {
 			return g, errors.New("the right admin is on everything: write admin without a name")
 		}
-		return Grant{Right: Admin, Prefix: true}, nil
+		return Grant{Permission: Admin, Prefix: true}, nil
 	}
 	if !named || name == "" {
-		return g, fmt.Errorf("the right %s needs names: %s:web/* for all that begin with web/, %s:* for all", g.Right, g.Right, g.Right)
+		return g, fmt.Errorf("the right %s needs names: %s:web/* for all that begin with web/, %s:* for all", g.Permission, g.Permission, g.Permission)
 	}
 	if len(name) > maxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return g, errors.New("the name of a right is too long, or no text")
@@ -73,12 +73,12 @@ func read(s string) (Grant, error) {
 // String is what Parse reads.
 func (g Grant) String() string {
 	switch {
-	case g.Right == Admin:
+	case g.Permission == Admin:
 		return string(Admin)
 	case g.Prefix:
-		return string(g.Right) + ":" + g.Name + "*"
+		return string(g.Permission) + ":" + g.Name + "*"
 	}
-	return string(g.Right) + ":" + g.Name
+	return string(g.Permission) + ":" + g.Name
 }
 
 // covers tells whether the grant is on the name.
@@ -103,9 +103,9 @@ func ParseAll(texts []string) (Set, error) {
 }
 
 // Allows tells whether the set has the right on the name.
-func (s Set) Allows(right Right, name string) bool {
+func (s Set) Allows(right Permission, name string) bool {
 	for _, g := range s {
-		if g.Right == Admin || (g.Right == right || right == Look) && g.covers(name) {
+		if g.Permission == Admin || (g.Permission == right || right == Read) && g.covers(name) {
 			return true
 		}
 	}
@@ -113,9 +113,9 @@ func (s Set) Allows(right Right, name string) bool {
 }
 
 // Everywhere tells whether the set has the right on all names.
-func (s Set) Everywhere(right Right) bool {
+func (s Set) Everywhere(right Permission) bool {
 	for _, g := range s {
-		if g.Right == Admin || (g.Right == right || right == Look) && g.Prefix && g.Name == "" {
+		if g.Permission == Admin || (g.Permission == right || right == Read) && g.Prefix && g.Name == "" {
 			return true
 		}
 	}
@@ -135,7 +135,7 @@ func (s Set) Texts() []string {
 func Known(texts []string) Set {
 	var set Set
 	for _, s := range texts {
-		if g, err := read(s); err == nil {
+		if g, err := parseStored(s); err == nil {
 			set = append(set, g)
 		}
 	}
@@ -143,8 +143,8 @@ func Known(texts []string) Set {
 }
 
 // Somewhere tells whether the set has the right on any name.
-func (s Set) Somewhere(right Right) bool {
-	return slices.ContainsFunc(s, func(g Grant) bool { return right == Look || g.Right == Admin || g.Right == right })
+func (s Set) Somewhere(right Permission) bool {
+	return slices.ContainsFunc(s, func(g Grant) bool { return right == Read || g.Permission == Admin || g.Permission == right })
 }
 
 // Span is a part of all names: those that begin with Prefix, or that name alone.
@@ -155,7 +155,7 @@ type Span struct {
 
 // Spans returns where the names are that begin with prefix and at which the set may look. They are in order, and none is within another.
 func (s Set) Spans(prefix string) []Span {
-	if s.Everywhere(Look) {
+	if s.Everywhere(Read) {
 		return []Span{{Prefix: prefix}}
 	}
 	var spans []Span

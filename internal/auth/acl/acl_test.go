@@ -15,20 +15,20 @@ func TestAllows(t *testing.T) {
 		"look db2": true, "break web/1": false, "task anything": true, "look anything": true, "admin ": false,
 	} {
 		right, name, _ := strings.Cut(wish, " ")
-		if set.Allows(Right(right), name) != want {
+		if set.Allows(Permission(right), name) != want {
 			t.Errorf("%s: %v", wish, !want)
 		}
 	}
-	if set.Everywhere(Lock) || !set.Everywhere(Task) || !set.Everywhere(Look) {
+	if set.Everywhere(Lock) || !set.Everywhere(Task) || !set.Everywhere(Read) {
 		t.Error("a right on some names is taken for one on all, or the other way round")
 	}
-	if admin := (Set{{Right: Admin}}); !admin.Allows(Break, "x") || !admin.Everywhere(Lock) || !admin.Allows(Admin, "") {
+	if admin := (Set{{Permission: Admin}}); !admin.Allows(Break, "x") || !admin.Everywhere(Lock) || !admin.Allows(Admin, "") {
 		t.Error("admin lacks a right")
 	}
 	if got := strings.Join(set.Texts(), " "); got != "lock:web/* look:db task:*" {
 		t.Error(got)
 	}
-	if (Set{}).Allows(Look, "") {
+	if (Set{}).Allows(Read, "") {
 		t.Error("somebody without rights may look")
 	}
 }

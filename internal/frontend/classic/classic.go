@@ -5,6 +5,7 @@ package classic
 import (
 	"net/http"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -18,12 +19,12 @@ type door struct {
 // Frontend returns the interface. Its answers say that they come from the server name.
 func Frontend(d *service.Service, name string) httpserver.Frontend {
 	s := &door{d, `{"servername":` + string(httpserver.AppendString(nil, name))}
-	return httpserver.Frontend{Fail: s.fail, Routes: []httpserver.Route{
-		{Method: http.MethodGet, Pattern: "/getlock", Auth: httpserver.AuthQuery, Needs: httpserver.Asks, Acts: true, Handle: s.get},
-		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Needs: httpserver.Asks, Handle: s.release},
+	return httpserver.Frontend{FormatError: s.fail, Routes: []httpserver.Route{
+		{Method: http.MethodGet, Pattern: "/getlock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Mutates: true, Handle: s.get},
+		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Handle: s.release},
 		{
-			Method: http.MethodGet, Pattern: "/status", Auth: httpserver.AuthQuery, Needs: httpserver.Asks, Streams: true, Handle: s.status,
-			NoKey: service.RefuseField("auth", "The parameter auth is missing."), // as the original answers here
+			Method: http.MethodGet, Pattern: "/status", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Streams: true, Handle: s.status,
+			MissingAuth: apierr.InvalidField("auth", "The parameter auth is missing."), // as the original answers here
 		},
 	}}
 }
@@ -37,11 +38,11 @@ func (s *door) get(c *httpserver.Call) error {
 	if err != nil {
 		return err
 	}
-	ttl, wait, err := c.Times(s.svc, nil)
+	ttl, wait, err := c.TTLAndWait(s.svc, nil)
 	if err != nil {
 		return err
 	}
-	a, out, err := s.svc.Take(c, name, ttl, wait)
+	a, out, err := s.svc.AcquireExclusive(c, name, ttl, wait)
 	if err != nil {
 		return err
 	}
@@ -124,14 +125,14 @@ func (s *door) status(c *httpserver.Call) error {
 			b = appendHold(b, &page[i], now)
 		}
 		if b, err = stream(c, b, more); err != nil {
-			return service.ErrGone
+			return apierr.ErrGone
 		}
 	}
 	c.Buf = append(b, `]}`...)
 	if c.Status == 0 {
 		return c.JSON(http.StatusOK)
 	}
-	c.Deadline()
+	c.ExtendWriteDeadline()
 	_, _ = c.W.Write(c.Buf)
 	return nil
 }
@@ -154,7 +155,7 @@ func stream(c *httpserver.Call, b []byte, more bool) ([]byte, error) {
 		c.W.Header()["Content-Type"] = httpserver.JSONType
 		c.Status = http.StatusOK
 	}
-	c.Deadline()
+	c.ExtendWriteDeadline()
 	_, err := c.W.Write(b)
 	return b[:0], err
 }
@@ -173,7 +174,7 @@ func appendHold(b []byte, l *locktable.LockInfo, now locktable.Time) []byte {
 	return append(b, '}')
 }
 
-func (s *door) fail(b []byte, r *service.Refusal) (body []byte, contentType []string) {
+func (s *door) fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	b = append(b, s.server...)
 	b = append(b, `,"error":`...)
 	b = httpserver.AppendString(b, r.Detail)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -60,8 +62,8 @@ type client struct {
 	out      []byte // what flush sends
 
 	user      string
-	charset   charset        // that it has connected with
-	certified service.Caller // whom its certificate is for, if it has one
+	charset   charset     // that it has connected with
+	certified auth.Caller // whom its certificate is for, if it has one
 	state
 }
 
@@ -106,7 +108,7 @@ func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
 	conn.Interrupted = c.interrupted.Load
 	d.enter(c)
 	defer d.leave(c)
-	late := time.AfterFunc(loginTimeout, conn.Cut)
+	late := time.AfterFunc(loginTimeout, conn.Abort)
 	err := c.login()
 	if late.Stop(); err != nil {
 		return
@@ -123,7 +125,7 @@ func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
 		}
 		c.interrupted.Store(false)
 		err = c.answer(b[0], b[1:])
-		if errors.Is(err, service.ErrGone) {
+		if errors.Is(err, apierr.ErrGone) {
 			return
 		}
 		if err != nil {
@@ -220,7 +222,7 @@ func (c *client) run(st *statement, send func(r *result)) error {
 	c.started = time.Now()
 	c.until = c.lastMoment(st)
 	r, err := st.run(c)
-	c.conn.Answered(st.label, c.started, counted(err))
+	c.conn.Observe(st.label, c.started, counted(err))
 	switch {
 	case err != nil:
 		return err
@@ -235,7 +237,7 @@ func (c *client) run(st *statement, send func(r *result)) error {
 // counted is the name of an error in the metrics.
 func counted(err error) error {
 	if f := (*failure)(nil); errors.As(err, &f) {
-		return service.Refuse(service.CodeInvalidRequest, f.text)
+		return apierr.New(apierr.CodeInvalidRequest, f.text)
 	}
 	return err
 }

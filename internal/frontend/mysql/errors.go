@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // failure is an error of MySQL. Drivers recognise errors by the number, and some by the state.
@@ -43,17 +43,17 @@ func asFailure(err error) *failure {
 	if f := (*failure)(nil); errors.As(err, &f) {
 		return f
 	}
-	r := service.AsRefusal(err)
+	r := apierr.From(err)
 	switch r.Code {
-	case service.CodeDeadlock:
+	case apierr.CodeDeadlock:
 		return fail(3058, "HY000", "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition. %s", r.Detail)
-	case service.CodeInvalidName:
+	case apierr.CodeInvalidName:
 		return fail(3057, "42000", "Incorrect user-level lock name: %s", r.Detail)
-	case service.CodeUnauthorized:
+	case apierr.CodeUnauthorized:
 		return fail(1045, "28000", "Access denied: %s", r.Detail)
-	case service.CodeForbidden:
+	case apierr.CodeForbidden:
 		return fail(1227, "42000", "Access denied; %s", r.Detail)
-	case service.CodeCancelled:
+	case apierr.CodeCancelled:
 		return errInterrupted
 	}
 	return fail(1105, "HY000", "%s", r.Detail)

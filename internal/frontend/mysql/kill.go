@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -42,7 +43,7 @@ func (p *parser) kill() (*statement, error) {
 // kill ends a connection, or only its present statement, on whatever node. That node ends the connection before other clients can get its
 // locks.
 func (c *client) kill(id int64, query bool) error {
-	if err := c.svc.May(c.conn.Caller()); err != nil {
+	if err := c.svc.Admit(c.conn.Caller()); err != nil {
 		return err
 	}
 	if id <= 0 || id >= stranger {
@@ -56,7 +57,7 @@ func (c *client) kill(id int64, query bool) error {
 		message = append(message, c.svc.IdentityOf(c.conn.Caller())...)
 	}
 	order := &service.AuditEvent{Action: service.ActionKill, Name: "connection " + strconv.FormatInt(id, 10), Owner: c.user}
-	err := c.svc.CarryOut(c.conn, "", order, func() error {
+	err := c.svc.RunAudited(c.conn, "", order, func() error {
 		if c.door.killed(message) {
 			return nil
 		}
@@ -74,7 +75,7 @@ func (c *client) kill(id int64, query bool) error {
 }
 
 // errNobody is a refusal, so that the audit log knows that nothing was done.
-var errNobody error = service.Refuse(service.CodeNotHeld, "There is no such connection.")
+var errNobody error = apierr.New(apierr.CodeNotHeld, "There is no such connection.")
 
 func unknownThread(id int64) error { return fail(1094, "HY000", "Unknown thread id: %d", id) }
 
@@ -94,7 +95,7 @@ func (d *Frontend) killed(message []byte) bool {
 		c.interrupted.Store(true)
 		c.conn.Interrupt()
 	default:
-		c.conn.Cut()
+		c.conn.Abort()
 	}
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -43,7 +44,7 @@ func TestKillOfNobody(t *testing.T) {
 	if f := asFailure(c.kill(7, false)); f.number != 1094 {
 		t.Errorf("the client is told %v", f)
 	}
-	if len(w.ended) != 1 || w.ended[0] == nil || service.Unsure(w.ended[0]) {
+	if len(w.ended) != 1 || w.ended[0] == nil || apierr.Indeterminate(w.ended[0]) {
 		t.Errorf("the audit is told %v", w.ended)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -86,7 +87,7 @@ func (c *client) acquire(name string, wait time.Duration) (uint64, error) {
 		token, err = c.session.Acquire(name, wait)
 		return err
 	}, isHeld)
-	if errors.Is(err, service.ErrGone) && c.interrupted.Load() {
+	if errors.Is(err, apierr.ErrGone) && c.interrupted.Load() {
 		err = errInterrupted
 	}
 	return token, err
@@ -121,10 +122,10 @@ func sleep(a []expression) expression {
 			case <-over.C:
 				return nil
 			case <-ctx.Done():
-				return service.ErrGone
+				return apierr.ErrGone
 			}
 		}, func(err error) bool { return err == nil })
-		if errors.Is(err, errExecutionTime) || errors.Is(err, service.ErrGone) && c.interrupted.Load() {
+		if errors.Is(err, errExecutionTime) || errors.Is(err, apierr.ErrGone) && c.interrupted.Load() {
 			return number(1), nil
 		}
 		return number(0), err

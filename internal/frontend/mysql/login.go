@@ -11,7 +11,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 )
 
 // Capabilities of client and server.
@@ -130,7 +131,7 @@ func (c *client) deny(f *failure) error {
 // admit checks the client: it must prove that it knows the API key or a token, if there are any, or have a certificate and no password. If
 // it has no proof yet, or one for another plugin, the server asks for one.
 func (c *client) admit(plugin string, proof []byte, database string) error {
-	who, err := c.svc.IdentifyBy(func(k *service.KeyHashes) bool { return c.proves(k, plugin, proof) })
+	who, err := c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.proves(k, plugin, proof) })
 	if (plugin != nativePlugin || fips140.Enabled()) && (err != nil || len(proof) == 0) {
 		plugin = sha2Plugin
 		c.scramble = newScramble()
@@ -142,12 +143,12 @@ func (c *client) admit(plugin string, proof []byte, database string) error {
 		if proof, err = c.readPacket(maxLoginPacket); err != nil {
 			return err
 		}
-		who, err = c.svc.IdentifyBy(func(k *service.KeyHashes) bool { return c.proves(k, plugin, proof) })
+		who, err = c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.proves(k, plugin, proof) })
 	}
-	if err != nil && len(proof) <= 1 && !c.svc.IsAnybody(c.certified) { // there is no password
-		who, err = c.certified, c.svc.May(c.certified)
+	if err != nil && len(proof) <= 1 && !c.svc.IsAnonymous(c.certified) { // there is no password
+		who, err = c.certified, c.svc.Admit(c.certified)
 	}
-	if err != nil && service.AsRefusal(err).Code != service.CodeUnauthorized { // this node does not know yet who may connect
+	if err != nil && apierr.From(err).Code != apierr.CodeUnauthorized { // this node does not know yet who may connect
 		return c.deny(asFailure(err))
 	}
 	if err != nil {
@@ -171,7 +172,7 @@ func (c *client) admit(plugin string, proof []byte, database string) error {
 }
 
 // proves reports whether the client has shown that it knows the key.
-func (c *client) proves(k *service.KeyHashes, plugin string, proof []byte) bool {
+func (c *client) proves(k *auth.KeyHashes, plugin string, proof []byte) bool {
 	switch {
 	case plugin == nativePlugin && len(proof) == sha1.Size && !fips140.Enabled():
 		// The proof is SHA1(key) XOR SHA1(scramble, SHA1(SHA1(key))).
@@ -204,7 +205,7 @@ func (c *client) changeUser(f *fields) error {
 		plugin = f.terminated()
 	}
 	if err := c.admit(plugin, proof, database); err != nil {
-		return service.ErrGone
+		return apierr.ErrGone
 	}
 	return nil
 }

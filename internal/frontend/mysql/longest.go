@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // Time limits of statements: max_execution_time, which counts for SELECT, max_statement_time of MariaDB, or a hint in the statement.
@@ -67,6 +67,6 @@ func (c *client) bounded(wait time.Duration, f func(wait time.Duration) error, o
 
 // isHeld reports whether err says that a lock was not to be had in time.
 func isHeld(err error) bool {
-	r := (*service.Refusal)(nil)
-	return errors.As(err, &r) && r.Code == service.CodeHeld
+	r := (*apierr.Error)(nil)
+	return errors.As(err, &r) && r.Code == apierr.CodeHeld
 }

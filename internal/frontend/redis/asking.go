@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -111,7 +112,7 @@ func (c *client) waitBriefly(a *command.Acquire) bool {
 	if err == nil && out.Code == locktable.Granted {
 		return true
 	}
-	if err == nil || err == service.ErrGone { // otherwise an older server may not know such places
+	if err == nil || err == apierr.ErrGone { // otherwise an older server may not know such places
 		c.door.asking.keep(w, first)
 	}
 	return false

@@ -57,7 +57,7 @@ func (t *tx) mayChange(name string, k *key) error {
 		return errForeign
 	}
 	if o := t.order(name, k, service.ActionBreak, ""); o != nil {
-		return t.c.svc.MayOrder(t.c.conn, acl.Break, o)
+		return t.c.svc.RequireAudited(t.c.conn, acl.Break, o)
 	}
 	return t.c.svc.Require(t.c.conn.Caller(), acl.Lock, name)
 }

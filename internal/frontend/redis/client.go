@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -21,7 +23,7 @@ type client struct {
 	in   *bufio.Reader
 
 	name, user  string
-	certified   service.Caller   // whom its certificate is for, if it has one
+	certified   auth.Caller      // whom its certificate is for, if it has one
 	proved      bool             // it has shown a password since; certified counts only then
 	topics      map[topic]func() // what ends each subscription
 	turnedAway  bool             // a subscription was refused
@@ -108,7 +110,7 @@ func (c *client) serve(name string, words []string) bool {
 	if c.transaction.over {
 		c.transaction = transaction{}
 	}
-	if errors.Is(err, service.ErrGone) || errors.Is(err, io.EOF) {
+	if errors.Is(err, apierr.ErrGone) || errors.Is(err, io.EOF) {
 		_ = c.flush(false)
 		return false
 	}
@@ -123,7 +125,7 @@ func (c *client) serve(name string, words []string) bool {
 	if c.replies == skipThis {
 		c.replies = loud
 	}
-	c.conn.Answered(label, start, counted(err))
+	c.conn.Observe(label, start, counted(err))
 	return true
 }
 
@@ -154,7 +156,7 @@ func (c *client) admit(name, label string) error {
 	case "AUTH", "HELLO", "QUIT", "RESET":
 		return nil
 	}
-	if err := c.svc.May(c.conn.Caller()); err != nil {
+	if err := c.svc.Admit(c.conn.Caller()); err != nil {
 		return err
 	}
 	switch name {
@@ -231,13 +233,13 @@ func asFault(err error) fault {
 	if f := fault(""); errors.As(err, &f) {
 		return f
 	}
-	r := service.AsRefusal(err)
+	r := apierr.From(err)
 	switch r.Code {
-	case service.CodeUnauthorized:
+	case apierr.CodeUnauthorized:
 		return fault("NOAUTH Authentication required. " + r.Detail)
-	case service.CodeForbidden:
+	case apierr.CodeForbidden:
 		return fault("NOPERM " + r.Detail)
-	case service.CodeUnavailable: // Redis says the same while it starts, and libraries then try again
+	case apierr.CodeUnavailable: // Redis says the same while it starts, and libraries then try again
 		return fault("LOADING " + r.Detail)
 	}
 	return fault("ERR " + r.Detail)
@@ -246,7 +248,7 @@ func asFault(err error) fault {
 // counted is the name of an error in the metrics.
 func counted(err error) error {
 	if f := fault(""); errors.As(err, &f) {
-		return service.Refuse(service.CodeInvalidRequest, string(f))
+		return apierr.New(apierr.CodeInvalidRequest, string(f))
 	}
 	return err
 }

@@ -58,7 +58,7 @@ func init() { // scripts refer to the table by way of the commands that they run
 		"MULTI": {0, 0, multi, immediate}, "EXEC": {0, -1, exec, immediate}, "DISCARD": {0, 0, discard, immediate},
 		"WATCH": {1, -1, watchKeys, immediate}, "UNWATCH": {0, 0, unwatch, noScript},
 
-		"AUTH": {1, 2, auth, noScript}, "HELLO": {0, -1, hello, byItself}, "RESET": {0, 0, reset, immediate}, "QUIT": {0, -1, quit, immediate},
+		"AUTH": {1, 2, authenticate, noScript}, "HELLO": {0, -1, hello, byItself}, "RESET": {0, 0, reset, immediate}, "QUIT": {0, -1, quit, immediate},
 		"CLIENT": {1, -1, clientCommand, noScript}, "INFO": {0, -1, info, noScript}, "CONFIG": {1, -1, config, noScript},
 		"COMMAND": always([]any{}), "ROLE": always([]any{"master", int64(0), []any{}}), "WAIT": always(int64(0)),
 		"CLUSTER": noCluster, "READONLY": noCluster, "READWRITE": noCluster,

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -141,7 +142,7 @@ func (t *tx) commit() error {
 // partly says why a key was not set when others had lost their holders already, who cannot get them back.
 func partly(name string, err error) error {
 	switch err {
-	case service.ErrGone:
+	case apierr.ErrGone:
 		return err
 	case errChanged:
 		err = fault("BUSY another client has changed a key at the same moment.")
@@ -204,7 +205,7 @@ func (t *tx) acquireAll(p *plan) error {
 
 func (t *tx) acquire(a *command.Acquire) error {
 	out, err := t.c.svc.Acquire(t.c.conn, a, grantPolicy)
-	if h := out.Holder; out.Code == locktable.Held && h != nil && h.Holders == 0 && service.BlockedFor(&out) == 0 {
+	if h := out.Holder; out.Code == locktable.Held && h != nil && h.Holders == 0 && apierr.BlockedFor(&out) == 0 {
 		return errInDemand
 	}
 	if err = changed(&out, err, locktable.Granted); err == nil {
@@ -225,7 +226,7 @@ var grantPolicy = service.Policy{NewKey: true}
 // undo takes back the first n locks that were taken.
 func (t *tx) undo(n int) {
 	for _, a := range t.grants[:n] {
-		t.c.svc.TakeBack(t.c.conn, a)
+		t.c.svc.Revoke(t.c.conn, a)
 	}
 	t.grants = t.grants[n:]
 }
@@ -241,7 +242,7 @@ func (t *tx) count(name string, k *key) error {
 		a.Session = service.NewKey()
 		out, err := t.c.svc.Do(t.c.conn, command.FromOpenSession(&command.OpenSession{Id: a.Session, Ttl: a.Ttl}))
 		if err == nil && out.Code != locktable.Opened {
-			err = service.Refused(&out)
+			err = apierr.FromOutcome(&out)
 		}
 		if err != nil {
 			return err
@@ -265,7 +266,7 @@ func (t *tx) renew(name string, k *key) error {
 	var out locktable.Outcome
 	if o := t.order(name, k, service.ActionRenew, "the lifetime of the key was set"); o != nil {
 		o.Detail = "for " + service.SecondsText(ttl.Round(time.Millisecond)) + " seconds"
-		out, err = t.c.svc.Prolong(t.c.conn, r, o)
+		out, err = t.c.svc.RenewOther(t.c.conn, r, o)
 	} else {
 		out, err = t.c.svc.Do(t.c.conn, command.FromRenew(r))
 	}
@@ -294,7 +295,7 @@ func (t *tx) replace(name string, k *key, first func() error) error {
 	out, err := t.c.svc.Acquire(t.c.conn, a, service.Policy{NewKey: true, Placed: func() {
 		if handed = first(); handed == nil {
 			h := &command.HandOver{Name: name, Key: k.lock, To: successor}
-			out, err := t.c.svc.Succeed(t.c.conn, h, t.order(name, k, service.ActionBreak, "the key was set to another value"))
+			out, err := t.c.svc.HandOver(t.c.conn, h, t.order(name, k, service.ActionBreak, "the key was set to another value"))
 			handed = changed(&out, err, locktable.Released)
 		}
 		if handed != nil {
@@ -304,7 +305,7 @@ func (t *tx) replace(name string, k *key, first func() error) error {
 	err = changed(&out, err, locktable.Granted)
 	switch {
 	case handed != nil && err == nil: // it was free by now, so it was not replaced
-		t.c.svc.TakeBack(t.c.conn, a)
+		t.c.svc.Revoke(t.c.conn, a)
 		return handed
 	case handed != nil && handed != errChanged:
 		return handed
@@ -342,7 +343,7 @@ func changed(out *locktable.Outcome, err error, want locktable.Code) error {
 		}
 	}
 	if err == nil {
-		err = service.Refused(out)
+		err = apierr.FromOutcome(out)
 	}
 	return err
 }

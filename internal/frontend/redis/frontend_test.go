@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -242,7 +243,7 @@ func TestManyKeys(t *testing.T) {
 // limit lets the client in with a token that may break locks, and take and await as many as most.
 func (h *house) limit(most uint32) {
 	h.t.Helper()
-	k := service.HashKey("secret")
+	k := auth.HashKey("secret")
 	a := &command.AccessToken{Name: "web", Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: []string{"lock:*", "look:*", "break:*"}, MaxLocks: most}
 	if out, err := h.node.Propose(h.t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})); err != nil || out.Code != locktable.Done {
 		h.t.Fatal(out, err)

@@ -86,7 +86,7 @@ func (t *tx) key(name string) (*key, error) {
 
 // readDeclared reads the other keys that a script has named, since each reading may take a question to the leader.
 func (t *tx) readDeclared(table *locktable.Table, now locktable.Time) {
-	sees := t.c.svc.Sees(t.c.conn.Caller())
+	sees := t.c.svc.CanRead(t.c.conn.Caller())
 	for _, name := range t.declared {
 		if t.keys[name] == nil && !isNote(name) && sees(name) {
 			k := &key{}

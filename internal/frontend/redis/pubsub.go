@@ -26,7 +26,7 @@ const (
 
 // listen sends the client the messages of a topic, for locks at which it may look, until stop is called.
 func (c *client) listen(t topic) (stop func(), err error) {
-	sees := c.svc.Sees(c.conn.Caller())
+	sees := c.svc.CanRead(c.conn.Caller())
 	if registry, ok := strings.CutSuffix(t.name, springPattern); ok && t.pattern {
 		return c.door.whenFree(c.svc, watch{name: registry + ":", prefix: true, wake: func(lock string) {
 			if sees(lock) {
@@ -118,7 +118,7 @@ func (c *client) hear(n news) {
 		go c.writeNews()
 	}
 	if c.unheard[n] = struct{}{}; len(c.unheard) > maxNews {
-		c.conn.Cut()
+		c.conn.Abort()
 	}
 }
 

@@ -53,7 +53,7 @@ func (c *client) quick() bool {
 		c.svc.Deliver(c.conn, grant, grantPolicy, c.flushNow)
 	}
 	err, _ := answer.(error)
-	c.conn.Answered(label, start, counted(err))
+	c.conn.Observe(label, start, counted(err))
 	return true
 }
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // These commands are about the connection.
@@ -17,7 +17,7 @@ func quit(t *tx, _ []string) (any, error) {
 
 func (c *client) login(user, password string) error {
 	who, err := c.svc.Identify(password)
-	if r := service.AsRefusal(err); err != nil && r.Code == service.CodeUnauthorized {
+	if r := apierr.From(err); err != nil && r.Code == apierr.CodeUnauthorized {
 		return fault("WRONGPASS " + r.Detail)
 	}
 	if err != nil {
@@ -51,7 +51,7 @@ func reset(t *tx, _ []string) (any, error) {
 	return status("RESET"), nil
 }
 
-func auth(t *tx, w []string) (any, error) {
+func authenticate(t *tx, w []string) (any, error) {
 	c := t.c
 	user := ""
 	if len(w) > 1 {
@@ -88,7 +88,7 @@ func hello(t *tx, w []string) (any, error) {
 			return nil, err
 		}
 	}
-	if err := c.svc.May(c.conn.Caller()); err != nil {
+	if err := c.svc.Admit(c.conn.Caller()); err != nil {
 		return nil, err
 	}
 	c.speak(version)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -63,7 +64,7 @@ func awaitSignal(t *tx, w []string) (any, error) {
 		patience = 24 * time.Hour
 	}
 	if err := t.c.flush(false); err != nil {
-		return nil, service.ErrGone
+		return nil, apierr.ErrGone
 	}
 	comes, err := t.c.awaitFree("lock:"+name, patience, func() bool { return t.c.door.notes.pop(w[0]) })
 	if err != nil || !comes {
@@ -111,7 +112,7 @@ func (c *client) awaitFree(lock string, patience time.Duration, woken func() boo
 		case <-over.C:
 			return false, nil
 		case <-ctx.Done():
-			return false, service.ErrGone
+			return false, apierr.ErrGone
 		}
 	}
 }

@@ -176,7 +176,7 @@ func (t *tx) stamps(names []string) (map[string]stamp, error) {
 		if err := t.c.svc.CheckName(t.c.conn, name); err != nil {
 			return nil, err
 		}
-		if !t.c.svc.Sees(t.c.conn.Caller())(name) {
+		if !t.c.svc.CanRead(t.c.conn.Caller())(name) {
 			return nil, t.c.svc.Require(t.c.conn.Caller(), "look", name)
 		}
 	}

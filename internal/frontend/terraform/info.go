@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -104,7 +105,7 @@ func described(metadata string) (*info, bool) {
 
 // fail puts an error into the form of a lock, the only one that Terraform reads. The code of the error is in the ID, since Terraform may
 // show nothing else.
-func fail(b []byte, r *service.Refusal) (body []byte, contentType []string) {
+func fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	i := &info{ID: "(" + string(r.Code) + ")"}
 	created := time.Now()
 	if r.Held != nil && r.Held.Holder != nil && r.Held.Holder.Holders > 0 {

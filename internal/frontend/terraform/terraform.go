@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
@@ -20,7 +21,7 @@ import (
 
 type door struct{ svc *service.Service }
 
-var errOff = service.Refuse(httpserver.CodeNotFound, "This is DoubleDutch, a lock server. It locks for Terraform when it was started with --terraform.")
+var errOff = apierr.New(httpserver.CodeNotFound, "This is DoubleDutch, a lock server. It locks for Terraform when it was started with --terraform.")
 
 // Frontend returns the interface. If it is off, it says how to switch it on.
 func Frontend(d *service.Service, on bool) httpserver.Frontend {
@@ -30,9 +31,9 @@ func Frontend(d *service.Service, on bool) httpserver.Frontend {
 		off := func(*httpserver.Call) error { return errOff }
 		lock, unlock = off, off
 	}
-	return httpserver.Frontend{Fail: fail, EndsLines: true, Routes: []httpserver.Route{
-		{Method: http.MethodPost, Also: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Needs: acl.Lock, Handle: lock},
-		{Method: http.MethodDelete, Also: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Needs: httpserver.Asks, Handle: unlock},
+	return httpserver.Frontend{FormatError: fail, TrailingNewline: true, Routes: []httpserver.Route{
+		{Method: http.MethodPost, AltMethod: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: acl.Lock, Handle: lock},
+		{Method: http.MethodDelete, AltMethod: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: httpserver.CheckedByHandler, Handle: unlock},
 	}}
 }
 
@@ -43,7 +44,7 @@ func (t *door) lock(c *httpserver.Call) error {
 	}
 	run, ok := parse(body)
 	if !ok {
-		return service.Refuse(httpserver.CodeInvalidBody, "This address locks for Terraform and keeps no state: the body must be the JSON of a lock, with its ID.")
+		return apierr.New(httpserver.CodeInvalidBody, "This address locks for Terraform and keeps no state: the body must be the JSON of a lock, with its ID.")
 	}
 	shown := run.shown(c.Params[0])
 	a := &command.Acquire{Name: c.Params[0], Key: keyOf(c, run.ID), Owner: shown.owner(), Metadata: shown.metadata()}
@@ -58,7 +59,7 @@ func (t *door) lock(c *httpserver.Call) error {
 		return err
 	}
 	if out.Code != locktable.Granted {
-		return t.svc.Refused(c, a.GetKey(), &out)
+		return t.svc.KeyError(c, a.GetKey(), &out)
 	}
 	c.Buf = appendGrant(c.Buf[:0], run.ID, &out)
 	c.Deliver(t.svc, a, service.Policy{}, httpserver.JSONType)
@@ -91,7 +92,7 @@ func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
 		return err
 	}
 	if a.GetTtl() == 0 {
-		return service.RefuseField("ttl", "The parameter ttl must be greater than 0.")
+		return apierr.InvalidField("ttl", "The parameter ttl must be greater than 0.")
 	}
 	a.Wait, err = duration(q, 0, "wait", "timeout")
 	return err
@@ -99,7 +100,7 @@ func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
 
 // duration reads one such as 12h, or a number of seconds.
 func duration(q url.Values, otherwise time.Duration, words ...string) (int64, error) {
-	if httpserver.Word(q, words...) == nil {
+	if httpserver.FirstParam(q, words...) == nil {
 		return int64(otherwise), nil
 	}
 	text, err := httpserver.Param(q, words...)
@@ -108,7 +109,7 @@ func duration(q url.Values, otherwise time.Duration, words ...string) (int64, er
 	}
 	d, err := values.Duration(text)
 	if err != nil {
-		return 0, service.RefuseField(words[0], "The parameter "+words[0]+" must be a duration such as 90s, 12h or 2d, or a number of seconds.")
+		return 0, apierr.InvalidField(words[0], "The parameter "+words[0]+" must be a duration such as 90s, 12h or 2d, or a number of seconds.")
 	}
 	return int64(service.AtLeastMinTTL(d)), nil
 }
@@ -123,7 +124,7 @@ func (t *door) unlock(c *httpserver.Call) error {
 	}
 	run, ok := parse(body)
 	if !ok {
-		return service.Refuse(httpserver.CodeInvalidBody, "The body must be the JSON of the lock, with its ID.")
+		return apierr.New(httpserver.CodeInvalidBody, "The body must be the JSON of the lock, with its ID.")
 	}
 	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
@@ -151,12 +152,12 @@ func (t *door) unlock(c *httpserver.Call) error {
 			return errNotHeld
 		}
 	default:
-		return t.svc.Refused(c, key, &out)
+		return t.svc.KeyError(c, key, &out)
 	}
 	return c.Text("")
 }
 
-var errNotHeld = service.Refuse(service.CodeNotHeld, "This run does not hold the lock: it has expired, or somebody has forced it open. Another run may have had it meanwhile.")
+var errNotHeld = apierr.New(apierr.CodeNotHeld, "This run does not hold the lock: it has expired, or somebody has forced it open. Another run may have had it meanwhile.")
 
 // shownFor returns the fencing token of the hold that others see under this ID, or 0.
 func (t *door) shownFor(c *httpserver.Call, id string) (token uint64, err error) {
@@ -193,7 +194,7 @@ func (t *door) force(c *httpserver.Call) error {
 		return err
 	}
 	if force, err := httpserver.Param(q, "force"); err != nil || force != "true" {
-		return service.Refuse(service.CodeRefused, "This UNLOCK does not say which lock it means. To end the hold of whoever has it now, add ?force=true to the address, or use doubledutch break.")
+		return apierr.New(apierr.CodeRefused, "This UNLOCK does not say which lock it means. To end the hold of whoever has it now, add ?force=true to the address, or use doubledutch break.")
 	}
 	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
@@ -217,7 +218,7 @@ func (t *door) breakUpTo(c *httpserver.Call, token uint64, why string) error {
 		return err
 	}
 	if out.Code != locktable.Released && out.Code != locktable.NotHeld {
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	return c.Text("")
 }

@@ -16,10 +16,10 @@ type door struct{ svc *service.Service }
 // Frontend returns the interface.
 func Frontend(d *service.Service) httpserver.Frontend {
 	s := &door{d}
-	return httpserver.Frontend{Fail: httpserver.Plain, Routes: []httpserver.Route{
-		{Method: http.MethodGet, Pattern: "/getLock/{name}", Auth: httpserver.AuthQuery, Needs: acl.Lock, Acts: true, Handle: s.get},
-		{Method: http.MethodGet, Pattern: "/getLock/{name}/{lifetime}", Auth: httpserver.AuthQuery, Needs: acl.Lock, Acts: true, Handle: s.getFor},
-		{Method: http.MethodGet, Pattern: "/releaseLock/{name}/{key}", Auth: httpserver.AuthQuery, Needs: acl.Lock, Acts: true, Handle: s.release},
+	return httpserver.Frontend{FormatError: httpserver.PlainError, Routes: []httpserver.Route{
+		{Method: http.MethodGet, Pattern: "/getLock/{name}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.get},
+		{Method: http.MethodGet, Pattern: "/getLock/{name}/{lifetime}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.getFor},
+		{Method: http.MethodGet, Pattern: "/releaseLock/{name}/{key}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.release},
 	}}
 }
 
@@ -29,11 +29,11 @@ func (s *door) getFor(c *httpserver.Call) error { return s.acquire(c, c.Params[1
 
 // acquire answers with a new key, or false. lifetime is the lifetime in the path, if there is one.
 func (s *door) acquire(c *httpserver.Call, lifetime []string) error {
-	ttl, wait, err := c.Times(s.svc, lifetime)
+	ttl, wait, err := c.TTLAndWait(s.svc, lifetime)
 	if err != nil {
 		return err
 	}
-	a, out, err := s.svc.TakeOrPark(c, c.Params[0], ttl, wait, c.Parks())
+	a, out, err := s.svc.AcquireExclusiveOrPark(c, c.Params[0], ttl, wait, c.Parks())
 	if wait, ok := err.(*service.Parked); ok { //nolint:errorlint // as it comes
 		return s.answerLater(c, a, wait)
 	}
@@ -42,7 +42,7 @@ func (s *door) acquire(c *httpserver.Call, lifetime []string) error {
 
 // answerLater calls answer at the end of the wait.
 func (s *door) answerLater(c *httpserver.Call, a service.Queued, wait *service.Parked) error {
-	return c.Later(wait, func() error {
+	return c.Park(wait, func() error {
 		out, err := wait.End()
 		return s.answer(c, a, &out, err)
 	})

@@ -3,10 +3,10 @@ package v1
 import (
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 func appendGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
@@ -195,11 +195,11 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, day *daytime) []byte {
 var problemType = []string{"application/problem+json"}
 
 // Problem writes an error in the form of RFC 9457.
-func (s *Frontend) Problem(b []byte, e *service.Refusal) (body []byte, contentType []string) {
+func (s *Frontend) Problem(b []byte, e *apierr.Error) (body []byte, contentType []string) {
 	return append(appendProblem(b, e, s.daytimeOfError(e)), '\n'), problemType
 }
 
-func appendProblem(b []byte, e *service.Refusal, day *daytime) []byte {
+func appendProblem(b []byte, e *apierr.Error, day *daytime) []byte {
 	status, title := httpserver.Status(e.Code)
 	b = append(append(b, `{"type":"urn:doubledutch:problem:`...), e.Code...)
 	b = appendString(b, `","title":`, title)
@@ -233,8 +233,8 @@ func appendHeldBy(b []byte, out *locktable.Outcome, day *daytime) []byte {
 	switch {
 	case h.Holders > 0:
 		b = appendFirstHolder(b, out, day)
-	case service.BlockedFor(out) > 0:
-		b = appendMillis(b, `,"blocked_for":`, service.BlockedFor(out))
+	case apierr.BlockedFor(out) > 0:
+		b = appendMillis(b, `,"blocked_for":`, apierr.BlockedFor(out))
 	}
 	if h.Slots > 0 {
 		b = appendSlots(b, h.Slots, h.Per)

@@ -79,7 +79,7 @@ func (s *Frontend) visible(c *call, found []diagnostics.Finding) []diagnostics.F
 	if len(found) == 0 {
 		return nil // as with most locks
 	}
-	sees := s.svc.Sees(c.Caller())
+	sees := s.svc.CanRead(c.Caller())
 	return slices.DeleteFunc(slices.Clone(found), func(f diagnostics.Finding) bool {
 		return !sees(f.Lock) || slices.ContainsFunc(f.Others, func(name string) bool { return !sees(name) })
 	})
@@ -88,7 +88,7 @@ func (s *Frontend) visible(c *call, found []diagnostics.Finding) []diagnostics.F
 // visibleSurvey returns what the caller may see of a survey. A caller that may not look at all locks gets a survey of its own, once for each shared one:
 // the findings about the locks of others would leave no room for its own.
 func (s *Frontend) visibleSurvey(c *call, v *survey) (*survey, error) {
-	if s.svc.Require(c.Caller(), acl.Look, "") == nil {
+	if s.svc.Require(c.Caller(), acl.Read, "") == nil {
 		return v, nil
 	}
 	s.attention.mu.Lock()

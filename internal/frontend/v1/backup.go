@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -22,18 +23,18 @@ var (
 
 // sendBackup answers GET /v1/cluster/backup. After the first piece, an error can only cut the answer off. The backup itself marks its end.
 func (s *Frontend) sendBackup(c *call) error {
-	if s.svc.IsAnybody(c.Caller()) && !fromLoopback(c.R) {
+	if s.svc.IsAnonymous(c.Caller()) && !fromLoopback(c.R) {
 		// This answer contains the keys of all clients.
-		return service.Refuse(service.CodeUnauthorized, "A backup holds the keys of all locks; a server without an API key gives it to clients on its own machine only.")
+		return apierr.New(apierr.CodeUnauthorized, "A backup holds the keys of all locks; a server without an API key gives it to clients on its own machine only.")
 	}
 	var b io.ReadCloser
-	err := s.svc.CarryOut(c, acl.Admin, &service.AuditEvent{Action: service.ActionTakeBackup}, func() (err error) {
+	err := s.svc.RunAudited(c, acl.Admin, &service.AuditEvent{Action: service.ActionTakeBackup}, func() (err error) {
 		b, err = s.backend.Backup(c.R.Context(), s.config.Version)
 		switch {
 		case errors.Is(err, node.ErrOverloaded):
-			return &service.Refusal{Code: service.CodeOverloaded, Detail: "Another backup is being made here; ask again when it is done.", Cause: err}
+			return &apierr.Error{Code: apierr.CodeOverloaded, Detail: "Another backup is being made here; ask again when it is done.", Cause: err}
 		case err != nil:
-			return service.Failure(c.R.Context(), err)
+			return service.BackendError(c.R.Context(), err)
 		}
 		return nil
 	})
@@ -58,7 +59,7 @@ func fromLoopback(r *http.Request) bool {
 	return err == nil && addr.Unmap().IsLoopback()
 }
 
-// stream answers with the content of b. After the first piece, every error is service.ErrGone, which cuts the answer off.
+// stream answers with the content of b. After the first piece, every error is apierr.ErrGone, which cuts the answer off.
 func (s *Frontend) stream(c *call, b io.Reader) (sent int64, err error) {
 	h := c.W.Header()
 	piece := make([]byte, backupPiece)
@@ -70,18 +71,18 @@ func (s *Frontend) stream(c *call, b io.Reader) (sent int64, err error) {
 		}
 		switch {
 		case err != nil && !last && sent == 0:
-			return 0, service.Failure(c.R.Context(), err)
+			return 0, service.BackendError(c.R.Context(), err)
 		case err != nil && !last:
-			return sent, service.ErrGone
+			return sent, apierr.ErrGone
 		}
 		if sent == 0 {
 			h["Content-Type"], h["Content-Disposition"] = binaryType, requestID
 			c.Status = http.StatusOK
 			c.W.WriteHeader(c.Status)
 		}
-		c.Deadline()
+		c.ExtendWriteDeadline()
 		if _, err := c.W.Write(piece[:n]); err != nil {
-			return sent, service.ErrGone
+			return sent, apierr.ErrGone
 		}
 		if sent += int64(n); last {
 			return sent, nil

@@ -1,9 +1,11 @@
 package v1
 
-import "github.com/doubledutch-lock/doubledutch/internal/service"
+import (
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+)
 
 // daytimeOfError returns the daytime for the times in an error.
-func (s *Frontend) daytimeOfError(e *service.Refusal) *daytime {
+func (s *Frontend) daytimeOfError(e *apierr.Error) *daytime {
 	if e.Held == nil || e.Held.Holder == nil {
 		return nil
 	}
@@ -12,7 +14,7 @@ func (s *Frontend) daytimeOfError(e *service.Refusal) *daytime {
 }
 
 // appendBroken appends by whom and why a hold was broken, with a comma before each.
-func appendBroken(b []byte, by *service.BrokenBy) []byte {
+func appendBroken(b []byte, by *apierr.BrokenBy) []byte {
 	if by == nil {
 		return b
 	}

@@ -3,6 +3,7 @@ package v1
 import (
 	"net/http"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -10,13 +11,13 @@ import (
 
 // setCalendar answers POST /v1/cluster/calendar.
 func (s *Frontend) setCalendar(c *call) error {
-	err := s.svc.CarryOut(c, acl.Admin, &service.AuditEvent{Action: service.ActionSetCalendar}, func() error {
+	err := s.svc.RunAudited(c, acl.Admin, &service.AuditEvent{Action: service.ActionSetCalendar}, func() error {
 		out, err := s.backend.SetCalendar(c.Context(), true)
 		switch {
 		case err != nil:
-			return service.Failure(c.Context(), err)
+			return service.BackendError(c.Context(), err)
 		case out.Code != locktable.Done:
-			return service.Refused(&out)
+			return apierr.FromOutcome(&out)
 		}
 		return nil
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -21,7 +22,7 @@ func (s *Frontend) showCluster(c *call) error {
 	}
 	members := s.backend.Members(c.R.Context())
 	if c.R.Context().Err() != nil {
-		return service.ErrGone
+		return apierr.ErrGone
 	}
 	if members == nil {
 		return errNoTable
@@ -96,24 +97,24 @@ func (s *Frontend) changeMember(c *call) error {
 	}
 	switch {
 	case body.add != "" && body.promote != "":
-		return service.RefuseField("promote", "The members add and promote exclude each other.")
+		return apierr.InvalidField("promote", "The members add and promote exclude each other.")
 	case body.add != "":
 		return s.addMember(c, &body)
 	case body.address != "":
-		return service.RefuseField("address", "The member address goes with add, the name of the node that waits there.")
+		return apierr.InvalidField("address", "The member address goes with add, the name of the node that waits there.")
 	case body.promote != "":
 		return s.changeCluster(c, "promoted", &service.AuditEvent{Action: service.ActionPromoteMember, Name: body.promote}, s.backend.Promote)
 	}
-	return service.RefuseField("promote", "One of the members add and promote is needed; it names a node.")
+	return apierr.InvalidField("promote", "One of the members add and promote is needed; it names a node.")
 }
 
 // addMember adds a node that waits for it.
 func (s *Frontend) addMember(c *call, body *membersBody) error {
 	if body.address == "" {
-		return service.RefuseField("address", "The member address is missing; it says where the other nodes reach the new one.")
+		return apierr.InvalidField("address", "The member address is missing; it says where the other nodes reach the new one.")
 	}
 	if err := node.CheckAddress(body.address); err != nil {
-		return service.RefuseField("address", service.Sentence(err.Error()))
+		return apierr.InvalidField("address", apierr.Sentence(err.Error()))
 	}
 	return s.changeCluster(c, "added", &service.AuditEvent{Action: service.ActionAddMember, Name: body.add, Detail: "at " + body.address}, func(name string) error { return s.backend.Add(name, body.address) })
 }
@@ -146,14 +147,14 @@ func (s *Frontend) transferLeadership(c *call) error {
 // changeCluster makes a change that concerns the node which the order names.
 func (s *Frontend) changeCluster(c *call, done string, o *service.AuditEvent, change func(name string) error) error {
 	if err := node.CheckName(o.Name); err != nil {
-		return service.RefuseField("name", service.Sentence(err.Error()))
+		return apierr.InvalidField("name", apierr.Sentence(err.Error()))
 	}
 	return s.change(c, done, o, change)
 }
 
 // change changes the cluster, and answers with the member done.
 func (s *Frontend) change(c *call, done string, o *service.AuditEvent, change func(name string) error) error {
-	err := s.svc.CarryOut(c, acl.Admin, o, func() error {
+	err := s.svc.RunAudited(c, acl.Admin, o, func() error {
 		if err := change(o.Name); err != nil {
 			return clusterError(c.R.Context(), err)
 		}
@@ -165,19 +166,19 @@ func (s *Frontend) change(c *call, done string, o *service.AuditEvent, change fu
 	return answer(c, `{"`+done+`":true}`)
 }
 
-// clusterError is service.Failure for changes of the cluster, whose refusals are sentences for people.
+// clusterError is service.BackendError for changes of the cluster, whose refusals are sentences for people.
 func clusterError(ctx context.Context, err error) error {
 	var refused *node.RefusedError
 	switch {
 	case errors.As(err, &refused):
-		return &service.Refusal{Code: service.CodeRefused, Detail: service.Sentence(refused.Sentence), Cause: err}
+		return &apierr.Error{Code: apierr.CodeRefused, Detail: apierr.Sentence(refused.Sentence), Cause: err}
 	case errors.Is(err, node.ErrUnknown):
-		return &service.Refusal{Code: service.CodeUnknown, Detail: "The server could not learn whether the change was made; look at the cluster before you repeat it.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The server could not learn whether the change was made; look at the cluster before you repeat it.", Cause: err}
 	case errors.Is(err, node.ErrUnavailable), errors.Is(err, node.ErrStopping):
-		return service.Failure(ctx, err)
+		return service.BackendError(ctx, err)
 	}
-	return &service.Refusal{Code: service.CodeRefused, Detail: service.Sentence(err.Error()), Cause: err}
+	return &apierr.Error{Code: apierr.CodeRefused, Detail: apierr.Sentence(err.Error()), Cause: err}
 }
 
 // errNoTable is the answer of a node that has not found the other nodes yet.
-var errNoTable = service.Refuse(service.CodeUnavailable, "This node has not found the other nodes yet; ask another one, or again in a moment.")
+var errNoTable = apierr.New(apierr.CodeUnavailable, "This node has not found the other nodes yet; ask another one, or again in a moment.")

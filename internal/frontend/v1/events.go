@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -112,10 +113,10 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 		return err
 	}
 	defer s.closeStream()
-	sees := s.svc.Sees(c.Caller())
+	sees := s.svc.CanRead(c.Caller())
 	events, err := s.backend.Events(c.R.Context(), after, func(e *locktable.Event) bool { return want(e) && sees(e.Lock) })
 	if err != nil {
-		return service.Failure(c.R.Context(), err)
+		return service.BackendError(c.R.Context(), err)
 	}
 	events.Only(names)
 	h := c.W.Header()
@@ -142,7 +143,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 			c.Buf = append(c.Buf, ":\n\n"...)
 		}
 		resumed = false
-		if s.svc.May(c.Caller()) != nil { // its token was revoked
+		if s.svc.Admit(c.Caller()) != nil { // its token was revoked
 			return nil
 		}
 		for i := range batch {
@@ -162,7 +163,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 func (s *Frontend) openStream() error {
 	if s.streams.Add(1) > maxEventStreams {
 		s.streams.Add(-1)
-		return service.Refuse(httpserver.CodeTooManyStreams, "As many clients follow events here as may; ask again later, or another node.")
+		return apierr.New(httpserver.CodeTooManyStreams, "As many clients follow events here as may; ask again later, or another node.")
 	}
 	s.config.Streams.Opened()
 	return nil
@@ -176,7 +177,7 @@ func (s *Frontend) closeStream() {
 // writeEvents writes out what has been gathered, and tells whether the client took it in time. Between writes there is no deadline, since
 // HTTP/2 would reset an idle stream at it.
 func (s *Frontend) writeEvents(c *call) bool {
-	c.Deadline()
+	c.ExtendWriteDeadline()
 	if _, err := c.W.Write(c.Buf); err != nil {
 		return false
 	}
@@ -195,7 +196,7 @@ func lastEvent(c *call) (*node.EventID, error) {
 	}
 	id, err := node.ParseEventID(v)
 	if err != nil {
-		return nil, service.RefuseField("Last-Event-ID", "The header Last-Event-ID must be the id of an event.")
+		return nil, apierr.InvalidField("Last-Event-ID", "The header Last-Event-ID must be the id of an event.")
 	}
 	return &id, nil
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 type uncounted struct{}
@@ -24,7 +24,7 @@ func TestStreamsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.openStream(); err == nil || service.AsRefusal(err).Code != httpserver.CodeTooManyStreams {
+	if err := s.openStream(); err == nil || apierr.From(err).Code != httpserver.CodeTooManyStreams {
 		t.Errorf("one more: %v", err)
 	}
 	s.closeStream()

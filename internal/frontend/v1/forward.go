@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Reverse proxies that guard a resource ask here, for each request, whether its fencing token is still valid. nginx sends GET with the
@@ -17,7 +17,7 @@ const (
 	headerName  = "Lock-Name"
 )
 
-var errTokenMissing = service.Refuse(httpserver.CodeTokenMissing, "Send the fencing token in the header Lock-Token, and the name of the lock in Lock-Name unless the proxy knows it.")
+var errTokenMissing = apierr.New(httpserver.CodeTokenMissing, "Send the fencing token in the header Lock-Token, and the name of the lock in Lock-Name unless the proxy knows it.")
 
 // forwardAuth answers requests for /v1/forward-auth, whose query is the proxy's.
 func (s *Frontend) forwardAuth(c *call) error {
@@ -27,15 +27,15 @@ func (s *Frontend) forwardAuth(c *call) error {
 	}
 	switch names := q["name"]; {
 	case len(names) > 1:
-		return service.RefuseField("name", "The parameter name is there more than once.")
+		return apierr.InvalidField("name", "The parameter name is there more than once.")
 	case len(names) == 1 && names[0] == "":
-		return service.RefuseField("name", "The parameter name must not be empty.")
+		return apierr.InvalidField("name", "The parameter name must not be empty.")
 	case len(names) == 1:
 		return s.passFence(c, names[0])
 	}
 	for other := range q {
 		if other != "auth" { // a misspelt parameter must not let the client choose the lock
-			return service.RefuseField("name", "The parameter name is missing, though there are others.")
+			return apierr.InvalidField("name", "The parameter name is missing, though there are others.")
 		}
 	}
 	return s.passFence(c, "")
@@ -48,7 +48,7 @@ func (s *Frontend) forwardAuthBelow(c *call) error { return s.passFence(c, "") }
 // passFence answers 200 if the token in the headers is valid for the lock. pinned is the lock that the proxy names; without it, the headers
 // name the lock.
 func (s *Frontend) passFence(c *call, pinned string) error {
-	c.LeaveBody()
+	c.SkipBody()
 	text, err := headerValue(c, headerToken)
 	if err != nil {
 		return err
@@ -65,20 +65,20 @@ func (s *Frontend) passFence(c *call, pinned string) error {
 		return errTokenMissing
 	}
 	if named != "" && named != name {
-		return service.Refuse(httpserver.CodeStaleToken, "The token is said to be of another lock than the one that guards this.")
+		return apierr.New(httpserver.CodeStaleToken, "The token is said to be of another lock than the one that guards this.")
 	}
 	token, err := parseToken(text)
 	if err != nil {
-		return service.Refuse(httpserver.CodeStaleToken, "The header Lock-Token "+err.Error()+".")
+		return apierr.New(httpserver.CodeStaleToken, "The header Lock-Token "+err.Error()+".")
 	}
 	asked := []fence{{name: name, token: token}}
 	if err := s.verify(c, asked); err != nil {
 		return err
 	}
 	if !asked[0].valid {
-		return service.Refuse(httpserver.CodeStaleToken, "The token "+strconv.FormatUint(token, 10)+" is not that of the newest hold of the lock, or that hold has ended.")
+		return apierr.New(httpserver.CodeStaleToken, "The token "+strconv.FormatUint(token, 10)+" is not that of the newest hold of the lock, or that hold has ended.")
 	}
 	h := c.W.Header()
 	h[headerName], h[headerToken] = []string{name}, []string{strconv.FormatUint(token, 10)}
-	return c.Answer(http.StatusOK, httpserver.PlainType, nil)
+	return c.Respond(http.StatusOK, httpserver.PlainType, nil)
 }

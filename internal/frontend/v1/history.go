@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // endNames say how a hold ended, by the names of events.
@@ -85,7 +85,7 @@ func (h *chapter) take(t *locktable.Table, name string, now locktable.Time) {
 func (h *chapter) choose(q *historyQuery) error {
 	if !q.at.IsZero() {
 		if q.at.After(h.day.at(h.day.now).Add(historySkew)) {
-			return service.RefuseField("at", "The time that the parameter at names is yet to come.")
+			return apierr.InvalidField("at", "The time that the parameter at names is yet to come.")
 		}
 		h.keepAt(q.at)
 	}

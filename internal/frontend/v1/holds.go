@@ -3,10 +3,10 @@ package v1
 import (
 	"net/http"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // The routes below /v1/holds take a key without a name. The key may hold one lock, all locks of a set, or a task.
@@ -98,10 +98,10 @@ func nameOf(info *locktable.KeyInfo) string {
 func (s *Frontend) lookUp(c *call, key string) (info locktable.KeyInfo, day daytime, err error) {
 	k, _ := locktable.ParseKey(key)
 	found := false
-	var broken *service.BrokenBy
+	var broken *apierr.BrokenBy
 	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
 		if info, found = t.Key(k); !found {
-			broken = service.BrokenIn(t, k)
+			broken = apierr.BrokenIn(t, k)
 		}
 		day = daytimeOf(t, now, info.Since)
 	})
@@ -109,9 +109,9 @@ func (s *Frontend) lookUp(c *call, key string) (info locktable.KeyInfo, day dayt
 	case err != nil:
 		return info, day, err
 	case broken != nil:
-		return info, day, broken.Refusal()
+		return info, day, broken.Err()
 	case !found:
-		return info, day, service.Refused(&locktable.Outcome{Code: locktable.NotHeld})
+		return info, day, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NotHeld})
 	}
 	return info, day, nil
 }

@@ -3,10 +3,10 @@ package v1
 import (
 	"net/http"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // A limit says how many slots a lock has, whatever its users say.
@@ -16,7 +16,7 @@ var limitMembers = []member[command.PutLimit]{
 	set("per", readPer, func(p *command.PutLimit) *int64 { return &p.Per }),
 }
 
-var errNoLimit = service.Refuse(httpserver.CodeNotFound, "This lock has no limit.")
+var errNoLimit = apierr.New(httpserver.CodeNotFound, "This lock has no limit.")
 
 // putLimit answers PUT /v1/limits/{name}.
 func (s *Frontend) putLimit(c *call) error {
@@ -25,7 +25,7 @@ func (s *Frontend) putLimit(c *call) error {
 		return err
 	}
 	if p.GetSlots() == 0 {
-		return service.RefuseField("slots", "The member slots is missing.")
+		return apierr.InvalidField("slots", "The member slots is missing.")
 	}
 	p.Name = c.Params[0]
 	if err := s.checkOrder(c, p.GetName(), func(set *command.Settings) error { return locktable.CheckLimit(set, p) }); err != nil {
@@ -36,9 +36,9 @@ func (s *Frontend) putLimit(c *call) error {
 	case err != nil:
 		return err
 	case out.Code == locktable.ModeMismatch:
-		return service.Refuse(service.CodeModeMismatch, "The lock is in use without slots, or these come back in another way. It can have this limit as soon as nobody holds it or waits for it.")
+		return apierr.New(apierr.CodeModeMismatch, "The lock is in use without slots, or these come back in another way. It can have this limit as soon as nobody holds it or waits for it.")
 	case out.Code != locktable.Done:
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	return s.answerLimit(c)
 }
@@ -82,7 +82,7 @@ func (s *Frontend) removeLimit(c *call) error {
 	case out.Code == locktable.NotHeld:
 		return errNoLimit
 	case out.Code != locktable.Done:
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	return answer(c, `{"removed":true}`)
 }
@@ -94,7 +94,7 @@ func (s *Frontend) listLimits(c *call) error {
 		return err
 	}
 	if q.searches() || q.stale {
-		return service.Refuse(service.CodeInvalidRequest, "Limits can be listed by prefix, limit and cursor.")
+		return apierr.New(apierr.CodeInvalidRequest, "Limits can be listed by prefix, limit and cursor.")
 	}
 	return answerPages(s, c, "limits", &q, (*locktable.Table).Limits, func(l *locktable.LockInfo) string { return l.Name },
 		func(b []byte, l *locktable.LockInfo, _ *daytime) []byte { return appendLimit(b, l) })

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -48,7 +49,7 @@ func (s *Frontend) acquire(c *call, a *command.Acquire, v service.Policy) error 
 
 // answerLater calls answerAcquired at the end of the wait.
 func (s *Frontend) answerLater(c *call, a *command.Acquire, v service.Policy, wait *service.Parked) error {
-	return c.Later(wait, func() error {
+	return c.Park(wait, func() error {
 		out, err := wait.End()
 		return s.answerAcquired(c, a, v, &out, err)
 	})
@@ -68,7 +69,7 @@ func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy,
 		c.Deliver(s.svc, a, v, httpserver.JSONType)
 	case out.Code == locktable.Waiting:
 		c.Buf = appendPlace(c.Buf[:0], a, out)
-		c.DeliverPlace(s.svc, a, v, http.StatusAccepted)
+		c.DeliverPosition(s.svc, a, v, http.StatusAccepted)
 	default:
 		refused := *out // only a refusal needs the copy on the heap
 		if set {
@@ -77,7 +78,7 @@ func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy,
 		if out.Code == locktable.Held {
 			refused.Slots = a.GetSlots() // the outcome does not say that the request was for permits
 		}
-		return s.svc.Refused(c, a.GetKey(), &refused)
+		return s.svc.KeyError(c, a.GetKey(), &refused)
 	}
 	return nil
 }
@@ -184,7 +185,7 @@ func (s *Frontend) release(c *call, r *command.Release) error {
 // refusalOfHold is for requests by the key of a hold. A spent key holds nothing.
 func (s *Frontend) refusalOfHold(c *call, key string, out *locktable.Outcome) error {
 	if out.Code == locktable.KeySpent {
-		return service.Refused(&locktable.Outcome{Code: locktable.NotHeld})
+		return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NotHeld})
 	}
-	return s.svc.Refused(c, key, out)
+	return s.svc.KeyError(c, key, out)
 }

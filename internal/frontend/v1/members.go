@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-type member[T any] = httpserver.Member[T]
+type member[T any] = httpserver.Field[T]
 
 // Readers for the values of members. Their errors never repeat the value: it may be a key.
 

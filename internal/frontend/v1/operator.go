@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -38,7 +39,7 @@ func (s *Frontend) askHolders(c *call) error {
 		return err
 	}
 	if body.reason == "" {
-		return service.RefuseField("reason", "The member reason is missing; it says why you ask.")
+		return apierr.InvalidField("reason", "The member reason is missing; it says why you ask.")
 	}
 	if _, err := requestNumber(c, ""); err != nil {
 		return err
@@ -57,7 +58,7 @@ func (s *Frontend) askHolders(c *call) error {
 	case out.Code == locktable.NotHeld:
 		return errNobodyHolds
 	case out.Code != locktable.Done:
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	b := append(c.Buf[:0], `{"asked":true`...)
 	if h := out.Holder; h != nil {
@@ -69,21 +70,21 @@ func (s *Frontend) askHolders(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-var errNobodyHolds = service.Refuse(service.CodeNotHeld, "Nobody holds this lock.")
+var errNobodyHolds = apierr.New(apierr.CodeNotHeld, "Nobody holds this lock.")
 
 // checkOrder checks the name of a lock, and what else an order about it says.
 func (s *Frontend) checkOrder(c *call, name string, rule func(*command.Settings) error) error {
 	if err := s.svc.CheckName(c, name); err != nil {
 		return err
 	}
-	return s.check(c, service.CodeInvalidRequest, rule)
+	return s.check(c, apierr.CodeInvalidRequest, rule)
 }
 
 // check refuses a request with that code if it breaks a rule of the lock table.
-func (s *Frontend) check(c *call, code service.Code, rule func(*command.Settings) error) error {
+func (s *Frontend) check(c *call, code apierr.Code, rule func(*command.Settings) error) error {
 	return s.svc.Check(c, func(set *command.Settings) error {
 		if err := rule(set); err != nil {
-			return service.Refuse(code, service.Sentence(err.Error()))
+			return apierr.New(code, apierr.Sentence(err.Error()))
 		}
 		return nil
 	})
@@ -93,7 +94,7 @@ func (s *Frontend) check(c *call, code service.Code, rule func(*command.Settings
 func (s *Frontend) checkMember(c *call, name string, rule func(*command.Settings) error) error {
 	return s.svc.Check(c, func(set *command.Settings) error {
 		if err := rule(set); err != nil {
-			return service.RefuseField(name, service.Sentence(err.Error()))
+			return apierr.InvalidField(name, apierr.Sentence(err.Error()))
 		}
 		return nil
 	})
@@ -124,14 +125,14 @@ func (s *Frontend) breakHolds(c *call) error {
 	out, err := s.svc.Do(c, command.FromBreak(b))
 	switch {
 	case errors.Is(err, node.ErrUnknown):
-		return &service.Refusal{Code: service.CodeUnknown, Cause: err, Detail: "The server could not learn whether the holds were broken. Look at the lock; repeating the request with the token " +
+		return &apierr.Error{Code: apierr.CodeUnknown, Cause: err, Detail: "The server could not learn whether the holds were broken. Look at the lock; repeating the request with the token " +
 			strconv.FormatUint(b.GetUpToToken(), 10) + " breaks no later hold."}
 	case err != nil:
 		return err
 	case out.Code == locktable.NotHeld:
-		return service.Refuse(service.CodeNotHeld, "Nobody holds this lock with that token or an older one.")
+		return apierr.New(apierr.CodeNotHeld, "Nobody holds this lock with that token or an older one.")
 	case out.Code != locktable.Released:
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	c.Buf = append(appendNumber(c.Buf[:0], `{"broken":`, out.Released), '}')
 	return c.JSON(http.StatusOK)
@@ -163,7 +164,7 @@ func readBreakQuery(c *call) (*command.Break, error) {
 		return nil
 	}})
 	if err == nil && b.GetReason() == "" {
-		err = service.RefuseField("reason", "The parameter reason is missing; the holder and the log are told why the lock was broken.")
+		err = apierr.InvalidField("reason", "The parameter reason is missing; the holder and the log are told why the lock was broken.")
 	}
 	return b, err
 }
@@ -187,7 +188,7 @@ func (s *Frontend) handOver(c *call) error {
 		return errKeyMissing
 	}
 	if body.to == "" {
-		return service.RefuseField("to", "The member to is missing; it names the owner who waits for the lock and shall have it next.")
+		return apierr.InvalidField("to", "The member to is missing; it names the owner who waits for the lock and shall have it next.")
 	}
 	request, err := requestNumber(c, body.session)
 	if err != nil {

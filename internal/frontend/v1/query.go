@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -26,14 +27,14 @@ func readQuery(c *call, known params) error {
 		}
 		switch {
 		case !ok:
-			return service.RefuseField(httpserver.Short(name), "There is no parameter "+httpserver.QuoteShort(name)+" here.")
+			return apierr.InvalidField(httpserver.Truncate(name), "There is no parameter "+httpserver.QuoteTruncated(name)+" here.")
 		case read == nil:
 			continue
 		case len(values) > 1:
-			return service.RefuseField(httpserver.Short(name), "The parameter "+httpserver.QuoteShort(name)+" is there more than once.")
+			return apierr.InvalidField(httpserver.Truncate(name), "The parameter "+httpserver.QuoteTruncated(name)+" is there more than once.")
 		}
 		if err := read(values[0]); err != nil {
-			return service.RefuseField(name, "The parameter "+name+" "+err.Error()+".")
+			return apierr.InvalidField(name, "The parameter "+name+" "+err.Error()+".")
 		}
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -49,7 +50,7 @@ var renewMembers = []member[renewBody]{
 // holdsMembers are those of POST /v1/holds/renew.
 var holdsMembers = renewMembers[:2]
 
-var errKeyMissing = service.RefuseField("key", "The member key is missing.")
+var errKeyMissing = apierr.InvalidField("key", "The member key is missing.")
 
 // sessionBody is the body of POST /v1/sessions.
 type sessionBody struct {
@@ -76,13 +77,13 @@ var ttlMembers = []member[ttlBody]{
 func (b *acquireBody) command() (*command.Acquire, error) {
 	switch {
 	case b.session != "" && b.ttl != 0:
-		return nil, service.RefuseField("ttl", "The member ttl must be left out with a session, whose lifetime governs.")
+		return nil, apierr.InvalidField("ttl", "The member ttl must be left out with a session, whose lifetime governs.")
 	case b.session != "" && b.session == b.key:
-		return nil, service.RefuseField("key", "The member key must differ from the session's id.")
+		return nil, apierr.InvalidField("key", "The member key must differ from the session's id.")
 	case b.per > 0 && b.slots == 0:
 		return nil, errPer
 	case b.slots > 0 && b.mode == locktable.Shared:
-		return nil, service.RefuseField("slots", "The member slots does not go with the mode shared.")
+		return nil, apierr.InvalidField("slots", "The member slots does not go with the mode shared.")
 	case b.slots > 0 && b.take > b.slots:
 		return nil, errTake
 	case b.poll != 0 && b.wait == 0:
@@ -99,11 +100,11 @@ func (b *acquireBody) visit() service.Policy {
 	return service.Policy{NewKey: b.key == "", Poll: b.poll}
 }
 
-var errPer = service.RefuseField("per", "The member per says after how many seconds the slots come back; it goes with the member slots only.")
+var errPer = apierr.InvalidField("per", "The member per says after how many seconds the slots come back; it goes with the member slots only.")
 
-var errTake = service.RefuseField("take", "The member take says how many of the slots to take: at most as many as the member slots says.")
+var errTake = apierr.InvalidField("take", "The member take says how many of the slots to take: at most as many as the member slots says.")
 
-var errPollAlone = service.RefuseField("poll", "The member poll says how long to wait at a time; it goes with a wait only.")
+var errPollAlone = apierr.InvalidField("poll", "The member poll says how long to wait at a time; it goes with a wait only.")
 
 // Headers of v1.
 const (
@@ -121,7 +122,7 @@ func headerValue(c *call, name string) (string, error) {
 	case 1:
 		return values[0], nil
 	}
-	return "", service.RefuseField(name, "The header "+name+" is there more than once.")
+	return "", apierr.InvalidField(name, "The header "+name+" is there more than once.")
 }
 
 // headerSecret returns a key or session id from a header; "" if it is not there.
@@ -131,7 +132,7 @@ func headerSecret(c *call, name string) (string, error) {
 		return "", err
 	}
 	if _, ok := locktable.ParseKey(v); !ok {
-		return "", service.RefuseField(name, "The header "+name+" "+errKey.Error()+".")
+		return "", apierr.InvalidField(name, "The header "+name+" "+errKey.Error()+".")
 	}
 	return v, nil
 }
@@ -140,7 +141,7 @@ func headerSecret(c *call, name string) (string, error) {
 func lockKey(c *call) (string, error) {
 	key, err := headerSecret(c, headerKey)
 	if err == nil && key == "" {
-		err = service.RefuseField(headerKey, "The header Lock-Key is missing; it carries the key that the lock was acquired with.")
+		err = apierr.InvalidField(headerKey, "The header Lock-Key is missing; it carries the key that the lock was acquired with.")
 	}
 	return key, err
 }
@@ -152,11 +153,11 @@ func requestNumber(c *call, session string) (uint64, error) {
 		return 0, err
 	}
 	if session == "" {
-		return 0, service.RefuseField(headerRequest, "The header Idempotency-Key numbers the requests of a session; without one, repeating the request with the same key is safe.")
+		return 0, apierr.InvalidField(headerRequest, "The header Idempotency-Key numbers the requests of a session; without one, repeating the request with the same key is safe.")
 	}
 	n, err := strconv.ParseUint(v, 10, 64)
 	if err != nil || n == 0 || !service.Digits(v) {
-		return 0, service.RefuseField(headerRequest, "The header Idempotency-Key must be the number of the request inside its session, 1 or more.")
+		return 0, apierr.InvalidField(headerRequest, "The header Idempotency-Key must be the number of the request inside its session, 1 or more.")
 	}
 	return n, nil
 }
@@ -171,4 +172,4 @@ func numberOfNew(c *call, session, key string) (uint64, error) {
 }
 
 // If the server made the key, a repetition would get another one.
-var errNumberWithoutKey = service.RefuseField("key", "With the header Idempotency-Key, the member key must be there: choose a key and send it again with each repetition.")
+var errNumberWithoutKey = apierr.InvalidField("key", "With the header Idempotency-Key, the member key must be there: choose a key and send it again with each repetition.")

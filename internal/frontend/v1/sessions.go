@@ -4,11 +4,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // openSession answers POST /v1/sessions.
@@ -30,7 +30,7 @@ func (s *Frontend) openSession(c *call) error {
 		body.id = node.NewKey()
 	}
 	o := &command.OpenSession{Id: body.id, Ttl: int64(body.ttl), Owner: body.owner, Metadata: body.metadata}
-	if err := s.check(c, service.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckOpenSession(set, o) }); err != nil {
+	if err := s.check(c, apierr.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckOpenSession(set, o) }); err != nil {
 		return err
 	}
 	out, err := s.svc.Do(c, command.FromOpenSession(o))
@@ -38,7 +38,7 @@ func (s *Frontend) openSession(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Opened {
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	return answerLease(c, o.GetId(), &out)
 }
@@ -61,7 +61,7 @@ func answerLease(c *call, id string, out *locktable.Outcome) error {
 func sessionID(c *call) (string, locktable.Key, error) {
 	k, ok := locktable.ParseKey(c.Params[0])
 	if !ok {
-		return "", k, service.Refused(&locktable.Outcome{Code: locktable.NoSession})
+		return "", k, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoSession})
 	}
 	return c.Params[0], k, nil
 }
@@ -89,7 +89,7 @@ func (s *Frontend) renewSession(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Renewed {
-		return s.svc.Refused(c, id, &out)
+		return s.svc.KeyError(c, id, &out)
 	}
 	c.Buf = append(s.appendRenewed(appendString(c.Buf[:0], `{"id":`, id), &out), '}')
 	return c.JSON(http.StatusOK)
@@ -106,7 +106,7 @@ func (s *Frontend) endSession(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Ended {
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	c.Buf = append(appendNumber(c.Buf[:0], `{"released":`, out.Released), '}')
 	return c.JSON(http.StatusOK)
@@ -129,7 +129,7 @@ func (s *Frontend) showSession(c *call) error {
 		return err
 	}
 	if !found {
-		return service.Refused(&locktable.Outcome{Code: locktable.NoSession})
+		return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoSession})
 	}
 	c.Buf = appendSession(c.Buf[:0], c.Params[0], &info, &day)
 	return c.JSON(http.StatusOK)

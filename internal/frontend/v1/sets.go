@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -91,7 +92,7 @@ func readObject[T any](v jsontext.Value, into *T, members []member[T]) error {
 	if err == nil {
 		return nil
 	}
-	detail := service.AsRefusal(err).Detail
+	detail := apierr.From(err).Detail
 	return errors.New(strings.ToLower(detail[:1]) + strings.TrimSuffix(detail[1:], "."))
 }
 
@@ -159,13 +160,13 @@ func (s *Frontend) acquireSet(c *call) error {
 func (b *setBody) check() error {
 	switch {
 	case b.names == nil && b.any == nil:
-		return service.RefuseField("names", "The member names is missing, and so is any: one of them says which locks are wanted.")
+		return apierr.InvalidField("names", "The member names is missing, and so is any: one of them says which locks are wanted.")
 	case b.names != nil && b.any != nil:
-		return service.RefuseField("any", "The members names and any do not go together: names wants all of its locks, any wants some.")
+		return apierr.InvalidField("any", "The members names and any do not go together: names wants all of its locks, any wants some.")
 	case b.any == nil && b.count > 0:
-		return service.RefuseField("count", "The member count goes with the member any only.")
+		return apierr.InvalidField("count", "The member count goes with the member any only.")
 	case b.any != nil && int(b.count) > len(b.any):
-		return service.RefuseField("count", "The member count must be at most as many as the elements of the member any.")
+		return apierr.InvalidField("count", "The member count must be at most as many as the elements of the member any.")
 	}
 	return nil
 }
@@ -178,7 +179,7 @@ func (s *Frontend) checkSet(c *call, a *command.Acquire) error {
 			}
 		}
 		if err := locktable.CheckAcquire(set, a); err != nil {
-			return service.Refuse(service.CodeInvalidRequest, service.Sentence(err.Error()))
+			return apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
 		}
 		return nil
 	})
@@ -186,9 +187,9 @@ func (s *Frontend) checkSet(c *call, a *command.Acquire) error {
 
 // refusalOfSet is the refusal of a set, with the lock that is not free.
 func (s *Frontend) refusalOfSet(a *command.Acquire, out *locktable.Outcome) error {
-	err := service.Refused(out)
-	e := service.AsRefusal(err)
-	if e.Code != service.CodeHeld || out.Holder == nil || out.Holder.Token == 0 {
+	err := apierr.FromOutcome(out)
+	e := apierr.From(err)
+	if e.Code != apierr.CodeHeld || out.Holder == nil || out.Holder.Token == 0 {
 		return err
 	}
 	if name := s.heldName(a.GetSet(), out.Holder.Token); name != "" {

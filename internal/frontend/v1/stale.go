@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -41,7 +42,7 @@ func (s *Frontend) checkStale(c *call) error {
 	var old time.Duration
 	s.backend.ReadStale(func(_ *locktable.Table, _ uint64, age time.Duration) { old = age })
 	if old > tokenSure {
-		return service.Refuse(service.CodeUnavailable, "This node has lost touch with the others, and cannot tell whether your token still counts; ask another node.")
+		return apierr.New(apierr.CodeUnavailable, "This node has lost touch with the others, and cannot tell whether your token still counts; ask another node.")
 	}
 	return nil
 }
@@ -73,7 +74,7 @@ func (s *Frontend) readLock(c *call, name string, stale bool, f func(t *locktabl
 			f(t, now)
 		}
 	})
-	return st, cmp.Or(err, wrong, s.svc.Require(c.Caller(), acl.Look, name)) // the right may have been revoked meanwhile
+	return st, cmp.Or(err, wrong, s.svc.Require(c.Caller(), acl.Read, name)) // the right may have been revoked meanwhile
 }
 
 // appendStaleness marks an answer as stale, unless st is nil; a comma comes first.

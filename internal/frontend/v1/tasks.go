@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -36,7 +37,7 @@ func (s *Frontend) postTask(c *call) error {
 	if err := s.checkTaskName(c, a.GetName()); err != nil {
 		return err
 	}
-	if err := s.check(c, service.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckClaimTask(set, a) }); err != nil {
+	if err := s.check(c, apierr.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckClaimTask(set, a) }); err != nil {
 		return err
 	}
 	a, out, err := s.claimSlot(c, a, plan, v)
@@ -47,7 +48,7 @@ func (s *Frontend) postTask(c *call) error {
 }
 
 func (s *Frontend) checkTaskName(c *call, name string) error {
-	return s.check(c, service.CodeInvalidName, func(set *command.Settings) error { return locktable.CheckTaskName(set, name) })
+	return s.check(c, apierr.CodeInvalidName, func(set *command.Settings) error { return locktable.CheckTaskName(set, name) })
 }
 
 // How often a claim is repeated if its slot had passed before it was applied.
@@ -66,7 +67,7 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Sched
 		}
 		start, end, err := plan.Slot(at)
 		if err != nil {
-			return nil, out, service.Refuse(service.CodeInvalidRequest, service.Sentence(err.Error()))
+			return nil, out, apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
 		}
 		left := end.Sub(at)
 		isEarly := left <= earlyCall(end.Sub(start)) && a.GetRequest() == 0
@@ -108,7 +109,7 @@ func untilNext(c *call, left time.Duration) error {
 	case <-time.After(left + time.Millisecond):
 		return nil
 	case <-c.R.Context().Done():
-		return service.ErrGone
+		return apierr.ErrGone
 	}
 }
 
@@ -139,13 +140,13 @@ func (s *Frontend) answerClaim(c *call, a *command.ClaimTask, v service.Policy, 
 		return s.answerPlace(c, a, v, out)
 	case locktable.NotClaimable:
 		if out.Task == nil || out.Task.Status == 0 {
-			return service.Refused(&locktable.Outcome{Code: locktable.NoTask})
+			return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
 		}
 		day := s.daytimeSince(out.Now, 0)
 		c.Buf = append(appendTask(c.Buf[:0], out.Task, &day, true), '}')
 		return c.JSON(http.StatusOK)
 	}
-	return service.Refused(out)
+	return apierr.FromOutcome(out)
 }
 
 // answerPlace answers a client whose claim still waits at the end of its poll, or whose task is over by now.
@@ -158,7 +159,7 @@ func (s *Frontend) answerPlace(c *call, a *command.ClaimTask, v service.Policy, 
 		b = appendKept(b, out)
 	}
 	c.Buf = append(b, '}')
-	c.DeliverPlace(s.svc, a, v, http.StatusOK)
+	c.DeliverPosition(s.svc, a, v, http.StatusOK)
 	return nil
 }
 
@@ -280,7 +281,7 @@ func (s *Frontend) forgetTask(c *call) error {
 			return err
 		}
 		if info.Status == locktable.TaskRunning {
-			return service.Refuse(service.CodeTaskChanged, "The task is running; to take the claim away from whoever has it, name its token.")
+			return apierr.New(apierr.CodeTaskChanged, "The task is running; to take the claim away from whoever has it, name its token.")
 		}
 		token = info.Token
 	}
@@ -330,7 +331,7 @@ var settled = map[command.TaskVerdict]string{
 
 // refusalOfTask is the refusal of a request about a task, with its state.
 func refusalOfTask(out *locktable.Outcome) error {
-	e := service.AsRefusal(service.Refused(out))
+	e := apierr.From(apierr.FromOutcome(out))
 	if t := out.Task; t != nil && (out.Code == locktable.NotClaimant || out.Code == locktable.TaskChanged) {
 		e.Task = t
 		e.Detail += " " + taskSentence(t)

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 var taskStatusNames = map[locktable.TaskStatus]string{
@@ -51,7 +51,7 @@ func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, day 
 	case err != nil:
 		return info, day, err
 	case !found:
-		return info, day, service.Refused(&locktable.Outcome{Code: locktable.NoTask})
+		return info, day, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
 	}
 	return info, day, nil
 }
@@ -80,10 +80,10 @@ func (s *Frontend) listTasks(c *call) error {
 		return err
 	}
 	if q.stale {
-		return service.RefuseField(consistencyParam, "There are no stale reads of tasks.")
+		return apierr.InvalidField(consistencyParam, "There are no stale reads of tasks.")
 	}
 	if q.searches() {
-		return service.Refuse(service.CodeInvalidRequest, "Tasks can be listed by prefix, limit and cursor.")
+		return apierr.New(apierr.CodeInvalidRequest, "Tasks can be listed by prefix, limit and cursor.")
 	}
 	return answerPages(s, c, "tasks", &q, (*locktable.Table).Tasks, func(t *locktable.TaskInfo) string { return t.Name },
 		func(b []byte, t *locktable.TaskInfo, day *daytime) []byte {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/schedule"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -98,13 +99,13 @@ func parseToken(s string) (uint64, error) {
 func (b *claimBody) command() (*command.ClaimTask, error) {
 	switch {
 	case b.session != "" && b.ttl != 0:
-		return nil, service.RefuseField("ttl", "The member ttl must be left out with a session, whose lifetime governs.")
+		return nil, apierr.InvalidField("ttl", "The member ttl must be left out with a session, whose lifetime governs.")
 	case b.session != "" && b.session == b.key:
-		return nil, service.RefuseField("key", "The member key must differ from the session's id.")
+		return nil, apierr.InvalidField("key", "The member key must differ from the session's id.")
 	case b.every != 0 && b.cron != "":
-		return nil, service.RefuseField("cron", "The members every and cron exclude each other.")
+		return nil, apierr.InvalidField("cron", "The members every and cron exclude each other.")
 	case b.zoneSet && b.cron == "":
-		return nil, service.RefuseField("zone", "The member zone goes with cron only.")
+		return nil, apierr.InvalidField("zone", "The member zone goes with cron only.")
 	case b.poll != 0 && b.wait == 0:
 		return nil, errPollAlone
 	}
@@ -124,16 +125,16 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 	case b.every != 0:
 		s, err := schedule.Every(b.every)
 		if err != nil {
-			return nil, service.RefuseField("every", service.Sentence(err.Error()))
+			return nil, apierr.InvalidField("every", apierr.Sentence(err.Error()))
 		}
 		return s, nil
 	case b.cron != "":
 		s, err := schedule.Cron(b.cron, b.zone)
 		if errors.Is(err, schedule.ErrZone) {
-			return nil, service.RefuseField("zone", service.Sentence(err.Error()))
+			return nil, apierr.InvalidField("zone", apierr.Sentence(err.Error()))
 		}
 		if err != nil {
-			return nil, service.RefuseField("cron", service.Sentence(err.Error()))
+			return nil, apierr.InvalidField("cron", apierr.Sentence(err.Error()))
 		}
 		return s, nil
 	}
@@ -210,13 +211,13 @@ func readVerdict(v jsontext.Value) (command.TaskVerdict, error) {
 func (b *settleBody) check() error {
 	switch {
 	case b.verdict == command.TaskVerdict_VERDICT_UNSPECIFIED:
-		return service.RefuseField("verdict", "The member verdict is missing.")
+		return apierr.InvalidField("verdict", "The member verdict is missing.")
 	case b.token == 0:
-		return service.RefuseField("token", "The member token is missing; it says which attempt the verdict is about.")
+		return apierr.InvalidField("token", "The member token is missing; it says which attempt the verdict is about.")
 	case b.result != "" && b.verdict != command.TaskVerdict_VERDICT_DONE:
-		return service.RefuseField("result", "The member result goes with the verdict done only.")
+		return apierr.InvalidField("result", "The member result goes with the verdict done only.")
 	case b.error != "" && b.verdict == command.TaskVerdict_VERDICT_DONE:
-		return service.RefuseField("error", "The member error does not go with the verdict done.")
+		return apierr.InvalidField("error", "The member error does not go with the verdict done.")
 	}
 	return nil
 }

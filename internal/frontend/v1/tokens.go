@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
@@ -26,9 +28,9 @@ const secretPrefix = "ddt_"
 const selfName = "self"
 
 var (
-	errNoAccess     = service.Refuse(httpserver.CodeNotFound, "There is no token of this name.")
-	errAccessExists = service.Refuse(service.CodeRefused, "There is a token of this name. Change or rotate it, or choose another name.")
-	errNoSecret     = service.Refuse(service.CodeRefused, "This token has no secret that could be replaced: an issuer or a certificate identifies its callers.")
+	errNoAccess     = apierr.New(httpserver.CodeNotFound, "There is no token of this name.")
+	errAccessExists = apierr.New(apierr.CodeRefused, "There is a token of this name. Change or rotate it, or choose another name.")
+	errNoSecret     = apierr.New(apierr.CodeRefused, "This token has no secret that could be replaced: an issuer or a certificate identifies its callers.")
 )
 
 // listAccesses answers GET /v1/tokens. There are so few that one page has them all.
@@ -103,7 +105,7 @@ func (s *Frontend) showSelf(c *call) error {
 		}
 		self = all[i]
 	}
-	c.Buf = append(appendBool(appendSelf(c.Buf[:0], self, identity, time.Now()), `,"api_key":`, s.svc.HasKey()), '}')
+	c.Buf = append(appendBool(appendSelf(c.Buf[:0], self, identity, time.Now()), `,"api_key":`, s.svc.HasAPIKey()), '}')
 	return c.JSON(http.StatusOK)
 }
 
@@ -115,7 +117,7 @@ func (s *Frontend) createAccess(c *call) error {
 	}
 	a := &command.AccessToken{Name: c.Params[0], By: s.svc.Principal(c.Caller())}
 	if a.GetName() == selfName {
-		return service.Refuse(service.CodeInvalidName, "No token can be called self: that path tells callers about their own.")
+		return apierr.New(apierr.CodeInvalidName, "No token can be called self: that path tells callers about their own.")
 	}
 	now := moment()
 	a.Created = now.UnixNano()
@@ -149,7 +151,7 @@ func (s *Frontend) editAccess(c *call) error {
 			return nil, err
 		}
 		if hasSecret(a) != hasSecret(old) || (a.GetIssuer() == "") != (old.GetIssuer() == "") || (a.GetCertificate() == "") != (old.GetCertificate() == "") {
-			return nil, service.Refuse(service.CodeRefused, "A token cannot change between a secret, an issuer and a certificate. Revoke it, and create it again.")
+			return nil, apierr.New(apierr.CodeRefused, "A token cannot change between a secret, an issuer and a certificate. Revoke it, and create it again.")
 		}
 		return a, nil
 	})
@@ -190,7 +192,7 @@ func (s *Frontend) revokeAccess(c *call) error {
 // newSecret makes a secret for a, which gets its hashes.
 func newSecret(a *command.AccessToken) string {
 	secret := secretPrefix + service.NewKey()
-	k := service.HashKey(secret)
+	k := auth.HashKey(secret)
 	a.Sha256, a.Sha1Twice = k.SHA256[:], k.SHA1Twice[:]
 	return secret
 }
@@ -220,7 +222,7 @@ func (s *Frontend) changeAccess(c *call, action, name, secret string, change fun
 	cmd := command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name, Seen: list.Seen()})
 	if a != nil {
 		if err := locktable.CheckAccessToken(a); err != nil {
-			return service.Refuse(service.CodeInvalidRequest, service.Sentence(err.Error()))
+			return apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
 		}
 		rest = append(rest, a)
 		cmd = command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a, Seen: list.Seen()})
@@ -228,10 +230,10 @@ func (s *Frontend) changeAccess(c *call, action, name, secret string, change fun
 	if err := s.staysOpen(all, rest); err != nil {
 		return err
 	}
-	out, err := s.svc.DoOrder(c, &service.AuditEvent{Action: action, Name: name, Detail: changesOf(old, a)}, cmd)
+	out, err := s.svc.DoAudited(c, &service.AuditEvent{Action: action, Name: name, Detail: changesOf(old, a)}, cmd)
 	switch {
 	case errors.Is(err, node.ErrUnknown):
-		return &service.Refusal{Code: service.CodeUnknown, Cause: err, Detail: "The server could not learn whether this took effect. Look at the token; " +
+		return &apierr.Error{Code: apierr.CodeUnknown, Cause: err, Detail: "The server could not learn whether this took effect. Look at the token; " +
 			"if its secret is unknown, rotate it."}
 	case err != nil:
 		return err
@@ -240,7 +242,7 @@ func (s *Frontend) changeAccess(c *call, action, name, secret string, change fun
 	case out.Code == locktable.NotHeld:
 		return errNoAccess
 	case out.Code != locktable.Done:
-		return service.Refused(&out)
+		return apierr.FromOutcome(&out)
 	}
 	s.backend.SettleAccess(c.Context())
 	if a == nil {
@@ -253,13 +255,13 @@ func (s *Frontend) changeAccess(c *call, action, name, secret string, change fun
 // staysOpen refuses a change after which nobody could manage tokens any more. With an API key, somebody always can.
 func (s *Frontend) staysOpen(before, after []*command.AccessToken) error {
 	switch {
-	case s.svc.HasKey() || keeper(after) >= keeper(before) && len(before) > 0 || keeper(after) == forGood:
+	case s.svc.HasAPIKey() || keeper(after) >= keeper(before) && len(before) > 0 || keeper(after) == forGood:
 		return nil
 	case len(before) == 0:
-		return service.Refuse(service.CodeRefused, "This server has no API key, and the first token closes it to all who have none. "+
+		return apierr.New(apierr.CodeRefused, "This server has no API key, and the first token closes it to all who have none. "+
 			"So the first one needs the right admin and a secret, and must not expire. Create such a token first, or start the server with an API key.")
 	}
-	return service.Refuse(service.CodeRefused, "This server has no API key, and after this change nobody could manage its tokens permanently. "+
+	return apierr.New(apierr.CodeRefused, "This server has no API key, and after this change nobody could manage its tokens permanently. "+
 		"First create another token with the right admin, a secret and no expiry, or start the server with an API key.")
 }
 

@@ -8,11 +8,11 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // accessBody is the body of POST /v1/tokens/{name} and …/change: one change of a token for each member.
@@ -68,7 +68,7 @@ func readAccessBody(c *call) (*accessBody, error) {
 		return nil, err
 	}
 	if len(body.dates) > 1 {
-		return nil, service.RefuseField("expires_in", "The members expires and expires_in contradict each other; send one of them.")
+		return nil, apierr.InvalidField("expires_in", "The members expires and expires_in contradict each other; send one of them.")
 	}
 	return body, nil
 }
@@ -81,17 +81,17 @@ func (b *accessBody) apply(a *command.AccessToken, now time.Time) error {
 	}
 	switch {
 	case len(a.GetRights()) == 0:
-		return service.RefuseField("rights", `The member rights is missing; it lists what the token allows, such as ["lock:web/*", "look:*"].`)
+		return apierr.InvalidField("rights", `The member rights is missing; it lists what the token allows, such as ["lock:web/*", "look:*"].`)
 	case a.GetExpires() != before && a.GetExpires() != 0 && a.GetExpires() <= now.UnixNano():
-		return service.RefuseField("expires", "The member expires is in the past; to end a token now, revoke it.")
+		return apierr.InvalidField("expires", "The member expires is in the past; to end a token now, revoke it.")
 	case a.GetIssuer() == "" && (a.GetAudience() != "" || len(a.GetClaims()) > 0):
-		return service.RefuseField("issuer", "The members audience and claims need an issuer.")
+		return apierr.InvalidField("issuer", "The members audience and claims need an issuer.")
 	case a.GetIssuer() != "" && a.GetCertificate() != "":
-		return service.RefuseField("certificate", "The members issuer and certificate contradict each other; a token has one of them, or a secret.")
+		return apierr.InvalidField("certificate", "The members issuer and certificate contradict each other; a token has one of them, or a secret.")
 	}
 	if a.GetIssuer() != "" {
 		if err := oidc.CheckIssuer(a.GetIssuer()); err != nil {
-			return service.RefuseField("issuer", service.Sentence(err.Error()))
+			return apierr.InvalidField("issuer", apierr.Sentence(err.Error()))
 		}
 	}
 	return nil

@@ -7,11 +7,11 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // fence is a token to verify. It is valid if it belongs to the newest grant of the lock, and that is still held.
@@ -72,13 +72,13 @@ func (s *Frontend) verifyToken(c *call) error {
 	asked := []fence{body.one}
 	switch {
 	case body.many != nil && body.one != fence{}:
-		return service.RefuseField("tokens", "The member tokens does not go with name and token.")
+		return apierr.InvalidField("tokens", "The member tokens does not go with name and token.")
 	case body.many != nil:
 		asked = body.many
 	case body.one.name == "":
-		return service.RefuseField("name", "The member name is missing.")
+		return apierr.InvalidField("name", "The member name is missing.")
 	case body.one.token == 0:
-		return service.RefuseField("token", "The member token is missing.")
+		return apierr.InvalidField("token", "The member token is missing.")
 	}
 	if err := s.verify(c, asked); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (s *Frontend) verify(c *call, asked []fence) error {
 	err := s.svc.Check(c, func(set *command.Settings) error {
 		for i := range asked {
 			if err := locktable.CheckName(set, asked[i].name); err != nil {
-				return service.Refuse(service.CodeInvalidName, service.Sentence(err.Error()))
+				return apierr.New(apierr.CodeInvalidName, apierr.Sentence(err.Error()))
 			}
 		}
 		return nil
@@ -101,7 +101,7 @@ func (s *Frontend) verify(c *call, asked []fence) error {
 		return err
 	}
 	for i := range asked {
-		if err := s.svc.Require(c.Caller(), acl.Look, asked[i].name); err != nil {
+		if err := s.svc.Require(c.Caller(), acl.Read, asked[i].name); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package service
+package auth
 
 import (
 	"crypto/fips140"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -46,26 +47,26 @@ func HashKey(secret string) *KeyHashes {
 }
 
 // SetAPIKey replaces the key that opens everything; "": there is none. Whoever has shown another key before is a stranger from now on.
-func (d *Service) SetAPIKey(key string) {
+func (au *Authenticator) SetAPIKey(key string) {
 	if key == "" {
-		d.key.Store(nil)
+		au.key.Store(nil)
 		return
 	}
 	k := HashKey(key)
-	if old := d.key.Load(); old == nil || *old != *k {
-		d.key.Store(k)
+	if old := au.key.Load(); old == nil || *old != *k {
+		au.key.Store(k)
 	}
 }
 
 // Identify returns who sends a secret: the server's API key, a token, or the token of an issuer that the server trusts. Anything else is
 // refused with CodeUnauthorized, unless everybody may do everything here.
-func (d *Service) Identify(secret string) (Caller, error) {
-	r := d.roll()
+func (au *Authenticator) Identify(secret string) (Caller, error) {
+	r := au.roll()
 	if who, ok := r.remembers(secret); ok {
 		return who, nil
 	}
 	sum := sha256.Sum256([]byte(secret))
-	key := d.key.Load()
+	key := au.key.Load()
 	if key != nil && subtle.ConstantTimeCompare(sum[:], key.SHA256[:]) == 1 {
 		return Caller{knows: key}, nil
 	}
@@ -74,10 +75,10 @@ func (d *Service) Identify(secret string) (Caller, error) {
 	}
 	if m := r.bySecret[sum]; m != nil {
 		who := Caller{proof: &m.itself}
-		return who, d.May(who)
+		return who, au.Admit(who)
 	}
 	if len(r.byIssuer) > 0 {
-		if who, err := d.identifyByIssuer(r, secret); err != errStranger {
+		if who, err := au.identifyByIssuer(r, secret); err != errStranger {
 			return who, err
 		}
 	}
@@ -88,19 +89,19 @@ func (d *Service) Identify(secret string) (Caller, error) {
 }
 
 // IdentifyBy is Identify for protocols that do not send the secret: shows tells whether the client has shown that it knows it.
-func (d *Service) IdentifyBy(shows func(k *KeyHashes) bool) (Caller, error) {
-	key := d.key.Load()
+func (au *Authenticator) IdentifyBy(shows func(k *KeyHashes) bool) (Caller, error) {
+	key := au.key.Load()
 	if key != nil && shows(key) {
 		return Caller{knows: key}, nil
 	}
-	r := d.roll()
+	r := au.roll()
 	if r == nil {
 		return Caller{}, errNotKnown
 	}
 	for _, m := range r.members {
 		if m.hashes != nil && shows(m.hashes) {
 			who := Caller{proof: &m.itself}
-			return who, d.May(who)
+			return who, au.Admit(who)
 		}
 	}
 	if key == nil && len(r.members) == 0 {
@@ -110,30 +111,30 @@ func (d *Service) IdentifyBy(shows func(k *KeyHashes) bool) (Caller, error) {
 }
 
 var (
-	errStranger = Refuse(CodeUnauthorized, "This is neither the server's API key nor a token that it knows.")
-	errNoKey    = Refuse(CodeUnauthorized, "This server wants an API key or a token.")
-	errExpired  = Refuse(CodeUnauthorized, "This token has expired.")
-	errNotKnown = Refuse(CodeUnavailable, "The server does not know yet who may use it: it has just started, or most members of its cluster do not answer. Ask again in a moment.")
-	errNoSigner = Refuse(CodeUnauthorized, "The issuer of this token has withdrawn the key that it is signed with.")
+	errStranger = apierr.New(apierr.CodeUnauthorized, "This is neither the server's API key nor a token that it knows.")
+	errNoKey    = apierr.New(apierr.CodeUnauthorized, "This server wants an API key or a token.")
+	errExpired  = apierr.New(apierr.CodeUnauthorized, "This token has expired.")
+	errNotKnown = apierr.New(apierr.CodeUnavailable, "The server does not know yet who may use it: it has just started, or most members of its cluster do not answer. Ask again in a moment.")
+	errNoSigner = apierr.New(apierr.CodeUnauthorized, "The issuer of this token has withdrawn the key that it is signed with.")
 )
 
-// May tells whether the caller is let in: nil, or the refusal CodeUnauthorized. Whatever a door does for a Client asks it by itself, so that no
+// Admit tells whether the caller is let in: nil, or the refusal CodeUnauthorized. Whatever a door does for a Client asks it by itself, so that no
 // door can forget to.
-func (d *Service) May(who Caller) error {
-	_, err := d.rightsOf(who)
+func (au *Authenticator) Admit(who Caller) error {
+	_, err := au.Permissions(who)
 	return err
 }
 
 // everything is what the API key allows, and what all may do on a server without keys.
-var everything = acl.Set{{Right: acl.Admin}}
+var everything = acl.Set{{Permission: acl.Admin}}
 
-// rightsOf returns what the caller may do now.
-func (d *Service) rightsOf(who Caller) (acl.Set, error) {
-	key := d.key.Load()
+// Permissions returns what the caller may do now.
+func (au *Authenticator) Permissions(who Caller) (acl.Set, error) {
+	key := au.key.Load()
 	if key != nil && who.knows == key {
 		return everything, nil
 	}
-	r := d.roll()
+	r := au.roll()
 	switch {
 	case r == nil && key != nil && who.proof == nil: // whoever else may come in, this one has shown nothing
 		return nil, errNoKey
@@ -157,14 +158,14 @@ func (d *Service) rightsOf(who Caller) (acl.Set, error) {
 }
 
 // Allows tells whether the caller has the right on the name.
-func (d *Service) Allows(who Caller, right acl.Right, name string) bool {
-	set, err := d.rightsOf(who)
+func (au *Authenticator) Allows(who Caller, right acl.Permission, name string) bool {
+	set, err := au.Permissions(who)
 	return err == nil && set.Allows(right, name)
 }
 
 // Require refuses a caller that lacks the right on the name; "": on all names.
-func (d *Service) Require(who Caller, right acl.Right, name string) error {
-	set, err := d.rightsOf(who)
+func (au *Authenticator) Require(who Caller, right acl.Permission, name string) error {
+	set, err := au.Permissions(who)
 	switch {
 	case err != nil:
 		return err
@@ -174,14 +175,14 @@ func (d *Service) Require(who Caller, right acl.Right, name string) error {
 	return lacks(right, name)
 }
 
-func lacks(right acl.Right, name string) error {
-	g := acl.Grant{Right: right, Name: name, Prefix: name == ""}
-	return Refuse(CodeForbidden, "Your token lacks the right "+g.String()+".")
+func lacks(right acl.Permission, name string) error {
+	g := acl.Grant{Permission: right, Name: name, Prefix: name == ""}
+	return apierr.New(apierr.CodeForbidden, "Your token lacks the right "+g.String()+".")
 }
 
 // IdentityOf is how the server knows the caller: the name of its token, followed by what an issuer calls it; "" for the API key, and where there
 // is none.
-func (d *Service) IdentityOf(who Caller) string {
+func (au *Authenticator) IdentityOf(who Caller) string {
 	p := who.proof
 	switch {
 	case p == nil:
@@ -193,19 +194,41 @@ func (d *Service) IdentityOf(who Caller) string {
 	return strings.ToValidUTF8(id[:min(len(id), locktable.MaxIdentity)], "") // without half a character
 }
 
-// HasKey tells whether the server has an API key.
-func (d *Service) HasKey() bool { return d.key.Load() != nil }
+// HasAPIKey tells whether the server has an API key.
+func (au *Authenticator) HasAPIKey() bool { return au.key.Load() != nil }
 
 // Principal says for the log by whose right the caller acts.
-func (d *Service) Principal(who Caller) string {
+func (au *Authenticator) Principal(who Caller) string {
 	switch {
 	case who.proof != nil:
-		return "token " + d.IdentityOf(who)
+		return "token " + au.IdentityOf(who)
 	case who.knows != nil:
 		return "api key"
 	}
 	return "anybody"
 }
 
-// IsAnybody tells whether the caller has proved nothing, and needs not.
-func (d *Service) IsAnybody(who Caller) bool { return who == Caller{} }
+// IsAnonymous tells whether the caller has proved nothing, and needs not.
+func (au *Authenticator) IsAnonymous(who Caller) bool { return who == Caller{} }
+
+// Check refuses what a caller with these rights may not do.
+func Check(set acl.Set, needs func() (acl.Permission, []string)) error {
+	if len(set) == 1 && set[0].Permission == acl.Admin { // nearly always
+		return nil
+	}
+	right, names := needs()
+	if len(names) == 0 && !set.Somewhere(right) {
+		return lacks(right, "")
+	}
+	for _, name := range names {
+		if !set.Allows(right, name) {
+			return lacks(right, name)
+		}
+	}
+	return nil
+}
+
+// CanRead returns what tells whether the caller may look at the lock or task of a name, at the moment when it is asked.
+func (au *Authenticator) CanRead(who Caller) func(name string) bool {
+	return func(name string) bool { return au.Allows(who, acl.Read, name) }
+}

@@ -1,6 +1,8 @@
 package service
 
 import (
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -8,13 +10,13 @@ import (
 
 // admit refuses a command whose caller lacks the right on one of the names that needs returns; without names, on any. Before the owner in the
 // command, unless that is nil, it writes as whom the server knows the caller.
-func (d *Service) admit(who Caller, owner *string, needs func() (acl.Right, []string)) error {
-	set, err := d.rightsOf(who)
+func (d *Service) admit(who auth.Caller, owner *string, needs func() (acl.Permission, []string)) error {
+	set, err := d.Permissions(who)
 	if err != nil {
 		return err
 	}
 	if owner != nil { // it takes something; giving back and renewing always work
-		if err := d.Pace(who); err != nil {
+		if err := d.Throttle(who); err != nil {
 			return err
 		}
 		told, err := d.verified(who, *owner)
@@ -25,29 +27,12 @@ func (d *Service) admit(who Caller, owner *string, needs func() (acl.Right, []st
 			*owner = told
 		}
 	}
-	return permits(set, needs)
-}
-
-// permits refuses what a caller with these rights may not do.
-func permits(set acl.Set, needs func() (acl.Right, []string)) error {
-	if len(set) == 1 && set[0].Right == acl.Admin { // nearly always
-		return nil
-	}
-	right, names := needs()
-	if len(names) == 0 && !set.Somewhere(right) {
-		return lacks(right, "")
-	}
-	for _, name := range names {
-		if !set.Allows(right, name) {
-			return lacks(right, name)
-		}
-	}
-	return nil
+	return auth.Check(set, needs)
 }
 
 // needed returns which right a command needs, and on which names; none: on any. Whoever has a key or the id of a session has proved by
 // it that a hold is its own. What is not listed is for administrators.
-func needed(c *command.Command) (acl.Right, []string) {
+func needed(c *command.Command) (acl.Permission, []string) {
 	one := func(name string) []string {
 		if name == "" {
 			return nil
@@ -62,10 +47,10 @@ func needed(c *command.Command) (acl.Right, []string) {
 	case *command.Command_Renew:
 		return acl.Lock, one(op.Renew.GetName())
 	case *command.Command_OpenSession, *command.Command_RenewSession, *command.Command_EndSession:
-		return acl.Look, nil
+		return acl.Read, nil
 	case *command.Command_Calendar:
 		if !op.Calendar.GetForce() {
-			return acl.Look, nil
+			return acl.Read, nil
 		}
 	case *command.Command_ClaimTask:
 		return neededToTake(op.ClaimTask)
@@ -92,7 +77,7 @@ func needed(c *command.Command) (acl.Right, []string) {
 }
 
 // neededToTake is needed for a command that may wait in a queue.
-func neededToTake(a Queued) (acl.Right, []string) {
+func neededToTake(a Queued) (acl.Permission, []string) {
 	if t, ok := a.(*command.ClaimTask); ok {
 		return acl.Task, []string{t.GetName()}
 	}
@@ -125,13 +110,13 @@ func ownerIn(c *command.Command) *string {
 }
 
 // verified returns the owner with the identity of the caller before it. A client that sends an identity of its own making is refused.
-func (d *Service) verified(who Caller, owner string) (string, error) {
+func (d *Service) verified(who auth.Caller, owner string) (string, error) {
 	identity := d.IdentityOf(who)
 	if claimed, rest := locktable.SplitOwner(owner); claimed != "" || rest != owner {
 		if claimed == identity && claimed != "" { // asked for the second time with the same command
 			return owner, nil
 		}
-		return "", Refuse(CodeInvalidRequest, "The owner contains a control character.")
+		return "", apierr.New(apierr.CodeInvalidRequest, "The owner contains a control character.")
 	}
 	return locktable.Verified(identity, owner), nil
 }

@@ -1,4 +1,4 @@
-package service
+package auth
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 )
 
@@ -20,15 +21,15 @@ import (
 // DefaultAudience is whom a token must be for if its access names no audience.
 const DefaultAudience = "doubledutch"
 
-// TrustIssuers has tokens of the issuers that accesses name checked by s. It comes before the first request.
-func (d *Service) TrustIssuers(s *oidc.Issuers) { d.issuers = s }
+// SetIssuers has tokens of the issuers that accesses name checked by s. It comes before the first request.
+func (au *Authenticator) SetIssuers(s *oidc.Issuers) { au.issuers = s }
 
 // identifyByIssuer returns whom a token of an issuer is about, or errStranger if the secret is no such token.
-func (d *Service) identifyByIssuer(r *roll, secret string) (Caller, error) {
-	if d.issuers == nil {
+func (au *Authenticator) identifyByIssuer(r *roll, secret string) (Caller, error) {
+	if au.issuers == nil {
 		return Caller{}, errStranger
 	}
-	t, err := d.issuers.Verify(secret, func(issuer string) bool { return r.byIssuer[issuer] != nil })
+	t, err := au.issuers.Verify(secret, func(issuer string) bool { return r.byIssuer[issuer] != nil })
 	if err == nil {
 		var m *member
 		if m, err = fitting(r.byIssuer[t.Issuer], t); err == nil {
@@ -41,9 +42,9 @@ func (d *Service) identifyByIssuer(r *roll, secret string) (Caller, error) {
 	case errors.Is(err, oidc.ErrNoToken):
 		return Caller{}, errStranger
 	case errors.Is(err, oidc.ErrUnreachable):
-		return Caller{}, Refuse(CodeUnavailable, "The server cannot check this token now: "+err.Error()+". Try again in a moment.")
+		return Caller{}, apierr.New(apierr.CodeUnavailable, "The server cannot check this token now: "+err.Error()+". Try again in a moment.")
 	}
-	return Caller{}, Refuse(CodeUnauthorized, "This token is refused: "+err.Error()+".")
+	return Caller{}, apierr.New(apierr.CodeUnauthorized, "This token is refused: "+err.Error()+".")
 }
 
 // begunLasts is how long what a caller has begun goes on at least: a wait in a queue, a connection of another protocol. The tokens of CI jobs
@@ -117,8 +118,8 @@ func mismatches(m *member, t *oidc.Token) (wrong []string, claims, audience int)
 }
 
 // IdentifyByCertificate returns who shows a client certificate that was verified.
-func (d *Service) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
-	r := d.roll()
+func (au *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
+	r := au.roll()
 	if r == nil {
 		return Caller{}, errNotKnown
 	}
@@ -138,7 +139,7 @@ func (d *Service) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
 		}
 	}
 	if first == nil {
-		return Caller{}, Refuse(CodeUnauthorized, fmt.Sprintf("This server has no token for the client certificate, which is for %.200q.", titles))
+		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("This server has no token for the client certificate, which is for %.200q.", titles))
 	}
 	return Caller{proof: &proof{member: first, until: c.NotAfter}}, nil
 }

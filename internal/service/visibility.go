@@ -1,30 +1,26 @@
 package service
 
 import (
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Sees returns what tells whether the caller may look at the lock or task of a name, at the moment when it is asked.
-func (d *Service) Sees(who Caller) func(name string) bool {
-	return func(name string) bool { return d.Allows(who, acl.Look, name) }
-}
-
 // ReadLock is Read for what the caller is told about one lock or task: it must have the right to look at it.
 func (d *Service) ReadLock(c Client, name string, f func(t *locktable.Table, now locktable.Time)) error {
-	if err := d.Require(c.Caller(), acl.Look, name); err != nil {
+	if err := d.Require(c.Caller(), acl.Read, name); err != nil {
 		return err
 	}
 	if err := d.Read(c, f); err != nil {
 		return err
 	}
-	return d.Require(c.Caller(), acl.Look, name) // see Read
+	return d.Require(c.Caller(), acl.Read, name) // see Read
 }
 
 // Page reads at most limit of the items whose names begin with prefix and come after the name after, in order, and only those at which the caller
 // may look. read returns such a page of all items.
-func Page[T any](d *Service, who Caller, prefix, after string, limit int, name func(*T) string, read func(prefix, after string, limit int) []T) []T {
-	set, _ := d.rightsOf(who)
+func Page[T any](d *Service, who auth.Caller, prefix, after string, limit int, name func(*T) string, read func(prefix, after string, limit int) []T) []T {
+	set, _ := d.Permissions(who)
 	var page []T
 	for _, span := range set.Spans(prefix) {
 		if !span.Alone {
@@ -45,8 +41,8 @@ func Page[T any](d *Service, who Caller, prefix, after string, limit int, name f
 }
 
 // HideWaits leaves of a chain of clients that wait for each other only what the caller may look at. The others stay as steps without names.
-func (d *Service) HideWaits(who Caller, waits []locktable.Wait) []locktable.Wait {
-	sees, seen := d.Sees(who), make([]locktable.Wait, len(waits))
+func (d *Service) HideWaits(who auth.Caller, waits []locktable.Wait) []locktable.Wait {
+	sees, seen := d.CanRead(who), make([]locktable.Wait, len(waits))
 	for i, w := range waits {
 		if !sees(w.Lock) {
 			w = locktable.Wait{Queued: w.Queued}
@@ -57,7 +53,7 @@ func (d *Service) HideWaits(who Caller, waits []locktable.Wait) []locktable.Wait
 }
 
 // hide takes out of an answer what its caller may not look at.
-func (d *Service) hide(who Caller, out *locktable.Outcome) {
+func (d *Service) hide(who auth.Caller, out *locktable.Outcome) {
 	if out.Cycle != nil {
 		out.Cycle = &locktable.Chain{Waits: d.HideWaits(who, out.Cycle.Waits)}
 	}

@@ -1,4 +1,4 @@
-package service
+package apierr
 
 import (
 	"cmp"
@@ -18,9 +18,9 @@ func BrokenIn(t *locktable.Table, key locktable.Key) *BrokenBy {
 	return &BrokenBy{by, reason}
 }
 
-// Refusal is CodeBroken, with the reason.
-func (b *BrokenBy) Refusal() error {
-	r := Refuse(CodeBroken, Sentence(brokenSentence+" by "+orOperator(b.By)+": "+b.Reason))
+// Err is CodeBroken, with the reason.
+func (b *BrokenBy) Err() error {
+	r := New(CodeBroken, Sentence(brokenSentence+" by "+orOperator(b.By)+": "+b.Reason))
 	r.Broken = b
 	return r
 }
@@ -38,19 +38,4 @@ func brokenDetail(out *locktable.Outcome) string {
 		return outcomes[locktable.Broken].Detail
 	}
 	return Sentence(brokenSentence + " " + out.Detail)
-}
-
-// Refused is the function Refused for a request by a key: of a broken one it finds out by whom and why.
-func (d *Service) Refused(c Client, key string, out *locktable.Outcome) error {
-	err := Refused(out)
-	if out.Code != locktable.Broken {
-		return err
-	}
-	k, _ := locktable.ParseKey(key)
-	var broken *BrokenBy
-	_ = d.Read(c, func(t *locktable.Table, _ locktable.Time) { broken = BrokenIn(t, k) })
-	if broken == nil {
-		return err
-	}
-	return broken.Refusal()
 }

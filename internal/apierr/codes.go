@@ -1,4 +1,4 @@
-package service
+package apierr
 
 // Code names what went wrong. Its spelling is part of the interface and never changes its meaning.
 type Code string

@@ -1,4 +1,4 @@
-package service
+package auth
 
 import (
 	"crypto/sha256"
@@ -30,15 +30,15 @@ type member struct {
 }
 
 // roll returns who is let in, or nil as long as the server has not heard of all that was decided before it started.
-func (d *Service) roll() *roll {
-	now := d.backend.AccessToken()
+func (au *Authenticator) roll() *roll {
+	now := au.tokens()
 	if now == nil {
 		return nil
 	}
-	r := d.known.Load()
+	r := au.known.Load()
 	if r == nil || r.from != now {
 		r = newRoll(now)
-		d.known.Store(r)
+		au.known.Store(r)
 	}
 	return r
 }

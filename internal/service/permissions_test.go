@@ -6,15 +6,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // admit lets in whoever knows the secret.
 func (s *toyServer) admit(name, secret string, change func(*command.AccessToken), rights ...string) {
 	s.t.Helper()
-	k := service.HashKey(secret)
+	k := auth.HashKey(secret)
 	a := &command.AccessToken{Name: name, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: rights}
 	if change != nil {
 		change(a)

@@ -1,9 +1,11 @@
-package service
+package auth
 
 import (
 	"sync"
 
 	"golang.org/x/time/rate"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
 // pace keeps those with one token from asking this node for more than their share. Renewing and releasing are not counted.
@@ -12,23 +14,23 @@ type pace struct {
 	limits map[string]*rate.Limiter
 }
 
-// Pace counts a request, unless the token of its caller has had as many in this second as it may.
-func (d *Service) Pace(who Caller) error {
+// Throttle counts a request, unless the token of its caller has had as many in this second as it may.
+func (au *Authenticator) Throttle(who Caller) error {
 	if who.proof == nil {
 		return nil
 	}
-	r := d.roll()
+	r := au.roll()
 	if r == nil {
 		return errNotKnown
 	}
 	m := r.present(who.proof.member)
-	if m == nil || m.access.GetMaxRequests() == 0 || d.pace.allows(m) {
+	if m == nil || m.access.GetMaxRequests() == 0 || au.pace.allows(m) {
 		return nil
 	}
 	return errTooFast
 }
 
-var errTooFast = Refuse(CodeTooFast, "Your token asks this node for more in a second than it may; ask again in a moment.")
+var errTooFast = apierr.New(apierr.CodeTooFast, "Your token asks this node for more in a second than it may; ask again in a moment.")
 
 func (p *pace) allows(m *member) bool {
 	most := int(m.access.GetMaxRequests())

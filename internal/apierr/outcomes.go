@@ -1,4 +1,4 @@
-package service
+package apierr
 
 import (
 	"errors"
@@ -11,7 +11,7 @@ import (
 )
 
 // outcomes says how a refusal by the lock table is told.
-var outcomes = map[locktable.Code]Refusal{
+var outcomes = map[locktable.Code]Error{
 	locktable.Held:            {Code: CodeHeld, Detail: "The lock is held."}, // heldDetail says more
 	locktable.Cancelled:       {Code: CodeCancelled, Detail: "The place in the queue was given up, or its session ended, before the lock became free."},
 	locktable.Deadlock:        {Code: CodeDeadlock, Detail: "The acquire would wait for itself."}, // deadlockDetail says more
@@ -41,8 +41,8 @@ var outcomes = map[locktable.Code]Refusal{
 	locktable.RequestMismatch: {Code: CodeRequestMismatch, Detail: "A request with this number came before and asked for something else."},
 }
 
-// Codes returns under which code each refusal of the lock table is told.
-func Codes() iter.Seq2[locktable.Code, Code] {
+// OutcomeCodes returns under which code each refusal of the lock table is told.
+func OutcomeCodes() iter.Seq2[locktable.Code, Code] {
 	return func(yield func(locktable.Code, Code) bool) {
 		for outcome, r := range outcomes {
 			if !yield(outcome, r.Code) {
@@ -52,14 +52,14 @@ func Codes() iter.Seq2[locktable.Code, Code] {
 	}
 }
 
-// Refused turns an outcome that is not a success into an error.
-func Refused(out *locktable.Outcome) error {
+// FromOutcome turns an outcome that is not a success into an error.
+func FromOutcome(out *locktable.Outcome) error {
 	if out.Code == locktable.Invalid {
-		return Refuse(CodeInvalidRequest, Sentence(out.Detail))
+		return New(CodeInvalidRequest, Sentence(out.Detail))
 	}
 	e, ok := outcomes[out.Code]
 	if !ok {
-		return &Refusal{Code: CodeInternal, Detail: internalDetail, Cause: errors.New("unexpected outcome")}
+		return Internal(errors.New("unexpected outcome"))
 	}
 	if out.Code == locktable.Held {
 		e.Held, e.Detail = out, heldDetail(out)
@@ -89,7 +89,7 @@ func heldDetail(out *locktable.Outcome) string {
 		return "The lock is held."
 	case h.Holders == 0 && blocked > 0:
 		return "Nobody holds the lock, but its last hold expired or was broken, and by the lock_delay nobody gets it for another " +
-			string(AppendMillis(nil, blocked)) + " seconds."
+			seconds(blocked.Truncate(time.Millisecond)) + " seconds."
 	case h.Per > 0:
 		return "Taken slots of the lock: " + strconv.FormatUint(h.Taken, 10) + " of " + strconv.FormatUint(uint64(h.Slots), 10) + perTime(h.Per) +
 			". Too few are left, or others came first."
@@ -113,7 +113,7 @@ func perTime(per time.Duration) string {
 	if per == 0 {
 		return ""
 	}
-	return " per " + string(AppendSeconds(nil, per)) + " seconds"
+	return " per " + seconds(per) + " seconds"
 }
 
 // BlockedFor is how long a lock that nobody holds is still blocked by a delay.
@@ -162,3 +162,9 @@ func somebody(told string) string {
 	}
 	return owner
 }
+
+// How many steps of a deadlock cycle an error message lists.
+const maxCycleTold = 8
+
+// seconds formats d as a decimal number of seconds.
+func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }

@@ -9,13 +9,13 @@ import (
 
 // TestEveryCommandHasARule: whoever adds a kind of command says here which right it takes.
 func TestEveryCommandHasARule(t *testing.T) {
-	rule := map[string]acl.Right{
+	rule := map[string]acl.Permission{
 		"acquire": acl.Lock, "release": acl.Lock, "renew": acl.Lock,
-		"open_session": acl.Look, "renew_session": acl.Look, "end_session": acl.Look,
+		"open_session": acl.Read, "renew_session": acl.Read, "end_session": acl.Read,
 		"claim_task": acl.Task, "finish_task": acl.Task, "renew_task": acl.Task, "forget_task": acl.Task, "settle_task": acl.Task,
 		"ask": acl.Break, "break": acl.Break, "hand_over": acl.Break,
 		"put_access_token": acl.Admin, "remove_access_token": acl.Admin, "put_limit": acl.Break, "remove_limit": acl.Break, "configure": acl.Admin, "raise": acl.Admin,
-		"calendar": acl.Look,  // the leader's own clock; with force, which sets it back, it is for administrators
+		"calendar": acl.Read,  // the leader's own clock; with force, which sets it back, it is for administrators
 		"abandon":  acl.Admin, // these two are between the nodes
 		"poll":     acl.Admin,
 	}
