@@ -1,6 +1,0 @@
-//go:build !unix
-
-package main
-
-// owners knows no users here.
-func owners(string) (owner, me uint32, ok bool) { return 0, 0, false }

@@ -1,0 +1,75 @@
+//go:build unix
+
+package admin
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// keepOwner is for root, working in the data directory of the user who runs the server. The function that it returns gives this user all
+// files that were written since. If the directory does not exist yet, the owner of the directory around it counts.
+func keepOwner(dir string) (give func() error) {
+	nothing := func() error { return nil }
+	uid, gid, err := ownerOf(dir)
+	if os.Geteuid() != 0 || err != nil || uid == 0 {
+		return nothing
+	}
+	before := map[string]bool{}
+	_ = walkRootOwned(dir, func(_ *os.Root, name string) error { before[name] = true; return nil })
+	return func() error {
+		return walkRootOwned(dir, func(r *os.Root, name string) error {
+			if before[name] {
+				return nil
+			}
+			return r.Lchown(name, uid, gid)
+		})
+	}
+}
+
+// ownerOf returns the owner of dir or, if it does not exist, of the nearest directory around it.
+func ownerOf(dir string) (uid, gid int, err error) {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
+		return 0, 0, err
+	}
+	info, err := os.Stat(dir)
+	for ; errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir); info, err = os.Stat(dir) {
+		dir = filepath.Dir(dir)
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	if s, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(s.Uid), int(s.Gid), nil
+	}
+	return 0, 0, errors.ErrUnsupported
+}
+
+// walkRootOwned calls f for each file in dir, and dir itself, that belongs to root. It follows no link out of dir.
+func walkRootOwned(dir string, f func(r *os.Root, name string) error) error {
+	r, err := os.OpenRoot(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = r.Close() }()
+	return fs.WalkDir(r.FS(), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := r.Lstat(name)
+		if err != nil {
+			return err
+		}
+		if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 {
+			return f(r, name)
+		}
+		return nil
+	})
+}

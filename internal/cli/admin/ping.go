@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"net"
+	"net/http"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// ReadyPath is where a server says in plain words whether it is ready.
+const ReadyPath = "/readyz"
+
+// PingCmd asks whether the server is ready. The Docker image uses it as its health check.
+type PingCmd struct {
+	cmdutil.ClientFlags
+	AnyCertificate bool `help:"Trust every certificate, and speak TLS at an http:// address too if the server wants it: for a health check beside the server."`
+}
+
+// Help shows an example.
+func (*PingCmd) Help() string {
+	return `The exit code is 0 if the server is ready for requests, and 5 if it is not.
+
+Example:
+
+    until doubledutch ping; do sleep 1; done`
+}
+
+// Run asks once.
+func (p *PingCmd) Run(c *cmdutil.Console) error {
+	if p.AnyCertificate {
+		p.Transport = insecureTransport{&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // as asked
+	}
+	return p.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		if _, err := server.Do(ctx, cmdutil.Request{Path: ReadyPath}); err != nil {
+			return err
+		}
+		return p.Print(c, json.RawMessage(`{"ready": true}`), &struct{}{}, c.PrintLine(func() string { return "ready" }))
+	})
+}
+
+// insecureTransport accepts any certificate, and uses TLS if the server wants it. It never sends the API key.
+type insecureTransport struct{ http.RoundTripper }
+
+func (t insecureTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Del("Authorization")
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil || r.URL.Scheme != "http" || resp.StatusCode != http.StatusBadRequest {
+		return resp, err
+	}
+	_ = resp.Body.Close()
+	r.URL.Scheme, r.URL.Host = "https", net.JoinHostPort(r.URL.Hostname(), cmp.Or(r.URL.Port(), "80"))
+	return t.RoundTripper.RoundTrip(r)
+}

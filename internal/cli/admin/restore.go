@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/backup"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// RestoreCmd makes the data directory of a new cluster out of a backup.
+type RestoreCmd struct {
+	File       string `arg:"" type:"file-name" help:"The backup; - is standard input."`
+	DataDir    string `name:"data-dir" type:"file-name" default:"doubledutch-data" placeholder:"DIR" help:"Data directory to create (default ${default}); it must be empty or missing."`
+	Name       string `placeholder:"NAME" help:"Name of the node (default: from the host name)."`
+	TokenEpoch uint64 `name:"token-epoch" placeholder:"N" help:"Lowest epoch for new tokens. Needed if this backup, or an older one, was restored before: give one more than was printed then."`
+	Check      bool   `help:"Only check FILE and show what it contains."`
+	JSON       bool   `name:"json" help:"Print what was done as JSON, for programs."`
+}
+
+// Help says what comes before and after.
+func (*RestoreCmd) Help() string {
+	return `FILE is checked completely before anything is created. The new directory is that of a single node, which starts a new
+cluster. Before you start it with "doubledutch serve", make sure that no node of the old cluster is running. To add nodes, start them
+with empty directories and --join.
+
+The lifetimes of holds and sessions start again, and clients keep their places in queues. Holds that were released after the backup
+come back until they expire. Holds that were granted after the backup are lost. New tokens are higher than all tokens of the old
+cluster, so resources that compare tokens refuse clients that have lost their hold.
+
+Examples:
+
+    doubledutch restore --check locks.backup
+    doubledutch restore locks.backup --data-dir /var/lib/doubledutch --name n1
+    age -d locks.backup.age | doubledutch restore - --data-dir /var/lib/doubledutch`
+}
+
+// AfterApply refuses what cannot work before anything is read.
+func (r *RestoreCmd) AfterApply() error {
+	if r.DataDir == "" {
+		return errors.New("--data-dir is empty: name a directory")
+	}
+	if r.Name != "" {
+		if err := node.CheckName(r.Name); err != nil {
+			return fmt.Errorf("--name: %w", err)
+		}
+	}
+	if r.TokenEpoch > locktable.MaxEpoch {
+		return fmt.Errorf("--token-epoch: the last epoch is %d", locktable.MaxEpoch)
+	}
+	return nil
+}
+
+// restoreReport describes a restore.
+type restoreReport struct {
+	Backup    backup.Header `json:"backup"`
+	DataDir   string        `json:"data_dir,omitempty"`
+	Name      string        `json:"name,omitempty"`
+	ClusterID string        `json:"cluster_id,omitempty"`
+	Epoch     uint64        `json:"token_epoch,omitempty"`
+}
+
+// Run reads the backup and makes the directory.
+func (r *RestoreCmd) Run(c *cmdutil.Console) error {
+	log := cmdutil.NewLogger(c.Err, "warn", "auto")
+	cmdutil.SecureProcess(log) // before the first file is made
+	i, err := r.read(c)
+	if err != nil {
+		return err
+	}
+	report := restoreReport{Backup: i.Header()}
+	if r.Check {
+		return r.printResult(c, &report)
+	}
+	give := keepOwner(r.DataDir)
+	p, err := i.Bootstrap(node.Planting{Dir: r.DataDir, Name: r.Name, Epoch: r.TokenEpoch, Logger: log})
+	if given := give(); err == nil {
+		err = given
+	}
+	if err != nil {
+		return r.explain(err)
+	}
+	report.DataDir, report.Name, report.ClusterID, report.Epoch = r.DataDir, p.Name, p.ClusterID, p.Epoch
+	return r.printResult(c, &report)
+}
+
+// read reads and checks the whole backup.
+func (r *RestoreCmd) read(c *cmdutil.Console) (*node.Image, error) {
+	in, name := c.In, "standard input"
+	if r.File != "-" {
+		f, err := os.Open(r.File)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = f.Close() }() // it was only read
+		in, name = io.Reader(f), r.File
+	}
+	i, err := node.ReadBackup(in)
+	switch {
+	case errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrNewer), errors.Is(err, locktable.ErrBadSnapshot):
+		return nil, exitcode.With(exitcode.StorageDamaged, fmt.Errorf("%s: %w; nothing was restored", name, err))
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return i, nil
+}
+
+// explain says why no directory was made.
+func (r *RestoreCmd) explain(err error) error {
+	if errors.Is(err, storage.ErrHasData) {
+		return fmt.Errorf("%s holds data already and was not changed: a restore needs a new directory; "+
+			"move the old one away (keep it until all is well), or name another with --data-dir", r.DataDir)
+	}
+	return exitcode.With(cmdutil.StorageExitCode(err), fmt.Errorf("restore to %s: %w", r.DataDir, err))
+}
+
+// printResult prints what was found, and done.
+func (r *RestoreCmd) printResult(c *cmdutil.Console, report *restoreReport) error {
+	if r.JSON {
+		return cmdutil.PrintJSON(c.Out, report)
+	}
+	h := &report.Backup
+	if r.Check {
+		_, err := fmt.Fprintf(c.Out, "a whole backup of %s: %s\n", contents(h), origin(h))
+		return err
+	}
+	_, err := fmt.Fprintf(c.Out, "restored %s to %s: node %s of the new cluster %s, token epoch %d\n"+
+		"Start it with \"doubledutch serve --data-dir %s\" when no node of the old cluster is running.\n",
+		contents(h), report.DataDir, report.Name, report.ClusterID, report.Epoch, report.DataDir)
+	return err
+}

@@ -1,0 +1,269 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// tokenApplyCmd makes the tokens those of a file.
+type tokenApplyCmd struct {
+	File   string `arg:"" type:"file-name" help:"File in YAML or JSON, or - for standard input."`
+	Prune  bool   `help:"Revoke the tokens that the file does not list."`
+	DryRun bool   `help:"Only print what would be done."`
+	cmdutil.ClientFlags
+}
+
+// Help shows a file.
+func (*tokenApplyCmd) Help() string {
+	return `Creates the tokens that are missing, and changes those that differ. A repetition does nothing. The secrets of new tokens are
+printed behind their names, once; a file has none. A duration in expires counts from the creation of the token on.
+
+Example of a file:
+
+    tokens:
+      - name: ann
+        rights: [admin]
+      - name: ci-web
+        rights: ["lock:web/*", "look:*"]
+        expires: 2027-01-31
+        max_locks: 100
+      - name: ci-app
+        rights: ["lock:app/*"]
+        issuer: https://issuer.example
+        audience: doubledutch
+        claims: {repository: acme/app, ref: [refs/heads/main, "refs/tags/*"]}
+
+Examples:
+
+    doubledutch token apply tokens.yaml --dry-run
+    doubledutch token apply tokens.yaml --prune`
+}
+
+// step is one thing to do about a token.
+type step struct {
+	Name   string   `json:"name"`
+	Done   string   `json:"done"` // created, changed, replaced or revoked
+	What   []string `json:"changed,omitempty"`
+	Secret string   `json:"secret,omitempty"`
+
+	// Lower ones come first.
+	order    int
+	requests []cmdutil.Request
+}
+
+// Run compares the tokens, and changes those that differ.
+func (t *tokenApplyCmd) Run(c *cmdutil.Console) error {
+	wanted, err := readTokens(t.File, c.In)
+	if err != nil {
+		return exitcode.With(exitcode.Usage, err)
+	}
+	return t.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		steps, err := t.plan(ctx, server, wanted)
+		if err != nil {
+			return err
+		}
+		c := forSecrets(c)
+		done := []*step{}
+		for _, s := range steps {
+			if !t.DryRun {
+				if err = t.apply(ctx, server, s); err != nil {
+					err = exitcode.With(exitcode.Of(err), fmt.Errorf("the token %q: %w", s.Name, err))
+					break
+				}
+			}
+			done = append(done, s)
+			if !t.JSON {
+				if _, err = fmt.Fprintln(c.Out, s.line(t.DryRun)); err != nil {
+					return err
+				}
+			}
+		}
+		// Also after an error, since the secrets are printed nowhere else.
+		if t.JSON {
+			if failed := cmdutil.PrintJSON(c.Out, map[string]any{"tokens": done}); err == nil {
+				err = failed
+			}
+		} else if len(steps) == 0 {
+			_, err = fmt.Fprintln(c.Err, "nothing to do: the tokens are as the file says")
+		}
+		return err
+	})
+}
+
+func (s *step) line(dry bool) string {
+	words := []string{s.Done, cmdutil.Printable(s.Name)}
+	if dry {
+		words = append([]string{"to be"}, words...)
+	}
+	if len(s.What) > 0 {
+		words = append(words, "("+strings.Join(s.What, ", ")+")")
+	}
+	if s.Secret != "" {
+		words = append(words, cmdutil.Printable(s.Secret))
+	}
+	return strings.Join(words, " ")
+}
+
+// apply sends the requests of a step.
+func (t *tokenApplyCmd) apply(ctx context.Context, server *cmdutil.Client, s *step) error {
+	for _, r := range s.requests {
+		got, err := server.Do(ctx, r)
+		if err != nil {
+			return err
+		}
+		var a tokenResponse
+		if err := cmdutil.Decode(got, &a); err != nil {
+			return err
+		}
+		s.Secret = a.Secret
+		if key, err := t.LoadAPIKey(); err == nil && key == "" && slices.Contains(a.Rights, string(acl.Admin)) {
+			t.APIKey = cmdutil.Secret(a.Secret) // the server was open to all before
+			now, err := t.Open()
+			if err != nil {
+				return err
+			}
+			_ = server.Close()
+			*server = *now
+		}
+	}
+	return nil
+}
+
+// plan compares the tokens of the server with the wanted ones. It creates administrators first, and takes rights away last, so that
+// somebody can always continue. The token of the caller itself comes at the very end.
+func (t *tokenApplyCmd) plan(ctx context.Context, server *cmdutil.Client, wanted []fileToken) ([]*step, error) {
+	var self struct {
+		tokenResponse
+		APIKey *bool `json:"api_key"` // nil: the server does not say
+	}
+	var list struct{ Tokens []tokenResponse }
+	for path, into := range map[string]any{"/v1/tokens/self": &self, "/v1/tokens": &list} {
+		if err := server.Get(ctx, path, into); err != nil {
+			return nil, err
+		}
+	}
+	var steps []*step
+	most := len(list.Tokens) // at a time, since those to be revoked go last
+	listed := map[string]bool{}
+	for i := range wanted {
+		w := &wanted[i]
+		listed[w.Name] = true
+		path := cmdutil.Name(w.Name).Path("tokens")
+		at := slices.IndexFunc(list.Tokens, func(a tokenResponse) bool { return a.Name == w.Name })
+		if at < 0 {
+			if until := w.Expires.at; !until.IsZero() && until.Before(time.Now()) {
+				return nil, fmt.Errorf("nothing is changed: the token %q would have expired at %s", w.Name, until.Format(time.RFC3339))
+			}
+			most++
+			steps = append(steps, &step{Name: w.Name, Done: "created", order: w.order(1), requests: []cmdutil.Request{{Method: "POST", Path: path, Body: w.body()}}})
+			continue
+		}
+		if s := w.compare(&list.Tokens[at], path); s != nil {
+			steps = append(steps, s)
+		}
+	}
+	for i := range list.Tokens {
+		if name := list.Tokens[i].Name; t.Prune && !listed[name] {
+			steps = append(steps, &step{Name: name, Done: "revoked", order: 3, requests: []cmdutil.Request{{Method: "DELETE", Path: cmdutil.Name(name).Path("tokens")}}})
+		}
+	}
+	if most > locktable.MaxAccessTokens {
+		return nil, fmt.Errorf("nothing is changed: there would be %d tokens at a time, and %d are as many as can be", most, locktable.MaxAccessTokens)
+	}
+	if self.APIKey != nil && !*self.APIKey && len(steps) > 0 && !t.keepsAdmin(wanted, list.Tokens) {
+		return nil, errors.New("nothing is changed: this server has no API key, and with these tokens nobody could manage it permanently. " +
+			"List one with the right admin, a secret and no expiry, or start the server with an API key")
+	}
+	for _, s := range steps {
+		if s.Name == self.Name {
+			s.order = 4
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b *step) int { return cmp.Compare(a.order, b.order) })
+	return steps, nil
+}
+
+// keepsAdmin reports whether somebody can manage tokens permanently after the changes. The server refuses to lose the last such token, but
+// only when all other changes are made.
+func (t *tokenApplyCmd) keepsAdmin(wanted []fileToken, present []tokenResponse) bool {
+	if slices.ContainsFunc(wanted, func(w fileToken) bool { return w.order(1) == 0 }) {
+		return true
+	}
+	return !t.Prune && slices.ContainsFunc(present, func(a tokenResponse) bool {
+		listed := slices.ContainsFunc(wanted, func(w fileToken) bool { return w.Name == a.Name })
+		return !listed && slices.Contains(a.Rights, string(acl.Admin)) && a.Issuer == "" && a.Certificate == "" && a.Expires.IsZero()
+	})
+}
+
+// order is 0 for a token that can manage others permanently, which has to be created first, and usual for all others.
+func (t *fileToken) order(usual int) int {
+	if slices.Contains(t.Rights, permission(acl.Admin)) && t.Issuer == "" && t.Certificate == "" && t.Expires.in == 0 && t.Expires.at.IsZero() {
+		return 0
+	}
+	return usual
+}
+
+// compare returns the step that turns the present token into the wanted one, or nil.
+func (t *fileToken) compare(a *tokenResponse, path string) *step {
+	if (t.Issuer == "") != (a.Issuer == "") || (t.Certificate == "") != (a.Certificate == "") {
+		return &step{Name: t.Name, Done: "replaced", order: 2, requests: []cmdutil.Request{
+			{Method: "DELETE", Path: path}, {Method: "POST", Path: path, Body: t.body()},
+		}}
+	}
+	body := map[string]any{}
+	differs := func(member string, differ bool, value any) {
+		if differ {
+			body[member] = value
+		}
+	}
+	var allowed []string
+	for _, r := range t.Rights {
+		allowed = append(allowed, string(r))
+	}
+	differs("rights", !slices.Equal(sorted(allowed), sorted(a.Rights)), allowed)
+	at := t.Expires.since(a.Created)
+	differs("expires", !at.Equal(a.Expires), "never")
+	if body["expires"] != nil && !at.IsZero() {
+		body["expires"] = at.UTC().Format(time.RFC3339Nano)
+	}
+	differs("issuer", t.Issuer != a.Issuer, t.Issuer)
+	differs("audience", t.Audience != a.Audience, t.Audience)
+	differs("certificate", t.Certificate != a.Certificate, t.Certificate)
+	differs("claims", !maps.EqualFunc(t.Claims, a.Claims, func(x stringList, y []string) bool { return slices.Equal(sorted(x), sorted(y)) }), t.Claims)
+	for _, limit := range []struct {
+		name string
+		want *quota
+		is   uint32
+	}{{"max_locks", t.MaxLocks, a.MaxLocks}, {"max_waiting", t.MaxWaiting, a.MaxWaiting}, {"max_requests", t.MaxRequests, a.MaxRequests}} {
+		want := quota(0)
+		if limit.want != nil {
+			want = *limit.want
+		}
+		differs(limit.name, uint32(want) != limit.is, want)
+	}
+	if len(body) == 0 {
+		return nil
+	}
+	return &step{Name: t.Name, Done: "changed", What: slices.Sorted(maps.Keys(body)), order: t.order(2), requests: []cmdutil.Request{{Method: "POST", Path: path + "/change", Body: body}}}
+}
+
+func sorted(list []string) []string { return slices.Sorted(slices.Values(list)) }
+
+// since returns when a token expires that was created at some time; the zero time: never.
+func (e *expiry) since(created time.Time) time.Time {
+	if e.in > 0 {
+		return created.Add(e.in).Truncate(time.Millisecond)
+	}
+	return e.at.Truncate(time.Millisecond)
+}

@@ -1,0 +1,187 @@
+package admin
+
+import (
+	"crypto/sha1"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// fileToken is a token as a file lists it.
+type fileToken struct {
+	Name      string     `yaml:"name"`
+	Allow     stringList `yaml:"rights"`
+	tokenSpec `yaml:",inline"`
+	// Other members that "token ls --json" prints. They are ignored.
+	Ignored struct {
+		ExpiresIn any `yaml:"expires_in"`
+		Created   any `yaml:"created"`
+		By        any `yaml:"by"`
+	} `yaml:",inline"`
+}
+
+// readTokens reads the tokens that a file in YAML or JSON lists; - is standard input.
+func readTokens(path string, in io.Reader) ([]fileToken, error) {
+	text, err := "", error(nil)
+	if path == "-" {
+		path = "standard input"
+		var data []byte
+		if data, err = io.ReadAll(io.LimitReader(in, values.MaxFile)); err == nil {
+			text, err = values.Text(data)
+		}
+	} else {
+		text, err = values.ReadText(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	tokens, err := parseTokens(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return tokens, nil
+}
+
+func parseTokens(text string) ([]fileToken, error) {
+	var file struct {
+		Tokens *[]fileToken `yaml:"tokens"`
+	}
+	if values.Trim(text) != "" {
+		if err := yaml.Load([]byte(joinSurrogates(text)), &file, yaml.WithKnownFields()); err != nil {
+			return nil, yamlCause(err)
+		}
+	}
+	if file.Tokens == nil {
+		return nil, errors.New(`it has no list "tokens"; to have none, write tokens: []`)
+	}
+	seen := map[string]bool{}
+	for i := range *file.Tokens {
+		t := &(*file.Tokens)[i]
+		t.Name = values.Trim(t.Name)
+		switch {
+		case t.Name == "":
+			return nil, fmt.Errorf("the token number %d has no name", i+1)
+		case seen[t.Name]:
+			return nil, fmt.Errorf("the token %q is there twice", t.Name)
+		case len(t.Allow) == 0:
+			return nil, fmt.Errorf("the token %q has no rights", t.Name)
+		case slices.ContainsFunc(t.texts(), isQuoted):
+			return nil, fmt.Errorf(`the token %q has typographic quotes; write "plain ones"`, t.Name)
+		case t.Issuer == "" && (t.Audience != "" || len(t.Claims) > 0):
+			return nil, fmt.Errorf("the token %q has no issuer, which audience and claims need", t.Name)
+		}
+		seen[t.Name] = true
+		for _, text := range t.Allow {
+			var right permission
+			if err := right.UnmarshalText([]byte(text)); err != nil {
+				return nil, fmt.Errorf("the token %q: %w", t.Name, err)
+			}
+			t.Rights = append(t.Rights, right)
+		}
+		if err := locktable.CheckAccessToken(t.accessToken()); err != nil {
+			return nil, fmt.Errorf("the token %q: %w", t.Name, err)
+		}
+		if t.Issuer != "" {
+			if err := oidc.CheckIssuer(t.Issuer); err != nil {
+				return nil, fmt.Errorf("the token %q: %w", t.Name, err)
+			}
+		}
+	}
+	return *file.Tokens, nil
+}
+
+// joinSurrogates replaces characters that JSON spells as two halves, as many libraries do for emoji. YAML does not know this notation.
+func joinSurrogates(text string) string {
+	if !strings.Contains(text, `\u`) || !jsontext.Value(text).IsValid() {
+		return text
+	}
+	var b strings.Builder
+	for text != "" {
+		at := strings.IndexByte(text, '\\')
+		if at < 0 {
+			break
+		}
+		b.WriteString(text[:at])
+		text = text[at:]
+		if high, low := escapedUnit(text), escapedUnit(text[min(6, len(text)):]); utf16.IsSurrogate(high) {
+			if r := utf16.DecodeRune(high, low); r != unicode.ReplacementChar {
+				b.WriteRune(r)
+				text = text[12:]
+				continue
+			}
+		}
+		b.WriteString(text[:2])
+		text = text[2:]
+	}
+	return b.String() + text
+}
+
+// escapedUnit returns the half of a character that a text begins with, as in \ud83d, or 0.
+func escapedUnit(text string) rune {
+	if len(text) < 6 || text[:2] != `\u` {
+		return 0
+	}
+	n, _ := strconv.ParseUint(text[2:6], 16, 16)
+	return rune(n)
+}
+
+// accessToken is the token in the form that the server checks.
+func (t *fileToken) accessToken() *command.AccessToken {
+	a := &command.AccessToken{Name: t.Name, Rights: t.Allow, Issuer: t.Issuer, Audience: t.Audience, Certificate: t.Certificate}
+	for name, list := range t.Claims {
+		a.Claims = append(a.Claims, &command.Claimed{Name: name, Values: list})
+	}
+	if t.Issuer == "" && t.Certificate == "" { // the server will make a secret
+		a.Sha256, a.Sha1Twice = make([]byte, sha256.Size), make([]byte, sha1.Size)
+	}
+	return a
+}
+
+// texts are all texts in which typographic quotes would stay, since YAML does not know them.
+func (t *fileToken) texts() []string {
+	all := append(slices.Clone(t.Allow), t.Name, t.Issuer, t.Audience, t.Certificate)
+	for name, list := range t.Claims {
+		all = append(append(all, name), list...)
+	}
+	return all
+}
+
+func isQuoted(text string) bool {
+	return text != "" && strings.ContainsRune("“”„‟‘’‚‛«»", []rune(text)[0])
+}
+
+var yamlWords = strings.NewReplacer("!!seq", "a list", "!!map", "an object", "!!str ", "", "!!int ", "", "!!null", "nothing", "!!bool ", "", "!!float ", "", "!!timestamp ", "")
+
+// notYAML is an error of the parser, mostly about a tab.
+const notYAML = "found character that cannot start any token"
+
+// yamlCause is the useful part of a decoding error, with the line.
+func yamlCause(err error) error {
+	var e *yaml.LoadError
+	if !errors.As(err, &e) {
+		return err
+	}
+	text, _, _ := strings.Cut(strings.Replace(e.Message, notYAML, "a tab or another character that cannot stand here", 1), " in type ")
+	if what, ok := strings.CutPrefix(text, "cannot construct "); ok {
+		what, _, _ = strings.Cut(what, " into ")
+		text = yamlWords.Replace(what) + " does not belong here"
+	}
+	if e.Mark.Line == 0 {
+		return errors.New(text)
+	}
+	return fmt.Errorf("line %d: %s", e.Mark.Line, text)
+}

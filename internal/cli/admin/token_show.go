@@ -1,0 +1,133 @@
+package admin
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// tokenResponse is what the server says of a token.
+type tokenResponse struct {
+	Name        string              `json:"name"`
+	Identity    string              `json:"identity"`
+	Rights      []string            `json:"rights"`
+	Expires     time.Time           `json:"expires"`
+	ExpiresIn   float64             `json:"expires_in"` // seconds
+	Issuer      string              `json:"issuer"`
+	Audience    string              `json:"audience"`
+	Claims      map[string][]string `json:"claims"`
+	Certificate string              `json:"certificate"`
+	MaxLocks    uint32              `json:"max_locks"`
+	MaxWaiting  uint32              `json:"max_waiting"`
+	MaxRequests uint32              `json:"max_requests"`
+	Created     time.Time           `json:"created"`
+	By          string              `json:"by"`
+	Secret      string              `json:"secret"`
+}
+
+// expires says how long the token is still good.
+func (a *tokenResponse) expires() string {
+	switch {
+	case a.Expires.IsZero():
+		return "never"
+	case a.ExpiresIn <= 0:
+		return "expired"
+	}
+	return "in " + cmdutil.FormatSeconds(a.ExpiresIn)
+}
+
+// credential says how callers prove that they are this token.
+func (a *tokenResponse) credential() string {
+	switch {
+	case a.Certificate != "":
+		return "certificate " + a.Certificate
+	case a.Issuer != "":
+		return "issuer " + a.Issuer
+	}
+	return "secret"
+}
+
+// tokenLsCmd lists tokens.
+type tokenLsCmd struct {
+	cmdutil.ClientFlags
+}
+
+// Help shows examples.
+func (*tokenLsCmd) Help() string {
+	return `Secrets are not shown. With --json, the answer is a file for "doubledutch token apply".
+
+Examples:
+
+    doubledutch token ls
+    doubledutch token ls --json >tokens.json`
+}
+
+// Run lists the tokens.
+func (t *tokenLsCmd) Run(c *cmdutil.Console) error {
+	var list struct{ Tokens []tokenResponse }
+	return t.Show(c, cmdutil.Request{Path: "/v1/tokens"}, &list, func() error {
+		tab := cmdutil.NewTable(c.Out, 0, cmdutil.LastColumn)
+		tab.Row("TOKEN", "PROOF", "EXPIRES", "ALLOWS")
+		for i := range list.Tokens {
+			a := &list.Tokens[i]
+			tab.Row(cmdutil.Cell(a.Name), cmdutil.Cell(a.credential()), a.expires(), cmdutil.Cell(strings.Join(a.Rights, " ")))
+		}
+		return tab.Done()
+	})
+}
+
+// tokenShowCmd shows a token.
+type tokenShowCmd struct {
+	Name cmdutil.Name `arg:"" optional:"" help:"Name of the token (default: your own)."`
+	cmdutil.ClientFlags
+}
+
+// Help shows examples.
+func (*tokenShowCmd) Help() string {
+	return `Without a name, it shows what you may do yourself, which needs no right.
+
+Examples:
+
+    doubledutch token show
+    doubledutch token show ci-web`
+}
+
+// Run shows the token.
+func (t *tokenShowCmd) Run(c *cmdutil.Console) error {
+	path := "/v1/tokens/self"
+	if t.Name != "" {
+		path = t.Name.Path("tokens")
+	}
+	var a tokenResponse
+	return t.Show(c, cmdutil.Request{Path: path}, &a, func() error { return a.print(c) })
+}
+
+func (a *tokenResponse) print(c *cmdutil.Console) error {
+	t := cmdutil.NewTable(c.Out, cmdutil.LastColumn)
+	rows := [][2]string{{"TOKEN", a.Name}, {"IDENTITY", a.Identity}, {"ALLOWS", strings.Join(a.Rights, " ")}, {"EXPIRES", a.expires()}}
+	if !a.Created.IsZero() { // to the token itself, the server says less
+		rows = append(rows, [2]string{"PROOF", a.credential()}, [2]string{"AUDIENCE", a.Audience})
+		for _, name := range slices.Sorted(maps.Keys(a.Claims)) {
+			rows = append(rows, [2]string{"CLAIM", name + "=" + strings.Join(a.Claims[name], " or ")})
+		}
+		rows = append(rows, [2]string{"CREATED", cmdutil.FormatTime(a.Created)}, [2]string{"BY", a.By})
+	}
+	for _, limit := range []struct {
+		name string
+		n    uint32
+	}{{"MAX LOCKS", a.MaxLocks}, {"MAX WAITING", a.MaxWaiting}, {"MAX REQUESTS", a.MaxRequests}} {
+		if limit.n > 0 {
+			rows = append(rows, [2]string{limit.name, fmt.Sprint(limit.n)})
+		}
+	}
+	for _, row := range rows {
+		if row[1] != "" {
+			t.Row(row[0], cmdutil.Cell(row[1]))
+		}
+	}
+	return t.Done()
+}

@@ -1,0 +1,2 @@
+// Package bench implements "doubledutch bench", the command line of package loadgen.
+package bench

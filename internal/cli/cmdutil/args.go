@@ -1,0 +1,30 @@
+package cmdutil
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
+
+// FindCommand finds a command by its name below node, such as "serve" or "task claim"; nil if there is none.
+func FindCommand(node *kong.Node, name string) *kong.Node {
+	for _, word := range strings.Fields(name) {
+		at := slices.IndexFunc(node.Children, func(child *kong.Node) bool { return child.Name == word })
+		if at < 0 {
+			return nil
+		}
+		node = node.Children[at]
+	}
+	return node
+}
+
+// VerbOf is the first argument that is neither a flag nor the value of the one flag that can stand before a verb.
+func VerbOf(args []string) string {
+	for i, a := range args {
+		if !strings.HasPrefix(a, "-") && (i == 0 || args[i-1] != "--config") {
+			return a
+		}
+	}
+	return ""
+}

@@ -1,0 +1,165 @@
+package cmdutil
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+// ClientFlags are the flags of all commands that ask a server and print its answer.
+type ClientFlags struct {
+	ServerFlags
+	JSON bool `name:"json" help:"Print the answer as JSON, for programs."`
+}
+
+// ServerFlags say which server to talk to, and how.
+type ServerFlags struct {
+	Server  string   `default:"http://127.0.0.1:7333" placeholder:"URL" help:"The server to talk to, or several of one cluster with commas between them: one that does not answer is replaced by the next (default ${default})."`
+	CACert  string   `name:"ca-cert" type:"file-name" placeholder:"FILE" help:"PEM file with the certificates to trust instead of the system's."`
+	Timeout Duration `default:"10s" placeholder:"DURATION" help:"How long to wait for the server, on top of the wait for a lock (default ${default})."`
+	APIKeyFlags
+
+	TLSClientCert string `name:"tls-client-cert" type:"file-name" placeholder:"FILE" help:"PEM file with a certificate to show to the server, which may take the place of an API key."`
+	TLSClientKey  string `name:"tls-client-key" type:"file-name" placeholder:"FILE" help:"PEM file with that certificate's key."`
+
+	Transport http.RoundTripper `kong:"-"` // nil: the client's own
+}
+
+// Servers are the addresses in --server.
+func (f *ServerFlags) Servers() ([]string, error) {
+	servers, err := values.Servers(f.Server)
+	if err != nil {
+		return nil, fmt.Errorf("--server: %w", err)
+	}
+	return servers, nil
+}
+
+// Open checks the flags and returns a client. It sends nothing yet.
+func (f *ServerFlags) Open() (*Client, error) {
+	servers, err := f.Servers()
+	if err != nil {
+		return nil, err
+	}
+	key, err := f.LoadAPIKey()
+	if err != nil {
+		return nil, err
+	}
+	trust, err := f.TLSConfig()
+	if err != nil {
+		return nil, err
+	}
+	options := []dd.Option{dd.WithAPIKey(key.Reveal()), dd.WithPatience(f.Timeout.Value())}
+	if f.APIKeyFile != "" { // the file may be replaced while the program runs
+		options = append(options, dd.WithAPIKeyFile(f.APIKeyFile))
+	}
+	switch {
+	case f.Transport != nil:
+		options = append(options, dd.WithHTTPClient(&http.Client{Transport: f.Transport}))
+	case trust != nil:
+		options = append(options, dd.WithTLSConfig(trust))
+	}
+	if len(servers) == 1 && f.Timeout > 0 { // no other could answer sooner
+		options = append(options, dd.WithTryTimeout(f.Timeout.Value()))
+	}
+	c, err := dd.New(servers, options...)
+	return &Client{c}, err
+}
+
+// TLSConfig returns the TLS configuration for --ca-cert and --tls-client-cert, or nil if neither is given.
+func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if f.CACert != "" {
+		roots, err := values.ReadCertPool(f.CACert)
+		if err != nil {
+			return nil, fmt.Errorf("--ca-cert: %w", err)
+		}
+		config.RootCAs = roots
+	}
+	switch {
+	case (f.TLSClientCert == "") != (f.TLSClientKey == ""):
+		return nil, errors.New("--tls-client-cert and --tls-client-key go together; one of them is missing")
+	case f.TLSClientCert != "":
+		pair, err := values.ReadKeyPair(f.TLSClientCert, f.TLSClientKey)
+		if err != nil {
+			return nil, fmt.Errorf("--tls-client-cert, --tls-client-key: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	case f.CACert == "":
+		return nil, nil
+	}
+	return config, nil
+}
+
+// Client is the Go client. The errors of its own methods are worded for people, and have exit codes.
+type Client struct{ *dd.Client }
+
+type Request = dd.Request
+
+// Do makes a request of the HTTP interface, and returns the answer in JSON.
+func (c *Client) Do(ctx context.Context, r Request) (json.RawMessage, error) {
+	got, err := c.Call(ctx, r)
+	return got, Explain(err)
+}
+
+// Get reads what is at a path.
+func (c *Client) Get(ctx context.Context, path string, into any) error {
+	got, err := c.Do(ctx, Request{Path: path})
+	if err != nil {
+		return err
+	}
+	return Decode(got, into)
+}
+
+// Connect opens a client and calls do with a context that SIGINT and SIGTERM end. A program that asked for JSON gets the
+// problem document of a refusal on standard output.
+func (f *ClientFlags) Connect(c *Console, do func(ctx context.Context, server *Client) error) error {
+	server, err := f.Open()
+	if err != nil {
+		return exitcode.With(exitcode.Usage, err)
+	}
+	defer func() { _ = server.Close() }()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	err = do(ctx, server)
+	var p *dd.Problem
+	if f.JSON && errors.As(err, &p) && len(p.Document) > 0 {
+		_ = PrintRawJSON(c.Out, p.Document)
+	}
+	return err
+}
+
+// Show makes a request, and prints the answer as it came if JSON is wanted. Otherwise it decodes the answer into into, and calls print.
+func (f *ClientFlags) Show(c *Console, r Request, into any, print func() error) error {
+	return f.Connect(c, func(ctx context.Context, server *Client) error {
+		got, err := server.Do(ctx, r)
+		if err != nil {
+			return err
+		}
+		return f.Print(c, got, into, print)
+	})
+}
+
+func (f *ClientFlags) Print(c *Console, got json.RawMessage, into any, print func() error) error {
+	if f.JSON {
+		return PrintRawJSON(c.Out, got)
+	}
+	if err := Decode(got, into); err != nil {
+		return err
+	}
+	return print()
+}
+
+// Report is show for answers that a sentence describes.
+func (f *ClientFlags) Report(c *Console, r Request, into any, say func() string) error {
+	return f.Show(c, r, into, c.PrintLine(say))
+}

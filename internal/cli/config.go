@@ -1,0 +1,224 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// configFile is the name of a JSON file with values for flags. A key is the name of a flag without its dashes. At the top it counts for
+// every command that has the flag, and in an object named after a command for that one. The object of a group of commands has objects for
+// its commands in turn. The value nearest to the command counts.
+type configFile string
+
+// BeforeResolve reads the file. Its values count for flags that are neither on the command line nor in the environment.
+func (c configFile) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
+	name, ok := ctx.FlagValue(trace.Flag).(configFile)
+	if !ok || name == "" {
+		return nil
+	}
+	path, err := values.Path(string(name))
+	if err != nil {
+		return fmt.Errorf("--config: %w", err)
+	}
+	file, err := readConfig(path, ctx.Model)
+	if err != nil {
+		return err
+	}
+	ctx.AddResolver(file)
+	return nil
+}
+
+// config is a configuration file whose keys are known to be flags.
+type config struct {
+	path string
+	// The values for a command, for a group of commands, and for all, by the name of the flag.
+	values map[*kong.Node]map[string]jsontext.Value
+}
+
+// readConfig reads the file and refuses keys that no command of app knows and values of the wrong type, whichever
+// command is about to run.
+func readConfig(path string, app *kong.Application) (*config, error) {
+	text, err := values.ReadText(path)
+	if err != nil {
+		return nil, fmt.Errorf("--config: %w", err)
+	}
+	if values.Trim(text) == "" {
+		return nil, fmt.Errorf("--config: %s is empty; without any values, write {}", path)
+	}
+	c := &config{path: path, values: map[*kong.Node]map[string]jsontext.Value{}}
+	if err := c.read(app.Node, "", jsontext.Value(text)); err != nil {
+		return nil, err
+	}
+	for _, node := range slices.SortedFunc(maps.Keys(c.values), func(a, b *kong.Node) int { return strings.Compare(a.Path(), b.Path()) }) {
+		if err := c.check(node); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// read sorts the members of an object into values for node and objects for the commands below it. key is where the object stands.
+func (c *config) read(node *kong.Node, key string, object jsontext.Value) error {
+	var members map[string]jsontext.Value
+	if err := json.Unmarshal(object, &members); err != nil || members == nil {
+		if key == "" {
+			return fmt.Errorf("%s is not a JSON object of flag values: %w", c.path, jsonCause(string(object), err))
+		}
+		return fmt.Errorf("%q in %s names a command and must be an object of its flags", key, c.path)
+	}
+	if c.values[node] == nil {
+		c.values[node] = map[string]jsontext.Value{}
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		// "cluster" is a flag of serve, and a group of commands.
+		command, value := cmdutil.FindCommand(node, name), members[name]
+		if command == nil || value.Kind() != jsontext.KindBeginObject && len(flagsBelow(node, name)) > 0 {
+			c.values[node][name] = value
+			continue
+		}
+		if err := c.read(command, strings.TrimPrefix(key+"."+name, "."), value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// flagsBelow returns the flags of this name that node and the commands below it have.
+func flagsBelow(node *kong.Node, name string) []*kong.Flag {
+	var flags []*kong.Flag
+	if node.Parent != nil { // the file cannot set --config
+		for _, f := range node.Flags {
+			if f.Name == name {
+				flags = append(flags, f)
+			}
+		}
+	}
+	for _, child := range node.Children {
+		flags = append(flags, flagsBelow(child, name)...)
+	}
+	return flags
+}
+
+// check tries each value for node on every flag that it is for.
+func (c *config) check(node *kong.Node) error {
+	for _, name := range slices.Sorted(maps.Keys(c.values[node])) {
+		key := name
+		for n := node; n.Parent != nil; n = n.Parent {
+			key = n.Name + "." + key
+		}
+		flags := flagsBelow(node, name)
+		if len(flags) == 0 {
+			return fmt.Errorf("%q in %s is not the name of a flag", key, c.path)
+		}
+		for _, f := range flags {
+			if err := tryValue(f, c.values[node][name]); err != nil {
+				return fmt.Errorf("%q in %s: %w", key, c.path, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Validate has nothing left to do: the file was checked as it was read.
+func (*config) Validate(*kong.Application) error { return nil }
+
+// Resolve answers with the file's value for flag, or nil if it has none or the environment has one.
+func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (any, error) {
+	if parent.Command == nil || cmdutil.EnvIsSet(flag) {
+		return nil, nil
+	}
+	for node := parent.Command; node != nil; node = node.Parent {
+		if raw, ok := c.values[node][flag.Name]; ok {
+			return flagText(flag, raw)
+		}
+	}
+	return nil, nil
+}
+
+// tryValue reads raw as flag would, without setting it.
+func tryValue(flag *kong.Flag, raw jsontext.Value) error {
+	text, err := flagText(flag, raw)
+	if err != nil {
+		return err
+	}
+	target := reflect.New(flag.Target.Type()).Elem()
+	if target.Kind() == reflect.Pointer {
+		target.Set(reflect.New(target.Type().Elem()))
+	}
+	scan := kong.Scan().PushTyped(text, kong.FlagValueToken)
+	if err := flag.Mapper.Decode(&kong.DecodeContext{Value: flag.Value, Scan: scan}, target); err != nil {
+		return err
+	}
+	if allowed := flag.EnumSlice(); flag.Enum != "" && !slices.Contains(allowed, text) {
+		return fmt.Errorf("must be one of %s", strings.Join(allowed, ", "))
+	}
+	return nil
+}
+
+// flagText is raw as it would be written on the command line. The JSON type must suit the flag: true or false for a
+// switch, a number or a string for numbers, durations and sizes, a list of strings for a flag that can be repeated.
+func flagText(flag *kong.Flag, raw jsontext.Value) (string, error) {
+	var list []string
+	var text string
+	switch kind := raw.Kind(); {
+	case flag.IsBool():
+		if kind != jsontext.KindTrue && kind != jsontext.KindFalse {
+			return "", errors.New("must be true or false")
+		}
+		return string(raw), nil
+	case flag.IsSlice():
+		var elements []jsontext.Value
+		if err := json.Unmarshal(raw, &elements); err != nil || kind != jsontext.KindBeginArray {
+			return "", errors.New("must be a list of strings")
+		}
+		for _, element := range elements {
+			text = string(element)
+			if number := element.Kind() == jsontext.KindNumber && flag.Target.Type().Elem().Kind() != reflect.String; !number {
+				if err := json.Unmarshal(element, &text); err != nil {
+					return "", errors.New("must be a list of strings")
+				}
+			}
+			list = append(list, text)
+		}
+		return kong.JoinEscaped(list, flag.Tag.Sep), nil
+	case kind == jsontext.KindNumber && isNumeric(flag):
+		return string(raw), nil
+	case kind == jsontext.KindString:
+		err := json.Unmarshal(raw, &text)
+		return text, err
+	case isNumeric(flag):
+		return "", errors.New("must be a number or a string")
+	default:
+		return "", errors.New("must be a string")
+	}
+}
+
+// jsonCause is the useful part of a decoding error, with the line.
+func jsonCause(text string, err error) error {
+	var syntax *jsontext.SyntacticError
+	if !errors.As(err, &syntax) {
+		return errors.New("it must begin with { and end with }")
+	}
+	cause := strings.TrimPrefix(syntax.Err.Error(), "jsontext: ")
+	if syntax.Err == jsontext.ErrDuplicateName {
+		cause = fmt.Sprintf("%q is there twice", syntax.JSONPointer.LastToken())
+	}
+	at := min(int(syntax.ByteOffset), len(text))
+	return fmt.Errorf("line %d: %s", 1+strings.Count(text[:at], "\n"), cause)
+}
+
+// isNumeric reports whether a JSON number is a sensible way to write flag's value.
+func isNumeric(flag *kong.Flag) bool {
+	return flag.Target.Kind() != reflect.String && flag.Target.Kind() != reflect.Slice
+}

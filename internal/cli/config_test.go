@@ -1,0 +1,212 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// parse parses args without running anything.
+func parse(t *testing.T, args ...string) (*grammar, error) {
+	t.Helper()
+	g := &grammar{}
+	_, err := newParser(g, &cmdutil.Console{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}}).Parse(args)
+	return g, err
+}
+
+// configFileOf writes a configuration file and returns its name.
+func configFileOf(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "config.json")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestPrecedence(t *testing.T) {
+	file := configFileOf(t, `{"server-name": "flat", "log-level": "warn", "serve": {"server-name": "file", "max-locks": 7, "shutdown-timeout": "3s"}}`)
+	g, err := parse(t, "serve", "--config", file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &g.Serve
+	if s.ServerName != "file" || s.LogLevel != "warn" || s.MaxLocks != 7 || s.ShutdownTimeout.Value().String() != "3s" {
+		t.Errorf("from the file: %q %q %d %v", s.ServerName, s.LogLevel, s.MaxLocks, s.ShutdownTimeout)
+	}
+	if s.Listen != "127.0.0.1:7333" {
+		t.Errorf("the default of --listen is %q", s.Listen)
+	}
+
+	t.Setenv("DOUBLEDUTCH_SERVER_NAME", "environment")
+	t.Setenv("DOUBLEDUTCH_CONFIG", file)
+	if g, err = parse(t, "serve"); err != nil || g.Serve.ServerName != "environment" || g.Serve.MaxLocks != 7 {
+		t.Errorf("from the environment: %q %d, %v", g.Serve.ServerName, g.Serve.MaxLocks, err)
+	}
+	if g, err = parse(t, "serve", "--server-name", "flag"); err != nil || g.Serve.ServerName != "flag" {
+		t.Errorf("from the command line: %q, %v", g.Serve.ServerName, err)
+	}
+}
+
+// A stronger source decides between flags that exclude each other; only within one source they contradict.
+func TestExclusiveFlagsAcrossSources(t *testing.T) {
+	t.Setenv("DOUBLEDUTCH_DATA_DIR", "/somewhere")
+	g, err := parse(t, "serve", "--volatile")
+	if err != nil || !g.Serve.Volatile || g.Serve.DataDir != "" {
+		t.Errorf("volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
+	}
+	t.Setenv("DOUBLEDUTCH_VOLATILE", "true")
+	if g, err = parse(t, "serve"); err != nil || !g.Serve.Volatile || g.Serve.DataDir != "" { // as in the image, which names a directory for all
+		t.Errorf("both in the environment: volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
+	}
+	if g, err = parse(t, "serve", "--data-dir", "here"); err != nil || g.Serve.Volatile || g.Serve.DataDir != "here" {
+		t.Errorf("volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
+	}
+}
+
+func TestConfigFileMistakes(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`{"lisen": "x"}`:                         `"lisen" in FILE is not the name of a flag`,
+		`{"serve": {"lisen": "x"}}`:              `"serve.lisen" in FILE is not the name of a flag`,
+		`{"serve": {"server": "x"}}`:             `"serve.server" in FILE is not the name of a flag`,
+		`{"serve": 3}`:                           `"serve" in FILE names a command and must be an object`,
+		`{"volatile": "yes"}`:                    `"volatile" in FILE: must be true or false`,
+		`{"listen": 80}`:                         `"listen" in FILE: must be a string`,
+		`{"max-locks": true}`:                    `"max-locks" in FILE: must be a number or a string`,
+		`{"max-locks": -1}`:                      `"max-locks" in FILE`,
+		`{"max-ttl": "soon"}`:                    `"max-ttl" in FILE: "soon" is not a duration`,
+		`{"log-level": "loud"}`:                  `"log-level" in FILE: must be one of debug, info, warn, error`,
+		`{"allowed-host": "x"}`:                  `"allowed-host" in FILE: must be a list of strings`,
+		`{"config": "x"}`:                        `"config" in FILE is not the name of a flag`,
+		`{"listen": "a", "listen": "b"}`:         `FILE is not a JSON object of flag values: line 1: "listen" is there twice`,
+		`{"listen": "a"} x`:                      `FILE is not a JSON object of flag values`,
+		`[]`:                                     `FILE is not a JSON object of flag values`,
+		``:                                       `--config: FILE is empty`,
+		`{"volatile": true, "data-dir": "here"}`: `"volatile" in the configuration file and "data-dir" in the configuration file contradict each other`,
+	} {
+		file := configFileOf(t, text)
+		_, err := parse(t, "serve", "--config", file)
+		want = strings.ReplaceAll(want, "FILE", file)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s\n gives  %v\n wanted %s", text, err, want)
+		}
+	}
+	if _, err := parse(t, "serve", "--config", "/nowhere/file"); err == nil || !strings.Contains(err.Error(), "--config: open /nowhere/file") {
+		t.Errorf("a file that is not there: %v", err)
+	}
+}
+
+func TestConfigFileValues(t *testing.T) {
+	file := configFileOf(t, `{"allowed-host": ["a.example", "b,c"], "volatile": true, "max-ttl": 90, "ttl": "2m", "min-free-space": 4096}`)
+	g, err := parse(t, "serve", "--config", file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(g.Serve.AllowedHost, " "); got != "a.example b,c" {
+		t.Errorf("allowed hosts are %q", got)
+	}
+	if !g.Serve.Volatile || g.Serve.MaxTTL.Value().String() != "1m30s" || g.Serve.MinFreeSpace != 4096 {
+		t.Errorf("volatile %v, max-ttl %v, min-free-space %d", g.Serve.Volatile, g.Serve.MaxTTL, g.Serve.MinFreeSpace)
+	}
+	if g, err = parse(t, "acquire", "x", "--config", file); err != nil || g.Acquire.TTL.Value().String() != "2m0s" {
+		t.Errorf("ttl is %v, %v", g.Acquire.TTL, err)
+	}
+}
+
+func TestEveryFlagHasItsVariable(t *testing.T) {
+	parser := newParser(&grammar{}, &cmdutil.Console{})
+	flags := 0
+	err := kong.Visit(parser.Model, func(node kong.Visitable, next kong.Next) error {
+		if f, ok := node.(*kong.Flag); ok && f.Name != "help" && f.Name != "command" { // a line to run is no setting
+			flags++
+			if len(f.Envs) != 1 || !strings.HasPrefix(f.Envs[0], cmdutil.EnvPrefix+"_") {
+				t.Errorf("--%s has the variables %q", f.Name, f.Envs)
+			}
+			if f.Help == "" {
+				t.Errorf("--%s has no help", f.Name)
+			}
+		}
+		return next(nil)
+	})
+	if err != nil || flags < 40 {
+		t.Errorf("visited %d flags, %v", flags, err)
+	}
+}
+
+// The file can set every flag of every command: in the object of the command, of its group, and at the top.
+func TestConfigFileSetsEveryFlag(t *testing.T) {
+	t.Parallel()
+	app := newParser(&grammar{}, &cmdutil.Console{}).Model
+	samples := []string{`"5s"`, `7`, `true`, `"a=127.0.0.1:1"`, `["x"]`, `[7]`, `"02:03"`, `["look:*"]`}
+	// Words that mean one thing to one command and another to the next: no value suits all.
+	differ := []string{"prefix", "result"}
+	flags := 0
+	for _, command := range app.Leaves(false) {
+		path := strings.Fields(command.Path())
+		for _, flag := range command.Flags {
+			if flag.Name == "help" {
+				continue
+			}
+			flags++
+			values := samples
+			if flag.Enum != "" {
+				values = []string{`"` + flag.EnumSlice()[0] + `"`}
+			}
+			object := func(value string) string { return `{"` + flag.Name + `": ` + value + `}` }
+			for i, wrap := range []func(object string) string{
+				func(object string) string { return object },
+				func(object string) string { return `{"` + strings.Join(path, " ") + `": ` + object + `}` },
+				func(object string) string {
+					return `{"` + strings.Join(path, `": {"`) + `": ` + object + strings.Repeat("}", len(path))
+				},
+			} {
+				taken := false
+				for _, value := range values {
+					c, err := readConfig(configFileOf(t, wrap(object(value))), app)
+					if err != nil {
+						continue
+					}
+					got, err := c.Resolve(nil, &kong.Path{Command: command}, flag)
+					taken = taken || err == nil && got != nil
+				}
+				if !taken && !(i == 0 && slices.Contains(differ, flag.Name)) {
+					t.Errorf("%s --%s cannot be set by %s", strings.Join(path, " "), flag.Name, wrap(object("…")))
+				}
+			}
+		}
+	}
+	if flags < 100 {
+		t.Errorf("only %d flags were found", flags)
+	}
+}
+
+func TestConfigFileOfCommandsOfTwoWords(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"ttl": "1m"}`:                        "1m0s",
+		`{"ttl": "1m", "task": {"ttl": "2m"}}`: "2m0s",
+		`{"ttl": "1m", "task": {"ttl": "2m", "claim": {"ttl": "3m"}}}`: "3m0s",
+		`{"ttl": "1m", "task claim": {"ttl": "4m"}}`:                   "4m0s",
+	} {
+		g, err := parse(t, "task", "claim", "x", "--config", configFileOf(t, text))
+		if err != nil || g.Task.Claim.TTL.Value().String() != want {
+			t.Errorf("%s: %v, %v", text, g.Task.Claim.TTL.Value(), err)
+		}
+	}
+}
+
+// "cluster" is both a flag of serve and a group of commands.
+func TestConfigFileClusterFlag(t *testing.T) {
+	file := configFileOf(t, `{"cluster": "n1=host1:7334", "serve": {"name": "n1"}}`)
+	g, err := parse(t, "serve", "--config", file, "--cluster-listen", "10.0.0.1:7334")
+	if err != nil || g.Serve.Cluster != "n1=host1:7334" || g.Serve.Name != "n1" {
+		t.Errorf("got --cluster %q and --name %q, error %v", g.Serve.Cluster, g.Serve.Name, err)
+	}
+}

@@ -1,0 +1,152 @@
+package locks
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// HistoryCmd shows past holds.
+type HistoryCmd struct {
+	Name  cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
+	At    dayTime      `placeholder:"TIME" help:"Show only who held it at this time: 02:03, \"2026-11-24 02:03\" (both in this machine's time zone) or 2026-11-24T02:03:00Z."`
+	Limit uint         `placeholder:"N" help:"Show at most N past holds (default: 100)."`
+	cmdutil.ClientFlags
+}
+
+// Help shows an example.
+func (*HistoryCmd) Help() string {
+	return `The newest hold comes first. Times are those of the cluster's calendar, shown in this machine's time zone.
+The server remembers the last 32 holds of each lock, for a week.
+
+Examples:
+
+    doubledutch history backups
+    doubledutch history backups --at 02:03`
+}
+
+// dayTime is a moment as a person writes it; zero: none.
+type dayTime time.Time
+
+// UnmarshalText reads a time of day, which is today's or, if that is yet to come, yesterday's.
+func (d *dayTime) UnmarshalText(text []byte) error {
+	t, err := parseDayTime(string(text), time.Now())
+	*d = dayTime(t)
+	return err
+}
+
+func parseDayTime(text string, now time.Time) (time.Time, error) {
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return t, nil
+	}
+	for _, layout := range []string{"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{"15:04:05", "15:04"} {
+		t, err := time.Parse(layout, text)
+		if err != nil {
+			continue
+		}
+		at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
+		if at.After(now) {
+			at = time.Date(now.Year(), now.Month(), now.Day()-1, t.Hour(), t.Minute(), t.Second(), 0, now.Location())
+		}
+		return at, nil
+	}
+	return time.Time{}, fmt.Errorf("%q is not a time; write for example 02:03, \"2026-11-24 02:03\" or 2026-11-24T02:03:00Z", text)
+}
+
+// historyResponse is what the server says of the holds of a lock.
+type historyResponse struct {
+	Name            string           `json:"name"`
+	Holders         []holderResponse `json:"holders"`
+	HolderCount     int              `json:"holder_count"`
+	Holds           []pastLease      `json:"holds"`
+	RememberedSince *time.Time       `json:"remembered_since"`
+}
+
+// pastLease is one past hold.
+type pastLease struct {
+	cmdutil.Caller
+	Token   uint64    `json:"token"`
+	Mode    string    `json:"mode"`
+	Since   time.Time `json:"since"`
+	Ended   time.Time `json:"ended"`
+	HeldFor float64   `json:"held_for"` // seconds
+	Waited  float64   `json:"waited"`   // seconds
+	End     string    `json:"end"`
+	By      string    `json:"by"`
+	Reason  string    `json:"reason"`
+}
+
+// Run shows the past holds.
+func (h *HistoryCmd) Run(c *cmdutil.Console) error {
+	at := time.Time(h.At)
+	q := url.Values{}
+	if !at.IsZero() {
+		q.Set("at", at.UTC().Format(time.RFC3339Nano))
+	}
+	if h.Limit > 0 {
+		q.Set("limit", strconv.FormatUint(uint64(h.Limit), 10))
+	}
+	var answer historyResponse
+	return h.Show(c, cmdutil.Request{Path: h.Name.Path("locks") + "/history?" + q.Encode()}, &answer, func() error {
+		if len(answer.Holders)+len(answer.Holds) == 0 {
+			warnIfList(c, h.Name)
+		}
+		return answer.print(c.Out, at)
+	})
+}
+
+// print prints present and past holds. asked is the moment that they are about, or zero.
+func (a *historyResponse) print(w io.Writer, asked time.Time) error {
+	t := cmdutil.NewTable(w, 0, cmdutil.LastColumn)
+	if len(a.Holders)+len(a.Holds) == 0 {
+		t.Line(a.emptyText(asked))
+		return t.Done()
+	}
+	t.Row("OWNER", "MODE", "TOKEN", "SINCE", "UNTIL", "HELD FOR", "WAITED", "END")
+	for i := range a.Holders {
+		h := &a.Holders[i]
+		t.Row(cmdutil.Cell(h.Label()), cmdutil.Cell(h.Mode), strconv.FormatUint(h.Token, 10), h.since(), "-", cmdutil.FormatSeconds(h.HeldFor), "-", "holds it now")
+	}
+	t.More(a.HolderCount - len(a.Holders))
+	for i := range a.Holds {
+		p := &a.Holds[i]
+		t.Row(cmdutil.Cell(p.Label()), cmdutil.Cell(p.Mode), strconv.FormatUint(p.Token, 10), cmdutil.FormatTimeNear(p.Since, p.Ended), cmdutil.FormatTimeNear(p.Ended, p.Since), cmdutil.FormatSeconds(p.HeldFor), cmdutil.FormatSeconds(p.Waited), p.end())
+	}
+	return t.Done()
+}
+
+// emptyText says that no hold is known.
+func (a *historyResponse) emptyText(asked time.Time) string {
+	text := cmdutil.Cell(a.Name) + ": no hold is remembered"
+	if !asked.IsZero() {
+		text = cmdutil.Cell(a.Name) + ": nobody is remembered to have held it at " + cmdutil.FormatTime(asked)
+	}
+	if a.RememberedSince != nil {
+		text += "; the oldest hold that is remembered began at " + cmdutil.FormatTime(*a.RememberedSince)
+	}
+	return text
+}
+
+// end says how the hold ended.
+func (p *pastLease) end() string {
+	text := p.End
+	switch {
+	case p.End == "handed_over":
+		text = "handed over to " + cmdutil.OwnerName(p.By)
+	case p.End == "revoked":
+		text = "broken by " + cmdutil.OwnerName(p.By)
+	}
+	if p.Reason != "" {
+		text += ": " + p.Reason
+	}
+	return cmdutil.Printable(text)
+}

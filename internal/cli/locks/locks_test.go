@@ -1,0 +1,68 @@
+package locks
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+// TestHiddenLockIsNotCalledFree: of a lock that the caller may not see, the server tells neither the name nor the holder.
+func TestHiddenLockIsNotCalledFree(t *testing.T) {
+	if got := waitStepText(&dd.WaitStep{}); got != "somebody waits for a lock that you may not see" {
+		t.Error(got)
+	}
+}
+
+func TestConfirm(t *testing.T) {
+	for line, good := range map[string]bool{"y\n": true, "YES": true, " yes \n": true, "n\n": false, "\n": false, "": false, "yikes\n": false} {
+		var asked strings.Builder
+		if err := confirm(t.Context(), strings.NewReader(line), &asked, "sure?"); (err == nil) != good || asked.String() != "sure?" {
+			t.Errorf("%q: %v after %q", line, err, asked.String())
+		}
+	}
+}
+
+func TestBreakCanBeInterruptedAtItsQuestion(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	in, out := io.Pipe()
+	defer func() { _ = out.Close() }()
+	if err := confirm(ctx, in, io.Discard, "sure?"); exitcode.Of(err) != exitcode.Interrupted {
+		t.Errorf("it ended with %v", err)
+	}
+}
+
+func TestTimesOfDayOfPeople(t *testing.T) {
+	zone := time.FixedZone("east", 2*60*60)
+	now := time.Date(2026, 3, 1, 3, 10, 0, 0, zone)
+	for text, want := range map[string]time.Time{
+		"02:03":                     time.Date(2026, 3, 1, 2, 3, 0, 0, zone),
+		"03:10":                     now,
+		"03:10:01":                  time.Date(2026, 2, 28, 3, 10, 1, 0, zone),
+		"23:59":                     time.Date(2026, 2, 28, 23, 59, 0, 0, zone),
+		"2026-01-02 03:04":          time.Date(2026, 1, 2, 3, 4, 0, 0, zone),
+		"2026-01-02T03:04:05":       time.Date(2026, 1, 2, 3, 4, 5, 0, zone),
+		"2026-01-02T03:04:05Z":      time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
+		"2026-01-02T03:04:05-01:00": time.Date(2026, 1, 2, 4, 4, 5, 0, time.UTC),
+	} {
+		if got, err := parseDayTime(text, now); err != nil || !got.Equal(want) {
+			t.Errorf("%q is %v, %v; want %v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"", "24:00", "2:3pm", "yesterday", "2026-02-30 01:00"} {
+		if got, err := parseDayTime(text, now); err == nil {
+			t.Errorf("%q is %v", text, got)
+		}
+	}
+}
+
+func TestEventLineShowsIdentity(t *testing.T) {
+	if line := eventLine(&dd.Event{Kind: "granted", Identity: "ci-web"}); !strings.Contains(line, `owner="ci-web"`) {
+		t.Error(line)
+	}
+}

@@ -1,0 +1,159 @@
+package locks
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// LsCmd lists locks.
+type LsCmd struct {
+	Prefix string `arg:"" optional:"" predictor:"lock" help:"Only locks whose names begin with this."`
+	Limit  uint32 `placeholder:"N" help:"List at most N locks (default: all)."`
+	cmdutil.ClientFlags
+}
+
+// Help shows an example.
+func (*LsCmd) Help() string {
+	return `Examples:
+
+    doubledutch ls
+    doubledutch ls jobs/ --json`
+}
+
+// Run lists them.
+func (l *LsCmd) Run(c *cmdutil.Console) error {
+	t := cmdutil.NewTable(c.Out, 0, 1)
+	t.Row("LOCK", "HOLDER", "MODE", "TOKEN", "HELD FOR", "EXPIRES IN", "WAITING")
+	return list(&l.ClientFlags, c, "locks", l.Prefix, int(l.Limit), t, (*lockResponse).cells)
+}
+
+// maxPage is how many items one request asks for.
+const maxPage = 1000
+
+// list prints what the server lists, with the cells of each item as a row of t. It prints each page when it arrives, since there can be
+// millions of items. most is how many are wanted; 0: all.
+func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, of, prefix string, most int, t *cmdutil.Table, cells func(*T) []string) error {
+	return f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		array := jsonArray{out: bufio.NewWriter(c.Out), name: of}
+		err := eachPage(ctx, server, of, prefix, most, func(items []json.RawMessage) error {
+			if f.JSON {
+				return array.add(items)
+			}
+			for _, raw := range items {
+				var item T
+				if err := cmdutil.Decode(raw, &item); err != nil {
+					return err
+				}
+				t.Row(cells(&item)...)
+			}
+			return t.FlushIfLarge()
+		})
+		switch {
+		case err != nil:
+			return err
+		case f.JSON:
+			return array.end()
+		}
+		return t.Done()
+	})
+}
+
+// eachPage calls do with each page, until there were enough items.
+func eachPage(ctx context.Context, server *cmdutil.Client, of, prefix string, most int, do func(items []json.RawMessage) error) error {
+	q := url.Values{}
+	if prefix != "" {
+		q.Set("prefix", prefix)
+	}
+	for left := most; ; {
+		q.Set("limit", strconv.Itoa(maxPage))
+		if most > 0 {
+			q.Set("limit", strconv.Itoa(min(left, maxPage)))
+		}
+		var page map[string]json.RawMessage
+		if err := server.Get(ctx, "/v1/"+of+"?"+q.Encode(), &page); err != nil {
+			return err
+		}
+		var items []json.RawMessage
+		cursor := ""
+		if err := errors.Join(decodeField(page, of, &items), decodeField(page, "cursor", &cursor)); err != nil {
+			return err
+		}
+		if most > 0 {
+			items = items[:min(left, len(items))]
+			left -= len(items)
+		}
+		if err := do(items); err != nil {
+			return err
+		}
+		if cursor == "" || cursor == q.Get("cursor") || most > 0 && left == 0 {
+			return nil
+		}
+		q.Set("cursor", cursor)
+	}
+}
+
+func decodeField(object map[string]json.RawMessage, name string, into any) error {
+	if object[name] == nil {
+		return nil
+	}
+	return cmdutil.Decode(object[name], into)
+}
+
+// jsonArray prints {"NAME": […]} like printJSON, but item by item.
+type jsonArray struct {
+	out     *bufio.Writer
+	name    string
+	started bool
+}
+
+func (a *jsonArray) add(items []json.RawMessage) error {
+	for _, raw := range items {
+		before := ",\n    "
+		if !a.started {
+			a.started, before = true, fmt.Sprintf("{\n  %q: [\n    ", a.name)
+		}
+		var text bytes.Buffer
+		if err := json.Indent(&text, raw, "    ", "  "); err != nil {
+			return err
+		}
+		_, _ = a.out.WriteString(before) // Flush returns the error
+		_, _ = a.out.Write(text.Bytes())
+	}
+	return a.out.Flush()
+}
+
+func (a *jsonArray) end() error {
+	if !a.started {
+		_, _ = fmt.Fprintf(a.out, "{\n  %q: []\n}\n", a.name)
+		return a.out.Flush()
+	}
+	_, _ = a.out.WriteString("\n  ]\n}\n")
+	return a.out.Flush()
+}
+
+// cells are the lock's columns in a list.
+func (l *lockResponse) cells() []string {
+	waiting := strconv.Itoa(l.QueueLength)
+	if len(l.Holders) == 0 {
+		return []string{cmdutil.Cell(l.Name), "-", "-", "-", "-", "-", waiting}
+	}
+	first := &l.Holders[0]
+	owner := cmdutil.Cell(first.Label())
+	if l.HolderCount > 1 {
+		owner += fmt.Sprintf(" (+%d)", l.HolderCount-1)
+	}
+	mode := cmdutil.Cell(first.Mode)
+	if l.Slots > 0 {
+		mode = fmt.Sprintf("%d of %d%s", l.taken(), l.Slots, perText(l.Per))
+	}
+	token := strconv.FormatUint(first.Token, 10)
+	return []string{cmdutil.Cell(l.Name), owner, mode, token, cmdutil.FormatSeconds(first.HeldFor), cmdutil.FormatSeconds(first.ExpiresIn), waiting}
+}

@@ -1,0 +1,32 @@
+package locks
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// OuterKeysVariable lists the key files of the outer runs. DOUBLEDUTCH_KEY_FILE is that of the innermost.
+const OuterKeysVariable = "DOUBLEDUTCH_OUTER_KEY_FILES"
+
+// OuterKeyFiles are the key files of all runs around this process.
+func OuterKeyFiles() []string {
+	var files []string
+	for _, file := range append([]string{os.Getenv("DOUBLEDUTCH_KEY_FILE")}, filepath.SplitList(os.Getenv(OuterKeysVariable))...) {
+		if file != "" {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// IsOuterTask reports whether a run around this process is doing the task.
+func IsOuterTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) bool {
+	var a taskResponse
+	return string(name) == os.Getenv("DOUBLEDUTCH_TASK") && server.Get(ctx, name.Path("tasks"), &a) == nil && a.Status == "running" &&
+		strconv.FormatUint(a.Token, 10) == strings.TrimSpace(os.Getenv("DOUBLEDUTCH_TASK_TOKEN"))
+}

@@ -1,0 +1,153 @@
+package locks
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// lockResponse is what the server says of a lock.
+type lockResponse struct {
+	Name        string           `json:"name"`
+	Slots       uint32           `json:"slots"`
+	Per         float64          `json:"per"` // seconds
+	Taken       uint64           `json:"taken"`
+	BlockedFor  float64          `json:"blocked_for"` // seconds
+	Holders     []holderResponse `json:"holders"`
+	HolderCount int              `json:"holder_count"`
+	Queue       []waiterResponse `json:"queue"`
+	QueueLength int              `json:"queue_length"`
+	lockDetails
+}
+
+// holderResponse is one holder.
+type holderResponse struct {
+	cmdutil.Caller
+	permitsResponse
+	Metadata  string    `json:"metadata"`
+	Mode      string    `json:"mode"`
+	Token     uint64    `json:"token"`
+	Since     time.Time `json:"since"`
+	HeldFor   float64   `json:"held_for"`   // seconds
+	ExpiresIn float64   `json:"expires_in"` // seconds
+}
+
+// since is when the hold began, with the date if that was on another day.
+func (h *holderResponse) since() string {
+	return cmdutil.FormatTimeNear(h.Since, h.Since.Add(time.Duration(h.HeldFor*float64(time.Second))))
+}
+
+// waiterResponse is one place in the queue.
+type waiterResponse struct {
+	cmdutil.Caller
+	permitsResponse
+	Metadata string   `json:"metadata"`
+	Mode     string   `json:"mode"`
+	Position int      `json:"position"`
+	Waited   float64  `json:"waited"`        // seconds
+	Expected *float64 `json:"expected_wait"` // seconds
+}
+
+// ShowCmd shows one lock.
+type ShowCmd struct {
+	Name cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
+	cmdutil.LockKeyFlags
+	cmdutil.ClientFlags
+}
+
+// AfterApply decides which of two flags counts.
+func (*ShowCmd) AfterApply(ctx *kong.Context) error { return cmdutil.ResolveKeyFlags(ctx) }
+
+// Help shows an example.
+func (*ShowCmd) Help() string {
+	return `Shows who holds the lock, since when and why; which clients wait, and how long that may take; whether somebody has asked
+the holder for the lock; and what the holder itself waits for. With your key, it also shows your own place. Keys are never shown.
+A lock that nobody uses is free, even if it was never used before.
+
+Examples:
+
+    doubledutch show backups
+    doubledutch show --key-file key backups
+    doubledutch show --json backups`
+}
+
+// Run shows who holds the lock and who waits for it.
+func (s *ShowCmd) Run(c *cmdutil.Console) error {
+	key, err := s.LoadLockKey(c.In)
+	if err != nil {
+		return err
+	}
+	var lock lockResponse
+	return s.Show(c, cmdutil.Request{Path: s.Name.Path("locks"), Key: key}, &lock, func() error {
+		if lock.HolderCount+lock.QueueLength == 0 {
+			warnIfList(c, s.Name)
+		}
+		return printLock(c.Out, &lock, key != "")
+	})
+}
+
+// warnIfList says that an empty answer is about one lock, though its name looks like several.
+func warnIfList(c *cmdutil.Console, name cmdutil.Name) {
+	if names := name.Split(); names != nil {
+		_, _ = fmt.Fprintf(c.Err, "doubledutch: %q counts as one name here; if you mean several locks, ask for each, such as %q\n", name, names[0])
+	}
+}
+
+// printLock prints one lock: its state, its holders, its queue, and remarks. mine: the caller has sent a key.
+func printLock(w io.Writer, l *lockResponse, mine bool) error {
+	t := cmdutil.NewTable(w, 0, cmdutil.LastColumn)
+	t.Line(cmdutil.Cell(l.Name) + ": " + l.state())
+	if len(l.Holders) > 0 {
+		t.Line("")
+		t.Row("HOLDER", "MODE", "TOKEN", "SINCE", "HELD FOR", "EXPIRES IN", "METADATA")
+	}
+	for i := range l.Holders {
+		h := &l.Holders[i]
+		t.Row(cmdutil.Cell(h.Label()), l.mode(h.Mode, &h.permitsResponse), strconv.FormatUint(h.Token, 10), h.since(), cmdutil.FormatSeconds(h.HeldFor), cmdutil.FormatSeconds(h.ExpiresIn), cmdutil.Cell(h.Metadata))
+	}
+	t.More(l.HolderCount - len(l.Holders))
+	if len(l.Queue) > 0 {
+		t.Flush()
+		t.Line("")
+		t.Row("WAITER", "MODE", "PLACE", "WAITING FOR", "EXPECTED", "METADATA")
+	}
+	for _, q := range l.Queue {
+		t.Row(cmdutil.Cell(q.Label()), l.mode(q.Mode, &q.permitsResponse), strconv.Itoa(q.Position), cmdutil.FormatSeconds(q.Waited), estimate(q.Expected), cmdutil.Cell(q.Metadata))
+	}
+	t.More(l.QueueLength - len(l.Queue))
+	t.Flush()
+	for i, text := range l.remarks(mine) {
+		if i == 0 {
+			t.Line("")
+		}
+		t.Line(cmdutil.Printable(text))
+	}
+	return t.Done()
+}
+
+// mode is how a holder has the lock, or a waiter wants it.
+func (l *lockResponse) mode(mode string, p *permitsResponse) string {
+	if l.Slots > 0 {
+		return p.String()
+	}
+	return cmdutil.Cell(mode)
+}
+
+// state says in a few words how the lock stands.
+func (l *lockResponse) state() string {
+	switch {
+	case l.Slots > 0:
+		return fmt.Sprintf("%d of %d slots%s taken, %d waiting", l.taken(), l.Slots, perText(l.Per), l.QueueLength)
+	case l.HolderCount > 0:
+		return fmt.Sprintf("held, %d waiting", l.QueueLength)
+	case l.BlockedFor > 0:
+		return fmt.Sprintf("blocked for %s after an expiry or a break, %d waiting", cmdutil.FormatSeconds(l.BlockedFor), l.QueueLength)
+	default:
+		return "free"
+	}
+}

@@ -1,0 +1,177 @@
+package locks
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// TaskCmd has the commands for tasks.
+type TaskCmd struct {
+	Claim    taskClaimCmd    `cmd:"" help:"Ask for permission to do a task, and print the key."`
+	Complete taskCompleteCmd `cmd:"" help:"Report that a task is done."`
+	Fail     taskFailCmd     `cmd:"" help:"Report that an attempt failed."`
+	Renew    taskRenewCmd    `cmd:"" help:"Start the lifetime of a claim anew, and tell how far it is."`
+	Show     taskShowCmd     `cmd:"" help:"Show how a task stands."`
+	Ls       taskLsCmd       `cmd:"" help:"List tasks."`
+	Forget   taskForgetCmd   `cmd:"" help:"Forget the record of a task, so that it can be done again."`
+	Settle   taskSettleCmd   `cmd:"" help:"Decide about a task that is unknown or failed."`
+}
+
+// taskResponse is what the server says of a task.
+type taskResponse struct {
+	cmdutil.Caller
+	Name        string   `json:"name"`
+	Status      string   `json:"status"`
+	Key         string   `json:"key"`
+	Token       uint64   `json:"token"`
+	Attempt     int      `json:"attempt"`
+	Metadata    string   `json:"metadata"`
+	Progress    string   `json:"progress"`
+	Result      string   `json:"result"`
+	Error       string   `json:"error"`
+	ExpiresIn   float64  `json:"expires_in"`
+	ClaimableIn *float64 `json:"claimable_in"`
+	Since       string   `json:"since"`
+	Ended       string   `json:"ended"`
+	QueueLength int      `json:"queue_length"`
+	Slot        *struct {
+		Start string `json:"start"`
+		End   string `json:"end"`
+	} `json:"slot"`
+}
+
+// asExit returns the state of the task as an error with an exit code.
+func (a *taskResponse) asExit() error {
+	text := a.summary()
+	switch a.Status {
+	case "claimed":
+		return nil
+	case "done":
+		return exitcode.With(exitcode.TaskDone, errors.New(text))
+	case "failed", "unknown":
+		return exitcode.With(exitcode.TaskFailed, errors.New(text))
+	}
+	return exitcode.With(exitcode.Held, errors.New(text))
+}
+
+// summary says how the task stands.
+func (a *taskResponse) summary() string {
+	who := ""
+	if by := a.Label(); by != "" {
+		who = " by " + by
+	}
+	switch a.Status {
+	case "running":
+		text := fmt.Sprintf("the task is running, attempt %d%s; the claim expires in %s unless renewed", a.Attempt, who, cmdutil.FormatSeconds(a.ExpiresIn))
+		if a.Progress != "" {
+			text += "; " + a.Progress
+		}
+		return text
+	case "done":
+		if a.Result == "" {
+			return "the task is done" + who
+		}
+		return "the task is done" + who + ": " + a.Result
+	case "failed":
+		return fmt.Sprintf("the task has failed after %d attempts: %s", a.Attempt, cmdutil.Cell(a.Error))
+	case "unknown":
+		return "the claimant of the task was lost" + who + ", and nobody knows how far it got; see \"doubledutch task settle\""
+	case "open":
+		text := "the task is open"
+		if a.ClaimableIn != nil {
+			text += " and can be claimed in " + cmdutil.FormatSeconds(*a.ClaimableIn)
+		}
+		if a.Error != "" {
+			text += "; its last attempt failed: " + a.Error
+		}
+		return text
+	}
+	return "the task is " + a.Status
+}
+
+// taskShowCmd shows one task.
+type taskShowCmd struct {
+	Name   cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
+	Result bool         `help:"Print the result alone; the exit code is that of claim if the task is not done."`
+	cmdutil.ClientFlags
+}
+
+// Help shows an example.
+func (*taskShowCmd) Help() string {
+	return `Examples:
+
+    doubledutch task show nightly
+    RESULT=$(doubledutch task show --result migrate-42)`
+}
+
+// Run shows the task.
+func (t *taskShowCmd) Run(c *cmdutil.Console) error {
+	var a taskResponse
+	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks")}, &a, func() error {
+		switch {
+		case t.Result && a.Status == "done":
+			_, err := fmt.Fprintln(c.Out, a.Result)
+			return err
+		case t.Result:
+			return a.asExit()
+		}
+		return printTask(c.Out, &a)
+	})
+}
+
+// printTask prints all that the server says of a task.
+func printTask(w io.Writer, a *taskResponse) error {
+	t := cmdutil.NewTable(w, cmdutil.LastColumn)
+	t.Line(cmdutil.Cell(a.Name) + ": " + cmdutil.Printable(a.summary()))
+	t.Line("")
+	for _, row := range [][2]string{
+		{"STATUS", a.Status},
+		{"ATTEMPT", strconv.Itoa(a.Attempt)},
+		{"TOKEN", strconv.FormatUint(a.Token, 10)},
+		{"OWNER", a.Label()},
+		{"METADATA", a.Metadata},
+		{"SINCE", a.Since},
+		{"ENDED", a.Ended},
+		{"PROGRESS", a.Progress},
+		{"ERROR", a.Error},
+		{"WAITING", strconv.Itoa(a.QueueLength)},
+	} {
+		if row[1] != "" {
+			t.Row(row[0], cmdutil.Cell(row[1]))
+		}
+	}
+	if a.Slot != nil {
+		t.Row("SLOT", cmdutil.Cell(a.Slot.Start+" to "+a.Slot.End))
+	}
+	return t.Done()
+}
+
+// taskLsCmd lists tasks.
+type taskLsCmd struct {
+	Prefix string `arg:"" optional:"" predictor:"task" help:"Only tasks whose names begin with this."`
+	cmdutil.ClientFlags
+}
+
+// Help shows an example.
+func (*taskLsCmd) Help() string {
+	return `Examples:
+
+    doubledutch task ls
+    doubledutch task ls nightly/ --json`
+}
+
+// Run lists the tasks.
+func (t *taskLsCmd) Run(c *cmdutil.Console) error {
+	tab := cmdutil.NewTable(c.Out, 0, 3)
+	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING")
+	return list(&t.ClientFlags, c, "tasks", t.Prefix, 0, tab, (*taskResponse).cells)
+}
+
+func (a *taskResponse) cells() []string {
+	return []string{cmdutil.Cell(a.Name), cmdutil.Cell(a.Status), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()), strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength)}
+}

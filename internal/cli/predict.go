@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/posener/complete"
+	"github.com/willabides/kongplete"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// A shell that completes a word waits for it.
+const (
+	predictTimeout = time.Second
+	predictLimit   = "200"
+)
+
+// predictors complete the names of locks and tasks with those that the server knows.
+func predictors() []kongplete.Option {
+	return []kongplete.Option{
+		kongplete.WithPredictor("lock", predictNames("locks")),
+		kongplete.WithPredictor("task", predictNames("tasks")),
+	}
+}
+
+// predictNames asks the server that the command line, the environment or the configuration file names.
+func predictNames(what string) complete.PredictFunc {
+	return func(a complete.Args) []string {
+		var g grammar
+		if _, err := newParser(&g, &cmdutil.Console{Out: io.Discard, Err: io.Discard}).Parse(append([]string{"ls"}, serverArgs(a.Completed)...)); err != nil {
+			return nil
+		}
+		g.Ls.Timeout = cmdutil.Duration(predictTimeout)
+		server, err := g.Ls.Open()
+		if err != nil {
+			return nil
+		}
+		q := url.Values{"prefix": {a.Last}, "limit": {predictLimit}}
+		var page struct{ Locks, Tasks []struct{ Name string } }
+		if server.Get(context.Background(), "/v1/"+what+"?"+q.Encode(), &page) != nil {
+			return nil
+		}
+		var names []string
+		for _, found := range append(page.Locks, page.Tasks...) {
+			if cmdutil.ShellQuote(strings.ReplaceAll(found.Name, ":", "")) == strings.ReplaceAll(found.Name, ":", "") { // otherwise the shell would change it
+				names = append(names, found.Name)
+			}
+		}
+		return names
+	}
+}
+
+// serverArgs returns the arguments that say which server to ask, and how.
+func serverArgs(args []string) []string {
+	var kept []string
+	for i, arg := range args {
+		name, _, whole := strings.Cut(arg, "=")
+		switch name {
+		case "--server", "--ca-cert", "--api-key", "--api-key-file", "--config":
+			kept = append(kept, arg)
+			if !whole && i+1 < len(args) {
+				kept = append(kept, args[i+1])
+			}
+		}
+	}
+	return kept
+}

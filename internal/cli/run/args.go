@@ -1,0 +1,153 @@
+package run
+
+import (
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// consulFlags are the flags of consul lock, which have one dash.
+var consulFlags = []string{
+	"timeout", "verbose", "try", "name", "child-exit-code", "pass-stdin", "shell", "monitor-retry", "http-addr", "token", "ca-file",
+}
+
+// SplitCommand splits the command line of run into its own arguments and the command, which the parser must not see. The command comes after
+// --. Without a -- it begins after the name of the lock, as with flock, consul lock and etcdctl lock.
+func SplitCommand(args []string, app *kong.Application) (ours, command []string) {
+	end := slices.Index(args, "--")
+	marked := end >= 0 && cmdutil.VerbOf(args[:end]) == "run"
+	switch {
+	case marked:
+		ours, command = slices.Clone(args[:end]), append([]string{}, args[end+1:]...)
+	case cmdutil.VerbOf(args) == "run":
+		ours = slices.Clone(args)
+	default:
+		return args, nil
+	}
+	begin, given := runFlags(app).scan(ours)
+	if marked {
+		return ours, command
+	}
+	_, task := given["once"]
+	_, shell := given["command"]
+	switch {
+	case shell: // the line of -c is the whole command
+		return likeFlock(ours, given), nil
+	case task || begin == len(ours): // with a task, the name of a lock is optional: the first word could be either
+		return ours, nil
+	}
+	return likeFlock(ours[:begin:begin], given), ours[begin:]
+}
+
+// likeFlock lets --timeout also bound the wait for the lock, as flock does. This holds only for command lines that flock would accept:
+// before a --, the flag is only about the server.
+func likeFlock(args []string, given map[string]string) []string {
+	for _, bound := range []string{"wait", "nonblock", "if-busy"} {
+		if _, is := given[bound]; is {
+			return args
+		}
+	}
+	if timeout := given["timeout"]; timeout != "" {
+		return append(args, "--wait="+timeout)
+	}
+	return args
+}
+
+// flagSet has the flags of a command line, by their names.
+type flagSet struct {
+	long  map[string]*kong.Flag
+	short map[string]*kong.Flag
+}
+
+// runFlags are the flags that can stand on a command line of run.
+func runFlags(app *kong.Application) *flagSet {
+	s := &flagSet{long: map[string]*kong.Flag{}, short: map[string]*kong.Flag{}}
+	all := app.Flags
+	for _, verb := range app.Children {
+		if verb.Name == "run" {
+			all = append(all[:len(all):len(all)], verb.Flags...)
+		}
+	}
+	for _, f := range all {
+		for _, name := range append([]string{f.Name, string(f.Short)}, f.Aliases...) {
+			if len(name) == 1 {
+				s.short[name] = f
+			} else {
+				s.long[name] = f
+			}
+		}
+	}
+	return s
+}
+
+// scan reads a command line of run. The command begins at the third argument that is no flag, after the verb and the name of the
+// lock, for which --any can stand; given has the flags before it, with their values. The long flags of consul, which have one dash, get their second one.
+func (s *flagSet) scan(args []string) (begin int, given map[string]string) {
+	given = map[string]string{}
+	words, before := 0, 2
+	for i := 0; i < len(args); i++ {
+		switch {
+		case strings.HasPrefix(args[i], "-") && args[i] != "-":
+			if name, _, _ := strings.Cut(args[i][1:], "="); slices.Contains(consulFlags, name) {
+				args[i] = "-" + args[i]
+			}
+			i += s.read(args[i:], given)
+			if _, any := given["any"]; any {
+				before = 1
+			}
+		case words >= before:
+			return i, given
+		default:
+			words++
+		}
+	}
+	return len(args), given
+}
+
+// read puts the flags in args[0] into given, and returns 1 if args[1] is the value of one. It leaves unknown flags to the parser, which
+// reports them.
+func (s *flagSet) read(args []string, given map[string]string) (more int) {
+	take := func(f *kong.Flag, value string, has bool) int {
+		if !has && !f.IsBool() && len(args) > 1 {
+			given[f.Name] = args[1]
+			return 1
+		}
+		given[f.Name] = value
+		return 0
+	}
+	if long, is := strings.CutPrefix(args[0], "--"); is {
+		name, value, has := strings.Cut(long, "=")
+		if f := s.long[name]; f != nil {
+			return take(f, value, has)
+		}
+		return 0
+	}
+	for rest := args[0][1:]; rest != ""; rest = rest[1:] {
+		f := s.short[rest[:1]]
+		switch {
+		case f == nil:
+			return 0
+		case !f.IsBool():
+			return take(f, rest[1:], rest[1:] != "")
+		}
+		take(f, "", true)
+	}
+	return 0
+}
+
+// shellCommand is the command that runs a line in the user's shell, as flock does.
+func shellCommand(line string) []string {
+	if runtime.GOOS == "windows" {
+		return []string{"cmd.exe", "/c", line}
+	}
+	shell := os.Getenv("SHELL")
+	if shell == "" {
+		shell = "/bin/sh"
+	}
+	return []string{shell, "-c", line}
+}

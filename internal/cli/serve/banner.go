@@ -1,0 +1,206 @@
+package serve
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+)
+
+// banner is what serve tells a person when the server can be used.
+type banner struct {
+	address string // host:port, as bound
+	dataDir string // absolute; empty: volatile
+	tlsCert string // absolute; empty: TLS is off
+	apiKey  bool
+
+	// What was found in the data directory.
+	stats  locktable.Stats
+	clock  time.Duration
+	tokens int // of callers
+
+	members []node.MemberStatus // empty: a single server
+	ports   []boundPort         // for other protocols
+}
+
+// banner returns what the flags say; the rest comes from recover.
+func (s *Cmd) banner(address string, key cmdutil.Secret) *banner {
+	b := &banner{address: address, apiKey: key != "", tlsCert: absolute(s.TLSCert)}
+	if !s.Volatile {
+		b.dataDir = absolute(s.DataDir)
+	}
+	return b
+}
+
+// staleReader is the part of a node that the banner asks.
+type staleReader interface {
+	ReadStale(f func(t *locktable.Table, index uint64, age time.Duration))
+}
+
+// readState looks at what the server starts with. It does not ask the others: one of them may have gone just now.
+func (b *banner) readState(r staleReader) {
+	r.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
+		b.stats, b.clock, b.tokens = t.Stats(), time.Duration(t.Now()), len(t.AccessToken().All)
+	})
+}
+
+// text is the block for the terminal.
+func (b *banner) text() string {
+	var t strings.Builder
+	_, _ = fmt.Fprintf(&t, "DoubleDutch %s serves on %s%s\n", cmdutil.Version(), b.url(b.address), b.scope())
+	_, _ = fmt.Fprintf(&t, "  data     %s\n", b.data())
+	_, _ = fmt.Fprintf(&t, "  found    %s\n", b.found())
+	if len(b.members) > 0 {
+		_, _ = fmt.Fprintf(&t, "  cluster  %s\n", b.cluster())
+	}
+	for _, p := range b.ports {
+		_, _ = fmt.Fprintf(&t, "  %-8s %s\n", p.name, p.address)
+	}
+	_, _ = fmt.Fprintf(&t, "  TLS      %-4s API key  %s%s\n", onOff(b.tlsCert != ""), onOff(b.apiKey), b.tokenCount())
+	_, _ = fmt.Fprintf(&t, "  try      %s\n", b.curl())
+	return t.String()
+}
+
+// tokenCount says how many tokens there are.
+func (b *banner) tokenCount() string {
+	if b.tokens == 0 {
+		return ""
+	}
+	return fmt.Sprintf("  tokens  %d", b.tokens)
+}
+
+// attrs is the banner for the log.
+func (b *banner) attrs() []any {
+	attrs := []any{
+		"version", cmdutil.Version(), "address", b.address, "data_dir", b.dataDir, "volatile", b.dataDir == "",
+		"tls", b.tlsCert != "", "api_key", b.apiKey,
+		"locks", b.stats.Held, "waiters", b.stats.Waiters, "sessions", b.stats.Sessions, "clock", b.clock.String(),
+	}
+	if b.tokens > 0 {
+		attrs = append(attrs, "tokens", b.tokens)
+	}
+	for _, p := range b.ports {
+		attrs = append(attrs, p.name, p.address)
+	}
+	if len(b.members) > 0 {
+		attrs = append(attrs, "cluster", b.cluster())
+	}
+	return attrs
+}
+
+func (b *banner) url(hostport string) string {
+	if b.tlsCert != "" {
+		return "https://" + hostport
+	}
+	return "http://" + hostport
+}
+
+// scope says whether the server listens on all addresses.
+func (b *banner) scope() string {
+	if host, _ := b.split(); anyAddress(host) {
+		return " (all addresses)"
+	}
+	return ""
+}
+
+func (b *banner) data() string {
+	if b.dataDir == "" {
+		return "in memory only: nothing survives a restart"
+	}
+	return b.dataDir
+}
+
+// cluster says who this node is, and who the others are.
+func (b *banner) cluster() string {
+	self, leader := "not a member yet", "no leader known"
+	names := make([]string, 0, len(b.members))
+	for _, m := range b.members {
+		names = append(names, m.Name)
+		if m.Self {
+			self = m.Name
+		}
+		if m.Leader {
+			leader = "leader " + m.Name
+		}
+	}
+	return fmt.Sprintf("%s of %s (%s)", self, strings.Join(names, ", "), leader)
+}
+
+// found says what was in the data directory.
+func (b *banner) found() string {
+	if b.stats == (locktable.Stats{}) {
+		return "nothing yet"
+	}
+	return fmt.Sprintf("%d locks held, %d waiting, %d sessions, last token %d, clock at %s",
+		b.stats.Held, b.stats.Waiters, b.stats.Sessions, b.stats.LastToken, b.clock.Round(time.Second))
+}
+
+// curl is a command that works when it is pasted into another terminal of this machine. It names the variable of the API key, which belongs
+// on no screen.
+func (b *banner) curl() string {
+	host, port := b.split()
+	if anyAddress(host) {
+		host = "127.0.0.1"
+	}
+	options := ""
+	if b.tlsCert != "" {
+		name := certificateName(b.tlsCert, host)
+		options += " --cacert " + cmdutil.ShellQuote(b.tlsCert)
+		if name != host {
+			options += fmt.Sprintf(" --resolve %s:%s:%s", name, port, bracketed(host))
+		}
+		host = name
+	}
+	if b.apiKey || b.tokens > 0 {
+		options += fmt.Sprintf(` -H "Authorization: Bearer $%s_API_KEY"`, cmdutil.EnvPrefix)
+	}
+	url := b.url(net.JoinHostPort(host, port)) + "/getLock/hello"
+	if strings.Contains(url, "[") {
+		url = "-g " + cmdutil.ShellQuote(url) // brackets are special to curl and to shells
+	}
+	return "curl" + options + " " + url
+}
+
+func (b *banner) split() (host, port string) {
+	host, port, err := net.SplitHostPort(b.address)
+	if err != nil {
+		return b.address, ""
+	}
+	return host, port
+}
+
+// anyAddress reports whether a server bound to host listens on all addresses of the machine.
+func anyAddress(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "" || ip != nil && ip.IsUnspecified()
+}
+
+func bracketed(host string) string {
+	if strings.Contains(host, ":") {
+		return "[" + host + "]"
+	}
+	return host
+}
+
+func onOff(on bool) string {
+	if on {
+		return "on"
+	}
+	return "off"
+}
+
+// absolute makes a path one that works from every directory; an empty one stays empty.
+func absolute(path string) string {
+	if path == "" {
+		return ""
+	}
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}

@@ -1,0 +1,42 @@
+package serve
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+func TestFilesOfAnotherUser(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("files have other owners there")
+	}
+	theirs := "/" // unless this is root
+	if os.Geteuid() == 0 {
+		theirs = filepath.Join(t.TempDir(), "data")
+		if err := os.Mkdir(theirs, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chown(theirs, 4242, 4242); err != nil {
+			t.Skip(err)
+		}
+	}
+	s := &Cmd{}
+	for path, dir := range map[string]string{theirs: theirs, filepath.Join(theirs, "log", "1"): theirs, filepath.Join(theirs, "new"): filepath.Join(theirs, "new")} {
+		todo := "chown -R "
+		if dir != theirs { // it is not there
+			todo = "install -d "
+		}
+		s.DataDir = dir
+		err := s.withOwner(&fs.PathError{Op: "open", Path: path, Err: fs.ErrPermission})
+		if !strings.Contains(err.Error(), theirs+" belongs to ") || !strings.Contains(err.Error(), todo) || !strings.HasSuffix(err.Error(), " "+dir) {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+	mine := &fs.PathError{Op: "open", Path: t.TempDir(), Err: fs.ErrPermission}
+	if err := s.withOwner(mine); err != error(mine) {
+		t.Errorf("of its own files it says %v", err)
+	}
+}

@@ -1,0 +1,74 @@
+package cli_test
+
+import (
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+// Every command that talks to a server takes the addresses of several, and goes on to one that answers.
+func TestSeveralServers(t *testing.T) {
+	url, _ := fakeServer(t, respondWith(200, jsonType, `{"name":"db","key":"`+aKey+`","token":7,"ttl":30,"expires_in":30,"locks":[]}`))
+	closed, _ := fakeServer(t, respondWith(503, problemType, `{"code":"unavailable","detail":"It is not ready."}`))
+	servers := "127.0.0.1:1, " + closed + "," + url + "\r\n"
+	for _, args := range [][]string{{"ls"}, {"show", "db"}, {"ping"}, {"acquire", "db"}, {"release", "db", aKey}, {"renew", "db", aKey}, {"verify", "db", "7", "--json"}} {
+		r := doubledutch(t, args...).withEnv(`DOUBLEDUTCH_SERVER="` + servers + `"`).run()
+		if r.code != exitcode.OK && args[0] != "verify" || r.code == exitcode.Unavailable {
+			t.Errorf("%v ended with %d: %s", args, r.code, r.stderr)
+		}
+	}
+	// What may have had an effect is not asked of another server.
+	broken, requests := fakeServer(t, respondWith(500, problemType, `{"code":"unknown","detail":"Nobody knows."}`))
+	doubledutch(t, "release", "db", aKey, "--server", broken+","+broken+"/again").check(exitcode.Failure, "Nobody knows.")
+	if len(requests) != 1 {
+		t.Errorf("it was asked %d times", len(requests))
+	}
+	doubledutch(t, "ls", "--server", "127.0.0.1:1,127.0.0.1:2").check(exitcode.Unavailable, "cannot reach http://127.0.0.1:2")
+}
+
+// The command of run has several names in DOUBLEDUTCH_LOCK, and passes them on.
+func TestLookAtAList(t *testing.T) {
+	const warning = `"a,b" counts as one name here; if you mean several locks, ask for each, such as "a"`
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("acquire", "a,b", "--ttl", "1h").check(exitcode.OK, "token 1")
+	s.client("verify", "a,b", "1").check(exitcode.OK, `the token 1 holds "a,b"`)
+	for _, other := range []string{"a,c", "c,b"} {
+		s.client("verify", other, "1").check(exitcode.NotHeld, "does not hold")
+	}
+	s.client("show", "a,b").check(exitcode.OK, warning)
+	s.client("history", "a,b").check(exitcode.OK, warning)
+
+	s.client("acquire", "a,b", "--one-name", "--ttl", "1h").check(exitcode.OK, "token 2")
+	s.client("verify", "a,b", "2").check(exitcode.OK, `the token 2 holds "a,b"`)
+	for _, args := range [][]string{{"show", "a,b"}, {"history", "a,b"}, {"show", "c"}} {
+		if r := s.client(args...).run(); r.code != exitcode.OK || r.stderr != "" {
+			t.Errorf("%q ended with %d and said %q", args, r.code, r.stderr)
+		}
+	}
+}
+
+// The key of several locks renews and releases them under the list with which it was acquired.
+func TestHoldOfAList(t *testing.T) {
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("acquire", "a,b", "--key", testKey("set")).check(exitcode.OK, `acquired "a,b"`)
+	s.client("renew", "a,b", testKey("set")).check(exitcode.OK, `renewed "a,b"`)
+	s.client("release", "a,b", testKey("set")).check(exitcode.OK, `released "a,b"`)
+	s.client("acquire", "a,b", "--one-name", "--key", testKey("one")).check(exitcode.OK, `acquired "a,b"`)
+	s.client("release", "a,b", testKey("other")).check(exitcode.NotHeld, "does not hold")
+	s.client("release", "a,b", testKey("one")).check(exitcode.OK, `released "a,b"`)
+	s.client("acquire", "alice, bob").check(exitcode.Usage, `as in "alice,bob", and one with --one-name`)
+	s.client("acquire", "M\xfcller").check(exitcode.Usage, "is not UTF-8")
+	s.client("acquire", "bob,M\xfcller").check(exitcode.Usage, "is not UTF-8")
+	s.client("run", "M\xfcller", "--", "true").check(exitcode.Usage, "is not UTF-8")
+	s.client("run", "--once", "M\xfcller", "--", "true").check(exitcode.RunFailed, "is not UTF-8")
+	s.client("verify", "M\xfcller", "1").check(exitcode.Usage, "is not UTF-8")
+}
+
+// utf16le encodes ASCII as Windows PowerShell saves it.
+func utf16le(ascii string) string {
+	var b []byte
+	for _, c := range []byte(ascii) {
+		b = append(b, c, 0)
+	}
+	return string(b)
+}

@@ -1,0 +1,233 @@
+package cli_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
+)
+
+func TestClusterFlagErrorIsAUsageError(t *testing.T) {
+	doubledutch(t, "serve", "--join", "host1:7334").check(exitcode.Usage, "--join needs --cluster-listen")
+}
+
+func TestClusterNeedsTLSBeyondLoopback(t *testing.T) {
+	doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0", "--cluster-listen", "0.0.0.0:0", "--cluster-advertise", "host1:7334").
+		check(exitcode.Failure, "--insecure")
+}
+
+const aCluster = `{"cluster_id":"c1","name":"n1","leader":"n2","volatile":true,"applied_index":9,"level":1,"members":[` +
+	`{"name":"n1","address":"host1:7334","voter":true,"leader":false,"reachable":true,"applied_index":7,"last_contact":0.004,"disk_full":false,"version":"1.3.0","knows_level":2},` +
+	`{"name":"n2","address":"host2:7334","voter":true,"leader":true,"reachable":true,"applied_index":9,"last_contact":0,"disk_full":true,"version":"1.2.0","knows_level":1},` +
+	`{"name":"n3","address":"host3:7334","voter":false,"leader":false,"reachable":false}]}`
+
+func TestClusterStatus(t *testing.T) {
+	url, requests := fakeServer(t, respondWith(200, jsonType, aCluster))
+	out := doubledutch(t, "cluster", "status", "--server", url).check(exitcode.OK, "cluster c1, leader n2, level 1 (asked n1)").out
+	if r := <-requests; r.method != "GET" || r.uri != "/v1/cluster" {
+		t.Errorf("asked for %s %s", r.method, r.uri)
+	}
+	for _, want := range []string{
+		"n1 host1:7334 voter ok 7 4ms 1.3.0", "n2 host2:7334 leader disk full 9 0ms 1.2.0", "n3 host3:7334 joining unreachable - - -",
+		"level 2 begins when these nodes run a version that knows it: n2, n3", "in memory only",
+	} {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+			t.Errorf("%q is not in\n%s", want, out)
+		}
+	}
+	r := doubledutch(t, "cluster", "status", "--json", "--server", url).check(exitcode.OK, "")
+	if !equalJSON(t, json.RawMessage(r.out), json.RawMessage(aCluster)) {
+		t.Errorf("printed %s", r.out)
+	}
+}
+
+// Until a node that joins votes, the next one must not be stopped.
+func TestClusterWaitsForVotes(t *testing.T) {
+	t.Parallel()
+	const members = `{"name":"n1","members":[{"name":"n1","voter":true,"reachable":true},{"name":"n2","voter":%v,"reachable":true}]}`
+	var votes atomic.Bool
+	url, requests := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
+		respondWith(200, jsonType, fmt.Sprintf(members, votes.Swap(true)))(w, r)
+	})
+	doubledutch(t, "cluster", "wait", "--server", url).check(exitcode.OK, "all members are up to date")
+	if len(requests) != 2 {
+		t.Errorf("asked %d times", len(requests))
+	}
+	url, _ = fakeServer(t, respondWith(200, jsonType, fmt.Sprintf(members, false)))
+	doubledutch(t, "cluster", "wait", "--within", "400ms", "--server", url).check(exitcode.Unavailable, "n2 does not vote yet")
+}
+
+func TestClusterChanges(t *testing.T) {
+	url, requests := fakeServer(t, respondWith(200, jsonType, `{"done":true}`))
+	for args, want := range map[string]struct{ method, uri, body, said string }{
+		"remove n3":   {"DELETE", "/v1/cluster/members/n3", "", "n3 is no longer a member"},
+		"add n4 h4:1": {"POST", "/v1/cluster/members", `{"add":"n4","address":"h4:1"}`, "n4 is a member"},
+		"promote n3":  {"POST", "/v1/cluster/members", `{"promote":"n3"}`, "n3 votes"},
+		"transfer":    {"POST", "/v1/cluster/transfer", `{}`, "leadership was handed over"},
+		"transfer n2": {"POST", "/v1/cluster/transfer", `{"to":"n2"}`, "n2 leads"},
+	} {
+		args := append([]string{"cluster"}, strings.Fields(args)...)
+		doubledutch(t, append(args, "--server", url)...).check(exitcode.OK, want.said)
+		if r := <-requests; r.method != want.method || r.uri != want.uri || r.body != want.body {
+			t.Errorf("%v sent %s %s %s", args, r.method, r.uri, r.body)
+		}
+		doubledutch(t, append(args, "--json", "--server", url)...).check(exitcode.OK, `"done": true`)
+		<-requests
+	}
+	doubledutch(t, "cluster", "remove", "a/b", "--server", url).check(exitcode.Usage, "the name of a node")
+	doubledutch(t, "cluster", "add", "a/b", "h4:1", "--server", url).check(exitcode.Usage, "the name of a node")
+	doubledutch(t, "cluster", "add", "n4", "h4", "--server", url).check(exitcode.Usage, "is not the address of a node")
+	doubledutch(t, "cluster", "add", "n4", "169.254.169.254:80", "--server", url).check(exitcode.Usage, "cannot have the address")
+	url, _ = fakeServer(t, respondWith(409, problemType, `{"status":409,"code":"refused","detail":"There is no node n9 in this cluster."}`))
+	doubledutch(t, "cluster", "remove", "n9", "--server", url).check(exitcode.Failure, "There is no node n9")
+}
+
+func TestClusterCerts(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "certs")
+	doubledutch(t, "cluster", "certs", dir, "n1", "n2").check(exitcode.OK, "made a certificate authority")
+	ca, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := doubledutch(t, "cluster", "certs", dir, "n3", "--json").check(exitcode.OK, `"new_ca": false`)
+	var got struct {
+		Nodes []struct{ Name, Cert, Key, CA string }
+	}
+	if err := json.Unmarshal([]byte(r.out), &got); err != nil || len(got.Nodes) != 1 || got.Nodes[0].Name != "n3" {
+		t.Fatalf("%s, %v", r.out, err)
+	}
+	if again, err := os.ReadFile(got.Nodes[0].CA); err != nil || !bytes.Equal(ca, again) {
+		t.Errorf("the authority was replaced (%v)", err)
+	}
+	doubledutch(t, "cluster", "certs", dir, "a/b").check(exitcode.Usage, "the name of a node")
+	doubledutch(t, "cluster", "certs", dir, "ca").check(exitcode.Failure, "cannot be the name of a node")
+
+	// What was made opens a node.
+	s := startServer(t, doubledutch(t, "--volatile", "--name", "n3", "--cluster-listen", "127.0.0.1:0",
+		"--cluster-cert", got.Nodes[0].Cert, "--cluster-key", got.Nodes[0].Key, "--cluster-ca", got.Nodes[0].CA))
+	if !strings.Contains(s.banner, "  cluster  n3 of n3 (leader n3)\n") {
+		t.Errorf("the block says\n%s", s.banner)
+	}
+}
+
+// Three processes form a cluster, take a fourth in, and let it go.
+func TestClusterOfThree(t *testing.T) {
+	t.Parallel()
+	at := harness.FreeAddresses(4)
+	list := "n1=" + at[0] + ",n2=" + at[1] + ",n3=" + at[2]
+	nodes := make([]*server, 3)
+	var wg sync.WaitGroup
+	for i, name := range []string{"n1", "n2", "n3"} {
+		p := doubledutch(t, "--volatile", "--name", name, "--cluster-listen", at[i], "--cluster", list)
+		wg.Go(func() { nodes[i] = startServer(t, p) })
+	}
+	wg.Wait()
+	if t.Failed() || nodes[0] == nil || nodes[1] == nil || nodes[2] == nil {
+		t.FailNow()
+	}
+	if !strings.Contains(nodes[0].banner, "  cluster  n1 of n1, n2, n3 (leader n") {
+		t.Errorf("the block says\n%s", nodes[0].banner)
+	}
+	key := strings.TrimSpace(nodes[0].client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1").out)
+	for _, n := range nodes {
+		n.client("acquire", "db").check(exitcode.Held, "is held")
+		n.client("cluster", "status").check(exitcode.OK, "leader n")
+	}
+	fourth := startServer(t, doubledutch(t, "--volatile", "--name", "n4", "--cluster-listen", at[3], "--join", at[1]))
+	fourth.client("show", "db").check(exitcode.OK, "held")
+	fourth.client("cluster", "remove", "n9").check(exitcode.Failure, "There is no node n9")
+	nodes[0].client("cluster", "remove", "n4").check(exitcode.OK, "n4 is no longer a member")
+	if code := fourth.wait(); code != exitcode.Removed {
+		t.Errorf("the removed node ended with %d", code)
+	}
+	nodes[2].client("release", "db", key).check(exitcode.OK, "released")
+	nodes[1].client("cluster", "transfer").check(exitcode.OK, "handed over")
+	nodes[1].client("cluster", "wait", "--within", "30s").check(exitcode.OK, "all members are up to date") // although nobody asks for a lock
+	if code := nodes[0].stop(syscall.SIGTERM); code != exitcode.OK {
+		t.Errorf("exit code %d after SIGTERM", code)
+	}
+	nodes[1].client("cluster", "wait", "--within", "1s").check(exitcode.Unavailable, "n1 is unreachable")
+	nodes[1].client("acquire", "db").check(exitcode.OK, "token 2")
+}
+
+// A server takes a node in that waits for it, over the real channel. Nothing listens on an address that leads elsewhere.
+func TestClusterAdd(t *testing.T) {
+	t.Parallel()
+	at := harness.FreeAddresses(3)
+	first := startServer(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", at[0]))
+	first.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1")
+	first.client("cluster", "add", "n2", at[1]).check(exitcode.Failure, "No node answers at "+at[1])
+	var second *server
+	var wg sync.WaitGroup
+	p := doubledutch(t, "--volatile", "--name", "n2", "--cluster-listen", at[1], "--join", "wait")
+	wg.Go(func() { second = startServer(t, p) })
+	waitFor(t, func() bool {
+		conn, err := net.Dial("tcp", at[1])
+		if err == nil {
+			_ = conn.Close()
+		}
+		return err == nil
+	})
+	first.client("cluster", "add", "n3", at[1]).check(exitcode.Failure, "there is node n2, not n3")
+	waitFor(t, func() bool { return first.client("cluster", "add", "n2", at[1]).run().code == exitcode.OK })
+	wg.Wait()
+	if second == nil {
+		t.FailNow()
+	}
+	second.client("acquire", "db").check(exitcode.Held, "is held")
+	second.client("cluster", "add", "n2", at[1]).check(exitcode.OK, "n2 is a member")
+	out := second.client("cluster", "status").check(exitcode.OK, fmt.Sprint("level ", command.Version)).out
+	if !strings.Contains(out, cmdutil.Version()) {
+		t.Errorf("no version in\n%s", out)
+	}
+}
+
+// A node that waits for the others stays, and a signal ends it.
+func TestWaitingForOthersEndsWithASignal(t *testing.T) {
+	at := harness.FreeAddresses(2)
+	endsWithASignal(t, at[0], "--cluster", "n1="+at[0]+",n2="+at[1])
+	endsWithASignal(t, at[0], "--join", at[1])
+}
+
+func endsWithASignal(t *testing.T, at string, others ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var log harness.Output
+	cmd := doubledutch(t, append([]string{"serve", "--volatile", "--listen", "127.0.0.1:0", "--cluster-listen", at, "--name", "n1"}, others...)...).command(ctx)
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	// It answers other nodes while it waits.
+	waitFor(t, func() bool {
+		conn, err := net.Dial("tcp", at)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return err == nil
+	})
+	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	_ = cmd.Wait()
+	if code := cmd.ProcessState.ExitCode(); code != exitcode.OK {
+		t.Errorf("%v: exit code %d after SIGTERM; it logged\n%s", others, code, log.String())
+	}
+}

@@ -1,0 +1,474 @@
+package cli_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
+)
+
+// server is a server in its own process.
+type server struct {
+	t      *testing.T
+	cmd    *exec.Cmd
+	banner string // what it printed when it could be used
+	url    string
+	log    *harness.Output
+}
+
+// startServer starts a server on a free port and returns when it can be used.
+func startServer(t *testing.T, p *program) *server {
+	t.Helper()
+	p.args = append([]string{"serve", "--listen", "127.0.0.1:0"}, p.args...)
+	r := &server{t: t, cmd: p.command(context.Background()), log: &harness.Output{}}
+	r.cmd.Stderr = r.log
+	out, err := r.cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = r.cmd.Process.Kill()
+		_ = r.cmd.Wait()
+		if t.Failed() {
+			t.Logf("the server printed\n%s%s", r.banner, r.log)
+		}
+	})
+	lines := bufio.NewScanner(out)
+	for lines.Scan() {
+		r.banner += lines.Text() + "\n"
+		if strings.HasPrefix(lines.Text(), "  try ") {
+			break
+		}
+	}
+	_, after, _ := strings.Cut(r.banner, " serves on ")
+	if r.url, _, _ = strings.Cut(after, "\n"); r.url == "" {
+		_ = r.cmd.Wait()
+		t.Fatalf("the server ended with %d and printed\n%s%s", r.cmd.ProcessState.ExitCode(), r.banner, r.log)
+	}
+	return r
+}
+
+// client prepares a run of a client verb against the server.
+func (r *server) client(args ...string) *program {
+	return doubledutch(r.t, args...).withEnv("DOUBLEDUTCH_SERVER=" + r.url)
+}
+
+// stop sends a signal and returns the exit code.
+func (r *server) stop(s os.Signal) int {
+	r.t.Helper()
+	if err := r.cmd.Process.Signal(s); err != nil {
+		r.t.Fatal(err)
+	}
+	return r.wait()
+}
+
+// wait returns the exit code. A process that does not end is killed after a while.
+func (r *server) wait() int {
+	defer time.AfterFunc(time.Minute, func() { _ = r.cmd.Process.Kill() }).Stop()
+	_ = r.cmd.Wait()
+	return r.cmd.ProcessState.ExitCode()
+}
+
+func TestServeVolatile(t *testing.T) {
+	r := startServer(t, doubledutch(t, "--volatile"))
+	for _, want := range []string{"DoubleDutch " + cmdutil.Version(), "nothing survives a restart", "TLS      off", "API key  off", "nothing yet", "curl " + r.url + "/getLock/hello"} {
+		if !strings.Contains(r.banner, want) {
+			t.Errorf("the block does not say %q:\n%s", want, r.banner)
+		}
+	}
+	key := strings.TrimSpace(r.client("acquire", "a/b c", "--owner", "me").check(exitcode.OK, "token 1").out)
+	r.client("acquire", "a/b c").check(exitcode.Held, "held by me")
+	r.client("ls").check(exitcode.OK, "a/b c")
+	r.client("show", "a/b c").check(exitcode.OK, "me ")
+	r.client("renew", "a/b c", key, "--ttl", "1m").check(exitcode.OK, "renewed")
+	r.client("release", "a/b c", key).check(exitcode.OK, "released")
+	r.client("release", "a/b c", key).check(exitcode.NotHeld, "")
+	r.client("ping").check(exitcode.OK, "ready")
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
+		t.Errorf("exit code %d after SIGTERM", code)
+	}
+	if strings.Contains(r.log.String(), key) {
+		t.Error("the log holds the key")
+	}
+}
+
+// A newcomer is told nothing that has no meaning yet, and the answers that people read at a prompt end their line.
+func TestFirstMinute(t *testing.T) {
+	t.Parallel()
+	r := startServer(t, doubledutch(t, "--data-dir", filepath.Join(t.TempDir(), "new"), "--max-connections", "100"))
+	for path, want := range map[string]string{"/v1/locks/db": "}\n", "/v1/nothing": "}\n", "/releaseLock/db/" + aKey: "false"} {
+		resp, err := http.Get(r.url + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if err != nil || !bytes.HasSuffix(body, []byte(want)) {
+			t.Errorf("%s: %q, %v", path, body, err)
+		}
+	}
+	if code := r.stop(os.Interrupt); code != exitcode.OK {
+		t.Errorf("exit code %d", code)
+	}
+	log, _, _ := strings.Cut(r.log.String(), `"msg":"stopping"`)
+	if strings.Count(log, `"msg"`) != 1 || !strings.Contains(log, `"msg":"serving"`) {
+		t.Errorf("the first start logs\n%s", log)
+	}
+}
+
+func TestServeKeepsLocksOverRestarts(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	r := startServer(t, doubledutch(t, "--data-dir", dir))
+	key := strings.TrimSpace(r.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1").out)
+	if code := r.stop(os.Interrupt); code != exitcode.OK {
+		t.Fatalf("exit code %d after SIGINT", code)
+	}
+
+	r = startServer(t, doubledutch(t, "--data-dir", dir))
+	if !strings.Contains(r.banner, "1 locks held, 0 waiting") || !strings.Contains(r.banner, dir) {
+		t.Errorf("the block says\n%s", r.banner)
+	}
+	r.client("acquire", "db").check(exitcode.Held, "")
+	if code := r.stop(syscall.SIGKILL); code == exitcode.OK {
+		t.Fatal("exit code 0 after SIGKILL")
+	}
+
+	r = startServer(t, doubledutch(t, "--data-dir", dir))
+	r.client("release", "db", key).check(exitcode.OK, "released")
+	r.client("acquire", "db").check(exitcode.OK, "token 2")
+}
+
+// A client that waits while the server restarts still has its place.
+func TestWaiterOutlivesARestart(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	r := startServer(t, doubledutch(t, "--data-dir", dir))
+	key := strings.TrimSpace(r.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "").out)
+	waiter := r.client("acquire", "db", "--wait", "1m", "--owner", "waiter").command(t.Context())
+	var out bytes.Buffer
+	waiter.Stdout = &out
+	if err := waiter.Start(); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, func() bool { return strings.Contains(r.client("show", "db").run().out, "waiter") })
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
+		t.Fatalf("exit code %d after SIGTERM", code)
+	}
+
+	address := strings.TrimPrefix(r.url, "http://")
+	again := startServer(t, doubledutch(t, "--data-dir", dir, "--listen", address))
+	if !strings.Contains(again.banner, "1 locks held, 1 waiting") {
+		t.Errorf("the block says\n%s", again.banner)
+	}
+	again.client("release", "db", key).check(exitcode.OK, "released")
+	if err := waiter.Wait(); err != nil || len(strings.TrimSpace(out.String())) != 32 {
+		t.Errorf("the waiter printed %q, %v", out.String(), err)
+	}
+}
+
+// waitFor asks until the answer is yes. What is asked for happens in another process, so there is nothing to wait on.
+func waitFor(t *testing.T, yes func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !yes(); {
+		if time.Now().After(deadline) {
+			t.Fatal("it did not happen within a minute")
+		}
+	}
+}
+
+func TestServeRefusesToStart(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	r := startServer(t, doubledutch(t, "--data-dir", dir))
+	address := strings.TrimPrefix(r.url, "http://")
+	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.DataDirInUse, "in use by another process")
+	doubledutch(t, "serve", "--volatile", "--listen", address).check(exitcode.Failure, "address already in use. Is a server running already? Another port goes with --listen")
+	doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0", "--redis-listen", address).check(exitcode.Failure, "Another port goes with --redis-listen")
+	doubledutch(t, "serve", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--cluster-listen", address, "--cluster", "a="+address, "--name", "a").
+		check(exitcode.Failure, "Another port goes with --cluster-listen")
+	doubledutch(t, "serve", "--volatile", "--listen", "0.0.0.0:0").check(exitcode.Usage, "--insecure")
+	doubledutch(t, "serve", "--volatile", "--listen", "nonsense").check(exitcode.Usage, "--listen")
+	doubledutch(t, "serve", "--volatile", "--tls-cert", "/nowhere", "--tls-key", "/nowhere").check(exitcode.Usage, "/nowhere")
+	untouched := filepath.Join(t.TempDir(), "data")
+	doubledutch(t, "serve", "--data-dir", untouched, "--listen", "0.0.0.0:0").check(exitcode.Usage, "--insecure")
+	if _, err := os.Stat(untouched); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a server that refused to start left a data directory: %v", err)
+	}
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
+		t.Errorf("exit code %d after SIGTERM", code)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "format"), []byte("something else\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.StorageDamaged, "damaged")
+}
+
+func TestServeTellsHowAddressesAreWritten(t *testing.T) {
+	for _, flag := range []string{"--listen", "--redis-listen", "--mysql-listen"} {
+		doubledutch(t, "serve", "--volatile", flag, "6379").check(exitcode.Usage, flag+" wants an address as well: write 127.0.0.1:6379,")
+		doubledutch(t, "serve", "--volatile", flag, "127.0.0.1:99999").check(exitcode.Usage, flag+": there is no port 99999")
+	}
+}
+
+// startUnfinishedRequest leaves a request unfinished, so that a shutdown has something to wait for.
+func (r *server) startUnfinishedRequest() {
+	r.t.Helper()
+	conn, err := net.Dial("tcp", strings.TrimPrefix(r.url, "http://"))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { _ = conn.Close() })
+	const request = "POST /v1/locks/x HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 100\r\n\r\n"
+	if _, err := io.WriteString(conn, request); err != nil {
+		r.t.Fatal(err)
+	}
+	// The server answers 100 when its handler reads the body, which never comes.
+	if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || !strings.Contains(line, "100") {
+		r.t.Fatalf("got %q, %v", line, err)
+	}
+}
+
+func TestShutdownIsBounded(t *testing.T) {
+	t.Parallel()
+	r := startServer(t, doubledutch(t, "--volatile", "--shutdown-timeout", "400ms"))
+	r.startUnfinishedRequest()
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK || !strings.Contains(r.log.String(), "cut off") {
+		t.Errorf("exit code %d", code)
+	}
+}
+
+func TestSecondSignalEndsAtOnce(t *testing.T) {
+	r := startServer(t, doubledutch(t, "--volatile", "--shutdown-timeout", "1h"))
+	r.startUnfinishedRequest()
+	if err := r.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, func() bool { return strings.Contains(r.log.String(), `"msg":"stopping"`) })
+	if code := r.stop(os.Interrupt); code != exitcode.Interrupted {
+		t.Errorf("exit code %d after the second signal", code)
+	}
+}
+
+func TestServeTellsTheServiceManager(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	r := startServer(t, doubledutch(t, "--volatile").withEnv("NOTIFY_SOCKET="+socket))
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
+		t.Errorf("exit code %d after SIGTERM", code)
+	}
+	for _, want := range []string{"READY=1", "STOPPING=1"} {
+		buf := make([]byte, 100)
+		n, err := conn.Read(buf)
+		if err != nil || string(buf[:n]) != want {
+			t.Errorf("got %q, %v; want %q", buf[:n], err, want)
+		}
+	}
+}
+
+// TestServeFeedsTheWatchdog of systemd, as often as its unit wants it.
+func TestServeFeedsTheWatchdog(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
+	startServer(t, doubledutch(t, "--volatile").withEnv("NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=30000"))
+	for _, want := range []string{"READY=1", "WATCHDOG=1", "WATCHDOG=1"} {
+		buf := make([]byte, 100)
+		if n, err := conn.Read(buf); err != nil || string(buf[:n]) != want {
+			t.Errorf("got %q, %v; want %q", buf[:n], err, want)
+		}
+	}
+}
+
+// TestServeWithFewFiles: it takes fewer connections, and says why.
+func TestServeWithFewFiles(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("there is no such limit")
+	}
+	p := doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := p.command(ctx)
+	cmd.Args = append([]string{"sh", "-c", `ulimit -n 100 && exec "$0" "$@"`, cmd.Path}, cmd.Args[1:]...)
+	sh, err := exec.LookPath("sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log harness.Output
+	cmd.Path, cmd.Stderr = sh, &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	waitFor(t, func() bool {
+		return strings.Contains(log.String(), `allows fewer connections than --max-connections","max_connections":50`)
+	})
+}
+
+func TestServeIsPrivate(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	r := startServer(t, doubledutch(t, "--data-dir", dir))
+	r.client("acquire", "db").check(exitcode.OK, "")
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := d.Info()
+		if err == nil && info.Mode().Perm()&0o077 != 0 {
+			t.Errorf("%s has mode %v", path, info.Mode())
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	if runtime.GOOS != "linux" {
+		return
+	}
+	limits, err := os.ReadFile(fmt.Sprintf("/proc/%d/limits", r.cmd.Process.Pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(limits)) {
+		f := strings.Fields(line)
+		if strings.HasPrefix(line, "Max core file size") && f[4] != "0" {
+			t.Errorf("core dumps are on: %s", line)
+		}
+		if strings.HasPrefix(line, "Max open files") && f[3] != f[4] {
+			t.Errorf("the limit on open files was not raised: %s", line)
+		}
+	}
+}
+
+// The API key is asked for, and shows up nowhere.
+func TestServeWithAPIKey(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(file, []byte("planted-api-key\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := startServer(t, doubledutch(t, "--volatile", "--api-key-file", file, "--log-level", "debug"))
+	r.client("acquire", "db").check(exitcode.Failure, "API key")
+	r.client("acquire", "db").withEnv("DOUBLEDUTCH_API_KEY=planted-api-key").check(exitcode.OK, "token 1")
+	r.client("acquire", "other", "--api-key-file", file).check(exitcode.OK, "token 2")
+	r.runCurlLine("DOUBLEDUTCH_API_KEY=planted-api-key")
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
+		t.Errorf("exit code %d after SIGTERM", code)
+	}
+	if all := r.banner + r.log.String(); strings.Contains(all, "planted") {
+		t.Error("the server printed its API key")
+	}
+}
+
+// runCurlLine runs the curl line of the block in a shell and wants a key from it.
+func (r *server) runCurlLine(env ...string) {
+	r.t.Helper()
+	if _, err := exec.LookPath("curl"); err != nil {
+		prereq.Missing(r.t, "curl")
+	}
+	_, line, _ := strings.Cut(r.banner, "try ")
+	cmd := exec.Command("sh", "-c", strings.TrimSpace(line))
+	cmd.Env = append(os.Environ(), env...)
+	out, err := cmd.Output()
+	if err != nil || len(out) != 32 {
+		r.t.Errorf("%s printed %q, %v", line, out, err)
+	}
+}
+
+func TestCurlLineWorks(t *testing.T) {
+	startServer(t, doubledutch(t, "--volatile")).runCurlLine()
+}
+
+func TestCurlLineWorksForAllAddresses(t *testing.T) {
+	r := startServer(t, doubledutch(t, "--volatile", "--listen", "0.0.0.0:0", "--insecure"))
+	if !strings.Contains(r.banner, "(all addresses)") {
+		t.Errorf("the block says\n%s", r.banner)
+	}
+	r.runCurlLine()
+}
+
+func TestCurlLineWorksWithTLS(t *testing.T) {
+	t.Parallel()
+	for _, names := range [][]string{{"locks.example"}, {"localhost"}, {"*.locks.example"}} {
+		cert, key := selfSigned(t, names...)
+		r := startServer(t, doubledutch(t, "--volatile", "--tls-cert", cert, "--tls-key", key))
+		if !strings.HasPrefix(r.url, "https://") || !strings.Contains(r.banner, "TLS      on") {
+			t.Errorf("the block says\n%s", r.banner)
+		}
+		r.runCurlLine()
+		r.client("ping", "--ca-cert", key).check(exitcode.Usage, "no certificate in PEM form")
+		r.client("ping").check(exitcode.Unavailable, "cannot trust the certificate")
+		r.client("ping", "--any-certificate").check(exitcode.OK, "ready")
+		doubledutch(t, "ping", "--any-certificate", "--server", "http"+strings.TrimPrefix(r.url, "https")).check(exitcode.OK, "ready")
+	}
+}
+
+func TestLogFormats(t *testing.T) {
+	r := startServer(t, doubledutch(t, "--volatile"))
+	r.stop(syscall.SIGTERM)
+	for line := range strings.Lines(r.log.String()) {
+		if !json.Valid([]byte(line)) {
+			t.Errorf("not a terminal, but the log says %s", line)
+		}
+	}
+	r = startServer(t, doubledutch(t, "--volatile", "--log-format", "text"))
+	r.stop(syscall.SIGTERM)
+	if !strings.Contains(r.log.String(), "level=INFO msg=serving") {
+		t.Errorf("as text the log says\n%s", r.log)
+	}
+	r = startServer(t, doubledutch(t, "--volatile", "--log-level", "error"))
+	r.stop(syscall.SIGTERM)
+	if r.log.String() != "" {
+		t.Errorf("with errors only the log says\n%s", r.log)
+	}
+}
+
+func TestLimitsReachTheTable(t *testing.T) {
+	t.Parallel()
+	r := startServer(t, doubledutch(t, "--volatile", "--max-ttl", "1m", "--max-locks", "1"))
+	r.client("acquire", "a", "--ttl", "2m").check(exitcode.Failure, "")
+	r.client("acquire", "a", "--ttl", "1m").check(exitcode.OK, "token 1")
+	r.client("acquire", "b", "--ttl", "1m").check(exitcode.Unavailable, "as many locks as it may")
+}
+
+func TestServerName(t *testing.T) {
+	r := startServer(t, doubledutch(t, "--volatile").withEnv("DOUBLEDUTCH_SERVER_NAME=Maggie"))
+	resp, err := http.Get(r.url + "/getlock?lockname=x&timeout=0&lifetime=5&auth=")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), `"servername":"Maggie"`) {
+		t.Errorf("got %s, %v", body, err)
+	}
+}

@@ -1,0 +1,264 @@
+package cli_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// as gives a run of the program the secret of a token.
+func (p *program) as(secret string) *program { return p.withEnv("DOUBLEDUTCH_API_KEY=" + secret) }
+
+// printed returns the last line of standard output, as `tail -1` does.
+func (r result) printed() string {
+	lines := strings.Split(strings.TrimSpace(r.out), "\n")
+	return lines[len(lines)-1]
+}
+
+// TestTokensOverRestart: what was revoked or replaced stays so, and what is good stays good.
+func TestTokensOverRestart(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	s := startServer(t, doubledutch(t, "--data-dir", dir))
+	s.client("token", "create", "web", "--allow", "lock:web/*").check(exitcode.Failure, "needs the right admin")
+	ann := s.client("token", "create", "ann", "--allow", "admin").check(exitcode.OK, `created "ann": admin`).printed()
+	if !strings.HasPrefix(ann, "ddt_") {
+		t.Fatalf("the last line is %q", ann)
+	}
+	create := func(name string) string {
+		return s.client("token", "create", name, "--allow", "lock:web/*,look:*", "--expires", "90d").as(ann).check(exitcode.OK, "").printed()
+	}
+	revoked, replaced, good := create("revoked"), create("replaced"), create("good")
+	s.client("acquire", "web/1", "--owner", "bob").as(good).check(exitcode.OK, "acquired")
+	s.client("token", "revoke", "revoked").as(ann).check(exitcode.OK, `revoked "revoked"`)
+	fresh := s.client("token", "rotate", "replaced").as(ann).check(exitcode.OK, "its secret is shown only now").printed()
+	for range 2 {
+		s.client("ls").as("").check(exitcode.Failure, "give it with --api-key-file")
+		for _, secret := range []string{revoked, replaced} {
+			s.client("ls").as(secret).check(exitcode.Failure, "neither the server's API key nor a token that it knows.\n")
+		}
+		s.client("ls").as(fresh).check(exitcode.OK, "bob (good)")
+		s.client("token", "show").as(good).check(exitcode.OK, "lock:web/* look:*")
+		s.client("acquire", "db").as(good).check(exitcode.Failure, `lacks the right lock:db; "doubledutch token show" says what it allows`)
+		if code := s.stop(syscall.SIGTERM); code != exitcode.OK {
+			t.Fatalf("exit code %d", code)
+		}
+		s = startServer(t, doubledutch(t, "--data-dir", dir))
+	}
+}
+
+const tokenFile = `# The teams.
+tokens:
+  - name: ci-web
+    rights: [lock:web/*, "look:*"]
+    expires: 90d
+    max_locks: 100
+  - name: ci-app
+    rights: lock:app/*
+    issuer: https://issuer.example
+    claims: {repository: acme/app, ref: [refs/heads/main, "refs/tags/*"]}
+  - name: ann
+    rights: [ADMIN]
+`
+
+func TestTokenApply(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	apply := func(text, secret string, flags ...string) result {
+		return s.client(append([]string{"token", "apply", "-"}, flags...)...).withStdin(text).as(secret).check(exitcode.OK, "")
+	}
+	if r := apply(tokenFile, "", "--dry-run"); r.out != "to be created ann\nto be created ci-web\nto be created ci-app\n" {
+		t.Errorf("before, it prints %q", r.out)
+	}
+	var done struct{ Tokens []struct{ Secret string } }
+	if err := json.Unmarshal([]byte(apply(tokenFile, "", "--json").out), &done); err != nil || len(done.Tokens) != 3 || done.Tokens[2].Secret != "" {
+		t.Fatalf("%v, %+v", err, done)
+	}
+	ann := done.Tokens[0].Secret
+	list := s.client("token", "ls", "--json").as(ann).check(exitcode.OK, "ci-app").out
+	for name, text := range map[string]string{
+		"the same":                tokenFile,
+		"Windows":                 "\ufeff" + strings.ReplaceAll(tokenFile, "\n", "\r\n"),
+		"PowerShell":              "\xff\xfe" + utf16le(tokenFile),
+		"what ls prints":          list,
+		"JSON with tabs":          strings.ReplaceAll(list, "  ", "\t"),
+		"with an alias":           strings.Replace(strings.Replace(tokenFile, "[lock:web/*", "&all [lock:web/*", 1), "# The", "# *all The", 1),
+		"in another order":        strings.Replace(tokenFile, `lock:web/*, "look:*"`, `"look:*", lock:web/*`, 1),
+		"with a number in quotes": strings.Replace(tokenFile, "100", `"100"`, 1),
+		"with a document mark":    "---\n" + tokenFile,
+	} {
+		if r := apply(text, ann, "--prune"); r.out != "" || !strings.Contains(r.stderr, "nothing to do") {
+			t.Errorf("%s: it prints %q, %q", name, r.out, r.stderr)
+		}
+	}
+	// The one who asks goes last, and nobody is left out in between.
+	next := strings.NewReplacer("ann", "bob", "100", "5", "90d", "never", "    issuer: https://issuer.example\n", "", "    claims: {", "    # {").Replace(tokenFile)
+	r := apply(next, ann, "--prune")
+	lines := strings.Split(strings.TrimSpace(r.out), "\n")
+	if len(lines) != 4 || !strings.HasPrefix(lines[0], "created bob ddt_") || lines[1] != "changed ci-web (expires, max_locks)" ||
+		!strings.HasPrefix(lines[2], "replaced ci-app ddt_") || lines[3] != "revoked ann" {
+		t.Errorf("it prints %q", lines)
+	}
+	s.client("ls").as(ann).check(exitcode.Failure, "neither the server's API key nor a token")
+	s.client("token", "ls").as(strings.Fields(lines[0])[2]).check(exitcode.OK, "ci-app")
+}
+
+// TestApplyKeepsAnAdministrator: what the server would refuse in the end is told before anything is done.
+func TestApplyKeepsAnAdministrator(t *testing.T) {
+	t.Parallel()
+	const teams = "tokens:\n- name: web\n  rights: [look:*]\n"
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("token", "apply", "-", "--dry-run").withStdin(teams).check(exitcode.Failure, "nobody could manage it permanently")
+	ann := s.client("token", "create", "ann", "--allow", "admin").check(exitcode.OK, "").printed()
+	for _, name := range []string{"a", "b"} {
+		s.client("token", "create", name, "--allow", "look:*").as(ann).check(exitcode.OK, "")
+	}
+	s.client("token", "apply", "-", "--dry-run").withStdin(teams).as(ann).check(exitcode.OK, "to be created web")
+	for _, flag := range []string{"--dry-run=true", "--dry-run=false"} {
+		s.client("token", "apply", "-", "--prune", flag).withStdin(teams).as(ann).check(exitcode.Failure, "nobody could manage it permanently")
+	}
+	if r := s.client("token", "ls", "--json").as(ann).check(exitcode.OK, `"b"`); strings.Contains(r.out, "web") {
+		t.Errorf("something was changed: %s", r.out)
+	}
+	s = startServer(t, doubledutch(t, "--volatile", "--api-key", "key"))
+	s.client("token", "create", "ann", "--allow", "admin").as("key").check(exitcode.OK, "")
+	s.client("token", "apply", "-", "--prune").withStdin(teams).as("key").check(exitcode.OK, "revoked ann")
+}
+
+// TestApplyFailsAtOnce: a dry run tells what the server would refuse after some of the changes.
+func TestApplyFailsAtOnce(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile", "--api-key", "key"))
+	s.client("token", "create", "here", "--allow", "look:*").as("key").check(exitcode.OK, "")
+	var many strings.Builder
+	for i := range locktable.MaxAccessTokens {
+		fmt.Fprintf(&many, "- {name: t%d, rights: [look:*]}\n", i)
+	}
+	for text, want := range map[string]string{
+		many.String(): "1001 tokens at a time",
+		"- {name: a, rights: [look:*]}\n- {name: z, rights: [look:*], expires: 2020-01-31}": `"z" would have expired at 2020-01-31`,
+	} {
+		for _, flag := range []string{"--dry-run=true", "--dry-run=false"} {
+			s.client("token", "apply", "-", "--prune", flag).withStdin("tokens:\n"+text).as("key").check(exitcode.Failure, want)
+		}
+	}
+	if r := s.client("token", "ls", "--json").as("key").check(exitcode.OK, `"here"`); strings.Count(r.out, `"name"`) != 1 {
+		t.Errorf("something was changed: %s", r.out)
+	}
+}
+
+func TestTokenFilesThatAreRefused(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"":                           `it has no list "tokens"`,
+		"tokens:":                    `it has no list "tokens"`,
+		"{}":                         `it has no list "tokens"`,
+		"- name: a":                  "line 1",
+		"tokens: 7":                  "line 1",
+		"token: []":                  "field token not found",
+		"tokens: [a":                 "line 2: ",
+		"tokens:\n- rights: [admin]": "number 1 has no name",
+		"tokens:\n- name: a":         `"a" has no rights`,
+		"tokens:\n- name: a\n  rights: [write:x]":                                              `"a": "write" is no right`,
+		"tokens:\n- name: a\n  rights:\n  - lock: web/*":                                       "a colon stands without a blank behind it",
+		"tokens:\n- name: a\n  rihgts: [admin]":                                                "field rihgts not found",
+		"tokens:\n- name: a\n  rights: [admin]\n  name: b":                                     `"name"`,
+		"tokens:\n- name: a\n  rights: [admin]\n- name: a\n  rights: [admin]":                  "there twice",
+		"tokens:\n- name: a\n  rights: [admin]\n  expires: soon":                               `"soon" is not when a token can expire`,
+		"tokens:\n- name: a\n  rights: [admin]\n  max_locks: many":                             "many",
+		"tokens:\n- name: a\n  rights: [admin]\n  secret: x":                                   "field secret not found",
+		"tokens:\n- name: “a”\n  rights: [admin]":                                              "typographic quotes",
+		"tokens:\n- name: a\n  rights: [“admin”]":                                              "typographic quotes",
+		"tokens:\n- name: a b\n  rights: [admin]":                                              `"a b": the name of a token has no blank`,
+		"tokens:\n- name: a\n  rights: [admin]\n  issuer: x":                                   "an issuer needs 1 to 100 claims",
+		"tokens:\n- name: a\n  rights: [admin]\n  claims: {x: y}":                              "has no issuer, which audience and claims need",
+		"tokens:\n- name: a\n  rights: [admin]\n  issuer: \"http://a.test\"\n  claims: {x: y}": "begins with https://",
+		"tokens:\n\t- name: a":                                                                 "line 2",
+		"tokens: []\n---\ntokens: []":                                                          "document",
+		"tokens:\n- name: a\n  rights: [admin]\n  claims: {repository: {a: b}}":                "must be a text, or a list of texts",
+		"tokens:\n- name: M\xfcller":                                                           "line 2 is not UTF-8",
+	} {
+		r := doubledutch(t, "token", "apply", "-", "--server", "127.0.0.1:1").withStdin(text).check(exitcode.Usage, want)
+		if strings.Contains(r.stderr, "main.") {
+			t.Errorf("%q: %s", text, r.stderr)
+		}
+	}
+	path := filepath.Join(t.TempDir(), "tokens.yaml")
+	if err := os.WriteFile(path, []byte("tokens: 7"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	doubledutch(t, "token", "apply", path).check(exitcode.Usage, path+": ")
+	doubledutch(t, "token", "apply", "/nowhere/tokens").check(exitcode.Usage, "/nowhere/tokens")
+}
+
+func TestTokenBodies(t *testing.T) {
+	t.Parallel()
+	url, requests := fakeServer(t, respondWith(200, jsonType, `{"name":"a","rights":["look:*"]}`))
+	for args, want := range map[string]string{
+		"create a --allow Look:* --expires 90d":                                                `{"expires_in":7776000,"rights":["look:*"]}`,
+		"create a --allow admin --certificate box":                                             `{"certificate":"box","rights":["admin"]}`,
+		"change a --expires never --max-locks 0":                                               `{"expires":"never","max_locks":0}`,
+		"change a --expires 2027-01-31 --audience x":                                           `{"audience":"x","expires":"2027-01-31T00:00:00Z"}`,
+		"create a --allow lock:a,lock:b --issuer i --claim r=x --claim r=y=z --max-requests 5": `{"claims":{"r":["x","y=z"]},"issuer":"i","max_requests":5,"rights":["lock:a","lock:b"]}`,
+	} {
+		doubledutch(t, append([]string{"token"}, append(strings.Fields(args), "--server", url)...)...).check(exitcode.OK, `"a": look:*`)
+		if req := <-requests; req.body != want || !strings.HasPrefix(req.uri, "/v1/tokens/a") {
+			t.Errorf("%s sent %s to %s, want %s", args, req.body, req.uri, want)
+		}
+	}
+	for args, want := range map[string]string{
+		"create a": "a token without rights", "change a": "nothing to change", "create a --allow look": "needs names", "create a --allow x:y": "is no right",
+		"create a --allow admin --expires soon": "is not when a token can expire", "create a --allow admin --expires 0": "is not when a token can expire",
+		"create a --allow admin --claim x": "is not a claim", "create a --allow admin --max-locks=-1": "--max-locks", "create .. --allow admin": "cannot be a name",
+	} {
+		doubledutch(t, append([]string{"token"}, strings.Fields(args)...)...).check(exitcode.Usage, want)
+	}
+}
+
+// TestIdentityIsShown: people see who it was, and as whom the server knows the client.
+func TestIdentityIsShown(t *testing.T) {
+	ann := `"owner":"ann","identity":"ci-web","since":"2026-01-02T03:04:00.000Z"`
+	lock := `{"name":"db","holder_count":1,"holders":[{` + ann + `}],"queue":[{` + ann + `}],"holds":[{` + ann + `,"ended":"2026-01-02T03:04:00.000Z"}],
+		"asked":{` + ann + `,"reason":"x"},"locks":[{"name":"db","holders":[{` + ann + `}]}]}`
+	url, _ := fakeServer(t, respondWith(200, jsonType, lock))
+	for verb, times := range map[string]int{"ls": 1, "show db": 3, "history db": 2} {
+		if r := doubledutch(t, append(strings.Fields(verb), "--server", url)...).run(); strings.Count(r.out, "ann (ci-web)") != times {
+			t.Errorf("%s prints\n%s", verb, r.out)
+		}
+	}
+}
+
+// TestSecretWithoutAnOutput: it is there only once, and may be the only one that manages the server.
+func TestSecretWithoutAnOutput(t *testing.T) {
+	t.Parallel()
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		t.Skip("only Linux has a device that is always full")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = full.Close() }()
+	for _, args := range [][]string{{"create", "ann", "--allow", "admin"}, {"create", "ann", "--allow", "admin", "--json"}, {"apply", "-"}} {
+		s := startServer(t, doubledutch(t, "--volatile"))
+		var said bytes.Buffer
+		cmd := s.client(append([]string{"token"}, args...)...).withStdin("tokens: [{name: ann, rights: [admin]}]").command(t.Context())
+		cmd.Stdout, cmd.Stderr = full, &said
+		if err := cmd.Run(); err == nil {
+			t.Errorf("%s: no error", args)
+		}
+		secret := regexp.MustCompile(`ddt_\w+`).FindString(said.String())
+		s.client("token", "ls").as(secret).check(exitcode.OK, "ann")
+	}
+}

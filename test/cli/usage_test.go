@@ -1,0 +1,44 @@
+package cli_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+func TestEmptyVariableIsNone(t *testing.T) {
+	doubledutch(t, "serve", "--tls-key", "x").withEnv("DOUBLEDUTCH_MAX_TTL=", "DOUBLEDUTCH_LOG_LEVEL=info\r").check(2, "--tls-key needs --tls-cert")
+	doubledutch(t, "serve", "--tls-key", "x").withEnv("DOUBLEDUTCH_MAX_TTL=soon").check(2, "DOUBLEDUTCH_MAX_TTL")
+}
+
+// What users of other programs type works, or names the form that does.
+func TestWordsFromElsewhere(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"--version":              "doubledutch 0",
+		"-v":                     "doubledutch 0",
+		"-V":                     "doubledutch 0",
+		"help":                   "doubledutch serve",
+		"help run":               "Usage: doubledutch run",
+		"help task claim":        "Usage: doubledutch task claim",
+		"lock db":                "doubledutch run db -- ./migrate",
+		"unlock db":              "doubledutch release db",
+		"status":                 "doubledutch ls",
+		"run -o db ls":           "--leftover=leave",
+		"run -F db -- ls":        "Leave -F out",
+		"run -u db":              "Leave -u out",
+		"run -n=3 db ls":         "--slots 3",
+		"run -try=5s db ls":      "--wait",
+		"run -shell=false db ls": "Leave -shell out",
+		"run my lock -- ls":      "Before --, only the lock is named",
+		"run -c ls db -- ls":     "give one command",
+		"run db":                 "after --",
+	} {
+		code := exitcode.Usage
+		if strings.HasPrefix(line, "-") || strings.HasPrefix(line, "help") {
+			code = exitcode.OK
+		}
+		doubledutch(t, strings.Fields(line)...).check(code, want)
+	}
+}
