@@ -75,7 +75,7 @@ test-race: ## run the long tests, the race detector, and 90 seconds of fault inj
 	CGO_ENABLED=1 $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch
 	CGO_ENABLED=1 $(GO_TEST) -race $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
 	CGO_ENABLED=1 $(GO_TEST) -C client/ddtest -race $(TESTFLAGS) ./...
-	CGO_ENABLED=1 $(GO_TEST) -race -short $(TESTFLAGS) ./internal/simulation ./internal/cli/... ./cmd/... \
+	CGO_ENABLED=1 $(GO_TEST) -race -short $(TESTFLAGS) ./internal/simulation ./test/cli \
 		-run '^(TestSimulation|TestClusterOfThree|TestBackupUnderLoad)$$'
 	$(GO_TEST) $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(NO_RACE)')
 	$(GO_TEST) $(TESTFLAGS) -run 'Moved$$' ./internal/node/...
