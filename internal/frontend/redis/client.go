@@ -17,95 +17,95 @@ import (
 
 // client is one connection.
 type client struct {
-	door *Frontend
-	svc  *service.Service
-	conn *service.Conn
-	in   *bufio.Reader
+	frontend *Frontend
+	svc      *service.Service
+	conn     *service.Conn
+	in       *bufio.Reader
 
-	name, user  string
-	certified   auth.Caller      // whom its certificate is for, if it has one
-	proved      bool             // it has shown a password since; certified counts only then
-	topics      map[topic]func() // what ends each subscription
-	turnedAway  bool             // a subscription was refused
-	transaction transaction
-	replies     replies
-	own         own          // the newest
-	text        []byte       // of the command, as it is put together
-	flushNow    func() error // what sends the answers
+	name, user        string
+	certCaller        auth.Caller      // whom its certificate is for, if it has one
+	loggedIn          bool             // it has shown a password since; certified counts only then
+	topics            map[topic]func() // what ends each subscription
+	subscribeRejected bool             // a subscription was refused
+	transaction       transaction
+	replyMode         replyMode
+	own               own          // the newest
+	text              []byte       // of the command, as it is put together
+	flushNow          func() error // what sends the answers
 
-	writing sync.Mutex // guards what follows
+	writeMu sync.Mutex // guards what follows
 	out     []byte
 	version int // of the protocol: 2 or 3
 
-	hearing sync.Mutex        // guards what follows
-	unheard map[news]struct{} // nil: no goroutine sends them
+	messagesMu sync.Mutex           // guards what follows
+	messages   map[message]struct{} // nil: no goroutine sends them
 }
 
 // Serve serves one connection until it ends.
-func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
-	c := &client{door: d, svc: at, conn: conn, in: bufio.NewReaderSize(conn, 4<<10), version: 2, topics: make(map[topic]func())}
+func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
+	c := &client{frontend: f, svc: svc, conn: conn, in: bufio.NewReaderSize(conn, 4<<10), version: 2, topics: make(map[topic]func())}
 	c.flushNow = func() error { return c.flush(false) }
 	defer func() {
 		for t := range c.topics {
-			c.drop(t)
+			c.unsubscribe(t)
 		}
 	}()
 	for c.flush(c.in.Buffered() > 0) == nil {
 		if c.quick() {
 			continue
 		}
-		words, err := readCommand(c.in)
+		args, err := readCommand(c.in)
 		if bad := errProtocol(""); errors.As(err, &bad) {
-			c.answer(fault("ERR Protocol error: " + bad))
+			c.reply(errorReply("ERR Protocol error: " + bad))
 			_ = c.flush(false)
-			c.sweep()
+			c.drain()
 			return
 		}
 		if err == errTooLong {
-			c.transaction.spoilt = c.transaction.open
-			c.answer(errTooLong)
+			c.transaction.aborted = c.transaction.open
+			c.reply(errTooLong)
 			continue
 		}
 		if err != nil {
 			_ = c.flush(false)
 			return
 		}
-		if len(words) > 0 && !c.serve(strings.ToUpper(words[0]), words[1:]) {
+		if len(args) > 0 && !c.serve(strings.ToUpper(args[0]), args[1:]) {
 			return
 		}
 	}
 }
 
-// sweep reads what the client still sends: if the connection closed before, the last answer would be lost.
-func (c *client) sweep() {
+// drain reads what the client still sends: if the connection closed before, the last answer would be lost.
+func (c *client) drain() {
 	_ = c.conn.SetReadDeadline(time.Now().Add(time.Second))
 	_, _ = io.CopyN(io.Discard, c.in, 1<<20)
 }
 
 // serve answers one command, and tells whether the client stays.
-func (c *client) serve(name string, words []string) bool {
+func (c *client) serve(name string, args []string) bool {
 	if name == "POST" || name == "HOST:" {
 		return false // a browser: a page of another site has sent it here with commands
 	}
 	start := time.Now()
-	if c.replies == skipNext {
-		c.replies = skipThis
+	if c.replyMode == replySkipNext {
+		c.replyMode = replySkip
 	}
 	label := strings.ToLower(name)
-	s, err := find(name, words)
+	s, err := lookupCommand(name, args)
 	if s.run == nil {
 		label = "other"
 	}
 	if refused := c.admit(name, label); refused != nil {
 		err = refused
 	}
-	var answer any
+	var reply any
 	var grants []*command.Acquire
-	if c.transaction.open && (err != nil || s.place != immediate) {
-		answer, err = c.queue(s, words, err)
-		c.transaction.spoilt = c.transaction.spoilt || err != nil
+	if c.transaction.open && (err != nil || s.scope != immediate) {
+		reply, err = c.queue(s, args, err)
+		c.transaction.aborted = c.transaction.aborted || err != nil
 	} else if err == nil {
-		answer, grants, err = c.transact(s, words)
+		reply, grants, err = c.transact(s, args)
 	}
 	if c.transaction.over {
 		c.transaction = transaction{}
@@ -115,25 +115,25 @@ func (c *client) serve(name string, words []string) bool {
 		return false
 	}
 	if err != nil {
-		answer = asFault(err)
+		reply = toErrorReply(err)
 	}
 	if len(grants) > 0 {
-		_ = c.deliver(grants, answer)
-	} else if answer != silence {
-		c.answer(answer)
+		_ = c.deliver(grants, reply)
+	} else if reply != noReply {
+		c.reply(reply)
 	}
-	if c.replies == skipThis {
-		c.replies = loud
+	if c.replyMode == replySkip {
+		c.replyMode = replyOn
 	}
-	c.conn.Observe(label, start, counted(err))
+	c.conn.Observe(label, start, metricsError(err))
 	return true
 }
 
 // transact runs a command, and again whenever one of its keys has changed in between.
-func (c *client) transact(s spec, words []string) (any, []*command.Acquire, error) {
+func (c *client) transact(s spec, args []string) (any, []*command.Acquire, error) {
 	for range maxRuns {
 		t := &tx{c: c, keys: make(map[string]*key)}
-		answer, err := s.run(t, words)
+		reply, err := s.run(t, args)
 		if err == nil {
 			err = t.commit()
 		}
@@ -141,13 +141,13 @@ func (c *client) transact(s spec, words []string) (any, []*command.Acquire, erro
 			continue
 		}
 		if err == nil {
-			if later, taken := c.stand(s, words, t); taken != nil {
+			if later, taken := c.stand(s, args, t); taken != nil {
 				return later, []*command.Acquire{taken}, nil
 			}
 		}
-		return answer, t.grants, err
+		return reply, t.grants, err
 	}
-	return nil, nil, fault("BUSY the keys of this command change all the time; try again")
+	return nil, nil, errorReply("BUSY the keys of this command change all the time; try again")
 }
 
 // admit refuses commands that have to wait until the client has logged in, or has ended its subscriptions.
@@ -164,25 +164,25 @@ func (c *client) admit(name, label string) error {
 		return nil
 	}
 	if len(c.topics) > 0 && c.version == 2 {
-		return fault("ERR Can't execute '" + label + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+		return errorReply("ERR Can't execute '" + label + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 	}
 	return nil
 }
 
-// silence is the answer of a command that has already written its answer.
-var silence = any(status(""))
+// noReply is the answer of a command that has already written its answer.
+var noReply = any(status(""))
 
-// answer writes the answer to the present command.
-func (c *client) answer(a any) {
-	if c.replies == loud {
+// reply writes the answer to the present command.
+func (c *client) reply(a any) {
+	if c.replyMode == replyOn {
 		c.write(a)
 	}
 }
 
 func (c *client) write(a any) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	c.out = appendAnswer(c.out, a, c.version)
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	c.out = appendReply(c.out, a, c.version)
 }
 
 // deliver sends the answer of a command by which the client got these holds. It takes back holds if the answer cannot have arrived.
@@ -194,19 +194,19 @@ func (c *client) deliver(grants []*command.Acquire, a any) (err error) {
 		})
 		return err
 	}
-	if c.replies != loud {
+	if c.replyMode != replyOn {
 		return nil
 	}
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	c.out = appendAnswer(c.out, a, c.version)
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	c.out = appendReply(c.out, a, c.version)
 	return c.flushLocked()
 }
 
 // flush sends the answers. If the client has sent more commands already, they go together, unless they are many.
 func (c *client) flush(more bool) error {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
 	if len(c.out) == 0 || more && len(c.out) < maxTogether {
 		return nil
 	}
@@ -221,33 +221,33 @@ func (c *client) flushLocked() error {
 	return err
 }
 
-// speak changes the version of the protocol.
-func (c *client) speak(version int) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+// setProtocol changes the version of the protocol.
+func (c *client) setProtocol(version int) {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
 	c.version = version
 }
 
-// asFault turns an error into one of Redis.
-func asFault(err error) fault {
-	if f := fault(""); errors.As(err, &f) {
+// toErrorReply turns an error into one of Redis.
+func toErrorReply(err error) errorReply {
+	if f := errorReply(""); errors.As(err, &f) {
 		return f
 	}
 	r := apierr.From(err)
 	switch r.Code {
 	case apierr.CodeUnauthorized:
-		return fault("NOAUTH Authentication required. " + r.Detail)
+		return errorReply("NOAUTH Authentication required. " + r.Detail)
 	case apierr.CodeForbidden:
-		return fault("NOPERM " + r.Detail)
+		return errorReply("NOPERM " + r.Detail)
 	case apierr.CodeUnavailable: // Redis says the same while it starts, and libraries then try again
-		return fault("LOADING " + r.Detail)
+		return errorReply("LOADING " + r.Detail)
 	}
-	return fault("ERR " + r.Detail)
+	return errorReply("ERR " + r.Detail)
 }
 
-// counted is the name of an error in the metrics.
-func counted(err error) error {
-	if f := fault(""); errors.As(err, &f) {
+// metricsError is the name of an error in the metrics.
+func metricsError(err error) error {
+	if f := errorReply(""); errors.As(err, &f) {
 		return apierr.New(apierr.CodeInvalidRequest, string(f))
 	}
 	return err
@@ -259,7 +259,7 @@ func (c *client) owner() string {
 	if owner == "" {
 		owner = c.user
 	}
-	if !plainText(owner) {
+	if !isPlainText(owner) {
 		owner = quote(owner)
 	}
 	return strings.ToValidUTF8(owner[:min(len(owner), maxOwner)], "")

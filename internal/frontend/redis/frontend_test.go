@@ -20,28 +20,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// house is a server with one client of this door.
-type house struct {
-	t    *testing.T
-	node *node.Node
-	svc  *service.Service
-	conn *service.Conn
-	wire net.Conn
-	in   *bufio.Reader
+// fixture is a server with one client of this door.
+type fixture struct {
+	t      *testing.T
+	node   *node.Node
+	svc    *service.Service
+	conn   *service.Conn
+	client net.Conn
+	in     *bufio.Reader
 
 	before func(lock string) // is called before the server acquires a lock
 }
 
-func newHouse(t *testing.T) *house {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &house{t: t, node: n}
+	h := &fixture{t: t, node: n}
 	h.svc = service.New(meddler{n, h}, func() {})
 	ours, theirs := net.Pipe()
-	h.conn, h.wire, h.in = service.NewConn(ours), theirs, bufio.NewReader(theirs)
+	h.conn, h.client, h.in = service.NewConn(ours), theirs, bufio.NewReader(theirs)
 	t.Cleanup(func() { _ = errors.Join(theirs.Close(), ours.Close(), n.Close()) })
 	return h
 }
@@ -49,32 +49,32 @@ func newHouse(t *testing.T) *house {
 // meddler is the node, with something that happens in between.
 type meddler struct {
 	*node.Node
-	house *house
+	fixture *fixture
 }
 
 func (m meddler) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
-	if l, ok := a.(*command.Acquire); ok && m.house.before != nil {
-		m.house.before(l.GetName())
+	if l, ok := a.(*command.Acquire); ok && m.fixture.before != nil {
+		m.fixture.before(l.GetName())
 	}
 	return m.Node.Acquire(ctx, a, p)
 }
 
-func (h *house) open() { go New().Serve(h.svc, h.conn) }
+func (h *fixture) open() { go New().Serve(h.svc, h.conn) }
 
-// say sends a command and returns the answer.
-func (h *house) say(words ...string) string {
+// do sends a command and returns the answer.
+func (h *fixture) do(args ...string) string {
 	h.t.Helper()
-	b := fmt.Appendf(nil, "*%d\r\n", len(words))
-	for _, w := range words {
+	b := fmt.Appendf(nil, "*%d\r\n", len(args))
+	for _, w := range args {
 		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(w), w)
 	}
-	if _, err := h.wire.Write(b); err != nil {
+	if _, err := h.client.Write(b); err != nil {
 		h.t.Fatal(err)
 	}
-	return h.answer()
+	return h.reply()
 }
 
-func (h *house) answer() string {
+func (h *fixture) reply() string {
 	h.t.Helper()
 	line, err := h.in.ReadString('\n')
 	if err != nil {
@@ -92,23 +92,23 @@ func (h *house) answer() string {
 	case line[0] == '*':
 		parts := make([]string, max(0, n))
 		for i := range parts {
-			parts[i] = h.answer()
+			parts[i] = h.reply()
 		}
 		return "[" + strings.Join(parts, " ") + "]"
 	}
 	return line
 }
 
-func (h *house) expect(want string, words ...string) {
+func (h *fixture) expect(want string, args ...string) {
 	h.t.Helper()
-	if got := h.say(words...); !strings.HasPrefix(got, want) {
-		h.t.Errorf("%.60q: got %.200s, want %s", words, got, want)
+	if got := h.do(args...); !strings.HasPrefix(got, want) {
+		h.t.Errorf("%.60q: got %.200s, want %s", args, got, want)
 	}
 }
 
 // TestResetKeepsTheCertificate: a client that has one needs no password, and so cannot send one after RESET.
 func TestResetKeepsTheCertificate(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.svc.SetAPIKey("secret")
 	who, err := h.svc.Identify("secret")
 	if err != nil {
@@ -126,23 +126,23 @@ func TestResetKeepsTheCertificate(t *testing.T) {
 
 // TestStatusIsOneLine: a script can answer with a text that somebody else has chosen.
 func TestStatusIsOneLine(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	h.expect("+a  +b", "EVAL", "return redis.status_reply(ARGV[1])", "0", "a\r\n+b")
 }
 
 // TestNotesAreShort: these keys are in memory beside the locks, whose texts have a limit.
 func TestNotesAreShort(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
-	h.expect("+OK", "SET", latches+"{a}:1", "1", "PX", "1000")
-	h.expect("-ERR", "SET", latches+"{a}:2", strings.Repeat("x", 100_000), "PX", "1000")
-	h.expect("-ERR", "SET", latches+strings.Repeat("x", 100_000), "1", "PX", "1000")
+	h.expect("+OK", "SET", latchPrefix+"{a}:1", "1", "PX", "1000")
+	h.expect("-ERR", "SET", latchPrefix+"{a}:2", strings.Repeat("x", 100_000), "PX", "1000")
+	h.expect("-ERR", "SET", latchPrefix+strings.Repeat("x", 100_000), "1", "PX", "1000")
 }
 
 // TestLongTransaction: what a transaction takes grows with its length, and not with the square of it.
 func TestLongTransaction(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	h.expect("+OK", "MULTI")
 	const n = 1000
@@ -166,7 +166,7 @@ func (dumb) Write(service.Client, *service.AuditEvent, error) error { return nil
 
 // TestRefusedTransactionLeavesNothing: if the last step is refused, the client is told that nothing was changed.
 func TestRefusedTransactionLeavesNothing(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.svc.SetAudit(dumb{})
 	h.hold("theirs", locktable.Verified("web", "bob"))
 	h.open()
@@ -185,7 +185,7 @@ func TestRefusedTransactionLeavesNothing(t *testing.T) {
 }
 
 // hold has somebody take a lock as a client of Redis.
-func (h *house) hold(lock, owner string) {
+func (h *fixture) hold(lock, owner string) {
 	h.t.Helper()
 	a := &command.Acquire{Name: lock, Key: service.NewKey(), Ttl: int64(time.Minute), Owner: owner, Metadata: stringPrefix + "x"}
 	if out, err := h.node.Acquire(h.t.Context(), a, node.Policy{}); err != nil || out.Code != locktable.Granted {
@@ -195,7 +195,7 @@ func (h *house) hold(lock, owner string) {
 
 // TestBusyKeyIsNotSet: the client is told that the keys before this one are set.
 func TestBusyKeyIsNotSet(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	h.hold("a", "")
 	h.hold("b", "")
@@ -214,14 +214,14 @@ func TestBusyKeyIsNotSet(t *testing.T) {
 
 // TestHashBelowZero says what is wrong.
 func TestHashBelowZero(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	h.expect("-"+string(errCount), "HINCRBY", "free", "me", "-1")
 }
 
 // TestLongScript: compiling takes time that grows with the square of the length.
 func TestLongScript(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	h.expect("-ERR", "EVAL", "return 1 --"+strings.Repeat("x", 100_000), "0")
 	h.expect("-ERR", "SCRIPT", "LOAD", "return 1 --"+strings.Repeat("x", 100_000))
@@ -229,19 +229,19 @@ func TestLongScript(t *testing.T) {
 
 // TestManyKeys: they are read a page at a time.
 func TestManyKeys(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	for i := range 2*maxPage + 1 {
 		h.hold(fmt.Sprint("k", i), "")
 	}
 	h.expect(fmt.Sprintf(":%d", 2*maxPage+1), "DBSIZE")
-	if got := len(strings.Fields(h.say("KEYS", "*"))); got != 2*maxPage+1 {
+	if got := len(strings.Fields(h.do("KEYS", "*"))); got != 2*maxPage+1 {
 		t.Errorf("%d keys", got)
 	}
 }
 
 // limit lets the client in with a token that may break locks, and take and await as many as most.
-func (h *house) limit(most uint32) {
+func (h *fixture) limit(most uint32) {
 	h.t.Helper()
 	k := auth.HashKey("secret")
 	a := &command.AccessToken{Name: "web", Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: []string{"lock:*", "look:*", "break:*"}, MaxLocks: most}
@@ -256,7 +256,7 @@ const shareUsed = "-ERR Your token holds and waits for as many"
 
 // TestRefusedReplacement: the client is told why it cannot have a key that somebody holds, and nothing was changed.
 func TestRefusedReplacement(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.hold("job", "")
 	h.limit(1)
 	h.expect("+OK", "SET", "mine", "a", "EX", "60")
@@ -271,7 +271,7 @@ func TestRefusedReplacement(t *testing.T) {
 
 // TestPartlyRefusedReplacement: holders that have made way cannot be called back, so the client is told of them.
 func TestPartlyRefusedReplacement(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.hold("a", "")
 	h.hold("b", "")
 	h.limit(1)
@@ -281,7 +281,7 @@ func TestPartlyRefusedReplacement(t *testing.T) {
 
 // TestFreeKeyInDemand: nobody holds the key, but somebody waits for it and another one together.
 func TestFreeKeyInDemand(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.hold("other", "")
 	h.open()
 	both := &command.Acquire{Key: service.NewKey(), Ttl: int64(time.Minute), Wait: int64(time.Minute), Set: []*command.SetMember{{Name: "free"}, {Name: "other"}}}
@@ -294,11 +294,11 @@ func TestFreeKeyInDemand(t *testing.T) {
 
 // TestListingsSeeEarlierCommands of their own transaction or script.
 func TestListingsSeeEarlierCommands(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	h.expect("+OK", "SET", "old", "1")
 	h.expect("+OK", "MULTI")
-	for _, command := range []string{"SET new 1", "SET " + latches + "{a} 1", "KEYS n*", "DEL old", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHALL", "KEYS *", "DBSIZE", "SET last 1"} {
+	for _, command := range []string{"SET new 1", "SET " + latchPrefix + "{a} 1", "KEYS n*", "DEL old", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHALL", "KEYS *", "DBSIZE", "SET last 1"} {
 		h.expect("+QUEUED", strings.Fields(command)...)
 	}
 	h.expect("[+OK +OK [new] :1 [new] [0 [new]] :1 +OK [] :0 +OK]", "EXEC")
@@ -309,7 +309,7 @@ func TestListingsSeeEarlierCommands(t *testing.T) {
 
 // TestTokenOfTheSameTransaction: a token of the holder before would let a late writer pass.
 func TestTokenOfTheSameTransaction(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.hold("job", "")
 	h.open()
 	h.expect(":1", "LOCK.TOKEN", "job", "x")
@@ -325,7 +325,7 @@ func TestTokenOfTheSameTransaction(t *testing.T) {
 
 // TestRefusedCommandOfAScript: a script may go on after a refusal, and the refused command changes nothing.
 func TestRefusedCommandOfAScript(t *testing.T) {
-	h := newHouse(t)
+	h := newFixture(t)
 	h.open()
 	long := strings.Repeat("x", 100_000)
 	h.expect("[1 $-1]", "EVAL", "redis.call('set', 'a', 1) redis.pcall('mset', 'a', 2, 'b', 2, 'c', ARGV[1]) return redis.call('mget', 'a', 'b')", "0", long)

@@ -5,47 +5,47 @@ import "strconv"
 // Redisson's RLock is a hash with one field: its name says who holds the lock, its value how often. To a client that asks for a field,
 // every other lock is a hash without it, so that the locks of different libraries exclude each other.
 
-func hexists(t *tx, w []string) (any, error) {
-	n, err := hget(t, w)
+func hexists(t *tx, args []string) (any, error) {
+	n, err := hget(t, args)
 	if err != nil || n == nil {
 		return int64(0), err
 	}
 	return int64(1), nil
 }
 
-func hget(t *tx, w []string) (any, error) {
-	k, err := t.key(w[0])
-	if err != nil || !k.now.hash || k.foreign || k.now.text != w[1] {
+func hget(t *tx, args []string) (any, error) {
+	k, err := t.key(args[0])
+	if err != nil || !k.now.hash || k.foreign || k.now.text != args[1] {
 		return nil, err
 	}
 	return strconv.Itoa(k.now.count), nil
 }
 
-func hincrby(t *tx, w []string) (any, error) {
-	n, err := whole(w[2])
+func hincrby(t *tx, args []string) (any, error) {
+	n, err := parseInt(args[2])
 	if err != nil {
 		return nil, err
 	}
-	k, err := t.key(w[0])
+	k, err := t.key(args[0])
 	if err != nil {
 		return nil, err
 	}
 	v := k.now
 	switch {
 	case !v.exists:
-		v = value{hash: true, text: w[1]}
+		v = value{hash: true, text: args[1]}
 	case k.foreign:
 		return nil, errForeign
 	case !v.hash:
 		return nil, errWrongType
-	case v.text != w[1]:
+	case v.text != args[1]:
 		return nil, errOneField
 	}
 	v.count += int(n)
 	touched := k.touched
-	err = t.put(w[0], k, v)
+	err = t.put(args[0], k, v)
 	k.touched = touched // counting does not renew
 	return int64(v.count), err
 }
 
-var errOneField = fault("ERR this server keeps only hashes with one field, as Redisson's RLock has")
+var errOneField = errorReply("ERR this server keeps only hashes with one field, as Redisson's RLock has")

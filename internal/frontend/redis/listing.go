@@ -12,15 +12,15 @@ import (
 
 // find calls f with the keys that match a pattern, as far as the client may look at them. Those that the tx knows are as its earlier commands have
 // left them.
-func (t *tx) find(pattern string, f func(name string) error) error {
+func (t *tx) eachKey(pattern string, f func(name string) error) error {
 	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
-		if t.keys[name].now.exists && !isNote(name) && like(pattern, name) {
+		if t.keys[name].now.exists && !isAuxKey(name) && matchGlob(pattern, name) {
 			if err := f(name); err != nil {
 				return err
 			}
 		}
 	}
-	after, prefix := "", begins(pattern)
+	after, prefix := "", literalPrefix(pattern)
 	for {
 		var page []locktable.LockInfo
 		var now locktable.Time
@@ -35,7 +35,7 @@ func (t *tx) find(pattern string, f func(name string) error) error {
 			return err
 		}
 		for i := range page {
-			if l := &page[i]; t.keys[l.Name] == nil && like(pattern, l.Name) && isThere(l, now) {
+			if l := &page[i]; t.keys[l.Name] == nil && matchGlob(pattern, l.Name) && lockExists(l, now) {
 				if err := f(l.Name); err != nil {
 					return err
 				}
@@ -49,11 +49,11 @@ func (t *tx) find(pattern string, f func(name string) error) error {
 }
 
 // names returns the keys that match a pattern, unless they are too many for an answer.
-func (t *tx) names(pattern string) ([]any, error) {
+func (t *tx) matchingKeys(pattern string) ([]any, error) {
 	found := []any{}
-	err := t.find(pattern, func(name string) error {
+	err := t.eachKey(pattern, func(name string) error {
 		if len(found) == maxListed {
-			return fault("ERR more than " + strconv.Itoa(maxListed) + " keys match; ask for fewer at once")
+			return errorReply("ERR more than " + strconv.Itoa(maxListed) + " keys match; ask for fewer at once")
 		}
 		found = append(found, name)
 		return nil
@@ -61,37 +61,37 @@ func (t *tx) names(pattern string) ([]any, error) {
 	return found, err
 }
 
-// isThere reports whether a lock is a key: somebody holds it, or a delay blocks it.
-func isThere(l *locktable.LockInfo, now locktable.Time) bool {
+// lockExists reports whether a lock is a key: somebody holds it, or a delay blocks it.
+func lockExists(l *locktable.LockInfo, now locktable.Time) bool {
 	if len(l.Holders) == 0 {
 		return l.BlockedUntil > now
 	}
 	return l.Holders[0].Deadline > now
 }
 
-func keysLike(t *tx, w []string) (any, error) { return t.names(w[0]) }
+func keysCommand(t *tx, args []string) (any, error) { return t.matchingKeys(args[0]) }
 
 // scan is SCAN. It returns all keys with its first answer, which is one more than it has to.
-func scan(t *tx, w []string) (any, error) {
-	if _, err := strconv.ParseUint(w[0], 10, 64); err != nil {
-		return nil, fault("ERR invalid cursor")
+func scan(t *tx, args []string) (any, error) {
+	if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
+		return nil, errorReply("ERR invalid cursor")
 	}
 	pattern, kind := "*", "string"
-	for w = w[1:]; len(w) > 0; w = w[2:] {
-		if len(w) == 1 {
+	for args = args[1:]; len(args) > 0; args = args[2:] {
+		if len(args) == 1 {
 			return nil, errSyntax
 		}
-		switch strings.ToUpper(w[0]) {
+		switch strings.ToUpper(args[0]) {
 		case "MATCH":
-			pattern = w[1]
+			pattern = args[1]
 		case "COUNT":
-			if n, err := whole(w[1]); err != nil {
+			if n, err := parseInt(args[1]); err != nil {
 				return nil, err
 			} else if n < 1 {
 				return nil, errSyntax
 			}
 		case "TYPE":
-			kind = strings.ToLower(w[1])
+			kind = strings.ToLower(args[1])
 		default:
 			return nil, errSyntax
 		}
@@ -99,25 +99,25 @@ func scan(t *tx, w []string) (any, error) {
 	if kind != "string" {
 		return []any{"0", []any{}}, nil
 	}
-	names, err := t.names(pattern)
+	names, err := t.matchingKeys(pattern)
 	if err != nil {
 		return nil, err
 	}
 	return []any{"0", names}, nil
 }
 
-func size(t *tx, _ []string) (any, error) {
+func dbSize(t *tx, _ []string) (any, error) {
 	n := int64(0)
-	err := t.find("*", func(string) error { n++; return nil })
+	err := t.eachKey("*", func(string) error { n++; return nil })
 	return n, err
 }
 
 // flush deletes all keys but those that clients of other protocols hold.
-func flush(t *tx, w []string) (any, error) {
-	if len(w) > 0 && !strings.EqualFold(w[0], "SYNC") && !strings.EqualFold(w[0], "ASYNC") {
+func flush(t *tx, args []string) (any, error) {
+	if len(args) > 0 && !strings.EqualFold(args[0], "SYNC") && !strings.EqualFold(args[0], "ASYNC") {
 		return nil, errSyntax
 	}
-	names, err := t.names("*")
+	names, err := t.matchingKeys("*")
 	if err != nil {
 		return nil, err
 	}

@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// An answer is one of: nil, string (a bulk string), int64, float64, status, fault, []any, pairs, push, noList (a list that is nil).
+// An answer is one of: nil, string (a bulk string), int64, float64, status, fault, []any, pairs, push, nullArray (a list that is nil).
 type (
-	status string // a simple string, such as OK
-	fault  string // an error; it begins with a word in capitals, for programs
-	pairs  []any  // keys and values by turns: a map in RESP3, and an array before it
-	push   []any  // a message without a request
-	noList struct{}
+	status     string // a simple string, such as OK
+	errorReply string // an error; it begins with a word in capitals, for programs
+	pairs      []any  // keys and values by turns: a map in RESP3, and an array before it
+	push       []any  // a message without a request
+	nullArray  struct{}
 )
 
-func (f fault) Error() string { return string(f) }
+func (f errorReply) Error() string { return string(f) }
 
 // errProtocol ends the connection, as in Redis.
 type errProtocol string
@@ -37,16 +37,16 @@ func readCommand(r *bufio.Reader) ([]string, error) {
 		return strings.Fields(line), nil
 	}
 	n, err := strconv.Atoi(line[1:])
-	if err != nil || n > mostWords {
+	if err != nil || n > protoMaxArgs {
 		return nil, errProtocol("invalid multibulk length")
 	}
-	words, room := make([]string, 0, max(0, min(n, 16))), maxRequest
+	args, room := make([]string, 0, max(0, min(n, 16))), maxRequest
 	for range n {
 		size, err := readSize(r)
 		if err != nil {
 			return nil, err
 		}
-		if room -= size + wordOverhead; room < 0 {
+		if room -= size + argOverhead; room < 0 {
 			if _, err := r.Discard(size + 2); err != nil {
 				return nil, err
 			}
@@ -56,15 +56,15 @@ func readCommand(r *bufio.Reader) ([]string, error) {
 		if _, err := io.ReadFull(r, b); err != nil {
 			return nil, err
 		}
-		words = append(words, string(b[:size]))
+		args = append(args, string(b[:size]))
 	}
 	if room < 0 {
 		return nil, errTooLong
 	}
-	return words, nil
+	return args, nil
 }
 
-var errTooLong = fault("ERR this server takes " + strconv.Itoa(maxRequest>>10) + " kB in one command at most")
+var errTooLong = errorReply("ERR this server takes " + strconv.Itoa(maxRequest>>10) + " kB in one command at most")
 
 // readSize reads the length of a word.
 func readSize(r *bufio.Reader) (int, error) {
@@ -76,7 +76,7 @@ func readSize(r *bufio.Reader) (int, error) {
 		return 0, errProtocol("expected '$'")
 	}
 	size, err := strconv.Atoi(line[1:])
-	if err != nil || size < 0 || size > mostBytes {
+	if err != nil || size < 0 || size > protoMaxBulk {
 		return 0, errProtocol("invalid bulk length")
 	}
 	return size, nil
@@ -90,31 +90,31 @@ func readLine(r *bufio.Reader) (string, error) {
 	return strings.TrimRight(string(b), "\r\n"), err
 }
 
-// appendAnswer writes an answer as the version of the protocol has it.
-func appendAnswer(b []byte, answer any, version int) []byte {
+// appendReply writes an answer as the version of the protocol has it.
+func appendReply(b []byte, reply any, version int) []byte {
 	head := func(kind byte, n int) { b = append(strconv.AppendInt(append(b, kind), int64(n), 10), "\r\n"...) }
 	list := func(values []any) {
 		for _, v := range values {
-			b = appendAnswer(b, v, version)
+			b = appendReply(b, v, version)
 		}
 	}
-	switch a := answer.(type) {
+	switch a := reply.(type) {
 	case nil:
 		if version == 3 {
 			return append(b, "_\r\n"...)
 		}
 		return append(b, "$-1\r\n"...)
-	case noList:
+	case nullArray:
 		if version == 3 {
 			return append(b, "_\r\n"...)
 		}
 		return append(b, "*-1\r\n"...)
 	case status:
 		return append(append(append(b, '+'), strings.Map(oneLine, string(a))...), "\r\n"...)
-	case fault:
+	case errorReply:
 		return append(append(append(b, '-'), strings.Map(oneLine, string(a))...), "\r\n"...)
 	case newToken:
-		return appendAnswer(b, a.known(), version)
+		return appendReply(b, a.known(), version)
 	case int64:
 		head(':', int(a))
 	case float64:
@@ -122,7 +122,7 @@ func appendAnswer(b []byte, answer any, version int) []byte {
 		if version == 3 {
 			return append(append(append(b, ','), text...), "\r\n"...)
 		}
-		return appendAnswer(b, text, version)
+		return appendReply(b, text, version)
 	case string:
 		head('$', len(a))
 		return append(append(b, a...), "\r\n"...)
@@ -156,13 +156,13 @@ func oneLine(r rune) rune {
 	return r
 }
 
-// whole reads a whole number as Redis does.
-func whole(s string) (int64, error) {
+// parseInt reads a whole number as Redis does.
+func parseInt(s string) (int64, error) {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || n == math.MinInt64 || s[0] == '+' || s[0] == '0' && len(s) > 1 || strings.HasPrefix(s, "-0") {
-		return 0, errNumber
+		return 0, errNotInteger
 	}
 	return n, nil
 }
 
-var errNumber = fault("ERR value is not an integer or out of range")
+var errNotInteger = errorReply("ERR value is not an integer or out of range")

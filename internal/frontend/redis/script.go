@@ -40,11 +40,11 @@ func (s *scripts) load(text string) (string, *program, error) {
 		return hash, p, nil
 	}
 	if len(text) > maxScript {
-		return "", nil, fault("ERR this server takes scripts of " + strconv.Itoa(maxScript>>10) + " kB at most")
+		return "", nil, errorReply("ERR this server takes scripts of " + strconv.Itoa(maxScript>>10) + " kB at most")
 	}
 	p, err := compile(text)
 	if err != nil {
-		return "", nil, fault("ERR Error compiling script: " + err.Error())
+		return "", nil, errorReply("ERR Error compiling script: " + err.Error())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,21 +78,21 @@ func (s *scripts) flush() {
 	s.byHash = nil
 }
 
-func scriptCommand(t *tx, w []string) (any, error) {
-	known := &t.c.door.scripts
-	switch strings.ToUpper(w[0]) {
+func scriptCommand(t *tx, args []string) (any, error) {
+	known := &t.c.frontend.scripts
+	switch strings.ToUpper(args[0]) {
 	case "LOAD":
-		if len(w) != 2 {
+		if len(args) != 2 {
 			return nil, errArity("script|load")
 		}
-		hash, _, err := known.load(w[1])
+		hash, _, err := known.load(args[1])
 		return hash, err
 	case "EXISTS":
-		if len(w) < 2 {
+		if len(args) < 2 {
 			return nil, errArity("script|exists")
 		}
-		found := make([]any, len(w)-1)
-		for i, hash := range w[1:] {
+		found := make([]any, len(args)-1)
+		for i, hash := range args[1:] {
 			found[i] = int64(0)
 			if known.find(hash) != nil {
 				found[i] = int64(1)
@@ -100,47 +100,47 @@ func scriptCommand(t *tx, w []string) (any, error) {
 		}
 		return found, nil
 	case "FLUSH":
-		if len(w) > 2 || len(w) == 2 && !strings.EqualFold(w[1], "SYNC") && !strings.EqualFold(w[1], "ASYNC") {
-			return nil, fault("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+		if len(args) > 2 || len(args) == 2 && !strings.EqualFold(args[1], "SYNC") && !strings.EqualFold(args[1], "ASYNC") {
+			return nil, errorReply("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
 		known.flush()
 		return status("OK"), nil
 	}
-	return nil, errUnknown("script|" + w[0])
+	return nil, errUnknown("script|" + args[0])
 }
 
-func eval(t *tx, w []string) (any, error) {
-	_, p, err := t.c.door.scripts.load(w[0])
+func eval(t *tx, args []string) (any, error) {
+	_, p, err := t.c.frontend.scripts.load(args[0])
 	if err != nil {
 		return nil, err
 	}
-	return t.script(p, w[1:])
+	return t.script(p, args[1:])
 }
 
-func evalSHA(t *tx, w []string) (any, error) {
-	p := t.c.door.scripts.find(w[0])
+func evalSHA(t *tx, args []string) (any, error) {
+	p := t.c.frontend.scripts.find(args[0])
 	if p == nil {
-		return nil, fault("NOSCRIPT No matching script. Please use EVAL.")
+		return nil, errorReply("NOSCRIPT No matching script. Please use EVAL.")
 	}
-	return t.script(p, w[1:])
+	return t.script(p, args[1:])
 }
 
 // script runs a script with its keys and arguments.
-func (t *tx) script(p *program, w []string) (any, error) {
-	n, err := whole(w[0])
+func (t *tx) script(p *program, args []string) (any, error) {
+	n, err := parseInt(args[0])
 	switch {
 	case err != nil:
 		return nil, err
 	case n < 0:
-		return nil, fault("ERR Number of keys can't be negative")
-	case n > int64(len(w)-1):
-		return nil, fault("ERR Number of keys can't be greater than number of args")
+		return nil, errorReply("ERR Number of keys can't be negative")
+	case n > int64(len(args)-1):
+		return nil, errorReply("ERR Number of keys can't be greater than number of args")
 	case n > maxKeys:
 		return nil, errTooMany
 	}
-	t.scripted, t.declared = true, w[1:n+1]
+	t.scripted, t.declared = true, args[1:n+1]
 	defer func() { t.scripted = false }()
-	return machines.Get().(*machine).run(t, p, w[1:n+1], w[n+1:])
+	return vmPool.Get().(*vm).run(t, p, args[1:n+1], args[n+1:])
 }
 
 // budget ends a script after a number of instructions: gopher-lua calls Done before each.
@@ -169,31 +169,31 @@ func (b *budget) Err() error { return errors.New("the script takes too long") }
 func scriptError(err error) error {
 	var e *lua.ApiError
 	if !errors.As(err, &e) {
-		return fault("ERR " + err.Error())
+		return errorReply("ERR " + err.Error())
 	}
 	if table, ok := e.Object.(*lua.LTable); ok {
 		if text, ok := table.RawGetString("err").(lua.LString); ok {
-			return fault(text)
+			return errorReply(text)
 		}
 	}
-	return fault("ERR " + e.Object.String())
+	return errorReply("ERR " + e.Object.String())
 }
 
-func texts(l *lua.LState, words []string) *lua.LTable {
-	t := l.CreateTable(len(words), 0)
-	for _, w := range words {
-		t.Append(lua.LString(w))
+func stringTable(l *lua.LState, args []string) *lua.LTable {
+	t := l.CreateTable(len(args), 0)
+	for _, arg := range args {
+		t.Append(lua.LString(arg))
 	}
 	return t
 }
 
 // module is the table redis.
-func (m *machine) module() *lua.LTable {
-	reply := func(field string, form func(string) string) lua.LGFunction {
+func (m *vm) module() *lua.LTable {
+	constructor := func(field string, form func(string) string) lua.LGFunction {
 		return func(l *lua.LState) int {
-			answer := l.NewTable()
-			answer.RawSetString(field, lua.LString(form(l.CheckString(1))))
-			l.Push(answer)
+			reply := l.NewTable()
+			reply.RawSetString(field, lua.LString(form(l.CheckString(1))))
+			l.Push(reply)
 			return 1
 		}
 	}
@@ -211,7 +211,7 @@ func (m *machine) module() *lua.LTable {
 	m.lua.SetFuncs(library, map[string]lua.LGFunction{
 		"call":         func(l *lua.LState) int { return m.tx.call(l, true) },
 		"pcall":        func(l *lua.LState) int { return m.tx.call(l, false) },
-		"status_reply": reply("ok", strings.Clone), "error_reply": reply("err", withCode),
+		"status_reply": constructor("ok", strings.Clone), "error_reply": constructor("err", withCode),
 		"replicate_commands": nothing, "set_repl": nothing, "setresp": nothing, "log": nothing,
 		"sha1hex": func(l *lua.LState) int {
 			l.Push(lua.LString(hashOf(l.CheckString(1))))
@@ -226,22 +226,22 @@ func (m *machine) module() *lua.LTable {
 
 // call is redis.call and redis.pcall. An error of the former ends the script.
 func (t *tx) call(l *lua.LState, raise bool) int {
-	words := make([]string, l.GetTop())
-	for i := range words {
+	args := make([]string, l.GetTop())
+	for i := range args {
 		switch v := l.Get(i + 1).(type) {
 		case lua.LString:
-			words[i] = string(v)
+			args[i] = string(v)
 		case lua.LNumber:
-			words[i] = v.String()
+			args[i] = v.String()
 		default:
 			l.RaiseError("Lua redis() command arguments must be strings or integers")
 		}
 	}
-	answer, err := t.command(words)
+	reply, err := t.command(args)
 	if err != nil {
-		f := fault("")
+		f := errorReply("")
 		if !errors.As(err, &f) {
-			f = asFault(err)
+			f = toErrorReply(err)
 		}
 		table := l.NewTable()
 		table.RawSetString("err", lua.LString(f))
@@ -251,28 +251,28 @@ func (t *tx) call(l *lua.LState, raise bool) int {
 		l.Push(table)
 		return 1
 	}
-	l.Push(toLua(l, answer))
+	l.Push(toLua(l, reply))
 	return 1
 }
 
-func (t *tx) command(words []string) (any, error) {
-	if len(words) == 0 {
-		return nil, fault("ERR Please specify at least one argument for this redis.call() call")
+func (t *tx) command(args []string) (any, error) {
+	if len(args) == 0 {
+		return nil, errorReply("ERR Please specify at least one argument for this redis.call() call")
 	}
-	s, err := find(strings.ToUpper(words[0]), words[1:])
+	s, err := lookupCommand(strings.ToUpper(args[0]), args[1:])
 	switch {
 	case s.run == nil:
 		return nil, err
 	case err != nil:
-		return nil, fault("ERR Wrong number of args calling Redis command from script")
-	case s.place != anywhere:
-		return nil, fault("ERR This Redis command is not allowed from script")
+		return nil, errorReply("ERR Wrong number of args calling Redis command from script")
+	case s.scope != anywhere:
+		return nil, errorReply("ERR This Redis command is not allowed from script")
 	}
-	return t.whole(s, words[1:])
+	return t.runAtomically(s, args[1:])
 }
 
-func toLua(l *lua.LState, answer any) lua.LValue {
-	switch a := answer.(type) {
+func toLua(l *lua.LState, reply any) lua.LValue {
+	switch a := reply.(type) {
 	case string:
 		return lua.LString(a)
 	case int64:
@@ -303,13 +303,13 @@ func fromLua(v lua.LValue, depth int) (any, error) {
 		}
 	case *lua.LTable:
 		if text, ok := v.RawGetString("err").(lua.LString); ok {
-			return nil, fault(text)
+			return nil, errorReply(text)
 		}
 		if text, ok := v.RawGetString("ok").(lua.LString); ok {
 			return status(text), nil
 		}
 		if depth > 8 {
-			return nil, fault("ERR the answer of the script is too deep")
+			return nil, errorReply("ERR the answer of the script is too deep")
 		}
 		list := []any{}
 		for i := 1; v.RawGetInt(i) != lua.LNil; i++ {

@@ -10,24 +10,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// signals begins the names of lists by which python-redis-lock wakes clients that wait for lock:NAME. Other nodes do not have their
+// signalPrefix begins the names of lists by which python-redis-lock wakes clients that wait for lock:NAME. Other nodes do not have their
 // elements. But BLPOP also watches the lock, so that it ends when the lock becomes free, on whatever node and through whatever protocol.
-const signals = "lock-signal:"
+const signalPrefix = "lock-signal:"
 
-// signal is a command by which libraries wake each other: LPUSH, and PUBLISH in a script, where the lock itself does that.
-func signal(t *tx, w []string) (any, error) {
-	if !strings.HasPrefix(w[0], signals) {
+// pushOrPublish is a command by which libraries wake each other: LPUSH, and PUBLISH in a script, where the lock itself does that.
+func pushOrPublish(t *tx, args []string) (any, error) {
+	if !strings.HasPrefix(args[0], signalPrefix) {
 		if t.scripted {
 			return int64(0), nil
 		}
-		return nil, errNoRedis("lists and messages")
+		return nil, errUnsupported("lists and messages")
 	}
-	k, err := t.key(w[0])
+	k, err := t.key(args[0])
 	if err != nil {
 		return nil, err
 	}
-	n := k.length() + len(w) - 1
-	return int64(n), t.put(w[0], k, value{text: strconv.Itoa(n), left: k.now.left})
+	n := k.length() + len(args) - 1
+	return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
 }
 
 // length is how many elements a list of signals has. Their values do not matter.
@@ -36,47 +36,47 @@ func (k *key) length() int {
 	return n
 }
 
-func listLength(t *tx, w []string) (any, error) {
-	if !strings.HasPrefix(w[0], signals) {
-		return nil, errNoRedis("lists")
+func llen(t *tx, args []string) (any, error) {
+	if !strings.HasPrefix(args[0], signalPrefix) {
+		return nil, errUnsupported("lists")
 	}
-	k, err := t.key(w[0])
+	k, err := t.key(args[0])
 	if err != nil {
 		return nil, err
 	}
 	return int64(k.length()), nil
 }
 
-// awaitSignal is BLPOP, as python-redis-lock uses it: it waits until a lock may be free.
-func awaitSignal(t *tx, w []string) (any, error) {
-	name, ok := strings.CutPrefix(w[0], signals)
-	if len(w) != 2 || !ok {
-		return nil, errNoRedis("lists")
+// blpop is BLPOP, as python-redis-lock uses it: it waits until a lock may be free.
+func blpop(t *tx, args []string) (any, error) {
+	name, ok := strings.CutPrefix(args[0], signalPrefix)
+	if len(args) != 2 || !ok {
+		return nil, errUnsupported("lists")
 	}
-	patience, ok := service.ParseWait(w[1])
-	if ok && patience < 0 {
-		return nil, fault("ERR timeout is negative")
+	timeout, ok := service.ParseWait(args[1])
+	if ok && timeout < 0 {
+		return nil, errorReply("ERR timeout is negative")
 	}
 	if !ok {
-		return nil, fault("ERR timeout is not a float or out of range")
+		return nil, errorReply("ERR timeout is not a float or out of range")
 	}
-	if patience == 0 {
-		patience = 24 * time.Hour
+	if timeout == 0 {
+		timeout = 24 * time.Hour
 	}
 	if err := t.c.flush(false); err != nil {
 		return nil, apierr.ErrGone
 	}
-	comes, err := t.c.awaitFree("lock:"+name, patience, func() bool { return t.c.door.notes.pop(w[0]) })
+	comes, err := t.c.awaitFree("lock:"+name, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
 	if err != nil || !comes {
-		return noList{}, err
+		return nullArray{}, err
 	}
-	return []any{w[0], "1"}, nil
+	return []any{args[0], "1"}, nil
 }
 
 // awaitFree returns true when nobody holds the lock or woken returns true, and false when patience has passed.
-func (c *client) awaitFree(lock string, patience time.Duration, woken func() bool) (bool, error) {
+func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool) (bool, error) {
 	ended := make(chan struct{}, 1)
-	defer c.door.whenFree(c.svc, watch{name: lock, wake: func(string) {
+	defer c.frontend.watchReleases(c.svc, watch{name: lock, wake: func(string) {
 		select {
 		case ended <- struct{}{}:
 		default:
@@ -84,7 +84,7 @@ func (c *client) awaitFree(lock string, patience time.Duration, woken func() boo
 	}})()
 	ctx, end := c.conn.Wait()
 	defer end()
-	over := time.NewTimer(patience)
+	over := time.NewTimer(timeout)
 	defer over.Stop()
 	for {
 		if woken() {
@@ -96,7 +96,7 @@ func (c *client) awaitFree(lock string, patience time.Duration, woken func() boo
 			k := &key{}
 			k.read(t, lock, now)
 			if free = !k.before.exists; k.lock == "" {
-				blocked = k.before.left
+				blocked = k.before.ttl
 			}
 		})
 		if err != nil || free {

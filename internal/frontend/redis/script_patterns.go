@@ -12,18 +12,18 @@ import (
 // begin its lifetime anew. learn recognises them. It follows a script three times: for a missing key, for another value, and for this
 // value. If nothing else matters to the script, it need not run (quick.go).
 
-// usual is what such a script does with its only key.
-type usual struct {
+// knownScript is what such a script does with its only key.
+type knownScript struct {
 	extends int           // the argument with the new lifetime; 0: the script deletes the key
 	each    time.Duration // the unit of that
-	answers [3]any        // by standing: int64 or nil
+	replies [3]any        // by standing: int64 or nil
 }
 
-// standing says how the value of a key compares with ARGV[1].
-type standing int
+// keyState says how the value of a key compares with ARGV[1].
+type keyState int
 
 const (
-	absent standing = iota
+	absent keyState = iota
 	another
 	same
 )
@@ -35,29 +35,29 @@ type (
 	stranger struct{} // a text that is not ARGV[1]
 )
 
-// learn returns what the script does, or nil if it is not usual.
-func learn(chunk []ast.Stmt) *usual {
-	u := &usual{}
+// classify returns what the script does, or nil if it is not usual.
+func classify(chunk []ast.Stmt) *knownScript {
+	u := &knownScript{}
 	for s := absent; s <= same; s++ {
-		l := &lesson{key: s, locals: make(map[string]any)}
-		answer, _ := l.run(chunk)
-		switch answer {
+		l := &trace{key: s, locals: make(map[string]any)}
+		reply, _ := l.run(chunk)
+		switch reply {
 		case true:
-			answer = int64(1)
+			reply = int64(1)
 		case false:
-			answer = nil
+			reply = nil
 		}
-		if _, whole := answer.(int64); l.lost || answer != nil && !whole || l.done != (s == same) {
+		if _, parseInt := reply.(int64); l.lost || reply != nil && !parseInt || l.done != (s == same) {
 			return nil
 		}
-		u.answers[s], u.extends, u.each = answer, l.extends, l.each
+		u.replies[s], u.extends, u.each = reply, l.extends, l.each
 	}
 	return u
 }
 
-// lesson is one way through a script.
-type lesson struct {
-	key     standing
+// trace is one way through a script.
+type trace struct {
+	key     keyState
 	locals  map[string]any
 	done    bool // the key was changed, as extends and each say
 	extends int
@@ -65,13 +65,13 @@ type lesson struct {
 	lost    bool // the script does or reads something else
 }
 
-func (l *lesson) giveUp() any {
+func (l *trace) giveUp() any {
 	l.lost = true
 	return nil
 }
 
 // run goes through a block, whose variables end with it.
-func (l *lesson) run(block []ast.Stmt) (answer any, returned bool) {
+func (l *trace) run(block []ast.Stmt) (reply any, returned bool) {
 	var own []string
 	defer func() {
 		for _, name := range own {
@@ -103,12 +103,12 @@ func (l *lesson) run(block []ast.Stmt) (answer any, returned bool) {
 			if truth(l.eval(s.Condition)) {
 				branch = s.Then
 			}
-			if answer, returned = l.run(branch); returned {
-				return answer, true
+			if reply, returned = l.run(branch); returned {
+				return reply, true
 			}
 		case *ast.GenericForStmt:
-			if answer, returned = l.forKeys(s); returned {
-				return answer, true
+			if reply, returned = l.forKeys(s); returned {
+				return reply, true
 			}
 		case *ast.ReturnStmt:
 			if len(s.Exprs) != 1 {
@@ -123,7 +123,7 @@ func (l *lesson) run(block []ast.Stmt) (answer any, returned bool) {
 }
 
 // declare makes a variable. One that hides another, or what scripts are given, is nothing usual.
-func (l *lesson) declare(name string, v any) bool {
+func (l *trace) declare(name string, v any) bool {
 	_, known := l.locals[name]
 	if known || strings.Contains(" redis KEYS ARGV ipairs ", " "+name+" ") {
 		l.lost = true
@@ -133,7 +133,7 @@ func (l *lesson) declare(name string, v any) bool {
 	return true
 }
 
-func (l *lesson) assign(s *ast.AssignStmt) bool {
+func (l *trace) assign(s *ast.AssignStmt) bool {
 	if len(s.Lhs) != 1 || len(s.Rhs) != 1 {
 		return false
 	}
@@ -148,7 +148,7 @@ func (l *lesson) assign(s *ast.AssignStmt) bool {
 }
 
 // forKeys is a loop over the only key.
-func (l *lesson) forKeys(s *ast.GenericForStmt) (answer any, returned bool) {
+func (l *trace) forKeys(s *ast.GenericForStmt) (reply any, returned bool) {
 	if len(s.Exprs) != 1 || len(s.Names) != 2 {
 		return l.giveUp(), true
 	}
@@ -171,7 +171,7 @@ func isIdent(e ast.Expr, name string) bool {
 
 func truth(v any) bool { return v != nil && v != false }
 
-func (l *lesson) eval(e ast.Expr) any {
+func (l *trace) eval(e ast.Expr) any {
 	switch e := e.(type) {
 	case *ast.NilExpr:
 		return nil
@@ -218,7 +218,7 @@ func (l *lesson) eval(e ast.Expr) any {
 }
 
 // element is KEYS[1] or ARGV[n].
-func (l *lesson) element(e *ast.AttrGetExpr) any {
+func (l *trace) element(e *ast.AttrGetExpr) any {
 	n, ok := l.eval(e.Key).(int64)
 	switch {
 	case ok && n == 1 && isIdent(e.Object, "KEYS"):
@@ -230,7 +230,7 @@ func (l *lesson) element(e *ast.AttrGetExpr) any {
 }
 
 // compare returns only results that are certain.
-func (l *lesson) compare(operator string, a, b any) any {
+func (l *trace) compare(operator string, a, b any) any {
 	if operator != "==" && operator != "~=" || !comparable(a, b) || !comparable(b, a) {
 		return l.giveUp()
 	}
@@ -259,7 +259,7 @@ func isText(v any) bool {
 }
 
 // call is redis.call or redis.pcall about the key, which is changed once at most.
-func (l *lesson) call(e *ast.FuncCallExpr) any {
+func (l *trace) call(e *ast.FuncCallExpr) any {
 	f, ok := e.Func.(*ast.AttrGetExpr)
 	if !ok || e.Receiver != nil || !isIdent(f.Object, "redis") || len(e.Args) < 2 {
 		return l.giveUp()

@@ -7,34 +7,34 @@ import (
 	"time"
 )
 
-// latches begins the names of keys in which Redisson keeps the result of an unlock for some seconds, in case it has to ask again. They are
+// latchPrefix begins the names of keys in which Redisson keeps the result of an unlock for some seconds, in case it has to ask again. They are
 // no locks. Other nodes do not have them: there, a repeated unlock finds that the lock is not held.
-const latches = "redisson_unlock_latch:"
+const latchPrefix = "redisson_unlock_latch:"
 
-// notes are keys that are no locks.
-type notes struct {
+// auxKeys are keys that are no locks.
+type auxKeys struct {
 	mu     sync.Mutex // guards what follows
-	byName map[string]note
+	byName map[string]auxKey
 }
 
-type note struct {
+type auxKey struct {
 	text  string
 	until time.Time
 }
 
-func (n *notes) read(name string) value {
+func (n *auxKeys) read(name string) value {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	found, ok := n.byName[name]
-	left := time.Until(found.until)
-	if !ok || left <= 0 {
+	ttl := time.Until(found.until)
+	if !ok || ttl <= 0 {
 		return value{}
 	}
-	return value{exists: true, text: found.text, left: left}
+	return value{exists: true, text: found.text, ttl: ttl}
 }
 
 // pop takes one off a count, and returns false if there is none.
-func (n *notes) pop(name string) bool {
+func (n *auxKeys) pop(name string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	found := n.byName[name]
@@ -51,22 +51,22 @@ func (n *notes) pop(name string) bool {
 }
 
 // write keeps a value, or removes it if it does not exist. If there are too many notes, it removes all: clients hardly ever read them.
-func (n *notes) write(name string, v value) {
+func (n *auxKeys) write(name string, v value) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !v.exists {
 		delete(n.byName, name)
 		return
 	}
-	if len(n.byName) >= maxNotes {
-		maps.DeleteFunc(n.byName, func(_ string, old note) bool { return time.Until(old.until) <= 0 })
+	if len(n.byName) >= maxAuxKeys {
+		maps.DeleteFunc(n.byName, func(_ string, old auxKey) bool { return time.Until(old.until) <= 0 })
 	}
-	if n.byName == nil || len(n.byName) >= maxNotes {
-		n.byName = make(map[string]note)
+	if n.byName == nil || len(n.byName) >= maxAuxKeys {
+		n.byName = make(map[string]auxKey)
 	}
-	left := maxNoteTTL
-	if v.left > 0 {
-		left = min(left, v.left)
+	ttl := maxAuxKeyTTL
+	if v.ttl > 0 {
+		ttl = min(ttl, v.ttl)
 	}
-	n.byName[name] = note{v.text, time.Now().Add(left)}
+	n.byName[name] = auxKey{v.text, time.Now().Add(ttl)}
 }

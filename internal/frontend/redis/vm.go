@@ -6,47 +6,47 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// machine runs scripts, one after the other. It serves all clients, because making a machine costs more than running most scripts. Each run
+// vm runs scripts, one after the other. It serves all clients, because making a machine costs more than running most scripts. Each run
 // gets new globals and tables, so that nothing of a script stays.
-type machine struct {
+type vm struct {
 	lua  *lua.LState
 	base *lua.LTable // what scripts get copies of
 	tx   *tx         // whose script runs
 }
 
-var machines = sync.Pool{New: func() any { return newMachine() }}
+var vmPool = sync.Pool{New: func() any { return newVM() }}
 
-func newMachine() *machine {
+func newVM() *vm {
 	l := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 64, RegistrySize: 256, RegistryMaxSize: 64 << 10, MinimizeStackMemory: true})
 	openLibraries(l)
-	m := &machine{lua: l, base: l.G.Global}
+	m := &vm{lua: l, base: l.G.Global}
 	m.base.RawSetString("redis", m.module())
 	return m
 }
 
 // run runs a script of t. A machine whose script has failed is not used again.
-func (m *machine) run(t *tx, p *program, keys, arguments []string) (any, error) {
+func (m *vm) run(t *tx, p *program, keys, arguments []string) (any, error) {
 	l := m.lua
 	m.tx = t
 	l.SetContext(newBudget())
 	script := l.NewFunctionFromProto(p.proto)
-	script.Env = m.globals(p.texts)
-	script.Env.RawSetString("KEYS", texts(l, keys))
-	script.Env.RawSetString("ARGV", texts(l, arguments))
+	script.Env = m.globals(p.constants)
+	script.Env.RawSetString("KEYS", stringTable(l, keys))
+	script.Env.RawSetString("ARGV", stringTable(l, arguments))
 	l.Push(script)
 	if err := l.PCall(0, 1, nil); err != nil {
 		l.Close()
 		return nil, scriptError(err)
 	}
-	answer, err := fromLua(l.Get(-1), 0)
+	reply, err := fromLua(l.Get(-1), 0)
 	l.SetTop(0)
 	m.tx = nil
-	machines.Put(m)
-	return answer, err
+	vmPool.Put(m)
+	return reply, err
 }
 
 // globals returns copies of the functions and libraries of these names.
-func (m *machine) globals(names []string) *lua.LTable {
+func (m *vm) globals(names []string) *lua.LTable {
 	all := m.lua.NewTable()
 	for _, name := range names {
 		v := m.base.RawGetString(name)

@@ -8,7 +8,7 @@ import (
 // are made or, if one is refused, none.
 type transaction struct {
 	open    bool
-	spoilt  bool // a command was refused, so that EXEC will be
+	aborted bool // a command was refused, so that EXEC will be
 	over    bool // EXEC runs, maybe more than once
 	queued  []call
 	size    int
@@ -18,7 +18,7 @@ type transaction struct {
 // call is a command with what it is called for.
 type call struct {
 	spec
-	words []string
+	args []string
 }
 
 // stamp identifies the state of a key. Every change gives it a new one, even if the key has its old value again.
@@ -28,7 +28,7 @@ type stamp struct {
 	deadline    locktable.Time
 }
 
-var errNested = fault("ERR MULTI calls can not be nested")
+var errNested = errorReply("ERR MULTI calls can not be nested")
 
 func multi(t *tx, _ []string) (any, error) {
 	if t.c.transaction.open {
@@ -40,64 +40,64 @@ func multi(t *tx, _ []string) (any, error) {
 
 func discard(t *tx, _ []string) (any, error) {
 	if !t.c.transaction.open {
-		return nil, fault("ERR DISCARD without MULTI")
+		return nil, errorReply("ERR DISCARD without MULTI")
 	}
 	t.c.transaction = transaction{}
 	return status("OK"), nil
 }
 
 // queue keeps a command for EXEC, unless it was refused.
-func (c *client) queue(s spec, words []string, refused error) (any, error) {
+func (c *client) queue(s spec, args []string, refused error) (any, error) {
 	x := &c.transaction
-	if refused == nil && s.place == byItself {
-		refused = fault("ERR Command not allowed inside a transaction")
+	if refused == nil && s.scope == standalone {
+		refused = errorReply("ERR Command not allowed inside a transaction")
 	}
 	if refused != nil {
 		return nil, refused
 	}
-	for _, w := range words {
-		x.size += len(w)
+	for _, arg := range args {
+		x.size += len(arg)
 	}
 	if len(x.queued) >= maxQueued || x.size > maxRequest {
-		return nil, fault("ERR this transaction is longer than the server takes")
+		return nil, errorReply("ERR this transaction is longer than the server takes")
 	}
-	x.queued = append(x.queued, call{s, words})
+	x.queued = append(x.queued, call{s, args})
 	return status("QUEUED"), nil
 }
 
 // exec is EXEC. Its answer is nil if a key has changed that the client watches.
-func exec(t *tx, w []string) (any, error) {
+func exec(t *tx, args []string) (any, error) {
 	x := &t.c.transaction
 	x.over = true
 	switch {
-	case len(w) > 0:
-		return nil, fault("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
+	case len(args) > 0:
+		return nil, errorReply("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
 	case !x.open:
 		x.over = false
-		return nil, fault("ERR EXEC without MULTI")
+		return nil, errorReply("ERR EXEC without MULTI")
 	}
-	if x.spoilt {
-		return nil, fault("EXECABORT Transaction discarded because of previous errors.")
+	if x.aborted {
+		return nil, errorReply("EXECABORT Transaction discarded because of previous errors.")
 	}
 	if same, err := t.unchanged(x.watched); err != nil || !same {
-		return noList{}, err
+		return nullArray{}, err
 	}
-	answers := make([]any, len(x.queued))
+	replies := make([]any, len(x.queued))
 	for i, q := range x.queued {
-		answer, err := t.whole(q.spec, q.words)
+		reply, err := t.runAtomically(q.spec, q.args)
 		if err != nil {
-			answer = asFault(err)
+			reply = toErrorReply(err)
 		}
-		answers[i] = answer
+		replies[i] = reply
 	}
-	return answers, nil
+	return replies, nil
 }
 
-// whole runs one of several commands. If it is refused, it changes nothing.
-func (t *tx) whole(s spec, words []string) (any, error) {
+// parseInt runs one of several commands. If it is refused, it changes nothing.
+func (t *tx) runAtomically(s spec, args []string) (any, error) {
 	outer := t.kept // of the script that calls this command, if a transaction runs that
 	t.kept = make(map[string]key)
-	answer, err := s.run(t, words)
+	reply, err := s.run(t, args)
 	kept := t.kept
 	t.kept = outer
 	for name, before := range kept {
@@ -107,7 +107,7 @@ func (t *tx) whole(s spec, words []string) (any, error) {
 			t.keep(name, &before)
 		}
 	}
-	return answer, err
+	return reply, err
 }
 
 // keep remembers how a key is before the present command changes it.
@@ -117,14 +117,14 @@ func (t *tx) keep(name string, k *key) {
 	}
 }
 
-func watchKeys(t *tx, w []string) (any, error) {
+func watchKeys(t *tx, args []string) (any, error) {
 	if t.c.transaction.open {
-		return nil, fault("ERR WATCH inside MULTI is not allowed")
+		return nil, errorReply("ERR WATCH inside MULTI is not allowed")
 	}
-	if len(t.c.transaction.watched)+len(w) > maxKeys {
-		return nil, fault("ERR this client watches too many keys")
+	if len(t.c.transaction.watched)+len(args) > maxKeys {
+		return nil, errorReply("ERR this client watches too many keys")
 	}
-	stamps, err := t.stamps(w)
+	stamps, err := t.stamps(args)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ const quickWords = 8
 
 // cutWords takes the first command from b, and returns the number of its words and its length. n is 0 if the command has not arrived as a
 // whole, or is unusual.
-func cutWords(b []byte, words *[quickWords][]byte) (n, size int) {
+func cutWords(b []byte, args *[quickWords][]byte) (n, size int) {
 	n, at := cutCount(b, 0, '*')
 	if n <= 0 || n > quickWords {
 		return 0, 0
@@ -21,7 +21,7 @@ func cutWords(b []byte, words *[quickWords][]byte) (n, size int) {
 		if length < 0 || end+2 > len(b) || b[end] != '\r' || b[end+1] != '\n' {
 			return 0, 0
 		}
-		words[i], at = b[from:end], end+2
+		args[i], at = b[from:end], end+2
 	}
 	return n, at
 }
@@ -95,5 +95,5 @@ func isPlain(b []byte) bool {
 
 // isPlainName reports whether a key is a lock whose name can be taken as it is.
 func isPlainName(b []byte) bool {
-	return isPlain(b) && !(b[0] == latches[0] && strings.HasPrefix(string(b), latches)) && !(b[0] == signals[0] && strings.HasPrefix(string(b), signals))
+	return isPlain(b) && !(b[0] == latchPrefix[0] && strings.HasPrefix(string(b), latchPrefix)) && !(b[0] == signalPrefix[0] && strings.HasPrefix(string(b), signalPrefix))
 }

@@ -10,7 +10,7 @@ import (
 // Frontend serves all clients of this protocol on one node.
 type Frontend struct {
 	scripts scripts
-	notes   notes
+	auxKeys auxKeys
 	asking  asking
 
 	mu       sync.Mutex // guards what follows
@@ -31,45 +31,45 @@ func New() *Frontend {
 	return &Frontend{watches: make(map[string]map[*watch]struct{}), prefixes: make(map[*watch]struct{})}
 }
 
-// whenFree wakes the watch whenever a hold ends, through whatever protocol, until stop is called. The lock may not be free then.
-func (d *Frontend) whenFree(at *service.Service, w watch) (stop func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// watchReleases wakes the watch whenever a hold ends, through whatever protocol, until stop is called. The lock may not be free then.
+func (f *Frontend) watchReleases(svc *service.Service, w watch) (stop func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if w.prefix {
-		d.prefixes[&w] = struct{}{}
+		f.prefixes[&w] = struct{}{}
 	} else {
-		if d.watches[w.name] == nil {
-			d.watches[w.name] = make(map[*watch]struct{})
+		if f.watches[w.name] == nil {
+			f.watches[w.name] = make(map[*watch]struct{})
 		}
-		d.watches[w.name][&w] = struct{}{}
+		f.watches[w.name][&w] = struct{}{}
 	}
-	if d.end == nil {
-		d.end = at.WatchReleases(d.wake)
+	if f.end == nil {
+		f.end = svc.WatchReleases(f.wake)
 	}
-	return func() { d.forget(&w) }
+	return func() { f.forget(&w) }
 }
 
-func (d *Frontend) forget(w *watch) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.prefixes, w)
-	if delete(d.watches[w.name], w); len(d.watches[w.name]) == 0 {
-		delete(d.watches, w.name)
+func (f *Frontend) forget(w *watch) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.prefixes, w)
+	if delete(f.watches[w.name], w); len(f.watches[w.name]) == 0 {
+		delete(f.watches, w.name)
 	}
-	if len(d.watches)+len(d.prefixes) == 0 && d.end != nil {
-		d.end()
-		d.end = nil
+	if len(f.watches)+len(f.prefixes) == 0 && f.end != nil {
+		f.end()
+		f.end = nil
 	}
 }
 
 // wake wakes the watches of a lock; "": all watches.
-func (d *Frontend) wake(lock string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for w := range d.watches[lock] {
+func (f *Frontend) wake(lock string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for w := range f.watches[lock] {
 		w.wake(lock)
 	}
-	for w := range d.prefixes {
+	for w := range f.prefixes {
 		if strings.HasPrefix(lock, w.name) {
 			w.wake(lock)
 		}
@@ -77,7 +77,7 @@ func (d *Frontend) wake(lock string) {
 	if lock != "" {
 		return
 	}
-	for name, watches := range d.watches {
+	for name, watches := range f.watches {
 		for w := range watches {
 			w.wake(name)
 		}

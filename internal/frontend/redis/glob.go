@@ -2,9 +2,9 @@ package redis
 
 import "strings"
 
-// like reports whether a name matches a pattern of KEYS: *, ?, [abc], [^a-c], and a backslash before what stands for itself. As in Redis,
+// matchGlob reports whether a name matches a pattern of KEYS: *, ?, [abc], [^a-c], and a backslash before what stands for itself. As in Redis,
 // all of these are about bytes.
-func like(pattern, name string) bool {
+func matchGlob(pattern, name string) bool {
 	p, n := 0, 0
 	star, after := -1, 0 // the newest star, and where in the name its match ends
 	for n < len(name) {
@@ -13,7 +13,7 @@ func like(pattern, name string) bool {
 			p++
 			continue
 		}
-		if size, ok := likeByte(pattern[p:], name[n]); ok {
+		if size, ok := matchByte(pattern[p:], name[n]); ok {
 			p += size
 			n++
 			continue
@@ -27,23 +27,23 @@ func like(pattern, name string) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// likeByte compares a byte with the first element of a pattern, and returns how long that is.
-func likeByte(pattern string, c byte) (size int, ok bool) {
+// matchByte compares a byte with the first element of a pattern, and returns how long that is.
+func matchByte(pattern string, c byte) (size int, ok bool) {
 	switch {
 	case pattern == "":
 		return 0, false
 	case pattern[0] == '?':
 		return 1, true
 	case pattern[0] == '[':
-		return inSet(pattern, c)
+		return matchClass(pattern, c)
 	case pattern[0] == '\\' && len(pattern) > 1:
 		return 2, pattern[1] == c
 	}
 	return 1, pattern[0] == c
 }
 
-// inSet is likeByte for [abc]. A set without its bracket ends with the pattern.
-func inSet(pattern string, c byte) (size int, in bool) {
+// matchClass is matchByte for [abc]. A set without its bracket ends with the pattern.
+func matchClass(pattern string, c byte) (size int, in bool) {
 	i := 1
 	not := strings.HasPrefix(pattern[i:], "^")
 	if not {
@@ -64,8 +64,8 @@ func inSet(pattern string, c byte) (size int, in bool) {
 	return min(i+1, len(pattern)), in != not
 }
 
-// begins returns the beginning that all names have that match a pattern.
-func begins(pattern string) string {
+// literalPrefix returns the beginning that all names have that match a pattern.
+func literalPrefix(pattern string) string {
 	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
 		return pattern[:i]
 	}

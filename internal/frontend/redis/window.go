@@ -18,47 +18,47 @@ type own struct{ name, value, key string }
 
 // quick answers the next command if it can, and tells whether it has.
 func (c *client) quick() bool {
-	if c.transaction.open || c.replies != loud || len(c.topics) > 0 {
+	if c.transaction.open || c.replyMode != replyOn || len(c.topics) > 0 {
 		return false
 	}
 	if _, err := c.in.Peek(1); err != nil {
 		return false // the general way will find the same error
 	}
 	b, _ := c.in.Peek(c.in.Buffered())
-	var words [quickWords][]byte
-	n, size := cutWords(b, &words)
+	var args [quickWords][]byte
+	n, size := cutWords(b, &args)
 	if n < 5 {
 		return false
 	}
 	start, label := time.Now(), "set"
 	var grant *command.Acquire
-	var answer any
+	var reply any
 	var done bool
 	switch {
-	case n == 6 && isWord(words[0], "SET"):
-		answer, grant, done = c.quickSet(words[1:6])
-	case isWord(words[0], "EVALSHA"):
+	case n == 6 && isWord(args[0], "SET"):
+		reply, grant, done = c.quickSet(args[1:6])
+	case isWord(args[0], "EVALSHA"):
 		label = "evalsha"
-		answer, done = c.quickScript(c.door.scripts.known(words[1]), words[2:n])
-	case isWord(words[0], "EVAL"):
+		reply, done = c.quickScript(c.frontend.scripts.known(args[1]), args[2:n])
+	case isWord(args[0], "EVAL"):
 		label = "eval"
-		answer, done = c.quickScript(c.door.scripts.known(words[1]), words[2:n])
+		reply, done = c.quickScript(c.frontend.scripts.known(args[1]), args[2:n])
 	}
 	if !done {
 		return false
 	}
 	_, _ = c.in.Discard(size)
-	c.write(answer)
+	c.write(reply)
 	if grant != nil {
 		c.svc.Deliver(c.conn, grant, grantPolicy, c.flushNow)
 	}
-	err, _ := answer.(error)
-	c.conn.Observe(label, start, counted(err))
+	err, _ := reply.(error)
+	c.conn.Observe(label, start, metricsError(err))
 	return true
 }
 
 // quickSet is SET with NX and a lifetime. The answer counts only if done is true.
-func (c *client) quickSet(w [][]byte) (answer any, grant *command.Acquire, done bool) {
+func (c *client) quickSet(w [][]byte) (reply any, grant *command.Acquire, done bool) {
 	unit, number := w[2], w[3]
 	if isWord(w[2], "NX") {
 		unit, number = w[3], w[4]
@@ -81,7 +81,7 @@ func (c *client) quickSet(w [][]byte) (answer any, grant *command.Acquire, done 
 	out, err := c.svc.Acquire(c.conn, a, grantPolicy)
 	switch {
 	case err != nil:
-		return asFault(err), nil, true
+		return toErrorReply(err), nil, true
 	case out.Code == locktable.Granted:
 		c.own = own{a.Name, text[name+len(stringPrefix):], a.Key}
 		return status("OK"), a, true
@@ -90,18 +90,18 @@ func (c *client) quickSet(w [][]byte) (answer any, grant *command.Acquire, done 
 }
 
 // quickScript runs a usual script with one key. w is what comes after the script.
-func (c *client) quickScript(p *program, w [][]byte) (answer any, done bool) {
-	if p == nil || p.usual == nil || len(w) < 3 || len(w[0]) != 1 || w[0][0] != '1' || !isPlainName(w[1]) || !isPlain(w[2]) {
+func (c *client) quickScript(p *program, w [][]byte) (reply any, done bool) {
+	if p == nil || p.knownScript == nil || len(w) < 3 || len(w[0]) != 1 || w[0][0] != '1' || !isPlainName(w[1]) || !isPlain(w[2]) {
 		return nil, false
 	}
-	u, mine := p.usual, c.own
+	u, mine := p.knownScript, c.own
 	if len(w) < 2+u.extends {
 		return nil, false
 	}
 	if mine.name != string(w[1]) || mine.value != string(w[2]) {
-		var stands standing
+		var stands keyState
 		if mine, stands, done = c.readHold(string(w[1]), w[2]); !done || stands != same {
-			return u.answers[stands], done
+			return u.replies[stands], done
 		}
 	}
 	c.own = own{}
@@ -116,17 +116,17 @@ func (c *client) quickScript(p *program, w [][]byte) (answer any, done bool) {
 	out, err := c.svc.Do(c.conn, cmd)
 	switch {
 	case err != nil:
-		return asFault(err), true
+		return toErrorReply(err), true
 	case out.Code != want:
 		return nil, false
 	case u.extends > 0:
 		c.own = mine
 	}
-	return u.answers[same], true
+	return u.replies[same], true
 }
 
 // readHold finds out who has a lock. done is false if the holder is special: a client of another protocol or with another token, or a hash.
-func (c *client) readHold(name string, value []byte) (mine own, stands standing, done bool) {
+func (c *client) readHold(name string, value []byte) (mine own, stands keyState, done bool) {
 	var g locktable.LockSummary
 	var now locktable.Time
 	if err := c.svc.ReadLock(c.conn, name, func(t *locktable.Table, at locktable.Time) { g, now = t.Summary(name), at }); err != nil {

@@ -6,8 +6,8 @@ import (
 )
 
 func TestUsualScripts(t *testing.T) {
-	deletes := func(gone, others int64) *usual { return &usual{answers: [3]any{gone, others, int64(1)}} }
-	for script, want := range map[string]*usual{
+	deletes := func(gone, others int64) *knownScript { return &knownScript{replies: [3]any{gone, others, int64(1)}} }
+	for script, want := range map[string]*knownScript{
 		`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`:                                                deletes(0, 0),
 		`if ARGV[1] == redis.pcall("GET",KEYS[1]) then return redis.call("UNLINK",KEYS[1]) end return 0`:                                                 deletes(0, 0),
 		`local v = redis.call('get', KEYS[1]) if not v or v ~= ARGV[1] then return 0 end redis.call('del', KEYS[1]) return 1`:                            deletes(0, 0),
@@ -39,7 +39,7 @@ func TestUsualScripts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		switch got := p.usual; {
+		switch got := p.knownScript; {
 		case (got == nil) != (want == nil):
 			t.Errorf("%s\n  got %v, want %v", script, got, want)
 		case got != nil && *got != *want:

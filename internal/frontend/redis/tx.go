@@ -16,7 +16,7 @@ type value struct {
 	hash   bool
 	text   string
 	count  int
-	left   time.Duration // of its lifetime; 0: it has none
+	ttl    time.Duration // of its lifetime; 0: it has none
 }
 
 // key is a lock as a command sees it.
@@ -46,15 +46,15 @@ type tx struct {
 }
 
 var (
-	errWrongType = fault("WRONGTYPE Operation against a key holding the wrong kind of value")
-	errForeign   = fault("LOCKED a client of another protocol holds this lock; only that client can change it, or an operator (doubledutch break)")
+	errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
+	errForeign   = errorReply("LOCKED a client of another protocol holds this lock; only that client can change it, or an operator (doubledutch break)")
 	// errChanged: a key has another holder by now. The command runs again.
 	errChanged = errors.New("a key has changed")
 )
 
-// isNote reports whether a key is not a lock, but a note that this node keeps for a while.
-func isNote(name string) bool {
-	return strings.HasPrefix(name, latches) || strings.HasPrefix(name, signals)
+// isAuxKey reports whether a key is not a lock, but a note that this node keeps for a while.
+func isAuxKey(name string) bool {
+	return strings.HasPrefix(name, latchPrefix) || strings.HasPrefix(name, signalPrefix)
 }
 
 // key returns a key that the command reads.
@@ -62,8 +62,8 @@ func (t *tx) key(name string) (*key, error) {
 	if k := t.keys[name]; k != nil {
 		return k, nil
 	}
-	if isNote(name) {
-		k := &key{before: t.c.door.notes.read(name)}
+	if isAuxKey(name) {
+		k := &key{before: t.c.frontend.auxKeys.read(name)}
 		k.now = k.before
 		t.keys[name] = k
 		return k, nil
@@ -86,9 +86,9 @@ func (t *tx) key(name string) (*key, error) {
 
 // readDeclared reads the other keys that a script has named, since each reading may take a question to the leader.
 func (t *tx) readDeclared(table *locktable.Table, now locktable.Time) {
-	sees := t.c.svc.CanRead(t.c.conn.Caller())
+	canRead := t.c.svc.CanRead(t.c.conn.Caller())
 	for _, name := range t.declared {
-		if t.keys[name] == nil && !isNote(name) && sees(name) {
+		if t.keys[name] == nil && !isAuxKey(name) && canRead(name) {
 			k := &key{}
 			k.read(table, name, now)
 			k.now = k.before
@@ -103,32 +103,32 @@ func (k *key) read(t *locktable.Table, name string, now locktable.Time) {
 	k.contended = isContended(g.Waiters, g.Metadata)
 	if g.Holders == 0 {
 		if k.foreign = g.BlockedUntil > now; k.foreign {
-			k.before = value{exists: true, left: g.BlockedUntil.Sub(now)}
+			k.before = value{exists: true, ttl: g.BlockedUntil.Sub(now)}
 		}
 		return
 	}
 	if g.Deadline <= now {
 		return
 	}
-	v, ours := valueIn(g.Metadata)
+	v, ours := parseMetadata(g.Metadata)
 	if k.before = v; v.hash {
 		k.before.count = g.Holders
 	}
-	if k.before.exists = true; !isEndless(g.TTL) {
-		k.before.left = g.Deadline.Sub(now)
+	if k.before.exists = true; !isPersistent(g.TTL) {
+		k.before.ttl = g.Deadline.Sub(now)
 	}
 	k.lock, k.session, k.token, k.group = g.Key.Reveal(), g.Session, g.Token, g.Set
 	k.holder, _ = locktable.SplitOwner(g.Owner)
 	k.foreign = !ours || v.hash != (k.session != "")
 }
 
-// proves reports whether text is the value of the key. A client that knows it counts as the one that has set it.
-func (k *key) proves(text string) bool {
+// hasValue reports whether text is the value of the key. A client that knows it counts as the one that has set it.
+func (k *key) hasValue(text string) bool {
 	return k.now.exists && !k.foreign && !k.now.hash && k.now.text == text
 }
 
-// shown is the value that everybody may read. For a lock of another protocol, or a hash, it is a text that proves nothing.
-func (k *key) shown() string {
+// displayValue is the value that everybody may read. For a lock of another protocol, or a hash, it is a text that proves nothing.
+func (k *key) displayValue() string {
 	if k.now.exists && (k.foreign || k.now.hash) {
 		return "held with the token " + strconv.FormatUint(k.token, 10)
 	}
@@ -143,13 +143,13 @@ func (v value) metadata() string {
 	if v.hash {
 		prefix = hashPrefix
 	}
-	if plainText(v.text) {
+	if isPlainText(v.text) {
 		return prefix + v.text
 	}
 	return prefix + quote(v.text)
 }
 
-func valueIn(metadata string) (v value, ours bool) {
+func parseMetadata(metadata string) (v value, ours bool) {
 	if text, ok := strings.CutPrefix(metadata, stringPrefix); ok {
 		return value{text: unquote(text)}, true
 	}

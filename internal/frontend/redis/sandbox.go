@@ -22,31 +22,31 @@ func compile(text string) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	usual := learn(chunk)
+	knownScript := classify(chunk)
 	rewrite(reflect.ValueOf(chunk))
 	p, err := lua.Compile(chunk, "script")
 	if err != nil {
 		return nil, err
 	}
-	return &program{p, textsIn(p, nil), usual}, nil
+	return &program{p, stringConstants(p, nil), knownScript}, nil
 }
 
 // program is a compiled script.
 type program struct {
-	proto *lua.FunctionProto
-	texts []string // among them the names of all globals that it uses
-	usual *usual   // nil: it has to run
+	proto       *lua.FunctionProto
+	constants   []string     // among them the names of all globals that it uses
+	knownScript *knownScript // nil: it has to run
 }
 
-// textsIn appends the texts that stand in a function and those within it.
-func textsIn(p *lua.FunctionProto, texts []string) []string {
+// stringConstants appends the texts that stand in a function and those within it.
+func stringConstants(p *lua.FunctionProto, texts []string) []string {
 	for _, v := range p.Constants {
 		if s, ok := v.(lua.LString); ok && !slices.Contains(texts, string(s)) {
 			texts = append(texts, string(s))
 		}
 	}
 	for _, inner := range p.FunctionPrototypes {
-		texts = textsIn(inner, texts)
+		texts = stringConstants(inner, texts)
 	}
 	return texts
 }
@@ -66,11 +66,11 @@ func rewrite(v reflect.Value) {
 		case *ast.AssignStmt:
 			for _, to := range n.Lhs {
 				if e, ok := to.(*ast.AttrGetExpr); ok {
-					e.Key = weighed(e.Object, e.Key)
+					e.Key = chargedKey(e.Object, e.Key)
 				}
 			}
 		case *ast.Field:
-			n.Key = weighed(nil, n.Key)
+			n.Key = chargedKey(nil, n.Key)
 		}
 		rewrite(v.Elem())
 	case reflect.Struct:
@@ -94,8 +94,8 @@ func rewrite(v reflect.Value) {
 	}
 }
 
-// weighed returns the key of an assignment as gapName returns it. A list that is no variable counts as empty there.
-func weighed(list, key ast.Expr) ast.Expr {
+// chargedKey returns the key of an assignment as gapName returns it. A list that is no variable counts as empty there.
+func chargedKey(list, key ast.Expr) ast.Expr {
 	if _, text := key.(*ast.StringExpr); text || key == nil {
 		return key
 	}
@@ -110,22 +110,22 @@ func weighed(list, key ast.Expr) ast.Expr {
 	return call
 }
 
-// spend counts what a script makes as instructions.
-func spend(l *lua.LState, bytes int) {
+// charge counts what a script makes as instructions.
+func charge(l *lua.LState, bytes int) {
 	b, ok := l.Context().(*budget)
 	if !ok {
 		return
 	}
-	if b.left -= bytes / bytesAsOne; b.left <= 0 {
+	if b.left -= bytes / bytesPerInstruction; b.left <= 0 {
 		l.RaiseError("%s", b.Err().Error())
 	}
 }
 
-// bytesOfValue is what a place in a list takes.
-const bytesOfValue = 16
+// slotBytes is what a place in a list takes.
+const slotBytes = 16
 
-// spendGap counts the places that a list gets if the key is set.
-func spendGap(l *lua.LState, list, key lua.LValue) {
+// chargeGap counts the places that a list gets if the key is set.
+func chargeGap(l *lua.LState, list, key lua.LValue) {
 	n, ok := key.(lua.LNumber)
 	if !ok || !(n > 1 && n < lua.LNumber(lua.MaxArrayIndex)) {
 		return
@@ -133,7 +133,7 @@ func spendGap(l *lua.LState, list, key lua.LValue) {
 	if t, ok := list.(*lua.LTable); ok {
 		n -= lua.LNumber(t.Len())
 	}
-	spend(l, bytesOfValue*max(0, int(n)-1))
+	charge(l, slotBytes*max(0, int(n)-1))
 }
 
 func openLibraries(l *lua.LState) {
@@ -157,17 +157,17 @@ func openLibraries(l *lua.LState) {
 		if !lua.LVCanConvToString(a) || !lua.LVCanConvToString(b) {
 			l.RaiseError("attempt to concatenate a %s value", l.Get(1).Type().String())
 		}
-		return pushText(l, lua.LVAsString(a), lua.LVAsString(b))
+		return pushString(l, lua.LVAsString(a), lua.LVAsString(b))
 	}))
 	l.SetGlobal(gapName, l.NewFunction(func(l *lua.LState) int {
-		spendGap(l, l.Get(1), l.Get(2))
+		chargeGap(l, l.Get(1), l.Get(2))
 		l.Push(l.Get(2))
 		return 1
 	}))
-	l.SetGlobal("rawset", l.NewFunction(bounded(l.GetGlobal("rawset"), func(l *lua.LState) { spendGap(l, l.Get(1), l.Get(2)) })))
+	l.SetGlobal("rawset", l.NewFunction(bounded(l.GetGlobal("rawset"), func(l *lua.LState) { chargeGap(l, l.Get(1), l.Get(2)) })))
 	library := l.GetGlobal("string").(*lua.LTable)
 	for _, name := range []string{"lower", "upper", "reverse"} {
-		library.RawSetString(name, l.NewFunction(bounded(library.RawGetString(name), func(l *lua.LState) { spend(l, len(l.CheckString(1))) })))
+		library.RawSetString(name, l.NewFunction(bounded(library.RawGetString(name), func(l *lua.LState) { charge(l, len(l.CheckString(1))) })))
 	}
 	for _, name := range []string{"gsub", "gmatch", "match", "dump", "gfind"} {
 		library.RawSetString(name, lua.LNil)
@@ -190,19 +190,19 @@ func openLibraries(l *lua.LState) {
 		},
 		"rep": func(l *lua.LState) int {
 			s, n := l.CheckString(1), max(0, l.CheckInt(2))
-			if len(s) > 0 && n > maxText/len(s) {
+			if len(s) > 0 && n > maxString/len(s) {
 				l.RaiseError("the text is too long")
 			}
-			return pushText(l, strings.Repeat(s, n))
+			return pushString(l, strings.Repeat(s, n))
 		},
 		"format": bounded(library.RawGetString("format"), func(l *lua.LState) {
 			digits, size := 0, 0
 			for i := 1; i <= l.GetTop(); i++ {
-				if size += len(l.Get(i).String()); size > maxText {
+				if size += len(l.Get(i).String()); size > maxString {
 					l.RaiseError("the text is too long")
 				}
 			}
-			spend(l, size)
+			charge(l, size)
 			for _, r := range l.CheckString(1) {
 				if digits++; r < '0' || r > '9' {
 					digits = 0
@@ -220,17 +220,17 @@ func openLibraries(l *lua.LState) {
 			for i := 1; i <= list.Len(); i++ {
 				size += len(list.RawGetInt(i).String()) + len(l.OptString(2, ""))
 			}
-			if size > maxText {
+			if size > maxString {
 				l.RaiseError("the text is too long")
 			}
-			spend(l, size+bytesOfValue*list.Len())
+			charge(l, size+slotBytes*list.Len())
 		}),
 	})
 	for name, moves := range map[string]int{"insert": 3, "remove": 2, "sort": 1} { // with so many arguments, it moves what is in the list
 		tables.RawSetString(name, l.NewFunction(bounded(tables.RawGetString(name), func(l *lua.LState) {
 			if l.GetTop() >= moves {
-				spendGap(l, l.Get(1), l.Get(2))
-				spend(l, bytesOfValue*l.CheckTable(1).Len())
+				chargeGap(l, l.Get(1), l.Get(2))
+				charge(l, slotBytes*l.CheckTable(1).Len())
 			}
 		})))
 	}
@@ -245,15 +245,15 @@ func bounded(f lua.LValue, check func(l *lua.LState)) lua.LGFunction {
 	}
 }
 
-func pushText(l *lua.LState, parts ...string) int {
+func pushString(l *lua.LState, parts ...string) int {
 	size := 0
 	for _, p := range parts {
 		size += len(p)
 	}
-	if size > maxText {
+	if size > maxString {
 		l.RaiseError("the text is too long")
 	}
-	spend(l, size)
+	charge(l, size)
 	l.Push(lua.LString(strings.Join(parts, "")))
 	return 1
 }

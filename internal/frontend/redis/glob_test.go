@@ -24,17 +24,17 @@ func TestLike(t *testing.T) {
 		"h[^e-e]ll": {"hall", "hell"},
 	} {
 		for _, name := range strings.Fields(names[0]) {
-			if !like(pattern, name) {
+			if !matchGlob(pattern, name) {
 				t.Errorf("%s does not match %s", pattern, name)
 			}
 		}
 		for _, name := range strings.Fields(names[1]) {
-			if like(pattern, name) {
+			if matchGlob(pattern, name) {
 				t.Errorf("%s matches %s", pattern, name)
 			}
 		}
 	}
-	if like(strings.Repeat("a*", 1000)+"b", strings.Repeat("a", 10_000)) { // takes no time
+	if matchGlob(strings.Repeat("a*", 1000)+"b", strings.Repeat("a", 10_000)) { // takes no time
 		t.Error("a pattern matches what does not end so")
 	}
 }

@@ -40,17 +40,17 @@ func TestScripts(t *testing.T) {
 		`return type(os) .. type(io) .. type(require) .. type(load)`: "$12\r\nnilnilnilnil\r\n",
 		`this is no Lua`: "-ERR Error compiling script",
 	} {
-		var answer any
+		var reply any
 		p, err := compile(script)
 		if err != nil {
-			err = fault("ERR Error compiling script")
+			err = errorReply("ERR Error compiling script")
 		} else {
-			answer, err = newMachine().run(&tx{scripted: true}, p, []string{"k1", "k2"}, []string{"argv"})
+			reply, err = newVM().run(&tx{scripted: true}, p, []string{"k1", "k2"}, []string{"argv"})
 		}
 		if err != nil {
-			answer = asFault(err)
+			reply = toErrorReply(err)
 		}
-		if got := string(appendAnswer(nil, answer, 2)); !strings.HasPrefix(got, want) {
+		if got := string(appendReply(nil, reply, 2)); !strings.HasPrefix(got, want) {
 			t.Errorf("%s\n  %q\n  want %q", script, got, want)
 		}
 	}
@@ -59,17 +59,17 @@ func TestScripts(t *testing.T) {
 // TestScriptsLeaveNothing: the next script, which may be that of another client, finds all as it was.
 func TestScriptsLeaveNothing(t *testing.T) {
 	look := "return {tostring(x), string.len('abc'), ('abc'):len(), type(redis.call), KEYS[1], tostring(_G), tostring(getfenv)}"
-	m := newMachine()
+	m := newVM()
 	run := func(script string) string {
 		p, err := compile(script)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, err := m.run(&tx{scripted: true}, p, []string{"k"}, nil)
+		reply, err := m.run(&tx{scripted: true}, p, []string{"k"}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprint(answer)
+		return fmt.Sprint(reply)
 	}
 	before := run(look)
 	run(`x = 'secret' string.len = function() return 7 end redis.call = 1 KEYS[1] = 'x' table.insert = nil tostring = nil
@@ -88,7 +88,7 @@ func BenchmarkScript(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := machines.Get().(*machine).run(&tx{scripted: true}, p, []string{"k"}, []string{"v"}); err != nil {
+		if _, err := vmPool.Get().(*vm).run(&tx{scripted: true}, p, []string{"k"}, []string{"v"}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -97,23 +97,23 @@ func BenchmarkScript(b *testing.B) {
 func TestMetadata(t *testing.T) {
 	for _, text := range []string{"", "plain", "ADDED:2026-12-18T10:00:00@host", "\x00\xff", `"quoted"`, " blanks ", "two\nlines", "ü🔒", `back\slash`} {
 		for _, v := range []value{{text: text}, {text: text, hash: true}} {
-			if got, ours := valueIn(v.metadata()); !ours || got != v {
+			if got, ours := parseMetadata(v.metadata()); !ours || got != v {
 				t.Errorf("%+v becomes %+v", v, got)
 			}
 		}
 	}
-	if _, ours := valueIn("something else"); ours {
+	if _, ours := parseMetadata("something else"); ours {
 		t.Error("the hold of another protocol is taken for one of this")
 	}
 }
 
 func TestNotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var n notes
-		n.write("a", value{exists: true, text: "1", left: 20 * time.Second})
-		n.write("b", value{exists: true, text: "2", left: time.Hour})
+		var n auxKeys
+		n.write("a", value{exists: true, text: "1", ttl: 20 * time.Second})
+		n.write("b", value{exists: true, text: "2", ttl: time.Hour})
 		time.Sleep(19 * time.Second)
-		if got, want := n.read("a"), (value{exists: true, text: "1", left: time.Second}); got != want {
+		if got, want := n.read("a"), (value{exists: true, text: "1", ttl: time.Second}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		time.Sleep(time.Second)
@@ -124,10 +124,10 @@ func TestNotes(t *testing.T) {
 		if got := n.read("b"); got.exists {
 			t.Errorf("%+v was deleted", got)
 		}
-		for i := range 3 * maxNotes {
-			n.write(strconv.Itoa(i), value{exists: true, left: time.Hour})
+		for i := range 3 * maxAuxKeys {
+			n.write(strconv.Itoa(i), value{exists: true, ttl: time.Hour})
 		}
-		if len(n.byName) > maxNotes {
+		if len(n.byName) > maxAuxKeys {
 			t.Errorf("there are %d notes", len(n.byName))
 		}
 	})
@@ -183,16 +183,16 @@ func FuzzReadCommand(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		in := bytes.NewReader(b)
-		words, err := readCommand(bufio.NewReaderSize(in, 16))
-		if bad := errProtocol(""); err != nil && words != nil && !errors.As(err, &bad) {
-			t.Fatalf("%q: %q and %v", b, words, err)
+		args, err := readCommand(bufio.NewReaderSize(in, 16))
+		if bad := errProtocol(""); err != nil && args != nil && !errors.As(err, &bad) {
+			t.Fatalf("%q: %q and %v", b, args, err)
 		}
 		size := 0
-		for _, w := range words {
+		for _, w := range args {
 			size += len(w)
 		}
 		if size > len(b) {
-			t.Fatalf("%q: %q", b, words)
+			t.Fatalf("%q: %q", b, args)
 		}
 	})
 }

@@ -61,19 +61,19 @@ func stay(away time.Duration) time.Duration {
 
 // isContended reports whether clients that ask again and again would hardly get a lock that has a holder with this metadata.
 func isContended(waiters int, metadata string) bool {
-	_, ours := valueIn(metadata)
+	_, ours := parseMetadata(metadata)
 	return waiters > 0 || !ours
 }
 
 // stand is for a command that has changed nothing because another client holds its only key. It runs the command again as if the key were
 // free. If the command would take the key, the client waits for it for a moment. taken is nil if it did not get the key.
-func (c *client) stand(s spec, words []string, t *tx) (answer any, taken *command.Acquire) {
+func (c *client) stand(s spec, args []string, t *tx) (reply any, taken *command.Acquire) {
 	name := t.inVain()
 	if name == "" || c.transaction.open || c.in.Buffered() > 0 {
 		return nil, nil
 	}
 	free := &tx{c: c, keys: map[string]*key{name: {}}}
-	answer, err := s.run(free, words)
+	reply, err := s.run(free, args)
 	if err != nil || len(free.keys) != 1 {
 		return nil, nil
 	}
@@ -81,11 +81,11 @@ func (c *client) stand(s spec, words []string, t *tx) (answer any, taken *comman
 	if !v.exists || v.hash {
 		return nil, nil
 	}
-	a, err := free.wish(name, v)
+	a, err := free.newAcquire(name, v)
 	if err != nil || !c.waitBriefly(a) {
 		return nil, nil
 	}
-	return answer, a
+	return reply, a
 }
 
 // inVain returns the only key that was read, if it is a contended lock and stays as it is, or "".
@@ -102,7 +102,7 @@ func (t *tx) inVain() string {
 // share the connection.
 func (c *client) waitBriefly(a *command.Acquire) bool {
 	w := wanted{a.Name, a.Metadata}
-	first, away := c.door.asking.take(w)
+	first, away := c.frontend.asking.take(w)
 	// The table counts the time threefold, for clients that are away for most of it. Ours stand in the queue for more than half.
 	asked := ((headStart + time.Since(first)) / 2).Truncate(time.Millisecond)
 	a.Wait, a.Asked = min(int64(stay(away)), a.Ttl/stayOfTTL), int64(asked)
@@ -113,7 +113,7 @@ func (c *client) waitBriefly(a *command.Acquire) bool {
 		return true
 	}
 	if err == nil || err == apierr.ErrGone { // otherwise an older server may not know such places
-		c.door.asking.keep(w, first)
+		c.frontend.asking.keep(w, first)
 	}
 	return false
 }

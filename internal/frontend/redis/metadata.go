@@ -8,8 +8,8 @@ import (
 
 // Metadata is text, and values can be any bytes.
 
-// plainText reports whether s can stand in metadata as it is.
-func plainText(s string) bool {
+// isPlainText reports whether s can stand in metadata as it is.
+func isPlainText(s string) bool {
 	if !utf8.ValidString(s) || s != "" && (s[0] == '"' || s[0] == ' ' || s[len(s)-1] == ' ') {
 		return false
 	}

@@ -26,7 +26,7 @@ type plan struct {
 func (t *tx) plan() (p plan, err error) {
 	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
 		k := t.keys[name]
-		if isNote(name) {
+		if isAuxKey(name) {
 			continue
 		}
 		if err = p.add(name, k); err != nil {
@@ -39,7 +39,7 @@ func (t *tx) plan() (p plan, err error) {
 	return p, t.checkGroups(&p)
 }
 
-var errTooMany = fault("ERR this server takes " + strconv.Itoa(maxKeys) + " keys at once at most")
+var errTooMany = errorReply("ERR this server takes " + strconv.Itoa(maxKeys) + " keys at once at most")
 
 func (p *plan) add(name string, k *key) error {
 	was, is := k.before, k.now
@@ -77,9 +77,9 @@ func (p *plan) add(name string, k *key) error {
 }
 
 var (
-	errCount  = fault("ERR this server counts by one only, and not below one")
-	errRehash = fault("ERR somebody else holds this lock; delete the key first, with a command of its own")
-	errGroup  = fault("ERR this key was taken together with others; delete all of them at once")
+	errCount  = errorReply("ERR this server counts by one only, and not below one")
+	errRehash = errorReply("ERR somebody else holds this lock; delete the key first, with a command of its own")
+	errGroup  = errorReply("ERR this key was taken together with others; delete all of them at once")
 )
 
 // checkGroups refuses to change a part of the keys that an older version of the server has taken together.
@@ -135,7 +135,7 @@ func (t *tx) commit() error {
 	if err != nil {
 		t.undo(free) // the client will not know that it has them
 	}
-	t.writeNotes(err)
+	t.writeAuxKeys(err)
 	return err
 }
 
@@ -145,9 +145,9 @@ func partly(name string, err error) error {
 	case apierr.ErrGone:
 		return err
 	case errChanged:
-		err = fault("BUSY another client has changed a key at the same moment.")
+		err = errorReply("BUSY another client has changed a key at the same moment.")
 	}
-	return asFault(err) + fault(" So the key '"+name+"' was not set, but some of the others were.")
+	return toErrorReply(err) + errorReply(" So the key '"+name+"' was not set, but some of the others were.")
 }
 
 // each calls do for several keys at the same time, since Redisson renews up to a hundred locks with one command. It returns errChanged only
@@ -172,13 +172,13 @@ func (t *tx) each(names []string, do func(name string, k *key) error) (err error
 	return err
 }
 
-func (t *tx) writeNotes(err error) {
+func (t *tx) writeAuxKeys(err error) {
 	if err != nil {
 		return
 	}
 	for name, k := range t.keys {
-		if isNote(name) && k.now != k.before {
-			t.c.door.notes.write(name, k.now)
+		if isAuxKey(name) && k.now != k.before {
+			t.c.frontend.auxKeys.write(name, k.now)
 		}
 	}
 }
@@ -187,7 +187,7 @@ func (t *tx) writeNotes(err error) {
 // of them gets all.
 func (t *tx) acquireAll(p *plan) error {
 	for _, name := range p.take {
-		a, err := t.wish(name, t.keys[name].now)
+		a, err := t.newAcquire(name, t.keys[name].now)
 		if err == nil {
 			err = t.acquire(a)
 		}
@@ -214,7 +214,7 @@ func (t *tx) acquire(a *command.Acquire) error {
 	return err
 }
 
-var errInDemand = fault("BUSY others wait for this key together with one that is held; try again")
+var errInDemand = errorReply("BUSY others wait for this key together with one that is held; try again")
 
 func (t *tx) granted(a *command.Acquire, out *locktable.Outcome) {
 	t.grants = append(t.grants, a)
@@ -233,7 +233,7 @@ func (t *tx) undo(n int) {
 
 // count acquires a lock once more for the session of a hash, which begins with the first hold.
 func (t *tx) count(name string, k *key) error {
-	a, err := t.wish(name, k.now)
+	a, err := t.newAcquire(name, k.now)
 	if err != nil {
 		return err
 	}
@@ -258,7 +258,7 @@ func (t *tx) count(name string, k *key) error {
 
 // renew begins a new lifetime.
 func (t *tx) renew(name string, k *key) error {
-	ttl, err := t.lifetime(k.now.left)
+	ttl, err := t.leaseTTL(k.now.ttl)
 	if err != nil {
 		return err
 	}
@@ -275,7 +275,7 @@ func (t *tx) renew(name string, k *key) error {
 
 // order returns the order for the audit log if another client holds the key, or nil.
 func (t *tx) order(name string, k *key, action, reason string) *service.AuditEvent {
-	if !t.isOthers(k) {
+	if !t.heldByOther(k) {
 		return nil
 	}
 	return &service.AuditEvent{Action: action, Name: name, Detail: "tokens up to " + strconv.FormatUint(k.token, 10), Owner: t.c.owner(), Reason: reason}
@@ -285,7 +285,7 @@ func (t *tx) order(name string, k *key, action, reason string) *service.AuditEve
 // value, the old one stays. The new value has a token of its own, so that a fence refuses the old holder. first does what else has to succeed
 // before the holder loses the key. It is called when the client has a place in the queue, since the server refuses that if a limit is reached.
 func (t *tx) replace(name string, k *key, first func() error) error {
-	a, err := t.wish(name, k.now)
+	a, err := t.newAcquire(name, k.now)
 	if err != nil {
 		return err
 	}
@@ -323,7 +323,7 @@ func (t *tx) replace(name string, k *key, first func() error) error {
 func (t *tx) end(name string, k *key) error {
 	cmd, want := command.FromRelease(&command.Release{Name: name, Key: k.lock}), locktable.Released
 	switch {
-	case t.isOthers(k):
+	case t.heldByOther(k):
 		cmd = command.FromBreak(&command.Break{Name: name, UpToToken: k.token, Owner: t.c.owner(), Reason: "the key was deleted"})
 	case k.before.hash && !k.now.exists:
 		cmd, want = command.FromEndSession(&command.EndSession{Id: k.session}), locktable.Ended

@@ -1,0 +1,178 @@
+package redis
+
+import (
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+)
+
+// These commands are about the connection.
+
+func quit(t *tx, _ []string) (any, error) {
+	t.c.reply(status("OK"))
+	return nil, io.EOF
+}
+
+func (c *client) login(user, password string) error {
+	who, err := c.svc.Identify(password)
+	if r := apierr.From(err); err != nil && r.Code == apierr.CodeUnauthorized {
+		return errorReply("WRONGPASS " + r.Detail)
+	}
+	if err != nil {
+		return err
+	}
+	if !c.loggedIn {
+		c.certCaller, c.loggedIn = c.conn.Caller(), true
+	}
+	c.conn.SetCaller(who)
+	c.own = own{}
+	if c.user = user; user == "default" {
+		c.user = ""
+	}
+	return nil
+}
+
+// reset makes the connection as it was when it began.
+func reset(t *tx, _ []string) (any, error) {
+	c := t.c
+	for t := range c.topics {
+		c.unsubscribe(t)
+	}
+	c.name, c.user = "", ""
+	c.transaction, c.replyMode = transaction{}, replyOn
+	if c.loggedIn {
+		c.conn.SetCaller(c.certCaller)
+		c.loggedIn = false
+	}
+	c.own = own{}
+	c.setProtocol(2)
+	return status("RESET"), nil
+}
+
+func authenticate(t *tx, args []string) (any, error) {
+	c := t.c
+	user := ""
+	if len(args) > 1 {
+		user = args[0]
+	}
+	return status("OK"), c.login(user, args[len(args)-1])
+}
+
+func hello(t *tx, args []string) (any, error) {
+	c := t.c
+	version := c.version
+	if len(args) > 0 {
+		if _, err := parseInt(args[0]); err != nil {
+			return nil, errorReply("ERR Protocol version is not an integer or out of range")
+		}
+		if args[0] != "2" && args[0] != "3" {
+			return nil, errorReply("NOPROTO unsupported protocol version")
+		}
+		version = int(args[0][0] - '0')
+		args = args[1:]
+	}
+	for len(args) > 0 {
+		option := strings.ToUpper(args[0])
+		var err error
+		switch {
+		case option == "AUTH" && len(args) > 2:
+			err, args = c.login(args[1], args[2]), args[3:]
+		case option == "SETNAME" && len(args) > 1:
+			err, args = c.rename(args[1]), args[2:]
+		default:
+			err = errorReply("ERR Syntax error in HELLO option '" + args[0][:min(len(args[0]), 40)] + "'")
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := c.svc.Admit(c.conn.Caller()); err != nil {
+		return nil, err
+	}
+	c.setProtocol(version)
+	return pairs{
+		"server", "redis", "version", redisVersion, "proto", int64(version), "id", int64(1), "mode", "standalone", "role", "master", "modules", []any{},
+	}, nil
+}
+
+func (c *client) rename(name string) error {
+	if strings.ContainsFunc(name, func(r rune) bool { return r < '!' || r > '~' }) {
+		return errorReply("ERR Client names cannot contain spaces, newlines or special characters.")
+	}
+	c.name = name
+	return nil
+}
+
+// replyMode says whether the client gets answers.
+type replyMode int
+
+const (
+	replyOn       replyMode = iota
+	replyOff                // it wants none
+	replySkipNext           // none to the next command
+	replySkip
+)
+
+func (c *client) setReplyMode(mode string) error {
+	switch {
+	case mode == "ON":
+		c.replyMode = replyOn
+	case mode == "OFF":
+		c.replyMode = replyOff
+	case mode != "SKIP":
+		return errSyntax
+	case c.replyMode != replyOff:
+		c.replyMode = replySkipNext
+	}
+	return nil
+}
+
+func clientCommand(t *tx, args []string) (any, error) {
+	c := t.c
+	switch strings.ToUpper(args[0]) {
+	case "SETNAME":
+		if len(args) != 2 {
+			return nil, errArity("client|setname")
+		}
+		return status("OK"), c.rename(args[1])
+	case "GETNAME":
+		if c.name == "" {
+			return nil, nil
+		}
+		return c.name, nil
+	case "ID":
+		return int64(1), nil
+	case "SETINFO", "NO-EVICT", "NO-TOUCH":
+		return status("OK"), nil
+	case "TRACKING":
+		// With OPTIN, the client hears of changes only of keys that it names by CLIENT CACHING, which is refused.
+		if setOptions := strings.ToUpper(strings.Join(args[1:], " ")); setOptions == "OFF" || setOptions == "ON OPTIN" {
+			return status("OK"), nil
+		}
+	case "REPLY":
+		if len(args) != 2 {
+			return nil, errArity("client|reply")
+		}
+		return status("OK"), c.setReplyMode(strings.ToUpper(args[1]))
+	}
+	return nil, errUnknown("client|" + args[0])
+}
+
+// redisVersion is the version that libraries see.
+const redisVersion = "7.4.0"
+
+func info(t *tx, _ []string) (any, error) {
+	return strings.Join([]string{
+		"# Server", "redis_version:" + redisVersion, "redis_mode:standalone", "server_name:doubledutch", "os:any", "arch_bits:64", "tcp_port:0",
+		"# Memory", "number_of_cached_scripts:" + strconv.Itoa(t.c.frontend.scripts.count()), "# Persistence", "loading:0", "# Replication", "role:master", "connected_slaves:0", "# Cluster", "cluster_enabled:0", "",
+	}, "\r\n"), nil
+}
+
+func config(_ *tx, args []string) (any, error) {
+	if strings.EqualFold(args[0], "GET") {
+		return pairs{}, nil
+	}
+	return nil, errUnknown("config|" + args[0])
+}

@@ -1,0 +1,110 @@
+package redis
+
+import (
+	"math"
+	"strings"
+	"time"
+)
+
+// Whoever asks for a longer lifetime than forever means none: php-lock asks for a thousand years if its user does not say how long.
+const forever = 100 * 365 * 24 * time.Hour
+
+// ttl is the rest of a lifetime for TTL, rounded as Redis does.
+func ttlReply(v value, unit time.Duration) int64 {
+	switch {
+	case !v.exists:
+		return -2
+	case v.ttl == 0:
+		return -1
+	}
+	return int64((v.ttl + unit/2) / unit)
+}
+
+// parseTTL reads the lifetime that a command has in one of the units of SET.
+func parseTTL(command, unit, s string) (time.Duration, error) {
+	d, err := parseDuration(command, unit, s)
+	if err == nil && d <= 0 {
+		return 0, errExpireTime(command)
+	}
+	if err == nil && strings.HasSuffix(unit, "AT") {
+		// A time in the past means that the key expires at once.
+		d = max(time.Millisecond, time.Until(time.Unix(0, int64(d))))
+	}
+	return d, err
+}
+
+func parseDuration(command, unit, s string) (time.Duration, error) {
+	n, err := parseInt(s)
+	if err != nil {
+		return 0, err
+	}
+	each := time.Second
+	if unit[0] == 'P' {
+		each = time.Millisecond
+	}
+	d := time.Duration(n) * each
+	if d/each != time.Duration(n) {
+		if n > 0 && n < math.MaxInt64/2/int64(each/time.Millisecond) {
+			return math.MaxInt64, nil // longer than forever
+		}
+		return 0, errExpireTime(command)
+	}
+	return d, nil
+}
+
+func errExpireTime(command string) errorReply {
+	return errorReply("ERR invalid expire time in '" + command + "' command")
+}
+
+// expire is EXPIRE and its relatives. A time that is over deletes the key.
+func expire(command, unit string) func(t *tx, args []string) (any, error) {
+	return func(t *tx, args []string) (any, error) {
+		ttl, err := parseDuration(command, unit, args[1])
+		if err != nil {
+			return nil, err
+		}
+		if strings.HasSuffix(unit, "AT") {
+			ttl = time.Until(time.Unix(0, int64(ttl)))
+		}
+		k, err := t.key(args[0])
+		if err != nil || !k.now.exists {
+			return int64(0), err
+		}
+		if len(args) > 2 {
+			if does, err := expireApplies(strings.ToUpper(args[2]), k.now.ttl, ttl); err != nil || !does {
+				return int64(0), err
+			}
+		}
+		if ttl <= 0 {
+			return int64(1), t.remove(args[0], k)
+		}
+		v := k.now
+		v.ttl = ttl
+		return int64(1), t.put(args[0], k, v)
+	}
+}
+
+// expireApplies reports whether a key whose lifetime is old gets the new one under a condition of EXPIRE. 0 is a lifetime without end.
+func expireApplies(condition string, old, ttl time.Duration) (bool, error) {
+	switch condition {
+	case "NX":
+		return old == 0, nil
+	case "XX":
+		return old != 0, nil
+	case "GT":
+		return old != 0 && ttl > old, nil
+	case "LT":
+		return old == 0 || ttl < old, nil
+	}
+	return false, errorReply("ERR Unsupported option " + condition[:min(len(condition), 40)])
+}
+
+func persist(t *tx, args []string) (any, error) {
+	k, err := t.key(args[0])
+	if err != nil || !k.now.exists || k.now.ttl == 0 {
+		return int64(0), err
+	}
+	v := k.now
+	v.ttl = 0
+	return int64(1), t.put(args[0], k, v)
+}

@@ -1,0 +1,247 @@
+package redis
+
+import (
+	"errors"
+	"strings"
+	"time"
+)
+
+func (v value) kind() status {
+	switch {
+	case !v.exists:
+		return "none"
+	case v.hash:
+		return "hash"
+	}
+	return "string"
+}
+
+func get(t *tx, args []string) (any, error) {
+	k, err := t.key(args[0])
+	if err != nil || !k.now.exists {
+		return nil, err
+	}
+	return k.displayValue(), nil
+}
+
+func mget(t *tx, args []string) (any, error) {
+	values := make([]any, len(args))
+	for i, name := range args {
+		k, err := t.key(name)
+		if err != nil {
+			return nil, err
+		}
+		if k.now.exists && !k.now.hash {
+			values[i] = k.displayValue()
+		}
+	}
+	return values, nil
+}
+
+func getRange(t *tx, args []string) (any, error) {
+	from, err := parseInt(args[1])
+	to, err2 := parseInt(args[2])
+	if err = errors.Join(err, err2); err != nil {
+		return nil, errNotInteger
+	}
+	k, err := t.key(args[0])
+	if err != nil {
+		return nil, err
+	}
+	s := k.displayValue()
+	if from < 0 {
+		from += int64(len(s))
+	}
+	if to < 0 {
+		to += int64(len(s))
+	}
+	from, to = max(0, from), min(to, int64(len(s))-1)
+	if from > to {
+		return "", nil
+	}
+	return s[from : to+1], nil
+}
+
+func exists(t *tx, args []string) (any, error) {
+	var n int64
+	for _, name := range args {
+		k, err := t.key(name)
+		if err != nil {
+			return nil, err
+		}
+		if k.now.exists {
+			n++
+		}
+	}
+	return n, nil
+}
+
+// setOptions are those of SET.
+type setOptions struct {
+	nx, xx, get, keep bool
+	equal             *string
+	ttl               time.Duration
+}
+
+func (o *setOptions) read(args []string) error {
+	for len(args) > 0 {
+		word := strings.ToUpper(args[0])
+		args = args[1:]
+		switch word {
+		case "NX":
+			o.nx = true
+		case "XX":
+			o.xx = true
+		case "GET":
+			o.get = true
+		case "KEEPTTL":
+			o.keep = true
+		case "IFEQ":
+			if len(args) == 0 {
+				return errSyntax
+			}
+			o.equal, args = &args[0], args[1:]
+		case "EX", "PX", "EXAT", "PXAT":
+			if len(args) == 0 || o.ttl != 0 {
+				return errSyntax
+			}
+			var err error
+			if o.ttl, err = parseTTL("set", word, args[0]); err != nil {
+				return err
+			}
+			args = args[1:]
+		default:
+			return errSyntax
+		}
+	}
+	if o.nx && (o.xx || o.equal != nil) || o.keep && o.ttl != 0 {
+		return errSyntax
+	}
+	return nil
+}
+
+func set(t *tx, args []string) (any, error) {
+	var o setOptions
+	if err := o.read(args[2:]); err != nil {
+		return nil, err
+	}
+	k, err := t.key(args[0])
+	if err != nil {
+		return nil, err
+	}
+	var old any
+	if o.get && k.now.exists {
+		old = k.displayValue()
+	}
+	if o.nx && k.now.exists || o.xx && !k.now.exists || o.equal != nil && !k.hasValue(*o.equal) {
+		return old, nil
+	}
+	if o.keep {
+		o.ttl = k.now.ttl
+	}
+	if err := t.put(args[0], k, value{text: args[1], ttl: o.ttl}); err != nil || o.get {
+		return old, err
+	}
+	return status("OK"), nil
+}
+
+func getSet(t *tx, args []string) (any, error) { return set(t, []string{args[0], args[1], "GET"}) }
+
+// setNX is SETNX.
+func setNX(t *tx, args []string) (any, error) { return msetNX(t, args) }
+
+// setEx is SET with a lifetime before the value.
+func setEx(name, unit string) func(t *tx, args []string) (any, error) {
+	return func(t *tx, args []string) (any, error) {
+		ttl, err := parseTTL(name, unit, args[1])
+		if err != nil {
+			return nil, err
+		}
+		k, err := t.key(args[0])
+		if err != nil {
+			return nil, err
+		}
+		return status("OK"), t.put(args[0], k, value{text: args[2], ttl: ttl})
+	}
+}
+
+func mset(t *tx, args []string) (any, error) {
+	if len(args)%2 != 0 {
+		return nil, errArity("mset")
+	}
+	for i := 0; i < len(args); i += 2 {
+		k, err := t.key(args[i])
+		if err != nil {
+			return nil, err
+		}
+		if err := t.put(args[i], k, value{text: args[i+1]}); err != nil {
+			return nil, err
+		}
+	}
+	return status("OK"), nil
+}
+
+// msetNX sets all keys, or none if one of them is there.
+func msetNX(t *tx, args []string) (any, error) {
+	if len(args)%2 != 0 {
+		return nil, errArity("msetnx")
+	}
+	for i := 0; i < len(args); i += 2 {
+		if k, err := t.key(args[i]); err != nil || k.now.exists {
+			return int64(0), err
+		}
+	}
+	_, err := mset(t, args)
+	return int64(1), err
+}
+
+func del(t *tx, args []string) (any, error) {
+	var n int64
+	for _, name := range args {
+		k, err := t.key(name)
+		if err != nil {
+			return nil, err
+		}
+		if k.now.exists {
+			n++
+			if err := t.remove(name, k); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return n, nil
+}
+
+func getDel(t *tx, args []string) (any, error) {
+	old, err := get(t, args)
+	if err != nil {
+		return nil, err
+	}
+	_, err = del(t, args)
+	return old, err
+}
+
+// deleteIf is DEL, if the key has (or, without has, does not have) the value text.
+func (t *tx) deleteIf(name, text string, has bool) (any, error) {
+	k, err := t.key(name)
+	if err != nil || !k.now.exists || k.hasValue(text) != has {
+		return int64(0), err
+	}
+	return int64(1), t.remove(name, k)
+}
+
+func delEx(t *tx, args []string) (any, error) {
+	if len(args) == 1 {
+		return del(t, args)
+	}
+	if len(args) != 3 {
+		return nil, errSyntax
+	}
+	switch strings.ToUpper(args[1]) {
+	case "IFEQ":
+		return t.deleteIf(args[0], args[2], true)
+	case "IFNE":
+		return t.deleteIf(args[0], args[2], false)
+	}
+	return nil, errSyntax
+}
