@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -120,36 +120,58 @@ func (n *Node) unlogged() *proposer {
 	return nil
 }
 
-// applyHere is Propose for a server without a log. If c gets a place in a queue, placed is called, unless it is nil, before anything else is applied.
-func (n *Node) applyHere(p *proposer, c *command.Command, out *locktable.Outcome, placed func()) error {
-	if err := n.check(c); err != nil {
-		return err
+// applyHere commits a batch on a server without a log.
+func (n *Node) applyHere(p *proposer, batch []Proposal, applied func()) {
+	if p.applyDirect(batch, applied) {
+		return
 	}
-	err := p.applyOne(c, out, placed)
-	if err != nil && n.isStopping() {
-		return ErrStopping
+	err := ErrUnavailable
+	if n.isStopping() {
+		err = ErrStopping
 	}
-	return err
+	for i := range batch {
+		batch[i].Err = cmp.Or(batch[i].Err, err)
+	}
 }
 
-func (p *proposer) applyOne(c *command.Command, out *locktable.Outcome, placed func()) error {
+// applyDirect applies the commands of batch that have no error as one entry, in the calling
+// goroutine. If applied is not nil, it is called when the outcomes are set, before any other entry
+// is applied. applyDirect returns false, having done nothing, if this node is not the leader.
+func (p *proposer) applyDirect(batch []Proposal, applied func()) bool {
 	p.turn.Lock()
 	defer p.turn.Unlock()
 	now, term, ok := p.clock.read()
 	if !ok {
-		return ErrUnavailable
+		return false
 	}
-	p.begin(term, now, needsCalendar(c))
-	p.cmds = append(p.cmds, p.dated(c))
-	outcomes := p.applyEntry(now, 1)
-	*out = outcomes[len(outcomes)-1]
-	if placed != nil && out.Code == locktable.Waiting {
-		placed()
+	size, calendar := 0, false
+	for i := range batch {
+		if b := &batch[i]; b.Err == nil {
+			size, calendar = size+1, calendar || needsCalendar(b.Command)
+		}
+	}
+	if size == 0 {
+		return true
+	}
+	p.begin(term, now, calendar)
+	for i := range batch {
+		if b := &batch[i]; b.Err == nil {
+			p.cmds = append(p.cmds, p.dated(b.Command))
+		}
+	}
+	outcomes := p.applyEntry(now, size)[len(p.cmds)-size:]
+	for i := range batch {
+		if b := &batch[i]; b.Err == nil {
+			b.Outcome, outcomes = outcomes[0], outcomes[1:]
+		}
+	}
+	if applied != nil {
+		applied()
 	}
 	if p.fsm.nextDeadline.Load() < int64(p.sleepsUntil) {
 		p.queue.signal()
 	}
-	return nil
+	return true
 }
 
 // applyEntry applies p.cmds, so many of which are those of clients, as if they came from a log.

@@ -144,7 +144,8 @@ func TestVolatileServerSaysThatItStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := command.FromRelease(&command.Release{Name: "db", Key: NewKey()})
-	if err := n.applyHere(here, c, new(locktable.Outcome), nil); !errors.Is(err, ErrStopping) {
-		t.Errorf("error %v", err)
+	one := []Proposal{{Command: c}}
+	if n.applyHere(here, one, nil); !errors.Is(one[0].Err, ErrStopping) {
+		t.Errorf("error %v", one[0].Err)
 	}
 }

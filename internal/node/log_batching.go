@@ -52,7 +52,7 @@ func (g *gatherer) gather() {
 
 // done notes that a batch of n commands was answered, and when it had been sent off.
 func (g *gatherer) done(n int, sent time.Time) {
-	g.crowd = (g.crowd + float64(n+g.queue.len())) / 2
+	g.crowd = (g.crowd + float64(n+g.queue.senderCount())) / 2
 	g.took = time.Since(sent)
 }
 

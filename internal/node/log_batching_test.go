@@ -14,7 +14,7 @@ func putLater(t *testing.T, q *queue, n int, d time.Duration) {
 		if i > 0 {
 			time.Sleep(d)
 		}
-		if err := q.put(&proposal{cmd: &command.Command{}}, maxPending); err != nil {
+		if err := q.put(&proposal{cmd: &command.Command{}, limit: maxPending}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -128,6 +128,31 @@ func TestGatherForgets(t *testing.T) {
 		}
 		if waited, _ := gathered(t, g, 2, time.Hour); waited != 3*time.Millisecond/2 {
 			t.Errorf("waited for %v, though many came at a time", waited)
+		}
+	})
+}
+
+// A pipelining client cannot send more until it has its responses, so the batcher must not wait for
+// as many further commands as the client's batch contained.
+func TestGroupCountsAsOneSender(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueue()
+		g := newGatherer(q)
+		defer g.stop()
+		for _, size := range []int{64, 64, 64, 64, 10} {
+			group := new(groupPool).get(size)
+			for i := range group.proposals {
+				group.proposals[i].cmd, group.proposals[i].limit = noop, maxPending
+			}
+			q.putGroup(group)
+			start := time.Now()
+			if g.gather(); time.Since(start) != 0 {
+				t.Errorf("batch of %d commands was delayed by %v, want 0", size, time.Since(start))
+			}
+			g.done(countSenders(q.take(nil)), start.Add(-time.Millisecond))
+		}
+		if n := q.senderCount(); n != 0 {
+			t.Errorf("empty queue has %d senders", n)
 		}
 	})
 }

@@ -35,9 +35,9 @@ func (n *Node) forward() (stopped bool) {
 	for n.raft.State() != raft.Leader {
 		g.gather()
 		if batch = n.queue.take(batch[:0]); len(batch) > 0 {
-			sent := time.Now()
+			senders, sent := countSenders(batch), time.Now()
 			n.forwardBatch(dropVoid(batch, 0))
-			g.done(len(batch), sent)
+			g.done(senders, sent)
 			clear(batch)
 			continue
 		}
@@ -134,19 +134,24 @@ func repeatable(batch []*proposal, err error) []*proposal {
 	return rest
 }
 
-// isRepeatable tells whether c may be sent twice and get the same answer. A second Release would find nothing to release and
-// say so, unless it has a number.
+// isRepeatable reports whether sending c twice has the same effect and outcome as sending it once.
+// A second Release would find nothing to release, or end a later lease if it compares by value,
+// unless a sequence number identifies it as a duplicate. Commands that are not listed are never
+// resent.
 func isRepeatable(c *command.Command) bool {
 	switch op := c.GetOp().(type) {
 	case *command.Command_Release:
 		return op.Release.GetRequest() != 0
 	case *command.Command_HandOver:
 		return op.HandOver.GetRequest() != 0
-	case *command.Command_EndSession, *command.Command_ForgetTask, *command.Command_SettleTask, *command.Command_Break,
-		*command.Command_RemoveAccessToken:
-		return false
+	case *command.Command_Acquire, *command.Command_Renew, *command.Command_Abandon, *command.Command_Poll,
+		*command.Command_OpenSession, *command.Command_RenewSession, *command.Command_Ask,
+		*command.Command_ClaimTask, *command.Command_FinishTask, *command.Command_RenewTask,
+		*command.Command_Configure, *command.Command_Raise, *command.Command_Calendar,
+		*command.Command_PutAccessToken, *command.Command_PutLimit, *command.Command_RemoveLimit:
+		return true
 	}
-	return true
+	return false
 }
 
 // failImpatient answers the commands that have waited for a leader for long enough, and returns the others.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,42 +36,141 @@ func (n *Node) Propose(ctx context.Context, c *command.Command) (out locktable.O
 	return n.propose(ctx, c)
 }
 
-func (n *Node) propose(ctx context.Context, c *command.Command) (out locktable.Outcome, err error) {
-	if p := n.unlogged(); p != nil {
-		err = n.applyHere(p, c, &out, nil)
-		return out, err
-	}
-	p, err := n.enqueue(c)
-	if err != nil {
-		return out, err
-	}
-	return n.await(ctx, p)
+// Proposal is one command of a call to ProposeAll, and its result.
+type Proposal struct {
+	Command *command.Command
+	Outcome locktable.Outcome // valid if Err is nil
+	Err     error             // as from Propose. If it is set beforehand, the command is skipped.
 }
 
-// await returns what comes of p.
-func (n *Node) await(ctx context.Context, p *proposal) (locktable.Outcome, error) {
+// ProposeAll applies the commands in order, but not atomically, and sets Outcome or Err of each.
+// They are queued together, so they usually share a log entry, and the caller is woken only once.
+//
+// Acquires must not wait, and must have lock keys that the client does not know yet. ProposeAll
+// sets their request IDs, and abandons them if their outcome is unknown.
+func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
+	closed := n.checkOpen()
+	for i := range batch {
+		if batch[i].Err = cmp.Or(batch[i].Err, closed); batch[i].Err != nil {
+			continue
+		}
+		for _, a := range acquiresIn(batch[i].Command) {
+			a.RequestId = n.newRequestID()
+		}
+	}
+	n.proposeAll(ctx, batch)
+	for i := range batch {
+		if errors.Is(batch[i].Err, ErrUnknown) {
+			for _, a := range acquiresIn(batch[i].Command) {
+				n.Abandon(a, Policy{NewKey: true})
+			}
+		}
+	}
+}
+
+// acquiresIn returns the acquires that c contains.
+func acquiresIn(c *command.Command) []*command.Acquire {
+	if a := c.GetAcquire(); a != nil {
+		return []*command.Acquire{a}
+	}
+	return nil
+}
+
+func (n *Node) propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	one := [1]Proposal{{Command: c}}
+	n.proposeAll(ctx, one[:])
+	return one[0].Outcome, one[0].Err
+}
+
+// proposeAll validates and commits a batch.
+func (n *Node) proposeAll(ctx context.Context, batch []Proposal) {
+	n.checkAll(batch)
+	if p := n.unlogged(); p != nil {
+		n.applyHere(p, batch, nil)
+	} else {
+		n.commit(ctx, 0, batch)
+	}
+}
+
+func (n *Node) checkAll(batch []Proposal) {
+	for i := range batch {
+		if b := &batch[i]; b.Err == nil {
+			b.Err = n.check(b.Command)
+		}
+	}
+}
+
+// commit queues the commands of batch that have no error yet, and waits for their results. If term
+// is not 0, they fail unless this node proposes them as the leader of that term.
+func (n *Node) commit(ctx context.Context, term uint64, batch []Proposal) {
+	size, noGrowth := 0, n.refuseBurden()
+	for i := range batch {
+		b := &batch[i]
+		if b.Err == nil && noGrowth != nil && n.isBurden(b.Command) {
+			b.Err = noGrowth
+		}
+		if b.Err == nil {
+			size++
+		}
+	}
+	if size == 0 {
+		return
+	}
+	g, access := n.groups.get(size), n.fsm.access.Load().Seen()
+	rest := g.proposals
+	for i := range batch {
+		if b := &batch[i]; b.Err == nil {
+			p := &rest[0]
+			p.cmd, p.term, p.access, p.limit = b.Command, term, access, 2*maxPending
+			if n.isBurden(b.Command) {
+				p.limit = maxPending
+			}
+			rest = rest[1:]
+		}
+	}
+	n.queue.putGroup(g)
+	if g.collect(batch, g.wait(ctx)) {
+		n.groups.put(g)
+	}
+}
+
+// wait blocks until all proposals are settled, giving them up if ctx ends first. It returns the
+// reason to report for those that were given up.
+func (g *group) wait(ctx context.Context) (reason error) {
 	end := ctx.Done()
-	if end == nil { // most are so; to wait for one thing costs half of what it costs to wait for one of two
-		<-p.done
-		return n.result(p)
+	if end == nil { // the common case; a plain receive costs half as much as a select
+		<-g.done
+		return errStalled
 	}
 	select {
-	case <-p.done:
-		return n.result(p)
+	case <-g.done:
+		return errStalled
 	case <-end:
-		// Whoever finishes p later finds room in its channel; nobody recycles it.
-		return locktable.Outcome{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 	}
+	for i := range g.proposals {
+		g.proposals[i].giveUp()
+	}
+	<-g.done
+	return ctx.Err()
 }
 
-// result is called once p.done was received from.
-func (n *Node) result(p *proposal) (locktable.Outcome, error) {
-	if p.gaveUp {
-		return locktable.Outcome{}, fmt.Errorf("%w: %w", ErrUnknown, errStalled)
+// collect copies the results into batch, and reports whether all proposals have finished.
+func (g *group) collect(batch []Proposal, reason error) (finished bool) {
+	finished = true
+	rest := g.proposals
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
+		if p := &rest[0]; p.gaveUp {
+			b.Err, finished = fmt.Errorf("%w: %w", ErrUnknown, reason), false
+		} else {
+			b.Outcome, b.Err = p.out, p.err
+		}
+		rest = rest[1:]
 	}
-	out, err := p.out, p.err
-	n.proposals.put(p)
-	return out, err
+	return finished
 }
 
 // check refuses what cannot be written down, or not every member knows.
@@ -79,30 +179,6 @@ func (n *Node) check(c *command.Command) error {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	return n.checkLevel(c)
-}
-
-// enqueue puts c into the queue of the log, unless it is a new burden that cannot be taken on now.
-func (n *Node) enqueue(c *command.Command) (*proposal, error) { return n.enqueueIn(0, c) }
-
-// enqueueIn is enqueue for a command that is void in every other term, unless that is 0.
-func (n *Node) enqueueIn(term uint64, c *command.Command) (*proposal, error) {
-	if err := n.check(c); err != nil {
-		return nil, err
-	}
-	most := 2 * maxPending
-	if n.isBurden(c) {
-		if err := n.refuseBurden(); err != nil {
-			return nil, err
-		}
-		most = maxPending
-	}
-	p := n.proposals.get(c)
-	p.term, p.access = term, n.fsm.access.Load().Seen()
-	if err := n.queue.put(p, most); err != nil {
-		n.proposals.put(p)
-		return nil, err
-	}
-	return p, nil
 }
 
 // refuseBurden returns why nothing new can be taken on, or nil.
@@ -123,7 +199,7 @@ func (n *Node) isBurden(c *command.Command) bool {
 	}
 	a := asQueued(c)
 	if a == nil {
-		return false
+		return len(acquiresIn(c)) > 0
 	}
 	if !n.store.Full() {
 		return true

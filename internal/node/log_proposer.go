@@ -47,7 +47,9 @@ type proposal struct {
 	err    error
 	// A leader may have received it, although no answer came: whatever comes of sending it again, it may be done.
 	unsure bool
-	done   chan struct{} // gets one value when out or err is set, or gaveUp
+	group  *group // nil for a background proposal
+	first  bool   // the first queued proposal of its group; see queue.senders
+	limit  int    // the queue rejects the proposal if it holds this many
 	// Whoever sets it may send to done: who finishes it, or the stall, which then sets gaveUp.
 	settled atomic.Bool
 	gaveUp  bool
@@ -68,11 +70,12 @@ func (p *proposal) finish(err error) {
 		err = fmt.Errorf("%w: its session has ended since it was first sent", ErrUnknown)
 	}
 	if p.settled.CompareAndSwap(false, true) {
-		if p.queue != nil {
-			p.queue.owed.Add(-1)
-		}
 		p.err = err
-		p.done <- struct{}{}
+		if p.group == nil {
+			p.queue.owed.Add(-1)
+		} else {
+			p.group.settle()
+		}
 	}
 }
 
@@ -80,7 +83,7 @@ func (p *proposal) finish(err error) {
 func (p *proposal) giveUp() {
 	if p.until.IsZero() && p.settled.CompareAndSwap(false, true) {
 		p.gaveUp = true
-		p.done <- struct{}{}
+		p.group.settle()
 	}
 }
 
@@ -89,27 +92,52 @@ func (p *proposal) tryAgain(err error) bool {
 	if p.until.IsZero() || !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrUnknown) {
 		return false
 	}
-	p.access = 0 // the node itself wants it
-	return time.Now().Before(p.until) && p.queue.put(p, math.MaxInt) == nil
+	p.access, p.limit = 0, math.MaxInt // the node itself wants it
+	return time.Now().Before(p.until) && p.queue.put(p) == nil
 }
 
-// proposals are used again and again. Each node has its own, since a channel must not leave its synctest bubble.
-type proposals struct{ pool sync.Pool }
+// group holds the proposals of one sender, which is woken once, when all of them are settled.
+type group struct {
+	proposals []proposal
+	unsettled atomic.Int32
+	done      chan struct{} // receives one value when unsettled reaches zero
+}
 
-func (ps *proposals) get(c *command.Command) *proposal {
-	p, ok := ps.pool.Get().(*proposal)
-	if !ok {
-		p = &proposal{done: make(chan struct{}, 1)}
+func (g *group) settle() {
+	if g.unsettled.Add(-1) == 0 {
+		g.done <- struct{}{}
 	}
-	p.cmd = c
-	return p
 }
 
-// put takes p back, once its owner has received from done and nobody gave it up: then somebody may still finish it.
-func (ps *proposals) put(p *proposal) {
-	p.access, p.cmd, p.term, p.err, p.unsure, p.out = 0, nil, 0, nil, false, locktable.Outcome{}
-	p.settled.Store(false)
-	ps.pool.Put(p)
+// groupPool recycles groups. Single commands have their own pool, so that they never pin the large
+// slice of a batch. Each node has its own, because a channel must not leave its synctest bubble.
+type groupPool struct{ single, multiple sync.Pool }
+
+func (gp *groupPool) poolFor(size int) *sync.Pool {
+	if size == 1 {
+		return &gp.single
+	}
+	return &gp.multiple
+}
+
+// get returns a group of size unsettled proposals.
+func (gp *groupPool) get(size int) *group {
+	g, ok := gp.poolFor(size).Get().(*group)
+	if !ok {
+		g = &group{done: make(chan struct{}, 1)}
+	}
+	g.proposals = slices.Grow(g.proposals[:0], size)[:size]
+	g.unsettled.Store(int32(size))
+	for i := range g.proposals {
+		g.proposals[i].group = g
+	}
+	return g
+}
+
+// put recycles g. All of its proposals must have finished; one that was given up is still in use.
+func (gp *groupPool) put(g *group) {
+	clear(g.proposals)
+	gp.poolFor(len(g.proposals)).Put(g)
 }
 
 // queue holds the commands that wait for the next entry.
@@ -120,6 +148,7 @@ type queue struct {
 
 	mu      sync.Mutex // guards all below
 	pending []*proposal
+	senders int // groups with a proposal in pending
 	awaited int // by await
 	closed  bool
 }
@@ -139,28 +168,66 @@ func (q *queue) oldest() time.Duration {
 	return q.pending[0].at
 }
 
-// put appends p, unless the queue is closed or too long.
-func (q *queue) put(p *proposal, most int) error {
+// put appends a single proposal, unless the queue is closed or too long.
+func (q *queue) put(p *proposal) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	p.at, p.first = q.now(), true
+	return q.appendLocked(p)
+}
+
+// putGroup appends the proposals of g, and fails those that the queue cannot take.
+func (q *queue) putGroup(g *group) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	at, first := q.now(), true
+	for i := range g.proposals {
+		p := &g.proposals[i]
+		p.at, p.first = at, first
+		if err := q.appendLocked(p); err != nil {
+			p.finish(err)
+		} else {
+			first = false
+		}
+	}
+}
+
+func (q *queue) appendLocked(p *proposal) error {
 	switch {
 	case q.closed:
 		return ErrStopping
-	case len(q.pending) >= most:
+	case len(q.pending) >= p.limit:
 		return ErrOverloaded
 	}
-	p.at = q.now()
 	q.pending = append(q.pending, p)
-	if n := len(q.pending); n == 1 || n == q.awaited {
+	if p.first {
+		q.senders++
+	}
+	if n := len(q.pending); n == 1 || n == maxBatch || p.first && q.senders == q.awaited {
 		q.signal()
 	}
 	return nil
 }
 
+func countSenders(batch []*proposal) (n int) {
+	for _, p := range batch {
+		if p.first {
+			n++
+		}
+	}
+	return n
+}
+
+func (q *queue) senderCount() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.senders
+}
+
 // owe puts a command for which nobody waits. It is tried again for so long.
 func (q *queue) owe(c *command.Command, patience time.Duration) error {
 	q.owed.Add(1)
-	err := q.put(&proposal{cmd: c, done: make(chan struct{}, 1), until: time.Now().Add(patience), queue: q}, 2*maxPending)
+	err := q.put(&proposal{cmd: c, limit: 2 * maxPending, until: time.Now().Add(patience), queue: q})
 	if err != nil {
 		q.owed.Add(-1)
 	}
@@ -195,7 +262,7 @@ func (q *queue) has(n int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.awaited = n
-	return len(q.pending) >= n
+	return q.senders >= n || len(q.pending) >= maxBatch
 }
 
 // take moves the commands of one entry, in order, to batch.
@@ -208,6 +275,7 @@ func (q *queue) take(batch []*proposal) []*proposal {
 		size += command.Size(p.cmd)
 		batch = append(batch, p)
 	}
+	q.senders -= countSenders(batch)
 	rest := copy(q.pending, q.pending[len(batch):])
 	clear(q.pending[rest:])
 	q.pending = q.pending[:rest]
@@ -218,6 +286,7 @@ func (q *queue) take(batch []*proposal) []*proposal {
 func (q *queue) putBack(batch []*proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.senders += countSenders(batch)
 	q.pending = append(slices.Clone(batch), q.pending...)
 }
 
@@ -285,7 +354,7 @@ func (p *proposer) run(stop <-chan struct{}) bool {
 		runtime.Gosched()
 		g.gather()
 		if p.batch = p.queue.take(p.batch[:0]); len(p.batch) > 0 {
-			n, sent := len(p.batch), time.Now()
+			n, sent := countSenders(p.batch), time.Now()
 			if !p.propose() {
 				return false
 			}

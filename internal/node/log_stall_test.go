@@ -8,16 +8,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// awaited is a command that somebody waits for.
-func awaited() *proposal {
-	return &proposal{cmd: command.FromPoll(&command.Poll{}), done: make(chan struct{}, 1)}
+// awaited returns a proposal that a caller waits for.
+func awaited(c *command.Command) *proposal {
+	p := &new(groupPool).get(1).proposals[0]
+	p.cmd, p.limit = c, maxPending
+	return p
 }
+
+var noop = command.FromPoll(&command.Poll{})
 
 // told waits until who waits for p is told something.
 func told(t *testing.T, p *proposal) {
 	t.Helper()
 	select {
-	case <-p.done:
+	case <-p.group.done:
 	case <-time.After(time.Hour): // virtual
 		t.Fatal("nobody was told anything")
 	}
@@ -31,7 +35,7 @@ func TestCallersAreToldWhenTheLogStalls(t *testing.T) {
 		stop := make(chan struct{})
 		defer close(stop)
 		go s.watch(stop)
-		flying, later, lasting := awaited(), awaited(), awaited()
+		flying, later, lasting := awaited(noop), awaited(noop), awaited(noop)
 		lasting.until = time.Now().Add(time.Hour)
 		s.start(q.now(), []*proposal{flying, lasting})
 		start := time.Now()
@@ -42,7 +46,7 @@ func TestCallersAreToldWhenTheLogStalls(t *testing.T) {
 		if !s.stalled.Load() {
 			t.Error("not stalled")
 		}
-		if err := q.put(later, 10); err != nil {
+		if err := q.put(later); err != nil {
 			t.Fatal(err)
 		}
 		start = time.Now()
@@ -51,11 +55,11 @@ func TestCallersAreToldWhenTheLogStalls(t *testing.T) {
 		}
 		s.landed()
 		for _, p := range []*proposal{flying, later} {
-			if p.finish(nil); len(p.done) > 0 {
+			if p.finish(nil); len(p.group.done) > 0 {
 				t.Error("told twice")
 			}
 		}
-		if lasting.gaveUp || len(lasting.done) > 0 {
+		if lasting.gaveUp || len(lasting.group.done) > 0 {
 			t.Error("one for whom nobody waits was given up")
 		}
 		q.take(nil)
@@ -71,7 +75,7 @@ func TestCallersAreToldWhenTheLogStalls(t *testing.T) {
 func TestStallDoesNotCountAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStall(newQueue())
-		p := awaited()
+		p := awaited(noop)
 		s.check()
 		s.start(s.queue.now(), []*proposal{p})
 		time.Sleep(time.Minute) // virtual; nobody checks meanwhile
@@ -96,8 +100,8 @@ func TestStallCountsFromTheQueue(t *testing.T) {
 		go s.watch(stop)
 		start := time.Now()
 		s.start(q.now(), nil)
-		p := awaited()
-		if err := q.put(p, 10); err != nil {
+		p := awaited(noop)
+		if err := q.put(p); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(stallAfter - time.Second) // virtual

@@ -84,38 +84,24 @@ func (n *Node) answerForward(ctx context.Context, from Peer, f *command.Forward)
 	if n.isOutdated(f.GetAccess()) {
 		return refuseOutdated(f)
 	}
-	waits := make([]*proposal, len(f.GetCommands()))
-	out := &command.Forwarded{}
+	batch := make([]Proposal, len(f.GetCommands()))
 	for i, c := range f.GetCommands() {
-		o := &command.WireOutcome{}
+		batch[i].Command = c
 		n.results.expect(from.Name, c)
-		p, err := n.enqueueIn(term, c)
-		if err != nil {
-			o.Failure = toFailure(err)
-		}
-		waits[i] = p
-		out.Outcomes = append(out.Outcomes, o)
 	}
-	for i, p := range waits {
-		if p != nil {
-			out.Outcomes[i] = n.awaitForwarded(ctx, p)
+	n.checkAll(batch)
+	n.commit(ctx, term, batch)
+	out := &command.Forwarded{Outcomes: make([]*command.WireOutcome, len(batch))}
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			out.Outcomes[i] = &command.WireOutcome{Failure: toFailure(b.Err)}
+		} else {
+			out.Outcomes[i] = toWire(&b.Outcome)
 		}
-		n.results.settled(f.GetCommands()[i], out.GetOutcomes()[i])
+		n.results.settled(b.Command, out.Outcomes[i])
 	}
 	return &command.PeerResponse{Op: &command.PeerResponse_Forwarded{Forwarded: out}}
-}
-
-func (n *Node) awaitForwarded(ctx context.Context, p *proposal) *command.WireOutcome {
-	select {
-	case <-p.done:
-		o, err := n.result(p)
-		if err != nil {
-			return &command.WireOutcome{Failure: toFailure(err)}
-		}
-		return toWire(&o)
-	case <-ctx.Done():
-	}
-	return &command.WireOutcome{Failure: command.WireOutcome_OUTCOME_UNKNOWN}
 }
 
 // answerRead tells a reader how far it has to have applied the log, once it is sure that nobody else leads.

@@ -123,14 +123,9 @@ func (n *Node) sameMembers(asked []MemberStatus) bool {
 // proposeRaise raises the level, if this node still leads in the term in which it asked: another leader may have taken in
 // nodes that were not.
 func (n *Node) proposeRaise(ctx context.Context, level uint32, term uint64) error {
-	p := n.proposals.get(command.FromRaise(&command.Raise{Version: level}))
-	p.term = term
-	if err := n.queue.put(p, 2*maxPending); err != nil {
-		n.proposals.put(p)
-		return err
-	}
-	_, err := n.await(ctx, p)
-	return err
+	one := [1]Proposal{{Command: command.FromRaise(&command.Raise{Version: level})}}
+	n.commit(ctx, term, one[:])
+	return one[0].Err
 }
 
 // tryRaise is raise for those who try again later.

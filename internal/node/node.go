@@ -120,10 +120,10 @@ type Node struct {
 	tally       tally
 	age         *dataAge
 
-	proposals proposals
-	direct    atomic.Pointer[proposer] // of a single server in service
-	asking    raftCalls                // those who wait for an answer of raft
-	behind    atomic.Pointer[[]string] // why the level is not raised, for people
+	groups groupPool
+	direct atomic.Pointer[proposer] // of a single server in service
+	asking raftCalls                // those who wait for an answer of raft
+	behind atomic.Pointer[[]string] // why the level is not raised, for people
 
 	acknowledged acknowledged
 

@@ -394,13 +394,13 @@ func TestQueueOrderAndBounds(t *testing.T) {
 	q := newQueue()
 	var want []*proposal
 	for range maxBatch + 10 {
-		p := &proposal{cmd: &command.Command{}}
+		p := &proposal{cmd: &command.Command{}, limit: len(want) + 1}
 		want = append(want, p)
-		if err := q.put(p, len(want)); err != nil {
+		if err := q.put(p); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := q.put(new(proposal), len(want)); !errors.Is(err, ErrOverloaded) {
+	if err := q.put(&proposal{limit: len(want)}); !errors.Is(err, ErrOverloaded) {
 		t.Errorf("error %v", err)
 	}
 	got := q.take(nil)

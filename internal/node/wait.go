@@ -125,7 +125,13 @@ func (n *Node) place(ctx context.Context, c *command.Command, a Queued, how *Pol
 		n.waiters.park(p)
 	}
 	if here := n.unlogged(); here != nil {
-		err = n.applyHere(here, c, out, park) // nothing can pass it by before it is parked
+		one := [1]Proposal{{Command: c, Err: n.check(c)}}
+		n.applyHere(here, one[:], func() { // nothing can pass it by before it is parked
+			if one[0].Outcome.Code == locktable.Waiting {
+				park()
+			}
+		})
+		*out, err = one[0].Outcome, one[0].Err
 	} else {
 		park()
 		if err = n.try(ctx, c, a, how, out); err != nil || out.Code != locktable.Waiting {

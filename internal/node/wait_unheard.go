@@ -158,7 +158,7 @@ func (n *Node) abandonUncollected() {
 func (n *Node) abandon(key string, requestID uint64) {
 	c := command.FromAbandon(&command.Abandon{Key: key, RequestId: requestID})
 	if p := n.unlogged(); p != nil {
-		_ = p.applyOne(c, new(locktable.Outcome), nil) // fails when the server stops, and with it all holds
+		_ = p.applyDirect([]Proposal{{Command: c}}, nil) // fails when the server stops, and with it all holds
 		return
 	}
 	if err := n.queue.owe(c, abandonPatience); err != nil {
