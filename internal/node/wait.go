@@ -42,8 +42,23 @@ func asQueued(c *command.Command) Queued {
 // fall free in time, it is NotClaimable. When ctx ends first, the error wraps ctx.Err(), and the place, or the grant that came too late, is
 // given back as p says. Acquire changes a, which the node may read until the outcome is known.
 func (n *Node) Acquire(ctx context.Context, a Queued, p Policy) (out locktable.Outcome, err error) {
+	parked, err := n.acquire(ctx, a, &p, p.Parks, &out)
+	if parked != nil {
+		return out, parked
+	}
+	return out, err
+}
+
+// AcquireOrPark is like Acquire, but if many requests are waiting already, it returns a non-nil
+// *Parked instead of blocking. The caller then gets the outcome from [Parked.End].
+func (n *Node) AcquireOrPark(ctx context.Context, a Queued, p Policy) (out locktable.Outcome, parked *Parked, err error) {
+	parked, err = n.acquire(ctx, a, &p, true, &out)
+	return out, parked, err
+}
+
+func (n *Node) acquire(ctx context.Context, a Queued, p *Policy, mayPark bool, out *locktable.Outcome) (*Parked, error) {
 	if err := n.checkOpen(); err != nil {
-		return out, err
+		return nil, err
 	}
 	var c *command.Command
 	var ttl *int64
@@ -56,26 +71,25 @@ func (n *Node) Acquire(ctx context.Context, a Queued, p Policy) (out locktable.O
 	if a.GetWait() != 0 {
 		p.ttl, *ttl = time.Duration(*ttl), min(*ttl, int64(unheardTTL))
 	}
-	err = n.wait(ctx, c, a, &p, &out)
-	return out, err
+	return n.wait(ctx, c, a, p, mayPark, out)
 }
 
 // wait proposes c, of which a is the content, and waits if it gets a place. The frames of a goroutine that waits decide how much memory its client
 // takes: from here on an outcome is handed down by its address, and not up by copies.
-func (n *Node) wait(ctx context.Context, c *command.Command, a Queued, how *Policy, out *locktable.Outcome) error {
+func (n *Node) wait(ctx context.Context, c *command.Command, a Queued, how *Policy, mayPark bool, out *locktable.Outcome) (*Parked, error) {
 	if a.GetWait() == 0 {
-		return n.try(ctx, c, a, how, out)
+		return nil, n.try(ctx, c, a, how, out)
 	}
 	key, ok := locktable.ParseKey(a.GetKey())
 	if !ok {
-		return n.try(ctx, c, a, how, out) // and be refused as every other malformed key
+		return nil, n.try(ctx, c, a, how, out) // and be refused as every other malformed key
 	}
 	if err := n.sendsAway(); err != nil {
-		return err
+		return nil, err
 	}
 	p, err := n.place(ctx, c, a, how, key, out)
 	if p == nil {
-		return n.heard(ctx, a, how, out, err)
+		return nil, n.heard(ctx, a, how, out, err)
 	}
 	if how.Wait != nil {
 		ctx = how.Wait()
@@ -84,10 +98,10 @@ func (n *Node) wait(ctx context.Context, c *command.Command, a Queued, how *Poli
 		how.Placed()
 	}
 	n.waiters.queued(p, p.placed.Now, n.fsm.view)
-	if how.Parks && n.isCrowded() {
-		return &Parked{node: n, ctx: ctx, request: p}
+	if mayPark && n.isCrowded() {
+		return &Parked{node: n, ctx: ctx, request: p}, nil
 	}
-	return n.endWait(ctx, p, out)
+	return nil, n.endWait(ctx, p, out)
 }
 
 // sendsAway returns ErrStopping if clients cannot wait here any more.

@@ -32,10 +32,9 @@ func TestParked(t *testing.T) {
 					ctx, hangUp := context.WithCancel(t.Context())
 					defer hangUp()
 					s := kept(oneSlice)
-					s.Parks, s.Wait = true, func() context.Context { return ctx }
-					_, err := n.Acquire(t.Context(), acquireCmd("db", "k", -1), s)
-					var later *Parked
-					if !errors.As(err, &later) {
+					s.Wait = func() context.Context { return ctx }
+					_, later, err := n.AcquireOrPark(t.Context(), acquireCmd("db", "k", -1), s)
+					if later == nil || err != nil {
 						t.Fatalf("it waits: %v", err)
 					}
 					var woken atomic.Int64
