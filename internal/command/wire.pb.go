@@ -1532,7 +1532,12 @@ type ReadIndexAt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	// The leader's reading of cluster time.
-	Now           int64 `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	Now int64 `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	// The leader's term, Raft server ID and address, with which a follower can advance its commit
+	// index to `index` at once. Older servers leave them empty.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	LeaderId      string `protobuf:"bytes,4,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
+	LeaderAddress string `protobuf:"bytes,5,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1579,6 +1584,27 @@ func (x *ReadIndexAt) GetNow() int64 {
 		return x.Now
 	}
 	return 0
+}
+
+func (x *ReadIndexAt) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *ReadIndexAt) GetLeaderId() string {
+	if x != nil {
+		return x.LeaderId
+	}
+	return ""
+}
+
+func (x *ReadIndexAt) GetLeaderAddress() string {
+	if x != nil {
+		return x.LeaderAddress
+	}
+	return ""
 }
 
 // Hello asks a node who it is. It is also asked by nodes that belong to no cluster yet.
@@ -2423,10 +2449,13 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x05taken\x18\n" +
 	" \x01(\x04R\x05taken\x12\x10\n" +
 	"\x03per\x18\v \x01(\x03R\x03per\"\v\n" +
-	"\tReadIndex\"5\n" +
+	"\tReadIndex\"\x8d\x01\n" +
 	"\vReadIndexAt\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03now\x18\x02 \x01(\x03R\x03now\"\a\n" +
+	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1b\n" +
+	"\tleader_id\x18\x04 \x01(\tR\bleaderId\x12%\n" +
+	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\a\n" +
 	"\x05Hello\"\xef\x03\n" +
 	"\bGreeting\x12\x1d\n" +
 	"\n" +

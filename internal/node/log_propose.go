@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
@@ -276,7 +278,14 @@ func (n *Node) readAt(ctx context.Context) (*command.ReadIndexAt, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	return res.GetReadIndex(), nil
+	at := res.GetReadIndex()
+	if at.GetIndex() > n.fsm.applied.Load() {
+		n.guard.hintCommit(commitHint{
+			Index: at.GetIndex(), Term: at.GetTerm(),
+			LeaderID: raft.ServerID(at.GetLeaderId()), LeaderAddress: raft.ServerAddress(at.GetLeaderAddress()),
+		})
+	}
+	return at, nil
 }
 
 // ReadStale calls f with the table as this node has it, which may lag behind: everything is in it that was acknowledged age ago or

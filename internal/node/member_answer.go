@@ -128,7 +128,7 @@ func (n *Node) readIndex() (*command.ReadIndexAt, error) {
 	if _, still, ok := n.clock.read(); !ok || still != term {
 		return nil, ErrUnavailable
 	}
-	return &command.ReadIndexAt{Index: index, Now: int64(now)}, nil
+	return &command.ReadIndexAt{Index: index, Now: int64(now), Term: term, LeaderId: string(n.selfID()), LeaderAddress: string(n.address())}, nil
 }
 
 // greeting says who this node is and how it is.

@@ -31,6 +31,8 @@ type network struct {
 
 	// If it is set, it is called before the leader's answer to forwarded commands comes back, and tells whether that is lost.
 	forwarded func() (lost bool)
+	// If it is set, it may change every response to a read index request.
+	readIndex func(*command.ReadIndexAt)
 }
 
 // link is a node's end of the network.
@@ -117,6 +119,7 @@ func (l *link) Close() error {
 func (l *link) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	l.net.mu.Lock()
 	to, cut, still, forwarded := l.net.links[addr], l.net.cut[addr] || l.net.cut[l.addr], l.net.still[addr], l.net.forwarded
+	readIndex := l.net.readIndex
 	l.net.mu.Unlock()
 	if still {
 		<-ctx.Done()
@@ -131,6 +134,10 @@ func (l *link) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 	answer, err := to.hooks.Handle(ctx, l.hooks.Self(), request)
 	if r := new(command.PeerRequest); forwarded != nil && proto.Unmarshal(request, r) == nil && r.GetForward() != nil && forwarded() {
 		return nil, errors.New("the answer is lost")
+	}
+	if r := new(command.PeerResponse); readIndex != nil && proto.Unmarshal(answer, r) == nil && r.GetReadIndex() != nil {
+		readIndex(r.GetReadIndex())
+		return proto.Marshal(r)
 	}
 	return answer, err
 }

@@ -32,6 +32,9 @@ type raftGuard struct {
 	passing   turn // held while a message is passed on
 	places    *places
 
+	hint   atomic.Pointer[commitHint] // the newest
+	hinted chan struct{}              // wakes run when hint has changed
+
 	heartbeats raftCalls // those that Raft answers beside everything else
 }
 
@@ -41,7 +44,7 @@ var (
 )
 
 func (n *Node) guardRaft(t raft.Transport) *raftGuard {
-	g := &raftGuard{Transport: t, out: make(chan raft.RPC), closed: make(chan struct{}), node: &n.raftRef, log: n.log, snapshots: n.snapshots, passing: make(turn, 1), places: &n.places}
+	g := &raftGuard{Transport: t, out: make(chan raft.RPC), closed: make(chan struct{}), node: &n.raftRef, log: n.log, snapshots: n.snapshots, passing: make(turn, 1), places: &n.places, hinted: make(chan struct{}, 1)}
 	if t, ok := t.(*entryTransport); ok {
 		t.Deliver(g.pass)
 	}
@@ -56,6 +59,10 @@ func (g *raftGuard) run() {
 		select {
 		case rpc := <-g.Transport.Consumer():
 			g.pass(rpc)
+		case <-g.hinted:
+			g.passing.Lock()
+			g.applyHint()
+			g.passing.Unlock()
 		case <-g.closed:
 			return
 		}
@@ -92,6 +99,7 @@ func (g *raftGuard) pass(rpc raft.RPC) {
 		answer.Error = raft.ErrTransportShutdown
 	}
 	to <- answer
+	g.applyHint() // the entry may have just arrived
 }
 
 // exchange gets Raft's answer to a message, unless the guard is closed before.
