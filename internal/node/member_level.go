@@ -145,3 +145,6 @@ func (n *Node) checkKnows(name string, knows uint32) error {
 	}
 	return nil
 }
+
+// Level returns the cluster version as of the last entry that this node has applied.
+func (n *Node) Level() uint32 { return n.fsm.level.Load() }
