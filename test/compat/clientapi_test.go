@@ -1,0 +1,40 @@
+//go:build linux && compat
+
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
+)
+
+func TestPythonClientKeepsItsPublicAPI(t *testing.T) {
+	python := prereq.Tool(t, "python3")
+	requireSuperset(t, 500, func(t *testing.T, tr tree) surface {
+		return surfaceOfLines(mustRun(t, ".", python, "-B", "testdata/python_api.py",
+			filepath.Join(tr.root, "clients/python")))
+	})
+}
+
+func TestTypeScriptClientKeepsItsPublicAPI(t *testing.T) {
+	node := prereq.Tool(t, "node")
+	tools := filepath.Join(current.root, "clients/typescript")
+	if _, err := os.Stat(filepath.Join(tools, "node_modules/typescript")); err != nil {
+		mustRun(t, tools, "npm", "ci", "--ignore-scripts", "--loglevel=error")
+	}
+	requireSuperset(t, 2000, func(t *testing.T, tr tree) surface {
+		return surfaceOfLines(mustRun(t, ".", node, "testdata/typescript_api.mjs", tr.root, tools))
+	})
+}
+
+// surfaceOfLines reads the output of a script that prints one fact per line.
+func surfaceOfLines(text string) surface {
+	s := surface{}
+	for line := range strings.Lines(text) {
+		s.add("%s", strings.TrimSpace(line))
+	}
+	return s
+}
