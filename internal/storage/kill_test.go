@@ -46,6 +46,9 @@ func TestHelperAppend(t *testing.T) {
 
 // A process that is killed at any of its first syncs, in a first start or a later one, has lost nothing that it had acknowledged.
 func TestKillAtSync(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a process for each sync")
+	}
 	if _, err := exec.LookPath("strace"); err != nil {
 		prereq.Missing(t, "strace")
 	}

@@ -7,6 +7,7 @@ import "testing"
 // TestAThousandThreads: the threads of one process connect, and each asks for a lock of its own when all are ready. Python runs one of them at a
 // time, so that some ask long after they have connected.
 func TestAThousandThreads(t *testing.T) {
+	skipIfShort(t, "starts a thousand threads")
 	t.Parallel()
 	runPython(t, start(t, options{volatile: true, level: "info"}), `
 import http.client, os, threading, urllib.parse

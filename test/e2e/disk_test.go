@@ -87,6 +87,7 @@ func TestFailedSyncAtTheStart(t *testing.T) {
 // TestHangingDisk makes a sync take much longer than --hang-timeout. The process itself cannot go before strace lets go of the
 // thread that hangs; that it has ended in its own eyes is told by its last message.
 func TestHangingDisk(t *testing.T) {
+	skipIfShort(t, "waits in real time")
 	t.Parallel()
 	needStrace(t)
 	old := makeOld(t)
@@ -129,6 +130,7 @@ func TestHangingDisk(t *testing.T) {
 
 // TestFullDisk fills the disk of a running server: holders go on, newcomers are refused, until there is space again.
 func TestFullDisk(t *testing.T) {
+	skipIfShort(t, "fills a file system")
 	t.Parallel()
 	disk := smallDisk(t, 64<<20)
 	s := start(t, options{dir: disk + "/data"})

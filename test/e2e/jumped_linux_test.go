@@ -13,6 +13,7 @@ import (
 // TestWallClockJumps moves the wall clock of a running server by a second and by a day, forth and back, under the holders of
 // locks. Nothing ends early, nothing ends late.
 func TestWallClockJumps(t *testing.T) {
+	skipIfShort(t, "waits in real time")
 	t.Parallel()
 	offset := filepath.Join(t.TempDir(), "offset")
 	replace(t, offset, []byte("0"))

@@ -70,3 +70,11 @@ func buildAll() error {
 	}
 	return harness.BuildRaced(racedBinary)
 }
+
+// skipIfShort leaves a slow test to the race tier.
+func skipIfShort(t *testing.T, reason string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip(reason)
+	}
+}

@@ -114,6 +114,7 @@ func TestRandomBytes(t *testing.T) {
 
 // While connections are scarce, slow senders of headers and bodies are cut off, and nobody else notices.
 func TestSlowSenders(t *testing.T) {
+	skipIfShort(t, "waits for real timeouts")
 	t.Parallel()
 	s := start(t, options{args: []string{"--max-connections", "50"}})
 	const body = "POST /v1/locks/x HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n"
@@ -168,6 +169,7 @@ func dripUntilCut(t *testing.T, conn net.Conn) {
 
 // Beyond --max-connections, newcomers are told so and sent away; those who are in are served.
 func TestTooManyConnections(t *testing.T) {
+	skipIfShort(t, "floods the server with connections")
 	t.Parallel()
 	const most, attempts, clients = 300, 3_000, 50
 	s := start(t, options{args: []string{"--max-connections", fmt.Sprint(most)}})

@@ -17,6 +17,7 @@ import (
 // TestSnapshot makes a server write so much that it takes a snapshot and drops the log before it, kills it, and
 // damages what is left.
 func TestSnapshot(t *testing.T) {
+	skipIfShort(t, "writes enough to trigger a snapshot")
 	t.Parallel()
 	const clients, most = 64, 60_000
 	old := oldData{}

@@ -17,6 +17,7 @@ import (
 
 func needStrace(t *testing.T) {
 	t.Helper()
+	skipIfShort(t, "runs the server under strace")
 	if reason := harness.CannotTrace(); reason != "" {
 		prereq.Missing(t, reason)
 	}
