@@ -1,33 +1,46 @@
-# docs/operate/oidc.md says how pipelines use this.
+# See docs/guides/ci.md. GitLab parses this file as YAML before it interpolates the inputs.
 spec:
   inputs:
-    job: {description: The name of the job}
-    lock: {description: The name of the lock}
-    script: {description: What the shell runs while the job has the lock}
-    server: {description: Address of the server}
-    stage: {default: deploy}
+    job: {description: Name of the job}
+    lock: {description: Name of the lock}
+    script: {description: Shell script to run while the lock is held}
+    server: {description: URL of the DoubleDutch server}
+    stage: {description: Stage of the job, default: deploy}
     wait: {description: How long to wait for the lock, default: forever}
-    ttl: {description: How long others wait if the runner dies, default: 1m}
-    timeout: {description: How long the job may take and its token lasts, default: 1h}
-    audience: {description: The audience that the server expects in tokens, default: doubledutch}
-    version: {description: The version of doubledutch to install if there is none, default: latest}
+    ttl: {description: TTL of the lease. Other jobs wait this long if the runner dies, default: 1m}
+    leftover:
+      description: What to do with processes that the script leaves running, such as a build daemon
+      options: [wait, kill, leave]
+      default: wait
+    timeout: {description: Timeout of the job. Its OIDC token is valid for as long, default: 1h}
+    audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
+    version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
 ---
 "$[[ inputs.job ]]":
-  stage: $[[ inputs.stage ]]
-  timeout: $[[ inputs.timeout ]]
+  stage: "$[[ inputs.stage ]]"
+  timeout: "$[[ inputs.timeout ]]"
   id_tokens:
     DOUBLEDUTCH_API_KEY: {aud: "$[[ inputs.audience ]]"}
   variables:
-    DOUBLEDUTCH_SERVER: $[[ inputs.server ]]
-    WITH_LOCK_NAME: $[[ inputs.lock ]]
-    WITH_LOCK_WAIT: $[[ inputs.wait ]]
-    WITH_LOCK_TTL: $[[ inputs.ttl ]]
-    WITH_LOCK_VERSION: $[[ inputs.version ]]
-    WITH_LOCK_COMMANDS: {value: $[[ inputs.script ]], expand: false}
+    DOUBLEDUTCH_SERVER: "$[[ inputs.server ]]"
+    WITH_LOCK_NAME: "$[[ inputs.lock ]]"
+    WITH_LOCK_WAIT: "$[[ inputs.wait ]]"
+    WITH_LOCK_TTL: "$[[ inputs.ttl ]]"
+    WITH_LOCK_LEFTOVER: "$[[ inputs.leftover ]]"
+    WITH_LOCK_VERSION: "$[[ inputs.version ]]"
+    WITH_LOCK_COMMANDS: {value: "$[[ inputs.script ]]", expand: false}
   script:
     - |
       if ! command -v doubledutch >/dev/null; then
         curl -sSfL https://raw.githubusercontent.com/doubledutch-lock/doubledutch/main/deploy/install.sh | sh -s "$WITH_LOCK_VERSION" /tmp/doubledutch
         PATH=/tmp/doubledutch:$PATH
       fi
-      doubledutch run --verbose --wait "$WITH_LOCK_WAIT" --ttl "$WITH_LOCK_TTL" "$WITH_LOCK_NAME" -- sh -e -c "$WITH_LOCK_COMMANDS"
+      case $WITH_LOCK_NAME in
+        -*) set -- --lock="$WITH_LOCK_NAME" ;;
+        *) set -- "$WITH_LOCK_NAME" ;;
+      esac
+      # As in a plain job: bash if the image has it, errexit, and pipefail if the shell supports it.
+      doubledutch run "$@" --verbose --wait="$WITH_LOCK_WAIT" --ttl="$WITH_LOCK_TTL" \
+        --leftover="${WITH_LOCK_LEFTOVER:-wait}" --reason="${CI_JOB_URL:-GitLab job}" \
+        -- "$(command -v bash || echo sh)" -e -c \
+        'if (set -o pipefail) 2>/dev/null; then set -o pipefail; fi; eval "$WITH_LOCK_COMMANDS"'

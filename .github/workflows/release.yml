@@ -1,56 +1,117 @@
-# Publishes a release when its tag arrives: "The first release" in CONTRIBUTING.md says what has to exist before. Nothing is signed with a stored key.
+# Builds a release when its tag is pushed, and publishes it. Each registry has a job of its own, so
+# that a failed upload can be re-run without rebuilding. docs/contribute/releasing.md lists what must
+# be set up before the first release.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
   contents: read
+env:
+  # A tag such as v1.0.0-rc.1 must not become the latest version anywhere.
+  PRERELEASE: ${{ contains(github.ref_name, '-') }}
 
 jobs:
-  release:
+  build:
     runs-on: ubuntu-latest
-    environment: release
     permissions:
-      contents: write # the release
-      id-token: write # signatures, PyPI, npm
+      contents: read
+      id-token: write # keyless signing with Sigstore
       attestations: write
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
       - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
         with:
-          go-version-file: go.mod
+          go-version-file: tools/release/go.mod
+          cache: false
       - run: make python-tools release VERSION="$GITHUB_REF_NAME"
       - id: provenance
         uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
         with:
           subject-path: dist/*
-      - run: |
-          cp "$BUNDLE" "dist/doubledutch_${GITHUB_REF_NAME#v}_provenance.sigstore.json"
-          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*
+      - run: cp "$BUNDLE" "dist/doubledutch_${GITHUB_REF_NAME#v}_provenance.sigstore.json"
         env:
           BUNDLE: ${{ steps.provenance.outputs.bundle-path }}
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: {name: dist, path: dist, if-no-files-found: error}
+
+  github:
+    needs: build
+    runs-on: ubuntu-latest
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: dist, path: dist}
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes --prerelease="$PRERELEASE" dist/*
+        env:
+          GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
 
-      # What follows can be repeated by itself if it fails: nothing is built again.
-      - name: PyPI
-        if: ${{ !cancelled() }}
-        run: pipx run uv publish --trusted-publishing always dist/doubledutch-*.whl "dist/doubledutch-${GITHUB_REF_NAME#v}.tar.gz"
-      - name: npm
-        if: ${{ !cancelled() }}
-        run: npx --yes npm@11 publish --access public --provenance dist/doubledutch-lock-client-*.tgz
-      - name: image
-        if: ${{ !cancelled() }}
+  pypi:
+    needs: build
+    runs-on: ubuntu-latest
+    environment: release
+    permissions:
+      id-token: write # trusted publishing
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: dist, path: dist}
+      # Python normalizes 1.0.0-rc.1 to 1.0.0rc1, so the file names cannot be derived from the tag.
+      - run: pipx run uv publish --trusted-publishing always dist/doubledutch-*.whl dist/doubledutch-*.tar.gz
+
+  npm:
+    needs: build
+    runs-on: ubuntu-latest
+    environment: release
+    permissions:
+      id-token: write # trusted publishing
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: dist, path: dist}
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        with:
+          node-version: 24 # comes with npm 11, which trusted publishing requires
+      # Without "./", npm reads the path as the name of a GitHub repository.
+      - name: publish
         run: |
+          tag=latest
+          if [ "$PRERELEASE" = true ]; then tag=next; fi
+          npm publish --access public --tag "$tag" ./dist/doubledutch-lock-client-*.tgz
+
+  image:
+    needs: build
+    runs-on: ubuntu-latest
+    environment: release
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: dist, path: dist}
+      - name: publish
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          tags=("$version")
+          if [ "$PRERELEASE" = false ]; then tags+=(latest); fi
           skopeo login --username "$IMAGE_USER" --password-stdin "${IMAGE%%/*}" <<<"$IMAGE_TOKEN"
-          for tag in "${GITHUB_REF_NAME#v}" latest; do
-            skopeo copy --all "oci-archive:dist/doubledutch_${GITHUB_REF_NAME#v}_image.tar" "docker://$IMAGE:$tag"
+          for tag in "${tags[@]}"; do
+            skopeo copy --all "oci-archive:dist/doubledutch_${version}_image.tar" "docker://$IMAGE:$tag"
           done
         env:
           IMAGE: ${{ vars.IMAGE }}
           IMAGE_USER: ${{ secrets.IMAGE_USER }}
           IMAGE_TOKEN: ${{ secrets.IMAGE_TOKEN }}
-      - name: Homebrew
-        if: ${{ !cancelled() }}
+
+  homebrew:
+    needs: [build, github] # the formula downloads from the GitHub release
+    if: ${{ !contains(github.ref_name, '-') }}
+    runs-on: ubuntu-latest
+    environment: release
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: dist, path: dist}
+      - name: publish
         run: |
           git clone --depth 1 "https://x-access-token:$TAP_TOKEN@github.com/$GITHUB_REPOSITORY_OWNER/homebrew-tap" tap
           mkdir -p tap/Formula

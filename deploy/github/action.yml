@@ -1,43 +1,65 @@
-# docs/operate/oidc.md says how jobs use this.
-name: Run with a lock of DoubleDutch
-description: Jobs of all repositories that name the same lock take turns
+# See docs/guides/ci.md.
+name: Run under a DoubleDutch lock
+description: Run a script while holding a distributed lock that jobs of any repository can share
 inputs:
-  lock: {description: The name of the lock, required: true}
-  run: {description: What bash runs while the job has the lock, required: true}
-  server: {description: Address of the server, required: true}
+  lock: {description: Name of the lock, required: true}
+  run: {description: Bash script to run while the lock is held, required: true}
+  server: {description: URL of the DoubleDutch server, required: true}
   wait: {description: How long to wait for the lock, default: forever}
-  ttl: {description: How long others wait if the runner dies, default: 1m}
-  audience: {description: The audience that the server expects in tokens, default: doubledutch}
-  version: {description: The version of doubledutch to install if there is none, default: latest}
+  ttl: {description: TTL of the lease. Other jobs wait this long if the runner dies, default: 1m}
+  leftover: {description: "What to do with processes that the script leaves running, such as a build daemon: wait, kill or leave", default: wait}
+  audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
+  version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
 runs:
   using: composite
   steps:
     - shell: bash
       env:
+        DOUBLEDUTCH_SERVER: ${{ inputs.server }}
         WITH_LOCK_NAME: ${{ inputs.lock }}
         WITH_LOCK_COMMANDS: ${{ inputs.run }}
-        DOUBLEDUTCH_SERVER: ${{ inputs.server }}
         WITH_LOCK_WAIT: ${{ inputs.wait }}
         WITH_LOCK_TTL: ${{ inputs.ttl }}
+        WITH_LOCK_LEFTOVER: ${{ inputs.leftover }}
         WITH_LOCK_AUDIENCE: ${{ inputs.audience }}
         WITH_LOCK_VERSION: ${{ inputs.version }}
       run: |
         if [ -z "${ACTIONS_ID_TOKEN_REQUEST_URL:-}" ]; then
-          echo 'This job may not prove who it is: give it "permissions: {id-token: write}".' >&2
+          echo 'This job cannot request an OIDC token. Add "permissions: {id-token: write}" to it.' >&2
           exit 1
         fi
         if ! command -v doubledutch >/dev/null; then
           "$GITHUB_ACTION_PATH/../install.sh" "$WITH_LOCK_VERSION" "$RUNNER_TEMP/doubledutch"
           PATH=$RUNNER_TEMP/doubledutch:$PATH
         fi
-        export DOUBLEDUTCH_API_KEY_FILE=$(mktemp)
-        login() (
+
+        DOUBLEDUTCH_API_KEY_FILE=$(mktemp "$RUNNER_TEMP/doubledutch-token.XXXXXX")
+        export DOUBLEDUTCH_API_KEY_FILE
+        # If the request fails, the previous OIDC token stays in place.
+        fetch_token() (
           umask 077
-          curl -sSf -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" "$ACTIONS_ID_TOKEN_REQUEST_URL&audience=$WITH_LOCK_AUDIENCE" | jq -r '.value // empty' >"$1.new"
-          [ -s "$1.new" ] && mv "$1.new" "$1" # else the old one counts
+          curl -sSf --max-time 30 --retry 3 -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \
+            --get --data-urlencode "audience=$WITH_LOCK_AUDIENCE" "$ACTIONS_ID_TOKEN_REQUEST_URL" |
+            jq -r '.value // empty' >"$1.new"
+          [ -s "$1.new" ] && mv "$1.new" "$1"
         )
-        login "$DOUBLEDUTCH_API_KEY_FILE"
-        # A token lasts for five minutes.
-        while sleep 120; do login "$DOUBLEDUTCH_API_KEY_FILE" || true; done >/dev/null 2>&1 &
-        trap "kill $!; rm -f $DOUBLEDUTCH_API_KEY_FILE" EXIT
-        doubledutch run --verbose --wait "$WITH_LOCK_WAIT" --ttl "$WITH_LOCK_TTL" "$WITH_LOCK_NAME" -- bash --noprofile --norc -eo pipefail -c "$WITH_LOCK_COMMANDS"
+        # An OIDC token expires after five minutes. Refresh it until this process exits.
+        refresh_token() {
+          local due=$((SECONDS + 120))
+          while sleep 1 && kill -0 $$; do
+            if [ $SECONDS -ge $due ] && fetch_token "$1"; then due=$((SECONDS + 120)); fi
+          done
+          rm -f "$1" "$1.new"
+        }
+        fetch_token "$DOUBLEDUTCH_API_KEY_FILE"
+        (refresh_token "$DOUBLEDUTCH_API_KEY_FILE" >/dev/null 2>&1 &)
+
+        case $WITH_LOCK_NAME in
+          -*) flags=(--lock="$WITH_LOCK_NAME") ;;
+          *) flags=("$WITH_LOCK_NAME") ;;
+        esac
+        # To cancel a step, the runner signals only this process, so it has to become doubledutch.
+        exec doubledutch run "${flags[@]}" --verbose \
+          --wait="$WITH_LOCK_WAIT" --ttl="$WITH_LOCK_TTL" --leftover="$WITH_LOCK_LEFTOVER" \
+          --reason="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID" \
+          -- bash --noprofile --norc -eo pipefail -c "$WITH_LOCK_COMMANDS"

@@ -56,8 +56,11 @@ func runImage(t *testing.T, dist string) {
 podman() { command podman --root "$STORE/root" --runroot "$STORE/run" --tmpdir "$STORE/tmp" --storage-driver vfs --runtime runc --cgroup-manager cgroupfs "$@"; }
 podman load --quiet --input doubledutch_0.0.2_image.tar
 podman run --rm --network=none --ulimit=nofile=4096 --ulimit=nproc=4096 doubledutch:0.0.2 version
+podman rmi --all --force >/dev/null
+# Again through manifest.json, as Docker's classic image store reads the archive.
+podman run --rm --quiet --network=none --ulimit=nofile=4096 --ulimit=nproc=4096 docker-archive:doubledutch_0.0.2_image.tar version
 podman rmi --all --force >/dev/null`)
-	if !strings.Contains(text, "\ndoubledutch 0.0.2 ") {
+	if strings.Count(text, "\ndoubledutch 0.0.2 ") != 2 {
 		t.Error(text)
 	}
 }

@@ -23,7 +23,7 @@ start() {
 }
 unset DOUBLEDUTCH_SERVER
 dpkg -i /packages/old.deb | grep 'systemctl enable --now doubledutch'
-doubledutch version | grep 'doubledutch 0\.0\.1 '
+doubledutch version | grep 'doubledutch 0\.0\.1-rc\.1 '
 start
 key=$(doubledutch acquire --ttl 1h db)
 echo '# mine' >>/etc/doubledutch/env

@@ -45,11 +45,19 @@ func read(t *testing.T, path ...string) string {
 // TestRelease builds what users download and installs it. For dpkg there is a copy of this machine's files, which is gone afterwards.
 func TestRelease(t *testing.T) {
 	t.Parallel()
-	before, now := build(t, root, "0.0.1", "-server"), build(t, root, "v0.0.2")
+	before, now := build(t, root, "0.0.1-rc.1", "-server"), build(t, root, "v0.0.2")
 	t.Run("download", func(t *testing.T) { download(t, now) })
 	t.Run("image", func(t *testing.T) { runImage(t, now) })
 	t.Run("clients", func(t *testing.T) { useClients(t, now) })
 
+	t.Run("PyPI", func(t *testing.T) { checkPythonPackages(t, now) })
+	t.Run("npm", func(t *testing.T) { checkNPMPublish(t, now) })
+	t.Run("Maven Central", func(t *testing.T) { checkMavenBundle(t, now) })
+	t.Run("asset names", func(t *testing.T) {
+		if sums := read(t, before, "SHA256SUMS"); strings.Contains(sums, "~") {
+			t.Errorf("GitHub would rename an asset of this pre-release:\n%s", sums)
+		}
+	})
 	t.Run("reproducible", func(t *testing.T) {
 		t.Parallel()
 		elsewhere := t.TempDir()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -35,12 +36,24 @@ func (r *release) image(programs map[string]string) error {
 		return err
 	}
 	var index v1.ImageIndex = mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
+	var dockerManifest tarball.Manifest
 	for _, arch := range slices.Sorted(maps.Keys(programs)) {
 		files := []file{{name: "bin/doubledutch", path: programs[arch], mode: 0o755}, {name: "data/", mode: 0o700, owner: imageUser}}
-		img, err := r.imageOf(append(files, licenses...), &v1.ConfigFile{OS: "linux", Architecture: arch, Config: *config, Created: v1.Time{Time: r.date}})
+		img, err := r.imageOf(append(files, licenses...), &v1.ConfigFile{
+			OS: "linux", Architecture: arch, Config: *config, Created: v1.Time{Time: r.date}, RootFS: v1.RootFS{Type: "layers"},
+		})
 		if err != nil {
 			return err
 		}
+		tag := "doubledutch:" + r.version
+		if len(dockerManifest) > 0 {
+			tag += "-" + arch
+		}
+		entry, err := dockerEntry(img, tag)
+		if err != nil {
+			return err
+		}
+		dockerManifest = append(dockerManifest, entry)
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
 	}
 	dir := filepath.Join(r.work, "image")
@@ -53,11 +66,33 @@ func (r *release) image(programs map[string]string) error {
 	if err := path.AppendIndex(index, layout.WithAnnotations(names)); err != nil {
 		return err
 	}
+	manifest, err := json.Marshal(dockerManifest)
+	if err != nil {
+		return err
+	}
+	if err := path.WriteFile("manifest.json", manifest, 0o644); err != nil {
+		return err
+	}
 	files, err := filesBelow(dir, "")
 	if err != nil {
 		return err
 	}
 	return r.write("doubledutch_"+r.version+"_image.tar", func(w io.Writer) error { return writeTar(w, files, r.date) })
+}
+
+// dockerEntry describes an image for manifest.json, which Docker's classic image store reads instead
+// of the OCI index. That store has no multi-platform images, so each architecture needs its own tag.
+func dockerEntry(img v1.Image, tag string) (tarball.Descriptor, error) {
+	manifest, err := img.Manifest()
+	if err != nil {
+		return tarball.Descriptor{}, err
+	}
+	blob := func(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
+	entry := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{tag}}
+	for _, layer := range manifest.Layers {
+		entry.Layers = append(entry.Layers, blob(layer))
+	}
+	return entry, nil
 }
 
 // imageOf makes the image with the files, in one layer.

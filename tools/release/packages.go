@@ -54,5 +54,15 @@ func (r *release) packages(arch string, files []file) error {
 			return err
 		}
 	}
-	return nil
+	return r.removeTildes()
+}
+
+// removeTildes renames the packages of a pre-release, whose version is written 1.0.0~rc.1. GitHub
+// replaces the tilde in the name of a release asset, which then would not match SHA256SUMS.
+func (r *release) removeTildes() error {
+	packages, err := fs.Glob(os.DirFS(r.out), "*~*")
+	for _, name := range packages {
+		err = errors.Join(err, os.Rename(filepath.Join(r.out, name), filepath.Join(r.out, strings.ReplaceAll(name, "~", "-"))))
+	}
+	return err
 }
