@@ -15,17 +15,22 @@ RUN CGO_ENABLED=0 GOFLAGS=-buildvcs=false go build -trimpath \
 FROM scratch
 COPY --from=build /out/bin/doubledutch /bin/doubledutch
 COPY --from=build /out/licenses /licenses
-# A number, so that an orchestrator that insists on a non-root user can see that it is one.
-# Its parent is copied, because not every builder keeps the mode of a directory that it is told to copy.
+# Copy the parent of /data, because not every builder preserves the mode of a directory that is
+# copied directly. The user is numeric, so that an orchestrator can verify that it is not root.
 COPY --from=build --chown=65532:65532 /out/volumes /
 USER 65532:65532
 
-# Inside its container the server listens on all addresses and in the clear; who can reach it is decided by how its port
-# is published. Set DOUBLEDUTCH_API_KEY, and DOUBLEDUTCH_TLS_CERT and DOUBLEDUTCH_TLS_KEY, where that is not enough.
-# Without an API key it answers to addresses and names of private networks; list others in DOUBLEDUTCH_ALLOWED_HOST.
-# Published through Docker's proxy, all clients can seem to come from one address, so one address may have them all.
-# Port 80 needs no privilege: Docker (20.10 and later) sets net.ipv4.ip_unprivileged_port_start=0 in containers. Elsewhere
-# choose a port above 1023 in DOUBLEDUTCH_LISTEN and DOUBLEDUTCH_SERVER.
+# The server listens on all interfaces without TLS, so the way that the port is published decides
+# who can reach it. If that is not enough, set DOUBLEDUTCH_API_KEY, DOUBLEDUTCH_TLS_CERT and
+# DOUBLEDUTCH_TLS_KEY. Without an API key, the server accepts only IP addresses and private network
+# names in the Host header; add other names to DOUBLEDUTCH_ALLOWED_HOST.
+#
+# Behind Docker's proxy all clients can appear to have one address, so the per-IP connection limit
+# equals the total limit.
+#
+# Port 80 needs no privilege, because Docker 20.10 and later set
+# net.ipv4.ip_unprivileged_port_start=0 in containers. With other engines, set that sysctl or use a
+# port above 1023 in DOUBLEDUTCH_LISTEN and DOUBLEDUTCH_SERVER.
 ENV DOUBLEDUTCH_LISTEN=0.0.0.0:80 \
     DOUBLEDUTCH_INSECURE=true \
     DOUBLEDUTCH_ALLOWED_HOST=localhost \

@@ -1,5 +1,8 @@
-# One server on http://127.0.0.1:7333 whose locks survive a restart: docker compose -f compose.single.yaml up
-# Its volume is named after this folder. Stop compose.yaml before, which uses the same port.
+# A single durable server on http://127.0.0.1:7333:
+#
+#     docker compose -f compose.single.yaml up
+#
+# Its volume is named after this directory. Stop compose.yaml first, because it uses the same port.
 
 services:
   doubledutch:
@@ -9,7 +12,7 @@ services:
     ports:
       - "127.0.0.1:7333:80"
     environment:
-      # An empty value counts as not set.
+      # An empty value is the same as unset.
       DOUBLEDUTCH_API_KEY: ${DOUBLEDUTCH_API_KEY:-}
     volumes:
       - data:/data

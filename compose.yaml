@@ -1,7 +1,10 @@
-# Three nodes of one cluster on http://127.0.0.1:7331, :7332 and :7333; any of them answers: docker compose up
+# A three-node cluster on http://127.0.0.1:7331, :7332 and :7333. Every node serves requests.
 #
-# All three are on one machine: this survives the end of a process and an upgrade, and not that of the machine. For
-# several machines see docs/operate/cluster.md. One server alone: compose.single.yaml.
+#     docker compose up
+#
+# All nodes run on one machine, so the cluster tolerates process crashes and rolling upgrades, but
+# not the loss of the machine. See docs/operate/cluster.md for several machines, and
+# compose.single.yaml for a single server.
 name: doubledutch
 
 x-node: &node
@@ -23,14 +26,14 @@ x-node: &node
     nofile: 65536
 
 x-environment: &environment
-  # The same on every node; what is read only at the first start does no harm later.
+  # Identical on every node. DOUBLEDUTCH_CLUSTER is used only to bootstrap, and ignored afterwards.
   DOUBLEDUTCH_CLUSTER: n1=n1:7334,n2=n2:7334,n3=n3:7334
   DOUBLEDUTCH_CLUSTER_LISTEN: 0.0.0.0:7334
   DOUBLEDUTCH_CLUSTER_CA: /certs/ca.pem
-  # An empty value counts as not set. Set it, in the environment or in a file .env beside this one, before others than
-  # you can reach the published ports.
+  # An empty value is the same as unset. Set it, in the environment or in a .env file next to this
+  # one, before you expose the published ports to other users.
   DOUBLEDUTCH_API_KEY: ${DOUBLEDUTCH_API_KEY:-}
-  # Below mem_limit, so that the collector works harder before the kernel kills.
+  # Below mem_limit, so that the garbage collector works harder before the OOM killer steps in.
   GOMEMLIMIT: 900MiB
 
 services:
@@ -64,8 +67,9 @@ services:
     ports: ["127.0.0.1:7333:80"]
     volumes: ["n3:/data", "certs:/certs:ro"]
 
-  # Makes the authority once and the certificates anew at each `up`, and ends. The authority's key stays in the volume:
-  # on one machine its keeper is the same as that of the nodes. Mounted at /data, a new volume belongs to the image's user.
+  # Creates the CA once, reissues the node certificates on each `up`, and exits. The CA's private
+  # key stays in the volume, which is acceptable because one operator controls all nodes. The volume
+  # is mounted at /data so that it is owned by the image's user when it is created.
   certs:
     image: doubledutch
     build: .

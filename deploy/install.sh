@@ -1,6 +1,7 @@
 #!/bin/sh
-# install.sh [VERSION [DIRECTORY]] downloads doubledutch for this machine, checks it against the checksums of the release, and puts it into
-# DIRECTORY (~/.local/bin). Without a VERSION, or with latest, it takes the newest. DOUBLEDUTCH_RELEASES is the address of a mirror.
+# install.sh [VERSION [DIRECTORY]] downloads doubledutch for this machine, verifies it against the
+# release's checksums, and installs it into DIRECTORY (default: ~/.local/bin). VERSION defaults to
+# "latest". Set DOUBLEDUTCH_RELEASES to the URL of a mirror to download from there.
 set -eu
 releases=${DOUBLEDUTCH_RELEASES:-https://github.com/doubledutch-lock/doubledutch/releases}
 case ${1:-latest} in
@@ -16,7 +17,7 @@ system=$(uname -s | tr '[:upper:]' '[:lower:]')
 case $(uname -m) in
 x86_64 | amd64) arch=amd64 ;;
 aarch64 | arm64) arch=arm64 ;;
-*) echo "install.sh: there is no doubledutch for $(uname -m); go install builds it" >&2; exit 1 ;;
+*) echo "install.sh: no binary is published for $(uname -m); build one with go install" >&2; exit 1 ;;
 esac
 
 work=$(mktemp -d)
@@ -27,8 +28,8 @@ sum=$(grep "_${system}_$arch.tar.gz\$" SHA256SUMS) || { echo "install.sh: the re
 archive=${sum##* }
 curl -sSfLO "$from/$archive"
 if command -v sha256sum >/dev/null; then check='sha256sum'; else check='shasum -a 256'; fi
-echo "$sum" | $check -c - >/dev/null || { echo "install.sh: $archive is not what the release says; try again, and do not use it" >&2; exit 1; }
+echo "$sum" | $check -c - >/dev/null || { echo "install.sh: checksum mismatch for $archive; nothing was installed, try again" >&2; exit 1; }
 tar -xzf "$archive"
 mkdir -p "$to"
 mv "${archive%.tar.gz}/doubledutch" "$to/"
-echo "$("$to/doubledutch" version | head -n 1) is in $to"
+echo "$("$to/doubledutch" version | head -n 1) is installed in $to"

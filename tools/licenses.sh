@@ -1,11 +1,11 @@
 #!/bin/sh
-# Copies the licences of all that is linked into the program to the directory $1: its own, that of Go, and a directory for
-# each module. Fails if a module has none. Needs Go, mkdir and cp.
+# Copies the licences of everything linked into the binary to the directory $1: ours, Go's, and one
+# directory per module. Fails if a module has no licence. Needs only Go, mkdir and cp.
 set -eu
 mkdir -p "$1/go"
 cp LICENSE "$1/"
 cp "$(go env GOROOT)/LICENSE" "$1/go/"
-# Not in a pipe, whose failure sh would not see.
+# Not piped into the loop, because sh would ignore a failure in a pipeline.
 modules=$(go list -deps -f '{{with .Module}}{{if not (or .Main .Replace)}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/doubledutch)
 seen=' '
 while read -r module dir; do

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: doubledutch
-description: A lock server for programs on many machines, as a cluster of its own
+description: A distributed lock service, replicated with Raft
 type: application
 version: 0.1.0

@@ -1,33 +1,36 @@
-# Name and tag, where your registry has it.
+# Image name and tag in your registry.
 image: doubledutch
 imagePullPolicy: ""
 imagePullSecrets: [] # as in a pod: [{name: …}]
 
-# All objects are named after the release: RELEASE, RELEASE-nameOverride, or fullnameOverride. Never change it later.
-# Set one of them if this chart is part of another one that has a Service called RELEASE.
+# All objects are named RELEASE, RELEASE-nameOverride or fullnameOverride. Do not change the name
+# after installation. Set an override if this is a subchart of a chart that has a Service named
+# RELEASE.
 nameOverride: ""
 fullnameOverride: ""
 
 replicas: 3
-# So many pods begin the cluster, the first ones; those beyond them join it. Never change it later.
+# Number of pods that bootstrap the cluster, starting at ordinal 0. Further pods join it. Do not
+# change it after installation.
 founders: 3
-# Numbers of pods that join although they are founders, since their disk was lost: [2]
+# Ordinals of bootstrap pods that lost their disk and must join instead, for example [2].
 joining: []
 
-# A Secret with ca.pem, and POD.pem and POD-key.pem for each pod: docs/operate/cluster.md says how it is made.
+# A Secret with ca.pem, and POD.pem and POD-key.pem for each pod. See docs/operate/cluster.md.
 clusterSecret: doubledutch-cluster
 apiKey:
   secret: doubledutch-api-key
   key: key
 tls:
-  # A Secret with tls.crt and tls.key for clients, as of cert-manager; ca.crt is for commands within the pods, and for
-  # Prometheus. Without, they speak in the clear, inside the cluster's network.
+  # A Secret with tls.crt and tls.key for the client port, as cert-manager creates it. Its ca.crt is
+  # used by commands inside the pods and by Prometheus. If empty, the client port does not use TLS.
   secret: ""
 
 storage:
-  # A local or block volume with a working fsync and flock; no NFS. Empty: the cluster's default class.
+  # Must provide local or block volumes with working fsync and flock, not NFS. If empty, the default
+  # storage class is used.
   className: ""
-  # Volumes that are there keep their size: docs/operate/cluster.md says how they grow.
+  # Existing volumes keep their size. To grow them, see docs/operate/cluster.md.
   size: 2Gi
   # persistentVolumeClaimRetentionPolicy. With {whenScaled: Delete}, scaling to zero deletes all locks.
   retention: {}
@@ -35,12 +38,13 @@ storage:
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 1Gi}
-# Two nodes on one machine would fail together. On a test cluster of one machine: ScheduleAnyway.
+# whenUnsatisfiable of the topology spread constraint. Two nodes on one machine would fail together,
+# so use ScheduleAnyway only on a single-machine test cluster.
 spread: DoNotSchedule
-# Before a pod stops, it waits for so many seconds at most until all other members are there.
+# Before a pod stops, it waits up to this many seconds for all other members to be available.
 stopWait: 300
 
-# As in a pod.
+# As in a pod spec.
 affinity: {}
 nodeSelector: {}
 tolerations: []
@@ -48,12 +52,14 @@ priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
 
-# More flags of "doubledutch serve", and variables of the container: ["--max-connections=50000", "--audit-log=/data/audit.log"]
+# Additional "doubledutch serve" flags and environment variables, for example
+# ["--max-connections=50000", "--audit-log=/data/audit.log"].
 extraArgs: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
-# Other doors: [{name: redis, port: 6379}], with --redis-listen=0.0.0.0:6379 in extraArgs.
+# Ports of other protocols, for example [{name: redis, port: 6379}] together with
+# --redis-listen=0.0.0.0:6379 in extraArgs.
 extraPorts: []
 
 service:
@@ -66,7 +72,8 @@ ingress:
   hosts: []
   tls: [] # as in an Ingress: [{hosts: […], secretName: …}]
 
-# Both need the Prometheus operator, which may look only for some labels: {release: kube-prometheus-stack}.
+# Both need the Prometheus operator, which may select objects by label, for example {release:
+# kube-prometheus-stack}.
 serviceMonitor:
   enabled: false
   interval: 30s

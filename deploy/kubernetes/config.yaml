@@ -1,9 +1,11 @@
-# One file for each pod, which says how the node enters its cluster. It is read at every start and means nothing any more
-# once the node is a member.
+# One configuration file per pod, which says whether the node bootstraps or joins the cluster. The
+# setting is ignored once the node is a member.
 #
-# A pod whose disk was lost, and every pod beyond these three, joins: it gets
-#   {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
-# or the address of any other pod that runs. See "Kubernetes" in docs/operate/cluster.md.
+# A pod that has lost its disk, and every pod beyond these three, must join instead:
+#
+#     {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
+#
+# Any running pod's address works. See "Kubernetes" in docs/operate/cluster.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

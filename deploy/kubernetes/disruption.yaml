@@ -1,4 +1,4 @@
-# One node at a time is drained: two of three are needed.
+# Drain one node at a time, to keep a quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

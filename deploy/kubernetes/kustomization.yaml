@@ -1,4 +1,5 @@
-# kubectl apply -k deploy/kubernetes, after the two Secrets that statefulset.yaml names were made: see docs/operate/cluster.md.
+# Create the two Secrets that statefulset.yaml names (see docs/operate/cluster.md), then run
+# "kubectl apply -k deploy/kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

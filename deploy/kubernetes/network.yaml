@@ -1,5 +1,6 @@
-# The peer port is for the nodes alone. Narrow the client port down to those who need locks. (It counts only where the
-# network plugin enforces policies; the peer port is mutual TLS in any case.)
+# Only the nodes may reach the peer port. Restrict the client port to the workloads that use locks.
+# The policy has an effect only if the network plugin enforces it; the peer port always requires
+# mutual TLS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

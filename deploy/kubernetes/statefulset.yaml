@@ -1,6 +1,7 @@
-# Three nodes of one cluster. It needs two Secrets, made as docs/operate/cluster.md says:
-#   doubledutch-api-key  key
-#   doubledutch-cluster  ca.pem, and POD.pem and POD-key.pem for each pod
+# A three-node cluster. It needs two Secrets, described in docs/operate/cluster.md:
+#
+#     doubledutch-api-key  key
+#     doubledutch-cluster  ca.pem, and POD.pem and POD-key.pem for each pod
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -9,8 +10,8 @@ metadata:
 spec:
   serviceName: doubledutch-peers
   replicas: 3
-  # A new cluster begins when all its nodes are up at once; one after the other would wait for ever. Updates still go one
-  # pod at a time, each waiting until the one before is ready.
+  # Bootstrapping needs all nodes at once, so ordered startup would deadlock. Updates still roll one
+  # pod at a time, and wait for each to be ready.
   podManagementPolicy: Parallel
   minReadySeconds: 5
   updateStrategy: {type: RollingUpdate}
@@ -22,7 +23,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # For preStop, and the server's own --shutdown-timeout of 10 s.
+      # Covers preStop and the server's own --shutdown-timeout of 10 s.
       terminationGracePeriodSeconds: 325
       securityContext:
         runAsNonRoot: true
@@ -31,7 +32,8 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      # Two nodes on one machine would fail together. On a test cluster of one machine: ScheduleAnyway.
+      # Two nodes on one machine would fail together. Use ScheduleAnyway on a single-machine test
+      # cluster.
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -52,7 +54,7 @@ spec:
             - serve
             - --quiet
             - --listen=0.0.0.0:7333
-            # A directory of its own below the mount, which belongs to root and may hold lost+found.
+            # A subdirectory, because the mount point is owned by root and may contain lost+found.
             - --data-dir=/data/doubledutch
             - --name=$(POD_NAME)
             - --cluster-listen=0.0.0.0:7334
@@ -66,22 +68,26 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: DOUBLEDUTCH_API_KEY
               valueFrom: {secretKeyRef: {name: doubledutch-api-key, key: key}}
-            # In the clear, and with the key, inside the cluster's network. For TLS mount a certificate and set
-            # DOUBLEDUTCH_TLS_CERT and DOUBLEDUTCH_TLS_KEY, give the probes "scheme: HTTPS", and take this line out.
+            # Clients use the API key without TLS inside the cluster's network. For TLS, mount a
+            # certificate, set DOUBLEDUTCH_TLS_CERT and DOUBLEDUTCH_TLS_KEY, add "scheme: HTTPS" to
+            # the probes, and remove this line.
             - {name: DOUBLEDUTCH_INSECURE, value: "true"}
             # For `kubectl exec … -- /bin/doubledutch cluster status`.
             - {name: DOUBLEDUTCH_SERVER, value: "http://127.0.0.1:7333"}
-            # Below the memory limit, so that the collector works harder before the kernel kills.
+            # Below the memory limit, so that the garbage collector works harder before the OOM
+            # killer steps in.
             - {name: GOMEMLIMIT, value: 900MiB}
           ports:
             - {name: http, containerPort: 7333}
             - {name: peers, containerPort: 7334}
-          # A pod goes only while the others are there. An update would take the majority away while one is missing.
+          # Stop only when all other members are available. Otherwise a rolling update would lose
+          # the quorum while one node is down.
           lifecycle:
             preStop:
               exec:
                 command: [/bin/doubledutch, cluster, wait, --within=300s, --linger=5s]
-          # Alive: the process answers, also while it looks for the others or has no majority; killing it would not help.
+          # Live: the process responds, even while it waits for peers or has no quorum. A restart
+          # would not help with either.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
@@ -91,7 +97,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          # Ready: it knows a leader and its disk answers.
+          # Ready: the node knows a leader and its disk is not stalled.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2
@@ -118,6 +124,6 @@ spec:
         name: data
         labels: {app.kubernetes.io/name: doubledutch}
       spec:
-        # A local or block volume with a working fsync and flock; no NFS.
+        # Must be a local or block volume with working fsync and flock, not NFS.
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 2Gi}}

@@ -1,4 +1,5 @@
-# Alert rules for clusters, beside alerts.yaml. The nodes of a cluster are one job, which may have several clusters.
+# Additional alerting rules for clusters. All nodes of a cluster must be in one job. A job may
+# contain several clusters.
 groups:
   - name: doubledutch-cluster
     rules:
@@ -7,24 +8,25 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} nodes of {{ $labels.job }} say that they lead"
-          description: A node is cut off from the others but not from you. It grants nothing.
+          summary: "{{ $value }} nodes of {{ $labels.job }} report that they are the leader"
+          description: A former leader is partitioned from the other nodes. It cannot grant locks without a quorum. Check the network.
       - alert: DoubleDutchNodeMissing
         expr: min by (job, cluster_id, member) (doubledutch_member_reachable * on (job, instance) group_left (cluster_id) doubledutch_cluster_info) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The node {{ $labels.member }} cannot be reached"
-          description: One more failure, and there may be no quorum. Bring the node back, or replace it as docs/operate/cluster.md says.
+          summary: "The node {{ $labels.member }} is unreachable"
+          description: Another failure may lose the quorum. Restart the node, or replace it as described in docs/operate/membership.md.
       - alert: DoubleDutchNodeCutOff
         expr: doubledutch_leader_contact_seconds > 5
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears no leader"
-          description: Look at the network between this node and the others.
+          summary: "{{ $labels.instance }} is partitioned from the leader"
+          description: Check the network between this node and its peers.
       - alert: DoubleDutchNodeLags
-        # Scrapes come at different times, so a node is compared with where the others were two minutes ago.
+        # Nodes are scraped at different times, so compare each node with the others two minutes
+        # earlier.
         expr: >-
           max by (job, cluster_id) (doubledutch_applied_index offset 2m * on (job, instance) group_left (cluster_id) doubledutch_cluster_info offset 2m)
           > min by (job, cluster_id) (doubledutch_applied_index * on (job, instance) group_left (cluster_id) doubledutch_cluster_info)
@@ -32,23 +34,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A node of {{ $labels.job }} is more than two minutes behind"
-          description: Its disk or network is slow.
+          description: Check the node's disk latency and network throughput.
       - alert: DoubleDutchNodeJoinsForLong
         expr: max by (job, cluster_id) (doubledutch_members{suffrage="nonvoter"} * on (job, instance) group_left (cluster_id) doubledutch_cluster_info) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A new node of {{ $labels.job }} does not catch up"
-          description: Its disk or network is slow.
+          summary: "A new node of {{ $labels.job }} is stuck joining"
+          description: Check the node's disk latency and network throughput.
       - alert: DoubleDutchRestless
         expr: increase(doubledutch_leader_changes_total[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "The leader of {{ $labels.job }} changes again and again"
-          description: If no machine fails, see "Timing" in docs/operate/cluster.md.
+          summary: "{{ $labels.job }} has frequent leader changes"
+          description: If no node is failing, the election timeout may be too short for the network. See "Timing" in docs/operate/cluster.md.
       - alert: DoubleDutchStrangers
         expr: increase(doubledutch_peer_connections_total{outcome=~"stranger|refused"}[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} turned somebody away from its peer port"
-          description: Somebody else reaches the port, a certificate has run out, or a removed node still runs.
+          summary: "{{ $labels.instance }} rejected connections on its peer port"
+          description: The server log names the cause. Look for an expired certificate, a removed node that is still running, or another host that can reach the port.

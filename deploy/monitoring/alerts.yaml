@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. The description of each says what to do.
+# Prometheus alerting rules. Each description says what to do.
 groups:
   - name: doubledutch
     rules:
@@ -7,69 +7,69 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} takes no requests"
-          description: A single server, or more than half of a cluster, in this state means that nobody gets or renews a lock.
+          summary: "{{ $labels.instance }} is down or not ready"
+          description: If this is a single server or a majority of a cluster, clients cannot acquire or renew locks. Check the process and its server log.
       - alert: DoubleDutchNoLeader
         expr: max by (job, cluster_id) (doubledutch_leader * on (job, instance) group_left (cluster_id) doubledutch_cluster_info) == 0
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "The cluster {{ $labels.job }} has no leader"
-          description: Nobody gets or renews a lock. Look whether more than half of the nodes run and reach each other.
+          description: Clients cannot acquire or renew locks. Check that a quorum of the nodes is running and can reach each other.
       - alert: DoubleDutchDiskFull
         expr: doubledutch_disk_full == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses new locks: its disk is full"
-          description: Make room. What is held can still be renewed and released.
+          summary: "{{ $labels.instance }} rejects new locks because its disk is full"
+          description: Free disk space. Existing leases can still be renewed and released.
       - alert: DoubleDutchSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(doubledutch_commit_latency_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Changes on {{ $labels.instance }} take {{ $value | humanizeDuration }}"
-          description: Every change waits for the disk. Renewals may come too late.
+          summary: "The p99 commit latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: Every write waits for an fsync, so leases may expire before they are renewed. Check the disk's latency.
       - alert: DoubleDutchRestarts
         expr: changes(process_start_time_seconds[15m]) > 2 and on (job, instance) doubledutch_ready
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} restarts again and again"
-          description: The exit code and the last lines of the log say why.
+          summary: "{{ $labels.instance }} is restarting repeatedly"
+          description: Check the exit code and the end of the server log.
       - alert: DoubleDutchErrors
         expr: increase(doubledutch_http_requests_total{status="5xx"}[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} answers {{ $labels.route }} with errors"
-          description: 503 around a restart is normal. The log explains every 500.
+          summary: "{{ $labels.instance }} returns 5xx responses on {{ $labels.route }}"
+          description: Status 503 is normal during a restart. The server log has the cause of every status 500.
       - alert: DoubleDutchLimit
         expr: increase(doubledutch_refusals_total{code=~"too_(many|much)_.*"}[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses clients: {{ $labels.code }}"
-          description: A client does not release what it takes, or the limit is too low.
+          summary: "{{ $labels.instance }} rejects requests at a server limit: {{ $labels.code }}"
+          description: Look for a client that leaks locks or sessions. If there is none, raise the limit.
       - alert: DoubleDutchConnections
         expr: increase(doubledutch_connections_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses connections"
-          description: A client leaks connections, or a proxy in front needs a higher --max-connections-per-ip.
+          summary: "{{ $labels.instance }} rejects connections at its connection limit"
+          description: Look for a client that leaks connections. Behind a proxy, raise --max-connections-per-ip.
       - alert: DoubleDutchDeadlocks
         expr: increase(doubledutch_deadlocks_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Programs take locks in opposite orders"
-          description: The console and GET /v1/attention say which programs and locks.
+          summary: "Deadlocks were detected on {{ $labels.instance }}"
+          description: Applications acquire locks in conflicting orders. The console and GET /v1/attention name the clients and the locks.
       - alert: DoubleDutchLostLeases
         expr: increase(doubledutch_expiries_total[15m]) > 3 * increase(doubledutch_expiries_total[15m] offset 1d) + 5
         labels: {severity: warning}
         annotations:
           summary: "More leases than usual expire on {{ $labels.instance }}"
-          description: Clients die, or do not renew in time.
+          description: Clients are crashing or failing to renew in time. "doubledutch history" names the holders.
       - alert: DoubleDutchStuck
         expr: doubledutch_attention{kind="long_hold"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} locks are held for longer than usual while others wait"
-          description: The console and GET /v1/attention say which, and by whom.
+          summary: "{{ $value }} locks with waiters have been held for longer than usual"
+          description: The console and GET /v1/attention name the locks and their holders.

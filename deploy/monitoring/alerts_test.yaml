@@ -28,8 +28,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: locks, instance: a}
             exp_annotations:
-              summary: a takes no requests
-              description: A single server, or more than half of a cluster, in this state means that nobody gets or renews a lock.
+              summary: a is down or not ready
+              description: If this is a single server or a majority of a cluster, clients cannot acquire or renew locks. Check the process and its server log.
   - name: a cluster without a leader, beside a healthy one
     interval: 15s
     input_series:
@@ -47,7 +47,7 @@ tests:
           - exp_labels: {severity: critical, job: locks, cluster_id: c1}
             exp_annotations:
               summary: The cluster locks has no leader
-              description: Nobody gets or renews a lock. Look whether more than half of the nodes run and reach each other.
+              description: Clients cannot acquire or renew locks. Check that a quorum of the nodes is running and can reach each other.
   - name: two healthy clusters are quiet, also when they are busy and scraped at different times
     interval: 15s
     input_series:
@@ -80,7 +80,7 @@ tests:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1}
             exp_annotations:
               summary: A node of locks is more than two minutes behind
-              description: Its disk or network is slow.
+              description: Check the node's disk latency and network throughput.
   - name: a node that is cut off and believes that it leads
     interval: 15s
     input_series:
@@ -97,12 +97,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1}
             exp_annotations:
-              summary: 2 nodes of locks say that they lead
-              description: A node is cut off from the others but not from you. It grants nothing.
+              summary: 2 nodes of locks report that they are the leader
+              description: A former leader is partitioned from the other nodes. It cannot grant locks without a quorum. Check the network.
       - eval_time: 5m
         alertname: DoubleDutchNodeMissing
         exp_alerts:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, member: a}
             exp_annotations:
-              summary: The node a cannot be reached
-              description: One more failure, and there may be no quorum. Bring the node back, or replace it as docs/operate/cluster.md says.
+              summary: The node a is unreachable
+              description: Another failure may lose the quorum. Restart the node, or replace it as described in docs/operate/membership.md.

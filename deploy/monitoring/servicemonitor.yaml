@@ -1,4 +1,4 @@
-# For the operator of Prometheus, beside deploy/kubernetes. The Helm chart has its own.
+# For the Prometheus operator, to be used with deploy/kubernetes. The Helm chart has its own.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata: {name: doubledutch}

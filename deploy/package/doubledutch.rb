@@ -1,6 +1,6 @@
 # The formula for Homebrew. make release fills in the version and the checksums.
 class Doubledutch < Formula
-  desc "Lock server, and its command-line"
+  desc "Distributed lock service and command-line client"
   homepage "https://github.com/doubledutch-lock/doubledutch"
   version "VERSION"
   license "Apache-2.0"

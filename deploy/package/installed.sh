@@ -1,12 +1,13 @@
 #!/bin/sh
-# After the installation, and after each upgrade.
+# Runs after installation and after each upgrade.
 set -e
 
-# restart starts the new program in place of one that runs; locks stay held meanwhile. A node may have to wait for the others for as long as it
-# takes, and a server that does not start must not leave the package half installed.
+# restart restarts the service if it is running. Locks stay held during the restart. It does not
+# block, because a node may wait indefinitely for its peers, and a server that fails to start must
+# not leave the package half installed.
 restart() {
 	case $(systemctl is-active doubledutch.service) in
-	active | reloading | activating) ;; # the last one is a node that waits for the others
+	active | reloading | activating) ;; # activating: a node that is waiting for its peers
 	*) return 0 ;;
 	esac
 	systemctl --no-block restart doubledutch.service
@@ -14,7 +15,7 @@ restart() {
 		sleep 1
 		if systemctl is-active --quiet doubledutch.service; then return 0; fi
 	done
-	echo "The new version of the lock server is not ready yet. What it waits for: journalctl -u doubledutch -n 20" >&2
+	echo "The upgraded server is not ready yet. To see why, run: journalctl -u doubledutch -n 20" >&2
 }
 
 if ! getent passwd doubledutch >/dev/null; then
@@ -24,7 +25,7 @@ if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	restart
 fi
-# Debian says "configure" and the old version, if there was one; Red Hat the number of versions that are installed.
+# On a first installation, dpkg passes "configure" without an old version, and rpm passes 1.
 if [ "$1" = 1 ] || { [ "$1" = configure ] && [ -z "$2" ]; }; then
-	echo "To start the lock server now and with the machine: systemctl enable --now doubledutch"
+	echo "To start the server now and at boot, run: systemctl enable --now doubledutch"
 fi

@@ -1,4 +1,5 @@
-# What the packages for Debian and Red Hat contain. make release fills in VERSION, ARCH and FILES, a directory with the program and its pages.
+# The contents of the Debian and RPM packages. "make release" fills in VERSION, ARCH and FILES, the
+# directory that contains the binary and its manual pages.
 name: doubledutch
 arch: ${ARCH}
 platform: linux
@@ -7,8 +8,8 @@ section: net
 priority: optional
 maintainer: DoubleDutch maintainers <doubledutch-lock@users.noreply.github.com>
 description: |
-  Lock server, and its command line
-  Programs on many machines ask it over HTTP for a named lock, work, and give it back.
+  Distributed lock service and command-line client
+  Provides mutexes, semaphores, rate limits, leader election and run-once jobs.
 homepage: https://github.com/doubledutch-lock/doubledutch
 license: Apache-2.0
 umask: 0o022

@@ -1,5 +1,6 @@
 #!/bin/sh
-# After the removal. The locks stay, in /var/lib/doubledutch, and so does the user that owns them; "apt purge" removes both.
+# Runs after removal. The data in /var/lib/doubledutch and its owner are kept, except on "apt
+# purge".
 set -e
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload

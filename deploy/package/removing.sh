@@ -1,5 +1,5 @@
 #!/bin/sh
-# Before the removal, and before an upgrade, which leaves the server running.
+# Runs before removal and before an upgrade. An upgrade leaves the server running.
 set -e
 if [ "$1" = remove ] || [ "$1" = 0 ]; then
 	if [ -d /run/systemd/system ]; then

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs compose.yaml with the image that was built, and takes a lock through one node that another one gives back. The test starts
-# it in namespaces of its own, so that bridges, firewall rules and mounts are not the machine's. $1 is the directory for what it makes; the rest
-# is podman with its flags.
+# Runs compose.yaml with the built image, acquires a lock through one node and releases it through
+# another. The test runs it in its own namespaces, to isolate its bridges, firewall rules and
+# mounts. $1 is a scratch directory; the remaining arguments are podman and its flags.
 set -euo pipefail
 dir=$1 podman=("${@:2}")
 export CONTAINERS_CONF=$dir/containers.conf DOCKER_HOST=unix://$dir/socket
-# As Docker does: port 80 needs no privilege, and containers find each other by name.
+# Match Docker: port 80 needs no privilege, and containers resolve each other's names.
 cat >"$CONTAINERS_CONF" <<END
 [containers]
 default_sysctls = ["net.ipv4.ip_unprivileged_port_start=0"]
@@ -14,7 +14,7 @@ default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 network_backend = "netavark"
 network_config_dir = "$dir/networks"
 END
-# Debian's docker-compose does not know "name:" yet; the limits must be within this machine's.
+# Debian's docker-compose does not support "name:", and ulimits cannot exceed the host's.
 sed -E -e '/^name:/d' -e 's/^( *)nofile: .*/\1nofile: 4096\n\1nproc: 4096/' compose.yaml >"$dir/compose.yaml"
 compose() { docker-compose --project-name dd --project-directory . --file "$dir/compose.yaml" "$@"; }
 until_true() {
@@ -29,11 +29,12 @@ until_true() {
 all_there() { [ "$("${podman[@]}" exec dd_n1_1 /bin/doubledutch cluster status | grep -c ' ok ')" = 3 ]; }
 
 ip link set lo up
-# Whatever its flags say, Podman notes its name server here. It would use that of another run, which no container of this one can reach.
+# Podman records its DNS server here regardless of its flags. It would otherwise reuse another run's
+# server, which these containers cannot reach.
 mkdir -p /run/containers
 mount -t tmpfs tmpfs /run/containers
 "${podman[@]}" system service --time 0 "$DOCKER_HOST" &
-# The service must end in any case: the test waits for all that can write to its output.
+# Always stop the service, because the test waits for every process that holds its output open.
 trap 'code=$?; compose down --volumes --timeout 15 || code=$?; kill %1; exit $code' EXIT
 until_true test -S "$dir/socket"
 up() { compose up --detach 2>&1 | tee "$dir/up"; }

@@ -1,6 +1,6 @@
-// Package container builds the image of the Dockerfile and uses it: the README's conversation, a volume that outlives a container, the
-// end by a signal, the health check with and without TLS. There is no code here but tests.
+// Package container builds the Dockerfile's image and tests it: the README's commands, a volume
+// that outlives its container, shutdown by signal, and the health check with and without TLS.
 //
-// They need no Docker engine and no registry, but root, podman, runc, slirp4netns and a static busybox. The image that the Dockerfile builds
-// with is made of this machine's Go. Where something is missing, the tests are skipped.
+// The tests need root, podman, runc, slirp4netns and a static busybox, but no Docker engine or
+// registry. The builder image is assembled from this machine's Go installation.
 package container

@@ -20,14 +20,14 @@ import (
 
 const (
 	root = "../.."
-	// patience is a deadline that only something that hangs will miss.
-	patience = 10 * time.Minute
+	// patience is a deadline that only a hanging process misses.
+	hangTimeout = 10 * time.Minute
 )
 
-// engine is podman with a store of its own.
+// engine is podman with a private image store.
 type engine struct{ dir string }
 
-// newEngine skips the test where there is no podman that could work.
+// newEngine returns an engine, or ends the test if podman cannot run.
 func newEngine(t *testing.T) *engine {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -50,7 +50,8 @@ func newEngine(t *testing.T) *engine {
 	return e
 }
 
-// command is podman with these arguments. Its default runtime refuses machines with both kinds of cgroups.
+// command prepares a podman command. It selects runc, because podman's default runtime rejects
+// hosts with hybrid cgroups.
 func (e *engine) command(ctx context.Context, args ...string) *exec.Cmd {
 	own := []string{
 		"--root", filepath.Join(e.dir, "store"), "--runroot", filepath.Join(e.dir, "run"), "--tmpdir", filepath.Join(e.dir, "tmp"),
@@ -61,20 +62,20 @@ func (e *engine) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// try returns what the command printed, and as an error what went wrong.
+// try runs a podman command and returns its standard output. The error includes its standard error.
 func (e *engine) try(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	cmd := e.command(ctx, args...)
-	var out, complaints bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaints
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return out.String(), fmt.Errorf("podman %s: %w\n%s", strings.Join(args, " "), err, complaints.String())
+		return out.String(), fmt.Errorf("podman %s: %w\n%s", strings.Join(args, " "), err, stderr.String())
 	}
 	return strings.TrimSpace(out.String()), nil
 }
 
-// do is try that must succeed.
+// do is like try, but fails the test on error.
 func (e *engine) do(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := e.try(args...)
@@ -86,7 +87,7 @@ func (e *engine) do(t *testing.T, args ...string) string {
 
 var from = regexp.MustCompile(`(?m)^FROM (golang\S*)`)
 
-// build builds the image doubledutch.
+// build builds the image and tags it doubledutch.
 func (e *engine) build(t *testing.T) {
 	t.Helper()
 	dockerfile, err := os.ReadFile(filepath.Join(root, "Dockerfile"))
@@ -95,7 +96,7 @@ func (e *engine) build(t *testing.T) {
 	}
 	base := from.FindSubmatch(dockerfile)
 	if base == nil {
-		t.Fatal("the Dockerfile begins with no image that has Go")
+		t.Fatal("the Dockerfile does not start from a Go image")
 	}
 	goEnv := func(name string) string {
 		out, err := exec.Command("go", "env", name).Output()
@@ -110,7 +111,8 @@ func (e *engine) build(t *testing.T) {
 		"--volume="+goEnv("GOROOT")+":/usr/local/go:ro", "--volume="+goEnv("GOMODCACHE")+":/go/pkg/mod", "--volume="+goEnv("GOCACHE")+":/cache", ".")
 }
 
-// shell returns an archive with busybox and the certificates to trust, which is all that a build needs beside Go.
+// shell returns an archive with busybox and the CA certificates, which is all that the build needs
+// in addition to Go.
 func (e *engine) shell(t *testing.T) string {
 	t.Helper()
 	archive := filepath.Join(e.dir, "base.tar")
@@ -123,25 +125,26 @@ cp /etc/ssl/certs/ca-certificates.crt "$1/etc/ssl/certs/"; tar -C "$1" -cf "$2" 
 	return archive
 }
 
-// container is a running one.
+// container is a running container.
 type container struct {
 	*engine
 	t       *testing.T
 	id      string
-	address string // its port 80, as the machine reaches it
+	address string // host address of the container's port 80
 }
 
-// printed is the command with its flags that people copy from docs/getting-started/install.md.
-var printed = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
+// documentedRun matches the command that the installation page tells users to run.
+var documentedRun = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
 
-// run starts a container of the image on a volume, as docs/getting-started/install.md says and with these flags besides, and waits until it is healthy.
+// run starts a container on a volume with the installation page's command plus flags, and waits
+// until it is healthy.
 func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(root, "docs/getting-started/install.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := printed.FindSubmatch(page)
+	command := documentedRun.FindSubmatch(page)
 	if command == nil {
 		t.Fatal("docs/getting-started/install.md does not say how to run the image")
 	}
@@ -157,25 +160,25 @@ func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 		}
 		if time.Since(began) > time.Minute {
 			log, _ := e.command(context.Background(), "logs", c.id).CombinedOutput()
-			said, _ := e.try("inspect", "--format={{json .State.Healthcheck}}", c.id)
-			t.Fatalf("not healthy with %v: %s %v\n%s\n%s", flags, out, err, said, log)
+			output, _ := e.try("inspect", "--format={{json .State.Healthcheck}}", c.id)
+			t.Fatalf("not healthy with %v: %s %v\n%s\n%s", flags, out, err, output, log)
 		}
 	}
 }
 
-// stop stops the container as its orchestrator does, which must end it in peace.
+// stop stops the container as an orchestrator does, and checks that it exits cleanly.
 func (c *container) stop() {
 	c.t.Helper()
 	c.do(c.t, "stop", "--time=15", c.id)
 	if code := c.do(c.t, "inspect", "--format={{.State.ExitCode}}", c.id); code != "0" {
-		c.t.Errorf("stopped, it ended with %s", code)
+		c.t.Errorf("exit code after stop: %s, want 0", code)
 	}
 	c.do(c.t, "rm", c.id)
 }
 
 func (c *container) url(path string) string { return "http://" + c.address + path }
 
-// curl returns what it prints.
+// curl runs curl and returns its output.
 func curl(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := exec.Command("curl", append([]string{"--silent", "--show-error", "--max-time", "60"}, args...)...).CombinedOutput()
@@ -185,8 +188,8 @@ func curl(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// converse runs the first blocks of two pages with the container as their server: those that need nothing but curl.
-func (c *container) converse() {
+// runManualExamples runs the curl examples at the top of two manual pages against the container.
+func (c *container) runManualExamples() {
 	c.t.Helper()
 	h := &document.House{Address: c.address}
 	for page, first := range map[string]int{"README.md": 1, "docs/reference/http-api.md": 2} {

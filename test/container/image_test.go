@@ -26,13 +26,13 @@ func TestImage(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t)
 	e.build(t)
-	t.Run("contents", e.contents)
-	t.Run("a volume outlives its container", e.outlives)
-	t.Run("TLS", e.encrypts)
-	t.Run("compose", e.composes)
+	t.Run("contents", e.testContents)
+	t.Run("a volume outlives its container", e.testVolumeOutlivesContainer)
+	t.Run("TLS", e.testTLS)
+	t.Run("compose", e.testCompose)
 }
 
-// unpack returns what is in the image, by path, and the program itself.
+// unpack returns the image's files by path, and the contents of the binary.
 func (e *engine) unpack(t *testing.T) (files map[string]*tar.Header, program []byte) {
 	t.Helper()
 	archive := filepath.Join(e.dir, "image.tar")
@@ -61,8 +61,9 @@ func (e *engine) unpack(t *testing.T) (files map[string]*tar.Header, program []b
 	}
 }
 
-// contents checks that the data are private from the start, and that all that is linked has its licence.
-func (e *engine) contents(t *testing.T) {
+// testContents checks that the data directory is private, and that every linked module's licence is
+// included.
+func (e *engine) testContents(t *testing.T) {
 	files, program := e.unpack(t)
 	if top := files[""]; top != nil && top.Uid != 0 {
 		t.Errorf("the top directory belongs to %d", top.Uid)
@@ -81,7 +82,8 @@ func (e *engine) contents(t *testing.T) {
 		}
 	}
 	for _, m := range info.Deps {
-		ours := m.Replace != nil // by a directory of this repository, which has one licence
+		// replaced by a directory of this repository, and covered by its licence
+		ours := m.Replace != nil
 		if !ours && !licensed["licenses/"+m.Path] {
 			t.Errorf("the image has no licence of %s", m.Path)
 		}
@@ -91,8 +93,8 @@ func (e *engine) contents(t *testing.T) {
 	}
 }
 
-// outlives uses a container, stops it, and goes on with another one that has its volume.
-func (e *engine) outlives(t *testing.T) {
+// testVolumeOutlivesContainer checks that locks survive when a container is replaced by another with the same volume.
+func (e *engine) testVolumeOutlivesContainer(t *testing.T) {
 	c := e.run(t, "kept")
 	status, err := os.ReadFile("/proc/" + c.do(t, "inspect", "--format={{.State.Pid}}", c.id) + "/status")
 	if err != nil {
@@ -101,17 +103,17 @@ func (e *engine) outlives(t *testing.T) {
 	if !strings.Contains(string(status), fmt.Sprintf("\nUid:\t%d\t", user)) {
 		t.Errorf("it runs as another user:\n%s", status)
 	}
-	c.converse()
+	c.runManualExamples()
 	browser := []string{"--header", "Accept-Language: en"}
 	if got := curl(t, append(browser, "--header", "Host: evil.example:7333", "--output", os.DevNull, "--write-out", "%{http_code}", c.url("/getLock/prod/3600"))...); got != "421" {
-		t.Errorf("under a stranger's name it answers a browser with %s", got)
+		t.Errorf("a browser request with an unknown Host got %s", got)
 	}
 	key := curl(t, c.url("/getLock/prod/3600"))
 	c.stop()
 
 	c = e.run(t, "kept")
 	if got := curl(t, c.url("/getLock/prod")); got != "false" {
-		t.Errorf("the new container gives the lock away: %s", got)
+		t.Errorf("the new container granted a held lock: %s", got)
 	}
 	if got := curl(t, c.url("/releaseLock/prod/"+key)); got != "released" {
 		t.Errorf("the new container does not know the key: %s", got)
@@ -119,8 +121,8 @@ func (e *engine) outlives(t *testing.T) {
 	c.stop()
 }
 
-// encrypts uses a certificate that the container has no reason to trust.
-func (e *engine) encrypts(t *testing.T) {
+// testTLS checks the health check with a TLS certificate that the container does not trust.
+func (e *engine) testTLS(t *testing.T) {
 	cert, key, err := harness.Certificate(1, "locks.example")
 	if err != nil {
 		t.Fatal(err)
@@ -135,19 +137,19 @@ func (e *engine) encrypts(t *testing.T) {
 	}
 	c := e.run(t, "encrypted", "--volume="+dir+":/certs:ro", "--env=DOUBLEDUTCH_TLS_CERT=/certs/cert.pem", "--env=DOUBLEDUTCH_TLS_KEY=/certs/key.pem")
 	if got := curl(t, "--cacert", filepath.Join(dir, "cert.pem"), "--connect-to", "locks.example:443:"+c.address, "https://locks.example/getLock/a"); len(got) != harness.KeyLength {
-		t.Errorf("it answers %s", got)
+		t.Errorf("got response %s", got)
 	}
 	c.stop()
 }
 
-// composes runs compose.yaml.
-func (e *engine) composes(t *testing.T) {
+// testCompose runs compose.yaml.
+func (e *engine) testCompose(t *testing.T) {
 	for _, program := range []string{"docker-compose", "unshare", "ip", "iptables", "/usr/lib/podman/netavark", "/usr/lib/podman/aardvark-dns"} {
 		if _, err := exec.LookPath(program); err != nil {
 			prereq.Missing(t, program)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", append([]string{"--net", "--mount", "bash", "test/container/compose.sh", t.TempDir()}, e.command(ctx).Args...)...)
 	cmd.Dir = root

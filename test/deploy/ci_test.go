@@ -16,7 +16,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
@@ -83,9 +82,9 @@ func TestCIJobs(t *testing.T) {
 func TestCancelledGitHubStepGivesUpTheLock(t *testing.T) {
 	s := startCIServer(t)
 	holder, holderOutput := s.start(gitHub, inputs{"run": "trap 'echo interrupted; exit 1' INT; echo working; while :; do sleep 0.1; done"})
-	s.await(func() bool { return strings.Contains(holderOutput.String(), "working\n") })
+	eventually(t, "the script starts", func() bool { return strings.Contains(holderOutput.String(), "working\n") })
 	waiter, waiterOutput := s.start(gitHub, nil)
-	s.await(func() bool { return strings.Contains(s.cli("show", "web/deploy"), "1 waiting") })
+	eventually(t, "the second job queues", func() bool { return strings.Contains(s.cli("show", "web/deploy"), "1 waiting") })
 
 	for _, job := range []*harness.Process{waiter, holder} {
 		if err := job.Signal(syscall.SIGINT); err != nil {
@@ -99,14 +98,11 @@ func TestCancelledGitHubStepGivesUpTheLock(t *testing.T) {
 		t.Errorf("waiter:\n%s\nholder:\n%s", waiterOutput, holderOutput)
 	}
 	s.cli("acquire", "web/deploy")
-	s.await(func() bool {
+	eventually(t, "the OIDC token is removed", func() bool {
 		tokens, _ := filepath.Glob(filepath.Join(s.dir, "doubledutch-token*"))
 		return len(tokens) == 0
 	})
 }
-
-// hangTimeout is a deadline that only a hanging process misses.
-const hangTimeout = time.Minute
 
 type ciServer struct {
 	t      *testing.T
@@ -137,7 +133,7 @@ func startCIServer(t *testing.T) *ciServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.await(func() bool { return exec.Command(program, "ping", "--server", s.url).Run() == nil })
+	eventually(t, "the server is ready", func() bool { return exec.Command(program, "ping", "--server", s.url).Run() == nil })
 	s.cli("token", "create", "ci", "--allow", "lock:*", "--issuer", s.issuer.URL, "--claim", "repository=acme/web")
 	return s
 }
@@ -151,15 +147,6 @@ func (s *ciServer) cli(args ...string) string {
 		s.t.Fatalf("%v: %v\n%s", args, err, out)
 	}
 	return string(out)
-}
-
-func (s *ciServer) await(done func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(hangTimeout); !done(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatal("timed out")
-		}
-	}
 }
 
 func (s *ciServer) oidcToken() string {
@@ -200,7 +187,7 @@ func gitHubStep(s *ciServer, overrides inputs) harness.Command {
 			}
 		}
 	}
-	parseYAML(s.t, readFile(s.t, "deploy/github/action.yml"), &action)
+	parseYAML(s.t, mustRead(s.t, "deploy/github/action.yml"), &action)
 	var workflow struct {
 		Jobs map[string]struct{ Steps []struct{ With inputs } }
 	}
@@ -228,7 +215,7 @@ func gitLabJob(s *ciServer, overrides inputs) harness.Command {
 		Variables map[string]any
 		Script    []string
 	}
-	parseYAML(s.t, readFile(s.t, "deploy/gitlab.yml"), &component, &jobs)
+	parseYAML(s.t, mustRead(s.t, "deploy/gitlab.yml"), &component, &jobs)
 	var pipeline struct{ Include []struct{ Inputs inputs } }
 	parseYAML(s.t, manualExample(s.t, "## GitLab CI"), &pipeline)
 	given := pipeline.Include[0].Inputs
@@ -281,19 +268,10 @@ func (d declaredInputs) interpolate(t *testing.T, text string, given inputs) str
 // manualExample returns the first YAML block under a heading of the CI guide.
 func manualExample(t *testing.T, heading string) string {
 	t.Helper()
-	_, rest, _ := strings.Cut(readFile(t, "docs/guides/ci.md"), heading)
+	_, rest, _ := strings.Cut(mustRead(t, "docs/guides/ci.md"), heading)
 	_, rest, _ = strings.Cut(rest, "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
 	return example
-}
-
-func readFile(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, path))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 // parseYAML decodes the documents of a YAML stream with libyaml, which is also GitLab's parser.

@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// composeFile is what of a compose file says how the program is run.
+// composeFile is the part of a Compose file that determines how the binary runs.
 type composeFile struct {
 	Services map[string]struct {
 		Command     []string
@@ -34,37 +34,37 @@ func readCompose(t *testing.T, path string) *composeFile {
 	return &f
 }
 
-// stage gives the services of a compose file volumes and addresses.
-type stage struct {
+// composeRunner assigns volumes and addresses to the services of a Compose file.
+type composeRunner struct {
 	t     *testing.T
 	file  *composeFile
 	image map[string]string
 	dir   string
-	peers []string // old and new: where the nodes reach each other
+	peers []string // pairs of peer addresses: as in the file, and in the test
 }
 
-func newStage(t *testing.T, file string) *stage {
-	s := &stage{t: t, file: readCompose(t, file), image: imageEnvironment(t), dir: t.TempDir()}
+func newComposeRunner(t *testing.T, file string) *composeRunner {
+	s := &composeRunner{t: t, file: readCompose(t, file), image: imageEnvironment(t), dir: t.TempDir()}
 	for name := range s.file.Services {
 		s.peers = append(s.peers, "="+name+":7334", "="+ownAddress()+":7334")
 	}
 	return s
 }
 
-// container is the service of that name.
-func (s *stage) container(name string) *container {
+// container returns the container of the named service.
+func (s *composeRunner) container(name string) *container {
 	s.t.Helper()
 	service, ok := s.file.Services[name]
 	if !ok {
 		s.t.Fatalf("there is no service %s", name)
 	}
-	door := ownAddress() + ":7333"
-	own := door // of a service that is no node
+	clientAddr := ownAddress() + ":7333"
+	own := clientAddr // for a service that is not a cluster node
 	if i := slices.Index(s.peers, "="+name+":7334"); i >= 0 {
 		own = strings.TrimPrefix(s.peers[i+1], "=")
 	}
 	words := append(slices.Clone(s.peers),
-		"0.0.0.0:80", door, "http://127.0.0.1:80", "http://"+door, "0.0.0.0:7334", own,
+		"0.0.0.0:80", clientAddr, "http://127.0.0.1:80", "http://"+clientAddr, "0.0.0.0:7334", own,
 		"${DOUBLEDUTCH_API_KEY:-}", theKey)
 	for _, v := range service.Volumes {
 		parts := strings.Split(v, ":")
@@ -87,8 +87,8 @@ func (s *stage) container(name string) *container {
 	return c
 }
 
-// isHealthy runs the image's health check, which all services have.
-func (s *stage) isHealthy(c *container) bool {
+// isHealthy runs the image's health check, which every service inherits.
+func (s *composeRunner) isHealthy(c *container) bool {
 	s.t.Helper()
 	check := healthCheck.FindStringSubmatch(mustRead(s.t, root+"/Dockerfile"))
 	if check == nil {
@@ -100,11 +100,11 @@ func (s *stage) isHealthy(c *container) bool {
 
 var healthCheck = regexp.MustCompile(`(?s)HEALTHCHECK .*?CMD \["/bin/doubledutch", "(.*?)"\]`)
 
-func TestComposeOfOneServes(t *testing.T) {
+func TestSingleServerComposeRuns(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, "compose.single.yaml")
+	s := newComposeRunner(t, "compose.single.yaml")
 	c := s.container("doubledutch")
-	c.args = []string{"serve"} // the image's command
+	c.args = []string{"serve"} // the image's default command
 	c.start(t)
 	eventually(t, "the server is healthy", func() bool { return s.isHealthy(c) })
 	if out, code := c.exec(t, "acquire", "db"); code != 0 {
@@ -112,11 +112,11 @@ func TestComposeOfOneServes(t *testing.T) {
 	}
 }
 
-func TestComposeOfThreeServes(t *testing.T) {
+func TestClusterComposeRuns(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, "compose.yaml")
+	s := newComposeRunner(t, "compose.yaml")
 	certs := s.container("certs")
-	for range 2 { // as at each `docker compose up`
+	for range 2 { // it runs again on each `docker compose up`
 		if out, code := certs.exec(t, certs.args...); code != 0 {
 			t.Fatalf("certs: %d %s", code, out)
 		}

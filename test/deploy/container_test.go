@@ -19,26 +19,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// patience is a deadline that only something that hangs will miss.
-const patience = time.Minute
+// hangTimeout is a deadline that only a hanging process misses.
+const hangTimeout = time.Minute
 
 var addresses atomic.Uint32
 
-// ownAddress is a loopback address that no other container of this run has, and hardly anybody else on this machine.
+// ownAddress returns a loopback address that is unique in this run, and unlikely to be used by
+// other processes.
 func ownAddress() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid%200, pid/200%250, 100+addresses.Add(1))
 }
 
-// container is how a process of the program is started: what is in a file of this repository, with addresses and paths of
-// this machine put in.
+// container describes how to start the binary: the settings from a deployment file, with this
+// machine's addresses and paths substituted.
 type container struct {
 	args []string
 	env  map[string]string
-	wrap []string // a command that runs it
+	wrap []string // command prefix
 }
 
-// command returns the program with other arguments in the same environment, as an orchestrator's exec does.
+// command runs the binary with other arguments in the container's environment, like an
+// orchestrator's exec.
 func (c *container) command(ctx context.Context, args ...string) *exec.Cmd {
 	argv := slices.Concat(c.wrap, []string{program}, args)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -52,7 +54,7 @@ func (c *container) command(ctx context.Context, args ...string) *exec.Cmd {
 // exec runs a command in the container and returns its output and exit code.
 func (c *container) exec(t *testing.T, args ...string) (string, int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	out, err := c.command(ctx, args...).CombinedOutput()
 	if ctx.Err() != nil {
@@ -68,13 +70,13 @@ func (c *container) exec(t *testing.T, args ...string) (string, int) {
 	return string(out), code
 }
 
-// process is a container that was started.
+// process is a started container.
 type process struct {
 	*container
 	t    *testing.T
 	cmd  *exec.Cmd
 	log  *harness.Output
-	gone chan struct{} // closed when it has ended
+	gone chan struct{} // closed when the process has exited
 }
 
 func (c *container) start(t *testing.T) *process {
@@ -94,7 +96,7 @@ func (c *container) start(t *testing.T) *process {
 		<-p.gone
 		if t.Failed() {
 			text := p.log.String()
-			t.Logf("%v said\n%s", c.args, text[max(0, len(text)-3000):])
+			t.Logf("output of %v:\n%s", c.args, text[max(0, len(text)-3000):])
 		}
 	})
 	return p
@@ -107,13 +109,13 @@ func (p *process) stop(s syscall.Signal) int {
 	return p.exit()
 }
 
-// exit waits for the end of the process and returns its exit code.
+// exit waits for the process to exit and returns its exit code.
 func (p *process) exit() int {
 	p.t.Helper()
 	select {
 	case <-p.gone:
-	case <-time.After(patience):
-		p.t.Fatalf("it does not end")
+	case <-time.After(hangTimeout):
+		p.t.Fatalf("the process did not exit")
 	}
 	return p.cmd.ProcessState.ExitCode()
 }
@@ -127,9 +129,10 @@ func (p *process) runs() bool {
 	}
 }
 
-// status asks for a path and returns the status of the answer, 0 if there is none, and its body.
+// status sends a GET request and returns the response's status and body. The status is 0 if the
+// request failed.
 func status(url string) (int, string) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -148,8 +151,8 @@ func status(url string) (int, string) {
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	for began := time.Now(); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > patience {
-			t.Fatalf("not within %v: %s", patience, what)
+		if time.Since(began) > hangTimeout {
+			t.Fatalf("not within %v: %s", hangTimeout, what)
 		}
 	}
 }
@@ -163,7 +166,7 @@ func mustRead(t *testing.T, path string) string {
 	return string(text)
 }
 
-// imageEnvironment is what the Dockerfile sets for every container.
+// imageEnvironment returns the environment variables that the Dockerfile sets.
 func imageEnvironment(t *testing.T) map[string]string {
 	t.Helper()
 	text := strings.ReplaceAll(mustRead(t, root+"/Dockerfile"), "\\\n", " ")

@@ -1,8 +1,10 @@
-// Package deploy runs what the compose file and the Kubernetes manifests of this repository say: their very commands,
-// arguments, environments, configuration files and health checks, as processes on loopback addresses. So these files
-// cannot fall behind the program. There is no code here but tests.
+// Package deploy tests the deployment files by running them. The commands, arguments, environments,
+// configuration files and health checks of the Compose files, Kubernetes manifests and systemd
+// units run as processes on loopback addresses, so the files cannot drift from the binary. It also
+// runs the CI integrations, and validates the workflows and alerting rules.
 //
-// What an orchestrator would do is done by the tests: they put files where a volume would be mounted, give each container
-// an address, and expand variables. Where the tests may make mount namespaces, names of pods are really resolved, from a
-// hosts file that says what the cluster's name server would say. That the files are well-formed is tested in tools/deploy.
+// The tests act as the orchestrator: they put files where a volume would be mounted, give each
+// container an address, and expand variables. If they may create mount namespaces, pod names are
+// resolved from a hosts file that mirrors the cluster's DNS. The schemas of the files are checked
+// in tools/deploy.
 package deploy

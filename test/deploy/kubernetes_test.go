@@ -13,9 +13,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// manifest is what of the manifests says how the program is run.
+// manifest is the part of a manifest that determines how the binary runs.
 type manifest struct {
-	Data map[string]string // of the ConfigMap
+	Data map[string]string // only in the ConfigMap
 	Spec struct {
 		Template struct {
 			Spec struct{ Containers []podContainer }
@@ -53,18 +53,18 @@ func readManifest(t *testing.T, file string) *manifest {
 // kubelet runs the pods of the StatefulSet.
 type kubelet struct {
 	t      *testing.T
-	names  *names
+	names  *fakeDNS
 	pod    podContainer
 	image  map[string]string
 	config map[string]string // by file
 	dir    string
-	net    string // the first three parts of all addresses
+	net    string // the first three octets of all addresses
 }
 
 func newKubelet(t *testing.T) *kubelet {
 	pid := os.Getpid()
 	return &kubelet{
-		t: t, names: newNames(t), image: imageEnvironment(t), dir: t.TempDir(),
+		t: t, names: newFakeDNS(t), image: imageEnvironment(t), dir: t.TempDir(),
 		pod:    readManifest(t, "statefulset.yaml").Spec.Template.Spec.Containers[0],
 		config: readManifest(t, "config.yaml").Data,
 		net:    fmt.Sprintf("127.%d.%d", 1+pid%200, pid/200%250),
@@ -73,14 +73,14 @@ func newKubelet(t *testing.T) *kubelet {
 
 func podName(i int) string { return fmt.Sprintf("doubledutch-%d", i) }
 
-// address gives a pod the address with that last part.
+// address assigns a pod the IP address with the given last octet.
 func (k *kubelet) address(pod string, last int) string {
 	ip := fmt.Sprintf("%s.%d", k.net, last)
 	k.names.set(pod+".doubledutch-peers", ip)
 	return ip
 }
 
-// makeCerts does what docs/operate/cluster.md says.
+// makeCerts creates the peer certificates as the manual describes.
 func (k *kubelet) makeCerts(pods ...string) {
 	k.t.Helper()
 	c := &container{env: map[string]string{}}
@@ -91,7 +91,8 @@ func (k *kubelet) makeCerts(pods ...string) {
 
 func (k *kubelet) data(pod string) string { return filepath.Join(k.dir, "data", pod) }
 
-// container is the pod at that address. Its data are kept by its name.
+// container returns a pod's container at the given address. Its data directory depends only on the
+// pod's name.
 func (k *kubelet) container(pod, ip string) *container {
 	k.t.Helper()
 	if err := os.MkdirAll(k.data(pod), 0o700); err != nil {
@@ -134,7 +135,7 @@ func (k *kubelet) container(pod, ip string) *container {
 	return c
 }
 
-// isUp asks a probe.
+// isUp reports whether a probe succeeds.
 func (k *kubelet) isUp(p probe, ip string) bool {
 	code, _ := status("http://" + ip + ":7333" + p.HTTPGet.Path)
 	return code == 200
@@ -152,13 +153,13 @@ func TestStatefulSetServes(t *testing.T) {
 	k := newKubelet(t)
 	k.makeCerts(podName(0), podName(1), podName(2))
 	ips := []string{k.address(podName(0), 10), k.address(podName(1), 11), k.net + ".12"}
-	if !k.names.real { // their configuration has to know all addresses
+	if !k.names.real { // all addresses must be known before the pods are configured
 		k.address(podName(2), 12)
 	}
 	pods := []*container{k.container(podName(0), ips[0]), k.container(podName(1), ips[1]), nil}
 	running := []*process{pods[0].start(t), pods[1].start(t), nil}
 
-	// Two of three pods: the name of the third does not resolve yet. They live, and are not ready.
+	// With two of three pods, the third name does not resolve yet. The pods are live but not ready.
 	for i, ip := range ips[:2] {
 		eventually(t, podName(i)+" is alive", func() bool { return k.isUp(k.pod.StartupProbe, ip) && k.isUp(k.pod.LivenessProbe, ip) })
 		if k.isUp(k.pod.ReadinessProbe, ip) {
@@ -190,12 +191,13 @@ func TestStatefulSetServes(t *testing.T) {
 	t.Run("a fourth pod", func(t *testing.T) { k.grow(t, running, held) })
 }
 
-// move starts a pod with its disk and name at another address, as happens when its machine is drained.
+// move restarts each pod with the same name and disk at a new address, as when its machine is
+// drained.
 func (k *kubelet) move(t *testing.T, running []*process, ips []string, held func(*container)) {
 	if !k.names.real {
-		t.Skip("SKIP: no right to make mount namespaces")
+		t.Skip("cannot create mount namespaces")
 	}
-	for i := range running { // one of them leads
+	for i := range running { // includes the leader
 		running[i].stop(syscall.SIGKILL)
 		ips[i] = k.address(podName(i), 20+i)
 		c := k.container(podName(i), ips[i])
@@ -209,7 +211,7 @@ func (k *kubelet) move(t *testing.T, running []*process, ips []string, held func
 	}
 }
 
-// replace does what docs/operate/cluster.md says about a pod whose disk was lost.
+// replace follows the manual's procedure for a pod that has lost its disk.
 func (k *kubelet) replace(t *testing.T, running []*process, ips []string, held func(*container)) {
 	pod := podName(2)
 	running[2].stop(syscall.SIGKILL)
@@ -231,13 +233,13 @@ func (k *kubelet) replace(t *testing.T, running []*process, ips []string, held f
 	running[2] = c.start(k.t)
 	k.awaitReady(ips[2])
 	held(c)
-	// The same file does no harm later.
+	// The join setting is harmless on later restarts.
 	running[2].stop(syscall.SIGTERM)
 	running[2] = c.start(k.t)
 	k.awaitReady(ips[2])
 }
 
-// joinConfig is the file for a pod that joins, as the comment in config.yaml shows it.
+// joinConfig returns the configuration of a joining pod, taken from the comment in config.yaml.
 func joinConfig(t *testing.T) string {
 	t.Helper()
 	text := mustRead(t, root+"/deploy/kubernetes/config.yaml")

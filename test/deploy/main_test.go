@@ -13,7 +13,7 @@ import (
 
 const root = "../.."
 
-// program is the built binary, static as in the image.
+// program is the path of the binary, statically linked as in the image.
 var program string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }

@@ -16,7 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// promtool runs Prometheus's own checks.
+// promtool runs Prometheus's own validator.
 func promtool(t *testing.T, argv ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), prereq.Tool(t, "promtool"), argv...)
@@ -32,7 +32,7 @@ func TestAlertRules(t *testing.T) {
 	promtool(t, "test", "rules", "alerts_test.yaml")
 }
 
-// TestDashboard gives the queries of the dashboard to Prometheus, as rules.
+// TestDashboard validates the dashboard's queries by passing them to promtool as recording rules.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join(root, "deploy/monitoring/dashboard.json"))

@@ -12,7 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// The package's script asks this one. The file state has what the service is, and after what a restart makes of it.
+// fakeSystemctl stands in for systemctl. The file "state" has the service's state, and the file
+// "after" its state after a restart.
 const fakeSystemctl = `#!/bin/sh
 cd "$(dirname "$0")"
 case "$*" in
@@ -22,16 +23,16 @@ case "$*" in
 esac
 `
 
-// TestPackageUpgradeEnds: an upgrade starts the new program in place of each that runs, also of one that waits for the other nodes. It ends
-// whatever becomes of that, and says so.
-func TestPackageUpgradeEnds(t *testing.T) {
+// An upgrade restarts a running server, including one that is waiting for its peers. The script
+// finishes whether or not the server becomes ready, and says if it has not.
+func TestPackageUpgradeNeverBlocks(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		state, after    string
 		restarts, warns bool
 	}{
 		{"active", "active", true, false},
-		{"active", "activating", true, true}, // its cluster has no majority
+		{"active", "activating", true, true}, // no quorum
 		{"active", "failed", true, true},
 		{"activating", "activating", true, true},
 		{"activating", "active", true, false},
@@ -57,7 +58,7 @@ func TestPackageUpgradeEnds(t *testing.T) {
 			t.Errorf("%s, then %s: restarted: %v", c.state, c.after, got)
 		}
 		if got := strings.Contains(string(out), "not ready yet"); got != c.warns {
-			t.Errorf("%s, then %s: it says %q", c.state, c.after, out)
+			t.Errorf("%s, then %s: got output %q", c.state, c.after, out)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// unit is what a unit and its drop-ins say how the program is run.
+// unit is the part of a systemd unit and its drop-ins that determines how the binary runs.
 type unit struct {
 	args        []string
 	env         map[string]string
@@ -38,7 +38,8 @@ func readUnit(t *testing.T, files ...string) *unit {
 	return u
 }
 
-// TestUnitWithDropInServes runs three machines' unit, each with its own name and address in the drop-in.
+// TestUnitWithDropInServes runs the unit as on three machines, each with its own name and address
+// in the drop-in.
 func TestUnitWithDropInServes(t *testing.T) {
 	t.Parallel()
 	u := readUnit(t, "doubledutch.service", "doubledutch-cluster.conf")
@@ -54,7 +55,8 @@ func TestUnitWithDropInServes(t *testing.T) {
 	}
 	var nodes []*process
 	for i, name := range []string{"n1", "n2", "n3"} {
-		// What systemd does: files in a directory of the service, named as LoadCredential says.
+		// Like systemd, copy the files into the service's credentials directory under their
+		// LoadCredential names.
 		creds := filepath.Join(dir, "credentials", name)
 		if err := os.MkdirAll(creds, 0o700); err != nil {
 			t.Fatal(err)

@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// The program for 64-bit ARM takes its first lock, is killed, and starts again on the same directory: the lock is held still.
-func TestFirstLockOnARM64(t *testing.T) {
+// The arm64 binary keeps a lock across SIGKILL and a restart.
+func TestLockSurvivesCrashOnARM64(t *testing.T) {
 	emulator, err := exec.LookPath("qemu-aarch64")
 	if err != nil {
 		prereq.Missing(t, "qemu-aarch64 (Debian: qemu-user)")
@@ -35,7 +35,7 @@ func TestFirstLockOnARM64(t *testing.T) {
 
 	_, address = serve()
 	if got := get(t, address+"/getLock/db/3600"); got != "false" {
-		t.Fatalf("after kill -9 and a restart somebody else gets the lock: %q", got)
+		t.Fatalf("after SIGKILL and a restart, a held lock was granted again: %q", got)
 	}
 	out, err := exec.Command(emulator, program, "release", "db", key, "--server", address).CombinedOutput()
 	if err != nil {

@@ -1,2 +1,2 @@
-// Package platforms runs the program for other systems and processors than this one, under Wine and an emulator.
+// Package platforms tests the Windows binary under Wine and the arm64 binary under qemu.
 package platforms

@@ -12,8 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// patience is a deadline that only something that hangs will miss.
-const patience = 2 * time.Minute
+// hangTimeout is a deadline that only a hanging process misses.
+const hangTimeout = 2 * time.Minute
 
 var servesOn = regexp.MustCompile(`serves on (http://\S+)`)
 
@@ -31,18 +31,18 @@ func serve(t *testing.T, argv ...string) (*harness.Process, string) {
 			t.Logf("the server printed:\n%s", &out)
 		}
 	})
-	for end := time.Now().Add(patience); time.Now().Before(end) && !p.IsGone(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(hangTimeout); time.Now().Before(end) && !p.IsGone(); time.Sleep(10 * time.Millisecond) {
 		if m := servesOn.FindStringSubmatch(out.String()); m != nil {
 			return p, m[1]
 		}
 	}
-	t.Fatal("the server does not serve")
+	t.Fatal("the server did not start")
 	return nil, ""
 }
 
 func get(t *testing.T, url string) string {
 	t.Helper()
-	c := http.Client{Timeout: patience}
+	c := http.Client{Timeout: hangTimeout}
 	resp, err := c.Get(url)
 	if err != nil {
 		t.Fatal(err)

@@ -14,8 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// newWindows makes a Windows that the test has for itself, or skips the test.
-func newWindows(t *testing.T) {
+// setUpWine sets up a private Wine prefix for the test.
+func setUpWine(t *testing.T) {
 	t.Helper()
 	for _, program := range []string{"wine", "wineserver"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -25,15 +25,18 @@ func newWindows(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("WINEPREFIX", dir)
 	t.Setenv("WINEDEBUG", "-all")
-	t.Setenv("WINEDLLOVERRIDES", "mscoree,mshtml=")                      // neither .NET nor a browser
-	t.Cleanup(func() { _ = exec.Command("wineserver", "--kill").Run() }) // fails if it has ended by itself
+	// disable .NET and the browser
+	t.Setenv("WINEDLLOVERRIDES", "mscoree,mshtml=")
+	// fails if it has already exited
+	t.Cleanup(func() { _ = exec.Command("wineserver", "--kill").Run() })
 	run(t, "wine", "wineboot", "--init")
 	run(t, "wineserver", "--wait")
-	addRandomness(t, filepath.Join(dir, "drive_c", "windows", "system32", "bcryptprimitives.dll"))
+	installRandomDLL(t, filepath.Join(dir, "drive_c", "windows", "system32", "bcryptprimitives.dll"))
 }
 
-// addRandomness gives a Wine before 9 the library from which programs in Go have their random bytes. It passes on to an older one.
-func addRandomness(t *testing.T, library string) {
+// installRandomDLL provides the DLL from which Go reads random bytes, which Wine lacks before version
+// 9. The DLL forwards to an older API.
+func installRandomDLL(t *testing.T, library string) {
 	t.Helper()
 	if _, err := os.Stat(library); !errors.Is(err, os.ErrNotExist) {
 		return
@@ -51,7 +54,7 @@ func addRandomness(t *testing.T, library string) {
 	run(t, tools+"ld", "--shared", "--entry=0", "-o", library, object, exports)
 }
 
-// run returns what the program printed, and fails the test if it fails.
+// run runs a command and returns its output. It fails the test on error.
 func run(t *testing.T, argv ...string) string {
 	t.Helper()
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
@@ -61,9 +64,10 @@ func run(t *testing.T, argv ...string) string {
 	return string(out)
 }
 
-// The program for Windows serves locks and runs a command under one. What starts and ends commands there passes its tests.
+// The Windows binary serves locks and runs a command under one, and the supervise package passes
+// its tests.
 func TestWindows(t *testing.T) {
-	newWindows(t)
+	setUpWine(t)
 	program := filepath.Join(t.TempDir(), "doubledutch.exe")
 	if err := harness.BuildFor("windows", "amd64", program); err != nil {
 		t.Fatal(err)
@@ -74,11 +78,11 @@ func TestWindows(t *testing.T) {
 		t.Fatalf("the first lock: %q", key)
 	}
 	if got := get(t, address+"/getLock/db"); got != "false" {
-		t.Errorf("somebody else gets the lock: %q", got)
+		t.Errorf("a held lock was granted again: %q", got)
 	}
 	run(t, "wine", program, "release", "db", key, "--server", address)
 	if got := run(t, "wine", program, "run", "db", "--server", address, "--", "cmd", "/c", "echo %DOUBLEDUTCH_TOKEN%"); strings.TrimSpace(got) != "2" {
-		t.Errorf("the command has the token %q", got)
+		t.Errorf("got fencing token %q", got)
 	}
 	server.KillAll()
 

@@ -1,4 +1,5 @@
-# install.sh OLD NEW: installs a package, uses it, upgrades it and removes it. It runs in namespaces of its own, on a copy of all files.
+# install.sh OLD NEW installs a Debian package, uses it, upgrades it and removes it. It must run in
+# its own mount, network and PID namespaces, and works on an overlay of the root file system.
 set -eu
 mount -t tmpfs none /mnt
 mkdir /mnt/files /mnt/work /mnt/root
@@ -29,7 +30,8 @@ key=$(doubledutch acquire --ttl 1h db)
 echo '# mine' >>/etc/doubledutch/env
 
 dpkg-deb -c /packages/new.deb | grep /usr/share/man/man1/doubledutch-run.1.gz
-# A node whose cluster has no majority: its service never becomes active again, and who waits for that waits for ever.
+# Simulate a node whose cluster has no quorum. Its service never becomes active again, so a blocking
+# restart would hang the upgrade.
 mkdir -p /run/systemd/system
 cat >/usr/local/bin/systemctl <<'FAKE'
 #!/bin/sh

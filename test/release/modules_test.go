@@ -15,22 +15,23 @@ const (
 	version = "v0.99.0"
 )
 
-// shell runs a script in a directory and returns what it prints.
+// shell runs a bash script in dir and returns its standard output.
 func shell(t *testing.T, dir string, env []string, script string) string {
 	t.Helper()
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
-	var said strings.Builder
-	cmd.Stderr = &said
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", script, err, out, said.String())
+		t.Fatalf("%s: %v\n%s%s", script, err, out, stderr.String())
 	}
 	return string(out)
 }
 
-// After tools/tag the server can be installed, and the client be used without anything of the server.
-func TestModules(t *testing.T) {
+// After tools/tag, "go install" works, and the client can be used without the server's
+// dependencies.
+func TestTaggedModulesCanBeInstalled(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	repository, program := filepath.Join(dir, "repository"), filepath.Join(dir, "program")
@@ -40,7 +41,7 @@ func TestModules(t *testing.T) {
 		}
 	}
 	identity := []string{"GIT_AUTHOR_NAME=test", "GIT_AUTHOR_EMAIL=test@localhost", "GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@localhost"}
-	// The files as they are now, committed or not.
+	// Copy the working tree, including uncommitted changes.
 	shell(t, "../..", nil, `git ls-files -z --cached --others --exclude-standard | while IFS= read -r -d "" f; do [ ! -e "$f" ] || printf '%s\0' "$f"; done | tar -c --null -T - | tar -x -C `+repository)
 	shell(t, repository, identity, "git init -q && git add -A && git commit -qm all")
 	before := shell(t, repository, nil, "git rev-parse HEAD")
@@ -51,23 +52,23 @@ func TestModules(t *testing.T) {
 
 	cache := strings.TrimSpace(shell(t, ".", nil, "go env GOMODCACHE"))
 	proxy := strings.TrimSpace(shell(t, ".", nil, "go env GOPROXY"))
-	stranger := []string{
+	userEnv := []string{
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
 		"GOPRIVATE=" + module, "GOPROXY=file://" + cache + "/cache/download," + proxy,
 		"GOMODCACHE=" + filepath.Join(dir, "cache"), "GOBIN=" + filepath.Join(dir, "bin"), "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0",
 	}
-	shell(t, program, stranger, "go install "+module+"/cmd/doubledutch@latest")
-	if said := shell(t, dir, nil, "bin/doubledutch version"); !strings.Contains(said, strings.TrimPrefix(version, "v")) {
-		t.Errorf("the installed program is %s", said)
+	shell(t, program, userEnv, "go install "+module+"/cmd/doubledutch@latest")
+	if out := shell(t, dir, nil, "bin/doubledutch version"); !strings.Contains(out, strings.TrimPrefix(version, "v")) {
+		t.Errorf("got version %q, want %s", out, version)
 	}
 
 	source := "package main\n\nimport \"" + module + "/client\"\n\nfunc main() { _, _ = client.New(nil) }\n"
 	if err := os.WriteFile(filepath.Join(program, "main.go"), []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	shell(t, program, stranger, "go mod init example.org/program && go get "+module+"/client && go mod tidy && go build -o /dev/null .")
-	if got, want := shell(t, program, stranger, "go list -m all"), "example.org/program\n"+module+"/client "+version+"\n"; got != want {
+	shell(t, program, userEnv, "go mod init example.org/program && go get "+module+"/client && go mod tidy && go build -o /dev/null .")
+	if got, want := shell(t, program, userEnv, "go list -m all"), "example.org/program\n"+module+"/client "+version+"\n"; got != want {
 		t.Errorf("a program with the client depends on\n%s", got)
 	}
-	shell(t, program, stranger, "go get "+module+"/client/ddtest && go build "+module+"/client/ddtest")
+	shell(t, program, userEnv, "go get "+module+"/client/ddtest && go build "+module+"/client/ddtest")
 }

@@ -17,10 +17,10 @@ import (
 //go:embed install.sh
 var install string
 
-// root is the directory of the sources.
+// root is the repository root.
 const root = "../.."
 
-// build makes a release of the sources in a directory for this machine, and returns where it is.
+// build builds a release of sources for this machine's platform, and returns its directory.
 func build(t *testing.T, sources, version string, flags ...string) string {
 	t.Helper()
 	out := t.TempDir()
@@ -42,7 +42,8 @@ func read(t *testing.T, path ...string) string {
 	return string(b)
 }
 
-// TestRelease builds what users download and installs it. For dpkg there is a copy of this machine's files, which is gone afterwards.
+// TestRelease builds the release artifacts and installs each of them. The Debian package is
+// installed into a temporary overlay of the root file system.
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	before, now := build(t, root, "0.0.1-rc.1", "-server"), build(t, root, "v0.0.2")
@@ -60,12 +61,12 @@ func TestRelease(t *testing.T) {
 	})
 	t.Run("reproducible", func(t *testing.T) {
 		t.Parallel()
-		elsewhere := t.TempDir()
-		if text, err := exec.Command("sh", "-c", `tar -C "$0" --exclude=./.git --exclude=./bin --exclude=./dist --exclude=node_modules -cf - . | tar -C "$1" -xf -`, root, elsewhere).CombinedOutput(); err != nil {
+		copyDir := t.TempDir()
+		if text, err := exec.Command("sh", "-c", `tar -C "$0" --exclude=./.git --exclude=./bin --exclude=./dist --exclude=node_modules -cf - . | tar -C "$1" -xf -`, root, copyDir).CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, text)
 		}
 		sums := read(t, now, "SHA256SUMS")
-		for again := range strings.Lines(read(t, build(t, elsewhere, "0.0.2", "-server"), "SHA256SUMS")) {
+		for again := range strings.Lines(read(t, build(t, copyDir, "0.0.2", "-server"), "SHA256SUMS")) {
 			if !strings.Contains(sums, again) {
 				t.Errorf("the checksums are\n%sand from another directory\n%s", sums, again)
 			}
@@ -84,7 +85,7 @@ func TestRelease(t *testing.T) {
 		}
 		if text, err := exec.Command("unshare", "--mount", "--net", "sh", "-c", "mount -t tmpfs none /mnt && mkdir /mnt/1 /mnt/2 /mnt/3 && "+
 			"mount -t overlay -o lowerdir=/,upperdir=/mnt/1,workdir=/mnt/2 none /mnt/3").CombinedOutput(); err != nil {
-			t.Skipf("SKIP: there can be no copy of this machine's files to install a package in: %v: %s", err, text)
+			t.Skipf("cannot mount an overlay of the root file system: %v: %s", err, text)
 		}
 		text, err := exec.Command("unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "sh", "-c", install, "install", before, now).CombinedOutput()
 		if err != nil || !strings.HasSuffix(string(text), "all is well\n") {

@@ -12,7 +12,8 @@ import (
 
 const root = "../.."
 
-// load reads a compose file as Docker Compose does: schema, interpolation, references between its parts.
+// load reads a Compose file as Docker Compose does: it validates the schema, interpolates variables
+// and resolves references.
 func load(file string, env ...string) (*types.Project, error) {
 	options, err := cli.NewProjectOptions([]string{file}, cli.WithEnv(env))
 	if err != nil {
@@ -30,7 +31,7 @@ func mustLoad(t *testing.T, file string, env ...string) *types.Project {
 	return p
 }
 
-func TestComposeOfOne(t *testing.T) {
+func TestSingleServerCompose(t *testing.T) {
 	p := mustLoad(t, "compose.single.yaml")
 	if len(p.Services) != 1 {
 		t.Fatalf("%d services", len(p.Services))
@@ -40,7 +41,7 @@ func TestComposeOfOne(t *testing.T) {
 	}
 }
 
-func TestComposeOfThree(t *testing.T) {
+func TestClusterCompose(t *testing.T) {
 	p := mustLoad(t, "compose.yaml", "DOUBLEDUTCH_API_KEY=a key")
 	published := map[string]bool{}
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -56,10 +57,10 @@ func TestComposeOfThree(t *testing.T) {
 			t.Errorf("%s does not wait for its certificate", name)
 		}
 		if s.Build != nil || s.PullPolicy != types.PullPolicyNever {
-			t.Errorf("%s gets its image from elsewhere than the service certs", name)
+			t.Errorf("%s does not use the image that the certs service builds", name)
 		}
 		if s.MemLimit == 0 {
-			t.Errorf("%s may take all memory", name)
+			t.Errorf("%s has no memory limit", name)
 		}
 		for _, port := range s.Ports {
 			published[port.Published] = true
@@ -73,9 +74,10 @@ func TestComposeOfThree(t *testing.T) {
 	}
 }
 
-// TestComposeFilesInOneFolder: both have always been in the folder of the checkout. A folder called doubledutch makes them one project, in which
-// neither may take the other's services or volumes for its own. The volume of a single server has always been called after its folder.
-func TestComposeFilesInOneFolder(t *testing.T) {
+// Both Compose files are in the repository root. If that directory is named doubledutch, they form
+// one project, and must not share a service or volume name. The single server's volume must stay
+// named after the directory, or existing installations would lose their data.
+func TestComposeFilesShareNoResources(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "doubledutch")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -105,7 +107,7 @@ func TestComposeFilesInOneFolder(t *testing.T) {
 	}
 }
 
-// checkServer checks what every server in a container needs.
+// checkServer checks the settings that every containerized server needs.
 func checkServer(t *testing.T, p *types.Project, s *types.ServiceConfig) {
 	t.Helper()
 	for _, port := range s.Ports {
@@ -133,8 +135,8 @@ func checkServer(t *testing.T, p *types.Project, s *types.ServiceConfig) {
 	}
 }
 
-// TestComposeMistakesAreFound shows that the checks above are strict.
-func TestComposeMistakesAreFound(t *testing.T) {
+// TestInvalidComposeFileIsRejected checks that the loader rejects invalid files.
+func TestInvalidComposeFileIsRejected(t *testing.T) {
 	for name, text := range map[string]string{
 		"unknown field":   "services: {a: {image: x, restrat: always}}",
 		"wrong type":      "services: {a: {image: x, ports: 80}}",

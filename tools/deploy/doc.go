@@ -1,4 +1,5 @@
-// Package deploy checks what the repository gives to orchestrators against their own types: the compose files against the
-// Compose Specification, the manifests of deploy/kubernetes and what Helm makes of deploy/helm against the Kubernetes API, unknown and
-// misplaced fields refused. There is no code here but tests. Whether the program accepts what these files tell it is tested in test/deploy.
+// Package deploy validates the deployment files with their consumers' own types: the Compose files
+// against the Compose Specification, and the manifests in deploy/kubernetes and the rendered Helm
+// chart against the Kubernetes API. Unknown and misplaced fields are errors. test/deploy checks
+// that the binary accepts the settings in these files.
 package deploy

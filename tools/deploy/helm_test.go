@@ -21,7 +21,8 @@ import (
 
 const chart = root + "/deploy/helm"
 
-// template does what `helm install doubledutch` does before it asks the cluster. It returns texts by file.
+// template renders the chart as `helm template doubledutch` does, and returns the output by file
+// name.
 func template(values string) (map[string]string, error) {
 	set, err := chartutil.ReadValues([]byte(values))
 	if err != nil {
@@ -46,7 +47,7 @@ func renderChart(c *helmchart.Chart, set chartutil.Values) (map[string]string, e
 	return engine.Render(c, all)
 }
 
-// render returns the objects that the chart makes with these values.
+// render returns the objects that the chart renders with these values.
 func render(t *testing.T, values string) objects {
 	t.Helper()
 	files, err := template(values)
@@ -70,8 +71,8 @@ func TestChartLint(t *testing.T) {
 	}
 }
 
-// TestChartMakesTheManifests: what is true of the manifests, which test/deploy runs, is true of the chart.
-func TestChartMakesTheManifests(t *testing.T) {
+// The default chart must equal the plain manifests, so that test/deploy covers both.
+func TestChartEqualsPlainManifests(t *testing.T) {
 	manifests, made := read(t), render(t, "{}")
 	for name, object := range manifests {
 		if want, got := withoutHelm(t, object), withoutHelm(t, made[name]); got != want {
@@ -83,7 +84,7 @@ func TestChartMakesTheManifests(t *testing.T) {
 	}
 }
 
-// withoutHelm writes an object without the labels that tell one release from another.
+// withoutHelm serializes an object without the labels that identify a Helm release.
 func withoutHelm(t *testing.T, object any) string {
 	t.Helper()
 	text, err := json.Marshal(object)
@@ -118,7 +119,7 @@ func prune(tree any) {
 	}
 }
 
-// TestChartPodsThatJoin: those beyond the founders, and those that are told to.
+// Pods beyond the number of founders join the cluster, as do the pods listed in "joining".
 func TestChartPodsThatJoin(t *testing.T) {
 	data := get[corev1.ConfigMap](t, render(t, "{replicas: 5, joining: [0]}"), "ConfigMap/doubledutch").Data
 	for pod, want := range map[string]string{
@@ -152,11 +153,11 @@ func TestChartMemory(t *testing.T) {
 func TestChartMonitor(t *testing.T) {
 	m := get[monitoringv1.ServiceMonitor](t, render(t, "{serviceMonitor: {enabled: true}, apiKey: {secret: a, key: b}}"), "ServiceMonitor/doubledutch")
 	if e := m.Spec.Endpoints; len(e) != 1 || e[0].Port != "http" || e[0].Authorization.Credentials.Name != "a" || e[0].Authorization.Credentials.Key != "b" {
-		t.Errorf("it asks %+v", e)
+		t.Errorf("got endpoint %+v", e)
 	}
 }
 
-// TestChartRules: the alert rules come along, with the labels that an operator looks for.
+// The chart includes the alerting rules, with the labels that the Prometheus operator selects.
 func TestChartRules(t *testing.T) {
 	all := render(t, "{prometheusRule: {enabled: true, labels: {release: stack}}, serviceMonitor: {enabled: true, labels: {release: stack}}}")
 	r := get[monitoringv1.PrometheusRule](t, all, "PrometheusRule/doubledutch")
@@ -168,8 +169,8 @@ func TestChartRules(t *testing.T) {
 	}
 }
 
-// TestChartUsualSettings: what charts of comparable servers take.
-func TestChartUsualSettings(t *testing.T) {
+// The chart supports the settings that charts of comparable servers have.
+func TestChartCommonSettings(t *testing.T) {
 	all := render(t, `
 imagePullPolicy: Always
 extraArgs: [--redis-listen=0.0.0.0:6379, --audit-log=/audit/log]
@@ -207,13 +208,13 @@ stopWait: 60
 		"stopping":    *pod.Spec.TerminationGracePeriodSeconds == 85,
 	} {
 		if !ok {
-			t.Errorf("%s: not as set", what)
+			t.Errorf("%s does not reflect the values", what)
 		}
 	}
 }
 
-// TestChartTwiceInOne: a chart that needs two clusters gives each an alias.
-func TestChartTwiceInOne(t *testing.T) {
+// A parent chart can include two clusters by giving each an alias.
+func TestChartTwiceAsSubchart(t *testing.T) {
 	parent := &helmchart.Chart{Metadata: &helmchart.Metadata{APIVersion: "v2", Name: "app", Version: "1.0.0"}}
 	for _, alias := range []string{"near", "far"} {
 		c, err := loader.Load(chart)
@@ -237,19 +238,19 @@ func TestChartTwiceInOne(t *testing.T) {
 		selectors[get[appsv1.StatefulSet](t, all, name).Spec.Selector.MatchLabels["app.kubernetes.io/instance"]] = true
 	}
 	if len(selectors) != 2 {
-		t.Errorf("the sets look for the same pods: %v", selectors)
+		t.Errorf("the StatefulSets select the same pods: %v", selectors)
 	}
 }
 
-// TestChartScaledToZero: rendered without asking the cluster, as by Argo CD.
+// Zero replicas must render without access to the cluster, which is how Argo CD renders charts.
 func TestChartScaledToZero(t *testing.T) {
 	if n := *get[appsv1.StatefulSet](t, render(t, "{replicas: 0}"), "StatefulSet/doubledutch").Spec.Replicas; n != 0 {
 		t.Errorf("%d replicas", n)
 	}
 }
 
-func TestChartRefusesMistakes(t *testing.T) {
-	for values, complaint := range map[string]string{
+func TestChartRejectsInvalidValues(t *testing.T) {
+	for values, wantErr := range map[string]string{
 		"{replcas: 5}":             "replcas",
 		"{apiKey: {name: a}}":      "name",
 		"{replicas: 1}":            "founders is 3",
@@ -258,7 +259,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 		"{resources: [a]}":         "resources",
 		"{joining: [doubledutch]}": "joining",
 	} {
-		if _, err := template(values); err == nil || !strings.Contains(err.Error(), complaint) {
+		if _, err := template(values); err == nil || !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("%s: %v", values, err)
 		}
 	}

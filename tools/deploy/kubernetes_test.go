@@ -21,10 +21,10 @@ import (
 
 const manifests = root + "/deploy/kubernetes"
 
-// objects are the documents of the manifests, by "Kind/name".
+// objects holds decoded Kubernetes objects, keyed by "Kind/name".
 type objects map[string]any
 
-// decode reads one document strictly: a field that the API does not know, or that stands in the wrong place, is an error.
+// decode decodes one document strictly: an unknown or misplaced field is an error.
 func decode(text []byte) (string, any, error) {
 	var head struct {
 		metav1.TypeMeta   `json:",inline"`
@@ -90,8 +90,9 @@ func (all objects) add(t *testing.T, file, text string) {
 	}
 }
 
-// everywhere runs a test with the manifests, and with what the chart makes with settings that add something.
-func everywhere(t *testing.T, test func(t *testing.T, all objects)) {
+// forManifestsAndChart runs a test on the plain manifests, and on the chart with its optional features
+// enabled.
+func forManifestsAndChart(t *testing.T, test func(t *testing.T, all objects)) {
 	t.Helper()
 	t.Run("manifests", func(t *testing.T) { test(t, read(t)) })
 	t.Run("chart", func(t *testing.T) {
@@ -108,7 +109,7 @@ func get[T any](t *testing.T, all objects, name string) *T {
 	return object
 }
 
-func TestStatefulSet(t *testing.T) { everywhere(t, checkStatefulSet) }
+func TestStatefulSet(t *testing.T) { forManifestsAndChart(t, checkStatefulSet) }
 
 func checkStatefulSet(t *testing.T, all objects) {
 	t.Helper()
@@ -118,7 +119,7 @@ func checkStatefulSet(t *testing.T, all objects) {
 	want := func(what string, ok bool) {
 		t.Helper()
 		if !ok {
-			t.Errorf("%s is not so", what)
+			t.Errorf("check failed: %s", what)
 		}
 	}
 	want("three replicas", *set.Spec.Replicas == 3)
@@ -142,7 +143,7 @@ func checkStatefulSet(t *testing.T, all objects) {
 	checkPorts(t, &c, all)
 }
 
-// checkMounts checks that every path among the flags is on a volume that is there.
+// checkMounts checks that every path in the flags is on a declared volume.
 func checkMounts(t *testing.T, set *appsv1.StatefulSet, all objects) {
 	t.Helper()
 	volumes := map[string]bool{}
@@ -170,7 +171,7 @@ func checkMounts(t *testing.T, set *appsv1.StatefulSet, all objects) {
 	}
 }
 
-// checkPorts checks that whoever names a port means one of the container's.
+// checkPorts checks that every port reference names one of the container's ports.
 func checkPorts(t *testing.T, c *corev1.Container, all objects) {
 	t.Helper()
 	known := map[string]int32{}
@@ -178,12 +179,12 @@ func checkPorts(t *testing.T, c *corev1.Container, all objects) {
 		known[p.Name] = p.ContainerPort
 		listens := regexp.MustCompile(fmt.Sprintf(`listen=0\.0\.0\.0:%d$`, p.ContainerPort))
 		if !slices.ContainsFunc(c.Args, listens.MatchString) {
-			t.Errorf("nobody listens on port %d", p.ContainerPort)
+			t.Errorf("no flag listens on container port %d", p.ContainerPort)
 		}
 	}
 	for _, probe := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
 		if known[probe.HTTPGet.Port.StrVal] == 0 {
-			t.Errorf("a probe asks port %v", probe.HTTPGet.Port)
+			t.Errorf("a probe uses unknown port %v", probe.HTTPGet.Port)
 		}
 	}
 	for _, name := range []string{"Service/doubledutch", "Service/doubledutch-peers"} {
@@ -200,13 +201,13 @@ func checkPorts(t *testing.T, c *corev1.Container, all objects) {
 	}
 }
 
-func TestServicesAndPolicies(t *testing.T) { everywhere(t, checkServicesAndPolicies) }
+func TestServicesAndPolicies(t *testing.T) { forManifestsAndChart(t, checkServicesAndPolicies) }
 
 func checkServicesAndPolicies(t *testing.T, all objects) {
 	t.Helper()
 	peers := get[corev1.Service](t, all, "Service/doubledutch-peers").Spec
 	if peers.ClusterIP != corev1.ClusterIPNone || !peers.PublishNotReadyAddresses {
-		t.Error("the nodes have no names before they are ready")
+		t.Error("the peer service does not publish pods that are not ready")
 	}
 	if s := get[corev1.Service](t, all, "Service/doubledutch").Spec; s.PublishNotReadyAddresses || s.ClusterIP != "" {
 		t.Error("clients are sent to nodes that are not ready")
@@ -228,9 +229,9 @@ func checkServicesAndPolicies(t *testing.T, all objects) {
 	}
 }
 
-func TestConfigOfEachPod(t *testing.T) { everywhere(t, checkConfigOfEachPod) }
+func TestConfigOfEachPod(t *testing.T) { forManifestsAndChart(t, checkConfigOfEachPod) }
 
-// checkConfigOfEachPod checks that every pod has a file that begins the same cluster.
+// checkConfigOfEachPod checks that every pod's configuration bootstraps the same cluster.
 func checkConfigOfEachPod(t *testing.T, all objects) {
 	t.Helper()
 	data := get[corev1.ConfigMap](t, all, "ConfigMap/doubledutch").Data
@@ -249,7 +250,7 @@ func checkConfigOfEachPod(t *testing.T, all objects) {
 	}
 }
 
-func TestKubernetesMistakesAreFound(t *testing.T) {
+func TestInvalidManifestIsRejected(t *testing.T) {
 	const head = "apiVersion: v1\nkind: Service\nmetadata: {name: a}\n"
 	for name, text := range map[string]string{
 		"unknown field":  head + "spec: {clusterIPP: None}",

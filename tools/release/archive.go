@@ -15,15 +15,15 @@ import (
 	"time"
 )
 
-// file is one of an archive. A name with a slash at its end is that of a directory.
+// file is an entry of an archive. A name that ends in a slash is a directory.
 type file struct {
 	name  string
-	path  string // where its content is
+	path  string // source of the content
 	mode  fs.FileMode
 	owner int
 }
 
-// filesBelow returns the files below a directory in the order of their names, which begin with prefix.
+// filesBelow returns the files under dir in lexical order, with prefix prepended to their names.
 func filesBelow(dir, prefix string) (files []file, err error) {
 	err = filepath.WalkDir(dir, func(at string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
@@ -36,7 +36,7 @@ func filesBelow(dir, prefix string) (files []file, err error) {
 	return files, err
 }
 
-// write makes a file of the release.
+// write creates a release artifact.
 func (r *release) write(name string, content func(io.Writer) error) error {
 	f, err := os.Create(filepath.Join(r.out, name))
 	if err != nil {
@@ -45,7 +45,7 @@ func (r *release) write(name string, content func(io.Writer) error) error {
 	return errors.Join(content(f), f.Close())
 }
 
-// within returns the files with a directory before their names.
+// within returns copies of files whose names are inside dir.
 func within(dir string, files []file) []file {
 	files = slices.Clone(files)
 	for i := range files {
@@ -54,7 +54,8 @@ func within(dir string, files []file) []file {
 	return files
 }
 
-// writeGzip packs at the usual level: the best one takes much longer and saves next to nothing.
+// writeGzip uses the default compression level. The best level is much slower and saves very
+// little.
 func writeGzip(to io.Writer, content func(io.Writer) error) error {
 	packed := gzip.NewWriter(to)
 	return errors.Join(content(packed), packed.Close())

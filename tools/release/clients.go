@@ -15,7 +15,8 @@ import (
 	"time"
 )
 
-// sources writes the archive of the sources as of the last commit, and returns where they are unpacked, for the packages of the clients.
+// sources writes the source archive of the last commit, and unpacks it into dir, from which the
+// chart and the client packages are built.
 func (r *release) sources() (dir string, err error) {
 	name := "doubledutch-" + r.version
 	content, err := r.command(nil, "git", "archive", "--prefix="+name+"/", "HEAD").Output()
@@ -32,45 +33,46 @@ func (r *release) sources() (dir string, err error) {
 	}))
 }
 
-// chart writes the Helm chart as a package.
+// chart packages the Helm chart.
 func (r *release) chart(sources string) error {
 	dir := filepath.Join(sources, "deploy", "helm")
-	if err := edit(filepath.Join(dir, "Chart.yaml"), `(?m)^version: .*`, "version: "+semantic(r.version)+"\nappVersion: \""+r.version+`"`); err != nil {
+	if err := edit(filepath.Join(dir, "Chart.yaml"), `(?m)^version: .*`, "version: "+semver(r.version)+"\nappVersion: \""+r.version+`"`); err != nil {
 		return err
 	}
 	files, err := filesBelow(dir, "doubledutch")
 	if err != nil {
 		return err
 	}
-	return r.write("doubledutch-"+semantic(r.version)+".tgz", func(w io.Writer) error {
+	return r.write("doubledutch-"+semver(r.version)+".tgz", func(w io.Writer) error {
 		return writeGzip(w, func(w io.Writer) error { return writeTar(w, files, r.date) })
 	})
 }
 
-// clients writes the packages of the clients, each with what its language has for that.
+// clients builds the client packages, each with its language's own tools.
 func (r *release) clients(sources string) error {
 	python := filepath.Join(r.root, "bin", "python", "bin", "python")
 	if _, err := os.Stat(python); err != nil {
-		return errors.New("the packages of the clients need bin/python (make python-tools), npm and Maven; -server leaves them out")
+		return errors.New("building the client packages needs bin/python (make python-tools), npm and Maven; pass -server to omit them")
 	}
 	own := filepath.Join(sources, "clients", "python")
 	return errors.Join(
-		edit(filepath.Join(own, "doubledutch", "__init__.py"), `(?m)^__version__ = .*`, `__version__ = "`+pythonic(r.version)+`"`),
-		edit(filepath.Join(sources, "package.json"), `(?m)^\t"version": ".*"`, "\t\"version\": \""+semantic(r.version)+`"`),
+		edit(filepath.Join(own, "doubledutch", "__init__.py"), `(?m)^__version__ = .*`, `__version__ = "`+pep440(r.version)+`"`),
+		edit(filepath.Join(sources, "package.json"), `(?m)^\t"version": ".*"`, "\t\"version\": \""+semver(r.version)+`"`),
 		r.in(own, python, "-m", "build", "--no-isolation", "--outdir", r.out),
 		r.in(sources, "npm", "pack", "--silent", "--pack-destination", r.out),
 		r.java(filepath.Join(sources, "clients", "java")),
 	)
 }
 
-// java writes the packages for Java as a repository of Maven, which any other one can take in.
+// java builds the Java artifacts as a zipped Maven repository, which any repository manager can
+// import.
 func (r *release) java(dir string) error {
 	poms, err := filepath.Glob(filepath.Join(dir, "*", "pom.xml"))
 	if err != nil {
 		return err
 	}
 	for _, pom := range append(poms, filepath.Join(dir, "pom.xml")) {
-		if err := edit(pom, `<version>0\.1\.0</version>`, "<version>"+semantic(r.version)+"</version>"); err != nil {
+		if err := edit(pom, `<version>0\.1\.0</version>`, "<version>"+semver(r.version)+"</version>"); err != nil {
 			return err
 		}
 	}
@@ -84,11 +86,12 @@ func (r *release) java(dir string) error {
 	if err != nil {
 		return err
 	}
-	files = slices.DeleteFunc(files, func(f file) bool { return strings.HasPrefix(path.Base(f.name), "maven-metadata") }) // has the time of day in it
+	// contains a timestamp
+	files = slices.DeleteFunc(files, func(f file) bool { return strings.HasPrefix(path.Base(f.name), "maven-metadata") })
 	return r.write("doubledutch_"+r.version+"_maven.zip", func(w io.Writer) error { return writeZip(w, files, r.date) })
 }
 
-// in runs a command in a directory. The files that it packs get the date of the release.
+// in runs a command in dir. The files that the command packages get the release's date.
 func (r *release) in(dir, name string, args ...string) error {
 	cmd := exec.Command(name, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), fmt.Sprint("SOURCE_DATE_EPOCH=", r.date.Unix()))
@@ -98,7 +101,7 @@ func (r *release) in(dir, name string, args ...string) error {
 	return nil
 }
 
-// edit replaces what a pattern finds in a file; it has to find something.
+// edit replaces the matches of pattern in a file. It fails if there is no match.
 func edit(path, pattern, by string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -106,24 +109,25 @@ func edit(path, pattern, by string) error {
 	}
 	found := regexp.MustCompile(pattern)
 	if !found.Match(text) {
-		return fmt.Errorf("%s has no line like %s", path, pattern)
+		return fmt.Errorf("%s has no match for %s", path, pattern)
 	}
 	return os.WriteFile(path, found.ReplaceAllLiteral(text, []byte(by)), 0o644)
 }
 
-var numbered = regexp.MustCompile(`^(\d+\.\d+\.\d+)(-.*)?$`)
+var semverPattern = regexp.MustCompile(`^(\d+\.\d+\.\d+)(-.*)?$`)
 
-// semantic is the version as npm and Helm want it: that of a build between releases may be the name of a commit.
-func semantic(version string) string {
-	if numbered.MatchString(version) {
+// semver returns a semantic version, which npm and Helm require. The version of a build between
+// releases may be only a commit hash.
+func semver(version string) string {
+	if semverPattern.MatchString(version) {
 		return version
 	}
 	return "0.0.0-" + version
 }
 
-// pythonic is the version as Python wants it.
-func pythonic(version string) string {
-	parts := numbered.FindStringSubmatch(semantic(version))
+// pep440 returns a version that PEP 440 accepts.
+func pep440(version string) string {
+	parts := semverPattern.FindStringSubmatch(semver(version))
 	if regexp.MustCompile(`^(-(alpha|beta|rc|dev)\.?\d*)?$`).MatchString(parts[2]) {
 		return version
 	}

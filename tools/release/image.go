@@ -22,11 +22,13 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 )
 
-// imageUser is the number of the user in the image, as in the Dockerfile.
+// imageUser is the user ID in the image. It must match the Dockerfile.
 const imageUser = 65532
 
-// image writes the container image with the programs, by architecture, as an archive in the form of OCI. It has the files and the settings that the Dockerfile says.
-func (r *release) image(programs map[string]string) error {
+// image writes a multi-platform container image as an OCI archive, without a container engine.
+// binaries is keyed by architecture. The files and settings are those that the Dockerfile
+// specifies.
+func (r *release) image(binaries map[string]string) error {
 	config, err := r.imageConfig()
 	if err != nil {
 		return err
@@ -37,8 +39,8 @@ func (r *release) image(programs map[string]string) error {
 	}
 	var index v1.ImageIndex = mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	var dockerManifest tarball.Manifest
-	for _, arch := range slices.Sorted(maps.Keys(programs)) {
-		files := []file{{name: "bin/doubledutch", path: programs[arch], mode: 0o755}, {name: "data/", mode: 0o700, owner: imageUser}}
+	for _, arch := range slices.Sorted(maps.Keys(binaries)) {
+		files := []file{{name: "bin/doubledutch", path: binaries[arch], mode: 0o755}, {name: "data/", mode: 0o700, owner: imageUser}}
 		img, err := r.imageOf(append(files, licenses...), &v1.ConfigFile{
 			OS: "linux", Architecture: arch, Config: *config, Created: v1.Time{Time: r.date}, RootFS: v1.RootFS{Type: "layers"},
 		})
@@ -61,7 +63,7 @@ func (r *release) image(programs map[string]string) error {
 	if err != nil {
 		return err
 	}
-	// The second is how Docker calls what it loads.
+	// The second annotation is the name that Docker gives the loaded image.
 	names := map[string]string{"org.opencontainers.image.ref.name": r.version, "io.containerd.image.name": "docker.io/library/doubledutch:" + r.version}
 	if err := path.AppendIndex(index, layout.WithAnnotations(names)); err != nil {
 		return err
@@ -95,7 +97,7 @@ func dockerEntry(img v1.Image, tag string) (tarball.Descriptor, error) {
 	return entry, nil
 }
 
-// imageOf makes the image with the files, in one layer.
+// imageOf builds an image with all files in one layer.
 func (r *release) imageOf(files []file, config *v1.ConfigFile) (v1.Image, error) {
 	var content bytes.Buffer
 	if err := writeTar(&content, files, r.date); err != nil {
@@ -141,7 +143,7 @@ func (r *release) imageConfig() (*v1.Config, error) {
 	return c, nil
 }
 
-// set applies an instruction of the Dockerfile.
+// set applies a Dockerfile instruction to the image configuration.
 func set(c *v1.Config, line *parser.Node) error {
 	var words []string
 	for n := line.Next; n != nil; n = n.Next {
@@ -152,7 +154,7 @@ func set(c *v1.Config, line *parser.Node) error {
 	case "user":
 		c.User = words[0]
 	case "env":
-		for pair := range slices.Chunk(words, 3) { // name, value, and what stood between them
+		for pair := range slices.Chunk(words, 3) { // name, value, separator
 			c.Env = append(c.Env, pair[0]+"="+pair[1])
 		}
 	case "volume":
@@ -168,7 +170,7 @@ func set(c *v1.Config, line *parser.Node) error {
 	case "healthcheck":
 		return setHealth(c, words, line.Flags)
 	default:
-		return errors.New("the release does not know the instruction " + line.Value)
+		return errors.New("unsupported instruction " + line.Value)
 	}
 	return nil
 }
@@ -187,7 +189,7 @@ func setHealth(c *v1.Config, words, flags []string) (err error) {
 		case "--retries":
 			_, err = fmt.Sscan(value, &h.Retries)
 		default:
-			err = errors.New("the release does not know the flag " + name)
+			err = errors.New("unsupported flag " + name)
 		}
 		if err != nil {
 			return err

@@ -1,6 +1,8 @@
-// Command release builds everything that users download: archives for all platforms, packages for Debian and Red Hat, a formula for Homebrew, the
-// container image, the Helm chart, the sources, the packages of the clients, a list of all that the program is made of, and checksums. The same
-// sources and the same version give the same bytes.
+// Command release builds all release artifacts: archives for each platform, Debian and RPM
+// packages, a Homebrew formula, the container image, the Helm chart, the source archive, the client
+// packages, a software bill of materials (SBOM) and checksums.
+//
+// The build is reproducible: the same sources and version yield the same bytes.
 package main
 
 import (
@@ -23,10 +25,10 @@ func main() {
 	log.SetFlags(0)
 	r := &release{}
 	flag.StringVar(&r.version, "version", "", "version, such as 1.2.3")
-	flag.StringVar(&r.root, "root", "../..", "directory of the sources")
-	flag.StringVar(&r.out, "out", "dist", "directory for the results, below the sources if it is relative; it is emptied")
-	platforms := flag.String("platforms", "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64", "what to build for")
-	server := flag.Bool("server", false, "leave out the sources and what is made of them: the chart and the packages of the clients")
+	flag.StringVar(&r.root, "root", "../..", "repository root")
+	flag.StringVar(&r.out, "out", "dist", "output directory, relative to -root; it is emptied first")
+	platforms := flag.String("platforms", "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64", "platforms to build for")
+	server := flag.Bool("server", false, "build only the server: omit the source archive, the chart and the client packages")
 	flag.Parse()
 	if err := r.make(strings.Fields(*platforms), !*server); err != nil {
 		log.Fatal("release: ", err)
@@ -35,8 +37,8 @@ func main() {
 
 type release struct {
 	version, root, out string
-	date               time.Time // of all files
-	work               string    // for what is only packed
+	date               time.Time // modification time of all files
+	work               string    // temporary directory
 	sums               map[string]string
 }
 
@@ -65,25 +67,25 @@ func (r *release) make(platforms []string, all bool) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(r.writePages(own), r.writeParts(own), r.command(nil, "sh", "tools/licenses.sh", filepath.Join(r.work, "licenses")).Run()); err != nil {
+	if err := errors.Join(r.writeManPages(own), r.writeSBOM(own), r.command(nil, "sh", "tools/licenses.sh", filepath.Join(r.work, "licenses")).Run()); err != nil {
 		return err
 	}
-	inImage := map[string]string{} // by architecture
+	imageBinaries := map[string]string{} // by architecture
 	for _, platform := range platforms {
 		system, arch, _ := strings.Cut(platform, "/")
-		program, err := r.build(system, arch)
+		binary, err := r.build(system, arch)
 		if err == nil {
-			err = r.platform(system, arch, program)
+			err = r.platform(system, arch, binary)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", platform, err)
 		}
 		if system == "linux" {
-			inImage[arch] = program
+			imageBinaries[arch] = binary
 		}
 	}
-	if len(inImage) > 0 {
-		if err := r.image(inImage); err != nil {
+	if len(imageBinaries) > 0 {
+		if err := r.image(imageBinaries); err != nil {
 			return fmt.Errorf("the image: %w", err)
 		}
 	}
@@ -99,7 +101,7 @@ func (r *release) make(platforms []string, all bool) (err error) {
 	return r.writeSums()
 }
 
-// readDate takes SOURCE_DATE_EPOCH, or the date of the commit.
+// readDate sets the release's date from SOURCE_DATE_EPOCH, or else from the last commit.
 func (r *release) readDate() error {
 	text := os.Getenv("SOURCE_DATE_EPOCH")
 	if text == "" {
@@ -114,7 +116,7 @@ func (r *release) readDate() error {
 	return err
 }
 
-// command prepares a command in the directory of the sources.
+// command prepares a command that runs in the repository root.
 func (r *release) command(env []string, name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = r.root
@@ -123,22 +125,22 @@ func (r *release) command(env []string, name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// build returns the path of the program for a platform.
+// build builds the binary for a platform and returns its path.
 func (r *release) build(system, arch string) (string, error) {
 	file := filepath.Join(r.work, system+"-"+arch, "doubledutch")
 	if system == "windows" {
 		file += ".exe"
 	}
-	if _, err := os.Stat(file); err == nil { // it wrote the pages
+	if _, err := os.Stat(file); err == nil { // already built to generate the manual pages
 		return file, nil
 	}
 	return file, r.command([]string{"GOOS=" + system, "GOARCH=" + arch}, "go", "build", "-trimpath", "-buildvcs=false",
 		"-ldflags", "-s -w -buildid= -X main.buildVersion="+r.version, "-o", file, "./cmd/doubledutch").Run()
 }
 
-// writePages has the program itself write its manual pages and completions.
-func (r *release) writePages(program string) error {
-	if err := r.command(nil, program, "man", filepath.Join(r.work, "man")).Run(); err != nil {
+// writeManPages runs the binary to generate its manual pages and shell completions.
+func (r *release) writeManPages(binary string) error {
+	if err := r.command(nil, binary, "man", filepath.Join(r.work, "man")).Run(); err != nil {
 		return err
 	}
 	completions := filepath.Join(r.work, "completions")
@@ -146,11 +148,12 @@ func (r *release) writePages(program string) error {
 		return err
 	}
 	for _, shell := range []string{"bash", "fish"} {
-		script, err := r.command(nil, program, "completion", shell).Output()
+		script, err := r.command(nil, binary, "completion", shell).Output()
 		if err != nil {
 			return err
 		}
-		script = bytes.ReplaceAll(script, []byte(program), []byte("doubledutch")) // wherever it is installed
+		// The script names the binary by its absolute path, which differs once it is installed.
+		script = bytes.ReplaceAll(script, []byte(binary), []byte("doubledutch"))
 		if err := os.WriteFile(filepath.Join(completions, "doubledutch."+shell), script, 0o644); err != nil {
 			return err
 		}
@@ -162,10 +165,10 @@ func (r *release) writePages(program string) error {
 	return os.WriteFile(filepath.Join(completions, "_doubledutch"), script, 0o644)
 }
 
-// platform makes the archive for a platform and, for Linux, the packages.
-func (r *release) platform(system, arch, program string) error {
+// platform writes the archive for a platform and, for Linux, the packages.
+func (r *release) platform(system, arch, binary string) error {
 	name := fmt.Sprintf("doubledutch_%s_%s_%s", r.version, system, arch)
-	files := []file{{name: filepath.Base(program), path: program, mode: 0o755}}
+	files := []file{{name: filepath.Base(binary), path: binary, mode: 0o755}}
 	for _, doc := range []string{"README.md", "LICENSE"} {
 		files = append(files, file{name: doc, path: filepath.Join(r.root, doc), mode: 0o644})
 	}
@@ -193,15 +196,15 @@ func (r *release) platform(system, arch, program string) error {
 	return r.packages(arch, files)
 }
 
-// tool runs a program that tools/release/go.mod pins.
+// tool runs a tool that is pinned in tools/release/go.mod.
 func (r *release) tool(env []string, args ...string) error {
 	cmd := r.command(env, "go", append([]string{"tool", "-modfile=tools/release/go.mod"}, args...)...)
 	cmd.Stdout = os.Stderr
 	return cmd.Run()
 }
 
-// writeParts lists the modules in the program, in the form of CycloneDX.
-func (r *release) writeParts(program string) error {
+// writeSBOM writes the binary's software bill of materials in CycloneDX format.
+func (r *release) writeSBOM(binary string) error {
 	return r.tool(nil, "cyclonedx-gomod", "bin", "-json", "-noserial", "-notimestamp", "-version", "v"+r.version,
-		"-output", filepath.Join(r.out, "doubledutch_"+r.version+"_sbom.cdx.json"), program)
+		"-output", filepath.Join(r.out, "doubledutch_"+r.version+"_sbom.cdx.json"), binary)
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// packages makes the packages that deploy/package/nfpm.yaml describes.
+// packages builds the Debian and RPM packages that deploy/package/nfpm.yaml describes.
 func (r *release) packages(arch string, files []file) error {
 	dir := filepath.Join(r.work, "package-"+arch)
 	for _, f := range files {
@@ -22,7 +22,7 @@ func (r *release) packages(arch string, files []file) error {
 		}
 		if strings.HasPrefix(name, "man/") {
 			var b bytes.Buffer
-			w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // a level that there is
+			w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // fails only for an invalid level
 			_, _ = w.Write(content)
 			_ = w.Close()
 			name, content = name+".gz", b.Bytes()
@@ -41,7 +41,7 @@ func (r *release) packages(arch string, files []file) error {
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		return err
 	}
-	// The packages take the dates of whole directories from here.
+	// nfpm takes the modification times of directory trees from the file system.
 	err = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, os.Chtimes(path, r.date, r.date))
 	})

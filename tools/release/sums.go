@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// writeSums writes the checksums of all files, and the formula, which needs some of them.
+// writeSums writes SHA256SUMS, and the Homebrew formula, which contains some of the checksums.
 func (r *release) writeSums() error {
 	files, err := os.ReadDir(r.out)
 	if err != nil {

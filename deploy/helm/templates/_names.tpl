@@ -1,5 +1,5 @@
-{{/* How all objects begin. It must not change while a release lives, since the claims of its volumes are found by it. A chart with an alias
-below another one has a name of its own. */}}
+{{/* The name prefix of all objects. It must not change during a release, because the PVCs are
+named after it. A subchart with an alias gets its own prefix. */}}
 {{- define "doubledutch.name" -}}
 {{- if .Values.fullnameOverride }}{{ .Values.fullnameOverride }}
 {{- else if .Values.nameOverride }}{{ .Release.Name }}-{{ .Values.nameOverride }}
@@ -8,7 +8,7 @@ below another one has a name of its own. */}}
 {{- end }}
 {{- end }}
 
-{{/* What the selectors look for. */}}
+{{/* The selector labels. */}}
 {{- define "doubledutch.selector" -}}
 app.kubernetes.io/name: doubledutch
 app.kubernetes.io/instance: {{ include "doubledutch.name" . }}
@@ -20,8 +20,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{/* Somewhat less than the memory limit, in MiB, so that the collector works harder before the kernel kills. Empty if the limit is
-written in another way than 512Mi or 1.5Gi. */}}
+{{/* GOMEMLIMIT: a little below the memory limit, so that the garbage collector works harder before
+the OOM killer steps in. Empty unless the limit is in Mi or Gi. */}}
 {{- define "doubledutch.memory" -}}
 {{- $limit := dig "limits" "memory" "" .Values.resources | toString }}
 {{- $mebibytes := 0 }}

@@ -1,13 +1,13 @@
 {{- $name := include "doubledutch.name" . }}
 {{- if and .Release.IsInstall (ne (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.founders)) }}
-{{- fail (printf "founders is %d: as many pods must be there at the beginning, and replicas is %d" (int .Values.founders) (int .Values.replicas)) }}
+{{- fail (printf "founders is %d: bootstrapping needs that many pods, but replicas is %d" (int .Values.founders) (int .Values.replicas)) }}
 {{- end }}
 {{- $founders := list }}
 {{- range until (int .Values.founders) }}
 {{- $founders = append $founders (printf "%s-%d=%s-%d.%s-peers:7334" $name . $name . $name) }}
 {{- end }}
-# One file for each pod, which says how the node enters its cluster. It is read at every start and means nothing any more
-# once the node is a member.
+# One configuration file per pod, which says whether the node bootstraps or joins the cluster. The
+# setting is ignored once the node is a member.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# One node at a time is drained: two of three are needed.
+# Drain one node at a time, to keep a quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -9,8 +9,8 @@ spec:
   selector:
     matchLabels: {{- include "doubledutch.selector" . | nindent 6 }}
 ---
-# The peer port is for the nodes alone. (It counts only where the network plugin enforces policies; the peer port is mutual
-# TLS in any case.)
+# Only the nodes may reach the peer port. The policy has an effect only if the network plugin
+# enforces it; the peer port always requires mutual TLS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# For clients: any pod that is ready.
+# For clients: routes to any ready pod.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,8 @@ spec:
     - {name: {{ .name }}, port: {{ .port }}, targetPort: {{ .name }}}
     {{- end }}
 ---
-# For the nodes: a name for each pod. Nodes must find each other before they can be ready.
+# For peers: a DNS name per pod, including pods that are not ready, because nodes must find each
+# other to become ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,6 +1,7 @@
 {{- $name := include "doubledutch.name" . }}
 {{- $scheme := empty .Values.tls.secret | ternary "" ", scheme: HTTPS" }}
-# Why each of these settings is so stands in deploy/kubernetes/statefulset.yaml, which is the same without variables.
+# deploy/kubernetes/statefulset.yaml is the same manifest without templating, and explains each
+# setting.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -44,7 +45,8 @@ spec:
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- if .Values.tls.secret }}
-      # The name in the certificate is this pod, so that commands in it ask its own server.
+      # Resolve the certificate's name to this pod, so that commands in the pod reach its own
+      # server.
       hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $name }}]}]
       {{- end }}
       securityContext:

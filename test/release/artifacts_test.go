@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// download installs the program of a release as a stranger does.
+// download installs a release with install.sh, and checks that a corrupt archive is rejected.
 func download(t *testing.T, dist string) {
 	tampered := false
 	files := http.FileServer(http.Dir(dist))
@@ -41,12 +41,12 @@ func download(t *testing.T, dist string) {
 		t.Error(err)
 	}
 	tampered = true
-	if text, err := install(); err == nil || !strings.Contains(text, "is not what the release says") {
-		t.Errorf("a file that was changed: %v: %s", err, text)
+	if text, err := install(); err == nil || !strings.Contains(text, "checksum mismatch") {
+		t.Errorf("installing a corrupt archive: %v: %s", err, text)
 	}
 }
 
-// runImage starts the image of a release.
+// runImage loads and runs the release's image.
 func runImage(t *testing.T, dist string) {
 	if _, err := exec.LookPath("podman"); err != nil || os.Getuid() != 0 {
 		prereq.Missing(t, "podman and root, to run the image")
@@ -65,7 +65,7 @@ podman rmi --all --force >/dev/null`)
 	}
 }
 
-// useClients installs the packages of the clients into programs that know nothing of the repository.
+// useClients installs the client packages into projects outside the repository.
 func useClients(t *testing.T, dist string) {
 	dir, python := t.TempDir(), absolute(t, "bin/python/bin/python")
 	env := []string{"DIST=" + dist, "PYTHON=" + python}

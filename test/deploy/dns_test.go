@@ -12,9 +12,10 @@ import (
 	"testing"
 )
 
-// names stands for the cluster's name server. Where the test may make mount namespaces, the program resolves names itself,
-// from a hosts file that the test can change while it runs; elsewhere they are put into its configuration as addresses.
-type names struct {
+// fakeDNS stands in for the cluster's DNS. If the test may create mount namespaces, the server
+// resolves names from a hosts file that the test can change at any time. Otherwise the names in its
+// configuration are replaced by IP addresses.
+type fakeDNS struct {
 	t    *testing.T
 	real bool
 	dir  string
@@ -23,33 +24,34 @@ type names struct {
 	ips map[string]string
 }
 
-func newNames(t *testing.T) *names {
-	n := &names{t: t, dir: t.TempDir(), ips: map[string]string{}}
-	n.write("resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n") // nobody is there
+func newFakeDNS(t *testing.T) *fakeDNS {
+	n := &fakeDNS{t: t, dir: t.TempDir(), ips: map[string]string{}}
+	// no server listens there
+	n.write("resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")
 	n.write("hosts", "127.0.0.1 localhost\n")
 	n.real = exec.Command(n.wrap()[0], append(n.wrap()[1:], "true")...).Run() == nil
 	if !n.real {
-		t.Log("no right to make mount namespaces: names are put in as addresses")
+		t.Log("cannot create mount namespaces: replacing names by IP addresses")
 	}
 	return n
 }
 
-// write keeps the file itself, which is mounted elsewhere.
-func (n *names) write(file, text string) {
+// write overwrites a file in place, because the file is bind-mounted.
+func (n *fakeDNS) write(file, text string) {
 	n.t.Helper()
 	if err := os.WriteFile(filepath.Join(n.dir, file), []byte(text), 0o644); err != nil { //nolint:gosec // no secret
 		n.t.Fatal(err)
 	}
 }
 
-// wrap is a command that runs another one with these names.
-func (n *names) wrap() []string {
+// wrap returns a command prefix that runs a process with this name resolution.
+func (n *fakeDNS) wrap() []string {
 	script := `mount --bind "$0/hosts" /etc/hosts && mount --bind "$0/resolv.conf" /etc/resolv.conf && exec "$@"`
 	return []string{"unshare", "--mount", "sh", "-c", script, n.dir}
 }
 
-// set gives a name an address, or takes it away if ip is empty.
-func (n *names) set(name, ip string) {
+// set points a name at ip, or removes the name if ip is empty.
+func (n *fakeDNS) set(name, ip string) {
 	n.t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -63,8 +65,8 @@ func (n *names) set(name, ip string) {
 	n.write("hosts", text)
 }
 
-// put replaces names by addresses where the program cannot resolve them.
-func (n *names) put(text string) string {
+// put replaces the names in text by IP addresses if the server cannot resolve them.
+func (n *fakeDNS) put(text string) string {
 	if n.real {
 		return text
 	}
