@@ -43,7 +43,6 @@ var (
 func TestCIJobs(t *testing.T) {
 	for _, p := range []platform{gitHub, gitLab} {
 		t.Run(p.name, func(t *testing.T) {
-			s := startCIServer(t)
 			for _, c := range []struct {
 				name, script string
 				inputs       inputs
@@ -57,7 +56,7 @@ func TestCIJobs(t *testing.T) {
 				{name: "bash syntax and quoting", script: "a=(x 'y: \"z\"')\necho \"<${a[1]}>\"", output: `<y: "z">`},
 				{name: "name like a flag", inputs: inputs{"lock": "-n"}, output: "deployed under -n"},
 				{
-					name: "leftover daemon", inputs: inputs{"lock": "daemon", "leftover": "kill"},
+					name: "leftover daemon", inputs: inputs{"leftover": "kill"},
 					script: "setsid sleep 600 >/dev/null 2>&1 </dev/null &",
 				},
 			} {
@@ -67,7 +66,7 @@ func TestCIJobs(t *testing.T) {
 					if c.script != "" {
 						given[p.scriptInput] = c.script
 					}
-					job, output := s.start(p, given)
+					job, output := startCIServer(t).start(p, given)
 					code, err := job.Exit(hangTimeout)
 					if err != nil || code != c.code || !strings.Contains(output.String(), c.output) {
 						t.Errorf("got exit code %d (%v), want %d and %q in:\n%s", code, err, c.code, c.output, output)
@@ -187,7 +186,7 @@ func gitHubStep(s *ciServer, overrides inputs) harness.Command {
 			}
 		}
 	}
-	parseYAML(s.t, mustRead(s.t, "deploy/github/action.yml"), &action)
+	parseYAML(s.t, mustRead(s.t, root+"/deploy/github/action.yml"), &action)
 	var workflow struct {
 		Jobs map[string]struct{ Steps []struct{ With inputs } }
 	}
@@ -215,7 +214,7 @@ func gitLabJob(s *ciServer, overrides inputs) harness.Command {
 		Variables map[string]any
 		Script    []string
 	}
-	parseYAML(s.t, mustRead(s.t, "deploy/gitlab.yml"), &component, &jobs)
+	parseYAML(s.t, mustRead(s.t, root+"/deploy/gitlab.yml"), &component, &jobs)
 	var pipeline struct{ Include []struct{ Inputs inputs } }
 	parseYAML(s.t, manualExample(s.t, "## GitLab CI"), &pipeline)
 	given := pipeline.Include[0].Inputs
@@ -268,7 +267,7 @@ func (d declaredInputs) interpolate(t *testing.T, text string, given inputs) str
 // manualExample returns the first YAML block under a heading of the CI guide.
 func manualExample(t *testing.T, heading string) string {
 	t.Helper()
-	_, rest, _ := strings.Cut(mustRead(t, "docs/guides/ci.md"), heading)
+	_, rest, _ := strings.Cut(mustRead(t, root+"/docs/guides/ci.md"), heading)
 	_, rest, _ = strings.Cut(rest, "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
 	return example

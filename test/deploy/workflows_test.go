@@ -49,7 +49,7 @@ func TestNothingIsPublishedAfterAFailedBuild(t *testing.T) {
 			If    string
 		}
 	}
-	parseYAML(t, mustRead(t, ".github/workflows/release.yml"), &workflow)
+	parseYAML(t, mustRead(t, root+"/.github/workflows/release.yml"), &workflow)
 	delete(workflow.Jobs, "build")
 	if len(workflow.Jobs) < 5 {
 		t.Errorf("got %d publishing jobs, want one for each of five registries", len(workflow.Jobs))
