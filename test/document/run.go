@@ -208,6 +208,7 @@ func (h *House) Execute(script []string, argv ...string) (string, error) {
 		return "", err
 	}
 	cmd.Env = append(Environment(), "DOUBLEDUTCH_SERVER=http://"+h.Address, "PYTHONPATH="+client, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(h.Program)+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	cmd.Env = append(cmd.Env, h.Env...)
 	var out, complaints bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &complaints
