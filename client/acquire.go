@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -20,7 +21,7 @@ func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (
 // TryLock acquires a lock if it is free, and does not wait: neither for its holder, nor for a server that is not there. If others hold it, or wait
 // for it, the error is [ErrHeld].
 func (c *Client) TryLock(ctx context.Context, name string, options ...LockOption) (*Lease, error) {
-	return c.acquire(ctx, []string{name}, false, lockOptions{}, options)
+	return c.acquire(ctx, []string{name}, false, lockOptions{try: true}, options)
 }
 
 // LockAll acquires all of the locks or none, as one lease with one token, and waits for them like Lock. While it waits it holds none of
@@ -31,7 +32,19 @@ func (c *Client) LockAll(ctx context.Context, names []string, options ...LockOpt
 
 // TryLockAll acquires all of the locks if all are free.
 func (c *Client) TryLockAll(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
-	return c.acquire(ctx, names, true, lockOptions{}, options)
+	return c.acquire(ctx, names, true, lockOptions{try: true}, options)
+}
+
+// LockAny acquires one lock of a pool, or as many as [Count] specifies. It picks the first free
+// locks in the order of names; if too few are free, it waits in the queues of all of them.
+// [Lease.Names] returns the locks that were granted. Pools do not support shared mode.
+func (c *Client) LockAny(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
+	return c.acquire(ctx, names, true, lockOptions{wait: -1, pool: true}, options)
+}
+
+// TryLockAny is like [Client.LockAny], but returns [ErrHeld] instead of waiting.
+func (c *Client) TryLockAny(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
+	return c.acquire(ctx, names, true, lockOptions{try: true, pool: true}, options)
 }
 
 func (c *Client) acquire(ctx context.Context, names []string, set bool, o lockOptions, options []LockOption) (*Lease, error) {
@@ -60,7 +73,7 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	a := c.newAcquiring(names, set, o)
 	if o.session != nil {
 		if o.session.client != c {
-			return nil, refuse("the session is that of another client")
+			return nil, reject("the session is that of another client")
 		}
 		if err := o.session.keeper.believed(); err != nil {
 			return nil, err
@@ -106,18 +119,14 @@ type acquiring struct {
 
 func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiring {
 	a := &acquiring{client: c, o: o, names: names, path: lockPath(names[0]), waits: waiting{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}}
-	a.body = acquireBody{
-		TTL: inSeconds(o.ttl), Key: o.key, Slots: o.slots, Take: o.take, Per: inSeconds(o.per), Owner: o.owner, Metadata: o.metadata,
-		LockDelay: inSeconds(o.lockDelay), Session: o.within,
-	}
+	a.body = o.body
+	a.body.TTL, a.body.Key, a.body.Session = inSeconds(o.ttl), o.key, o.within
+	a.body.Owner, a.body.Metadata = o.owner, o.metadata
 	if a.body.Key == "" {
 		a.body.Key = NewKey()
 	}
 	if a.body.Owner == "" {
 		a.body.Owner = c.config.owner
-	}
-	if o.shared {
-		a.body.Mode = modeShared
 	}
 	switch {
 	case o.session != nil:
@@ -125,44 +134,29 @@ func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiri
 	case o.ttl == 0:
 		a.waits.ttl = DefaultTTL // it is the server's, and could be less
 	}
-	if set {
-		a.path = "/v1/locks"
-		a.body.Names = o.wanted(names)
-		a.body.Mode, a.body.Slots, a.body.Take, a.body.Per = "", 0, 0, 0
-		a.body.choose(o)
+	if !set {
+		a.body.lockKind = o.kindOf(names[0])
+		return a
+	}
+	locks := make([]namedLock, len(names))
+	for i, name := range names {
+		locks[i] = namedLock{name, o.kindOf(name)}
+	}
+	a.path, a.body.lockKind = "/v1/locks", lockKind{}
+	if o.pool {
+		a.body.Any = locks
+	} else {
+		a.body.Names = locks
 	}
 	return a
-}
-
-// wanted are the names of a set with their kinds.
-func (o *lockOptions) wanted(names []string) []wantedName {
-	wanted := make([]wantedName, len(names))
-	for i, name := range names {
-		w, ok := o.kinds[name]
-		if !ok {
-			w = wantedName{Slots: o.slots, Take: o.take, Per: inSeconds(o.per)}
-			if o.shared {
-				w.Mode = modeShared
-			}
-		}
-		w.Name = name
-		wanted[i] = w
-	}
-	return wanted
 }
 
 // ask makes one request: the first, or one that keeps the place in the queue.
 func (a *acquiring) ask(ctx, user context.Context) (l *Lease, again bool, err error) {
 	r := a.request()
 	var g granted
-	res := a.client.do(ctx, r, func(got *answer) error {
-		if err := g.read(got.body); err != nil {
-			return err
-		}
-		if g.Key != a.body.Key || !g.Waiting && len(a.got(&g)) == 0 {
-			return errors.New("the answer is not for this request")
-		}
-		return nil
+	res := a.client.do(ctx, r, func(body []byte) bool {
+		return g.read(body) == nil && g.Key == a.body.Key && (g.Waiting || len(a.grantedLocks(&g)) > 0)
 	})
 	switch {
 	case res.answer != nil && g.Waiting:
@@ -188,12 +182,15 @@ func (a *acquiring) ask(ctx, user context.Context) (l *Lease, again bool, err er
 func (a *acquiring) request() *request {
 	body := a.body
 	r := &request{method: http.MethodPost, path: a.path, patience: a.client.config.patience, waits: &a.waits}
+	if a.o.try && a.client.config.retryTries {
+		r.waits = nil // only the retry timeout bounds an outage
+	}
 	left, slice := a.waits.next()
 	body.Wait, body.Poll, r.answerIn = inSeconds(left), inSeconds(slice), answerIn(left, slice)
 	if a.o.session != nil {
 		a.o.session.number(r)
 	}
-	r.body = body.json()
+	r.body = toJSON(&body)
 	return r
 }
 
@@ -252,8 +249,11 @@ func (a *acquiring) granted(ctx, user context.Context, by *answer, g *granted) (
 		return nil, err
 	}
 	l := &Lease{
-		client: a.client, names: a.got(g), key: a.body.Key, token: g.Token, waited: g.Waited.duration(),
-		session: a.o.session, freed: make(chan struct{}), permits: g.permitsIn(a.names),
+		client: a.client, locks: a.grantedLocks(g), key: a.body.Key, token: g.Token, waited: g.Waited.duration(),
+		session: a.o.session, freed: make(chan struct{}),
+	}
+	for _, lock := range l.locks {
+		l.names = append(l.names, lock.Name)
 	}
 	l.keeper = a.client.newKeeper(user, l)
 	l.keeper.renew = l.renew
@@ -272,6 +272,37 @@ func (a *acquiring) granted(ctx, user context.Context, by *answer, g *granted) (
 	return l, nil
 }
 
+// grantedLocks returns the locks that g grants: for a pool in the server's order, and otherwise in
+// the order of the request. It returns nil if one of the requested locks is missing.
+func (a *acquiring) grantedLocks(g *granted) []grantedLock {
+	switch {
+	case a.o.pool:
+		return g.Names
+	case a.body.Names == nil:
+		g.Name = a.names[0]
+		return []grantedLock{g.grantedLock}
+	}
+	locks := make([]grantedLock, len(a.names))
+	for i, name := range a.names {
+		at := slices.IndexFunc(g.Names, func(l grantedLock) bool { return l.Name == name })
+		if at < 0 {
+			return nil
+		}
+		locks[i] = g.Names[at]
+	}
+	return locks
+}
+
+// freeRequest returns the request that releases whatever the lock key holds or waits for. For a
+// pool it names no lock, because only the server knows which ones were granted.
+func (a *acquiring) freeRequest() *request {
+	r := freeRequest(a.names[0], a.body.Key)
+	if a.o.pool {
+		r.path = "/v1/holds"
+	}
+	return r
+}
+
 // renew renews the hold.
 func (l *Lease) renew(ctx context.Context, until instant, use func(instant, *granted)) result {
 	return l.client.renewal(ctx, lockPath(l.names[0])+"/renew", keyBody{Key: l.key}, until, use)
@@ -287,14 +318,8 @@ func (c *Client) renewal(ctx context.Context, path string, body any, until insta
 		method: http.MethodPost, path: path, body: toJSON(body), until: until, patience: max(until.sub(c.clock.now()), 0),
 	}
 	var g granted
-	res := c.do(ctx, r, func(got *answer) error {
-		if err := g.read(got.body); err != nil {
-			return err
-		}
-		if g.ExpiresIn <= 0 {
-			return errors.New("the answer promises nothing")
-		}
-		return nil
+	res := c.do(ctx, r, func(body []byte) bool {
+		return g.read(body) == nil && g.ExpiresIn > 0
 	})
 	if res.answer != nil {
 		use(res.answer.sent, &g)

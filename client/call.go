@@ -27,8 +27,8 @@ type result struct {
 type call struct {
 	client  *Client
 	request *request
-	accept  func(*answer) error // refuses answers that cannot be read, which then count as none; may be nil
-	ctx     context.Context     //nolint:containedctx // of all its attempts in the background
+	accept  func(body []byte) bool // refuses answers that cannot be read, which then count as none; may be nil
+	ctx     context.Context        //nolint:containedctx // of all its attempts in the background
 	arrive  chan arrival
 	open    []*attempt // under way, oldest first
 	cut     []*attempt // cancelled
@@ -43,7 +43,7 @@ type call struct {
 
 // do asks the cluster for r until a server has decided, the patience is used up, or ctx ends. It returns at once when ctx ends.
 // An answer for which accept returns an error counts as none; accept may be nil.
-func (c *Client) do(ctx context.Context, r *request, accept func(*answer) error) result {
+func (c *Client) do(ctx context.Context, r *request, accept func(body []byte) bool) result {
 	if ctx.Err() != nil {
 		return result{err: endOf(ctx), ended: true}
 	}
@@ -54,7 +54,7 @@ func (c *Client) do(ctx context.Context, r *request, accept func(*answer) error)
 	return k.run(ctx)
 }
 
-func (c *Client) newCall(r *request, accept func(*answer) error) *call {
+func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
 	k := &call{client: c, request: r, accept: accept}
 	k.over = k.end()
 	return k
@@ -115,6 +115,7 @@ func (k *call) run(ctx context.Context) result {
 			return k.ended(ctx)
 		case <-enough.C:
 			for _, a := range k.open {
+				k.client.dropIdle(a.to)
 				k.fail(a.to, explain(a.to.base, errNoAnswer))
 			}
 			return k.giveUp()
@@ -154,10 +155,8 @@ func (k *call) plan(launch *time.Timer) *endpoint {
 
 // receive reports whether got ends the call.
 func (k *call) receive(got arrival) (bool, result) {
-	if got.answer != nil && k.accept != nil {
-		if err := k.accept(got.answer); err != nil {
-			got.answer, got.err = nil, &noAnswerError{text: "cannot read the answer of " + got.of.to.base + ": " + err.Error()}
-		}
+	if a := got.answer; a != nil && k.accept != nil && !k.accept(a.body) {
+		got.answer, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
 	}
 	return k.judge(got)
 }
@@ -308,6 +307,7 @@ func (k *call) stall() {
 	newest := k.open[len(k.open)-1]
 	newest.stalled = true
 	k.client.pool.stalled(newest.to)
+	k.client.dropIdle(newest.to)
 	k.client.log.Debug("an endpoint does not answer; another one is asked", "endpoint", newest.to.base)
 	k.fail(newest.to, explain(newest.to.base, errNoAnswer))
 }
@@ -351,14 +351,15 @@ func (k *call) judge(got arrival) (bool, result) {
 		}
 		return true, result{answer: got.answer, unsure: k.isUnsure()}
 	case got.err != nil:
-		k.fail(a.to, got.err)
+		k.client.dropIdle(a.to)
+		k.fail(a.to, k.client.config.explainWithheld(got.err))
 		k.unsure = k.unsure || a.mayHaveArrived(got.err)
 		pool.failed(a.to, 0)
 		k.client.log.Debug("an endpoint failed", "error", got.err)
 		return false, result{}
 	}
 	k.refusal = got.problem
-	k.fail(a.to, got.problem)
+	k.fail(a.to, k.client.config.explainWithheld(got.problem))
 	switch got.problem.fate() {
 	case decided:
 		pool.ok(a.to)
@@ -426,14 +427,14 @@ func (r *result) fault() error {
 }
 
 // ask is do for requests that change nothing, whose answer is decoded into into.
-func (c *Client) ask(ctx context.Context, r *request, into any) error {
+func (c *Client) ask(ctx context.Context, r *request, field string, into any) error {
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
 	r.patience = c.config.patience
-	res := c.do(ctx, r, func(a *answer) error { return json.Unmarshal(a.body, into) })
+	res := c.do(ctx, r, func(body []byte) bool { return hasField(field)(body) && json.Unmarshal(body, into) == nil })
 	res.unsure = false // the request changes nothing
 	return res.fault()
 }

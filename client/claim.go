@@ -107,7 +107,7 @@ func (c *Claim) failed(ctx context.Context, why error) error {
 	if !c.body.AtMostOnce || errors.Is(why, ErrNotDone) {
 		return c.fail(ctx, why.Error())
 	}
-	res := c.send(ctx, &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": c.body.Key}})
+	res := c.send(ctx, &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": c.body.Key}}, isReleased)
 	return res.fault()
 }
 
@@ -137,12 +137,12 @@ func clip(text string) string {
 
 // report says how the attempt ended.
 func (c *Claim) report(ctx context.Context, verb string, body map[string]string) result {
-	return c.send(ctx, &request{method: http.MethodPost, path: taskPath(c.name) + verb, body: toJSON(body)})
+	return c.send(ctx, &request{method: http.MethodPost, path: taskPath(c.name) + verb, body: toJSON(body)}, isTaskReport)
 }
 
 // send ends the claim on the server, also if ctx has ended. Then the program may end soon, and send gives the servers only the time of a
 // last word. The claim is renewed meanwhile.
-func (c *Claim) send(ctx context.Context, r *request) result {
+func (c *Claim) send(ctx context.Context, r *request, accept func([]byte) bool) result {
 	ended := ctx.Err() != nil
 	ctx, end, err := c.client.begin(context.WithoutCancel(ctx))
 	if err != nil {
@@ -155,7 +155,7 @@ func (c *Claim) send(ctx context.Context, r *request) result {
 	if ended {
 		r.patience = min(r.patience, lastWord)
 	}
-	return c.client.do(ctx, r, nil)
+	return c.client.do(ctx, r, accept)
 }
 
 // end stops the renewals.

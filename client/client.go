@@ -125,6 +125,14 @@ func transport(cfg *tls.Config) *http.Transport {
 	return t
 }
 
+// dropIdle closes the idle connections to an endpoint after a timeout or a broken connection. A
+// load balancer that has dropped one pooled connection has usually dropped them all, and finding
+// that out one retry at a time could outlast a lease. For net/http this affects all endpoints.
+func (c *Client) dropIdle(e *endpoint) {
+	e.lines.dropIdle()
+	c.http.CloseIdleConnections()
+}
+
 func defaultOwner() string {
 	host, err := os.Hostname()
 	if err != nil {

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"time"
 )
@@ -79,7 +78,7 @@ func (c *Client) sameCluster(ctx context.Context, from *endpoint) error {
 	})
 	all.wait()
 	if a, b := c.pool.strangers(); a != "" {
-		return refuse(fmt.Sprintf("%s and %s do not belong to one cluster, so that both would grant the same lock", a, b))
+		return reject("%s and %s do not belong to one cluster, so that both would grant the same lock", a, b)
 	}
 	return nil
 }

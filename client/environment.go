@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -53,18 +54,46 @@ func (c *config) readEnvironment(named, servers []string) error {
 	forAny := os.Getenv(serverVariable) == "" || os.Getenv(fromRunVariable) != ""
 	meant, err := readServers(nil)
 	if len(named) > 0 && !forAny && (err != nil || !subset(servers, meant)) {
+		c.withhold(fmt.Sprintf("%s names other servers", serverVariable))
 		return nil
 	}
 	err = c.readSecrets(servers)
 	if len(named) > 0 && forAny && err != nil {
 		c.logger.Warn("the environment is left aside", "error", err)
+		c.withhold(strings.TrimPrefix(err.Error(), "doubledutch: "))
 		return nil
 	}
 	return err
 }
 
 func subset(some, all []string) bool {
-	return !slices.ContainsFunc(some, func(s string) bool { return !slices.Contains(all, s) })
+	return !slices.ContainsFunc(some, func(s string) bool {
+		return !slices.ContainsFunc(all, func(other string) bool { return values.SameServer(s, other) })
+	})
+}
+
+// withhold records why the environment's credentials are not in use, for explainWithheld.
+func (c *config) withhold(reason string) {
+	for _, variable := range []string{apiKeyVariable, apiKeyFileVariable} {
+		if os.Getenv(variable) != "" && !c.apiKeyGiven && c.bearer() == "" {
+			c.keyWithheld = fmt.Sprintf(" The client did not send the API key from %s: %s. Pass the key with WithAPIKey.", variable, reason)
+		}
+	}
+	if os.Getenv(caCertVariable) != "" && c.tls == nil && c.http == nil {
+		c.caWithheld = fmt.Sprintf("; %s was not used: %s", caCertVariable, reason)
+	}
+}
+
+// explainWithheld extends an authentication or certificate error, in place, with the reason why
+// the client did not use the environment's credentials. It returns err.
+func (c *config) explainWithheld(err error) error {
+	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnauthorized {
+		p.Detail += c.keyWithheld
+	}
+	if e, ok := errors.AsType[*noAnswerError](err); ok && e.untrusted {
+		e.text += c.caWithheld
+	}
+	return err
 }
 
 func (c *config) readSecrets(servers []string) error {

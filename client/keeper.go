@@ -428,7 +428,7 @@ func (k *keeper) freshen(ctx context.Context) error {
 // begin freshens and starts k. After an error the caller gets nothing, and the grant has to be released.
 func (k *keeper) begin(ctx context.Context) error {
 	if k.margin*3 > k.ttl { // more than half has to be left for a new lease
-		return refuse(fmt.Sprintf("a margin of %v leaves nothing of a ttl of %v", k.margin, k.ttl))
+		return reject("a margin of %v leaves nothing of a ttl of %v", k.margin, k.ttl)
 	}
 	if err := k.freshen(ctx); err != nil {
 		return err

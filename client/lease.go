@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -21,12 +20,12 @@ type Lease struct {
 	key     string
 	token   uint64
 	waited  time.Duration
-	permits map[string][]int // by the names of the locks
-	session *Session         // nil: the lease has its own lifetime
-	keeper  *keeper          // in a session, it follows the keeper of the session
+	locks   []grantedLock // in the order of names
+	session *Session      // nil: the lease has its own lifetime
+	keeper  *keeper       // in a session, it follows the keeper of the session
 
-	used    atomic.Pointer[usage] // nil: all that the lease took
-	release sync.Once             // starts giving it back
+	usage   usage
+	release sync.Once // starts giving it back
 	freed   chan struct{}
 	outcome error // of giving it back; may be read when freed is closed
 }
@@ -51,6 +50,20 @@ func (l *Lease) Token() uint64 { return l.token }
 
 // Key is the secret that the lock is held by: whoever has it can renew and release.
 func (l *Lease) Key() string { return l.key }
+
+// Permits returns the numbers of the semaphore permits that the lease holds, counting from 1. No
+// other holder has the same numbers, so they can select a GPU, a port or a test database. The result
+// is empty if the lock is not a semaphore or the lease holds more than 1,000 permits. For a lease on
+// several locks, see [Lease.PermitsOf].
+func (l *Lease) Permits() []int { return l.PermitsOf(l.Name()) }
+
+// PermitsOf is like [Lease.Permits] for the named lock.
+func (l *Lease) PermitsOf(name string) []int {
+	if i := slices.Index(l.names, name); i >= 0 {
+		return l.locks[i].Permits
+	}
+	return nil
+}
 
 // Waited is how long the server had the acquire in the queue.
 func (l *Lease) Waited() time.Duration { return l.waited }
@@ -143,7 +156,7 @@ func (l *Lease) giveBack() {
 		close(l.freed)
 		return
 	}
-	k := l.client.newCall(l.freeRequest().toFree(l.client), nil)
+	k := l.client.newCall(l.freeRequest().toFree(l.client), isReleased)
 	if l.session == nil && !l.keeper.isRenewed() && l.releaseHere(before, k) {
 		return
 	}
@@ -185,29 +198,20 @@ func (l *Lease) releaseHere(before error, k *call) bool {
 
 // ended is the outcome of a release. If it was refused because of what [Lease.Used] has said, the lock is released without that.
 func (l *Lease) ended(ctx context.Context, before error, res result) error {
-	u := l.used.Load()
-	if u == nil || before != nil || res.err != nil {
-		return givenBack(before, res)
+	reported, invalid := l.usage.drain()
+	if reported && res.answer == nil && res.err == nil && errors.Is(res.problem, ErrRefused) {
+		invalid, res = res.problem, l.client.free(ctx, l.freeRequest())
 	}
-	if res.answer == nil && errors.Is(res.problem, ErrRefused) {
-		l.used.Store(nil)
-		if again := l.client.free(ctx, l.freeRequest()); again.answer == nil {
-			return givenBack(before, again)
-		}
-	}
-	if err := givenBack(before, res); err != nil || slices.Contains(l.names, u.name) {
+	if err := givenBack(before, res); err != nil || invalid == nil {
 		return err
 	}
-	return refuse(fmt.Sprintf("it was released, but it has no lock %q of which something was used", u.name))
+	return fmt.Errorf("released, but a usage report was dropped: %w", invalid)
 }
 
 // freeRequest releases the hold or gives up the place of the key.
 func (l *Lease) freeRequest() *request {
 	r := freeRequest(l.names[0], l.key)
-	if u := l.used.Load(); u != nil && slices.Contains(l.names, u.name) {
-		r = freeRequest(u.name, l.key)
-		r.path += "?used=" + strconv.Itoa(u.n)
-	}
+	l.usage.addTo(r)
 	if l.session != nil {
 		l.session.number(r)
 		r.header["Lock-Session"] = l.session.id
@@ -226,7 +230,9 @@ func (r *request) toFree(c *Client) *request {
 }
 
 // free asks to release something until ctx ends.
-func (c *Client) free(ctx context.Context, r *request) result { return c.do(ctx, r.toFree(c), nil) }
+func (c *Client) free(ctx context.Context, r *request) result {
+	return c.do(ctx, r.toFree(c), isReleased)
+}
 
 // HandOver gives the lock to the first waiter of the given owner, ahead of all others in the queue, and ends the lease like Unlock. If no
 // waiting client of that owner can hold the lock, the error is [ErrNoSuccessor] and the lease goes on. It does not work for leases of a
@@ -252,7 +258,7 @@ func (l *Lease) handOver(ctx context.Context, to string) error {
 	res := l.client.do(ctx, &request{
 		method: http.MethodPost, path: lockPath(l.names[0]) + "/handover",
 		body: toJSON(map[string]string{"key": l.key, "to": to}), patience: l.client.config.patience,
-	}, nil)
+	}, isReleased)
 	if res.answer != nil || res.problem != nil && res.err == nil && res.unsure && errors.Is(res.problem, ErrLost) {
 		l.release.Do(func() {
 			l.keeper.finish(ErrReleased)

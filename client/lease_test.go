@@ -455,7 +455,7 @@ func TestRenewalDuringHandOver(t *testing.T) {
 				return fault{}
 			}
 			b.server.serve(t.Context(), http.MethodDelete, "/v1/locks/x", l.Key(), nil) // the successor has it
-			return fault{answer: &fakeAnswer{http.StatusOK, map[string]any{"handed_over": true}}, back: time.Second}
+			return fault{answer: &fakeAnswer{http.StatusOK, map[string]any{"released": true}}, back: time.Second}
 		})
 		time.AfterFunc(time.Second/2, l.keeper.wake)
 		if err := l.HandOver(t.Context(), "next"); err != nil {

@@ -191,14 +191,24 @@ func (ls *lines) end() {
 		return
 	}
 	ls.mu.Lock()
-	defer ls.mu.Unlock()
 	ls.closed = true
+	ls.mu.Unlock()
+	ls.dropIdle()
+}
+
+// dropIdle closes all idle connections.
+func (ls *lines) dropIdle() {
+	if ls == nil {
+		return
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
 	for _, l := range ls.idle {
 		l.close()
 	}
 	ls.idle = nil
-	if ls.sweep != nil {
-		ls.sweep.Stop()
+	if ls.sweep != nil && ls.sweep.Stop() {
+		ls.sweep = nil
 	}
 }
 
@@ -282,6 +292,9 @@ func (l *line) receive(r *request, by time.Time) (status int, resp *http.Respons
 	}
 	if status, body = l.glance(); status != 0 {
 		return status, nil, body, true, nil
+	}
+	if b, _ := l.in.Peek(l.in.Buffered()); isHTTP2Frame(b) {
+		return 0, nil, nil, false, errHTTP2Only
 	}
 	l.limit(by)
 	if resp, body, err = l.study(r); err != nil {

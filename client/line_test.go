@@ -4,13 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -165,38 +163,5 @@ func TestEndOfContextEndsLine(t *testing.T) {
 	res := c.do(ctx, &request{method: http.MethodGet, path: "/wait", answerIn: time.Hour, patience: -1}, nil)
 	if !res.ended || !res.unsure || !errors.Is(res.err, context.Canceled) {
 		t.Errorf("it came to %+v", res)
-	}
-}
-
-// FuzzGrant holds what is read at a glance against encoding/json.
-func FuzzGrant(f *testing.F) {
-	for _, answer := range []string{
-		`{"name":"x","key":"k","token":7,"ttl":30,"expires_in":29.999,"mode":"exclusive","waited":0}` + "\n",
-		`{"name":"a\"b","key":"k"}`, `{"name":"x}y","key":"k"}`, `{"name":"a,b:c","key":"k"}`, `{"key":"k","waiting":true}`, `{"key":k"}`, `{}`, `{"ttl":1}}`,
-		`{"token":-1}`, `{"ttl":1e3}`, `{"name":","key":"k"}`, "{\"key\":\"k\x97\"}",
-	} {
-		f.Add([]byte(answer))
-	}
-	f.Fuzz(func(t *testing.T, answer []byte) {
-		var got, want granted
-		if err := json.Unmarshal(answer, &want); err == nil && got.glance(answer) && !reflect.DeepEqual(got, want) {
-			t.Errorf("%q is %+v, read as %+v", answer, want, got)
-		}
-	})
-}
-
-func TestAcquireBody(t *testing.T) {
-	for _, want := range []acquireBody{
-		{Key: "k"},
-		{Key: "k", Wait: -1, Poll: 1.5, Owner: "a \"b\" \\ <ü>\x00", Metadata: "\u2028"},
-		{
-			Key: "k", TTL: 0.001, Wait: 1e9, Poll: 3, Mode: modeShared, Slots: 2, Take: 1, Per: 60, Session: "s", Owner: "o", Metadata: "m", LockDelay: 1e-9,
-		},
-		{Key: "k", Names: []wantedName{{Name: "x"}}},
-	} {
-		var got acquireBody
-		if err := json.Unmarshal(want.json(), &got); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%+v is written as %s, %v", want, want.json(), err)
-		}
 	}
 }

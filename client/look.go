@@ -85,7 +85,7 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 		return nil, err
 	}
 	var l LockInfo
-	err := c.ask(ctx, &request{method: http.MethodGet, path: lockPath(name)}, &l)
+	err := c.ask(ctx, &request{method: http.MethodGet, path: lockPath(name)}, "held", &l)
 	if err != nil {
 		return nil, wrap("look at lock "+quoteNames([]string{name}), err)
 	}
@@ -95,12 +95,12 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 // List returns all locks in use whose names begin with prefix, in the byte order of the names, each with at most ten holders and waiters.
 // It ends after the first error. It may miss locks that come or go meanwhile.
 func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[*LockInfo, error] {
-	return pages(ctx, c, "/v1/locks", prefix, func(p *page) []LockInfo { return p.Locks })
+	return pages(ctx, c, "locks", prefix, func(p *page) []LockInfo { return p.Locks })
 }
 
 // Tasks returns all tasks whose names begin with prefix, like List. Results, errors and progress are left out.
 func (c *Client) Tasks(ctx context.Context, prefix string) iter.Seq2[*TaskInfo, error] {
-	return pages(ctx, c, "/v1/tasks", prefix, func(p *page) []TaskInfo { return p.Tasks })
+	return pages(ctx, c, "tasks", prefix, func(p *page) []TaskInfo { return p.Tasks })
 }
 
 type page struct {
@@ -109,7 +109,7 @@ type page struct {
 	Cursor string
 }
 
-func pages[T any](ctx context.Context, c *Client, path, prefix string, of func(*page) []T) iter.Seq2[*T, error] {
+func pages[T any](ctx context.Context, c *Client, kind, prefix string, of func(*page) []T) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		for cursor := ""; ; {
 			q := url.Values{"prefix": {prefix}, "limit": {"1000"}}
@@ -117,7 +117,7 @@ func pages[T any](ctx context.Context, c *Client, path, prefix string, of func(*
 				q.Set("cursor", cursor)
 			}
 			var p page
-			if err := c.ask(ctx, &request{method: http.MethodGet, path: path, query: q.Encode()}, &p); err != nil {
+			if err := c.ask(ctx, &request{method: http.MethodGet, path: "/v1/" + kind, query: q.Encode()}, kind, &p); err != nil {
 				yield(nil, wrap("list", err))
 				return
 			}
@@ -196,7 +196,7 @@ func (c *Client) Task(ctx context.Context, name string) (*TaskInfo, error) {
 		return nil, err
 	}
 	var t TaskInfo
-	if err := c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name)}, &t); err != nil {
+	if err := c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name)}, "attempt", &t); err != nil {
 		return nil, wrap("look at task "+quoteNames([]string{name}), err)
 	}
 	return &t, nil
@@ -214,7 +214,7 @@ func (c *Client) Ask(ctx context.Context, name, reason string, within time.Durat
 		Within seconds `json:"within,omitempty"`
 	}{c.config.owner, reason, inSeconds(within)})
 	var ok json.RawMessage
-	err := c.ask(ctx, &request{method: http.MethodPost, path: lockPath(name) + "/ask", body: body}, &ok)
+	err := c.ask(ctx, &request{method: http.MethodPost, path: lockPath(name) + "/ask", body: body}, "asked", &ok)
 	return wrap("ask for lock "+quoteNames([]string{name}), err)
 }
 
@@ -229,7 +229,7 @@ type NameToken struct {
 func (c *Client) Verify(ctx context.Context, name string, token uint64) (bool, error) {
 	var a struct{ Valid bool }
 	r := &request{method: http.MethodPost, path: "/v1/verify", body: toJSON(NameToken{name, token})}
-	err := c.ask(ctx, r, &a)
+	err := c.ask(ctx, r, "valid", &a)
 	return a.Valid, wrap("verify a token of "+quoteNames([]string{name}), err)
 }
 
@@ -240,7 +240,7 @@ func (c *Client) VerifyAll(ctx context.Context, tokens []NameToken) ([]bool, err
 	}
 	var a struct{ Results []struct{ Valid bool } }
 	r := &request{method: http.MethodPost, path: "/v1/verify", body: toJSON(map[string][]NameToken{"tokens": tokens})}
-	if err := c.ask(ctx, r, &a); err != nil {
+	if err := c.ask(ctx, r, "results", &a); err != nil {
 		return nil, wrap("verify tokens", err)
 	}
 	if len(a.Results) != len(tokens) {

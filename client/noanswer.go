@@ -21,6 +21,8 @@ type noAnswerError struct {
 	unsent bool
 	// hopeless: the address or the certificate is wrong, and the next try will not be better.
 	hopeless bool
+	// untrusted means that the server's certificate failed verification.
+	untrusted bool
 }
 
 func (e *noAnswerError) Error() string { return e.text }
@@ -44,13 +46,15 @@ func explain(base string, err error) *noAnswerError {
 	case errors.As(err, &certificate):
 		return &noAnswerError{
 			text:   fmt.Sprintf("cannot trust the certificate of %s: %v", base, certificate.Err),
-			unsent: true, hopeless: true,
+			unsent: true, hopeless: true, untrusted: true,
 		}
 	case errors.Is(err, http.ErrSchemeMismatch):
 		plain := "http://" + strings.TrimPrefix(base, "https://")
 		return &noAnswerError{text: "the server does not speak HTTPS: write " + plain, unsent: true, hopeless: true}
 	case strings.Contains(err.Error(), tlsAnswer):
 		return &noAnswerError{text: speaksTLS(base), unsent: true, hopeless: true}
+	case errors.Is(err, errHTTP2Only), strings.Contains(err.Error(), http2Response):
+		return &noAnswerError{text: base + " speaks only HTTP/2; enable HTTP/1.1 there, or use https", unsent: true, hopeless: true}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return &noAnswerError{text: "cannot reach " + base + ": is the server running?", unsent: true}
 	case errors.As(err, &dns), errors.As(err, &op) && op.Op == "dial":
@@ -61,6 +65,11 @@ func explain(base string, err error) *noAnswerError {
 
 // tlsAnswer is in the error of net/http when a server sends a TLS alert instead of an answer.
 const tlsAnswer = `malformed HTTP response "\x15\x03`
+
+// http2Response is part of the error from net/http when a server responds with an HTTP/2 frame.
+const http2Response = `malformed HTTP response "\x00\x00`
+
+var errHTTP2Only = errors.New("the server speaks only HTTP/2")
 
 // speaksTLS says what is wrong with an http address of a server that speaks HTTPS.
 func speaksTLS(base string) string {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -77,7 +78,7 @@ func (c *Client) begun(ctx context.Context, name string, o *taskOptions) (*Claim
 }
 
 // firstStart is how late the first run of a cron task may begin.
-const firstStart = time.Minute
+const firstStart = 15 * time.Minute
 
 // startBound is how late a run may begin; 0: any time. A cron task without a record counts as newer than its last time, unless its records
 // are forgotten after a while.
@@ -86,7 +87,7 @@ func (c *Client) startBound(ctx context.Context, name string, o *taskOptions, wa
 		return o.startWithin
 	}
 	var task TaskInfo
-	if errors.Is(c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name), waits: waits}, &task), ErrNoTask) {
+	if errors.Is(c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name), waits: waits}, "attempt", &task), ErrNoTask) {
 		return firstStart
 	}
 	return 0
@@ -103,7 +104,7 @@ func (c *Claim) tooLate(ctx context.Context, bound time.Duration) string {
 	if late <= bound {
 		return ""
 	}
-	why := fmt.Sprintf(leftOut+"%s would begin %s late, and may be %s late",
+	why := fmt.Sprintf(leftOut+"%s would start %s late, and the limit is %s",
 		c.SlotStart.Format("2006-01-02 15:04 MST"), late.Round(time.Second), bound)
 	if c.LastError != "" {
 		why += "; the attempt before failed: " + c.LastError
@@ -151,7 +152,7 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 		}
 	}
 	for left := false; ; left = true {
-		a, sent, res := c.askForTask(ctx, name, o, &body, waits)
+		a, res := c.askForTask(ctx, name, o, &body, waits)
 		switch {
 		case res.answer == nil:
 			if res.unsure || left && res.err != nil {
@@ -171,7 +172,7 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 				abandon()
 				return nil, nil, err
 			}
-			claim, err := c.claimed(ctx, user, name, body, a, sent)
+			claim, err := c.claimed(ctx, user, name, body, a, res.answer.sent)
 			if err != nil {
 				abandon()
 			}
@@ -194,7 +195,7 @@ func (c *Client) abandonTask(user context.Context, name, key string) {
 	begun := c.later(func(ctx context.Context) {
 		defer done()
 		for range 2 {
-			if res := c.free(ctx, fail); res.err != nil || res.answer != nil {
+			if res := c.do(ctx, fail.toFree(c), isTaskReport); res.err != nil || res.answer != nil {
 				return
 			}
 			res := c.free(ctx, place)
@@ -209,7 +210,7 @@ func (c *Client) abandonTask(user context.Context, name, key string) {
 	}
 }
 
-func (c *Client) askForTask(ctx context.Context, name string, o *taskOptions, body *claimBody, waits *waiting) (a taskAnswer, sent instant, res result) {
+func (c *Client) askForTask(ctx context.Context, name string, o *taskOptions, body *claimBody, waits *waiting) (a taskAnswer, res result) {
 	left, slice := waits.next()
 	b := *body
 	b.Wait, b.Poll = inSeconds(left), inSeconds(slice)
@@ -217,18 +218,26 @@ func (c *Client) askForTask(ctx context.Context, name string, o *taskOptions, bo
 		method: http.MethodPost, path: taskPath(name), body: toJSON(b), answerIn: answerIn(left, slice), patience: c.config.patience,
 		waits: waits,
 	}
-	res = c.do(ctx, r, func(got *answer) error {
-		a, sent = taskAnswer{}, got.sent
-		if err := json.Unmarshal(got.body, &a); err != nil {
-			return err
+	res = c.do(ctx, r, func(body []byte) bool {
+		a = taskAnswer{}
+		if json.Unmarshal(body, &a) != nil {
+			return false
 		}
-		if a.Status == "" || a.Status == "claimed" && a.Key != b.Key {
-			return errors.New("the answer is not for this request")
-		}
-		return nil
+		return a.Status == "claimed" && a.Key == b.Key || a.Waiting || isTaskStatus(a.Status)
 	})
 	o.keepAnswer(res.answer)
-	return a, sent, res
+	return a, res
+}
+
+// isTaskStatus reports whether status is one of the states of a task.
+func isTaskStatus(status string) bool {
+	return slices.Contains([]string{TaskOpen, TaskRunning, TaskDone, TaskFailed, TaskUnknown}, status)
+}
+
+// isTaskReport reports whether a response confirms the completion or failure of a task.
+func isTaskReport(body []byte) bool {
+	var r struct{ Status string }
+	return json.Unmarshal(body, &r) == nil && isTaskStatus(r.Status)
 }
 
 // outcome is what Once returns of a task that was not claimed.

@@ -130,7 +130,7 @@ func TestLaterAttemptOfANewTask(t *testing.T) {
 		status := http.StatusOK
 		if strings.Contains(answer, "no_task") {
 			status = http.StatusNotFound
-			answers[asked] = `{"name":"n","status":"running","since":"` + time.Now().UTC().Format(time.RFC3339) + `"}`
+			answers[asked] = `{"name":"n","status":"running","attempt":2,"since":"` + time.Now().UTC().Format(time.RFC3339) + `"}`
 		}
 		return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(answer)), Request: r}, nil
 	})}))
@@ -172,4 +172,19 @@ func TestRealSchedule(t *testing.T) {
 	}
 	_, err := c.Once(ctx, "bad", job, client.Cron("whenever", ""))
 	wantErr(t, err, client.ErrRefused)
+}
+
+// The first run of a new cron task may start up to 15 minutes late.
+func TestFirstCronRunMayStartLate(t *testing.T) {
+	t.Parallel()
+	c, ctx := open(t), within(t)
+	for late, wantRun := range map[time.Duration]bool{3 * time.Minute: true, 3 * time.Hour: false} {
+		due := time.Now().UTC().Add(-late)
+		run := func(context.Context, *client.Claim) (string, error) { return "ran", nil }
+		cron := client.Cron(fmt.Sprintf("%d %d * * *", due.Minute(), due.Hour()), "")
+		done := must[*client.Done](t)(c.Once(ctx, late.String(), run, cron))
+		if done.Mine != wantRun || done.LeftOut == wantRun {
+			t.Errorf("%v late: got %+v, want it to run: %v", late, done, wantRun)
+		}
+	}
 }

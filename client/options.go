@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
@@ -25,9 +24,14 @@ type config struct {
 	owner       string
 	try         time.Duration
 	patience    time.Duration
+	retryTries  bool          // the application set the retry timeout, so it applies to Try methods too
 	margin      time.Duration // negative: the default
 	logger      *slog.Logger
 	asleep      func() time.Duration
+
+	// Why the API key and the CA certificates of the environment are not in use; empty if they are,
+	// or if the environment has none.
+	keyWithheld, caWithheld string
 }
 
 const (
@@ -104,14 +108,21 @@ func WithTryTimeout(d time.Duration) Option {
 	}
 }
 
-// WithPatience sets how long an operation tries to get an answer before it ends with [ErrUnavailable] or [ErrUnknown]; a shorter [Wait] ends it
-// sooner. The time in the queue of a lock does not count, as long as a server confirms the place. Negative: until the context ends.
-func WithPatience(d time.Duration) Option {
+// WithRetryTimeout sets how long an operation retries without getting a response before it fails
+// with [ErrUnavailable] or [ErrUnknown]. A shorter [Wait] takes precedence. Time spent in a lock's
+// queue does not count as long as a server confirms the queue position. A negative duration retries
+// until the context ends. The default is [DefaultPatience].
+//
+// [Client.TryLock] and the other Try methods retry an unreachable server only if this option is set.
+func WithRetryTimeout(d time.Duration) Option {
 	return func(c *config) error {
-		c.patience = d
+		c.patience, c.retryTries = d, true
 		return nil
 	}
 }
+
+// WithPatience is the original name of [WithRetryTimeout].
+func WithPatience(d time.Duration) Option { return WithRetryTimeout(d) }
 
 // WithMargin sets how long before the server can end a lease the client counts it as lost, in addition to the 1 % for clocks that run at
 // different rates. It is the time that your program needs to stop when a lease's context ends. The default is a twentieth of the ttl, at
@@ -165,21 +176,6 @@ type sessionOptions struct {
 	answer          *json.RawMessage
 }
 
-type lockOptions struct {
-	sessionOptions
-	wait      time.Duration // negative: as long as the context lasts
-	shared    bool
-	slots     int
-	take      int
-	per       time.Duration
-	kinds     map[string]wantedName // of single names of a set
-	pool      bool                  // count of the names are wanted, not all
-	count     int
-	session   *Session
-	lockDelay time.Duration
-	onPlace   func(Place)
-}
-
 type commonOption func(*sessionOptions)
 
 func (f commonOption) applySession(o *sessionOptions) { f(o) }
@@ -212,10 +208,6 @@ func (o *sessionOptions) keepAnswer(a *answer) {
 	}
 }
 
-type lockOption func(*lockOptions)
-
-func (f lockOption) applyLock(o *lockOptions) { f(o) }
-
 // TTL is how long the lease lasts after the last renewal that the server acknowledged: how long others have to wait if this program
 // dies. The client renews at a third of it. Not with a session, whose own ttl counts.
 func TTL(d time.Duration) CommonOption {
@@ -246,119 +238,27 @@ func Wait(d time.Duration) WaitOption { return waitOption(max(d, 0)) }
 
 type waitOption time.Duration
 
-func (d waitOption) applyLock(o *lockOptions) { o.wait = time.Duration(d) }
+func (d waitOption) applyLock(o *lockOptions) { o.wait, o.try = time.Duration(d), false }
 func (d waitOption) applyTask(o *taskOptions) { o.wait = time.Duration(d) }
-
-// Shared acquires the lock (all locks of a set) together with other shared holders, as a reader.
-func Shared() LockOption { return lockOption(func(o *lockOptions) { o.shared = true }) }
-
-// Slots makes the lock a semaphore with n permits and acquires one, or as many as [Take] says. All users of the lock must say the same n.
-func Slots(n int) LockOption { return lockOption(func(o *lockOptions) { o.slots = given(n) }) }
-
-// given makes numbers below 1 negative, so that check refuses them: 0 means that the option was not used.
-func given[N int | time.Duration](n N) N {
-	if n < 1 {
-		return -1
-	}
-	return n
-}
-
-// SharedFor acquires some locks of a set as a reader.
-func SharedFor(names ...string) LockOption {
-	return lockOption(func(o *lockOptions) { o.kindFor(names, wantedName{Mode: modeShared}) })
-}
-
-// SlotsFor acquires one of n permits of some locks of a set.
-func SlotsFor(n int, names ...string) LockOption {
-	return lockOption(func(o *lockOptions) { o.kindFor(names, wantedName{Slots: given(n)}) })
-}
-
-func (o *lockOptions) kindFor(names []string, kind wantedName) {
-	if o.kinds == nil {
-		o.kinds = map[string]wantedName{}
-	}
-	for _, name := range names {
-		kind.Name = name
-		o.kinds[name] = kind
-	}
-}
-
-// InSession acquires the lock for a session: it is renewed with the session, and lost with it. [Session.Lock] is shorter.
-func InSession(s *Session) LockOption { return lockOption(func(o *lockOptions) { o.session = s }) }
-
-// LockDelay keeps the lock from everybody for so long if this hold expires or is broken (not if it is released), so that a holder
-// that notices late has time to stop. At most an hour.
-func LockDelay(d time.Duration) LockOption {
-	return lockOption(func(o *lockOptions) { o.lockDelay = d })
-}
-
-// OnPlace calls f with the place in the queue each time that the server sends it: first when
-// the wait has lasted for a second, then less often. f must not block.
-func OnPlace(f func(Place)) LockOption { return lockOption(func(o *lockOptions) { o.onPlace = f }) }
-
-// Place is where a waiting acquire stands.
-type Place struct {
-	Position     int           // 1 is next
-	QueueLength  int           // how many wait
-	ExpectedWait time.Duration // a guess from earlier holds; 0 if there is none
-}
-
-const modeShared = "shared"
-
-// check refuses what no server would accept.
-func (o *lockOptions) check(names []string) error {
-	switch {
-	case len(names) == 0:
-		return refuse("no lock is named")
-	case o.session != nil && o.ttl > 0:
-		return refuse("a lock of a session has no ttl of its own")
-	case o.shared && o.slots > 0:
-		return refuse("a semaphore has no shared mode")
-	case o.slots < 0:
-		return refuse("slots must be 1 or more")
-	case o.per < 0 || o.per > 0 && (o.slots == 0 || o.per < time.Millisecond):
-		return refuse("per is a millisecond or more, and needs slots")
-	}
-	if err := errors.Join(checkTake(o.take, o.slots), o.checkPool(names)); err != nil {
-		return err
-	}
-	for name, kind := range o.kinds {
-		switch {
-		case !slices.Contains(names, name):
-			return refuse(fmt.Sprintf("%.80q is not among the locks that are asked for", name))
-		case kind.Slots < 0:
-			return refuse("slots must be 1 or more")
-		}
-		if err := checkTake(kind.Take, kind.Slots); err != nil {
-			return err
-		}
-	}
-	if err := o.sessionOptions.check(); err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := checkName(name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 func (o *sessionOptions) check() error {
 	switch {
 	case o.ttl < 0 || o.ttl > 0 && o.ttl < time.Millisecond:
-		return refuse("the ttl must be a millisecond or more")
+		return reject("the ttl must be a millisecond or more")
 	case o.key != "" && !isKey(o.key):
-		return refuse("a key or id has 32 characters of 0-9A-Za-z")
+		return reject("a key or id has 32 characters of 0-9A-Za-z")
 	}
 	return nil
 }
 
 func checkName(name string) error {
 	if err := values.CheckName(name); err != nil {
-		return refuse(err.Error())
+		return reject("%v", err)
 	}
 	return nil
 }
 
-func refuse(why string) error { return fmt.Errorf("%w: %s", ErrRefused, why) }
+// reject returns an [ErrRefused] for a request that the client itself finds invalid.
+func reject(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
+}

@@ -1,12 +1,8 @@
 package client
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
-	"html"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -119,47 +115,12 @@ func newProblem(resp *http.Response, body []byte) *Problem {
 		ExpectedWait seconds `json:"expected_wait"`
 	}{plain: (*plain)(p)}
 	if json.Unmarshal(body, &w) != nil || p.Code == "" {
-		return &Problem{Status: resp.StatusCode, RetryAfter: retryAfter(resp.Header), Detail: foreign(resp, body)}
+		return &Problem{Status: resp.StatusCode, RetryAfter: retryAfter(resp.Header), Detail: describeForeign(resp, body)}
 	}
 	p.Status, p.RetryAfter, p.Document = resp.StatusCode, retryAfter(resp.Header), body
 	p.HolderCount, p.QueueLength = w.HolderCount, w.QueueLength
 	p.Waited, p.BlockedFor, p.ExpectedWait = w.Waited.duration(), w.BlockedFor.duration(), w.ExpectedWait.duration()
 	return p
-}
-
-// foreign words an answer that does not come from a DoubleDutch server: something else is at the address, or stands before the server.
-func foreign(resp *http.Response, body []byte) string {
-	asked := resp.Request.URL
-	status := strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode)))
-	said := ""
-	switch kind := resp.Header.Get("Content-Type"); {
-	case kind == "", strings.HasPrefix(kind, "text/plain"):
-		said, _, _ = strings.Cut(strings.TrimSpace(string(body)), "\n")
-	case strings.HasPrefix(kind, "text/html"):
-		said = pageTitle(body)
-	}
-	to, err := resp.Location()
-	switch {
-	case asked.Path == "/readyz" && said != "":
-		return said // where DoubleDutch uses plain words, too
-	case asked.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS")):
-		return speaksTLS("http://" + asked.Host)
-	case err == nil:
-		return fmt.Sprintf("the server answered %s and points to %s://%s; if DoubleDutch is there, name that address", status, to.Scheme, to.Host)
-	case said == "" || said == status:
-		return "the server answered " + status
-	}
-	return fmt.Sprintf("the server answered %s: %s", status, strings.TrimPrefix(said, strconv.Itoa(resp.StatusCode)+" "))
-}
-
-var titleTag = regexp.MustCompile(`(?is)<title>\s*(.*?)\s*</title>`)
-
-// pageTitle is what a web page, such as a proxy shows it, says in its title.
-func pageTitle(body []byte) string {
-	if m := titleTag.FindSubmatch(body); m != nil {
-		return html.UnescapeString(string(m[1]))
-	}
-	return ""
 }
 
 // The client asks a server again after this time, whatever Retry-After says.

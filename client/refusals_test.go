@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
 )
@@ -16,6 +17,7 @@ func TestMisuseIsRefused(t *testing.T) {
 	for what, o := range map[string]client.LockOption{
 		"no slots": client.Slots(0), "less": client.Slots(-3), "no slots for one": client.SlotsFor(0, "a"),
 		"of another lock": client.SharedFor("b"), "slots of another lock": client.SlotsFor(2, "a", "b"),
+		"a TTL for one lock":            client.For("a", client.TTL(time.Minute)),
 		"the session of another client": client.InSession(s),
 	} {
 		_, err := c.LockAll(ctx, []string{"a"}, o)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -36,7 +37,7 @@ func (c *Client) Call(ctx context.Context, r Request) ([]byte, error) {
 		return nil, err
 	}
 	request.patience = c.config.patience
-	res := c.do(ctx, request, nil)
+	res := c.do(ctx, request, checkForRoute(request.method, request.path))
 	if res.answer == nil {
 		res.unsure = res.unsure && request.method != http.MethodGet
 		return nil, fmt.Errorf("doubledutch: %w", res.fault())
@@ -69,7 +70,7 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 	case err != nil:
 		return nil, err
 	case request.method != http.MethodGet:
-		return nil, fmt.Errorf("doubledutch: %w", refuse("only the answer to a GET can be a stream"))
+		return nil, fmt.Errorf("doubledutch: %w", reject("only the answer to a GET can be a stream"))
 	}
 	ctx, end := c.bound(ctx)
 	s, err := c.openAny(ctx, request)
@@ -131,12 +132,17 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	s.alive = time.AfterFunc(within, func() { s.end(errNoAnswer) })
 	resp, err := c.send(s.ctx, r, to)
 	if err != nil {
-		err = s.explain(err)
+		if ctx.Err() == nil {
+			c.dropIdle(to)
+		}
+		err = c.config.explainWithheld(s.explain(err))
 		s.end(nil)
 		return nil, err
 	}
 	s.ReadCloser = resp.Body
-	if resp.StatusCode/100 == 2 {
+	success := resp.StatusCode/100 == 2
+	webPage := strings.HasPrefix(r.path, "/v1/") && strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html")
+	if success && !webPage {
 		s.alive.Stop()
 		c.pool.ok(to)
 		return s, nil
@@ -146,7 +152,10 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	if err != nil {
 		return nil, s.explain(err)
 	}
-	return nil, newProblem(resp, body)
+	if success {
+		return nil, foreignSuccess(to.base, resp.StatusCode, body)
+	}
+	return nil, c.config.explainWithheld(newProblem(resp, body))
 }
 
 // Read fails if nothing comes for too long. The reader may take its time between two calls.

@@ -138,3 +138,20 @@ func TestInSessionOf(t *testing.T) {
 	wantErr(t, l.Unlock(ctx), client.ErrLost)
 	unlock(t, must[*client.Lease](t)(c.TryLock(ctx, "x")))
 }
+
+func TestForeignSuccessIsAnError(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "<html><title>Back soon</title>")
+	}))
+	t.Cleanup(s.Close)
+	c, ctx := dial(t, s.URL), within(t)
+	_, ready := c.Call(ctx, client.Request{Path: "/readyz"})
+	_, status := c.Call(ctx, client.Request{Path: "/v1/cluster"})
+	_, backup := c.Stream(ctx, client.Request{Path: "/v1/cluster/backup"})
+	for _, err := range []error{ready, status, backup} {
+		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), `200 OK with a web page titled "Back soon"`) {
+			t.Errorf("got %v, want ErrUnavailable with the page's title", err)
+		}
+	}
+}

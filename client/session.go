@@ -78,10 +78,7 @@ func (c *Client) openSession(ctx context.Context, o *sessionOptions) (*Session, 
 func (s *Session) open(ctx context.Context, body openBody) error {
 	var g granted
 	r := &request{method: http.MethodPost, path: "/v1/sessions", body: toJSON(body), patience: s.client.config.patience}
-	res := s.client.do(ctx, r, func(got *answer) error {
-		g = granted{}
-		return json.Unmarshal(got.body, &g)
-	})
+	res := s.client.do(ctx, r, func(body []byte) bool { return g.read(body) == nil && g.TTL > 0 })
 	if res.answer == nil {
 		return res.fault()
 	}
@@ -160,7 +157,7 @@ func (s *Session) review(ctx context.Context) {
 		} `json:"locks"`
 	}
 	r := &request{method: http.MethodGet, path: s.path(), patience: s.keeper.remaining() / 2}
-	res := s.client.do(ctx, r, func(a *answer) error { return json.Unmarshal(a.body, &now) })
+	res := s.client.do(ctx, r, func(body []byte) bool { return json.Unmarshal(body, &now) == nil && now.Locks != nil })
 	if res.answer == nil {
 		return
 	}
@@ -220,12 +217,17 @@ func (s *Session) Lock(ctx context.Context, name string, options ...LockOption) 
 
 // TryLock is [Client.TryLock] for the session.
 func (s *Session) TryLock(ctx context.Context, name string, options ...LockOption) (*Lease, error) {
-	return s.client.acquire(ctx, []string{name}, false, lockOptions{session: s}, options)
+	return s.client.acquire(ctx, []string{name}, false, lockOptions{try: true, session: s}, options)
 }
 
 // LockAll is [Client.LockAll] for the session. Sets cannot be acquired again by a session that holds one of the locks.
 func (s *Session) LockAll(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
 	return s.client.acquire(ctx, names, true, lockOptions{wait: -1, session: s}, options)
+}
+
+// LockAny is [Client.LockAny] in the session.
+func (s *Session) LockAny(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
+	return s.client.acquire(ctx, names, true, lockOptions{wait: -1, pool: true, session: s}, options)
 }
 
 // End ends the session: all its locks are released, and all its places given up, in one moment. Like [Lease.Unlock], it works also if

@@ -60,33 +60,6 @@ type WaitStep struct {
 	Queued bool `json:"queued"`
 }
 
-// acquireBody asks for a lock, with names for a set, or for count of any.
-type acquireBody struct {
-	Names     []wantedName `json:"names,omitempty"`
-	Any       []wantedName `json:"any,omitempty"`
-	Count     int          `json:"count,omitempty"`
-	TTL       seconds      `json:"ttl,omitempty"`
-	Wait      seconds      `json:"wait,omitempty"`
-	Poll      seconds      `json:"poll,omitempty"`
-	Key       string       `json:"key"`
-	Mode      string       `json:"mode,omitempty"`
-	Slots     int          `json:"slots,omitempty"`
-	Take      int          `json:"take,omitempty"`
-	Per       seconds      `json:"per,omitempty"`
-	Session   string       `json:"session,omitempty"`
-	Owner     string       `json:"owner,omitempty"`
-	Metadata  string       `json:"metadata,omitempty"`
-	LockDelay seconds      `json:"lock_delay,omitempty"`
-}
-
-type wantedName struct {
-	Name  string  `json:"name"`
-	Mode  string  `json:"mode,omitempty"`
-	Slots int     `json:"slots,omitempty"`
-	Take  int     `json:"take,omitempty"`
-	Per   seconds `json:"per,omitempty"`
-}
-
 // granted is the answer to an acquire, a renewal, and the opening of a session: whatever has a lifetime.
 type granted struct {
 	Key       string    `json:"key"`
@@ -96,9 +69,8 @@ type granted struct {
 	Waited    seconds   `json:"waited"`
 	Asked     *askedFor `json:"asked"`
 
-	// Of a semaphore, and of a set.
-	Permits []int           `json:"permits"`
-	Names   json.RawMessage `json:"names"`
+	grantedLock               // of a single lock
+	Names       []grantedLock `json:"names"` // of a multi-lock or pool request
 
 	// Of a place in the queue.
 	Waiting      bool    `json:"waiting"`
@@ -106,6 +78,25 @@ type granted struct {
 	QueueLength  int     `json:"queue_length"`
 	ExpectedWait seconds `json:"expected_wait"`
 }
+
+// read decodes a response into g, discarding what an earlier attempt left there.
+func (g *granted) read(body []byte) error {
+	*g = granted{}
+	return json.Unmarshal(body, g)
+}
+
+// grantedLock is one lock of a grant. In a multi-lock grant, the server may omit Slots and Per of a
+// limit that an operator has set.
+type grantedLock struct {
+	Name    string  `json:"name"`
+	Slots   int     `json:"slots"`
+	Take    int     `json:"take"`
+	Per     seconds `json:"per"`
+	Permits []int   `json:"permits"`
+}
+
+// isSemaphore reports whether the lock is known to be a semaphore and not a rate limit.
+func (g *grantedLock) isSemaphore() bool { return g.Per == 0 && (g.Slots > 0 || len(g.Permits) > 0) }
 
 type askedFor struct {
 	Owner  string    `json:"owner"`

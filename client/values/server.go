@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -36,6 +37,14 @@ func Servers(text string) ([]string, error) {
 	}
 	return servers, nil
 }
+
+// SameServer reports whether two results of [Servers] refer to the same server. The loopback names
+// localhost, 127.0.0.1 and [::1] are equivalent; the scheme, port and path must be equal.
+func SameServer(a, b string) bool {
+	return loopbackHost.ReplaceAllString(a, "${1}localhost$2") == loopbackHost.ReplaceAllString(b, "${1}localhost$2")
+}
+
+var loopbackHost = regexp.MustCompile(`^(https?://)(?:127\.0\.0\.1|\[::1\])([:/]|$)`)
 
 // readServer reads one address. With a scheme it is a URL like any other, so without a port it means port 80 or 443. Without a
 // scheme it is a host that runs a server, with or without a port.
