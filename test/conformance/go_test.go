@@ -1,0 +1,224 @@
+package conformance
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client"
+)
+
+// goDriverVariable turns the test binary into the driver of the Go client.
+const goDriverVariable = "CONFORMANCE_GO_DRIVER"
+
+func init() {
+	register(driver{name: "go", start: func(t *testing.T, env []string) transport {
+		return startProcess(t, exec.Command(os.Args[0]), append(env, goDriverVariable+"=1"))
+	}})
+}
+
+var errUnsupported = errors.New("unsupported by the driver")
+
+// goLockOptions translates the acquire options of the driver protocol.
+var goLockOptions = map[string]func(v any) client.LockOption{
+	"count":      func(v any) client.LockOption { return client.Count(convert[int](v)) },
+	"key":        func(v any) client.LockOption { return client.Key(v.(string)) },
+	"lock_delay": func(v any) client.LockOption { return client.LockDelay(duration(v)) },
+	"metadata":   func(v any) client.LockOption { return client.Metadata(v.(string)) },
+	"mode":       func(any) client.LockOption { return client.Shared() },
+	"owner":      func(v any) client.LockOption { return client.Owner(v.(string)) },
+	"per":        func(v any) client.LockOption { return client.Per(duration(v)) },
+	"slots":      func(v any) client.LockOption { return client.Slots(convert[int](v)) },
+	"take":       func(v any) client.LockOption { return client.Take(convert[int](v)) },
+	"ttl":        func(v any) client.LockOption { return client.TTL(duration(v)) },
+}
+
+func duration(seconds any) time.Duration {
+	return time.Duration(seconds.(float64) * float64(time.Second))
+}
+
+// goDriver maps handles to clients, sessions and leases.
+type goDriver struct{ handles sync.Map }
+
+func lookUp[T any](d *goDriver, handle any) T {
+	v, _ := d.handles.Load(handle)
+	return v.(T)
+}
+
+// serveGoDriver handles requests until standard input ends.
+func serveGoDriver() {
+	var d goDriver
+	var stdout sync.Mutex
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, 1<<20)
+	for lines.Scan() {
+		line := bytes.Clone(lines.Bytes())
+		go func() {
+			r := convert[request](json.RawMessage(line))
+			result := reply{"id": r["id"]}
+			if err := d.handle(context.Background(), r, result); err != nil {
+				result["error"], result["message"] = goErrorKind(err), err.Error()
+			}
+			stdout.Lock()
+			defer stdout.Unlock()
+			_ = json.NewEncoder(os.Stdout).Encode(result)
+		}()
+	}
+}
+
+func goErrorKind(err error) string {
+	for _, kind := range []struct {
+		err  error
+		name string
+	}{
+		{errUnsupported, "unsupported"},
+		{client.ErrClosed, "closed"},
+		{client.ErrLost, "lost"}, // before ErrUnknown, which a failed renewal adds as the cause
+		{client.ErrUnknown, "unknown"},
+		{client.ErrUnavailable, "unavailable"},
+		{client.ErrHeld, "held"},
+		{client.ErrDeadlock, "deadlock"},
+		{client.ErrRefused, "rejected"},
+	} {
+		if errors.Is(err, kind.err) {
+			return kind.name
+		}
+	}
+	return "other"
+}
+
+// pop removes a field from r, so that handle can reject the fields that nothing has consumed.
+func pop(r request, field string) any {
+	defer delete(r, field)
+	return r[field]
+}
+
+func (d *goDriver) handle(ctx context.Context, r request, result reply) (err error) {
+	delete(r, "id")
+	defer func() {
+		if len(r) > 0 {
+			err = fmt.Errorf("%w: %v", errUnsupported, r)
+		}
+	}()
+	switch op := pop(r, "op"); op {
+	case "connect":
+		return d.connect(r)
+	case "close":
+		return lookUp[*client.Client](d, pop(r, "client")).Close()
+	case "acquire":
+		return d.acquire(ctx, r, result)
+	case "check":
+		return lookUp[*client.Lease](d, pop(r, "lease")).Err()
+	case "release":
+		lease := lookUp[*client.Lease](d, pop(r, "lease"))
+		for _, used := range convert[[]request](pop(r, "used")) {
+			if name, ok := used["name"].(string); ok {
+				lease.Used(convert[int](used["amount"]), name)
+			} else {
+				lease.Used(convert[int](used["amount"]))
+			}
+		}
+		return lease.Unlock(ctx)
+	case "open_session":
+		session, err := lookUp[*client.Client](d, pop(r, "client")).Open(ctx)
+		d.handles.Store(pop(r, "session"), session)
+		return err
+	case "end_session":
+		return lookUp[*client.Session](d, pop(r, "session")).End(ctx)
+	case "inspect":
+		info, err := lookUp[*client.Client](d, pop(r, "client")).Get(ctx, pop(r, "name").(string))
+		if err == nil {
+			result["held"] = info.Held
+		}
+		return err
+	case "once":
+		text := pop(r, "result").(string)
+		run := func(context.Context, *client.Claim) (string, error) { return text, nil }
+		done, err := lookUp[*client.Client](d, pop(r, "client")).Once(ctx, pop(r, "name").(string), run)
+		if err == nil {
+			result["result"] = done.Result
+		}
+		return err
+	default:
+		return fmt.Errorf("%w: op %v", errUnsupported, op)
+	}
+}
+
+func (d *goDriver) connect(r request) error {
+	var options []client.Option
+	if v := pop(r, "try_timeout"); v != nil {
+		options = append(options, client.WithTryTimeout(duration(v)))
+	}
+	if v := pop(r, "retry_timeout"); v != nil {
+		options = append(options, client.WithRetryTimeout(duration(v)))
+	}
+	c, err := client.New(convert[[]string](pop(r, "servers")), options...)
+	d.handles.Store(pop(r, "client"), c)
+	return err
+}
+
+// popLockOptions consumes the fields of r that are in goLockOptions.
+func popLockOptions(r request) (options []client.LockOption) {
+	for field, option := range goLockOptions {
+		if v := pop(r, field); v != nil {
+			options = append(options, option(v))
+		}
+	}
+	return options
+}
+
+func (d *goDriver) acquire(ctx context.Context, r request, result reply) error {
+	c, handle, options := lookUp[*client.Client](d, pop(r, "client")), pop(r, "lease"), popLockOptions(r)
+	if session := pop(r, "session"); session != nil {
+		options = append(options, client.InSession(lookUp[*client.Session](d, session)))
+	}
+	lock, lockAll, lockAny := c.TryLock, c.TryLockAll, c.TryLockAny
+	if wait := pop(r, "wait"); wait != nil {
+		lock, lockAll, lockAny = c.Lock, c.LockAll, c.LockAny
+		if duration(wait) >= 0 {
+			options = append(options, client.Wait(duration(wait)))
+		}
+	}
+
+	elements := pop(r, "names")
+	if pool := pop(r, "any"); pool != nil {
+		elements, lockAll = pool, lockAny
+	}
+	var names []string
+	for _, element := range convert[[]any](elements) {
+		if own, ok := element.(request); ok {
+			element = pop(own, "name")
+			options = append(options, client.For(element.(string), popLockOptions(own)...))
+			if len(own) > 0 {
+				return fmt.Errorf("%w: %v", errUnsupported, own)
+			}
+		}
+		names = append(names, element.(string))
+	}
+
+	var lease *client.Lease
+	var err error
+	if name, ok := pop(r, "lock").(string); ok {
+		lease, err = lock(ctx, name, options...)
+	} else {
+		lease, err = lockAll(ctx, names, options...)
+	}
+	if err != nil {
+		return err
+	}
+	d.handles.Store(handle, lease)
+	var locks []reply
+	for _, name := range lease.Names() {
+		locks = append(locks, reply{"name": name, "permits": append([]int{}, lease.PermitsOf(name)...)})
+	}
+	result["token"], result["locks"] = lease.Token(), locks
+	return nil
+}

@@ -1,0 +1,205 @@
+package conformance
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// slack is added to a step's "within" for slow machines. It is shorter than the clients' default
+// retry timeout of 15 s, which is what a call that fails to give up would take.
+const slack = 10 * time.Second
+
+// A run is one scenario in progress with one driver.
+type run struct {
+	t       *testing.T
+	name    string
+	server  string // URL, for requests that bypass the client and the proxies
+	send    transport
+	proxies []*proxy
+	pending map[any]<-chan reply // background acquires, by lease handle
+	undo    []request            // releases what the scenario still holds at its end
+	unnamed int                  // number of leases that the scenario gave no handle
+}
+
+// step performs one step and ends the test unless the step's expectations hold.
+func (r *run) step(label string, step request) {
+	label += " " + fmt.Sprintf("%.300s", string(convert[json.RawMessage](step)))
+	want, says, within, permits := pop(step, "want"), pop(step, "says"), pop(step, "within"), pop(step, "permits")
+	start := time.Now()
+	got := r.perform(step, want)
+
+	if kinds, wantsError := want.(string); wantsError {
+		kind, _ := got["error"].(string)
+		if !slices.Contains(strings.Split(kinds, "|"), cmp.Or(kind, "ok")) {
+			r.t.Fatalf("%s:\ngot %.600v, want the error %s", label, fmt.Sprint(got), kinds)
+		}
+	} else if got["error"] != nil || want != nil && !matches(got, want) {
+		r.t.Fatalf("%s:\ngot %.600v, want success and %v", label, fmt.Sprint(got), want)
+	}
+	for _, lock := range convert[[]reply](got["locks"]) {
+		if permits != nil && !matches(lock["permits"], permits) {
+			r.t.Fatalf("%s:\ngot %v, want the permits %v", label, lock, permits)
+		}
+	}
+	for _, text := range convert[[]string](says) {
+		text = strings.ReplaceAll(text, "{address}", r.proxies[0].address)
+		if !strings.Contains(fmt.Sprint(got["message"]), text) {
+			r.t.Errorf("%s:\ngot the message %q, want it to contain %q", label, got["message"], text)
+		}
+	}
+	if took := time.Since(start); within != nil && took > duration(within)+slack {
+		r.t.Errorf("%s:\ntook %v, want at most %v", label, took, duration(within))
+	}
+}
+
+// matches reports whether got equals want, ignoring fields of objects that want does not have. A
+// null in want matches a missing field.
+func matches(got, want any) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		got, ok := got.(map[string]any)
+		for field := range want {
+			ok = ok && matches(got[field], want[field])
+		}
+		return ok
+	case []any:
+		got, ok := got.([]any)
+		return ok && slices.EqualFunc(got, want, matches)
+	}
+	return got == want
+}
+
+// perform carries out the runner's own operations, and passes all others to the driver.
+func (r *run) perform(step request, want any) (got reply) {
+	name, _ := step["name"].(string)
+	name, proxy := url.PathEscape(name), r.proxies[0]
+	switch step["op"] {
+	case "limit":
+		delete(step, "op")
+		delete(step, "name")
+		return r.http(http.MethodPut, "/v1/limits/"+name, step)
+	case "rival":
+		return r.http(http.MethodPost, "/v1/locks/"+name, request{"ttl": 600})
+	case "break":
+		return r.http(http.MethodDelete, "/v1/locks/"+name+"/holders?reason=test", nil)
+	case "state":
+		eventually(hang/4, func() bool {
+			got = r.http(http.MethodGet, "/v1/locks/"+name, nil)
+			return matches(got, want)
+		})
+		return got
+	case "fault":
+		proxy.inject(convert[fault](step))
+	case "come_up":
+		time.Sleep(duration(step["after"])) // the length of the outage
+		proxy.listen(r.t)
+	case "kill_connections":
+		r.fillPool(convert[int](step["count"]))
+		proxy.killConnections(step["kind"].(string))
+	case "dead_requests":
+		proxy.mu.Lock()
+		defer proxy.mu.Unlock()
+		if proxy.deadRequests > convert[int](step["at_most"]) {
+			return reply{"error": "other", "message": fmt.Sprintf("%d requests on dead connections", proxy.deadRequests)}
+		}
+	case "await":
+		return r.await(r.pending[step["lease"]])
+	default:
+		lease, background := step["lease"], pop(step, "background")
+		result := r.start(step)
+		if background == nil {
+			return r.await(result)
+		}
+		r.pending[lease] = result
+	}
+	return reply{}
+}
+
+// start sends a request to the driver, with its handles made unique to this run.
+func (r *run) start(step request) <-chan reply {
+	switch step["op"] {
+	case "check":
+	case "release", "end_session":
+		r.undo = slices.DeleteFunc(r.undo, func(u request) bool { return u["op"] == step["op"] && u["lease"] == step["lease"] })
+	default:
+		step["client"] = "client"
+	}
+	if step["op"] == "acquire" && step["lease"] == nil {
+		step["lease"] = fmt.Sprintf("unnamed-%d", r.unnamed)
+		r.unnamed++
+	}
+	sent := convert[request](step)
+	for _, field := range []string{"client", "lease", "session"} {
+		if handle, ok := sent[field].(string); ok {
+			sent[field] = r.name + "#" + handle
+		}
+	}
+	result := make(chan reply, 1)
+	go func() {
+		got := r.send(sent)
+		got["request"] = step
+		result <- got
+	}()
+	return result
+}
+
+// await returns the driver's reply, and remembers a granted lease for cleanUp.
+func (r *run) await(result <-chan reply) reply {
+	select {
+	case got := <-result:
+		if step := pop(got, "request").(request); step["op"] == "acquire" && got["error"] == nil {
+			r.undo = append(r.undo, request{"op": "release", "lease": step["lease"]})
+		}
+		return got
+	case <-time.After(hang):
+		return reply{"error": "other", "message": "the driver did not reply"}
+	}
+}
+
+// fillPool leaves the client with n idle connections, if it pools that many.
+func (r *run) fillPool(n int) {
+	r.proxies[0].holdUntil(n)
+	var results []<-chan reply
+	for range n {
+		results = append(results, r.start(request{"op": "inspect", "name": "any-lock"}))
+	}
+	for _, result := range results {
+		r.await(result)
+	}
+}
+
+// cleanUp releases the remaining leases and closes the client, so that no renewals keep running.
+func (r *run) cleanUp() {
+	r.proxies[0].inject(fault{})
+	for _, step := range append(slices.Clone(r.undo), request{"op": "close"}) {
+		r.await(r.start(step))
+	}
+}
+
+// http sends a request straight to the server and returns the response body.
+func (r *run) http(method, path string, body request) (got reply) {
+	var content io.Reader
+	if body != nil {
+		content = bytes.NewReader(convert[json.RawMessage](body))
+	}
+	req, err := http.NewRequestWithContext(r.t.Context(), method, r.server+path, content)
+	check(r.t, err)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	check(r.t, err)
+	defer func() { _ = resp.Body.Close() }()
+	check(r.t, json.NewDecoder(resp.Body).Decode(&got))
+	if resp.StatusCode != http.StatusOK {
+		got["error"] = got["code"]
+	}
+	return got
+}
