@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"bufio"
@@ -13,14 +13,13 @@ import (
 	"net/url"
 	"runtime"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
 // discard is a ResponseWriter that costs nothing, so that the handlers' own costs remain.
@@ -33,7 +32,7 @@ func (d *discard) FlushError() error           { return nil }
 
 // benchmark measures a request from the handler's door to the Backend's and back.
 func benchmark(b *testing.B, method, target, body string, headers http.Header) {
-	s, _ := echoServer(b)
+	s := servertest.NewEcho(b).Server
 	u, err := url.ParseRequestURI(target)
 	if err != nil {
 		b.Fatal(err)
@@ -54,15 +53,15 @@ func benchmark(b *testing.B, method, target, body string, headers http.Header) {
 func BenchmarkSeedAcquire(b *testing.B) { benchmark(b, "GET", "/getLock/my-lock/30", "", nil) }
 
 func BenchmarkSeedRelease(b *testing.B) {
-	benchmark(b, "GET", "/releaseLock/my-lock/"+plantedKey, "", nil)
+	benchmark(b, "GET", "/releaseLock/my-lock/"+servertest.CanaryKey, "", nil)
 }
 
 func BenchmarkV1Acquire(b *testing.B) {
-	benchmark(b, "POST", "/v1/locks/my-lock", `{"ttl":30,"key":"`+plantedKey+`","owner":"worker-7"}`, http.Header{"Content-Type": httpserver.JSONType})
+	benchmark(b, "POST", "/v1/locks/my-lock", `{"ttl":30,"key":"`+servertest.CanaryKey+`","owner":"worker-7"}`, http.Header{"Content-Type": httpserver.JSONType})
 }
 
 func BenchmarkV1Release(b *testing.B) {
-	benchmark(b, "DELETE", "/v1/locks/my-lock", "", http.Header{"Lock-Key": {plantedKey}})
+	benchmark(b, "DELETE", "/v1/locks/my-lock", "", http.Header{"Lock-Key": {servertest.CanaryKey}})
 }
 
 // BenchmarkPairsOverHTTP takes and releases free locks over 64 connections of a volatile server; client and server share
@@ -72,7 +71,7 @@ func BenchmarkPairsOverHTTP(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s, err := New(Config{Backend: n, Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)})
+	s, err := server.New(server.Config{Backend: n, Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -127,29 +126,4 @@ func rawGet(b *testing.B, c net.Conn, r *bufio.Reader, path string) string {
 	body := make([]byte, length)
 	_, _ = io.ReadFull(r, body)
 	return string(body)
-}
-
-// BenchmarkTokenOfIssuer recognizes a caller by a token of the size that GitHub's have, which it has sent before. BenchmarkPairsOverHTTP has the
-// cost of two requests to hold this against.
-func BenchmarkTokenOfIssuer(b *testing.B) {
-	issuer := issuertest.New(b)
-	n, err := node.Open(b.Context(), node.Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer func() { _ = n.Close() }()
-	s, err := New(Config{Backend: n, APIKey: plantedAPIKey, IssuerCA: issuer.CA, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		b.Fatal(err)
-	}
-	if _, err := n.Propose(b.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: from(issuer, "ci", "sub", "*", "lock:*")})); err != nil {
-		b.Fatal(err)
-	}
-	token := issuer.Sign(b, map[string]any{"sub": "repo:acme/web", "more": strings.Repeat("x", 1000)})
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := s.svc.Identify(token); err != nil {
-			b.Fatal(err)
-		}
-	}
 }

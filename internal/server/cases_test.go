@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"encoding/hex"
@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
 // Every interface takes and refuses the names that test/cases says, and takes them as they are.
@@ -22,8 +24,8 @@ func TestSharedCases(t *testing.T) {
 	if err := json.Unmarshal(data, &table); err != nil || len(table.Cases) < 10 {
 		t.Fatal(len(table.Cases), err)
 	}
-	d := openDoor(t)
-	d.client = &http.Client{Transport: d.check.base} // the checker would take long names for keys
+	srv := servertest.Start(t)
+	srv.Client = &http.Client{Transport: srv.Transport} // the checker would take long names for keys
 	for _, c := range table.Cases {
 		raw, err := hex.DecodeString(c.Hex)
 		if err != nil {
@@ -40,17 +42,17 @@ func TestSharedCases(t *testing.T) {
 			{"GET", "/getLock/" + segment, ""},
 			{"GET", "/getlock?lockname=" + url.QueryEscape(name), ""},
 		} {
-			before := len(d.backend.acquires)
-			a := d.do(r[0], r[1], r[2])
-			asked := d.backend.acquires[before:]
+			before := len(srv.Backend.Acquires())
+			a := srv.Do(r[0], r[1], r[2])
+			asked := srv.Backend.Acquires()[before:]
 			if c.Refused != "" {
-				if a.status < 400 || len(asked) > 0 {
-					t.Errorf("%s %.80s %.80s: %d %s; it should be refused: %s", r[0], r[1], r[2], a.status, a.body, c.Refused)
+				if a.Status < 400 || len(asked) > 0 {
+					t.Errorf("%s %.80s %.80s: %d %s; it should be refused: %s", r[0], r[1], r[2], a.Status, a.Body, c.Refused)
 				}
 				continue
 			}
 			if len(asked) != 1 || asked[0].GetName() != name && (len(asked[0].GetSet()) != 2 || asked[0].GetSet()[1].GetName() != name) {
-				t.Errorf("%s %.80s %.80s: %d %s; it asked for %v", r[0], r[1], r[2], a.status, a.body, asked)
+				t.Errorf("%s %.80s %.80s: %d %s; it asked for %v", r[0], r[1], r[2], a.Status, a.Body, asked)
 			}
 		}
 	}

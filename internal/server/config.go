@@ -102,7 +102,7 @@ func New(c Config) (*Server, error) {
 	s.use(c.Backend)
 	s.stats.watch(c.Backend)
 	s.stats.registry.MustRegister(newAttentionGauges(s))
-	s.http = httpserver.NewServer(s, s.cert, c.Logger)
+	s.http = httpserver.NewServer(s.handler, s.cert, c.Logger)
 	return s, nil
 }
 

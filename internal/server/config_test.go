@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"log/slog"
@@ -9,12 +9,14 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
 func TestStartMatrix(t *testing.T) {
 	dir := t.TempDir()
 	cert, pk := filepath.Join(dir, "c"), filepath.Join(dir, "k")
-	writePair(t, cert, pk, "x", time.Unix(1, 0))
+	servertest.WriteCertificate(t, cert, pk, "x", time.Unix(1, 0))
 	for _, c := range []struct {
 		listen         string
 		tls, key, open bool
@@ -33,14 +35,14 @@ func TestStartMatrix(t *testing.T) {
 		{"0.0.0.0:80", false, false, true, ""},
 		{"80", false, false, false, "--listen"},
 	} {
-		cfg := Config{Backend: &spy{}, Logger: slog.New(slog.DiscardHandler), Listen: c.listen, Insecure: c.open}
+		cfg := server.Config{Backend: &servertest.Spy{}, Logger: slog.New(slog.DiscardHandler), Listen: c.listen, Insecure: c.open}
 		if c.tls {
 			cfg.TLSCert, cfg.TLSKey = cert, pk
 		}
 		if c.key {
 			cfg.APIKey = "k"
 		}
-		_, err := New(cfg)
+		_, err := server.New(cfg)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -51,7 +53,7 @@ func TestStartMatrix(t *testing.T) {
 func TestMayOpen(t *testing.T) {
 	dir := t.TempDir()
 	cert, pk := filepath.Join(dir, "c"), filepath.Join(dir, "k")
-	writePair(t, cert, pk, "x", time.Unix(1, 0))
+	servertest.WriteCertificate(t, cert, pk, "x", time.Unix(1, 0))
 	some := &locktable.AccessTokens{All: []*command.AccessToken{{Name: "ann"}}}
 	for _, c := range []struct {
 		listen    string
@@ -66,11 +68,11 @@ func TestMayOpen(t *testing.T) {
 		{"0.0.0.0:80", false, true, &locktable.AccessTokens{}, true},
 		{"127.0.0.1:80", false, false, &locktable.AccessTokens{}, true},
 	} {
-		config := Config{Backend: &spy{}, Logger: slog.New(slog.DiscardHandler), Listen: c.listen, Insecure: c.open, TLSCert: cert, TLSKey: pk}
+		config := server.Config{Backend: &servertest.Spy{}, Logger: slog.New(slog.DiscardHandler), Listen: c.listen, Insecure: c.open, TLSCert: cert, TLSKey: pk}
 		if c.key {
 			config.APIKey = "k"
 		}
-		s, err := New(config)
+		s, err := server.New(config)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,19 +84,19 @@ func TestMayOpen(t *testing.T) {
 
 func TestStartRefusals(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
-	for want, c := range map[string]Config{
+	for want, c := range map[string]server.Config{
 		"backend":       {Logger: log},
-		"logger":        {Backend: &spy{}},
-		"--tls-key":     {Backend: &spy{}, Logger: log, TLSCert: "c"},
-		"--tls-cert":    {Backend: &spy{}, Logger: log, TLSKey: "k"},
-		"no such file":  {Backend: &spy{}, Logger: log, TLSCert: "/nowhere/c", TLSKey: "/nowhere/k"},
+		"logger":        {Backend: &servertest.Spy{}},
+		"--tls-key":     {Backend: &servertest.Spy{}, Logger: log, TLSCert: "c"},
+		"--tls-cert":    {Backend: &servertest.Spy{}, Logger: log, TLSKey: "k"},
+		"no such file":  {Backend: &servertest.Spy{}, Logger: log, TLSCert: "/nowhere/c", TLSKey: "/nowhere/k"},
 		"Listen comes ": {},
 	} {
 		var err error
 		if want == "Listen comes " {
-			err = (&Server{}).Serve()
+			err = (&server.Server{}).Serve()
 		} else {
-			_, err = New(c)
+			_, err = server.New(c)
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)
@@ -103,8 +105,8 @@ func TestStartRefusals(t *testing.T) {
 }
 
 func TestListenOnTakenPort(t *testing.T) {
-	d := openDoor(t)
-	s, err := New(Config{Backend: d.backend, Logger: slog.New(slog.DiscardHandler), Listen: d.addr})
+	srv := servertest.Start(t)
+	s, err := server.New(server.Config{Backend: srv.Backend, Logger: slog.New(slog.DiscardHandler), Listen: srv.Addr})
 	if err != nil {
 		t.Fatal(err)
 	}

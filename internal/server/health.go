@@ -29,7 +29,7 @@ func (s *Server) readyz(c *call) error {
 
 // metrics answers GET /metrics in the text format that every scraper reads.
 func (s *Server) metrics(c *call) error {
-	families, err := s.stats.registry.Gather()
+	families, err := s.stats.Gather()
 	if err != nil && len(families) == 0 {
 		return &apierr.Error{Code: apierr.CodeInternal, Detail: "The metrics could not be read.", Cause: err}
 	}

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"os"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
 var metricRow = regexp.MustCompile("(?m)^\\| (`doubledutch_[^|]*) \\|")
@@ -25,7 +27,7 @@ func documentedMetrics(t *testing.T, path string) []string {
 			}
 			name, _, _ := strings.Cut(cell, "{")
 			if strings.HasPrefix(name, "_") {
-				name = namespace + name
+				name = "doubledutch" + name
 			}
 			names = append(names, name)
 		}
@@ -36,16 +38,16 @@ func documentedMetrics(t *testing.T, path string) []string {
 
 // TestMetricsAreDocumented: the documents list what is served, no more and no less, each once.
 func TestMetricsAreDocumented(t *testing.T) {
-	d := openDoor(t)
-	d.ok("POST", "/v1/tasks/scheduled", `{"every":60}`) // there is a calendar from now on
-	d.metrics.answered("toy", "lock", "ok", 0)          // as if there were a door with a port of its own
-	families, err := d.metrics.registry.Gather()
+	srv := servertest.Start(t)
+	srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // there is a calendar from now on
+	srv.Metrics.ObserveRequest("toy")                     // as if there were a door with a port of its own
+	families, err := srv.Metrics.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var served []string
 	for _, f := range families {
-		if strings.HasPrefix(f.GetName(), namespace+"_") {
+		if strings.HasPrefix(f.GetName(), "doubledutch_") {
 			served = append(served, f.GetName())
 		}
 	}

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"bufio"
@@ -15,18 +15,20 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // servePlainWords is a door for tests: "secure" starts TLS, "panic" panics, and every other line is a lock to wait for.
-func servePlainWords(d *service.Service, c *service.Conn) {
-	s := d.NewSession(c, "words", "")
+func servePlainWords(svc *service.Service, c *service.Conn) {
+	s := svc.NewSession(c, "words", "")
 	defer s.ReleaseAll()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		start := time.Now()
 		switch lines.Text() {
 		case "panic":
-			panic(plantedKey)
+			panic(servertest.CanaryKey)
 		case "secure":
 			_, _ = fmt.Fprintln(c, "go on")
 			c.StartTLS()
@@ -46,28 +48,16 @@ func servePlainWords(d *service.Service, c *service.Conn) {
 	}
 }
 
-func withPort(late bool) func(*Config) {
-	return func(c *Config) {
-		c.Ports = []Port{{Name: "words", Listen: "localhost:0", LateTLS: late, Serve: servePlainWords}}
+func withPort(late bool) func(*server.Config) {
+	return func(c *server.Config) {
+		c.Ports = []server.Port{{Name: "words", Listen: "localhost:0", LateTLS: late, Serve: servePlainWords}}
 	}
-}
-
-// dialPort connects to the port for words.
-func (d *door) dialPort() net.Conn {
-	d.t.Helper()
-	conn, err := net.Dial("tcp", d.server.PortAddr("words").String())
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(patience))
-	return conn
 }
 
 // hears sends a line and checks the answer.
 func hears(t *testing.T, conn net.Conn, line, want string) {
 	t.Helper()
-	say(t, conn, line+"\n")
+	servertest.Send(t, conn, line+"\n")
 	if got, err := bufio.NewReader(conn).ReadString('\n'); err != nil || got != want+"\n" {
 		t.Errorf("%s: %q, %v; want %q", line, got, err, want)
 	}
@@ -75,64 +65,64 @@ func hears(t *testing.T, conn net.Conn, line, want string) {
 
 // TestPort: a lock taken in another protocol is a lock like any other.
 func TestPort(t *testing.T) {
-	d := openDoor(t, withPort(false))
-	conn := d.dialPort()
+	srv := servertest.Start(t, withPort(false))
+	conn := srv.DialPort("words")
 	hears(t, conn, "a", "ok")
-	d.want(200, "false", "GET", "/getLock/a", "")
+	srv.Want(200, "false", "GET", "/getLock/a", "")
 	_ = conn.Close()
-	d.until("the end of the hold", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
-	if m := d.get("/metrics").body; !strings.Contains(m, `doubledutch_door_requests_total{door="words",outcome="ok",request="lock"} 1`) {
+	srv.Await("the end of the hold", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
+	if m := srv.Get("/metrics").Body; !strings.Contains(m, `doubledutch_door_requests_total{door="words",outcome="ok",request="lock"} 1`) {
 		t.Error("the request was not counted")
 	}
 
-	holder := d.take("b")
-	waiter := d.dialPort()
-	say(t, waiter, "b\nb\n")
-	d.waiting("b", 1)
+	holder := srv.Acquire("b")
+	waiter := srv.DialPort("words")
+	servertest.Send(t, waiter, "b\nb\n")
+	srv.AwaitWaiters("b", 1)
 	_ = waiter.Close()
-	d.waiting("b", 0)
-	d.want(200, "released", "GET", "/releaseLock/b/"+holder, "")
-	d.take("b")
+	srv.AwaitWaiters("b", 0)
+	srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
+	srv.Acquire("b")
 
-	broken := d.dialPort()
-	say(t, broken, "panic\n")
+	broken := srv.DialPort("words")
+	servertest.Send(t, broken, "panic\n")
 	if _, err := io.ReadAll(broken); err != nil {
 		t.Error(err)
 	}
-	hears(t, d.dialPort(), "a", "ok")
+	hears(t, srv.DialPort("words"), "a", "ok")
 }
 
 func TestPortWithTLS(t *testing.T) {
 	for _, late := range []bool{false, true} {
-		d, _, _ := openTLS(t, withPort(late))
-		d.overTLS(false)
-		conn := d.dialPort()
+		srv, _, _ := servertest.StartTLS(t, withPort(late))
+		srv.UseTLS(false)
+		conn := srv.DialPort("words")
 		if late {
 			hears(t, conn, "secure", "go on")
 		}
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
 		hears(t, secure, "a", "ok")
-		holder := d.take("b")
-		say(t, secure, "b\n")
-		d.waiting("b", 1)
+		holder := srv.Acquire("b")
+		servertest.Send(t, secure, "b\n")
+		srv.AwaitWaiters("b", 1)
 		_ = conn.Close()
-		d.waiting("b", 0)
-		d.want(200, "released", "GET", "/releaseLock/b/"+holder, "")
+		srv.AwaitWaiters("b", 0)
+		srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
 	}
 }
 
 // TestShutdownOfPort: a client that waits is told so, one that is idle sees the end of its connection, and both lose what they hold.
 func TestShutdownOfPort(t *testing.T) {
-	d := openDoor(t, withPort(false))
-	idle, waits := d.dialPort(), d.dialPort()
+	srv := servertest.Start(t, withPort(false))
+	idle, waits := srv.DialPort("words"), srv.DialPort("words")
 	hears(t, idle, "a", "ok")
 	hears(t, waits, "b", "ok")
-	d.take("c")
-	say(t, waits, "c\n")
-	d.waiting("c", 1)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	srv.Acquire("c")
+	servertest.Send(t, waits, "c\n")
+	srv.AwaitWaiters("c", 1)
+	ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
 	defer cancel()
-	if err := d.server.Shutdown(ctx); err != nil {
+	if err := srv.Server.Shutdown(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(waits); err != nil || string(got) != "unavailable\n" {
@@ -141,7 +131,7 @@ func TestShutdownOfPort(t *testing.T) {
 	if got, err := io.ReadAll(idle); err != nil || len(got) != 0 {
 		t.Errorf("%q, %v", got, err)
 	}
-	d.until("the end of their holds", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
+	srv.Await("the end of their holds", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
 }
 
 func TestPortIsNotExposed(t *testing.T) {
@@ -149,13 +139,13 @@ func TestPortIsNotExposed(t *testing.T) {
 		"0.0.0.0:0": "refusing to listen on 0.0.0.0:0 for the whole network",
 		"6379":      "--words-listen wants host:port",
 	} {
-		_, err := New(Config{Backend: &spy{}, Logger: slog.New(slog.DiscardHandler), Ports: []Port{{Name: "words", Listen: listen}}})
+		_, err := server.New(server.Config{Backend: &servertest.Spy{}, Logger: slog.New(slog.DiscardHandler), Ports: []server.Port{{Name: "words", Listen: listen}}})
 		if err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: %v", listen, err)
 		}
 	}
-	s, err := New(Config{Backend: &spy{}, Logger: slog.New(slog.DiscardHandler), Insecure: true, Ports: []Port{{Name: "words", Listen: "0.0.0.0:0"}}})
-	if err != nil || !slices.Equal(s.exposed, []string{"0.0.0.0:0"}) {
-		t.Errorf("with --insecure the operator is warned of %v, %v", s.exposed, err)
+	s, err := server.New(server.Config{Backend: &servertest.Spy{}, Logger: slog.New(slog.DiscardHandler), Insecure: true, Ports: []server.Port{{Name: "words", Listen: "0.0.0.0:0"}}})
+	if err != nil || !slices.Equal(s.Exposed(), []string{"0.0.0.0:0"}) {
+		t.Errorf("with --insecure the operator is warned of %v, %v", s.Exposed(), err)
 	}
 }

@@ -48,13 +48,8 @@ type Server struct {
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
-// ServePlain is part of httpserver.Answerer.
-func (s *Server) ServePlain(w http.ResponseWriter, r *http.Request) bool {
-	return s.handler.ServePlain(w, r)
-}
-
 // Handler returns the door as a handler, for tests that bring their own server.
-func (s *Server) Handler() http.Handler { return s }
+func (s *Server) Handler() *httpserver.Handler { return s.handler }
 
 // Listen binds the address, and those of all ports. After it, Addr and PortAddr say which they are, and clients can connect; they are
 // answered once Serve runs.

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"log/slog"
@@ -12,6 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
 // heldUp is an Observer that holds up the log: while the gate is there, no entry comes to its end.
@@ -47,7 +48,7 @@ func acquireInStall(t *testing.T, method, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Config{Backend: n, Logger: slog.New(slog.DiscardHandler)})
+	s, err := server.New(server.Config{Backend: n, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"bytes"
@@ -16,10 +16,11 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
 // sick is a Backend that reports trouble and does nothing else.
-type sick struct{ Backend }
+type sick struct{ server.Backend }
 
 var errSick = errors.New("it is sick")
 
@@ -37,9 +38,9 @@ func (sick) Read(context.Context, func(*locktable.Table, locktable.Time)) error 
 
 // TestTroubleIsMeasured: what an operator needs in trouble is there although the table cannot be asked.
 func TestTroubleIsMeasured(t *testing.T) {
-	m := NewMetrics()
-	m.watch(sick{})
-	families, err := m.registry.Gather()
+	m := server.NewMetrics()
+	m.Watch(sick{})
+	families, err := m.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +71,7 @@ func TestTroubleIsMeasured(t *testing.T) {
 // TestLogAttributes: durations are readable in both formats, and errors have the key that all rooms use.
 func TestLogAttributes(t *testing.T) {
 	var log bytes.Buffer
-	s, err := New(Config{Backend: sick{}, Logger: slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	s, err := server.New(server.Config{Backend: sick{}, Logger: slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	if err != nil {
 		t.Fatal(err)
 	}

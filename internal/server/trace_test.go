@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"compress/gzip"
@@ -20,6 +20,8 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
 )
 
@@ -76,8 +78,8 @@ func TestTrace(t *testing.T) {
 	if err != nil || tracer == nil {
 		t.Fatal(tracer, err)
 	}
-	d := openDoor(t, func(c *Config) { c.Tracer = tracer })
-	c, err := client.New([]string{d.url}, client.WithHTTPClient(&http.Client{Transport: passOn{}}))
+	srv := servertest.Start(t, func(c *server.Config) { c.Tracer = tracer })
+	c, err := client.New([]string{srv.URL}, client.WithHTTPClient(&http.Client{Transport: passOn{}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,23 +124,23 @@ func TestTraceOfAClientThatLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := openDoor(t, func(c *Config) { c.Tracer = tracer })
-	d.take("a")
+	srv := servertest.Start(t, func(c *server.Config) { c.Tracer = tracer })
+	srv.Acquire("a")
 	ctx, leave := context.WithCancel(t.Context())
 	left := make(chan error)
 	go func() {
-		req, err := http.NewRequestWithContext(ctx, "GET", d.url+"/getLock/a?timeout=60", nil)
+		req, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/getLock/a?timeout=60", nil)
 		if err == nil {
-			_, err = d.check.base.RoundTrip(req) //nolint:bodyclose // there is none
+			_, err = srv.Transport.RoundTrip(req) //nolint:bodyclose // there is none
 		}
 		left <- err
 	}()
-	d.until("it waits", func(t *locktable.Table) bool { return t.Stats().Waiters == 1 })
+	srv.Await("it waits", func(t *locktable.Table) bool { return t.Stats().Waiters == 1 })
 	leave()
 	if err := <-left; !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	d.until("it has left", func(t *locktable.Table) bool { return t.Stats().Waiters == 0 })
+	srv.Await("it has left", func(t *locktable.Table) bool { return t.Stats().Waiters == 0 })
 	if err := tracer.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}

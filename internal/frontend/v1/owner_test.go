@@ -1,0 +1,38 @@
+package v1_test
+
+import (
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+// TestOwnerOfTheSessionIsShown: who opened a session with an owner does not have to name it with each acquire and claim.
+func TestOwnerOfTheSessionIsShown(t *testing.T) {
+	srv := servertest.Start(t)
+	b := openStream(srv, "/v1/events")
+	srv.OK("POST", "/v1/sessions", `{"id":"`+key(1)+`","owner":"worker-3"}`)
+	srv.OK("POST", "/v1/locks/a", `{"session":"`+key(1)+`","key":"`+key(2)+`"}`)
+	srv.OK("POST", "/v1/tasks/a", `{"session":"`+key(1)+`","key":"`+key(3)+`"}`)
+	for _, kind := range []string{"granted", "task_claimed"} {
+		if e := wantEvent(srv, b, kind, "a"); e.data["owner"] != "worker-3" {
+			t.Errorf("%s: %v", kind, e.data)
+		}
+	}
+	owner := func(a map[string]any) any { return a["owner"] }
+	held := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
+	if h, _ := held["holder"].(map[string]any); owner(h) != "worker-3" {
+		t.Errorf("held: %v", held)
+	}
+	look := srv.OK("GET", "/v1/locks/a", "")
+	if hs, _ := look["holders"].([]any); len(hs) != 1 || owner(hs[0].(map[string]any)) != "worker-3" {
+		t.Errorf("a look: %v", look)
+	}
+	if a := srv.OK("POST", "/v1/tasks/a", ""); owner(a) != "worker-3" {
+		t.Errorf("running: %v", a)
+	}
+	srv.OK("POST", "/v1/tasks/a/complete", `{"key":"`+key(3)+`"}`)
+	if a := srv.OK("GET", "/v1/tasks/a", ""); owner(a) != "worker-3" {
+		t.Errorf("done: %v", a)
+	}
+}

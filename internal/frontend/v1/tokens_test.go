@@ -1,0 +1,270 @@
+package v1_test
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+var secretForm = regexp.MustCompile(`^ddt_[0-9A-Za-z]{32,}$`)
+
+// enrol creates a token as the one with the given header, and returns its secret.
+func createToken(srv *servertest.Server, name, members string, by []string) string {
+	srv.T.Helper()
+	a := srv.OK("POST", "/v1/tokens/"+name, "{"+members+"}", by...)
+	secret, _ := a["secret"].(string)
+	if !secretForm.MatchString(secret) || a["name"] != name {
+		srv.T.Fatalf("the answer is %v", a)
+	}
+	return secret
+}
+
+func TestTokenFromCreationToRevocation(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	key := bearer(servertest.CanaryAPIKey)
+	web1 := bearer(createToken(srv, "ci-web", `"rights":["lock:web/*"," LOOK:db"],"expires_in":3600,"max_locks":5`, key))
+	srv.OK("POST", "/v1/locks/web%2F1", "", web1...)
+	srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/locks/db", "", web1...)
+	srv.Problem(403, apierr.CodeForbidden, "GET", "/v1/tokens", "", web1...)
+	srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/tokens/mine", `{"rights":["admin"]}`, web1...)
+
+	self := srv.OK("GET", "/v1/tokens/self", "", web1...)
+	if left, _ := self["expires_in"].(float64); self["name"] != "ci-web" || self["identity"] != "ci-web" || self["max_locks"] != 5.0 || left <= 3500 || left > 3600 || !equal(self["rights"], "lock:web/*", "look:db") {
+		t.Errorf("it is told of itself %v", self)
+	}
+	if self := srv.OK("GET", "/v1/tokens/self", "", key...); self["name"] != nil || !equal(self["rights"], "admin") {
+		t.Errorf("the API key is told %v", self)
+	}
+
+	p := srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/ci-web", `{"rights":["admin"]}`, key...)
+	if s, _ := p["detail"].(string); !strings.Contains(s, "There is a token of this name") {
+		t.Error(s)
+	}
+	changed := srv.OK("POST", "/v1/tokens/ci-web/change", `{"rights":["lock:db"],"expires":"never"}`, key...)
+	if changed["expires"] != nil || changed["max_locks"] != 5.0 || changed["secret"] != nil || changed["by"] != "api key" {
+		t.Errorf("after the change it is %v", changed)
+	}
+	srv.OK("POST", "/v1/locks/db", "", web1...)
+	srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/locks/web%2F2", "", web1...)
+
+	rotated := srv.OK("POST", "/v1/tokens/ci-web/rotate", "", key...)
+	srv.Problem(401, apierr.CodeUnauthorized, "GET", "/v1/tokens/self", "", web1...)
+	web2 := bearer(rotated["secret"])
+	srv.OK("GET", "/v1/tokens/self", "", web2...)
+
+	srv.Want(200, `{"revoked":true}`, "DELETE", "/v1/tokens/ci-web", "", key...)
+	srv.Problem(401, apierr.CodeUnauthorized, "GET", "/v1/tokens/self", "", web2...)
+	for _, r := range [][2]string{{"GET", ""}, {"DELETE", ""}, {"POST", "/change"}, {"POST", "/rotate"}} {
+		srv.Problem(404, httpserver.CodeNotFound, r[0], "/v1/tokens/ci-web"+r[1], "", key...)
+	}
+}
+
+// equal tells whether a member is a list of these texts.
+func equal(list any, texts ...string) bool {
+	l, _ := list.([]any)
+	return slices.EqualFunc(l, texts, func(x any, s string) bool { return x == s })
+}
+
+// TestNoAnswerHasAHash: whoever has a hash can at least try words.
+func TestNoAnswerHasAHash(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	key := bearer(servertest.CanaryAPIKey)
+	secret := createToken(srv, "b", `"rights":["admin"]`, key)
+	createToken(srv, "a", `"rights":["look:*"]`, key)
+	k := auth.HashKey(secret)
+	for _, path := range []string{"/v1/tokens", "/v1/tokens/b", "/v1/tokens/self"} {
+		a := srv.Get(path, key...)
+		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
+			if strings.Contains(a.Body, base64.StdEncoding.EncodeToString(hash)) || strings.Contains(a.Body, secret) || strings.Contains(a.Body, "sha") {
+				t.Errorf("%s answers %s", path, a.Body)
+			}
+		}
+	}
+	list := parts(t, srv.OK("GET", "/v1/tokens", "", key...), "tokens")
+	if len(list) != 2 || list[0]["name"] != "a" || list[1]["name"] != "b" {
+		t.Errorf("the list is %v", list)
+	}
+}
+
+// TestServerWithoutKeyKeepsAnAdministrator: there, the first token shuts everybody else out.
+func TestServerWithoutKeyKeepsAnAdministrator(t *testing.T) {
+	srv := servertest.Start(t)
+	refused := func(method, path, body, says string, headers []string) {
+		t.Helper()
+		p := srv.Problem(409, apierr.CodeRefused, method, path, body, headers...)
+		if s, _ := p["detail"].(string); !strings.Contains(s, says) || !strings.Contains(s, "start the server with an API key") {
+			t.Errorf("%s %s %s is told %s", method, path, body, s)
+		}
+	}
+	for _, members := range []string{`"rights":["lock:*"]`, `"rights":["admin"],"expires_in":60`, `"rights":["admin"],"certificate":"ops"`} {
+		refused("POST", "/v1/tokens/ann", "{"+members+"}", "needs the right admin and a secret", nil)
+	}
+	if self := srv.OK("GET", "/v1/tokens/self", ""); !equal(self["rights"], "admin") {
+		t.Errorf("everybody is told %v", self)
+	}
+	ann := bearer(createToken(srv, "ann", `"rights":["admin"]`, nil))
+	srv.Problem(401, apierr.CodeUnauthorized, "GET", "/v1/locks", "")
+	createToken(srv, "web", `"rights":["lock:web/*"]`, ann)
+	refused("DELETE", "/v1/tokens/ann", "", "First create another token", ann)
+	refused("POST", "/v1/tokens/ann/change", `{"rights":["lock:*"]}`, "First create another token", ann)
+	refused("POST", "/v1/tokens/ann/change", `{"expires_in":60}`, "First create another token", ann)
+	srv.OK("DELETE", "/v1/tokens/web", "", ann...)
+	ann = bearer(srv.OK("POST", "/v1/tokens/ann/rotate", "", ann...)["secret"])
+	bob := bearer(createToken(srv, "bob", `"rights":["look:*","admin"]`, ann))
+	srv.OK("DELETE", "/v1/tokens/ann", "", ann...)
+	refused("DELETE", "/v1/tokens/bob", "", "First create another token", bob)
+}
+
+// TestOnlyOneCreatesAName lets many create the same token at once.
+func TestOnlyOneCreatesAName(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	answers := make([]*servertest.Response, 8)
+	var all sync.WaitGroup
+	for i := range answers {
+		all.Go(func() {
+			a, err := srv.Request(t.Context(), "POST", "/v1/tokens/a", `{"rights":["look:*"]}`, bearer(servertest.CanaryAPIKey)...)
+			if err != nil {
+				a = &servertest.Response{Body: err.Error()}
+			}
+			answers[i] = a
+		})
+	}
+	all.Wait()
+	created := slices.DeleteFunc(answers, func(a *servertest.Response) bool { return a.Status == 409 })
+	if len(created) != 1 || created[0].Status != 200 {
+		t.Fatalf("%d have created it", len(created))
+	}
+	srv.OK("GET", "/v1/tokens/self", "", bearer(created[0].JSON(t)["secret"])...)
+}
+
+func TestTokensWithoutSecrets(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	key := bearer(servertest.CanaryAPIKey)
+	body := `{"rights":["lock:web/*"],"issuer":"https://issuer.example","audience":"dd","claims":{"repository":["acme/web"],"ref":["refs/heads/main","refs/tags/*"],"sub":"x"}}`
+	a := srv.OK("POST", "/v1/tokens/ci", body, key...)
+	claims, _ := json.Marshal(a["claims"])
+	if a["secret"] != nil || a["issuer"] != "https://issuer.example" || a["audience"] != "dd" ||
+		string(claims) != `{"ref":["refs/heads/main","refs/tags/*"],"repository":["acme/web"],"sub":["x"]}` {
+		t.Errorf("it is %v", a)
+	}
+	if a := srv.OK("POST", "/v1/tokens/box", `{"rights":["admin"],"certificate":"box.example"}`, key...); a["secret"] != nil || a["certificate"] != "box.example" {
+		t.Errorf("it is %v", a)
+	}
+	srv.OK("POST", "/v1/tokens/ci/change", `{"claims":{"repository":["acme/app"]}}`, key...)
+	srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/ci/rotate", "", key...)
+	createToken(srv, "plain", `"rights":["look:*"]`, key)
+	srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/plain/change", `{"certificate":"x"}`, key...)
+	srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/plain/change", `{"issuer":"https://x","claims":{"a":"b"}}`, key...)
+}
+
+func TestTokensRefuseNonsense(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	look := `"rights":["look:*"]`
+	for _, c := range []struct{ body, field string }{
+		{``, "rights"},
+		{`{}`, "rights"},
+		{`{"rights":[]}`, "rights"},
+		{`{"rights":"look:*"}`, "rights"},
+		{`{"rights":["look"]}`, "rights"},
+		{`{"rights":["write:a"]}`, "rights"},
+		{`{"rights":[7]}`, "rights"},
+		{`{"rights":null}`, "rights"},
+		{`{"rights":["lock:a*b"]}`, "rights"},
+		{`{"rights":{"look":"*"}}`, "rights"},
+		{`{` + look + `,"expires":"tomorrow"}`, "expires"},
+		{`{` + look + `,"expires":""}`, "expires"},
+		{`{` + look + `,"expires":0}`, "expires"},
+		{`{` + look + `,"expires":"2001-01-01T00:00:00Z"}`, "expires"},
+		{`{` + look + `,"expires":"9999-01-01T00:00:00Z"}`, "expires"},
+		{`{` + look + `,"expires_in":0}`, "expires_in"},
+		{`{` + look + `,"expires_in":-5}`, "expires_in"},
+		{`{` + look + `,"expires_in":"90d"}`, "expires_in"},
+		{`{` + look + `,"expires_in":1e300}`, "expires_in"},
+		{`{` + look + `,"expires_in":5,"expires":"never"}`, "expires_in"},
+		{`{` + look + `,"issuer":""}`, "issuer"},
+		{`{` + look + `,"audience":"x"}`, "issuer"},
+		{`{` + look + `,"claims":{"a":"b"}}`, "issuer"},
+		{`{` + look + `,"issuer":"https://x"}`, ""},
+		{`{` + look + `,"issuer":"https://x","claims":{}}`, ""},
+		{`{` + look + `,"issuer":"https://x","claims":{"a":[]}}`, ""},
+		{`{` + look + `,"issuer":"https://x","claims":["a"]}`, "claims"},
+		{`{` + look + `,"issuer":"https://x","claims":{"a":7}}`, "claims"},
+		{`{` + look + `,"issuer":"https://x","claims":{"a":"b"},"certificate":"c"}`, "certificate"},
+		{`{` + look + `,"certificate":""}`, "certificate"},
+		{`{` + look + `,"max_locks":-1}`, "max_locks"},
+		{`{` + look + `,"max_locks":"5"}`, "max_locks"},
+		{`{` + look + `,"max_waiting":1.5}`, "max_waiting"},
+		{`{` + look + `,"max_requests":4294967296}`, "max_requests"},
+		{`{` + look + `,"secret":"x"}`, "secret"},
+		{`{` + look + `,"Rights":["admin"]}`, "Rights"},
+	} {
+		code := apierr.CodeInvalidField
+		if c.field == "" {
+			code = apierr.CodeInvalidRequest
+		}
+		p := srv.Problem(400, code, "POST", "/v1/tokens/a", c.body, bearer(servertest.CanaryAPIKey)...)
+		if field, _ := p["field"].(string); field != c.field {
+			t.Errorf("%s: the field is %q: %v", c.body, field, p["detail"])
+		}
+	}
+	for _, name := range []string{"", "self", "a%20b", "a%2Fb", "%23", "a%00", "%FF", strings.Repeat("x", 101)} {
+		if a := srv.Do("POST", "/v1/tokens/"+name, `{`+look+`}`, bearer(servertest.CanaryAPIKey)...); a.Status != 400 {
+			t.Errorf("%q: %d %s", name, a.Status, a.Body)
+		}
+	}
+	srv.Problem(400, httpserver.CodeInvalidBody, "POST", "/v1/tokens/a", `[]`, bearer(servertest.CanaryAPIKey)...)
+	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tokens?limit=1", "", bearer(servertest.CanaryAPIKey)...)
+	if list := parts(t, srv.OK("GET", "/v1/tokens", "", bearer(servertest.CanaryAPIKey)...), "tokens"); len(list) != 0 {
+		t.Errorf("nonsense has created %v", list)
+	}
+}
+
+// TestTokenExpires: from that moment on it lets nobody in, without any further change.
+func TestTokenExpires(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	short := bearer(createToken(srv, "short", `"rights":["look:*"],"expires_in":0.05`, bearer(servertest.CanaryAPIKey)))
+	deadline := time.Now().Add(servertest.Timeout)
+	for srv.Get("/v1/tokens/self", short...).Status != 401 {
+		if time.Now().After(deadline) {
+			t.Fatal("it goes on")
+		}
+	}
+}
+
+// TestIdentityIsNextToTheOwner: in every answer that names a client. The document is checked on the way.
+func TestIdentityIsNextToTheOwner(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	web := bearer(createToken(srv, "web", `"rights":["lock:*","task:*","break:*"]`, bearer(servertest.CanaryAPIKey)))
+	is := func(what string, client map[string]any) {
+		t.Helper()
+		if client["identity"] != "web" || client["owner"] != "bob" {
+			t.Errorf("%s: %v", what, client)
+		}
+	}
+	bob := `"owner":"bob"`
+	srv.OK("POST", "/v1/sessions", `{"id":"`+key(9)+`",`+bob+`}`, web...)
+	is("a session", srv.OK("GET", "/v1/sessions/"+key(9), "", web...))
+	srv.OK("POST", "/v1/locks/a", `{"key":"`+key(1)+`",`+bob+`}`, web...)
+	srv.OK("POST", "/v1/locks/a/ask", `{"reason":"x",`+bob+`}`, web...)
+	srv.Want(202, "*", "POST", "/v1/locks/a", `{"key":"`+key(2)+`","wait":60,"poll":0.001,`+bob+`}`, web...)
+	lock := srv.OK("GET", "/v1/locks/a", "", web...)
+	is("a holder", parts(t, lock, "holders")[0])
+	is("a waiting client", parts(t, lock, "queue")[0])
+	is("who asks", part(t, lock, "asked"))
+	is("a holder in a list", parts(t, parts(t, srv.OK("GET", "/v1/locks", "", web...), "locks")[0], "holders")[0])
+	is("a holder in a refusal", part(t, srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "", web...), "holder"))
+	srv.OK("DELETE", "/v1/locks/a", "", append([]string{"Lock-Key", key(1)}, web...)...)
+	is("a past hold", parts(t, srv.OK("GET", "/v1/locks/a/history", "", web...), "holds")[0])
+	srv.OK("POST", "/v1/tasks/a", `{`+bob+`}`, web...)
+	is("a claimant", srv.OK("GET", "/v1/tasks/a", "", web...))
+}

@@ -1,0 +1,177 @@
+package httpserver_test
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+const (
+	waitSeed = "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+	waitV1   = "POST /v1/locks/q HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 11\r\n\r\n{\"wait\":-1}"
+	// Its body is never read, so that net/http does not read ahead either.
+	waitBody = "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello"
+	lateLine = "\r\n"
+	nextOne  = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
+)
+
+// TestHangingUpAfterMoreBytes closes the connections of clients that had sent something after the request that waits.
+func TestHangingUpAfterMoreBytes(t *testing.T) {
+	for _, c := range []struct {
+		what, request, later string
+		encrypted            bool
+	}{
+		{"late line end", waitV1, lateLine, false},
+		{"pipelined later", waitSeed, nextOne, false},
+		{"pipelined at once", waitSeed + nextOne, "", false},
+		{"unread body", waitBody, "", false},
+		{"TLS, late line end", waitSeed, lateLine, true},
+		{"TLS, pipelined later", waitV1, nextOne, true},
+		{"TLS, pipelined at once", waitV1 + nextOne, "", true},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			srv, dial := openFor(t, c.encrypted)
+			holder := srv.Acquire("q")
+			conn := dial()
+			servertest.Send(t, conn, c.request)
+			srv.AwaitWaiters("q", 1)
+			if c.later != "" {
+				servertest.Send(t, conn, c.later)
+			}
+			left := time.Now()
+			_ = conn.Close()
+			srv.AwaitWaiters("q", 0)
+			if late := time.Since(left); late > servertest.Timeout/6 {
+				t.Errorf("it left the queue after %v", late)
+			}
+			srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
+			srv.Acquire("q") // nobody was granted the lock
+		})
+	}
+}
+
+// TestConnectedAfterMoreBytes: who sent more and stays keeps its place beyond several looks, and gets all its answers.
+func TestConnectedAfterMoreBytes(t *testing.T) {
+	for _, encrypted := range []bool{false, true} {
+		srv, dial := openFor(t, encrypted)
+		srv.Acquire("q")
+		conn := dial()
+		servertest.Send(t, conn, "GET /getLock/q?timeout=0.9 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		srv.AwaitWaiters("q", 1)
+		servertest.Send(t, conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+		got, _ := io.ReadAll(conn)
+		if s := string(got); strings.Count(s, "HTTP/1.1 200 OK") != 2 || !strings.Contains(s, "false") || !strings.HasSuffix(s, "ok") {
+			t.Errorf("TLS %v: %q", encrypted, s)
+		}
+		if n := srv.Backend.Abandoned.Load(); n != 0 {
+			t.Errorf("TLS %v: abandoned %d times", encrypted, n)
+		}
+	}
+}
+
+// TestGrantJustAfterHangingUp: the lock falls free before anybody has looked at the connection again.
+func TestGrantJustAfterHangingUp(t *testing.T) {
+	if !netutil.SeesHangups {
+		t.Skip("this system does not tell")
+	}
+	srv := servertest.Start(t)
+	holder := srv.Acquire("q")
+	conn := srv.Dial()
+	servertest.Send(t, conn, waitSeed)
+	srv.AwaitWaiters("q", 1)
+	servertest.Send(t, conn, lateLine)
+	_ = conn.Close()
+	srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
+	srv.AwaitWaiters("q", 0)
+	srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
+}
+
+// TestGoneBeforeAGrantAtOnce: who would wait and closes its sending half is gone, too, when the lock turns out to be free. Its system need not say
+// that the answer was turned away: it may be far, or behind a proxy.
+func TestGoneBeforeAGrantAtOnce(t *testing.T) {
+	for _, request := range []string{waitSeed, waitV1} {
+		srv := servertest.Start(t)
+		conn := dialTCP(t, srv)
+		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.CloseWrite() }})
+		servertest.Send(t, conn, request)
+		if got, _ := io.ReadAll(conn); len(got) != 0 {
+			t.Errorf("%q was answered with %q", request, got)
+		}
+		srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
+	}
+}
+
+// TestHalfClosedIsGone: a client that closes its sending half counts as gone, as the document says. What it gets must not
+// look like an answer, least of all like a lock.
+func TestHalfClosedIsGone(t *testing.T) {
+	for _, request := range []string{waitSeed, waitV1, "GET /getlock?lockname=q&timeout=60 HTTP/1.0\r\n\r\n"} {
+		srv := servertest.Start(t)
+		srv.Acquire("q")
+		conn := srv.Dial()
+		servertest.Send(t, conn, request)
+		srv.AwaitWaiters("q", 1)
+		tcp, _ := conn.(*net.TCPConn)
+		if err := tcp.CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		srv.AwaitWaiters("q", 0)
+		if got, _ := io.ReadAll(conn); len(got) != 0 {
+			t.Errorf("%q was answered with %q", request, got)
+		}
+	}
+}
+
+// TestNoAnswerForTheDeparted: no route answers a client that is gone with an implicit 200.
+func TestNoAnswerForTheDeparted(t *testing.T) {
+	srv := servertest.Start(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range [][2]string{
+		{"GET", "/getLock/a"},
+		{"GET", "/getLock/a/5"},
+		{"GET", "/releaseLock/a/" + servertest.Key(1)},
+		{"GET", "/getlock?lockname=a"},
+		{"GET", "/status"},
+		{"POST", "/v1/locks/a"},
+		{"GET", "/v1/locks"},
+		{"HEAD", "/v1/locks"},
+		{"HEAD", "/v1/locks/a"},
+		{"POST", "/v1/sessions"},
+		{"HEAD", "/v1/sessions/" + servertest.Key(1)},
+	} {
+		r := httptest.NewRequestWithContext(ctx, c[0], c[1], http.NoBody)
+		r.Host = "localhost"
+		// What waits for nothing is answered in any case: the client may have ended its sending half only.
+		if w := httptest.NewRecorder(); !aborts(srv.Server, w, r) && w.Header().Get("Content-Type") == "" {
+			t.Errorf("%s %s: %d %q", c[0], c[1], w.Code, w.Body)
+		}
+	}
+}
+
+// aborts tells whether the handler has the connection cut.
+func aborts(h http.Handler, w http.ResponseWriter, r *http.Request) (aborted bool) {
+	defer func() { aborted = recover() == http.ErrAbortHandler }()
+	h.ServeHTTP(w, r)
+	return
+}
+
+// openFor opens a door, with TLS or without, and says how to reach it. The door's own client speaks to it too.
+func openFor(t *testing.T, encrypted bool) (*servertest.Server, func() net.Conn) {
+	if !encrypted {
+		srv := servertest.Start(t)
+		return srv, srv.Dial
+	}
+	srv, _, _ := servertest.StartTLS(t)
+	srv.UseTLS(false)
+	return srv, func() net.Conn { return tls.Client(srv.Dial(), &tls.Config{InsecureSkipVerify: true}) }
+}

@@ -1,0 +1,222 @@
+package httpserver_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+// TestLongWaitOutlivesTheTimeouts waits for far longer than any read, write or idle time-out of the server.
+func TestLongWaitOutlivesTheTimeouts(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		holder, waiter := ln.Dial(), ln.Dial()
+		defer holder.Close()
+		defer waiter.Close()
+		servertest.RoundTrip(t, holder, "GET /getLock/q/600 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		start := time.Now()
+		res := servertest.RoundTrip(t, waiter, "GET /getLock/q?timeout=1800 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		if got := res.Body; !servertest.KeyPattern.MatchString(got) {
+			t.Errorf("the waiter got %q", got)
+		}
+		// The holder never releases; the lock falls free at the end of its lifetime and not earlier.
+		if took := time.Since(start); took < 599*time.Second || took > 602*time.Second {
+			t.Errorf("granted after %v", took)
+		}
+		// The connection is as good as new afterwards.
+		if got := servertest.RoundTrip(t, waiter, "GET /getLock/q HTTP/1.1\r\nHost: localhost\r\n\r\n").Body; got != "false" {
+			t.Errorf("the next request got %q", got)
+		}
+	})
+}
+
+// TestLongWaitOverHTTP2 does the same on a stream, where net/http keeps the time itself.
+func TestLongWaitOverHTTP2(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		var p http.Protocols
+		p.SetUnencryptedHTTP2(true)
+		transport := &http.Transport{Protocols: &p, DialContext: func(context.Context, string, string) (net.Conn, error) { return ln.Dial(), nil }}
+		defer transport.CloseIdleConnections()
+		get := func(path string) string {
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost"+path, http.NoBody)
+			if err != nil {
+				t.Fatal(err)
+			}
+			res, err := transport.RoundTrip(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer res.Body.Close()
+			body, _ := io.ReadAll(res.Body)
+			return string(body)
+		}
+		get("/getLock/q/600")
+		if got := get("/getLock/q?timeout=1800"); !servertest.KeyPattern.MatchString(got) {
+			t.Errorf("the waiter got %q", got)
+		}
+	})
+}
+
+func TestLongWaitRunsOut(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		c := ln.Dial()
+		defer c.Close()
+		servertest.RoundTrip(t, c, "GET /getLock/q/9999 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		start := time.Now()
+		if got := servertest.RoundTrip(t, c, "GET /getLock/q?timeout=90 HTTP/1.1\r\nHost: localhost\r\n\r\n").Body; got != "false" {
+			t.Errorf("got %q", got)
+		}
+		if took := time.Since(start); took < 90*time.Second || took > 91*time.Second {
+			t.Errorf("answered after %v", took)
+		}
+	})
+}
+
+// TestUnreadGrantIsReleased: the waiter is connected but does not read, so that its grant cannot be written.
+func TestUnreadGrantIsReleased(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		holder, waiter := ln.Dial(), ln.Dial()
+		defer holder.Close()
+		defer waiter.Close()
+		key := servertest.RoundTrip(t, holder, "GET /getLock/q/600 HTTP/1.1\r\nHost: localhost\r\n\r\n").Body
+		if _, err := io.WriteString(waiter, "GET /getLock/q/600?timeout=1800 HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		servertest.RoundTrip(t, holder, "GET /releaseLock/q/"+key+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		if st := stats(t, ln); st.Held != 1 {
+			t.Errorf("before the deadline of the write: %+v", st)
+		}
+		time.Sleep(httpserver.DeliverTimeout + time.Second)
+		if st := stats(t, ln); st.Held != 0 || st.LastToken != 2 {
+			t.Errorf("after the deadline of the write: %+v", st)
+		}
+	})
+}
+
+func stats(t *testing.T, b *servertest.Bubble) (st locktable.Stats) {
+	t.Helper()
+	if err := b.Node.Read(context.Background(), func(tb *locktable.Table, _ locktable.Time) { st = tb.Stats() }); err != nil {
+		t.Fatal(err)
+	}
+	return st
+}
+
+// endsWithin tells after which time the server closes a connection on which only so much was sent.
+func endsWithin(t *testing.T, ln *servertest.Bubble, sent string) (time.Duration, string) {
+	t.Helper()
+	c := ln.Dial()
+	defer c.Close()
+	start := time.Now()
+	if sent != "" {
+		if _, err := io.WriteString(c, sent); err != nil {
+			t.Fatal(err)
+		}
+	}
+	data, err := io.ReadAll(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return time.Since(start), string(data)
+}
+
+func TestSlowClientsAreCut(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		for _, c := range []struct {
+			what, sent, answer string
+			after              time.Duration
+		}{
+			{"nothing", "", "", httpserver.IdleTimeout},
+			{"half a header", "GET /getLock/a HTTP/1.1\r\nHost: loc", "", httpserver.IdleTimeout},
+			{"half a body", "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{", "HTTP/1.1 408 ", httpserver.IdleTimeout},
+			{"an answered request", "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK", httpserver.IdleTimeout},
+		} {
+			took, answer := endsWithin(t, ln, c.sent)
+			if took < c.after || took > c.after+time.Second || !strings.HasPrefix(answer, c.answer) {
+				t.Errorf("%s: after %v %q, want %v %q", c.what, took, answer, c.after, c.answer)
+			}
+		}
+	})
+}
+
+const askFirst = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+// TestLateFirstRequest: a client connects, and is so busy that its first request comes a minute and a half later, in pieces.
+func TestLateFirstRequest(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		for _, more := range []string{"", "Transfer-Encoding: chunked\r\n"} {
+			c := ln.Dial()
+			time.Sleep(90 * time.Second)
+			head, rest := askFirst[:20], askFirst[20:len(askFirst)-2]+more+"\r\n"
+			if _, err := io.WriteString(c, head); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(20 * time.Second)
+			if more != "" {
+				rest += "0\r\n\r\n"
+			}
+			if res := servertest.RoundTrip(t, c, rest); res.Status != 200 {
+				t.Errorf("%q: %d", more, res.Status)
+			}
+			_ = c.Close()
+		}
+	})
+}
+
+// TestSilenceWhenConnectionsAreScarce: with three quarters of them in use, silent ones make way, those that were there before as well.
+func TestSilenceWhenConnectionsAreScarce(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		var silent []net.Conn
+		for range 5 {
+			silent = append(silent, ln.Dial())
+		}
+		servertest.RoundTrip(t, silent[0], askFirst)
+		time.Sleep(30 * time.Second)
+		silent = append(silent, ln.Dial())
+		start := time.Now()
+		for i, c := range silent {
+			_ = silentFor(c)
+			if took := time.Since(start); took < netutil.HurriedTimeout || took > netutil.HurriedTimeout+time.Second {
+				t.Errorf("silent connection %d was closed after %v", i, took)
+			}
+		}
+		// There is room again, and time.
+		if took := silentFor(ln.Dial()); took < httpserver.IdleTimeout {
+			t.Errorf("with room, a silent connection was closed after %v", took)
+		}
+	}, func(c *server.Config) { c.MaxConnections = 8 })
+}
+
+// silentFor returns how long it takes until the server closes a silent connection.
+func silentFor(c net.Conn) time.Duration {
+	start := time.Now()
+	_, _ = io.Copy(io.Discard, c)
+	return time.Since(start)
+}
+
+// TestRefusalsComeBeforeTheBody sends the header of a request and nothing else: the refusal must not wait for the rest.
+func TestRefusalsComeBeforeTheBody(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
+		for _, length := range []string{"Content-Length: 10", "Content-Length: 1000000", "Transfer-Encoding: chunked"} {
+			for path, want := range map[string]int{"/v1/locks/a": 401, "/nowhere": 404, "/healthz": 405} {
+				c := ln.Dial()
+				start := time.Now()
+				res := servertest.RoundTrip(t, c, "POST "+path+" HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"+length+"\r\n\r\n")
+				if res.Status != want || time.Since(start) > time.Second {
+					t.Errorf("%s, %s: %d after %v", path, length, res.Status, time.Since(start))
+				}
+				_ = c.Close()
+			}
+		}
+	}, servertest.WithAPIKey)
+}

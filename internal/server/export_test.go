@@ -1,0 +1,30 @@
+package server
+
+import (
+	"net"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Constants for the external tests.
+const (
+	LimitsStep  = limitsStep
+	RefusedEach = refusedEach
+)
+
+// RouteTable returns the routes of all HTTP frontends.
+func RouteTable() (all []httpserver.Route) {
+	for _, frontend := range (&Server{}).doors() {
+		all = append(all, frontend.Routes...)
+	}
+	return all
+}
+
+func (s *Server) Service() *service.Service          { return s.svc }
+func (s *Server) Exposed() []string                  { return s.exposed }
+func (s *Server) Ended() <-chan struct{}             { return s.ended }
+func (s *Server) MarkStopping()                      { s.stopping.Store(true) }
+func (s *Server) RejectConn(nc net.Conn, perIP bool) { s.turnAway(nc, perIP) }
+func (m *Metrics) Watch(b Backend)                   { m.watch(b) }
+func (m *Metrics) ObserveRequest(protocol string)    { m.answered(protocol, "lock", "ok", 0) }

@@ -1,0 +1,28 @@
+package server
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestInsecureRemindsEachHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logs := &bytes.Buffer{}
+		s := &Server{log: slog.New(slog.NewTextHandler(logs, nil)), ended: make(chan struct{}), config: Config{Listen: ":80"}}
+		done := make(chan struct{})
+		go func() { defer close(done); s.remind(func() string { return riskOf(false, true) }) }()
+		time.Sleep(2*time.Hour + time.Minute)
+		close(s.ended)
+		<-done
+		if n := strings.Count(logs.String(), "--insecure"); n != 3 {
+			t.Errorf("%d warnings in two hours, want 3", n)
+		}
+		if strings.Contains(logs.String(), "everybody") {
+			t.Errorf("there is an API key, and yet the log says %s", logs)
+		}
+	})
+}

@@ -1,0 +1,94 @@
+package server_test
+
+import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+func TestTotalBound(t *testing.T) {
+	srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 3 })
+	var open []net.Conn
+	for range 3 {
+		c := srv.Dial()
+		// An answer shows that the connection was accepted.
+		servertest.RoundTrip(t, c, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		open = append(open, c)
+	}
+	for path, want := range map[string]string{
+		"/getLock/a": "503 The server has too many connections.",
+		"/healthz":   "200 ok", // an orchestrator would restart a server that does not answer its probes
+		"/readyz":    "200 ok",
+	} {
+		res, body := answerOf(t, srv.Raw("GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"))
+		if got := fmt.Sprint(res.StatusCode, " ", strings.TrimSpace(body)); got != want || !res.Close || (res.StatusCode == 503) != (res.Header.Get("Retry-After") != "") {
+			t.Errorf("%s: %s %v", path, got, res.Header)
+		}
+	}
+	if n := srv.Metric("connections_refused_total", "total"); n != 3 {
+		t.Errorf("%v refusals counted", n)
+	}
+	// One leaves, and there is room again.
+	_ = open[0].Close()
+	deadline := time.Now().Add(servertest.Timeout)
+	for srv.Metric("connections") != 2 {
+		if time.Now().After(deadline) {
+			t.Fatal("the connection that was closed still counts")
+		}
+	}
+	servertest.RoundTrip(t, srv.Dial(), "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+}
+
+// answerOf reads a whole answer.
+func answerOf(t *testing.T, text string) (*http.Response, string) {
+	t.Helper()
+	res, err := http.ReadResponse(bufio.NewReader(strings.NewReader(text)), nil)
+	if err != nil {
+		t.Fatalf("%v in %q", err, text)
+	}
+	body, err := io.ReadAll(res.Body)
+	if err != nil {
+		t.Fatalf("%v in %q", err, text)
+	}
+	return res, string(body)
+}
+
+// TestTurnedAwayOverTLS: the certificate is shown, and the answer can be read.
+func TestTurnedAwayOverTLS(t *testing.T) {
+	srv, _, _ := servertest.StartTLS(t, func(c *server.Config) { c.MaxConnections = 1 })
+	dial := func() net.Conn {
+		c, err := tls.Dial("tcp", srv.Addr, &tls.Config{InsecureSkipVerify: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	servertest.RoundTrip(t, dial(), "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n") // and stays
+	for path, want := range map[string]int{"/getLock/a": 503, "/healthz": 200} {
+		if res := servertest.RoundTrip(t, dial(), "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"); res.Status != want {
+			t.Errorf("%s: %d", path, res.Status)
+		}
+	}
+}
+
+func TestCrowdedAddress(t *testing.T) {
+	client, far := net.Pipe()
+	srv := servertest.Start(t)
+	go func() {
+		srv.Server.RejectConn(far, true)
+		_ = far.Close()
+	}()
+	if res := servertest.RoundTrip(t, client, "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n"); res.Status != 429 || res.Header.Get("Retry-After") == "" {
+		t.Errorf("%d %v", res.Status, res.Header)
+	}
+}

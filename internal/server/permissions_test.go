@@ -1,0 +1,171 @@
+package server_test
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+// routeRights says for each route with which of the rights a caller gets past. All rights are on the name a; where the route is about
+// a name, the same right on another name must not do.
+var routeRights = map[string]string{
+	"GET /v1/locks":                     "anyone",
+	"POST /v1/locks":                    "lock",
+	"POST /v1/locks/{name}":             "lock",
+	"GET /v1/locks/{name}":              "look lock task break",
+	"DELETE /v1/locks/{name}":           "lock",
+	"POST /v1/locks/{name}/renew":       "lock",
+	"GET /v1/locks/{name}/history":      "look lock task break",
+	"GET /v1/locks/{name}/events":       "look lock task break",
+	"POST /v1/locks/{name}/ask":         "break",
+	"POST /v1/locks/{name}/handover":    "break",
+	"DELETE /v1/locks/{name}/holders":   "break",
+	"GET /v1/limits":                    "anyone",
+	"GET /v1/limits/{name}":             "look lock task break",
+	"PUT /v1/limits/{name}":             "break",
+	"DELETE /v1/limits/{name}":          "break",
+	"GET /v1/holds":                     "anyone", // who has the keys. With one, the name of its lock decides
+	"DELETE /v1/holds":                  "anyone",
+	"POST /v1/holds/renew":              "anyone",
+	"POST /v1/sessions":                 "anyone",
+	"GET /v1/sessions/{id}":             "anyone",
+	"DELETE /v1/sessions/{id}":          "anyone",
+	"POST /v1/sessions/{id}/renew":      "anyone",
+	"GET /v1/cluster":                   "anyone",
+	"GET /v1/cluster/id":                "anyone",
+	"POST /v1/cluster/members":          "",
+	"DELETE /v1/cluster/members/{name}": "",
+	"POST /v1/cluster/transfer":         "",
+	"POST /v1/cluster/calendar":         "",
+	"GET /v1/cluster/backup":            "",
+	"GET /v1/tasks":                     "anyone",
+	"POST /v1/tasks/{name}":             "task",
+	"GET /v1/tasks/{name}":              "look lock task break",
+	"DELETE /v1/tasks/{name}":           "task",
+	"POST /v1/tasks/{name}/complete":    "task",
+	"POST /v1/tasks/{name}/fail":        "task",
+	"POST /v1/tasks/{name}/renew":       "task",
+	"POST /v1/tasks/{name}/settle":      "task",
+	"GET /v1/tasks/{name}/events":       "look lock task break",
+	"POST /v1/verify":                   "look lock task break",
+	"any /v1/forward-auth":              "look lock task break",
+	"any /v1/forward-auth/{path}":       "look lock task break",
+	"GET /v1/tokens/self":               "anyone",
+	"GET /v1/tokens":                    "",
+	"POST /v1/tokens/{name}":            "",
+	"GET /v1/tokens/{name}":             "",
+	"DELETE /v1/tokens/{name}":          "",
+	"POST /v1/tokens/{name}/change":     "",
+	"POST /v1/tokens/{name}/rotate":     "",
+	"GET /v1/attention":                 "anyone",
+	"GET /v1/events":                    "anyone",
+	"GET /metrics":                      "",
+	"GET /openapi.json":                 "anyone",
+	"GET /openapi.yaml":                 "anyone",
+	"GET /getLock/{name}":               "lock",
+	"GET /getLock/{name}/{lifetime}":    "lock",
+	"GET /releaseLock/{name}/{key}":     "lock",
+	"GET /getlock":                      "lock",
+	"DELETE /releaselock":               "lock",
+	"GET /status":                       "anyone",
+	"POST /terraform/{name}":            "lock",
+	"DELETE /terraform/{name}":          "lock",
+}
+
+// bodies are what routes need before they ask whether their caller may.
+var bodies = map[string]string{
+	"POST /v1/locks":                 `{"names":["a","a2"]}`,
+	"POST /v1/locks/{name}/ask":      `{"reason":"r"}`,
+	"PUT /v1/limits/{name}":          `{"slots":3}`,
+	"POST /v1/locks/{name}/handover": `{"to":"x"}`,
+	"POST /v1/tasks/{name}/settle":   `{"token":1,"status":"done"}`,
+	"POST /v1/verify":                `{"name":"a","token":1}`,
+}
+
+// begin sends a request and reads of the answer only what a refusal says: some answers have no end.
+func startRequest(srv *servertest.Server, method, path, body string, headers []string) (status int, refusal string) {
+	srv.T.Helper()
+	req, err := http.NewRequestWithContext(srv.T.Context(), method, srv.URL+path, strings.NewReader(body))
+	if err != nil {
+		srv.T.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(headers); i += 2 {
+		req.Header.Set(headers[i], headers[i+1])
+	}
+	res, err := srv.Transport.RoundTrip(req)
+	if err != nil {
+		srv.T.Fatal(err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode < 400 {
+		return res.StatusCode, ""
+	}
+	said, err := io.ReadAll(res.Body)
+	if err != nil {
+		srv.T.Fatal(err)
+	}
+	return res.StatusCode, string(said)
+}
+
+// TestRightsMatrix tries every route with every right, on the name that the route is about and on another. A new route has to say who
+// may use it.
+func TestRightsMatrix(t *testing.T) {
+	srv := servertest.Start(t)
+	all := []string{"look", "lock", "task", "break"}
+	for _, right := range all {
+		srv.AddToken(right, right+":a", right+":a2")
+		srv.AddToken(right+"-other", right+":b*")
+	}
+	srv.AddToken("admin", "admin")
+	known := map[string]bool{}
+	for _, rt := range server.RouteTable() {
+		if rt.Auth == httpserver.AuthNone {
+			continue
+		}
+		name := rt.Name()
+		rule, ok := routeRights[name]
+		if !ok {
+			t.Errorf("%s: nobody has said who may use it", name)
+			continue
+		}
+		known[name] = true
+		passes := func(secret string) bool {
+			path, body, headers := requestFor(&rt)
+			if b := bodies[name]; b != "" {
+				body = b
+			}
+			if rt.Pattern == "/v1/locks/{name}/holders" {
+				path += "?reason=r"
+			}
+			headers = append(headers, "Authorization", "Bearer "+secret, "Lock-Name", "a", "Lock-Token", "1")
+			status, said := startRequest(srv, rt.Method, path, body, headers)
+			if status == http.StatusUnauthorized {
+				t.Errorf("%s: %s is not let in", name, secret)
+			}
+			return status != http.StatusForbidden || !strings.Contains(said, "Your token lacks")
+		}
+		for _, right := range all {
+			may := rule == "anyone" || strings.Contains(rule, right)
+			if got := passes(right); got != may {
+				t.Errorf("%s with the right %s: %v", name, right, got)
+			}
+			if got := passes(right + "-other"); got != (rule == "anyone") {
+				t.Errorf("%s with the right %s on another name: %v", name, right, got)
+			}
+		}
+		if !passes("admin") {
+			t.Errorf("%s: not even an administrator may", name)
+		}
+	}
+	for name := range routeRights {
+		if !known[name] {
+			t.Errorf("there is no route %s", name)
+		}
+	}
+}

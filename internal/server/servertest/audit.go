@@ -1,0 +1,92 @@
+package servertest
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/audit"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+)
+
+// Secrets of two teams.
+const (
+	OpsSecret = "canary-token-of-ops"
+	WebSecret = "canary-token-of-web"
+)
+
+// audited is a door with an audit log, an API key, and the tokens ops, which may do nearly all, and web, which has its own names only.
+type Audited struct {
+	*Server
+	path string
+}
+
+func StartAudited(t *testing.T, change ...func(*server.Config)) *Audited {
+	t.Helper()
+	a := &Audited{path: filepath.Join(t.TempDir(), "audit")}
+	a.Server = Start(t, append([]func(*server.Config){func(c *server.Config) {
+		c.APIKey, c.AuditLog = CanaryAPIKey, a.path
+	}}, change...)...)
+	a.PutToken(NewToken("ops", OpsSecret, "lock:*", "break:*"))
+	a.PutToken(NewToken("web", WebSecret, "lock:web/*", "break:web/*"))
+	return a
+}
+
+// lines returns what was written so far. No secret may be in it.
+func (a *Audited) Lines() (lines []audit.Line) {
+	a.T.Helper()
+	text, err := os.ReadFile(a.path)
+	if err != nil {
+		a.T.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		var l audit.Line
+		if err := json.Unmarshal([]byte(line), &l); err != nil {
+			a.T.Errorf("%v in %q", err, line)
+		}
+		if at, err := time.Parse(time.RFC3339, l.Time); err != nil || time.Since(at) > Timeout || !strings.HasSuffix(l.Time, "Z") {
+			a.T.Errorf("the time is %q", l.Time)
+		}
+		lines = append(lines, l)
+	}
+	for _, secret := range []string{CanaryAPIKey, OpsSecret, WebSecret, "canary-value"} {
+		k := auth.HashKey(secret)
+		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
+			if strings.Contains(string(text), hex.EncodeToString(hash)) || strings.Contains(string(text), base64.StdEncoding.EncodeToString(hash)) {
+				a.T.Errorf("the hash of %s is in the audit log", secret)
+			}
+		}
+		if strings.Contains(string(text), secret) {
+			a.T.Errorf("%s is in the audit log", secret)
+		}
+	}
+	if found := LooksSecret.FindString(string(text)); found != "" {
+		a.T.Errorf("something that looks like a key is in the audit log: %s", found)
+	}
+	return lines
+}
+
+// wrote checks the newest line, without its time, node and port.
+func (a *Audited) WantLastLine(want audit.Line) {
+	a.T.Helper()
+	lines := a.Lines()
+	if len(lines) == 0 {
+		a.T.Fatalf("nothing was written, want %+v", want)
+	}
+	got := lines[len(lines)-1]
+	host, _, err := net.SplitHostPort(got.Remote)
+	if err != nil || host != "127.0.0.1" || got.Node != a.Backend.Status().Name || got.Node == "" {
+		a.T.Errorf("the client is %q, the node %q", got.Remote, got.Node)
+	}
+	got.Time, got.Remote, got.Node = "", "", ""
+	if got != want {
+		a.T.Errorf("the line is\n%+v, want\n%+v", got, want)
+	}
+}

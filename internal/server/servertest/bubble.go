@@ -1,0 +1,84 @@
+package servertest
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+)
+
+// Bubble is a server in a synctest bubble. It is reached over in-memory connections, whose
+// deadlines follow the bubble's fake clock.
+type Bubble struct {
+	Node *node.Node
+
+	conns chan net.Conn
+	once  sync.Once
+	done  chan struct{}
+}
+
+// InBubble runs f against a server on a fake clock. Config.MaxConnections, if set, is enforced.
+func InBubble(t *testing.T, f func(t *testing.T, b *Bubble), options ...Option) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		n, err := node.Open(t.Context(), node.Config{Crowd: -1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := server.Config{Backend: n, Logger: slog.New(slog.DiscardHandler), Metrics: server.NewMetrics()}
+		for _, option := range options {
+			option(&c)
+		}
+		s, err := server.New(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := &Bubble{Node: n, conns: make(chan net.Conn), done: make(chan struct{})}
+		var ln net.Listener = b
+		if c.MaxConnections > 0 {
+			ln = netutil.NewLimiter(c.MaxConnections, 0, c.Metrics).Bound(ln, nil)
+		}
+		web := httpserver.NewServer(s.Handler(), nil, c.Logger)
+		served := make(chan error, 1)
+		go func() { served <- web.Serve(ln) }()
+		f(t, b)
+		ctx := context.Background()
+		if err := errors.Join(s.Shutdown(ctx), web.Shutdown(ctx), <-served, n.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Dial opens a connection to the server.
+func (b *Bubble) Dial() net.Conn {
+	near, far := net.Pipe()
+	b.conns <- far
+	return near
+}
+
+// Accept implements net.Listener.
+func (b *Bubble) Accept() (net.Conn, error) {
+	select {
+	case c := <-b.conns:
+		return c, nil
+	case <-b.done:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (b *Bubble) Close() error {
+	b.once.Do(func() { close(b.done) })
+	return nil
+}
+
+// Addr implements net.Listener.
+func (b *Bubble) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }

@@ -1,0 +1,261 @@
+// Package servertest starts a complete server on an in-memory node, for the tests of the
+// frontends and the layers below them.
+//
+// Every test that uses [Start] gets two checks without asking for them: each HTTP response is
+// validated against the OpenAPI document, and at the end of the test the server log and the
+// metrics are searched for lock keys and other secrets.
+package servertest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+)
+
+// Timeout bounds every wait in a test. It is so generous that only a hang reaches it.
+const Timeout = time.Minute
+
+// Canary secrets. A test fails if one of them appears in the server log or the metrics.
+const (
+	CanaryKey     = "CANARYkeyCANARYkeyCANARYkey00001"
+	CanarySession = "CANARYsesCANARYsesCANARYses00001"
+	CanaryAPIKey  = "canary-api-key-8c1f"
+)
+
+// Option changes the configuration of a test server.
+type Option = func(*server.Config)
+
+// WithAPIKey makes the server require CanaryAPIKey.
+func WithAPIKey(c *server.Config) { c.APIKey = CanaryAPIKey }
+
+// Server is a running server together with a client for it.
+type Server struct {
+	T       *testing.T
+	Server  *server.Server
+	Backend *Spy
+	Metrics *server.Metrics
+	Logs    *Buffer
+	URL     string
+	Addr    string
+	// Client validates each response against the OpenAPI document. Transport is the transport
+	// below it, for tests that must bypass the validation.
+	Client    *http.Client
+	Transport *http.Transport
+
+	front *struct{ server.Backend } // the backend as the server sees it; see UseBackend
+}
+
+// Start starts a server on a free loopback port and stops it when the test ends.
+func Start(t *testing.T, options ...Option) *Server {
+	t.Helper()
+	s := &Server{T: t, Metrics: server.NewMetrics(), Logs: &Buffer{}}
+	logger := slog.New(slog.NewTextHandler(s.Logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	n, err := node.Open(t.Context(), node.Config{Logger: logger, Observer: s.Metrics, Crowd: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Backend = &Spy{Backend: n}
+	s.front = &struct{ server.Backend }{s.Backend}
+	c := server.Config{
+		Backend: s.front, Listen: "127.0.0.1:0", Version: "test", Terraform: true, Logger: logger,
+		Metrics: s.Metrics,
+	}
+	for _, option := range options {
+		option(&c)
+	}
+	if s.Server, err = server.New(c); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Server.Listen(); err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	go func() { served <- s.Server.Serve() }()
+	s.Addr = s.Server.Addr().String()
+	s.URL = "http://" + s.Addr
+	s.Transport = &http.Transport{MaxIdleConnsPerHost: 100}
+	s.Client = &http.Client{Transport: validator{s}}
+	t.Cleanup(func() {
+		s.Transport.CloseIdleConnections()
+		ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+		defer cancel()
+		if err := errors.Join(s.Server.Shutdown(ctx), <-served); err != nil {
+			t.Error(err)
+		}
+		s.checkNoSecrets()
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// UseBackend replaces the server's backend, usually with a wrapper around s.Backend. No request
+// may be in flight.
+func (s *Server) UseBackend(b server.Backend) { s.front.Backend = b }
+
+// Apply applies a command directly to the node and expects the outcome Done.
+func (s *Server) Apply(c *command.Command) {
+	s.T.Helper()
+	out, err := s.Backend.Backend.Propose(s.T.Context(), c)
+	if err != nil || out.Code != locktable.Done {
+		s.T.Fatalf("applying %v: got %v, %v, want Done", c, out.Code, err)
+	}
+}
+
+// NewToken returns an access token with the given secret.
+func NewToken(name, secret string, permissions ...string) *command.AccessToken {
+	k := auth.HashKey(secret)
+	return &command.AccessToken{Name: name, Rights: permissions, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:]}
+}
+
+// PutToken stores an access token.
+func (s *Server) PutToken(a *command.AccessToken) {
+	s.T.Helper()
+	s.Apply(command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
+}
+
+// AddToken stores an access token whose secret is its name.
+func (s *Server) AddToken(name string, permissions ...string) {
+	s.T.Helper()
+	s.PutToken(NewToken(name, name, permissions...))
+}
+
+// Await polls the lock table until ok returns true.
+func (s *Server) Await(what string, ok func(t *locktable.Table) bool) {
+	s.T.Helper()
+	deadline := time.After(Timeout)
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for {
+		done := false
+		err := s.Backend.Read(context.Background(), func(t *locktable.Table, _ locktable.Time) { done = ok(t) })
+		if err != nil {
+			s.T.Fatal(err)
+		}
+		if done {
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-deadline:
+			s.T.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+// AwaitWaiters blocks until the lock has exactly n waiters.
+func (s *Server) AwaitWaiters(name string, n int) {
+	s.T.Helper()
+	s.Await(fmt.Sprintf("%d waiters on %s", n, name), func(t *locktable.Table) bool {
+		l, _ := t.Lock(name, 0)
+		return l.NumWaiters == n
+	})
+}
+
+// Metric returns the sum of the series of doubledutch_NAME that have all the given label values.
+func (s *Server) Metric(name string, labelValues ...string) (sum float64) {
+	s.T.Helper()
+	families, err := s.Metrics.Gather()
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	for _, f := range families {
+		if f.GetName() != "doubledutch_"+name {
+			continue
+		}
+		for _, m := range f.GetMetric() {
+			matches := 0
+			for _, l := range m.GetLabel() {
+				if slices.Contains(labelValues, l.GetValue()) {
+					matches++
+				}
+			}
+			if matches == len(labelValues) {
+				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			}
+		}
+	}
+	return sum
+}
+
+// LooksSecret matches text that contains something shaped like a lock key.
+var LooksSecret = regexp.MustCompile(`[0-9A-Za-z]{32}`)
+
+func notKeyChar(r rune) bool {
+	return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
+}
+
+// checkNoSecrets searches the server log and the metrics for lock keys and canaries.
+func (s *Server) checkNoSecrets() {
+	s.T.Helper()
+	var metrics bytes.Buffer
+	families, err := s.Metrics.Gather()
+	if err != nil {
+		s.T.Error(err)
+	}
+	for _, f := range families {
+		if _, err := expfmt.MetricFamilyToText(&metrics, f); err != nil {
+			s.T.Error(err)
+		}
+	}
+	ids := s.Backend.Backend.Status()
+	public := strings.NewReplacer(ids.NodeID, "node", ids.ClusterID, "cluster")
+	for source, text := range map[string]string{"log": s.Logs.String(), "metrics": metrics.String()} {
+		text = public.Replace(text)
+		// Splitting into words is much faster than matching LooksSecret.
+		for word := range strings.FieldsFuncSeq(text, notKeyChar) {
+			if len(word) >= locktable.KeyLen {
+				s.T.Errorf("found what looks like a lock key in the %s: %s", source, word)
+			}
+		}
+		for _, canary := range []string{CanaryKey, CanarySession, CanaryAPIKey, "canary-name"} {
+			if strings.Contains(text, canary) {
+				s.T.Errorf("found %s in the %s", canary, source)
+			}
+		}
+	}
+}
+
+// Buffer is a bytes.Buffer that is safe for concurrent use.
+type Buffer struct {
+	mu  sync.Mutex // guards buf
+	buf bytes.Buffer
+}
+
+// Write implements io.Writer.
+func (b *Buffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+// String returns everything written so far.
+func (b *Buffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}
+
+// RemoveToken revokes an access token.
+func (s *Server) RemoveToken(name string) {
+	s.T.Helper()
+	s.Apply(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name}))
+}
