@@ -1,4 +1,4 @@
-"""The client of DoubleDutch, the lock service. The standard library is all that it needs.
+"""Python client for the DoubleDutch distributed lock service. It uses only the standard library.
 
     from doubledutch import Client
 
@@ -6,7 +6,7 @@
     with dd.lock("database", ttl=30) as lease:
         write(..., token=lease.token)
 
-For asyncio there is doubledutch.aio.
+The asyncio client is in doubledutch.aio.
 """
 
 from .acquiring import Place

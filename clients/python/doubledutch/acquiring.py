@@ -1,4 +1,15 @@
-"""Acquiring, keeping and giving up locks, sessions and claims on tasks, as flows."""
+"""Flows that acquire locks, claim tasks and open sessions.
+
+An acquire proceeds in three steps:
+
+1. Long-poll the server until the lock is granted or the wait expires. Every request carries the
+   same lock key, which makes retries idempotent and keeps the queue position.
+2. Check that all configured servers belong to one cluster.
+3. If the response was slow, renew the lease, so that the caller receives at least half of the TTL.
+
+While `Acquisition.pending` is true, the server may have a waiter or a lease under the lock key. If
+the acquire fails in that state, the caller must run `abandon_acquire`.
+"""
 
 from __future__ import annotations
 
@@ -17,25 +28,30 @@ from .wire import Request
 
 RENEW_AFTER = 1 / 3
 JITTER = 0.15
-"""Renewals come up to this share earlier, so that clients do not march in step."""
+"""Renewals happen up to this fraction earlier, so that clients do not renew in lockstep."""
 FIRST_POLL, LONGEST_POLL = 1.0, 5.0
-"""Slices of a wait, in seconds. A place outlives the last sign of its client by 15 s. In that time it has to be noticed that a server
-does not answer, and another one asked; the first slices are shorter, so that it is noticed sooner still."""
+"""Length of a long poll, in seconds. The server drops a waiter 15 s after its last request, so the
+client must detect an unresponsive server and fail over within that time. The first polls are
+shorter, which detects it sooner.
+"""
 FRESHENINGS = 3
-"""How often a grant whose answer took long is renewed, before the servers are taken to be too slow for its ttl."""
+"""How often a slow grant is renewed before the servers are considered too slow for the TTL."""
 KEYS_A_TRY = 3
-"""How many keys one that does not wait uses up, if they are spent before it knows what they stood for."""
+"""How many lock keys a non-blocking acquire tries if each one ends before its grant arrives, and
+how many requests it may take to open a session.
+"""
 
 LATE = (0.1, 0.4, 1.0)
-"""Pauses, in seconds, after which is asked again for what was to be given up and was not there: what acquires it may still be on its
-way."""
+"""Pauses, in seconds, before retrying a release that found nothing. The release may have overtaken
+the acquire that it is meant to undo.
+"""
 
 GONE_KEY = frozenset(("key_spent", "cancelled", "broken"))
 
 
 @dataclass(frozen=True)
 class Place:
-    """A place in a queue. `expected_wait` is a guess in seconds, None if there is none."""
+    """A waiter's queue position. Times are in seconds; `expected_wait` is an estimate or None."""
 
     position: int
     queue_length: int
@@ -45,11 +61,15 @@ class Place:
 
 @dataclass
 class Ask:
-    """One acquire. `key` is the one that is used at present; `pending` tells whether it may stand for something."""
+    """The state of one acquire.
+
+    `key` is the current lock key. `pending` is true if the server may have a waiter or a lease
+    under that key.
+    """
 
     target: Target
     ttl: float
-    wait: float | None  # None: for ever
+    wait: float | None  # None waits forever
     common: dict[str, Any]
     on_wait: Callable[[Place], object] | None = None
     on_lost: Callable[[Any], object] | None = None
@@ -59,30 +79,37 @@ class Ask:
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
     own_key: bool = False
-    """The key is the user's, who may come back with it: it is neither replaced nor given up."""
+    """The caller supplied the lock key and may retry with it, so it is never replaced or released.
+    """
 
     def with_key(self, key: str | None) -> Ask:
-        """Takes the key that the user has chosen, if any."""
+        """Uses the caller's lock key, if there is one."""
         if key is not None:
             self.key, self.own_key = check_key(key), True
         return self
 
     def anew(self) -> Ask:
-        """The same once more, as another acquire."""
+        """Returns an independent acquisition with the same options."""
         return self if self.own_key else replace(self, key=protocol.new_key())
 
 
 @dataclass
 class Got:
-    """What came of an acquire: what the server said, and until when it holds (None with a session, or if a task is not ours)."""
+    """The server's response to a successful acquire.
+
+    `validity` is None for a lock in a session, and for a task that this client did not claim.
+    """
 
     members: dict[str, Any]
     validity: Validity | None
 
 
 def acquire(s: Settings, ask: Ask) -> Flow[Got]:
-    """Stands in the queue, in slices, until the lock is ours or the wait is over. For a task, until it is ours or over. Raises Held,
-    Deadlock, Refused, Unavailable, Unknown, or LeaseLost if it is for a session that is lost."""
+    """Waits until the lock is granted or, for a task, until it is claimed or finished.
+
+    Raises Held, Deadlock, Refused, Unavailable or Unknown, and LeaseLost if the lock's session is
+    lost.
+    """
     if ask.wait is not None and not ask.wait >= 0:
         raise ValueError("wait must be a number of seconds, 0 or more; None waits for ever")
     slice_ = FIRST_POLL
@@ -99,20 +126,22 @@ def acquire(s: Settings, ask: Ask) -> Flow[Got]:
         if isinstance(got, Got):
             return got
         if got is None:
-            continue  # the place is kept; on with the next slice
+            continue  # still queued; poll again
         if got.code in GONE_KEY and not ask.own_key:
-            # What the key stood for has ended before anybody knew of it, such as a grant whose answer was lost on the way.
+            # The lease or waiter ended before this client saw it, for example because the response
+            # with the grant was lost. Start again with a new lock key.
             ask.key, ask.pending, keys = protocol.new_key(), False, keys + 1
             if left or keys <= KEYS_A_TRY:
                 yield from sleep_until(s, s.clock() + min(0.1 * keys, 2.0) * s.random())
                 continue
         if got.code != "held" or s.clock() >= until:
             raise _refusal(got, ask.target.names)
-        yield from sleep_until(s, min(s.clock() + 0.1, until))  # the server's wait ended before ours
+        # The server's wait expired slightly before the client's.
+        yield from sleep_until(s, min(s.clock() + 0.1, until))
 
 
 def _ask_once(s: Settings, ask: Ask, wait: float, poll: float, bound: Bound | None) -> Flow[Got | Problem | None]:
-    """One slice. Returns None if it still waits, what was got, or why nothing was got."""
+    """Sends one long poll. Returns the result, the server's error, or None if still waiting."""
     request = protocol.acquire(ask.target, ask.key, wait, poll, ask.common)
     before, ask.pending = ask.pending, True
     try:
@@ -145,7 +174,7 @@ def _ask_once(s: Settings, ask: Ask, wait: float, poll: float, bound: Bound | No
 
 
 def _accept(s: Settings, ask: Ask, answered: Answered) -> Flow[Got | None]:
-    """Takes a grant. One whose answer took long is renewed first; None if that shows that it is gone."""
+    """Accepts a grant, renewing it first if it arrived late. Returns None if it has expired."""
     if ask.session is not None:
         return Got(answered.members, None)
     ttl, expires_in = protocol.lease_of(answered.members)
@@ -175,8 +204,11 @@ def _refusal(problem: Problem, names: tuple[str, ...]) -> Refused:
 
 
 def call_to_end(s: Settings, request: Request, patience: float, timeout: float) -> Flow[Answered]:
-    """Sends a request that ends something. If the server refuses what a release tells with `used`, it is released without that: the lock
-    would stay until its ttl has passed."""
+    """Sends a release request.
+
+    If the server rejects the reported usage, the lock is released without it. Otherwise the lock
+    would stay held until its TTL expired.
+    """
     answered = yield from call(s, request, patience, timeout)
     plain = protocol.without_used(request)
     if plain is None or answered.problem is None or answered.problem.status in (404, 409):
@@ -185,8 +217,10 @@ def call_to_end(s: Settings, request: Request, patience: float, timeout: float) 
 
 
 def give_up(s: Settings, *requests: Request, within: float = GIVE_UP_WITHIN) -> Flow[None]:
-    """Ends what may be there, of which nobody needs to know more, if a server can be reached soon. The requests are sent one after the
-    other until one of them finds something."""
+    """Makes a best-effort attempt, for about `within` seconds, to release something that may exist.
+
+    The requests are alternatives: they are sent in order until one succeeds.
+    """
     end = s.clock() + within
     for pause in (0.0, *LATE):
         yield from sleep_until(s, min(s.clock() + pause, end))
@@ -194,7 +228,7 @@ def give_up(s: Settings, *requests: Request, within: float = GIVE_UP_WITHIN) -> 
             try:
                 answered = yield from call_to_end(s, request, max(end - s.clock(), LEAST_TRY), within)
             except Unavailable:
-                return  # it expires, or loses its place, by itself
+                return  # the lease or waiter expires by itself
             problem = answered.problem
             if problem is None:
                 return
@@ -203,8 +237,11 @@ def give_up(s: Settings, *requests: Request, within: float = GIVE_UP_WITHIN) -> 
 
 
 def leave(s: Settings, ask: Ask, within: float = GIVE_UP_WITHIN) -> Flow[None]:
-    """Gives up what an acquire may have left behind that did not come to its end. Nobody has begun to work on a task: its attempt is
-    reported to have failed, so that also one that is done at most once can be done by others; if it is no claim, the place is given up."""
+    """Releases the lease or queue position that a failed acquire may have left.
+
+    A task claim is reported as a failed attempt. No work has started, so another client may run the
+    task even if it is at-most-once.
+    """
     requests = [protocol.release(ask.key)]
     if ask.target.is_task:
         requests.insert(0, protocol.fail(ask.target, ask.key, "it was given up before it had begun"))
@@ -212,7 +249,7 @@ def leave(s: Settings, ask: Ask, within: float = GIVE_UP_WITHIN) -> Flow[None]:
 
 
 def release_key(s: Settings, key: str) -> Flow[bool]:
-    """Ends what a key stands for, and tells whether there was something."""
+    """Releases the lease or queue position of a lock key. Returns whether there was one."""
     request = protocol.release(check_key(key))
     for pause in (0.0, *LATE):
         yield from sleep_until(s, s.clock() + pause)
@@ -228,7 +265,7 @@ def release_key(s: Settings, key: str) -> Flow[bool]:
 
 
 def open_session(s: Settings, session: str, ttl: float, owner: str, metadata: str | None) -> Flow[Validity]:
-    """Opens a session."""
+    """Opens a session, renewing it first if the response was slow."""
     request = protocol.open_session(session, ttl, owner, metadata)
     for tries in range(1, KEYS_A_TRY + 1):
         answered = yield from call(s, request, s.patience, s.try_timeout)
@@ -246,27 +283,32 @@ def open_session(s: Settings, session: str, ttl: float, owner: str, metadata: st
 
 @dataclass
 class Keeping:
-    """What is to be kept alive, and who wants to know about it."""
+    """A lease, session or task claim to renew, with its callbacks."""
 
     what: str
     validity: Validity
-    request: Request  # renews it
+    request: Request  # the renewal request
     on_asked: Callable[[dict[str, Any]], object] | None = None
     asked: dict[str, Any] | None = None
-    review: Callable[[], Flow[None]] | None = None  # looks, after each renewal, what of it is still there
-    is_ending: Callable[[], bool] = lambda: False  # whether a release is under way, or was interrupted
-    was_left: Callable[[], bool] = lambda: False  # whether its block was left without a release
-    leaves: bool = False  # it is being handed over: if a renewal finds it gone, that is no loss
+    # Runs after each renewal of a session, to find out which of its locks are still held.
+    review: Callable[[], Flow[None]] | None = None
+    # Whether a release has started. If that release is interrupted, the lease expires.
+    is_ending: Callable[[], bool] = lambda: False
+    was_left: Callable[[], bool] = lambda: False  # whether its `with` block ended without a release
+    # A handover is in progress, so a renewal that finds no lease does not mean that it was lost.
+    leaves: bool = False
 
 
 def renewal_due(s: Settings, validity: Validity) -> float:
-    """The moment for the next renewal: when a third of the lifetime has passed, or a little earlier."""
+    """Returns the time of the next renewal: after a third of the TTL, minus jitter."""
     return min(validity.renew_at(RENEW_AFTER * (1 - JITTER * s.random())), validity.end)
 
 
 def keep(s: Settings, k: Keeping, first: float | None = None) -> Flow[None]:
-    """Renews at each third of the lifetime, at `first` for the first time, until the lease is lost or its block was left. Then it returns;
-    k.validity says why it is lost, if it is."""
+    """Renews after each third of the TTL, starting at `first`, and returns when the lease is lost.
+
+    `renewal.validity` then has the reason.
+    """
     due = renewal_due(s, k.validity) if first is None else first
     while not k.validity.why_lost():
         yield from sleep_until(s, due)
@@ -287,7 +329,7 @@ def keep(s: Settings, k: Keeping, first: float | None = None) -> Flow[None]:
 
 @dataclass
 class Member:
-    """A lock that a session holds, and what to do when it is gone although the session goes on."""
+    """A lock held in a session, with the callback for losing it while the session lives on."""
 
     token: int
     renewal: Request
@@ -295,30 +337,34 @@ class Member:
 
 
 def review(s: Settings, session: str, validity: Validity, members: list[Member]) -> Flow[None]:
-    """Finds out which locks of a session were broken by an operator, which its renewals do not tell."""
+    """Detects locks of a session that an operator has broken. Session renewals do not report them.
+    """
     if not members:
         return
     try:
         answered = yield from call(s, protocol.show_session(session), validity.remaining() / 4, s.try_timeout)
         locks = answered.members.get("locks")
         if answered.problem is not None or not isinstance(locks, list) or answered.members.get("key_count", 0) > len(locks):
-            return  # it may be one that is not shown
+            return  # the listing is incomplete, so a missing lock proves nothing
         held = {lock.get("token") for lock in locks if lock.get("held")}
         for member in members:
             if member.token in held:
                 continue
-            # Only this answer counts: what was shown may be older than the grant.
+            # The listing may predate the grant. Only a renewal by lock key is conclusive.
             answered = yield from call(s, member.renewal, validity.remaining() / 4, s.try_timeout)
             problem = answered.problem
             if problem is not None and problem.status in (404, 409):
                 member.lose(problem)
     except Unavailable:
-        pass  # after the next renewal it is looked again
+        pass  # checked again after the next renewal
 
 
 def renew_once(s: Settings, k: Keeping, request: Request | None = None) -> Flow[bool]:
-    """Renews now, or sends another request that renews as well. False if the lease is lost. Raises Unavailable, Unknown, or Refused
-    if the server refuses the request for another reason, such as a wrong API key."""
+    """Renews now, optionally with another request that also renews. Returns False if lost.
+
+    Raises Unavailable, Unknown, or Refused if the request is rejected for an unrelated reason, such
+    as a wrong API key.
+    """
     left = k.validity.remaining()
     if left <= 0:
         return False
@@ -337,9 +383,12 @@ def renew_once(s: Settings, k: Keeping, request: Request | None = None) -> Flow[
 
 
 def release(s: Settings, request: Request, validity: Validity, what: str, own: bool = True, hurry: bool = False) -> Flow[None]:
-    """Ends a hold or a session; `own`: the validity is its own, and not that of its session; `hurry`: the program may be about to end, and
-    must not wait for a server that is not there. Raises LeaseLost if it turns out to have
-    ended before. A server that cannot be reached is no error: then the hold ends by itself."""
+    """Releases a lease or session. Raises LeaseLost if it had already ended.
+
+    An unreachable server is not an error, because the lease then expires. `own` is false if
+    `validity` belongs to the lock's session. `hurry` shortens the retry timeout for a process that
+    is about to exit.
+    """
     why = validity.why_lost()
     patience = GIVE_UP_WITHIN if hurry else min(s.patience, max(validity.remaining(), GIVE_UP_WITHIN))
     try:
@@ -349,7 +398,7 @@ def release(s: Settings, request: Request, validity: Validity, what: str, own: b
     if why:
         raise LeaseLost(f"{what} was lost: {why}", validity.problem)
     if answered is None or answered.problem is None or answered.repeated:
-        return  # after a repetition, "not held" means that it is done
+        return  # after a retry, "not held" means that an earlier attempt succeeded
     problem = answered.problem
     if problem.status in (404, 409):
         if own:

@@ -1,4 +1,4 @@
-"""What the client for threads and the one for asyncio have in common."""
+"""The settings and methods that the threaded and asyncio clients share."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .environment import make_settings
 from .tasks import NameOf, Order, Plan
 
 OnceT = TypeVar("OnceT")
-"""What makes functions that are done once."""
+"""The type of the decorator that `once` returns."""
 
 
 class BaseClient(Generic[OnceT]):
@@ -28,17 +28,22 @@ class BaseClient(Generic[OnceT]):
         ssl_context: ssl.SSLContext | None = None,
         use_proxies: bool = False,
     ) -> None:
-        """Connects to nothing yet. Times are seconds.
+        """Creates a client without connecting. All times are in seconds.
 
-        servers      address of each node; without it $DOUBLEDUTCH_SERVER, else http://127.0.0.1:7333
-        api_key      without it $DOUBLEDUTCH_API_KEY, or what the file $DOUBLEDUTCH_API_KEY_FILE holds, if they are for these servers
-        owner        who you are, for people who look; else machine and process
-        ttl          how long a hold lasts without renewal, where nothing else is said
-        patience     how long a call goes on without a useful answer from any server, before it raises Unavailable
-        try_timeout  how long one server may take for an answer before the next is asked
-        margin       how much earlier than it would have to a lease ends here; else ttl/20, at most 0.5
-        ssl_context  for https; without it the certificates of the file $DOUBLEDUTCH_CA_CERT are trusted, else the system's
-        use_proxies  whether the proxies in $HTTP_PROXY and $HTTPS_PROXY count, and $NO_PROXY
+        - `servers`: the address of each node. Default: $DOUBLEDUTCH_SERVER, or
+          http://127.0.0.1:7333.
+        - `api_key`: an API key or access token. Default: $DOUBLEDUTCH_API_KEY or the file
+          $DOUBLEDUTCH_API_KEY_FILE, unless $DOUBLEDUTCH_SERVER names other servers.
+        - `owner`: the holder's name in listings and the console. Default: host name and process ID.
+        - `ttl`: the default TTL of leases.
+        - `patience`: how long a call retries without a usable response before it raises
+          Unavailable.
+        - `try_timeout`: how long to wait for one server's response before trying the next server.
+        - `margin`: how much earlier a lease ends on the client than on the server. Default: ttl /
+          20, at most 0.5.
+        - `ssl_context`: TLS settings. Default: trust the CA certificates in the file
+          $DOUBLEDUTCH_CA_CERT, or the system's.
+        - `use_proxies`: whether to use $HTTP_PROXY, $HTTPS_PROXY and $NO_PROXY.
         """
         self._settings, context = make_settings(
             servers, api_key, owner, ttl, patience, try_timeout, margin, use_proxies, ssl_context
@@ -46,7 +51,7 @@ class BaseClient(Generic[OnceT]):
         self._runner = self._make_runner(context)
 
     def _make_runner(self, context: ssl.SSLContext | None) -> Any:
-        """Makes what does the work. `context` has the certificates that it trusts, if not those of the system."""
+        """Creates the flow runner. `context` is None to trust the system's CA certificates."""
         raise NotImplementedError
 
     def once(
@@ -68,27 +73,39 @@ class BaseClient(Generic[OnceT]):
         on_lost: Callable[[Any], object] | None = None,
         on_wait: Callable[[Place], object] | None = None,
     ) -> OnceT:
-        """A decorator, for coroutine functions with asyncio: of all calls on all machines one runs the function; the others wait for it, and get its result. The result is
-        what JSON keeps of it, so that all get the same. What the function raises is raised, and counts as an attempt.
+        """Returns a decorator that runs a function once across all callers on all machines.
 
-        name          of the task, or a function that makes it from the arguments
-        wait          seconds to wait for the result of somebody else; None: for ever
-        keep          seconds that the result is kept, after which it is done again; None: for good
-        max_attempts  how often it is tried; None: until it is done
-        retry_delay   seconds between a failed attempt and the next
-        at_most_once  never tried again unless it is known that nothing was done: raise NotDone to say so
-        every         it is done once in each slot of so many seconds
-        cron, zone    it is done once after each time of a cron expression, in a time zone
-        at_least      seconds from the end of a run to the beginning of the next
-        start_within  a run that would begin so many seconds after its slot is left out, and calls return None. None: until the next slot;
-                      but the first run of a cron task is left out after a minute, as with cron itself
-        ttl           how long the claim of one that fell silent lasts
-        on_lost       called with the claim when it is lost: in another thread, or with asyncio while the function is cancelled
+        One call runs the function. The others wait and receive its result, which is passed through
+        JSON so that every caller sees the same value. An exception propagates to its caller and
+        counts as a failed attempt. With the asyncio client, the function must be a coroutine
+        function. All times are in seconds.
 
-        Calls raise TaskBusy when the wait is over, TaskFailed, TaskUnknown, LeaseLost if the claim was lost (somebody else may do it
-        again), ResultNotKept, and what lock raises. Within the function, current_claim() is the claim.
+        - `name`: the task name, or a function that derives it from the call's arguments.
+        - `wait`: how long to wait for another caller's result. Default: forever.
+        - `keep`: how long the result is retained. After that, the task runs again. Default:
+          forever.
+        - `max_attempts`: the maximum number of attempts. Default: unlimited.
+        - `retry_delay`: the minimum time between a failed attempt and the next one.
+        - `at_most_once`: never retry, unless the function raises NotDone to say that it had no
+          effect.
+        - `every`: run once in each period of this length.
+        - `cron`, `zone`: run once for each time that a cron expression matches, in a time zone.
+        - `at_least`: the minimum interval between the end of one run and the start of the next.
+        - `start_within`: skip a run that would start this long after its scheduled time; calls then
+          return None. By default a run may start until the next one is due, but the first run of a
+          cron task must start within 15 minutes.
+        - `ttl`: the TTL of the task claim.
+        - `metadata`: a description that is shown in listings and the console.
+        - `on_lost`: called with the claim if it is lost. The threaded client calls it in another
+          thread; the asyncio client also cancels the function.
+        - `on_wait`: called periodically with the queue position.
 
-        once(…).run(function, …) calls a function that is not decorated, and returns Done, which also tells whether it ran here.
+        Calls raise TaskBusy when the wait expires, TaskFailed, TaskUnknown, ResultNotKept,
+        LeaseLost if the claim was lost (another caller may then run the task again), and the errors
+        of `lock`. Inside the function, `current_claim()` returns the claim.
+
+        `once(…).run(function, …)` calls an undecorated function and returns a Done, which also says
+        whether this caller ran it.
         """
         plan = Plan(keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within)
         return self._make_once(Order(name, plan, ttl, wait, metadata, on_lost, on_wait))

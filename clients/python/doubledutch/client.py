@@ -1,4 +1,4 @@
-"""The client for programs with threads."""
+"""The blocking client, for threaded applications."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 
 
 class Client(BaseClient["Once"]):
-    """Speaks to a DoubleDutch server or cluster. Safe for concurrent use, and after a fork in the child; leases are not inherited."""
+    """A blocking client for a DoubleDutch server or cluster.
+
+    It is thread-safe. A forked child can use the client but does not inherit its leases.
+    """
 
     _runner: Runner
 
@@ -37,40 +40,29 @@ class Client(BaseClient["Once"]):
         return Runner(self._settings, Transport(context))
 
     def lock(self, name: Names, **options: Unpack[LockOptions]) -> Lease:
-        """Acquires a lock, or with a list of names (or Want) all of them at once, and returns its lease, for a with statement.
+        """Acquires a lock and returns its lease. Use the lease in a `with` statement.
 
-        wait        seconds to stand in the queue. None: for ever. 0: only try
-        ttl         how long others wait if this program dies; the client's, where nothing else is said
-        shared      together with others that want it shared
-        slots       how many can have it at a time; `take` of them (else 1) are taken. All who use the lock say the same, or it has a limit
-        per         a slot comes back so many seconds after it was taken, and not at the release: a rate
-        owner       who you are, for people who look
-        metadata    why, for people who look
-        lock_delay  seconds for which the lock stays blocked if this hold expires
-        key         of your own, from new_key(): whoever has it can come back to the hold with the same call, or release(key). Then a
-                    failed or cancelled acquire is yours to give back, too
-        on_lost     called with the lease, in another thread, when it is lost
-        on_wait     called with the place in the queue, now and then while waiting
-        on_asked    called in another thread when somebody asks the holder to make way
+        Given a list of names or Want objects, it acquires all of them atomically. LockOptions
+        documents the options. `on_lost` and `on_asked` are called in another thread.
 
-        Raises Held when the wait is over, Unavailable or Unknown when no server answers, Refused for what cannot be.
+        Raises Held when the wait expires, Unavailable or Unknown if no server responds, and Refused
+        if the server rejects the request.
         """
         return self._acquire(asking.lock(self._settings, name, **options))
 
     def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
-        """Acquires a lock if that is possible at once, or returns None. For the options see lock."""
+        """Like `lock`, but returns None instead of waiting."""
         try:
             return self.lock(name, **asking.at_once(options))
         except Held:
             return None
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[LockOptions]) -> Lease:
-        """Acquires `count` of these locks, the first that are free, and returns a lease whose `names` says which. For the options see
-        lock."""
+        """Acquires the first `count` available locks of a pool. `lease.names` says which ones."""
         return self._acquire(asking.lock(self._settings, names, count, **options))
 
     def try_lock_any(self, names: Names, count: int = 1, **options: Unpack[TryOptions]) -> Lease | None:
-        """lock_any if that is possible at once, or returns None."""
+        """Like `lock_any`, but returns None instead of waiting."""
         try:
             return self.lock_any(names, count, **asking.at_once(options))
         except Held:
@@ -80,8 +72,11 @@ class Client(BaseClient["Once"]):
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
     ) -> Lease:  # fmt: skip
-        """Waits, however long it takes and whatever fails meanwhile, until it leads, and returns the lease of the office. `value` is
-        shown to whoever asks who leads. Leaving the block resigns."""
+        """Waits until this client is elected leader, retrying through any outage.
+
+        Releasing the returned lease resigns. `value` is published to clients that look up the
+        leader.
+        """
         ask = asking.lock(self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
         ask.patience = float("inf")
         return self._acquire(ask)
@@ -90,7 +85,7 @@ class Client(BaseClient["Once"]):
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
         on_lost: Callable[[Session], object] | None = None,
     ) -> Session:  # fmt: skip
-        """Opens a session, for a with statement: one lease for many locks."""
+        """Opens a session, which renews many locks with one lease. Use it in a `with` statement."""
         check_seconds(ttl=ttl)
         ttl = self._settings.ttl if ttl is None else ttl
         return Session(self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost)
@@ -99,11 +94,11 @@ class Client(BaseClient["Once"]):
         return Once(self._do_once, order)
 
     def show(self, name: str) -> LockState:
-        """Tells who holds a lock, and who waits for it."""
+        """Returns the holders and waiters of a lock."""
         return lock_state(self._ask(protocol.show(name)))
 
     def show_task(self, name: str) -> dict[str, Any] | None:
-        """Tells how a task stands, as the server says it; None if nobody has claimed it yet."""
+        """Returns the state of a task as a JSON object, or None if the task does not exist."""
         try:
             return self._ask(protocol.show_task(name))
         except Refused as refused:
@@ -112,25 +107,33 @@ class Client(BaseClient["Once"]):
             raise
 
     def verify(self, name: str, token: int) -> bool:
-        """Whether the token is that of the newest grant of the lock, and this is held now."""
+        """Returns whether the fencing token belongs to the lock's latest grant and is still held.
+        """
         return bool(self._ask(protocol.verify(name, token))["valid"])
 
     def verify_all(self, tokens: Iterable[tuple[str, int]]) -> list[bool]:
-        """verify for up to 1000 pairs of name and token, in one request."""
+        """Verifies up to 1000 (name, fencing token) pairs in one request."""
         return protocol.valid_results(self._ask(protocol.verify_all(tokens)))
 
     def events(self, prefix: str = "", *, of: str | None = None, lock: str | None = None, task: str | None = None) -> Events:
-        """Follows what happens from now on, in all locks and tasks whose names begin with the prefix (`of`: "locks" or "tasks" only), or
-        in one lock, or in one task. An iterator; also for a with statement. It goes on at another server when one is lost."""
+        """Returns an iterator over future events. It is also a context manager.
+
+        It covers one `lock`, one `task`, or all names that start with `prefix`, optionally
+        restricted by `of` to "locks" or "tasks". If the connection is lost, the stream resumes on
+        another server.
+        """
         return Events(self._runner, Subscription(prefix, of, lock, task))
 
     def release(self, key: str) -> bool:
-        """Gives back what a key stands for, whoever has acquired it: a lock, or a place in a queue. False if there is nothing, and after
-        1.5 seconds still not: an acquire that was given up may have been on its way."""
+        """Releases the lease or queue position of a lock key, even if another process acquired it.
+
+        Returns False if there is none. It retries for 1.5 seconds first, because a cancelled
+        acquire may still be in flight.
+        """
         return self._runner.finish(lambda s: release_key(s, key))
 
     def close(self) -> None:
-        """Closes idle connections. Leases live on."""
+        """Closes idle connections. Leases stay valid."""
         self._runner.transport.close()
 
     def __enter__(self) -> Client:
@@ -160,7 +163,8 @@ class Client(BaseClient["Once"]):
                 lease._join(session)
             leaving.forget(pending)
             return lease
-        except BaseException as error:  # Ctrl-C included: nothing that is not known of may stay behind
+        # Includes KeyboardInterrupt: do not leave a lease that the caller never received.
+        except BaseException as error:
             pending.leave(error, lease)
             raise
 
@@ -199,7 +203,7 @@ class Client(BaseClient["Once"]):
         keeping = claim._keeping
         value = self._attempt(claim, plan, function)
         if not claim._validity.is_ours:
-            claim.check()  # a child that was forked within the function has nothing to report
+            claim.check()  # a child forked inside the function must not report a result
         kept, trouble = tasks.try_encode(value)
         self._runner.finish(lambda s: tasks.complete(s, claim.target, claim.key, kept, plan.keep, keeping))
         claim._reported = True
@@ -217,7 +221,7 @@ class Client(BaseClient["Once"]):
                 if claim._validity.is_ours:
                     failure = error
                     self._runner.finish(lambda s: tasks.report_failure(s, claim.target, claim.key, failure, plan.at_most_once))
-            except Exception as trouble:  # the claim runs out by itself
+            except Exception as trouble:  # the claim expires by itself
                 if is_of_program(trouble):
                     raise
                 log.debug("the failure of %r was not reported: %s", claim.name, trouble)
@@ -228,13 +232,13 @@ class Client(BaseClient["Once"]):
 
 
 class Once:
-    """What makes functions that are done once, of all calls on all machines."""
+    """The decorator that `Client.once` returns."""
 
     def __init__(self, do: Callable[[Order, Callable[..., Any], tuple[Any, ...], dict[str, Any]], Done], order: Order) -> None:
         self._run = functools.partial(do, order)
 
     def __call__(self, function: Function) -> Function:
-        """Decorates a function."""
+        """Wraps a function so that it runs once and every call returns its result."""
         _check(function)
 
         @functools.wraps(function)
@@ -244,7 +248,7 @@ class Once:
         return cast(Function, do_once)
 
     def run(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Done:
-        """Calls a function with these arguments, or waits for somebody else who does, and tells what came of it."""
+        """Runs the function with these arguments, or waits for the caller that is running it."""
         _check(function)
         return self._run(function, args, kwargs)
 
@@ -255,6 +259,6 @@ def _check(function: Callable[..., Any]) -> None:
 
 
 def current_claim() -> Claim:
-    """The claim on the task that is being done: for its token, attempt, check() and progress(). Raises LookupError elsewhere."""
+    """Returns the claim of the running task. Raises LookupError outside a `once` function."""
     claim: Claim = tasks.current_claim()
     return claim

@@ -1,4 +1,4 @@
-"""The clock that leases are counted by: it never goes back, and goes on while the machine is suspended if it can."""
+"""The clock for leases: monotonic and, where possible, still running during system suspend."""
 
 from __future__ import annotations
 
@@ -11,8 +11,11 @@ Clock = Callable[[], float]
 
 
 def best_clock() -> Clock:
-    """Returns the clock to use, in seconds. Linux' CLOCK_BOOTTIME is CLOCK_MONOTONIC with the time of suspension added; so is what
-    macOS calls CLOCK_MONOTONIC. time.monotonic() stops during suspension on both, and a lease would seem to live on."""
+    """Returns a clock that counts seconds.
+
+    time.monotonic() stops during suspend on Linux and macOS, so an expired lease would appear valid
+    after resume. CLOCK_BOOTTIME on Linux and CLOCK_MONOTONIC on macOS keep running.
+    """
     wanted = "CLOCK_MONOTONIC" if sys.platform == "darwin" else "CLOCK_BOOTTIME"
     clock_id: int | None = getattr(time, wanted, None)
     if clock_id is None:

@@ -1,9 +1,15 @@
-"""Lets a program that a signal ends give back first what its main thread holds.
+"""Releases the main thread's leases when the process receives SIGTERM or SIGHUP.
 
-Python ends at SIGTERM and SIGHUP without leaving any block, so that a lock would stay held until its ttl has passed. While the main
-thread holds or waits for something, these signals raise SystemExit in it instead, or cancel the tasks of asyncio that do so: blocks are
-left as with Ctrl-C. When the last lease is released, the program ends by the signal, as it would have without this module. A program
-that has handlers of its own keeps them."""
+By default, these signals terminate Python without unwinding `with` blocks, so locks would stay held
+until their TTL expired. This module changes that in three steps:
+
+1. While the main thread holds or waits for a lock, it installs a signal handler.
+2. The handler raises SystemExit, or cancels the asyncio tasks concerned. Blocks unwind as they do
+   for Ctrl-C.
+3. After the last release, it raises the signal again, so the exit status is unchanged.
+
+Handlers that the application has installed are never replaced.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,8 @@ from typing import TYPE_CHECKING, Any, Callable
 if TYPE_CHECKING:
     import asyncio
 
-# They are called for each lock. What the module signal adds, an enum for each number, takes longer than all the rest.
+# These are called for every lock. The public `signal` module converts numbers to enums, which costs
+# more than the rest of this module, so use the underlying C module if it is loaded.
 _c: Any = sys.modules.get("_signal", signal)
 _get_handler, _set_handler, _default = _c.getsignal, _c.signal, _c.SIG_DFL
 _SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
@@ -26,12 +33,12 @@ _SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(s
 
 @dataclass(eq=False)
 class Mark:
-    """Something that the main thread holds or waits for."""
+    """Records that the main thread holds or waits for a lock."""
 
     task: asyncio.Task[Any] | None
-    """The task that does so, if it is one of asyncio."""
+    """The asyncio task that holds or waits for it, if any."""
     pid: int = field(default_factory=os.getpid)
-    """What a forked child inherits is not its own."""
+    """Lets a forked child ignore the marks that it inherits."""
 
 
 _open: set[Mark] = set()
@@ -40,7 +47,7 @@ _at_last: list[Callable[[], None]] = []
 
 
 def begin(task: asyncio.Task[Any] | None = None) -> Mark | None:
-    """Called before something is acquired. The result is to be passed to `end`."""
+    """Call before acquiring, and pass the result to `end`."""
     if threading.current_thread() is not threading.main_thread():
         return None
     mark = Mark(task)
@@ -50,7 +57,7 @@ def begin(task: asyncio.Task[Any] | None = None) -> Mark | None:
 
 
 def end(mark: Mark | None) -> None:
-    """Called when it is given back, or was not acquired. The second time it does nothing."""
+    """Call after the release, or after a failed acquire. Further calls do nothing."""
     if mark not in _open:
         return
     _open.discard(mark)
@@ -62,7 +69,7 @@ def end(mark: Mark | None) -> None:
 
 
 def at_last(release: Callable[[], None]) -> None:
-    """Has `release` called before the program ends by a signal, for what is not held in blocks."""
+    """Registers a function that releases leases outside `with` blocks before a signal exit."""
     _at_last.append(release)
 
 
@@ -71,7 +78,7 @@ def _held() -> list[Mark]:
 
 
 def _watch() -> None:
-    """Takes the signals over that nobody else has, while something is held."""
+    """Installs the handler, while something is held, for signals that have their default action."""
     if threading.current_thread() is threading.main_thread() and _held() and not _came:
         for number in _SIGNALS:
             if _get_handler(number) == _default:
@@ -86,22 +93,24 @@ def _restore() -> None:
 
 
 def _on_signal(number: int, _: Any) -> None:
-    _restore()  # another one ends the program at once
+    _restore()  # a second signal terminates the process immediately
     held = _held()
-    if not held:  # another thread has released the last lease, or this is a child
+    if not held:  # another thread released the last lease, or this is a forked child
         os.kill(os.getpid(), number)
         return
     _came.append(number)
-    threading.Thread(target=_outlive_main, name="doubledutch-ending", daemon=False).start()  # Python waits for it
+    # Not a daemon thread, so that the interpreter waits for it.
+    threading.Thread(target=_outlive_main, name="doubledutch-ending", daemon=False).start()
     tasks = {mark.task for mark in held if mark.task is not None and not mark.task.done() and mark.task.get_loop().is_running()}
     if not tasks:
         raise SystemExit(128 + number)
-    # An exception that comes out of nowhere could hit a task between its acquire and its block.
+    # Cancel the tasks rather than raise: an asynchronous exception could arrive between a task's
+    # acquire and the start of its block.
     loop = next(iter(tasks)).get_loop()
     loop.call_soon_threadsafe(lambda: _leaving.append(loop.create_task(_leave_blocks(tasks, number))))
 
 
-_leaving: list[asyncio.Task[None]] = []  # keeps the task
+_leaving: list[asyncio.Task[None]] = []  # keeps the task from being garbage collected
 
 
 async def _leave_blocks(tasks: set[asyncio.Task[Any]], number: int) -> None:
@@ -110,14 +119,14 @@ async def _leave_blocks(tasks: set[asyncio.Task[Any]], number: int) -> None:
     for task in tasks:
         task.cancel()
     await asyncio.wait(tasks)
-    raise SystemExit(128 + number)  # something is still held, outside of asyncio or of any block
+    raise SystemExit(128 + number)  # a lease is still held outside asyncio or outside any block
 
 
 def _outlive_main() -> None:
-    """Ends the program when the main thread has ended: it would go on for as long as other threads do."""
+    """Terminates the process once the main thread has finished, even if other threads still run."""
     threading.main_thread().join()
     for stream in (sys.stdout, sys.stderr):
-        with contextlib.suppress(Exception):  # None, closed, or a pipe that nobody reads
+        with contextlib.suppress(Exception):  # the stream may be None, closed, or a broken pipe
             stream.flush()
     _end_program()
 
@@ -126,9 +135,10 @@ def _end_program() -> None:
     for release in _at_last:
         release()
     os.kill(os.getpid(), _came[0])
-    os._exit(128 + _came[0])  # the first process of a container outlives its own signals
+    os._exit(128 + _came[0])  # PID 1 of a container is not killed by its own signal
 
 
 if hasattr(os, "register_at_fork"):
-    # Python forgets what signals a child got before it was ready for them. With the default it ends, as whoever sent them expects.
+    # Python discards signals that a child receives before it has reinitialized. With the default
+    # action, the child terminates as the sender expects.
     os.register_at_fork(before=_restore, after_in_parent=_watch)

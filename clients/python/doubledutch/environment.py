@@ -1,4 +1,4 @@
-"""What a client is made with: what the program says, and else the variables that all clients read."""
+"""Builds a client's settings from its arguments and from environment variables."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ API_KEY = "DOUBLEDUTCH_API_KEY"
 API_KEY_FILE = "DOUBLEDUTCH_API_KEY_FILE"
 CA_CERT = "DOUBLEDUTCH_CA_CERT"
 FROM_RUN = "DOUBLEDUTCH_SERVER_FROM_RUN"
-"""doubledutch run has set DOUBLEDUTCH_SERVER for its command, and the environment had none."""
+"""Set by `doubledutch run` if it supplied DOUBLEDUTCH_SERVER and the environment had none."""
 
 
 def make_settings(
@@ -35,8 +35,10 @@ def make_settings(
     use_proxies: bool,
     context: ssl.SSLContext | None,
 ) -> tuple[Settings, ssl.SSLContext | None]:
-    """Returns the settings of a client, and the certificates that it trusts, if not those of the system. Raises ValueError for what cannot
-    be."""
+    """Returns the settings and the TLS context, which is None to trust the system's CAs.
+
+    Raises ValueError for an invalid setting.
+    """
     values.check_seconds(ttl=ttl, patience=patience, try_timeout=try_timeout, margin=margin)
     for name, value in (("ttl", ttl), ("patience", patience), ("try_timeout", try_timeout)):
         if not value > 0:
@@ -53,8 +55,12 @@ def make_settings(
 
 
 class _Secrets:
-    """What the environment has for the servers that it names: a program that names others does not get it. Without DOUBLEDUTCH_SERVER it is
-    for whatever server it is; but then what is wrong with it is no error if the program has named the server, which may need none."""
+    """Decides whether the API key and CA certificate in the environment apply to a client.
+
+    They apply only to the servers in DOUBLEDUTCH_SERVER, or to any server if that is unset. In the
+    second case, an invalid value is only a warning if the application named the server, because
+    that server may need no credentials.
+    """
 
     def __init__(self, named: bool, endpoints: Sequence[Endpoint]) -> None:
         meant = None if os.environ.get(FROM_RUN) else os.environ.get(SERVER)
@@ -67,7 +73,7 @@ class _Secrets:
                 self._count = False
 
     def read(self, read: Callable[[], T], without: T) -> T:
-        """Reads something, or returns what counts without it."""
+        """Returns `read()` if the environment applies, and `default` otherwise."""
         if not self._count:
             return without
         try:
@@ -105,17 +111,17 @@ def _always(key: str | None) -> Callable[[], str | None]:
 
 
 class KeyFile:
-    """A file with an API key that others may replace while the program runs, as Kubernetes does with the tokens of service accounts."""
+    """An API key file that may be replaced at run time, like a Kubernetes service account token."""
 
     FRESH = 1.0
-    """For so many seconds it is not read again."""
+    """The minimum time between reads, in seconds."""
 
     def __init__(self, path: str) -> None:
         self._path = path
         self._read()
 
     def __call__(self) -> str:
-        """Returns what is in the file, or was when it could be read last."""
+        """Returns the key in the file, or the previous key if the file is currently unreadable."""
         if time.monotonic() - self._when >= self.FRESH:
             try:
                 self._read()
@@ -133,7 +139,7 @@ class KeyFile:
 
 
 def _read(variable: str, read: Callable[[], T], path: str = "") -> T:
-    """Reads a variable or the file that it names. Errors name both."""
+    """Calls `read`, and adds the variable name and the file path to its errors."""
     try:
         return read()
     except OSError as error:
@@ -143,7 +149,7 @@ def _read(variable: str, read: Callable[[], T], path: str = "") -> T:
 
 
 def tls_context(endpoints: Sequence[Endpoint]) -> ssl.SSLContext | None:
-    """Returns a context that trusts the certificates of the file that the environment names, if one is needed."""
+    """Returns a context that trusts $DOUBLEDUTCH_CA_CERT, if it is set and an endpoint uses TLS."""
     path = os.environ.get(CA_CERT, "")
     if not path or not any(endpoint.tls for endpoint in endpoints):
         return None

@@ -1,4 +1,4 @@
-"""What can go wrong, all under DoubleDutchError."""
+"""The exceptions of this package."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Problem:
-    """What the server said: a problem document (RFC 9457). `code` is for programs and never changes its meaning."""
+    """An error response (RFC 9457 problem document). The meaning of a `code` never changes."""
 
     status: int
     code: str
     title: str
     detail: str
     more: dict[str, Any] = field(default_factory=dict)
-    """The whole document, with the members that only some codes have, such as `holder` or `cycle`."""
+    """The whole document, including code-specific fields such as `holder` or `cycle`."""
 
     def __str__(self) -> str:
         return f"{self.detail or self.title} ({self.code or self.status})"
 
 
 class DoubleDutchError(Exception):
-    """The base of all errors of this package. `problem` is what the server said, if it said something."""
+    """Base class of the client's errors. `problem` is the server's error response, if any."""
 
     def __init__(self, message: str, problem: Problem | None = None) -> None:
         super().__init__(message)
@@ -30,7 +30,7 @@ class DoubleDutchError(Exception):
 
 
 class Refused(DoubleDutchError):
-    """The server refused the request, and repeating it would not help. See `problem`."""
+    """The server rejected the request, and a retry would not help. See `problem`."""
 
     problem: Problem
 
@@ -44,7 +44,7 @@ class Refused(DoubleDutchError):
 
 
 class Held(Refused):
-    """Others hold the lock, and the wait, if any, ran out. You hold nothing, and have no place in the queue."""
+    """The lock is not available and the wait has expired. You neither hold it nor wait for it."""
 
     def __init__(self, problem: Problem, names: tuple[str, ...] = ()) -> None:
         super().__init__(problem)
@@ -55,13 +55,13 @@ class Held(Refused):
 
     @property
     def holder(self) -> dict[str, Any] | None:
-        """What the (first) holder said of itself: owner, metadata, token, since, expires_in."""
+        """The first holder's owner, metadata, token, since and expires_in."""
         holder: dict[str, Any] | None = self.problem.more.get("holder")
         return holder
 
 
 def _who_holds(problem: Problem, names: tuple[str, ...]) -> str:
-    """Says which lock it is, and whose. Empty if that is not known."""
+    """Describes why the lock is not available. Returns "" if the response does not say."""
     name, holder = problem.more.get("name"), problem.more.get("holder") or {}
     if not names and not name:
         return ""
@@ -76,33 +76,33 @@ def _who_holds(problem: Problem, names: tuple[str, ...]) -> str:
 
 
 class Deadlock(Refused):
-    """The session would wait for itself. Release what it holds and begin again, or acquire a set."""
+    """Waiting would deadlock the session. Release its locks and retry, or acquire them together."""
 
     @property
     def cycle(self) -> list[dict[str, Any]]:
-        """Who waits for whom."""
+        """The cycle of sessions that wait for each other."""
         cycle: list[dict[str, Any]] = self.problem.more.get("cycle", [])
         return cycle
 
 
 class LeaseLost(DoubleDutchError):
-    """The lock is not ours any more, or cannot be shown to be ours: stop working on what it protects."""
+    """The lease has ended or can no longer be confirmed. Stop using the protected resource."""
 
 
 class Unavailable(DoubleDutchError):
-    """No server gave a useful answer for as long as the client's patience. Nothing was acquired."""
+    """No server gave a usable response within the retry timeout. Nothing was acquired."""
 
 
 class Unknown(Unavailable):
-    """Unavailable, and a request was on its way that may or may not have taken effect."""
+    """Like Unavailable, but a request was sent and may have taken effect."""
 
 
 class TaskBusy(DoubleDutchError):
-    """The wait ran out while somebody else did the task, or before its next attempt could begin."""
+    """The wait expired while another client was running the task, or before its next attempt."""
 
 
 class TaskFailed(DoubleDutchError):
-    """The task has no attempts left. `error` is what went wrong in the last one."""
+    """The task has no attempts left. `error` is the error of the last attempt."""
 
     def __init__(self, message: str, error: str = "") -> None:
         super().__init__(message)
@@ -110,12 +110,12 @@ class TaskFailed(DoubleDutchError):
 
 
 class TaskUnknown(DoubleDutchError):
-    """An at-most-once task whose claimant was lost: a person has to find out and settle it."""
+    """The outcome of an at-most-once task is unknown. An operator must check and settle it."""
 
 
 class ResultNotKept(DoubleDutchError):
-    """The function ran and the task is done, but its result cannot be kept: it is not JSON, or too long."""
+    """The task is done, but its result was not stored because it is too large or not JSON."""
 
 
 class NotDone(Exception):
-    """For the body of an at-most-once task to raise: it did nothing, so that the task may be tried again."""
+    """Raise this in an at-most-once task to say that it had no effect and may be retried."""

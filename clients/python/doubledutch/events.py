@@ -1,4 +1,4 @@
-"""Following what happens: what both clients share, and the iterator of the one with threads."""
+"""Event streams: the subscription state that both clients share, and the blocking iterator."""
 
 from __future__ import annotations
 
@@ -15,13 +15,14 @@ from .running import Runner
 from .wire import Opened, WireError
 
 SILENCE = 40.0
-"""Seconds after which a stream is taken for dead; a living one has a comment every 15."""
+"""A stream is considered dead after this many idle seconds. The server sends a keep-alive every 15.
+"""
 PAUSE = 0.3
-"""Seconds, at most, before a stream that broke is opened again."""
+"""The maximum delay before reconnecting, in seconds."""
 
 
 class Subscription:
-    """What is followed, and how far."""
+    """An event filter and the position reached in the stream."""
 
     def __init__(self, prefix: str, of: str | None, lock: str | None, task: str | None) -> None:
         if of not in (None, "locks", "tasks"):
@@ -35,7 +36,7 @@ class Subscription:
         self.ready: deque[Event] = deque()
 
     def open(self, s: Settings) -> Flow[Any]:
-        """Opens the stream, behind what was seen of it, and returns what to read it with. Raises Unavailable and Refused."""
+        """Opens the stream after the last event seen. Raises Unavailable or Refused."""
         if self._begun:
             yield from sleep_until(s, s.clock() + PAUSE * s.random())
         answered = yield from call(s, protocol.events(*self._about, self._last), s.patience, s.try_timeout, stream=True)
@@ -45,29 +46,29 @@ class Subscription:
             raise WireError("the answer is no stream")
         self._reader = EventReader()
         if self._begun and self._last is None:
-            # The stream broke before its first event, so there is no place to go on from.
+            # The stream broke before its first event, so there is no position to resume from.
             detail = "The connection was lost, and events may have been. Look at the present state, and go on from here."
             self.ready.append(Event(MISSED, "", {"detail": detail}, None))
         self._begun = True
         return answered.answer.stream
 
     def feed(self, data: bytes) -> None:
-        """Takes what the stream brought; events are in `ready` then."""
+        """Parses received bytes and appends complete events to `ready`."""
         for event in self._reader.feed(data):
             self._last = event.id or self._last
             self.ready.append(event)
 
     @staticmethod
     def broke(s: Settings) -> None:
-        """Notes that the stream broke: another server is asked first."""
+        """Makes the next connection attempt start with another server."""
         s.first = (s.first + 1) % len(s.endpoints)
 
 
 class Events:
-    """An iterator over events. For one thread; `close` may be called by any, and ends the iteration."""
+    """An iterator over events, for use by one thread. Any thread may call `close` to end it."""
 
     def __init__(self, runner: Runner, subscription: Subscription) -> None:
-        """Returns when the stream has begun: what happens from then on is in it."""
+        """Returns once the stream is open, so no later event is missed."""
         self._runner = runner
         self._subscription = subscription
         self._closed = threading.Event()

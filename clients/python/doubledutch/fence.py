@@ -1,16 +1,22 @@
-"""Keeps late writers out of a SQL database, through any driver of the DB-API (PEP 249).
+"""Enforces fencing tokens in a SQL database, through any DB-API (PEP 249) driver.
 
     from doubledutch import fence
 
     fence.POSTGRESQL.create(db)  # once
+
     with dd.lock("reports") as lease:
         with fence.POSTGRESQL.transaction(db, "reports", lease.token) as cursor:
             cursor.execute("UPDATE reports SET total = %s WHERE month = %s", (total, month))
 
-A table keeps the newest token that was seen for each resource. A transaction with an older one raises Stale, and writes nothing. When one
-with a token has been committed, none with an older token for that resource is committed any more. In return, everybody who writes what
-the lock protects does it so, under the same name of the resource, and reads what a decision is based on in the same transaction, or after
-`advance`. The package client/fence does the same in Go, with the same tables."""
+A table stores the highest fencing token seen for each resource. A transaction with a lower token
+raises Stale and writes nothing. Once a transaction has committed, no transaction with a lower token
+can commit for that resource.
+
+This guarantee has two conditions. Every writer must use the fence with the same resource name, and
+must read the data that it bases its writes on inside the same transaction, or after `advance`.
+
+The Go package client/fence uses the same tables.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +28,11 @@ from typing import Any
 from .errors import DoubleDutchError
 
 MOST = 2**53 - 1
-"""The greatest token that DoubleDutch gives out."""
+"""The highest fencing token that DoubleDutch issues."""
 
 
 class Stale(DoubleDutchError):
-    """The resource has seen a newer token: somebody else was granted the lock since. Nothing was written."""
+    """The resource has seen a higher fencing token, so the lock has a newer holder."""
 
     def __init__(self, resource: str, token: int, newest: int) -> None:
         super().__init__(f"fence {resource!r}: token {token} is stale, the newest is {newest}")
@@ -38,38 +44,44 @@ class Stale(DoubleDutchError):
 
 @dataclass(frozen=True)
 class Fence:
-    """Says in which table of which kind of database tokens are kept: POSTGRESQL, MYSQL (and MariaDB) or SQLITE, or one of them with
-    another table."""
+    """A fencing table in one kind of database. Use POSTGRESQL, MYSQL (also for MariaDB) or SQLITE.
+    """
 
     _schema: str
-    _begin: str  # for a driver that does not begin a transaction as it should
-    _raise: str  # puts the greater token into the row of the resource, and locks the row until the end of the transaction in either case
-    _read: str  # returns what that has left, not what an older snapshot shows
-    _binary: bool = False  # the resource is kept as bytes, since the database compares text without case
+    _begin: str  # for drivers that do not start a suitable transaction themselves
+    # Stores the higher of the two tokens, and locks the row until the transaction ends either way.
+    _raise: str
+    _read: str  # reads the current row rather than an older snapshot
+    # Store the resource name as bytes, because the database compares text case-insensitively.
+    _binary: bool = False
     _table: str = "doubledutch_fence"
 
     def in_table(self, table: str) -> Fence:
-        """Returns the fence that keeps its tokens in another table. The name is put into SQL as it is: it must not come from outside."""
+        """Returns a fence that uses another table. The name is not escaped, so it must be trusted.
+        """
         return replace(self, _table=table)
 
     @property
     def schema(self) -> str:
-        """The statement that creates the table if it is not there."""
+        """The SQL statement that creates the table if it does not exist."""
         return self._schema.format(self._table)
 
     def create(self, connection: Any) -> None:
-        """Creates the table if it is not there."""
+        """Creates the table if it does not exist."""
         with contextlib.closing(connection.cursor()) as cursor:
             cursor.execute(self.schema)
         connection.commit()
 
     @contextlib.contextmanager
     def transaction(self, connection: Any, resource: str, token: int) -> Iterator[Any]:
-        """A transaction that is committed at the end of the block, only if the token is the newest that the resource has seen, or newer.
-        Otherwise it raises Stale before the block. After any error nothing is written, but for one of the commit itself, after which
-        nobody knows. Others for the resource wait until it has ended, so the block should be brief.
+        """Runs the block in a fenced transaction and commits it at the end.
 
-        The connection must have nothing that is not committed yet."""
+        Raises Stale before the block runs if the resource has seen a higher fencing token. Any
+        error rolls back, except that the outcome of a failed commit is unknown. Other transactions
+        on the resource wait for this one, so keep the block short.
+
+        The connection must have no uncommitted changes.
+        """
         if not self._begin and getattr(connection, "autocommit", False) is True:
             raise ValueError("the connection commits each statement by itself: set its autocommit to False")
         try:
@@ -80,7 +92,8 @@ class Fence:
                 yield cursor
             self._end(connection, "commit")
         except BaseException:
-            with contextlib.suppress(Exception):  # what a lost connection has begun, the database rolls back
+            # if the connection is lost, the database rolls back
+            with contextlib.suppress(Exception):
                 self._end(connection, "rollback")
             raise
 
@@ -88,18 +101,23 @@ class Fence:
     def _end(connection: Any, how: str) -> None:
         getattr(connection, how)()
         if getattr(connection, "autocommit", False) is True and getattr(connection, "in_transaction", False):
-            with contextlib.closing(connection.cursor()) as cursor:  # then sqlite3's methods do nothing
+            # in autocommit mode, sqlite3's commit and rollback methods do nothing
+            with contextlib.closing(connection.cursor()) as cursor:
                 cursor.execute(how)
 
     def advance(self, connection: Any, resource: str, token: int) -> None:
-        """Makes the token known, so that older ones are refused from now on. Call it after the grant, before reading what will be decided
-        upon outside of the transaction that writes."""
+        """Records the fencing token, so that lower ones are rejected from now on.
+
+        Call it after acquiring the lock if you read data outside the transaction that writes.
+        """
         with self.transaction(connection, resource, token):
             pass
 
     def take(self, cursor: Any, resource: str, token: int) -> None:
-        """The part of `transaction` that comes first, for transactions that somebody else begins and ends. After Stale they must be rolled
-        back. It must come before every other statement whose result matters."""
+        """Checks and records the fencing token inside a transaction that the caller manages.
+
+        Call it before any statement whose result matters, and roll back if it raises Stale.
+        """
         if not hasattr(token, "__index__"):
             raise ValueError(
                 f'a fencing token is a whole number, such as int(os.environ["DOUBLEDUTCH_TOKEN"]), and not {token!r}'

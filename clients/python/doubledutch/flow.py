@@ -1,5 +1,9 @@
-"""What a client does, without doing it: generators that say what is to be sent and how long to sleep, and are told what came of it.
-The client with threads and the one of asyncio run the same generators."""
+"""Flows, and the retry loop that every request goes through.
+
+A flow is a generator that contains client logic but performs no I/O. It yields Send and Sleep
+effects and receives their results. The threaded client, the asyncio client and the simulation tests
+each run the same flows with their own runner.
+"""
 
 from __future__ import annotations
 
@@ -28,17 +32,17 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Send:
-    """Send the request to the endpoint; the reply comes within so many seconds, or is Failed."""
+    """An effect: send the request. The flow receives a Reply within `timeout` seconds."""
 
     endpoint: Endpoint
     request: Request
     timeout: float
-    stream: bool = False  # the reply to a 200 is Opened, as soon as its head has come
+    stream: bool = False  # return a StreamResponse as soon as the headers of a 200 arrive
 
 
 @dataclass(frozen=True)
 class Sleep:
-    """Do nothing for so many seconds."""
+    """An effect: sleep."""
 
     seconds: float
 
@@ -47,16 +51,16 @@ Effect = Union[Send, Sleep]
 Flow = Generator[Effect, Any, T]
 
 NAP = 2.0
-"""Nobody sleeps longer in one piece: after a suspension the clock has to be looked at soon."""
+"""The longest single sleep, in seconds, so that the clock is read soon after a system suspend."""
 
 BACKOFF_FIRST, BACKOFF_MOST = 0.1, 2.0
 GIVE_UP_WITHIN = 1.0
-"""How long is tried to give up what was not acquired, or is held when the program ends."""
+"""How long to spend, in seconds, on a best-effort release after a failed acquire or at exit."""
 
 
 @dataclass
 class Settings:
-    """How a client behaves. Made once; only `first` changes."""
+    """A client's configuration, and what it has learned about its servers."""
 
     endpoints: Sequence[Endpoint]
     api_key: Callable[[], str | None] = field(default=lambda: None, repr=False)
@@ -67,28 +71,29 @@ class Settings:
     margin: float | None = None
     clock: Clock = field(default_factory=best_clock)
     random: Callable[[], float] = field(default_factory=lambda: random.SystemRandom().random)
-    first: int = 0  # the endpoint that answered last; any thread may set it
-    answered: set[Endpoint] = field(default_factory=set)  # those that did so once
-    clusters: dict[Endpoint, str] | None = None  # of which each is; None: nobody was asked
+    first: int = 0  # index of the endpoint to try first; any thread may set it
+    # endpoints that have responded at least once
+    answered: set[Endpoint] = field(default_factory=set)
+    clusters: dict[Endpoint, str] | None = None  # cluster ID by endpoint; None until it is checked
 
     def margin_of(self, ttl: float) -> float:
         return default_margin(ttl) if self.margin is None else self.margin
 
     def owner_now(self) -> str:
-        """Who asks: as the user said, or machine and process."""
+        """Returns the configured owner, or the host name and the current process ID."""
         return f"{socket.gethostname()}-{os.getpid()}" if self.owner is None else self.owner
 
 
 @dataclass(frozen=True)
 class Answered:
-    """An answer about which there is no doubt."""
+    """A definitive response: either success or an error that a retry would not change."""
 
     answer: Answer
     members: dict[str, Any]
     sent: float
-    """When the request was sent, of the try that was answered."""
+    """When the attempt that got this response was sent."""
     repeated: bool
-    """An earlier try may have taken effect, too."""
+    """An earlier attempt may also have taken effect."""
     endpoint: Endpoint
 
     @property
@@ -97,13 +102,13 @@ class Answered:
 
 
 LAST_ANSWER = 1.0
-"""How long an answer that is under way may take when the caller's wait is over."""
+"""How long an in-flight response may still take after the caller's wait has expired, in seconds."""
 LEAST_TRY = 0.02
 
 
 @dataclass(frozen=True)
 class Bound:
-    """How long the caller waits for what is asked for, which bounds the outage of servers, too. Moments of the clock."""
+    """The clock times between which the caller waits for a lock. It also limits retries."""
 
     began: float
     over: float
@@ -113,9 +118,14 @@ def call(
     s: Settings, request: Request, patience: float, timeout: float, backoff: float = BACKOFF_MOST, poll: float = 0.0,
     stream: bool = False, bound: Bound | None = None,
 ) -> Flow[Answered]:  # fmt: skip
-    """Sends a request until there is an answer, at most for `patience` seconds: to one endpoint after the other, at once, and then
-    again after a pause. An endpoint that has not answered after `timeout` is left. With `poll`, a server may rightly take so much
-    longer; that does not count. Raises Unavailable or Unknown."""
+    """Sends a request until it gets a definitive response, for at most `retry_timeout` seconds.
+
+    Each round tries every endpoint without delay, and rounds are separated by exponential backoff.
+    An attempt times out after `timeout`. For a long poll, the server may take `poll` seconds more,
+    which does not count against either timeout.
+
+    Raises Unknown if an attempt may have taken effect, and Unavailable otherwise.
+    """
     give_up = s.clock() + patience
     if bound is not None:
         give_up = min(give_up, max(max(bound.over, s.clock()) + LAST_ANSWER, bound.began + timeout))
@@ -127,7 +137,7 @@ def call(
         at, sent = s.first % count, s.clock()
         endpoint = s.endpoints[at]
         left = give_up - sent
-        if bound is not None:  # those that were not asked yet have to get their turn
+        if bound is not None:  # leave time for the endpoints that have not been tried yet
             left = (left - poll) / max(count - tries + 1, 1)
         most = min(timeout, max(left, LEAST_TRY))
         reply: Reply = yield Send(endpoint, request, most + poll, stream)
@@ -140,13 +150,14 @@ def call(
             s.answered.add(endpoint)
             return Answered(_with_advice(endpoint, reply, verdict), verdict, sent, unknown, endpoint)
         is_cut_off = not isinstance(reply, Answer) and s.clock() >= give_up
-        if not is_cut_off or endpoint not in failed:  # what went wrong before says more than that the time is over
+        # An earlier error explains more than a final attempt that ran out of time.
+        if not is_cut_off or endpoint not in failed:
             failed[endpoint] = verdict
         unknown = unknown or verdict.unknown
         if s.first % count == at:
             s.first = (at + 1) % count
         delay, pause = verdict.pause, max(pause, verdict.pause)
-        wanted = pause > 0  # by a server
+        wanted = pause > 0  # a server sent Retry-After
         if not verdict.everywhere:
             delay = 0.0
         if tries % count == 0:
@@ -156,7 +167,8 @@ def call(
         if tries >= count or verdict.everywhere:
             left = min(give_up, _ask_again_until(failed, timeout, bound)) - s.clock()
             if bound is not None and not wanted and left > 2 * LEAST_TRY:
-                delay = min(delay, left - LEAST_TRY)  # the last try comes when the wait is nearly over
+                # make a final attempt just before the wait expires
+                delay = min(delay, left - LEAST_TRY)
             if delay >= left or _is_hopeless(s, failed):
                 raise _give_up(failed, unknown)
         if delay:
@@ -165,8 +177,11 @@ def call(
 
 
 def _ask_again_until(failed: dict[Endpoint, _Doubt], timeout: float, bound: Bound | None) -> float:
-    """Who does not want to wait does not wait for a server that is not there; one that is there and cannot do it now, as in an election,
-    has the time for an answer."""
+    """Returns the time after which a caller with a limited wait stops retrying.
+
+    Unreachable servers are retried only until the wait expires. A server that is reachable but
+    temporarily unable to serve, as during an election, gets at least one attempt timeout.
+    """
     if bound is None:
         return float("inf")
     there = any(doubt.is_there for doubt in failed.values())
@@ -174,25 +189,25 @@ def _ask_again_until(failed: dict[Endpoint, _Doubt], timeout: float, bound: Boun
 
 
 def _is_hopeless(s: Settings, failed: dict[Endpoint, _Doubt]) -> bool:
-    """Whether all addresses are wrong, and none was right before."""
+    """Returns whether every endpoint has a permanent error and none has ever responded."""
     return all(endpoint in failed and failed[endpoint].hopeless and endpoint not in s.answered for endpoint in s.endpoints)
 
 
 @dataclass(frozen=True)
 class _Doubt:
-    """What came back is no answer to go by."""
+    """An attempt that did not get a definitive response."""
 
     why: str
     unknown: bool
     pause: float = 0.0
-    everywhere: bool = False  # the pause is not for one endpoint alone
+    everywhere: bool = False  # the pause applies to all endpoints
     problem: Problem | None = None
-    is_there: bool = True  # the server, as far as is known
+    is_there: bool = True  # the server may have received the request
     hopeless: bool = False
 
 
 def _judge(reply: Reply) -> dict[str, Any] | _Doubt:
-    """Returns the members of an answer, or why there is doubt."""
+    """Returns the JSON fields of a definitive response, or the reason to retry."""
     if not isinstance(reply, Answer):
         return _Doubt(reply.why, reply.sent, is_there=reply.sent, hopeless=reply.hopeless)
     if isinstance(reply, Opened):
@@ -209,7 +224,7 @@ def _judge(reply: Reply) -> dict[str, Any] | _Doubt:
 
 
 def _with_advice(endpoint: Endpoint, answer: Answer, members: dict[str, Any]) -> Answer:
-    """Adds what to do to the answer of a server that speaks HTTPS and was asked without it."""
+    """Replaces the 400 that an HTTPS server returns for a plain HTTP request with a clear error."""
     if answer.status != 400 or members or endpoint.tls or b"HTTPS" not in answer.body:
         return answer
     return replace(answer, body=json.dumps({"detail": speaks_tls(endpoint)}).encode())
@@ -222,7 +237,7 @@ def _give_up(failed: dict[Endpoint, _Doubt], unknown: bool) -> Unavailable:
 
 
 def with_headers(s: Settings, request: Request) -> Request:
-    """Adds the API key and the trace."""
+    """Adds the API key and the trace context to a request."""
     more = tracing.headers()
     key = s.api_key()
     if key is not None:
@@ -231,7 +246,7 @@ def with_headers(s: Settings, request: Request) -> Request:
 
 
 def sleep_until(s: Settings, moment: float) -> Flow[None]:
-    """Sleeps until the clock shows the moment."""
+    """Sleeps until the clock reaches `moment`."""
     while True:
         left = moment - s.clock()
         if left <= 0:
@@ -240,7 +255,7 @@ def sleep_until(s: Settings, moment: float) -> Flow[None]:
 
 
 def notify(callback: Callable[[T], object] | None, what: T) -> None:
-    """Calls what a user gave to be called. What it raises is logged, for nobody else could catch it."""
+    """Calls a user's callback. Its exceptions are logged, because no caller could catch them."""
     if callback is None:
         return
     try:

@@ -1,4 +1,4 @@
-"""What leases, sessions and claims are in both clients: what they are about, and whether they are still to be relied on."""
+"""The state and checks of leases, sessions and task claims that both clients share."""
 
 from __future__ import annotations
 
@@ -15,29 +15,33 @@ from .wire import Request
 
 
 class Holding(Possession):
-    """Something that is held until it is released or lost."""
+    """A lease, session or task claim. It is valid until it is released or lost."""
 
-    _advice = ""  # for who relies on it after the release
+    _advice = ""  # appended to the error for use after release
 
     def __init__(self, runner: Any, what: str, validity: Validity) -> None:
         self._runner = runner
         self._what = what
         self._validity = validity
         self._keeping: Keeping | None = None
-        self._session: Holding | None = None  # that it is held by
-        self._broken: Problem | None = None  # why it is gone although its session goes on
+        self._session: Holding | None = None  # the session that holds this lock
+        self._broken: Problem | None = None  # set if it was broken while its session lives on
 
     @property
     def lost(self) -> bool:
-        """Whether it is lost; once lost it stays so. After the release it says how it was then, or becomes true with time."""
+        """Whether the lease is lost. A lost lease never becomes valid again.
+
+        After a release, this stays False until the time at which the lease would have expired.
+        """
         return bool(self._why_lost())
 
     def remaining(self) -> float:
-        """The seconds for which it is ours even if no renewal succeeds any more; 0 if it is lost or released."""
+        """Returns the seconds until the lease ends if no renewal succeeds; 0 if lost or released.
+        """
         return 0.0 if self._is_over() or self._broken else self._validity.remaining()
 
     def check(self) -> None:
-        """Raises LeaseLost if it is lost or released. Asks nobody: it costs a microsecond."""
+        """Raises LeaseLost if the lease is lost or released. It is cheap and sends no request."""
         if self._why_lost():
             raise self._loss()
         if self._is_over():
@@ -54,7 +58,7 @@ class Holding(Possession):
 
     @property
     def _ended(self) -> bool:
-        """Whether it was released, or its release has begun."""
+        """Whether the release has started or finished."""
         raise NotImplementedError
 
     def _is_over(self) -> bool:
@@ -65,14 +69,16 @@ class Holding(Possession):
 
 
 class HeldLock(Holding):
-    """A lock, a set of locks, or what was got of a pool."""
+    """A lease on one lock, on several locks, or on locks from a pool."""
 
     names: tuple[str, ...]
-    """The locks that are held."""
+    """The names of the locks that are held."""
     token: int
-    """The fencing token: greater than those of all grants before. Pass it to the resource that the lock protects."""
+    """The fencing token, higher than that of every earlier grant. Pass it to the protected
+    resource.
+    """
     key: str
-    """The secret that proves the hold. Whoever has it can release the lock."""
+    """The lock key: the secret that proves ownership. Anyone who has it can release the lock."""
     _advice = "; ask for a new lease, for example with dd.lock"
 
     def __init__(self, runner: Any, ask: Ask, got: Got) -> None:
@@ -86,22 +92,28 @@ class HeldLock(Holding):
 
     @property
     def name(self) -> str:
-        """The name of the lock; of several, of the first."""
+        """The name of the lock, or of the first one if there are several."""
         return self.names[0]
 
     @property
     def permits(self) -> tuple[int, ...]:
-        """The numbers of the slots that it has, from 1 on; no other holder has them. Of several locks, those of the first. Empty without
-        `slots`, for a rate, and for more than 1000."""
+        """The permit numbers of a semaphore, starting at 1. No other holder has the same numbers.
+
+        With several locks, these are the first lock's. Empty for a mutex, for a rate limit, and if
+        there are more than 1000.
+        """
         return self.permits_of(self.name)
 
     def permits_of(self, name: str) -> tuple[int, ...]:
-        """`permits` for one of several locks."""
+        """Returns the permit numbers for one of several locks."""
         return tuple(self._locks[name].get("permits", ()))
 
     def used(self, slots: int, name: str | None = None) -> None:
-        """Says how many slots of a rate were really used, which counts from the release on: what is left comes back at once, and what is
-        more is taken, too. Of several locks, name the one that it is about."""
+        """Reports the actual usage of a rate limit.
+
+        On release, unused permits are refunded and any excess is charged. If the lease covers
+        several rate limits, pass `name` to say which one.
+        """
         name = self.name if name is None else name
         if name not in self.names:
             raise ValueError(f"{name!r} is none of the locks of this lease: {', '.join(map(repr, self.names))}")
@@ -115,7 +127,10 @@ class HeldLock(Holding):
 
     @property
     def asked(self) -> Json | None:
-        """What somebody has asked the holder, as the newest renewal told: owner, reason, within, due_in. None: nothing."""
+        """The pending request to release the lock, as of the last renewal, or None.
+
+        It has the keys owner, reason, within and due_in.
+        """
         return self._keeping.asked if self._keeping else None
 
     def _hand_over(self, to: str) -> Flow[None]:
@@ -129,7 +144,8 @@ class HeldLock(Holding):
                 raise Refused(problem)
         except BaseException:
             if keeping is not None:
-                keeping.leaves = False  # the next renewal shows whether it was handed over all the same
+                # The next renewal shows whether the handover happened anyway.
+                keeping.leaves = False
             raise
 
     def _as_member(self) -> Member:
@@ -143,7 +159,7 @@ class HeldLock(Holding):
 
 
 class HeldTask(Holding):
-    """The permission to do a task."""
+    """A task claim: the exclusive right to run one attempt of a task."""
 
     def __init__(self, runner: Any, ask: Ask, got: Got) -> None:
         assert got.validity is not None

@@ -1,5 +1,9 @@
-"""Tells what the program raises from what the network does. A time limit, such as signal.alarm or that of a task queue, raises whatever
-the program likes, TimeoutError for example, at any moment: also while the client waits for an answer."""
+"""Distinguishes asynchronous exceptions from I/O errors.
+
+A timeout based on signal.alarm, or a task queue's time limit, can raise any exception at any point,
+such as TimeoutError while the client waits for a response. The client must propagate such an
+exception rather than treat it as a network error and retry.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +14,15 @@ from typing import Any
 
 
 def is_of_program(error: BaseException) -> bool:
-    """Whether a handler of a signal has raised the error, or another thread has set it. Such an error is not the client's to handle."""
+    """Returns whether a signal handler raised the exception or another thread injected it."""
     frames = _frames(error.__traceback__)
     if any(_was_passed(frame, interrupted) for interrupted, frame in zip(frames, frames[1:])):
         return True
     handlers = _handlers()
     if any(frame.f_code in handlers for frame in frames[1:]):
         return True
-    # PyThreadState_SetAsyncExc makes an exception without arguments, wherever the thread is. Those of sockets say what is wrong.
+    # PyThreadState_SetAsyncExc raises an exception without arguments, whereas socket errors always
+    # have a message.
     modules = [str(frame.f_globals.get("__name__")) for frame in frames]
     while modules and modules[-1] in _WAITING:
         modules.pop()
@@ -25,12 +30,15 @@ def is_of_program(error: BaseException) -> bool:
 
 
 _WAITING = frozenset(("socket", "ssl", "threading"))
-"""Modules of Python in which a thread may be that waits for the client."""
+"""Standard library modules in which a thread can block on behalf of the client."""
 
 
 def start_thread(thread: threading.Thread) -> None:
-    """Starts a thread. If an interruption comes when the thread has just begun, Thread.start raises a KeyError of its own instead; this
-    raises the interruption."""
+    """Starts a thread.
+
+    If Thread.start is interrupted just after the thread has started, it raises a KeyError that
+    hides the interruption. This function raises the original exception.
+    """
     try:
         thread.start()
         return
@@ -50,7 +58,7 @@ def _frames(trace: TracebackType | None) -> list[FrameType]:
 
 
 def _was_passed(frame: FrameType, interrupted: FrameType) -> bool:
-    """Python passes the frame that it interrupts to the handler of a signal, and to no other function."""
+    """Returns whether `frame` received `interrupted` as an argument, as only signal handlers do."""
     return any(
         value is interrupted or (type(value) is tuple and any(item is interrupted for item in value))
         for value in frame.f_locals.values()
@@ -58,11 +66,14 @@ def _was_passed(frame: FrameType, interrupted: FrameType) -> bool:
 
 
 def _handlers() -> set[CodeType]:
-    """The code of the present handlers of signals. Some delete the frame that they are passed: linters want that if it is not used."""
+    """Returns the code objects of the installed signal handlers.
+
+    This detects handlers that delete their unused frame argument, as some linters recommend.
+    """
     codes = set()
     for number in signal.valid_signals():
         handler: Any = signal.getsignal(number)
-        handler = getattr(handler, "func", handler)  # of a functools.partial
+        handler = getattr(handler, "func", handler)  # unwrap functools.partial
         for function in (handler, getattr(handler, "__call__", None)):  # noqa: B004
             code = getattr(function, "__code__", None)
             if isinstance(code, CodeType):

@@ -1,4 +1,4 @@
-"""What the client with threads hands out: leases, sessions, claims."""
+"""Leases, sessions and task claims of the threaded client."""
 
 from __future__ import annotations
 
@@ -31,20 +31,21 @@ H = TypeVar("H", bound="_Held")
 
 
 class _Held(Block, Holding):
-    """Something that is held until it is released or lost."""
+    """A lease, session or task claim that a background thread renews."""
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         Block.__init__(self)
         Holding.__init__(self, runner, what, validity)
         self._keeper: Keeper | None = None
-        self._ending = threading.Lock()  # belongs to whoever ends it, for good
+        # Acquired by the first caller that releases the lease, and never unlocked.
+        self._ending = threading.Lock()
 
     def _start(
         self, renewal: Request, on_lost: Callable[[Any], object] | None, on_asked: Callable[[Json], object] | None
     ) -> None:
         def lost() -> None:
             leaving.forget(self)
-            if self._ended:  # by a release that was interrupted
+            if self._ended:  # it expired after an interrupted release
                 ending.end(self._mark)
             elif on_lost is not None:
                 on_lost(self)
@@ -61,8 +62,11 @@ class _Held(Block, Holding):
         return self._ending.locked()
 
     def release(self) -> None:
-        """Ends it, so that others can have it. Raises LeaseLost if it had been lost before: then what was done under it may have been
-        done beside somebody else. The second time it does nothing. In a forked child it releases nothing, and raises LeaseLost."""
+        """Releases the lease. Further calls do nothing.
+
+        Raises LeaseLost if the lease was already lost, in which case another client may have held
+        the lock at the same time. In a forked child, it releases nothing and raises LeaseLost.
+        """
         self._release()
 
     def _release(self, hurry: bool = False) -> None:
@@ -75,14 +79,18 @@ class _Held(Block, Holding):
             self._runner.run(release(self._runner.settings, request, self._validity, self._what, own, hurry))
         except DoubleDutchError:
             raise
-        except BaseException:  # Ctrl-C, a time limit, or the like
+        except BaseException:  # KeyboardInterrupt or another asynchronous exception
             self._abandon(GIVE_UP_WITHIN)
             raise
         finally:
             self._settled()
 
     def _settled(self) -> None:
-        """Notes that it has ended. The keeper is stopped last: if an interruption comes before, it does the rest."""
+        """Marks the lease as ended.
+
+        The renewer is stopped last, so that it can finish the cleanup if this method is
+        interrupted.
+        """
         self._ending.acquire(blocking=False)
         leaving.forget(self)
         ending.end(self._mark)
@@ -95,7 +103,7 @@ class _Held(Block, Holding):
         self._settled()
 
     def _abandon(self, within: float) -> None:
-        """Releases it for somebody who is not there any more, if a server can be reached."""
+        """Makes a best-effort release, for a caller that was interrupted or is exiting."""
         if not self._validity.is_ours:
             return
         self._ending.acquire(blocking=False)
@@ -108,7 +116,7 @@ class _Held(Block, Holding):
 
     def _enter(self: H) -> H:
         if self.lost:
-            self._exit(None, None, None)  # the server may not know it yet
+            self._exit(None, None, None)  # the server may still consider it held
         self.check()
         return self
 
@@ -117,15 +125,16 @@ class _Held(Block, Holding):
             self.release()
             return
         try:
-            self._release(hurry=not isinstance(error, Exception))  # Ctrl-C, sys.exit or a signal
-        except Exception as trouble:  # the error of the block says more
+            # hurry after Ctrl-C, sys.exit or a signal
+            self._release(hurry=not isinstance(error, Exception))
+        except Exception as trouble:  # the block's own exception takes precedence
             if is_of_program(trouble):
                 raise
             log.debug("at the end of a block that raised: %s", trouble)
 
 
 class Pending(Possession):
-    """An acquire that has not come to its end."""
+    """An acquire in progress."""
 
     _is_held = False
 
@@ -136,14 +145,18 @@ class Pending(Possession):
         leaving.note(self)
 
     def leave(self, error: BaseException, held: _Held | None) -> None:
-        """Gives back what there may be after the error. Ctrl-C waits for that; who learns that no server answers does not."""
+        """Releases whatever the failed acquire may have left.
+
+        If no server is available, this happens in the background so that the caller does not wait
+        again.
+        """
         if held is not None:
             held._settled()
         if self._ask.pending and not self._ask.own_key and isinstance(error, Unavailable):
             try:
                 start_thread(threading.Thread(target=self._leave, name="doubledutch-leaving", daemon=True))
                 return
-            except RuntimeError as trouble:  # no threads any more at the end of the program
+            except RuntimeError as trouble:  # threads cannot be started during interpreter shutdown
                 if is_of_program(trouble):
                     raise
         self._leave()
@@ -155,7 +168,7 @@ class Pending(Possession):
             self.settle()
 
     def settle(self) -> None:
-        """Notes that there is nothing to give back."""
+        """Records that nothing is left to release."""
         leaving.forget(self)
         ending.end(self._mark)
 
@@ -165,19 +178,23 @@ class Pending(Possession):
 
 
 class Lease(HeldLock, _Held):
-    """What is held of locks. It is renewed in a thread of its own. Methods are safe for concurrent use."""
+    """A lease on one or more locks. It is renewed in the background and is thread-safe."""
 
     _session: Session | None
 
     def hand_over(self, to: str) -> None:
-        """Releases the lock to the first waiter of that owner. Raises Refused, code no_successor, if there is none; then it is kept.
-        What the lock protects must have come to rest before: the successor may be at work when this returns."""
+        """Transfers the lock to the first waiter with the given owner.
+
+        Finish using the protected resource first: the successor may already be running when this
+        returns. If there is no such waiter, it raises Refused with code no_successor and you keep
+        the lease.
+        """
         self.check()
         self._runner.run(self._hand_over(to))
         self._settled()
 
     def _join(self, session: Session) -> None:
-        """Makes it one of those that the session keeps."""
+        """Attaches the lease to a session, which renews it."""
         self._session = session
         session._leases.add(self)
 
@@ -188,23 +205,24 @@ class Lease(HeldLock, _Held):
 
 
 class Claim(HeldTask, _Held):
-    """The permission to do a task, which the function that does it gets from current_claim()."""
+    """The claim on a running task. The task's function gets it from `current_claim()`."""
 
-    _reported = False  # how it went
+    _reported = False  # whether the outcome was reported to the server
 
     def progress(self, text: str) -> None:
-        """Tells how far the work is, to whoever looks at the task; renews as well. Raises LeaseLost."""
+        """Publishes a progress message and renews the claim. Raises LeaseLost if it is lost."""
         assert self._keeping is not None
         self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._keeping))
 
     def _exit(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        if not self._reported and not isinstance(error, DoubleDutchError):  # an interruption came first
+        # Interrupted before the outcome could be reported.
+        if not self._reported and not isinstance(error, DoubleDutchError):
             self._abandon(GIVE_UP_WITHIN)
         self._settled()
 
 
 class Session(_Held):
-    """One lease for many locks: renewed as one, ended as one, and all lost together."""
+    """One lease for many locks, which are renewed, released and lost together."""
 
     _advice = "; open a new one with dd.session"
 
@@ -219,7 +237,7 @@ class Session(_Held):
             super().__init__(runner, "the session", validity)
             self._mark = mark
             self._acquirer, self._ttl = acquirer, ttl
-            self._leases: set[Lease] = set()  # that are held
+            self._leases: set[Lease] = set()  # the locks that are currently held
             self._start(protocol.renew_session(self.id), on_lost, None)
             assert self._keeping is not None
             self._keeping.review = self._review
@@ -234,19 +252,22 @@ class Session(_Held):
             raise
 
     def lock(self, name: Names, **options: Unpack[SessionOptions]) -> Lease:
-        """Acquires a lock for the session; see Client.lock. Raises Deadlock if it would wait for itself, directly or through others. A
-        lock that the session holds may be acquired again; it is free when each of these was released."""
+        """Acquires a lock in the session, like `Client.lock`.
+
+        Raises Deadlock if waiting would create a cycle. Locks are reentrant: one that is acquired
+        several times becomes free when each of its leases is released.
+        """
         return self._lock(name, None, **options)
 
     def try_lock(self, name: Names, **options: Unpack[HoldOptions]) -> Lease | None:
-        """Acquires a lock if that is possible at once, or returns None."""
+        """Like `lock`, but returns None instead of waiting."""
         try:
             return self.lock(name, **asking.at_once(options))
         except Held:
             return None
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[SessionOptions]) -> Lease:
-        """Acquires `count` of these locks for the session; see Client.lock_any."""
+        """Acquires `count` locks of a pool in the session, like `Client.lock_any`."""
         return self._lock(names, count, **options)
 
     def _lock(self, names: Names, count: int | None, **options: Unpack[SessionOptions]) -> Lease:

@@ -1,4 +1,4 @@
-"""Gives back what a program still has when it ends: its locks, and its places in queues."""
+"""Releases leases and queue positions that remain when the process exits."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from .flow import GIVE_UP_WITHIN
 
 
 class Possession:
-    """A hold, or an acquire that may come to one, which would outlive the program."""
+    """A lease, or an acquire in progress, that must be released at exit."""
 
-    _mark: ending.Mark | None = None  # says that it is the main thread's
+    _mark: ending.Mark | None = None  # set if it belongs to the main thread
     _is_held = True
     _runner: Any
-    _thread: threading.Thread  # that acquires it
+    _thread: threading.Thread  # the thread that acquired it
 
     def _abandon(self, within: float) -> None:
-        """Gives it back, if a server can be reached in so many seconds."""
+        """Makes a best-effort release, for at most `within` seconds."""
         raise NotImplementedError
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -30,12 +30,12 @@ class Possession:
 
 
 _all: set[Possession] = set()
-_over = False  # the program has ended, and threads that go on for a moment get nothing any more
-_prepared = 0  # the process whose end is prepared
+_over = False  # the process is exiting, so daemon threads must not acquire anything
+_prepared = 0  # the ID of the process in which the exit hooks were installed
 
 
 def note(what: Possession) -> None:
-    """Remembers something until `forget`."""
+    """Tracks a resource until `unregister` is called."""
     what._thread = threading.current_thread()
     _all.add(what)
     if _prepared != os.getpid():
@@ -47,18 +47,18 @@ def forget(what: Possession) -> None:
 
 
 def of(runner: object) -> list[Any]:
-    """What there is that came by a runner."""
+    """Returns the tracked resources of one client's runner."""
     return [what for what in _all.copy() if what._runner is runner]
 
 
 def stay_if_over() -> None:
-    """Called before something is sent. It does not return to a thread that the end of the program leaves behind."""
+    """Blocks a daemon thread forever once the process is exiting. Called around each request."""
     if _over and threading.current_thread().daemon:
         threading.Event().wait()
 
 
 def _prepare() -> None:
-    """Children of multiprocessing, and Celery's workers, end without calling atexit."""
+    """Hooks into multiprocessing children and Celery workers, which exit without running atexit."""
     global _prepared
     _prepared = os.getpid()
     for name in ("multiprocessing.util", "billiard.util"):
@@ -77,25 +77,28 @@ def _end_process() -> None:
 
 
 def _is_at_work(thread: threading.Thread) -> bool:
-    """Whether Python waits for the thread before the process ends."""
+    """Returns whether the interpreter will wait for this thread before exiting."""
     return thread.is_alive() and not thread.daemon and thread is not threading.current_thread()
 
 
 def _end_by_signal() -> None:
-    """Other threads still work under their locks, and get nothing new."""
+    """Releases the main thread's leases and all queue positions.
+
+    Other threads keep their leases, because they may still be using the protected resources.
+    """
     global _over
     _over = True
     _give_back({what for what in _all.copy() if what._mark is not None or not what._is_held})
 
 
 def _give_back(left_behind: set[Possession]) -> None:
-    """All together it takes GIVE_UP_WITHIN at most: the program must end."""
+    """Releases the resources within CLEANUP_TIMEOUT in total, so that exit is not delayed."""
     end = time.monotonic() + GIVE_UP_WITHIN
     while left_behind:
         what = next(iter(left_behind))
         try:
             what._abandon(max(end - time.monotonic(), 0.01))
-        except BaseException:  # SIGTERM may come while the process ends: a pool sends it to its workers
+        except BaseException:  # a process pool sends SIGTERM to workers that are already exiting
             _give_back(left_behind)
             raise
         left_behind.discard(what)

@@ -1,4 +1,4 @@
-"""What the server tells of locks and events, as values."""
+"""Value types for lock state and events, and their parsers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .wire import WireError
 
 @dataclass(frozen=True)
 class Holder:
-    """One who holds a lock. The key is never shown."""
+    """A holder of a lock. Its lock key is never exposed."""
 
     token: int
     owner: str
@@ -24,7 +24,7 @@ class Holder:
 
 @dataclass(frozen=True)
 class Waiter:
-    """One who waits for a lock. `position` 1 is next."""
+    """A waiter in a lock's queue. Position 1 is next."""
 
     position: int
     owner: str
@@ -35,7 +35,7 @@ class Waiter:
 
 @dataclass(frozen=True)
 class LockState:
-    """How a lock stands. At most 1000 holders and waiters are listed; the counts are whole."""
+    """The state of a lock. The lists have at most 1000 entries; the counts are always complete."""
 
     name: str
     held: bool
@@ -44,7 +44,7 @@ class LockState:
     queue: list[Waiter]
     queue_length: int
     raw: dict[str, Any] = field(repr=False)
-    """Everything that the server said."""
+    """The complete JSON response."""
 
 
 def lock_state(members: dict[str, Any]) -> LockState:
@@ -64,8 +64,11 @@ MISSED = "missed"
 
 @dataclass(frozen=True)
 class Event:
-    """Something that happened. `kind` is one of those in the OpenAPI document, such as granted, released or task_done; new ones may
-    come. `missed` means that events were lost: look at the present state, and go on."""
+    """A lock or task event.
+
+    `kind` is a value from the OpenAPI document, such as granted, released or task_done. Newer
+    servers may add kinds. After `missed`, events were lost: read the current state and continue.
+    """
 
     kind: str
     name: str
@@ -79,14 +82,14 @@ class Event:
 
 
 class EventReader:
-    """Reads server-sent events from the pieces of a stream."""
+    """An incremental parser for server-sent events."""
 
     def __init__(self) -> None:
         self._rest = b""
         self._fields: dict[str, str] = {}
 
     def feed(self, data: bytes) -> list[Event]:
-        """Takes a piece, and returns the events that are complete with it."""
+        """Parses more bytes and returns the events that they complete."""
         found: list[Event] = []
         *lines, self._rest = (self._rest + data).split(b"\n")
         for raw in lines:

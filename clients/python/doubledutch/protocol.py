@@ -1,4 +1,5 @@
-"""The requests of interface v1, and what its answers say. Pure functions: nothing is sent, no clock is read."""
+"""Builds requests and interprets responses of the v1 HTTP API. It does no I/O and reads no clock.
+"""
 
 from __future__ import annotations
 
@@ -17,19 +18,19 @@ from .wire import Answer, Request
 
 KEY_ALPHABET = string.digits + string.ascii_letters
 KEY_LENGTH = 32
-MAX_TASK_TEXT = 16 << 10  # bytes of a result, an error or a progress
-MAX_USED = 1_000_000_000  # slots of a rate
+MAX_TASK_TEXT = 16 << 10  # bytes of a task's result, error or progress message
+MAX_USED = 1_000_000_000  # permits of a rate limit
 
 Json = dict[str, Any]
 
 
 _LETTERS = bytes(ord(KEY_ALPHABET[byte % len(KEY_ALPHABET)]) for byte in range(256))
 _SURPLUS = bytes(range(256 - 256 % len(KEY_ALPHABET), 256))
-"""Bytes that would make some letters more likely than others."""
+"""Byte values that are discarded to avoid modulo bias."""
 
 
 def new_key() -> str:
-    """Makes a key: a secret of 32 letters and digits."""
+    """Returns a new lock key: a secret of 32 random letters and digits."""
     key = b""
     while len(key) < KEY_LENGTH:
         key += secrets.token_bytes(2 * KEY_LENGTH).translate(_LETTERS, _SURPLUS)
@@ -38,8 +39,7 @@ def new_key() -> str:
 
 @dataclass(frozen=True)
 class Want:
-    """One lock of several, and how it is wanted: shared with others, or `take` of its slots. With `per`, a slot comes back so many seconds
-    after it was taken."""
+    """One lock of a multi-lock request, with its own options. See LockOptions for their meaning."""
 
     name: str
     shared: bool = False
@@ -59,7 +59,7 @@ Names = Union[str, Want, Sequence[Union[str, Want]]]
 
 
 def segment(name: str) -> str:
-    """Returns a name as a segment of a path. Raises ValueError for names that no lock can have."""
+    """Escapes a name as a URL path segment. Raises ValueError if the name is invalid."""
     return quote(check_name(name), safe="")
 
 
@@ -67,14 +67,14 @@ _encode = json.JSONEncoder(allow_nan=False).encode
 
 
 def post(path: str, members: Mapping[str, Any]) -> Request:
-    """A POST of the members that are not None."""
+    """Builds a POST request with the fields that are not None."""
     body = {name: value for name, value in members.items() if value is not None}
     return Request("POST", path, _encode(body).encode())
 
 
 @dataclass(frozen=True)
 class Target:
-    """What an acquire is about: a lock, a set, or a task; and where it is asked for and renewed."""
+    """The locks or the task that an acquire requests, with the paths to acquire and renew them."""
 
     path: str
     renew_path: str
@@ -84,7 +84,10 @@ class Target:
 
 
 def lock_target(names: Names, count: int | None = None, like: Want = _EXCLUSIVE) -> Target:
-    """The target of one lock, of a set of them, or of `count` of a pool. What is a mere name is wanted `like` that."""
+    """Returns the target for one lock, several locks, or `count` locks of a pool.
+
+    Plain names take their options from `defaults`.
+    """
     is_one = isinstance(names, (str, Want))
     if not is_one and (isinstance(names, bytes) or not isinstance(names, Iterable)):
         raise ValueError(f"the name of a lock is a text, or several in a list, and not {names!r}")
@@ -105,13 +108,13 @@ def lock_target(names: Names, count: int | None = None, like: Want = _EXCLUSIVE)
 
 
 def task_target(name: str, members: Mapping[str, Any]) -> Target:
-    """The target of a claim on a task."""
+    """Returns the target for a task claim."""
     path = "/v1/tasks/" + segment(name)
     return Target(path, path + "/renew", dict(members), (name,), True)
 
 
 def acquire(target: Target, key: str, wait: float, poll: float | None, common: Mapping[str, Any]) -> Request:
-    """Asks for a lock, a set or a task. `poll` is left out where nothing is waited for."""
+    """Builds an acquire or claim request. `poll` is omitted if `wait` is 0."""
     members: Json = {**target.members, **common, "key": key}
     if wait:
         members["wait"], members["poll"] = wait, poll
@@ -123,13 +126,16 @@ def renew(target: Target, key: str, progress: str | None = None) -> Request:
 
 
 def release(key: str, used: tuple[str, int] | None = None) -> Request:
-    """Ends whatever the key stands for: a hold, a set, a place in a queue, a claim. `used`: a rate, and how many of its slots were."""
+    """Builds a request that releases the lease, queue position or task claim of a lock key.
+
+    `used` is the name and actual usage of a rate limit.
+    """
     path = f"/v1/locks/{segment(used[0])}?used={used[1]}" if used else "/v1/holds"
     return Request("DELETE", path, None, (("Lock-Key", key),))
 
 
 def without_used(request: Request) -> Request | None:
-    """The same release without `used`; None if the request tells of none."""
+    """Returns the same release without its usage report, or None if it has none."""
     return replace(request, path="/v1/holds") if "?used=" in request.path else None
 
 
@@ -178,7 +184,7 @@ def verify_all(tokens: Iterable[tuple[str, int]]) -> Request:
 
 
 def events(prefix: str, of: str | None, lock: str | None, task: str | None, last: str | None) -> Request:
-    """Follows everything, or one lock, or one task, from behind the event with the id `last`, or from now on."""
+    """Builds an event stream request that resumes after the event ID `last`, or starts now."""
     if lock is not None:
         path = f"/v1/locks/{segment(lock)}/events"
     elif task is not None:
@@ -193,13 +199,13 @@ def events(prefix: str, of: str | None, lock: str | None, task: str | None, last
 
 
 def clip(text: str, most: int = MAX_TASK_TEXT) -> str:
-    """Shortens a text to so many bytes of UTF-8, and replaces what the server does not take."""
+    """Truncates text to `limit` bytes of UTF-8 and replaces characters that the server rejects."""
     text = "".join(c if c in "\t\n" or c.isprintable() else " " for c in text)
     return text.encode("utf-8", "replace")[:most].decode("utf-8", "ignore")
 
 
 def members_of(answer: Answer) -> Json | None:
-    """The JSON object of an answer, or None if it is none."""
+    """Returns the response body as a JSON object, or None if it is not one."""
     try:
         value = json.loads(answer.body)
     except ValueError as error:
@@ -210,8 +216,10 @@ def members_of(answer: Answer) -> Json | None:
 
 
 def lease_of(members: Json) -> tuple[float, float]:
-    """The ttl and expires_in of a grant or renewal. Raises Unknown if they are not there: then somebody else than a DoubleDutch server
-    has answered."""
+    """Returns the ttl and expires_in of a grant or renewal.
+
+    Raises Unknown if they are missing, which means that the response is not from DoubleDutch.
+    """
     ttl, expires_in = members.get("ttl"), members.get("expires_in")
     if not isinstance(ttl, (int, float)) or not isinstance(expires_in, (int, float)):
         raise Unknown("an answer is not one of DoubleDutch: it tells no lifetime")
@@ -219,14 +227,14 @@ def lease_of(members: Json) -> tuple[float, float]:
 
 
 def locks_of(target: Target, members: Json) -> dict[str, Json]:
-    """What a grant says of each lock that it is for."""
+    """Returns the fields of each lock in a grant, by name."""
     if "names" in members:
         return {lock["name"]: lock for lock in members["names"]}
     return dict.fromkeys(target.names, members)
 
 
 def problem_of(answer: Answer) -> Problem:
-    """What an answer of 300 or more says; without a problem document (a proxy's page), its status says it all."""
+    """Parses an error response. A proxy's error page yields only its status and some text."""
     members = members_of(answer) or {}
     text = answer.body[:200].decode("utf-8", "replace").strip()
     return Problem(
@@ -239,23 +247,23 @@ def problem_of(answer: Answer) -> Problem:
 
 
 REPEATABLE = frozenset((408, 429, 500, 502, 503, 504, 507))
-"""Statuses after which the same request should be sent again."""
+"""HTTP statuses after which a request is retried."""
 
 HARMLESS = frozenset(("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout"))
-"""Codes of those that say that nothing happened; so do all that begin with too_many."""
+"""Error codes that guarantee that the request had no effect, as do all that start with too_m."""
 
 
 def nothing_happened(problem: Problem) -> bool:
-    """Whether a refusal that may be repeated says that it took no effect."""
+    """Returns whether a retryable error guarantees that the request had no effect."""
     return problem.code in HARMLESS or problem.code.startswith("too_m")
 
 
 def retry_after(answer: Answer) -> float:
-    """The seconds that the server wants to be left in peace; 0 if it does not say, and never more than a minute."""
+    """Returns the Retry-After header in seconds, capped at 60, or 0 if there is none."""
     text = answer.headers.get("retry-after", "")
     return min(float(text), 60.0) if text.isdigit() else 0.0
 
 
 def valid_results(members: Json) -> list[bool]:
-    """The verdicts of a batch of tokens, in order."""
+    """Returns the results of a batch verification, in request order."""
     return [bool(result.get("valid")) for result in members.get("results", [])]

@@ -1,4 +1,4 @@
-"""Runs flows with blocking sockets and sleeping threads."""
+"""Runs flows with blocking sockets, and renews leases in background threads."""
 
 from __future__ import annotations
 
@@ -23,22 +23,22 @@ T = TypeVar("T")
 log = logging.getLogger("doubledutch")
 
 TRY_AGAIN = 0.1
-"""Seconds until it is tried again to start a thread that the system has refused."""
+"""Seconds to wait before retrying after the system refused to start a thread."""
 
 
 class Stopped(Exception):
-    """The flow was told to stop."""
+    """The flow was stopped by another thread."""
 
 
 class Runner:
-    """Runs flows, in whichever thread calls."""
+    """Runs flows in the calling thread."""
 
     def __init__(self, settings: Settings, transport: Transport) -> None:
         self.settings = settings
         self.transport = transport
 
     def run(self, flow: Flow[T], going: threading.Lock | None = None) -> T:
-        """Runs the flow to its end. Raises what it raises, and Stopped soon after somebody has released `going`."""
+        """Runs a flow and returns its result. Raises Stopped soon after `running` is released."""
         reply: Any = None
         try:
             while True:
@@ -63,8 +63,11 @@ class Runner:
             flow.close()
 
     def finish(self, flow: Callable[[Settings], Flow[T]]) -> T:
-        """Runs a flow that must not be left half done. If Ctrl-C, a time limit or the like interrupts it, it is run once more before that
-        is raised."""
+        """Runs a flow that must not be left half done.
+
+        After an asynchronous exception such as KeyboardInterrupt, it runs the flow once more with a
+        short timeout, and then re-raises.
+        """
         try:
             return self.run(flow(self.settings))
         except DoubleDutchError:
@@ -80,38 +83,37 @@ class Runner:
 
 
 class Keeper:
-    """Keeps a lease alive, in a thread that begins when the first renewal is due. It does not keep the program alive."""
+    """Renews one lease in a daemon thread, which starts only when the first renewal is due."""
 
     def __init__(self, runner: Runner, keeping: Keeping, on_lost: Callable[[], object], on_left: Callable[[], object]) -> None:
-        """`on_lost` is called in the thread if the lease is lost before `stop`, `on_left` if its block turns out to have been left
-        without a release."""
+        """`on_lost` is called in the renewal thread if the lease is lost before `stop`."""
         self._runner = runner
         self._keeping = keeping
         self._on_lost = on_lost
         self._on_left = on_left
-        self._going = threading.Lock()  # is held until `stop`
+        self._going = threading.Lock()  # held until `stop`
         self._going.acquire()
         self.thread: threading.Thread | None = None
         self._due = renewal_due(runner.settings, keeping.validity)
 
     def begin(self) -> None:
-        """Begins to keep the lease."""
+        """Schedules the first renewal."""
         _starter.add(self)
 
     def stop(self) -> None:
-        """Ends the renewing. Does not wait for a renewal that is on its way; it can do no harm."""
+        """Stops renewing. It does not wait for a renewal in flight, which is harmless."""
         _starter.discard(self)
         if self._going.locked():
             self._going.release()
 
     def start_if_due(self) -> float:
-        """Begins the thread if it is time, and returns the seconds until then."""
+        """Starts the thread if the first renewal is due. Returns the seconds until it is due."""
         left = self._due - self._runner.settings.clock()
         if left <= 0 and _starter.discard(self):
             self.thread = threading.Thread(target=self._run, name="doubledutch-keeper", daemon=True)
             try:
                 start_thread(self.thread)
-            except RuntimeError as error:  # there are too many threads at the moment
+            except RuntimeError as error:  # the system has run out of threads for now
                 if is_of_program(error):
                     raise
                 log.debug("%s is renewed a little later: %s", self._keeping.what, error)
@@ -136,12 +138,15 @@ class Keeper:
 
 
 class _Starter:
-    """A thread that starts those of keepers when they are due: most leases are released before. It ends when nothing is left to wait for.
-    No lock guards it, since the handler of a signal that uses a client would wait for what it has interrupted."""
+    """One thread that starts renewal threads when they are due, and exits when none is waiting.
+
+    Most leases are released before their first renewal and never need a thread. The class uses no
+    mutex, because a signal handler that uses a client would deadlock on it.
+    """
 
     def __init__(self) -> None:
         self._waiting: set[Keeper] = set()
-        self._runs = False  # a second thread would do no harm
+        self._runs = False  # racy, but a second scheduler thread is harmless
         self._bell: SimpleQueue[None] = SimpleQueue()
 
     def add(self, keeper: Keeper) -> None:
@@ -152,11 +157,11 @@ class _Starter:
             self._bell.put(None)
 
     def put_back(self, keeper: Keeper) -> None:
-        """Has a keeper wait on whose thread could not be started."""
+        """Reschedules a renewer whose thread could not be started."""
         self._waiting.add(keeper)
 
     def discard(self, keeper: Keeper) -> bool:
-        """Forgets a keeper, and tells whether it was waiting: only one caller is told so."""
+        """Removes a renewer. Returns True, to exactly one caller, if it was waiting."""
         try:
             self._waiting.remove(keeper)
         except KeyError:
@@ -171,7 +176,7 @@ class _Starter:
                 self._bell.get(timeout=min(max(left, 0), NAP))
 
     def _is_needed(self) -> bool:
-        """Lets the next lease start another thread, unless it has come in this very moment."""
+        """Marks the thread as stopped, unless a renewer was added concurrently."""
         self._runs = False
         self._runs = bool(self._waiting)
         return self._runs

@@ -1,4 +1,4 @@
-"""What is to be done once: what the claims of both clients share."""
+"""Run-once tasks: the options and flows that both clients share."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from .protocol import Target
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 NameOf = Union[str, Callable[..., str]]
-"""The name of a task, or what makes it from the arguments that the function is called with."""
+"""A task name, or a function that derives it from the arguments of the call."""
 
 
 @dataclass(frozen=True)
 class Plan:
-    """How often and for how long something is done once. Times are seconds."""
+    """A task's schedule, retry and retention settings. Times are in seconds."""
 
     keep: float | None = None
     max_attempts: int | None = None
@@ -54,28 +54,31 @@ class Plan:
 
 @dataclass(frozen=True)
 class Done:
-    """What came of a task."""
+    """The outcome of a task."""
 
     result: Any
     mine: bool
-    """Whether it was this call that ran the function."""
+    """Whether this call ran the function."""
     attempt: int
     owner: str
-    """Who has done it."""
+    """The owner of the claim that completed the task."""
     token: int
     left_out: str = ""
-    """Why nobody does it in this slot, if it was too late; see start_within."""
+    """Why this scheduled run was skipped, or "" if it was not. See `start_within`."""
 
 
 LEFT_OUT = "not run: the run of "
-"""How the result begins that tells so, of all clients. One that a function returns is JSON, and begins otherwise."""
+"""The prefix of a skipped run's result, the same in all clients. No JSON result starts with it."""
 FIRST_START = 60.0
-"""How late, in seconds, the first run of a cron task may begin."""
+"""How late the first run of a cron task may start, in seconds."""
 
 
 def start_bound(s: Settings, name: str, plan: Plan) -> Flow[float | None]:
-    """How late a run may begin; None: at any time. A cron task that nobody has asked for was made after its last time, unless its records are
-    forgotten after a while."""
+    """Returns how late a run may start, or None if there is no limit.
+
+    A cron task without a record was deployed after its last scheduled time, so a default limit
+    applies. With `keep`, the record may simply have expired, so it does not.
+    """
     if plan.start_within is not None or plan.cron is None or (plan.keep is not None and plan.keep >= 0):
         return plan.start_within
     now = s.clock()
@@ -89,13 +92,16 @@ def start_bound(s: Settings, name: str, plan: Plan) -> Flow[float | None]:
 def leave_out_if_late(
     s: Settings, target: Target, key: str, members: dict[str, Any], plan: Plan, bound: float | None, k: Keeping
 ) -> Flow[Done | None]:
-    """Ends a run that would begin too late, for all who ask. If no server tells how late it is, it begins: the bound is for runs that were
-    missed, not for servers that are slow."""
+    """Completes the run as skipped, for all callers, if it would start too late.
+
+    If no server reports the delay, the run proceeds: the limit is for missed runs, not for slow
+    servers.
+    """
     start = (members.get("slot") or {}).get("start")
     if bound is None or start is None:
         return None
     if plan.start_within is None and members["attempt"] > 1:
-        return None  # FIRST_START is for new tasks, and this one was tried before
+        return None  # the default limit is only for a new task's first attempt
     try:
         answered = yield from call(s, protocol.show_task(target.names[0]), s.patience, s.try_timeout)
     except Unavailable:
@@ -111,13 +117,13 @@ def leave_out_if_late(
 
 
 def _moment(text: str) -> float:
-    """Reads a time of the server, which is in UTC."""
+    """Parses a server timestamp, which is in UTC."""
     return datetime.strptime(text[:19] + "+0000", "%Y-%m-%dT%H:%M:%S%z").timestamp() + float("0" + text[19:].rstrip("Z"))
 
 
 @dataclass(frozen=True)
 class Order:
-    """What `once` was told."""
+    """The arguments of `once`."""
 
     name: NameOf
     plan: Plan
@@ -128,7 +134,7 @@ class Order:
     on_wait: Callable[[Place], object] | None
 
     def ask(self, s: Settings, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Ask:
-        """Returns the acquire that is a claim, for a call with these arguments."""
+        """Returns the acquisition that claims the task for a call with these arguments."""
         values.check_seconds(ttl=self.ttl, wait=self.wait)
         name = self.name(*args, **kwargs) if callable(self.name) else self.name
         ttl = s.ttl if self.ttl is None else self.ttl
@@ -137,7 +143,7 @@ class Order:
 
 
 def outcome(name: str, members: dict[str, Any]) -> Done:
-    """Returns what came of a task that somebody else has done, or raises why it is not done."""
+    """Returns the outcome of a task that this client did not claim, or raises if it is not done."""
     status, who = members.get("status"), members.get("owner") or "somebody"
     if status == "done":
         text = members.get("result", "")
@@ -155,7 +161,10 @@ def outcome(name: str, members: dict[str, Any]) -> Done:
 
 
 def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
-    """Returns the text that keeps a result, or none and why: the work is done all the same, and must be reported."""
+    """Encodes a result as JSON. On failure, returns "" and the error to raise.
+
+    The task must be reported as done even if its result cannot be stored.
+    """
     if value is None:
         return "", None
     try:
@@ -171,7 +180,8 @@ def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
 
 
 def decode_result(text: str) -> Any:
-    """Reads a result. One that is no JSON was reported by another program, and is returned as it is."""
+    """Decodes a result. Text that is not JSON came from another client and is returned unchanged.
+    """
     if not text:
         return None
     try:
@@ -183,13 +193,13 @@ def decode_result(text: str) -> Any:
 
 
 def complete(s: Settings, target: Target, key: str, text: str, keep: float | None, k: Keeping) -> Flow[None]:
-    """Reports that it is done. Raises LeaseLost if the claim was lost before: then somebody else may do it, or have done it."""
+    """Reports success. Raises LeaseLost if the claim was lost, so the task may run twice."""
     answered = yield from call(s, protocol.complete(target, key, text), s.patience, s.try_timeout)
     problem = answered.problem
     if problem is None:
         return
     if problem.code == "not_claimant" and answered.repeated and keep == 0:
-        return  # the first time did it, and the record went at once
+        return  # an earlier attempt succeeded, and keep=0 deleted the record
     if problem.status in (404, 409):
         k.validity.lose(str(problem), problem)
         raise LeaseLost(f"{k.what} was lost before it was reported as done: {problem}", problem)
@@ -197,8 +207,11 @@ def complete(s: Settings, target: Target, key: str, text: str, keep: float | Non
 
 
 def report_failure(s: Settings, target: Target, key: str, error: BaseException, at_most_once: bool) -> Flow[None]:
-    """Reports that an attempt failed. Who may try at most once and does not know that nothing was done gives the claim back as lost
-    instead, so that nobody tries again before a person has looked."""
+    """Reports a failed attempt.
+
+    An at-most-once task that may have had an effect is released instead. That makes its outcome
+    unknown, so it is not retried until an operator settles it.
+    """
     if at_most_once and not isinstance(error, NotDone):
         request = protocol.release(key)
     else:
@@ -207,17 +220,17 @@ def report_failure(s: Settings, target: Target, key: str, error: BaseException, 
 
 
 def report_progress(s: Settings, target: Target, key: str, text: str, k: Keeping) -> Flow[None]:
-    """Tells how far it is, which renews the claim. Raises LeaseLost."""
+    """Publishes a progress message, which also renews the claim. Raises LeaseLost."""
     yield from renew_once(s, k, protocol.renew(target, key, protocol.clip(text)))
     k.validity.check(k.what)
 
 
 current: contextvars.ContextVar[Any] = contextvars.ContextVar("doubledutch-claim")
-"""The claim on the task that is being done; None elsewhere, or one that has ended."""
+"""The claim of the running task. Outside a task, it is unset, None, or a claim that has ended."""
 
 
 def current_claim() -> Any:
-    """Returns it. Raises LookupError if there is none."""
+    """Returns the claim of the running task, or raises LookupError."""
     claim = current.get(None)
     if claim is None or claim._ended:
         raise LookupError("no function of once is running here")

@@ -1,4 +1,4 @@
-"""Passes the trace of a program that uses OpenTelemetry on to the server (W3C Trace Context)."""
+"""Propagates the application's OpenTelemetry trace to the server (W3C Trace Context)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from typing import Any
 
 
 def headers() -> list[tuple[str, str]]:
-    """The headers that name the current span, if there is one. OpenTelemetry is not imported: a program that has a span has done so."""
+    """Returns the trace headers of the current span, if there is one.
+
+    This never imports OpenTelemetry: an application that has a span has already imported it.
+    """
     api: Any = sys.modules.get("opentelemetry.trace")
     if api is None:
         return []
@@ -21,7 +24,7 @@ def headers() -> list[tuple[str, str]]:
 
 
 def leave() -> None:
-    """Leaves the current span, for work that goes on in the background after it."""
+    """Detaches from the current span, for background work that outlives it."""
     api: Any = sys.modules.get("opentelemetry.context")
     if api is not None:
         api.attach(api.Context())

@@ -1,4 +1,4 @@
-"""Sends requests over blocking sockets, whose connections are kept for the next request. Used by the client with threads."""
+"""The threaded client's HTTP transport: blocking sockets with a connection pool."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from .trouble import explain
 from .wire import Answer, AnswerReader, Endpoint, Opened, Reply, Request, WireError
 
 KEEP_IDLE = 20.0
-"""Seconds after which an idle connection is not used again; the server closes them after 60."""
+"""Idle connections are discarded after this many seconds. The server closes them after 60."""
 KEEP_COUNT = 8
-"""Idle connections that are kept of an endpoint."""
+"""The maximum number of idle connections per endpoint."""
 RECEIVE = 64 << 10
 
 
 class Connection:
-    """One connection. Used by one thread at a time; `close` by any."""
+    """A connection, used by one thread at a time. Any thread may call `close`."""
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
@@ -35,14 +35,16 @@ class Connection:
         self._sock.sendall(data)
 
     def receive(self, deadline: float) -> bytes:
-        """Returns what has come, or nothing at the end. Raises OSError, TimeoutError when the deadline has passed."""
+        """Returns received bytes, or b"" at EOF. Raises OSError, or TimeoutError at the deadline.
+        """
         self._sock.settimeout(_left(deadline))
         return self._sock.recv(RECEIVE)
 
     def is_quiet(self) -> bool:
-        """Whether nothing has come, the end of the connection included."""
+        """Returns whether there is nothing to read, not even EOF."""
         try:
-            if not hasattr(select, "poll"):  # Windows, where select takes every socket
+            # Windows, where select has no limit on descriptor numbers
+            if not hasattr(select, "poll"):
                 return not select.select([self._sock], [], [], 0)[0]
             poll = select.poll()
             poll.register(self._sock, select.POLLIN)
@@ -54,7 +56,7 @@ class Connection:
 
     def close(self) -> None:
         try:
-            self._sock.shutdown(socket.SHUT_RDWR)  # wakes a thread that reads
+            self._sock.shutdown(socket.SHUT_RDWR)  # wakes a blocked reader
         except OSError as error:
             if is_of_program(error):
                 raise
@@ -62,12 +64,13 @@ class Connection:
             self._sock.close()
 
     def forget(self) -> None:
-        """Closes this process's end and leaves the connection to the process that it was forked from."""
+        """Closes the descriptor without shutting down the connection, which the parent still uses.
+        """
         self._sock.close()
 
 
 def _open_tunnel(connection: Connection, endpoint: Endpoint, deadline: float) -> None:
-    """Has the proxy connect to the endpoint. Raises OSError."""
+    """Opens a CONNECT tunnel through the proxy. Raises OSError."""
     reader = AnswerReader(of_tunnel=True)
     try:
         connection.send(endpoint.tunnel_request(), deadline)
@@ -86,11 +89,12 @@ def _left(deadline: float) -> float:
 
 
 def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
-    """Looks a host's addresses up. getaddrinfo knows no time limit, so a thread is left behind if it takes longer."""
+    """Resolves a host name. getaddrinfo has no timeout, so it runs in a thread that is abandoned.
+    """
     try:
         return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST))
     except socket.gaierror:
-        pass  # a name
+        pass  # not an IP address
     found: list[tuple[Any, ...]] = []
     errors: list[OSError] = []
 
@@ -103,7 +107,7 @@ def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
     thread = threading.Thread(target=look_up, name="doubledutch-resolve", daemon=True)
     try:
         start_thread(thread)
-    except RuntimeError as error:  # no threads any more at the end of the program
+    except RuntimeError as error:  # threads cannot be started during interpreter shutdown
         if is_of_program(error):
             raise
         return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
@@ -116,7 +120,7 @@ def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
 
 
 class Stream:
-    """The body of an answer that goes on and on. `close` may be called by any thread."""
+    """A streaming response body. Any thread may call `close`."""
 
     def __init__(self, connection: Connection, reader: AnswerReader) -> None:
         self._connection = connection
@@ -124,7 +128,8 @@ class Stream:
         self._first = reader.take_body()
 
     def read(self, within: float) -> bytes:
-        """Returns what has come, some bytes at least. Raises OSError or WireError at the end, and when nothing comes for so long."""
+        """Returns at least one byte. Raises OSError or WireError at EOF or after `within` seconds.
+        """
         data, self._first = self._first, b""
         deadline = time.monotonic() + within
         while not data:
@@ -139,25 +144,28 @@ class Stream:
 
 
 class Transport:
-    """Sends requests and keeps connections. Safe for concurrent use, and in a forked child, which makes connections of its own."""
+    """Sends requests over pooled connections. Thread-safe; a forked child opens its own."""
 
     def __init__(self, context: ssl.SSLContext | None) -> None:
-        self._context = context  # made when it is needed
-        # Nothing here needs a lock, for which the handler of a signal could wait in vain: what a thread has popped is its own.
+        self._context = context  # created on first use
+        # There is no mutex, because a signal handler could deadlock on it. A thread owns the
+        # connection that it pops from a list.
         self._idle: dict[Endpoint, list[Connection]] = {}
         self._pid = os.getpid()
 
     def send(self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False) -> Reply:
-        """Sends the request and returns its answer, or why there is none, within so many seconds. The answer of a stream is Opened, if
-        its status is 200; the Stream in it belongs to the caller."""
+        """Sends a request and returns the response or the failure within `timeout` seconds.
+
+        With `stream`, a 200 returns a StreamResponse whose stream the caller must close.
+        """
         deadline = time.monotonic() + timeout
         kept = None if stream else self._take(endpoint)
         if kept is not None:
             reply = self._exchange(kept, endpoint, request, deadline)
             if isinstance(reply, Answer) or time.monotonic() >= deadline:
                 return reply
-            # The server may have closed the connection in this very moment; requests can be repeated without harm. Or it may have
-            # begun with the request, and have ended then.
+            # The server may have just closed the idle connection. Requests are idempotent, so retry
+            # on a new one, but the first attempt may have taken effect.
         try:
             connection = self.connect(endpoint, deadline)
         except (OSError, ValueError) as error:
@@ -168,7 +176,7 @@ class Transport:
         return replace(reply, repeated=True) if kept is not None and isinstance(reply, Answer) else reply
 
     def connect(self, endpoint: Endpoint, deadline: float) -> Connection:
-        """Makes a new connection. Raises OSError."""
+        """Opens a new connection. Raises OSError."""
         last: OSError | None = None
         addresses = resolve(*endpoint.next_hop, _left(deadline))
         for at, (family, kind, proto, _, address) in enumerate(addresses):
@@ -195,7 +203,7 @@ class Transport:
         raise last
 
     def close(self) -> None:
-        """Closes the idle connections. The transport can be used again."""
+        """Closes the idle connections. The transport remains usable."""
         idle = self._idle_here()
         self._idle = {}
         for connections in idle.values():
@@ -236,7 +244,7 @@ class Transport:
         while idle:
             try:
                 connection = idle.pop()
-            except IndexError:  # another thread has taken it
+            except IndexError:  # another thread took it
                 break
             if time.monotonic() - connection.idle_since < KEEP_IDLE and connection.is_quiet():
                 return connection
@@ -252,7 +260,7 @@ class Transport:
             connection.close()
 
     def _idle_here(self) -> dict[Endpoint, list[Connection]]:
-        """The idle connections of this process. Those of the one that it was forked from are let go."""
+        """Returns this process's idle connections, dropping those inherited through a fork."""
         if self._pid != os.getpid():
             for idle in self._idle.values():
                 for connection in idle:
@@ -261,5 +269,6 @@ class Transport:
         return self._idle
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
-        if hasattr(self, "_pid") and not is_finalizing():  # then modules are gone, and soon the sockets
+        # During shutdown, modules may be gone and the sockets are about to close anyway.
+        if hasattr(self, "_pid") and not is_finalizing():
             self.close()

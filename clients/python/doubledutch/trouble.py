@@ -1,4 +1,4 @@
-"""Says what is wrong with a server that has not answered, and what to do about it, in the words of the command line."""
+"""Turns connection errors into messages that name the cause and the fix, as the CLI does."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ import ssl
 from .wire import Endpoint, Failed, TLSAnswer, WireError
 
 NOT_TLS = frozenset(("WRONG_VERSION_NUMBER", "UNKNOWN_PROTOCOL", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"))
-"""What OpenSSL says when the other side answers in plain text."""
+"""OpenSSL's error reasons for a peer that responds in plain text."""
 
 
 def explain(endpoint: Endpoint, error: Exception, sent: bool) -> Failed:
-    """Says what an error means that came instead of an answer; `sent`: after the request, or a part of it, was sent."""
+    """Describes a failed attempt. `sent` is true if any part of the request may have been sent."""
     if isinstance(error, (socket.timeout, TimeoutError)):
         return Failed(f"no answer from {endpoint} in time", sent)
     if isinstance(error, ssl.SSLCertVerificationError):
@@ -32,5 +32,5 @@ def explain(endpoint: Endpoint, error: Exception, sent: bool) -> Failed:
 
 
 def speaks_tls(endpoint: Endpoint) -> str:
-    """Says what is wrong with an http address of a server that speaks HTTPS."""
+    """Returns the message for an http:// address of a server that uses HTTPS."""
     return f"the server speaks HTTPS: write {str(endpoint).replace('http://', 'https://', 1)}"

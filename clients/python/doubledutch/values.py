@@ -1,5 +1,8 @@
-"""Reads what people type and save: addresses, names, keys, files. The tables in test/cases say what each text means, for this client
-and all others. Raises ValueError with the reason for what cannot be read."""
+"""Parses and validates user input: addresses, names, keys and files.
+
+The tables in test/cases define the expected results for all clients. Invalid input raises a
+ValueError that names the cause.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +21,13 @@ T = TypeVar("T")
 
 DEFAULT_SERVER = "http://127.0.0.1:7333"
 DEFAULT_PORT = 7333
-"""That of an address without a scheme."""
+"""The port of an address that has no scheme."""
 MAX_API_KEY = 4096
 MAX_NAME = 512
-"""Bytes of UTF-8."""
+"""In bytes of UTF-8."""
 MAX_FILE = 8 << 20
 BLANKS = " \t\r\n"
-"""Only these: every language has another idea of what else is blank."""
+"""Listed explicitly, because languages disagree about which other characters are whitespace."""
 BOM = "\ufeff"
 
 _KEY = re.compile(r"[0-9A-Za-z]{32}")
@@ -35,19 +38,19 @@ _PEM_EDGE = re.compile(r"(-----(?:BEGIN|END) [A-Z0-9 ]+-----)")
 
 
 def trim(text: str) -> str:
-    """Takes blanks, line ends and a byte-order mark from the ends of a text."""
+    """Strips whitespace and a leading byte-order mark."""
     text = text.strip(BLANKS)
     return text[1:].strip(BLANKS) if text.startswith(BOM) else text
 
 
 def unquote(text: str) -> str:
-    """trim, and one pair of quotes around the whole text does not count, as files with variables have them."""
+    """Like `trim`, and also removes one pair of enclosing quotes, as found in .env files."""
     text = trim(text)
     return trim(text[1:-1]) if len(text) >= 2 and text[0] == text[-1] and text[0] in "\"'" else text
 
 
 def servers(text: str) -> list[Endpoint]:
-    """Reads the address of a server, or those of all nodes of a cluster with commas between them."""
+    """Parses a comma-separated list of server addresses."""
     found = [_server(part) for part in map(trim, unquote(text).split(",")) if part]
     if not found:
         raise ValueError(f"no address of a server is given; write for example {DEFAULT_SERVER}")
@@ -62,8 +65,7 @@ def _server(text: str) -> Endpoint:
 
 
 def _read_server(text: str) -> Endpoint:
-    """With a scheme it is a URL like any other, so without a port it means port 80 or 443. Without a scheme it is a host that runs a
-    server."""
+    """Parses one address. The default port is 80 or 443 with a scheme, and 7333 without one."""
     if not _VISIBLE.fullmatch(text):
         raise ValueError(
             "it may only have visible ASCII characters; put a comma between two addresses, and write a name in its xn-- form"
@@ -91,7 +93,7 @@ def _read_server(text: str) -> Endpoint:
 
 
 def _split_port(authority: str) -> tuple[str, int]:
-    """Takes the port off an authority; 0 if there is none."""
+    """Splits an authority into host and port. The port is 0 if there is none."""
     colon = authority.rfind(":")
     if colon < 0 or colon < authority.rfind("]"):
         return authority, 0
@@ -104,7 +106,7 @@ def _split_port(authority: str) -> tuple[str, int]:
 
 
 def _host(host: str) -> str:
-    """Reads a host name or an IP address. One of IPv6 is returned without its brackets."""
+    """Parses a host name or IP address. An IPv6 address is returned without brackets."""
     if host.startswith("["):
         try:
             if not host.endswith("]"):
@@ -116,7 +118,8 @@ def _host(host: str) -> str:
     labels = (host[:-1] if host.endswith(".") else host).split(".")
     if len(host) > 254 or not all(map(_LABEL.fullmatch, labels)):
         raise ValueError(f"it has no valid host; write for example {DEFAULT_SERVER}")
-    # Systems read 38663 or 127.1 as addresses, each in its own way. They are typed by mistake, and must not be asked.
+    # Resolvers interpret 38663 or 127.1 as addresses, inconsistently. These are typos, so never
+    # connect to them.
     if labels[-1].isdigit() or labels[-1].startswith("0x"):
         try:
             ipaddress.IPv4Address(host)
@@ -128,7 +131,8 @@ def _host(host: str) -> str:
 
 
 def api_key(text: str) -> str | None:
-    """Reads an API key: visible ASCII characters. None if there is none."""
+    """Parses an API key, which consists of visible ASCII characters. Returns None if it is empty.
+    """
     key = unquote(text)
     if len(key) > MAX_API_KEY:
         raise ValueError(f"the API key is longer than {MAX_API_KEY} characters")
@@ -140,7 +144,7 @@ def api_key(text: str) -> str | None:
 
 
 def check_name(name: str) -> str:
-    """Returns the name of a lock or a task, which counts as it is: 1 to 512 bytes of UTF-8 without control characters."""
+    """Validates a lock or task name: 1 to 512 bytes of UTF-8 without control characters."""
     if not isinstance(name, str):
         raise ValueError(f"a name is a text, and not {name!r}")
     if name == "":
@@ -161,26 +165,27 @@ def check_name(name: str) -> str:
 
 
 def check_key(key: str) -> str:
-    """Returns the key of a hold."""
+    """Validates a lock key."""
     if not isinstance(key, str) or not _KEY.fullmatch(key):
         raise ValueError("a key has 32 characters of 0-9A-Za-z; new_key() makes one")
     return key
 
 
 def check_seconds(**given: Any) -> None:
-    """Checks times, each under its name: numbers, or None where nothing is said."""
+    """Validates durations, given by parameter name. Each must be a number or None."""
     for name, value in given.items():
         if value is not None and (isinstance(value, bool) or not isinstance(value, (int, float))):
             raise ValueError(f"{name} is a number of seconds, such as {name}=30, and not {value!r}")
 
 
 def text(data: bytes) -> str:
-    """Decodes the content of a text file: UTF-8 or UTF-16, with or without a byte-order mark. Line ends stay as they are."""
+    """Decodes UTF-8 or UTF-16 text, with or without a byte-order mark. Line endings are unchanged.
+    """
     if data[:4] in (b"\xff\xfe\0\0", b"\0\0\xfe\xff"):
         raise ValueError("it is UTF-32; save it as UTF-8")
     encoding = ""
     if data[:2] == b"\xff\xfe" or (len(data) >= 2 and data[0] and not data[1]):
-        encoding = "utf-16-le"  # without a mark, too: no text in UTF-8 has a zero byte
+        encoding = "utf-16-le"  # also without a mark, since UTF-8 text has no zero bytes
     elif data[:2] == b"\xfe\xff" or (len(data) >= 2 and not data[0] and data[1]):
         encoding = "utf-16-be"
     try:
@@ -196,7 +201,8 @@ def text(data: bytes) -> str:
 
 
 def path(given: str) -> str:
-    """Reads the name of a file where no shell does: ~ and variables are replaced. What exists under the very name is meant by it."""
+    """Expands ~ and environment variables in a path, unless a file with that literal name exists.
+    """
     if not given or os.path.lexists(given):
         return given
     name, home = unquote(given), ""
@@ -218,7 +224,7 @@ def path(given: str) -> str:
 
 
 def read_file(given: str) -> bytes:
-    """Returns the content of a file. Raises OSError."""
+    """Returns the contents of a file. Raises OSError."""
     with open(path(given), "rb") as file:
         data = file.read(MAX_FILE + 1)
     if len(data) > MAX_FILE:
@@ -227,8 +233,10 @@ def read_file(given: str) -> bytes:
 
 
 def certificates(data: bytes) -> list[bytes]:
-    """Returns the certificates in a PEM file, in DER, however it was saved. There is one at least, and none is left out: one that
-    cannot be read is an error."""
+    """Returns the certificates of a PEM file in DER form.
+
+    A file without certificates is an error, and so is any certificate that cannot be parsed.
+    """
     if data.startswith(b"\x30\x82"):
         raise ValueError("it is binary (DER) and not PEM; convert it with: openssl x509 -inform der -in FILE -out FILE.pem")
     found: list[bytes] = []
@@ -249,9 +257,9 @@ def certificates(data: bytes) -> list[bytes]:
 
 
 def _pem_blocks(pem: str) -> list[tuple[str, str]]:
-    """Takes a file apart at the edges of its blocks, wherever in a line they stand."""
+    """Splits PEM text into (type, body) pairs. The markers need not be on lines of their own."""
     blocks: list[tuple[str, str]] = []
-    pieces = _PEM_EDGE.split(pem)  # text, edge, text, edge, …, text
+    pieces = _PEM_EDGE.split(pem)  # text, marker, text, marker, …, text
     for at in range(1, len(pieces), 4):
         begin, end = pieces[at], pieces[at + 2] if at + 2 < len(pieces) else ""
         kind = begin[len("-----BEGIN ") : -5]
@@ -262,12 +270,14 @@ def _pem_blocks(pem: str) -> list[tuple[str, str]]:
 
 
 def proxy(endpoint: Endpoint, environment: Mapping[str, str]) -> Proxy | None:
-    """The proxy that the environment has for a server, if any. HTTP_PROXY and HTTPS_PROXY count, each for its scheme, and NO_PROXY;
-    a server on this machine is reached without one."""
+    """Returns the proxy for a server according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY, if any.
+
+    Loopback addresses never use a proxy.
+    """
 
     def value(name: str) -> str:
         if name == "HTTP_PROXY" and "REQUEST_METHOD" in environment:
-            name = "http_proxy"  # in a CGI program the other one is a header that anybody can send
+            name = "http_proxy"  # under CGI, any HTTP client can set HTTP_PROXY with a header
         return environment.get(name) or environment.get(name.lower()) or ""
 
     variable = "HTTPS_PROXY" if endpoint.tls else "HTTP_PROXY"
@@ -286,7 +296,10 @@ def proxy(endpoint: Endpoint, environment: Mapping[str, str]) -> Proxy | None:
 
 
 def _is_direct(endpoint: Endpoint, exceptions: str) -> bool:
-    """Whether a server is reached without a proxy. NO_PROXY has hosts, domains, addresses and networks, each with a port or without."""
+    """Returns whether a server bypasses the proxy.
+
+    NO_PROXY lists hosts, domains, addresses and networks, with optional ports.
+    """
     host = endpoint.host.rstrip(".")
     address = _as_address(ipaddress.ip_address, host.partition("%")[0])
     if host == "localhost" or (address is not None and address.is_loopback):

@@ -1,4 +1,4 @@
-"""HTTP/1.1 as bytes: requests are made and answers are read here, and nothing is sent. Both clients share it."""
+"""HTTP/1.1 request encoding and response parsing, without I/O. Both transports use it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ MAX_BODY = 64 << 20
 
 @dataclass(frozen=True)
 class Proxy:
-    """Where a proxy is, and who uses it: `user:password`, percent-encoded, or nothing."""
+    """An HTTP proxy. `login` is a percent-encoded `user:password`, or empty."""
 
     host: str
     port: int
@@ -30,17 +30,18 @@ class Proxy:
 
 @dataclass(frozen=True)
 class Endpoint:
-    """Where a server is, and the proxy on the way to it."""
+    """A server address, and the proxy through which to reach it."""
 
-    host: str  # of an IPv6 address, without brackets
+    host: str  # an IPv6 address has no brackets
     port: int
     tls: bool = False
-    prefix: str = ""  # path before /v1, for servers behind a proxy
+    prefix: str = ""  # path before /v1, for a server behind a reverse proxy
     proxy: Proxy | None = None
 
     @property
     def authority(self) -> str:
-        host = self.bracketed.partition("%")[0] + "]" if "%" in self.host else self.bracketed  # a zone means nothing elsewhere
+        # An IPv6 zone is meaningful only on this machine.
+        host = self.bracketed.partition("%")[0] + "]" if "%" in self.host else self.bracketed
         return host if self.port == (443 if self.tls else 80) else f"{host}:{self.port}"
 
     @property
@@ -49,7 +50,7 @@ class Endpoint:
 
     @property
     def next_hop(self) -> tuple[str, int]:
-        """Host and port to connect to."""
+        """The host and port to connect to."""
         return (self.proxy.host, self.proxy.port) if self.proxy else (self.host, self.port)
 
     @property
@@ -57,7 +58,7 @@ class Endpoint:
         return self.tls and self.proxy is not None
 
     def tunnel_request(self) -> bytes:
-        """Asks the proxy for a connection to the server."""
+        """Returns the CONNECT request for the proxy."""
         assert self.proxy is not None
         target = f"{self.bracketed}:{self.port}"
         return _head(f"CONNECT {target}", [("Host", target), *self.proxy.headers()])
@@ -72,20 +73,23 @@ _HEADER = re.compile("[ -~]*")
 
 @dataclass(frozen=True)
 class Request:
-    """A request, to whichever server. The same object is sent again when it has to be repeated. What would end a line or a word of it
-    too early is refused here, before anything is sent."""
+    """An HTTP request, independent of the endpoint so that retries can reuse it.
+
+    The constructor rejects characters that would allow header injection.
+    """
 
     method: str
     path: str
     body: bytes | None = None
-    headers: tuple[tuple[str, str], ...] = field(default=(), repr=False)  # they hold secrets
+    # Headers contain secrets, so repr omits them.
+    headers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
 
     def __post_init__(self) -> None:
         if not _PATH.fullmatch(self.path) or not all(_HEADER.fullmatch(value) for _, value in self.headers):
             raise ValueError("a request must not have control characters or letters outside of ASCII in its path or headers")
 
     def encode(self, endpoint: Endpoint) -> bytes:
-        """Returns the bytes to send."""
+        """Returns the bytes to send to an endpoint."""
         headers = [("Host", endpoint.authority), *self.headers]
         target = endpoint.prefix + self.path
         if endpoint.proxy is not None and not endpoint.tls:
@@ -104,60 +108,61 @@ def _head(first: str, headers: list[tuple[str, str]]) -> bytes:
 
 @dataclass(frozen=True)
 class Answer:
-    """An answer, as a whole."""
+    """A complete HTTP response."""
 
     status: int
-    headers: dict[str, str]  # names in lower case
+    headers: dict[str, str]  # names are lowercase
     body: bytes
     repeated: bool = False
-    """The request was sent before over a connection that broke, and may have taken effect then."""
+    """The request was first sent on a pooled connection that broke, and may have taken effect then.
+    """
 
 
 @dataclass(frozen=True)
 class Opened(Answer):
-    """The head of an answer of 200 whose body is a stream, and what the transport reads the rest with."""
+    """The headers of a 200 response, and the transport's stream for reading its body."""
 
     stream: Any = None
 
 
 @dataclass(frozen=True)
 class Failed:
-    """There was no answer. `sent` tells whether the request may have reached a server all the same."""
+    """No response was received. `sent` is true if the request may have reached a server."""
 
     why: str
     sent: bool
     hopeless: bool = False
-    """The address or the certificate is wrong, and the next try will not be better."""
+    """The address or certificate is wrong, so a retry would fail too."""
 
 
 Reply = Union[Answer, Failed]
 
 
 class WireError(Exception):
-    """What came is no HTTP answer."""
+    """The received bytes are not a valid HTTP response."""
 
 
 class TLSAnswer(WireError):
-    """What came is the alert of a server that speaks TLS."""
+    """The server responded with a TLS alert."""
 
 
 class AnswerReader:
-    """Reads one answer from the bytes of a connection, in whatever pieces they come. That of a tunnel has no body."""
+    """An incremental parser for one response. A successful CONNECT response has no body."""
 
     def __init__(self, of_tunnel: bool = False) -> None:
         self._of_tunnel = of_tunnel
         self.status = 0
         self.headers: dict[str, str] = {}
         self.complete = False
-        self.reusable = False  # the connection, once complete
+        self.reusable = False  # whether the connection can be reused once complete
         self._buffer = bytearray()
         self._body = bytearray()
-        self._left: int | None = None  # bytes of the body, or of the chunk
+        self._left: int | None = None  # bytes left in the body or the current chunk
         self._chunked = False
         self._state = "head"
 
     def feed(self, data: bytes) -> None:
-        """Takes what was received; no bytes mean the end of the connection."""
+        """Parses received bytes. Empty `data` means EOF."""
         if not data:
             self._end()
             return
@@ -168,18 +173,18 @@ class AnswerReader:
             raise WireError("the answer is too long")
 
     def take_body(self) -> bytes:
-        """Returns the bytes of the body that have come since the last time: for streams."""
+        """Returns the body bytes received since the last call, for streaming."""
         body = bytes(self._body)
         self._body.clear()
         return body
 
     def check_tunnel(self) -> None:
-        """Raises WireError if the proxy has not made the tunnel."""
+        """Raises WireError unless the proxy accepted the CONNECT request."""
         if self.status != 200:
             raise WireError(f"the proxy refuses the connection: HTTP status {self.status}")
 
     def answer(self) -> Answer:
-        """Returns the answer that is complete."""
+        """Returns the complete response."""
         return Answer(self.status, self.headers, bytes(self._body))
 
     @property
@@ -193,7 +198,7 @@ class AnswerReader:
             raise WireError("the connection ended before the answer")
 
     def _step(self) -> bool:
-        """Goes one step on, and tells whether there may be another."""
+        """Parses one element. Returns False if more input is needed."""
         if self._state == "head":
             return self._read_head()
         if self._state == "body":
@@ -252,7 +257,7 @@ class AnswerReader:
         if not version.startswith("HTTP/1.") or not code.isdigit() or len(code) != 3:
             raise WireError("this is no HTTP answer")
         if code.startswith("1"):
-            return True  # an interim answer; the real one follows
+            return True  # skip a 1xx interim response
         self.status = int(code)
         for line in lines[1:]:
             name, colon, value = line.partition(":")
@@ -277,7 +282,7 @@ class AnswerReader:
                 raise WireError("the answer has no usable length")
             self._left = int(length)
         else:
-            self._left, self.reusable = None, False  # until the end of the connection
+            self._left, self.reusable = None, False  # the body ends at EOF
         if self._left == 0 and not self._chunked:
             self._finish(True)
 

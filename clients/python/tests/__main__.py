@@ -1,4 +1,7 @@
-"""Runs all tests and prints a line of JSON for each: python3 -m tests. Used by the Go test in test/python."""
+"""Runs the tests and prints one JSON line for each, for the Go test in test/python.
+
+Usage: python3 -m tests [NAME...]
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from typing import Any
 
 
 class Lines(unittest.TestResult):
-    """Tells what came of each test when it ends."""
+    """Prints the result of each test when it finishes."""
 
     def startTest(self, test: unittest.TestCase) -> None:
         super().startTest(test)
@@ -24,7 +27,7 @@ class Lines(unittest.TestResult):
     def addError(self, test: Any, err: Any) -> None:
         if isinstance(test, unittest.TestCase):
             self._note("failed", self._exc_info_to_string(err, test))  # type: ignore[attr-defined]
-        else:  # setUpClass
+        else:  # an error in setUpClass
             super().addError(test, err)
             self._print(test.id(), "failed", self.errors[-1][1], 0)
 

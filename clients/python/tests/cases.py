@@ -1,4 +1,4 @@
-"""What the tests against real servers share."""
+"""Helpers for tests against a real server."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .server import Server
 
 
 class Background(threading.Thread):
-    """Does something in another thread. `result` waits for it."""
+    """Runs a function in another thread. `result` waits for it."""
 
     def __init__(self, function: Callable[[], Any]) -> None:
         super().__init__(daemon=True)
@@ -37,7 +37,7 @@ class Background(threading.Thread):
 
 
 class ServerCase(unittest.TestCase):
-    """Tests that share a server; each uses names of its own."""
+    """Base class for tests that share one server. Each test uses its own lock names."""
 
     server: Server
 

@@ -1,4 +1,4 @@
-"""What the tests share."""
+"""Helpers for all tests."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from .fake import Action, FakeServer, Heard
 HERE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 SOON = 60.0
-"""Seconds that only something that hangs will need."""
+"""A deadline, in seconds, that only a hang misses."""
 
 
 def eventually(what: str, condition: Callable[[], Any]) -> Any:
-    """Returns what the condition returns, once that is true."""
+    """Polls `condition` until it returns a true value, and returns that value."""
     end = time.monotonic() + SOON
     while True:
         value = condition()
@@ -31,16 +31,16 @@ def eventually(what: str, condition: Callable[[], Any]) -> Any:
 
 
 def run_script(url: str, text: str) -> subprocess.CompletedProcess[bytes]:
-    """Runs a program that has a client `dd`."""
+    """Runs Python code in a subprocess, with a client named `dd`."""
     head = f"import doubledutch, os, sys\ndd = doubledutch.Client({url!r}, ttl=600)\n"
     env = {**os.environ, "PYTHONPATH": HERE}
-    # Python 3.12 warns of every fork beside a thread.
+    # Python 3.12 warns about every fork in a multi-threaded process.
     argv = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", head + text]
     return subprocess.run(argv, env=env, capture_output=True, timeout=SOON)
 
 
 def hasty() -> Any:
-    """Lets leases be renewed after a hundredth of their lifetime, so that a test need not wait and a slow machine does no harm."""
+    """Renews leases after 1% of their TTL, so that tests are fast and tolerate a slow machine."""
     return mock.patch("doubledutch.acquiring.RENEW_AFTER", 0.01)
 
 

@@ -1,4 +1,4 @@
-"""A server on a socket that does to each request what a test says."""
+"""A scriptable HTTP server on a real socket."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any, Callable
 
 @dataclass
 class Heard:
-    """A request that came."""
+    """A request that the fake server received."""
 
     method: str
     path: str
@@ -22,9 +22,9 @@ class Heard:
 
 Action = tuple[str, Any]
 DROP: Action = ("drop", None)
-"""The connection ends without an answer, though the request was received."""
+"""Read the request and close the connection without responding."""
 HANG: Action = ("hang", None)
-"""There is no answer, and the connection stays."""
+"""Never respond, and keep the connection open."""
 
 
 def say(status: int, members: dict[str, Any]) -> Action:
@@ -32,25 +32,25 @@ def say(status: int, members: dict[str, Any]) -> Action:
 
 
 def raw(data: bytes) -> Action:
-    """Bytes, and then the end of the connection."""
+    """Send these bytes and close the connection."""
     return ("raw", data)
 
 
 def stream(data: bytes) -> Action:
-    """The beginning of a stream that stays open."""
+    """Start an event stream with this data and keep it open."""
     head = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n"
     return ("stream", head + b"%x\r\n%s\r\n" % (len(data), data))
 
 
 class FakeServer:
-    """Answers with what `act` says of each request. To be closed."""
+    """Handles each request with the action that `act` returns. The caller must close it."""
 
     def __init__(self, act: Callable[[Heard], Action]) -> None:
         self.act = act
         self.heard: list[Heard] = []
         self._closed = threading.Event()
         self._listener = socket.create_server(("127.0.0.1", 0))
-        self._lock = threading.Lock()  # guards heard and _open
+        self._lock = threading.Lock()  # guards `received` and `_open`
         self._open: list[socket.socket] = []
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -63,7 +63,7 @@ class FakeServer:
             return [f"{h.method} {h.path}" for h in self.heard]
 
     def keys(self) -> set[str]:
-        """The keys in the bodies of all requests."""
+        """Returns the lock keys in all request bodies."""
         with self._lock:
             return {h.body["key"] for h in self.heard if "key" in h.body}
 
@@ -77,7 +77,7 @@ class FakeServer:
         self.drop_all()
 
     def drop_all(self) -> None:
-        """Ends all connections, those on which nothing is going on included."""
+        """Closes all connections, including idle ones."""
         with self._lock:
             connections, self._open = self._open, []
         for connection in connections:
@@ -117,7 +117,7 @@ class FakeServer:
                     return
 
     def _do(self, connection: socket.socket, kind: str, what: Any) -> bool:
-        """Does what is to be done, and tells whether the connection goes on."""
+        """Performs an action. Returns whether the connection stays open."""
         if kind == "say":
             status, members = what
             body = json.dumps(members).encode()
@@ -128,7 +128,7 @@ class FakeServer:
         if kind == "stream":
             connection.sendall(what)
         if kind in ("stream", "hang"):
-            connection.recv(1)  # until the client leaves, or drop_all
+            connection.recv(1)  # until the client disconnects, or drop_all
         return False
 
     @staticmethod
@@ -147,7 +147,7 @@ class FakeServer:
 
 
 def lock_server(heard: Heard) -> Action:
-    """Grants everything."""
+    """Grants every request."""
     if heard.method == "DELETE":
         return say(200, {"released": True})
     ttl = heard.body.get("ttl", 30)

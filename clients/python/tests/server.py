@@ -1,4 +1,4 @@
-"""Real servers, started from the program that the environment names."""
+"""Starts real servers from the binary in $DOUBLEDUTCH_PROGRAM."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _guard = threading.Lock()
 
 
 def own_address() -> str:
-    """A loopback address that no other process uses on this machine, so that ports on it stay free while a server is down."""
+    """Returns a loopback address unique to this process, so its ports stay free during restarts."""
     with _guard:
         last = next(_addresses)
     pid = os.getpid()
@@ -32,7 +32,7 @@ def own_address() -> str:
 
 
 class Server:
-    """A server that can be killed and started again. With `name` and `cluster` a node of a cluster."""
+    """A server process that can be killed and restarted."""
 
     def __init__(self, *flags: str, volatile: bool = True, env: dict[str, str] | None = None, scheme: str = "http") -> None:
         self.address = own_address()
@@ -45,7 +45,7 @@ class Server:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> Server:
-        """Starts it and does not wait."""
+        """Starts the process without waiting for it to be ready."""
         argv = [PROGRAM, "serve", "--listen", f"{self.address}:7333", *self._flags]
         self._process = subprocess.Popen(argv, env=self._env, stdout=self._log, stderr=self._log)
         return self
@@ -59,7 +59,7 @@ class Server:
         self._process.send_signal(number)
 
     def kill(self) -> None:
-        """kill -9."""
+        """Sends SIGKILL and waits for the process to exit."""
         self.signal(signal.SIGKILL)
         assert self._process is not None
         self._process.wait()
@@ -88,7 +88,7 @@ class Server:
 
 
 def plain(url: str, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
-    """A request that does not go through the client under test."""
+    """Sends a request without the client under test."""
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(url + path, data, {"Content-Type": "application/json"}, method=method)
     with urllib.request.urlopen(request, timeout=60) as answer:
@@ -100,7 +100,7 @@ def break_hold(url: str, name: str) -> None:
 
 
 class Cluster:
-    """Three nodes."""
+    """A three-node cluster."""
 
     def __init__(self) -> None:
         self.nodes: list[Server] = []

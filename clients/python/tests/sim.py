@@ -1,5 +1,4 @@
-"""A world in which nothing takes time: flows, a network that loses, delays and repeats, and a server that is small enough to be
-checked by reading. All of it follows from a seed."""
+"""A deterministic simulation: flows in virtual time, an unreliable network, and a model server."""
 
 from __future__ import annotations
 
@@ -30,7 +29,7 @@ def problem(status: int, code: str, **more: Any) -> Answer:
 
 
 class World:
-    """Virtual time, and what runs in it."""
+    """A virtual clock with a queue of scheduled actions."""
 
     def __init__(self, seed: int) -> None:
         self.now = 0.0
@@ -62,7 +61,7 @@ class World:
         return process
 
     def result(self, flow: Generator[Any, Any, Any], until: float = 1e6) -> Any:
-        """Runs a flow alone, and returns its result or raises what it raises."""
+        """Runs a flow to completion and returns its result, or raises its exception."""
         results: list[Any] = []
         self.start(flow, results.append)
         while not results and not self.failures and self._agenda and self._agenda[0][0] <= until:
@@ -74,7 +73,7 @@ class World:
 
 
 class Process:
-    """A flow that runs in a world."""
+    """A flow that runs in a World."""
 
     def __init__(self, world: World, flow: Generator[Any, Any, Any], done: Callable[[Any], None] | None) -> None:
         self.world, self.flow, self.done = world, flow, done
@@ -134,7 +133,7 @@ class Held:
 
 
 class Server:
-    """One exclusive lock, with a queue, slices, keys that are spent, and a clock that runs at another rate than the clients'."""
+    """A model of one exclusive lock with a queue, long polling, used lock keys and clock drift."""
 
     GRACE = 6.0
 
@@ -224,7 +223,7 @@ class Server:
             self.world.at(moment / self.rate + 1e-9, self._pump)
 
     def _pump(self) -> None:
-        """Lets everything happen that is due."""
+        """Applies expiries and grants the lock to the next waiter."""
         if self.held and self.held.deadline <= self.now():
             self.spent.add(self.held.key)
             self.held = None
@@ -246,7 +245,7 @@ class Server:
 def faulty(
     world: World, server: Server, loss: float, slow: float, again: float = 0.1
 ) -> Callable[[Send, Callable[[Any], None]], None]:
-    """A network that loses a share of the messages, repeats another, and takes up to `slow` seconds for some others."""
+    """Returns a network that drops and duplicates messages, and delays some by up to `slow` s."""
 
     def delay() -> float:
         return world.rng.uniform(0, slow) if world.rng.random() < 0.2 else world.rng.uniform(0, 0.01)

@@ -1,4 +1,4 @@
-"""The client for asyncio: on sockets against a server that drops and hangs, and against a real one."""
+"""Tests the asyncio client against a fake server and a real one."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .test_client import EVENT, refusing_port
 
 
 async def until(what: str, condition: Callable[[], Any]) -> None:
-    """Returns when the condition is true, or the result of what it returns is."""
+    """Polls `condition`, awaiting its result if necessary, until it is true."""
 
     async def poll() -> None:
         while True:
@@ -61,7 +61,6 @@ class FakeTest(FakeCase):
         self.assertEqual({h.connection for h in server.heard[:2]}, {1})
 
     def test_tasks_that_share_an_opening(self) -> None:
-        """Each leaves its own lease."""
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -133,7 +132,7 @@ class FakeTest(FakeCase):
         def act(h: Heard) -> Action:
             if h.method == "DELETE":
                 return lock_server(h)
-            now[0] += 2 * SOON  # more than the patience
+            now[0] += 2 * SOON  # longer than the retry timeout
             return DROP
 
         refusing, server = refusing_port(), self.serve(act)
@@ -144,7 +143,6 @@ class FakeTest(FakeCase):
         eventually("it is given up", lambda: server.heard[-1].headers.get("lock-key") == server.heard[0].body["key"])
 
     def test_nothing_is_believed_in_after_the_release(self) -> None:
-        """Another task may still be at work."""
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -169,7 +167,7 @@ class FakeTest(FakeCase):
             session, ended = await dd.session(), await dd.session()
             of_ended = await ended.lock("a")
             for held in (await dd.lock("a"), await dd.campaign("a", ttl=600), await session.lock("a"), session, ended):
-                async with held, held:  # it is still held
+                async with held, held:  # entering a held lease twice is allowed
                     pass
                 with self.subTest(held=held), self.assertRaisesRegex(LeaseLost, "was released; "):
                     async with held:
@@ -193,7 +191,7 @@ class FakeTest(FakeCase):
         run(main)
 
     def test_a_release_that_broke_a_connection_was_done(self) -> None:
-        """The server has released, and ended; its successor knows nothing of the lock."""
+        """The first attempt released the lock, so the retry gets not_held."""
         ends: list[int] = []
 
         def act(h: Heard) -> Action:
@@ -237,7 +235,7 @@ class FakeTest(FakeCase):
                     finally:
                         self.assertTrue(lease.lost)
             self.assertIsInstance(caught.exception.__cause__, asyncio.CancelledError)
-            await asyncio.sleep(0)  # the task is not cancelled any more
+            await asyncio.sleep(0)  # the task is no longer cancelled
             return "went on"
 
         with hasty():

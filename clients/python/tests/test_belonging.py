@@ -1,4 +1,4 @@
-"""Servers that do not belong together would both grant the same lock."""
+"""Tests the cluster ID check. Two independent clusters would both grant the same lock."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .fake import Action, FakeServer, Heard, lock_server, say
 
 
 class Node:
-    """A server that says of which cluster it is, if it can say anything."""
+    """A fake server that reports a cluster ID, unless `cluster` is None."""
 
     def __init__(self, cluster: str | None) -> None:
         self.cluster = cluster
@@ -30,7 +30,8 @@ class Node:
         return say(status, {**members, "status": "claimed", "attempt": 1})
 
 
-@mock.patch("doubledutch.belonging.MEET_FOR", SOON)  # all servers here answer, however slow the machine is
+# Every server responds, so a slow machine must not make the check time out.
+@mock.patch("doubledutch.belonging.MEET_FOR", SOON)
 class ClusterTest(FakeCase):
     def nodes(self, *clusters: str | None) -> tuple[list[Node], list[FakeServer]]:
         nodes = [Node(cluster) for cluster in clusters]

@@ -1,4 +1,4 @@
-"""The client with threads, on sockets, against a server that drops, hangs and talks nonsense."""
+"""Tests the threaded client against a fake server that drops, hangs and sends garbage."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ class TransportTest(FakeCase):
         self.assertEqual(seen, [1, 1, 2, 2, 3])
 
     def test_a_release_that_broke_a_connection_was_done(self) -> None:
-        """The server has released, and ended; its successor knows nothing of the lock."""
+        """The first attempt released the lock, so the retry gets not_held."""
         ends: list[int] = []
 
         def act(h: Heard) -> Action:
@@ -155,7 +155,7 @@ class TransportTest(FakeCase):
         def act(h: Heard) -> Action:
             if h.method == "DELETE":
                 return lock_server(h)
-            now[0] += 100  # more than the patience
+            now[0] += 100  # longer than the retry timeout
             return DROP
 
         server = self.serve(act)
@@ -167,14 +167,14 @@ class TransportTest(FakeCase):
         self.assertEqual(server.heard[-1].headers["lock-key"], server.heard[0].body["key"])
 
     def test_the_give_up_of_a_task_that_nobody_has_begun(self) -> None:
-        """Released, one that is done at most once would be lost."""
+        """Releasing the claim instead would make an at-most-once task's outcome unknown."""
         for claimed, more in ((200, []), (409, ["DELETE /v1/holds"])):
             with self.subTest(claimed=claimed):
                 now = [0.0]
 
                 def act(h: Heard, claimed: int = claimed, now: list[float] = now) -> Action:
                     if h.path == "/v1/tasks/t":
-                        now[0] += 100  # more than the patience
+                        now[0] += 100  # longer than the retry timeout
                         return DROP
                     return say(claimed, {"status": "open"} if claimed == 200 else {"code": "not_claimant"})
 
@@ -189,7 +189,6 @@ class TransportTest(FakeCase):
 
 class LockTest(FakeCase):
     def test_nothing_is_believed_in_after_the_release(self) -> None:
-        """Another thread may still be at work."""
         dd = Client(self.serve(lock_server).url)
         lease, session = dd.lock("a", ttl=600), dd.session(ttl=600)
         of_session, released = session.lock("b"), session.lock("c")
@@ -212,7 +211,7 @@ class LockTest(FakeCase):
             (session, "dd.session"),
             (ended, "dd.session"),
         ):
-            with held, held:  # it is still held
+            with held, held:  # entering a held lease twice is allowed
                 pass
             with self.subTest(held=held):
                 with self.assertRaisesRegex(LeaseLost, "was released; .*" + advice), held:
@@ -301,7 +300,7 @@ class LockTest(FakeCase):
         with Client(server.url, owner="me", api_key="s3cret").lock("a/b", ttl=600, metadata="why", lock_delay=2) as lease:
             self.assertEqual((lease.name, lease.token, lease.lost), ("a/b", 1, False))
             self.assertTrue(500 < lease.remaining() < 594)
-            self.assertRaises(ValueError, lease.used, 1)  # no rate
+            self.assertRaises(ValueError, lease.used, 1)  # not a rate limit
             lease.check()
         acquire, release = server.heard
         self.assertEqual(acquire.path, "/v1/locks/a%2Fb")
@@ -322,7 +321,7 @@ class LockTest(FakeCase):
         problem = caught.exception.problem
         self.assertEqual((problem.status, problem.code, problem.detail), (409, "held", "no"))
         self.assertEqual(str(caught.exception), "the lock 'a' is held by x")
-        again = pickle.loads(pickle.dumps(caught.exception))  # as a pool of processes passes it on
+        again = pickle.loads(pickle.dumps(caught.exception))  # as a process pool does
         self.assertEqual((str(again), again.problem), (str(caught.exception), problem))
         self.assertEqual(pickle.loads(pickle.dumps(TaskFailed("a", "b"))).error, "b")
 
@@ -401,7 +400,7 @@ class LockTest(FakeCase):
             signal.pthread_kill(main, signal.SIGINT)
             return HANG
 
-        # A shell that started this in the background may have let SIGINT be ignored.
+        # A shell that starts a process in the background may make it ignore SIGINT.
         self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
         server = self.serve(act)
         with self.assertRaises(KeyboardInterrupt):
@@ -413,7 +412,8 @@ class LockTest(FakeCase):
         server = self.serve(lock_server)
         done = run_script(server.url, FORKS)
         self.assertEqual((done.returncode, done.stderr, done.stdout), (0, b"", b"child\nparent\n"))
-        first, child, released, last = server.heard  # the lock of the parent, and that of the child between them
+        # The child acquires and releases between the parent's two requests.
+        first, child, released, last = server.heard
         self.assertEqual(
             (first.path, child.path, released.method, last.method), ("/v1/locks/a", "/v1/locks/b", "DELETE", "DELETE")
         )
@@ -421,7 +421,6 @@ class LockTest(FakeCase):
         self.assertEqual(last.headers["lock-key"], first.body["key"])
 
     def test_a_renewal_while_it_is_handed_over(self) -> None:
-        """That the lock is gone by then is no loss."""
         handed = threading.Event()
         gone: list[Heard] = []
         lost: list[Any] = []
@@ -440,7 +439,6 @@ class LockTest(FakeCase):
         self.assertEqual(lost, [])
 
     def test_a_thread_that_cannot_be_started(self) -> None:
-        """When the system is out of threads for a moment, leases are renewed a little later."""
         start = threading.Thread.start
         refused: list[threading.Thread] = []
 
@@ -480,7 +478,7 @@ class LockTest(FakeCase):
 
 class TaskTest(FakeCase):
     def run_late(self, attempt: int, **plan: Any) -> list[doubledutch.Done]:
-        """Has both clients do a cron task that was new when they asked for it, and is theirs 65 s after its time."""
+        """Runs a new cron task in both clients. Each claims it 65 s after its scheduled time."""
 
         def act(h: Heard) -> Action:
             if h.method == "GET":
@@ -503,7 +501,7 @@ class TaskTest(FakeCase):
     def test_how_late_a_run_may_begin(self) -> None:
         for attempt, plan, runs in (
             (1, {}, False),
-            (2, {}, True),  # the first one failed, when the task was no longer new
+            (2, {}, True),  # a retry is exempt from the limit for new tasks
             (2, {"start_within": 60}, False),
             (1, {"start_within": 65}, True),
             (1, {"start_within": 0}, False),

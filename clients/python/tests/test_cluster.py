@@ -1,4 +1,4 @@
-"""Both clients over a cluster of three real nodes, of which one after the other fails."""
+"""Tests both clients against a real three-node cluster whose leader fails."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class ClusterTest(unittest.TestCase):
                 self.live_through(what)
 
     def live_through(self, what: str) -> None:
-        """A lease and a place in the queue outlive the leader."""
+        """Checks that a lease and the queue positions survive a leader failure."""
         dd = Client(self.cluster.urls, ttl=600, patience=SOON, try_timeout=0.5)
         lost: list[Any] = []
         with dd.lock(what, ttl=60, on_lost=lost.append) as lease:

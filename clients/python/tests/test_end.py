@@ -1,4 +1,4 @@
-"""What becomes of locks and places in queues when a program ends, however it does."""
+"""Tests what happens to leases and queue positions for each way in which a process can exit."""
 
 from __future__ import annotations
 
@@ -113,7 +113,8 @@ def has(module: str) -> Any:
 class EndTest(ServerCase):
     def setUp(self) -> None:
         super().setUp()
-        before = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # a program inherits what is ignored, as below nohup
+        # Subprocesses inherit ignored signals, as under nohup.
+        before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
         self.addCleanup(signal.signal, signal.SIGHUP, before)
         queue = self.dd.lock("queue")
         self.addCleanup(queue.release)
@@ -144,7 +145,7 @@ class EndTest(ServerCase):
                 self.assertEqual(self.left(), (False, 0), what)
 
     def test_one_that_is_killed_gives_nothing_back(self) -> None:
-        """The manual says so. If this fails one day, the manual is to be mended."""
+        """The manual documents this. Update it if this test starts to fail."""
         for what, text in KILLED.items():
             with self.subTest(what):
                 self.run_to_its_end(text)
@@ -180,7 +181,8 @@ class EndTest(ServerCase):
             busy = os.path.join(home, "busy")
             with open(busy, "w", encoding="utf-8"):
                 pass
-            # The job first: this broker's files are not safe while one program writes them and another reads.
+            # Enqueue the job first: the filesystem broker does not support concurrent reads and
+            # writes.
             subprocess.run(
                 [sys.executable, "-c", "import jobs; jobs.job.delay()"], cwd=home, env=self.env, check=True, timeout=SOON
             )
@@ -193,7 +195,7 @@ class EndTest(ServerCase):
 
 class SilentServerTest(FakeCase):
     def test_it_does_not_keep_a_program_alive(self) -> None:
-        """A release in a block has the client's patience otherwise."""
+        """A release at the end of a block normally retries for the whole retry timeout."""
 
         def act(h: Heard) -> Action:
             return HANG if h.method == "DELETE" else lock_server(h)
@@ -210,7 +212,7 @@ class SilentServerTest(FakeCase):
                 self.assertLess(time.monotonic() - began, SOON / 2)
 
     def test_sigterm_while_it_ends(self) -> None:
-        """As a pool sends it to its workers."""
+        """A process pool sends SIGTERM to workers that are already exiting."""
         pids: list[int] = []
         ends: list[str] = []
 

@@ -1,4 +1,4 @@
-"""Whatever the network does: no two clients believe in the same lock at a time, and all of them get it."""
+"""Simulates an unreliable network, and checks that no two clients ever treat one lock as held."""
 
 from __future__ import annotations
 
@@ -19,14 +19,16 @@ Window = tuple[float, float, int]
 
 
 class Story:
-    """Clients that contend for one lock, in a world that follows from a seed."""
+    """Four clients that contend for one lock. The seed determines the whole run."""
 
     def __init__(self, seed: int, slow: float, loss: float | None = None) -> None:
         self.world = World(seed)
         if loss is None:
             loss = self.world.rng.choice([0.01, 0.05, 0.2])
-        rate = self.world.rng.uniform(1.0, 1.009)  # the server's clock runs faster, which is the dangerous direction
-        # A repeated release is told that there is nothing to release, and its answer may overtake the first: that counts as a loss.
+        # A server clock that runs fast is the dangerous direction.
+        rate = self.world.rng.uniform(1.0, 1.009)
+        # A duplicated release gets not_held, which can overtake the first response and look like a
+        # lost lease. So a lossless network has no duplicates.
         self.world.network = faulty(self.world, Server(self.world, rate), loss, slow, again=0.1 if loss else 0)
         self.windows: list[Window] = []
         self.grants = self.losses = 0
@@ -91,7 +93,7 @@ class ExclusionTest(unittest.TestCase):
             self.assertGreater(story.grants, 20)
 
     def test_counting_from_the_answer_would_overlap(self) -> None:
-        """The test above can fail: a client that counts from the moment it got the answer is found out."""
+        """Shows that the overlap check can fail, using a client that counts from the response."""
 
         def from_receipt(self: Validity, clock: Any, sent: float, expires_in: float, margin: float) -> None:
             original(self, clock, clock(), expires_in, margin)

@@ -1,4 +1,4 @@
-"""The fence for SQL databases, with SQLite. test/fencing lets it meet the Go package in PostgreSQL and MariaDB."""
+"""Tests fencing with SQLite. test/fencing covers PostgreSQL and MariaDB."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class FenceTest(unittest.TestCase):
         self.path = os.path.join(home.name, "db")
         self.db = self.connect()
         fence.SQLITE.create(self.db)
-        fence.SQLITE.create(self.db)  # the second time it does nothing
+        fence.SQLITE.create(self.db)  # idempotent
         self.db.execute("CREATE TABLE report (total INTEGER)")
         self.db.commit()
 
@@ -57,12 +57,12 @@ class FenceTest(unittest.TestCase):
             with self.assertRaises(ZeroDivisionError), fence.SQLITE.transaction(db, "report", 40) as cursor:
                 cursor.execute("INSERT INTO report VALUES (1)")
                 raise ZeroDivisionError
-        self.save(39, 2)  # the token went with it
+        self.save(39, 2)  # token 40 was rolled back too
         self.assertEqual(self.totals(), [2])
 
     def test_a_connection_that_commits_by_itself(self) -> None:
         class Autocommit(sqlite3.Connection):
-            """As with autocommit=True, which came with Python 3.12."""
+            """Behaves like autocommit=True, which needs Python 3.12."""
 
             autocommit = True
             commit = rollback = lambda self: None

@@ -1,4 +1,4 @@
-"""What is sent when, in a world without real time."""
+"""Tests which requests the flows send and when, in virtual time."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from doubledutch.wire import Answer, Failed
 from .sim import World, answer, problem, settings
 
 GRANT = {"token": 7, "ttl": 30.0, "expires_in": 30.0, "waited": 0}
-Sent = tuple[float, str, dict[str, Any], dict[str, Any]]  # when, to which endpoint, what, and headers
+Sent = tuple[float, str, dict[str, Any], dict[str, Any]]  # time, host, body and headers
 
 
 class FlowTest(unittest.TestCase):
@@ -41,7 +41,10 @@ class FlowTest(unittest.TestCase):
         self.sent: list[Sent] = []
 
     def script(self, *replies: Any, delay: float = 0.0) -> None:
-        """The network answers with these, one after the other; a number before one is the delay of it. The last one stays."""
+        """Makes the network return these replies in order, repeating the last one.
+
+        A (seconds, reply) tuple delays the reply, and None never replies.
+        """
         left = list(replies)
 
         def network(effect: Send, reply: Callable[[Any], None]) -> None:
@@ -63,7 +66,7 @@ class FlowTest(unittest.TestCase):
     def times(self) -> list[float]:
         return [when for when, _, _, _ in self.sent]
 
-    # What is sent again, and to whom.
+    # Retries and failover.
 
     def test_the_next_server_is_asked_at_once(self) -> None:
         self.script(Failed("refused", False), answer(200, {}))
@@ -112,7 +115,6 @@ class FlowTest(unittest.TestCase):
             self.world.result(call(self.settings(1), protocol.show("a"), 4, 5))
 
     def test_a_wait_is_used_to_its_end(self) -> None:
-        """A server that comes back shortly before the end is still found."""
         for wait in (0.5, 2.0, 10.0):
             self.setUp()
             self.script(Failed("refused", False))
@@ -257,7 +259,7 @@ class FlowTest(unittest.TestCase):
         self.assertRaises(LeaseLost, self.world.result, acquire(s, self.ask(None, session=session)))
         self.assertEqual(len(self.sent), 2)
 
-    # Keeping and releasing.
+    # Renewing and releasing.
 
     def valid(self, expires_in: float = 30.0) -> Validity:
         return Validity(self.world.clock, self.world.now, expires_in, 0.5)
@@ -319,8 +321,9 @@ class FlowTest(unittest.TestCase):
             ([answer(200, {"released": True})], False),
             ([problem(404, "not_held")], True),
             ([problem(409, "broken")], True),
-            ([Failed("reset", True), problem(404, "not_held")], False),  # the first did it
-            ([Failed("refused", False)], False),  # it ends by itself
+            # The first attempt released it.
+            ([Failed("reset", True), problem(404, "not_held")], False),
+            ([Failed("refused", False)], False),  # it expires by itself
         ]:
             self.setUp()
             self.script(*replies)
@@ -370,7 +373,8 @@ class FlowTest(unittest.TestCase):
             ([answer(200, {"status": "done"})], None, False),
             ([problem(409, "not_claimant")], None, True),
             ([Failed("reset", True), problem(409, "not_claimant")], None, True),
-            ([Failed("reset", True), problem(409, "not_claimant")], 0, False),  # the record went with the first
+            # The first attempt succeeded, and keep=0 deleted the record.
+            ([Failed("reset", True), problem(409, "not_claimant")], 0, False),
         ]:
             self.script(*replies)
             flow = tasks.complete(s, target, "k", "", keep_, self.keeping(self.valid()))

@@ -1,4 +1,4 @@
-"""What nobody holds any more is given back at once: after a cancelled acquire, Ctrl-C, SIGTERM, and by its key."""
+"""Tests that leases are released after a cancelled acquire, Ctrl-C or SIGTERM, and by lock key."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def interrupt() -> None:
 
 
 class Overtaken:
-    """A server that gets to an acquire only when the release that was sent after it has found nothing."""
+    """A fake server that processes an acquire only after a later release has found nothing."""
 
     def __init__(self, came: Callable[[], Any], missing: str) -> None:
         self._came, self._missing = came, missing
@@ -53,7 +53,7 @@ class Overtaken:
 
 class OvertakingTest(FakeCase):
     def setUp(self) -> None:
-        # A shell that started this in the background may have let SIGINT be ignored.
+        # A shell that starts a process in the background may make it ignore SIGINT.
         self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
 
     def test_ctrl_c(self) -> None:
@@ -104,12 +104,12 @@ class OvertakingTest(FakeCase):
         self.assertEqual(server.paths(), ["POST /v1/locks/a", "DELETE /v1/holds", "DELETE /v1/holds"])
 
     def test_a_claim_under_which_nobody_has_begun_to_work(self) -> None:
-        """The attempt is reported as failed, so that others can do the task, also one that is done at most once."""
+        """Reporting a failure lets another client run the task, even if it is at-most-once."""
         slot = {"start": "2026-01-01T00:00:00Z", "end": "2026-01-01T01:00:00Z"}
         schedule: dict[str, Any] = {"every": 3600, "start_within": 60, "at_most_once": True}
 
         def act(h: Heard, strike: Callable[[], Any]) -> Action:
-            if h.method == "GET":  # is it too late for the run?
+            if h.method == "GET":  # the check whether the run is too late
                 strike()
                 return HANG
             _, (status, members) = lock_server(h)
@@ -158,7 +158,7 @@ asyncio.run(main())
 
 class InterruptedTest(FakeCase):
     def test_sigterm_during_a_release_or_a_report(self) -> None:
-        """The server wants both to be sent again, when the signal has come."""
+        """The server sends the signal and returns 503, so the request must be retried."""
         for what, text in INTERRUPTED.items():
             ends: list[int] = []
             pids: list[int] = []
@@ -291,14 +291,14 @@ with dd.lock("a"):
 @needs_program
 class SignalTest(ServerCase):
     def setUp(self) -> None:
-        """Programs inherit what is ignored here, as SIGHUP is below nohup."""
+        """Restores SIGHUP, because subprocesses inherit ignored signals, as under nohup."""
         super().setUp()
         before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
         self.addCleanup(signal.signal, signal.SIGHUP, before)
 
     @contextlib.contextmanager
     def program(self, text: str, *before: str) -> Iterator[subprocess.Popen[bytes]]:
-        """Starts a program and waits until it works."""
+        """Starts a subprocess and waits until it holds its locks."""
         env = {**os.environ, "PYTHONPATH": HERE}
         argv = [*before, sys.executable, "-W", "ignore::DeprecationWarning", "-c", HEAD + text, self.server.url]
         with subprocess.Popen(argv, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as program:
@@ -322,7 +322,7 @@ class SignalTest(ServerCase):
                     self.assertEqual([name for name in "ab" if self.dd.show(name).held], [])
 
     def test_the_first_process_of_a_container(self) -> None:
-        """The kernel keeps signals from it that it has no handler for."""
+        """The kernel does not deliver a signal to PID 1 unless it has a handler."""
         unshare = ["unshare", "--pid", "--fork", "--kill-child"]
         if shutil.which("unshare") is None or subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
             self.skipTest("nobody here may make a pid namespace")
@@ -335,7 +335,7 @@ class SignalTest(ServerCase):
                 self.assertEqual([name for name in "ab" if self.dd.show(name).held], [])
 
     def test_other_threads_keep_theirs(self) -> None:
-        """They may work until the very end of the program."""
+        """Other threads may use their resources until the process ends."""
         text = """
 leases = [dd.lock("main 1"), dd.lock("main 2")]
 threading.Thread(target=lambda: leases.extend(map(dd.lock, "stuvwxyz"))).start()
@@ -360,7 +360,8 @@ with dd.lock("own"):
     def test_the_default_is_back_when_nothing_is_held(self) -> None:
         before = signal.signal(signal.SIGTERM, signal.SIG_DFL)
         self.addCleanup(signal.signal, signal.SIGTERM, before)
-        with mock.patch("doubledutch.ending._open", set()):  # other tests may have left something
+        # Other tests may have left leases behind.
+        with mock.patch("doubledutch.ending._open", set()):
             with self.dd.lock(self.name), self.dd.lock(self.name + "2"):
                 self.assertIsNot(signal.getsignal(signal.SIGTERM), signal.SIG_DFL)
             self.assertIs(signal.getsignal(signal.SIGTERM), signal.SIG_DFL)

@@ -1,4 +1,4 @@
-"""Exceptions of the program come at any moment: they pass through every call, and leave nothing behind that is renewed."""
+"""Tests that asynchronous exceptions propagate from every call and leave no lease being renewed."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ Work = Callable[[Client], Any]
 
 
 class TimeLimitTest(FakeCase):
-    """A time limit by a signal, whose handler raises what the network raises, too."""
+    """A signal-based timeout whose handler raises the same exception types as the network does."""
 
     CALLS: ClassVar[dict[str, Work]] = {
         "lock": lambda dd: dd.lock("a"),
@@ -39,7 +39,7 @@ class TimeLimitTest(FakeCase):
     }
 
     def limited(self, error: BaseException, act: Callable[[Heard], Action]) -> Callable[[Heard], Action]:
-        """A server at which the time of the first request is up."""
+        """Returns a fake server action that sends SIGALRM during the first request."""
 
         def handler(number: int, frame: FrameType | None) -> None:
             raise error
@@ -70,7 +70,7 @@ class TimeLimitTest(FakeCase):
         error = TimeoutError("too long")
 
         def forgetful(number: int, frame: FrameType | None) -> None:
-            del number, frame  # as linters want it for what is not used
+            del number, frame  # as linters recommend for unused arguments
             raise error
 
         class Handler:
@@ -102,7 +102,7 @@ class TimeLimitTest(FakeCase):
         self.assertIs(caught.exception, error)
 
     def test_that_another_thread_sets(self) -> None:
-        """As libraries do for time limits outside of the main thread."""
+        """Libraries do this to implement timeouts outside the main thread."""
         came: list[Any] = []
 
         def act(h: Heard) -> Action:
@@ -124,7 +124,7 @@ class TimeLimitTest(FakeCase):
         self.assertEqual([type(error) for error in came], [TimeoutError])
 
     def test_that_another_thread_sets_while_python_waits(self) -> None:
-        """With https, a thread that waits for an answer is in the module ssl."""
+        """With HTTPS, a thread that waits for a response is blocked in the ssl module."""
         python: dict[str, Any] = {"__name__": "ssl"}
         exec("def read(*said): raise TimeoutError(*said)", python)
         for caller, said, expected in (
@@ -141,7 +141,7 @@ class TimeLimitTest(FakeCase):
                     self.assertEqual(is_of_program(error), expected)
 
     def test_when_a_thread_has_just_begun(self) -> None:
-        """Python itself raises a KeyError then."""
+        """Thread.start raises a KeyError in that case."""
         error, go = TimeoutError("too long"), threading.Event()
         thread = threading.Thread(target=go.wait, daemon=True)
         name = "_start_joinable_thread" if hasattr(threading, "_start_joinable_thread") else "_start_new_thread"
@@ -159,24 +159,25 @@ class TimeLimitTest(FakeCase):
 
 
 class Interruption(Exception):
-    """What Celery calls SoftTimeLimitExceeded, and Python KeyboardInterrupt."""
+    """Stands for KeyboardInterrupt or Celery's SoftTimeLimitExceeded."""
 
 
 class Steps:
-    """Raises an Interruption before one step of the bytecode after the other, wherever Python may call the handler of a signal."""
+    """Raises an Interruption at each bytecode instruction where Python may run a signal handler."""
 
     FILES = frozenset(("blocks.py", "client.py", "ending.py", "lease.py", "running.py"))
     SILENT = frozenset(("RETURN_VALUE", "RETURN_CONST", "BEFORE_WITH", "SETUP_WITH", "SETUP_FINALLY"))
-    """Python looks for signals when a function begins and after a call or a jump, but not before these."""
+    """Python checks for signals on function entry and after calls and jumps, but not before these.
+    """
 
     def __init__(self, work: Callable[[], None]) -> None:
         self._work = work
         self._seen: set[tuple[Any, int]] = set()
-        self._before: dict[FrameType, str] = {}  # the last opcode
+        self._before: dict[FrameType, str] = {}  # the previous opcode of each frame
         self._struck = ""
 
     def __iter__(self) -> Iterator[str]:
-        """Does the work again and again, and returns where it was interrupted, until there is no new place."""
+        """Runs the work repeatedly, and yields each new location where it was interrupted."""
         while True:
             self._struck = ""
             self._before.clear()
@@ -214,7 +215,7 @@ class Steps:
 
 
 class Holds:
-    """A server that knows what is held."""
+    """A fake server that tracks which lock keys are held."""
 
     def __init__(self) -> None:
         self.held: dict[str, str] = {}

@@ -1,4 +1,4 @@
-"""Slots, rates and pools: the table that all clients share."""
+"""Runs test/cases/limits.json: semaphores, rate limits and pools."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def named(names: list[Any]) -> list[Any]:
 
 
 def attempt(dd: Any, step: Case) -> Any:
-    """Calls what a step is about."""
+    """Makes the acquire call that a step describes."""
     options = {name: step[name] for name in ("slots", "take", "per") if name in step}
     if "any" in step:
         return dd.lock_any(named(step["any"]), step.get("count", 1), wait=0, **options)
@@ -28,7 +28,7 @@ def attempt(dd: Any, step: Case) -> Any:
 @needs_program
 class LimitsTest(unittest.TestCase):
     def check(self, dd: Any, do: Callable[[Any], Any]) -> None:
-        """Runs the table with a client. `do` returns what comes of a call."""
+        """Runs the table with one client. `do` runs a call and returns its result."""
         leases: dict[str | None, Any] = {}
         held = []
 

@@ -1,4 +1,4 @@
-"""What is installed is what is here, and needs nothing else."""
+"""Tests that the package is complete, installs correctly and has no dependencies."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ with doubledutch.Client(sys.argv[2]).lock("installed") as lease:
 )
 @needs_program
 class InstallTest(unittest.TestCase):
-    """Installs the package outside of the repository, as users do, and takes a lock with it."""
+    """Installs the package outside the repository, as users do, and acquires a lock with it."""
 
     server: Server
 
@@ -110,7 +110,8 @@ class InstallTest(unittest.TestCase):
         self.assertEqual(self.run_python("-I", "-c", HOLD, f"{self.dir}/site", self.server.url), "True\n")
 
     def test_a_wheel(self) -> None:
-        self.run_python("-m", "build", "--no-isolation", "--outdir", self.dir, HERE)  # the wheel is built from the source archive
+        # This builds the wheel from the source distribution.
+        self.run_python("-m", "build", "--no-isolation", "--outdir", self.dir, HERE)
         name = f"doubledutch-{doubledutch.__version__}"
         wheel = f"{self.dir}/{name}-py3-none-any.whl"
         with zipfile.ZipFile(wheel) as files:
@@ -126,7 +127,7 @@ class InstallTest(unittest.TestCase):
         self.install_and_lock(wheel)
 
     def test_a_git_url(self) -> None:
-        """What git knows of this directory, changes included, in a repository as the real one is laid out."""
+        """Installs the working tree from a temporary git repository with the real layout."""
         git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"]
         listed = subprocess.run(
             [*git, "ls-files", "-co", "--exclude-standard"], cwd=HERE, capture_output=True, text=True, check=True

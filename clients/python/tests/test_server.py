@@ -1,4 +1,4 @@
-"""The client with threads against a real server."""
+"""Tests the threaded client against a real server."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class LockTest(ServerCase):
         assert again is not None
         self.assertGreater(again.token, lease.token)
         again.release()
-        again.release()  # does nothing
+        again.release()  # idempotent
 
     def test_verify_all(self) -> None:
         with self.dd.lock(self.name) as lease:
@@ -175,7 +175,8 @@ class LockTest(ServerCase):
 class SessionTest(ServerCase):
     def test_session(self) -> None:
         with hasty(), self.dd.session(ttl=30) as session:
-            with session.lock(self.name) as lease, session.lock(self.name, wait=0) as again:  # re-entrance
+            # Locks in a session are reentrant.
+            with session.lock(self.name) as lease, session.lock(self.name, wait=0) as again:
                 self.assertEqual(lease.token, again.token)
             self.assertFalse(self.dd.show(self.name).held)
             session.lock(self.name)
@@ -266,7 +267,7 @@ class OthersTest(ServerCase):
 
 
 class Proxy:
-    """Passes each connection on to the server that its first request names."""
+    """A forward proxy that connects each client to the server named in its first request."""
 
     def __init__(self) -> None:
         self.asked: list[str] = []
@@ -340,7 +341,7 @@ class OwnServerTest(unittest.TestCase):
         subprocess.run([PROGRAM, "cluster", "certs", certs, "n1"], check=True, capture_output=True)
         server = self.serve("--tls-cert", f"{certs}/n1.pem", "--tls-key", f"{certs}/n1-key.pem", scheme="https")
         context = ssl.create_default_context(cafile=f"{certs}/ca.pem")
-        context.check_hostname = False  # these certificates are for nodes, and have no addresses
+        context.check_hostname = False  # node certificates contain no IP addresses
         with Client(server.url, ttl=600, ssl_context=context) as dd, dd.lock("a") as lease:
             self.assertTrue(dd.verify("a", lease.token))
 

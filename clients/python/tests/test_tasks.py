@@ -1,4 +1,4 @@
-"""Tasks with the client with threads, against a real server."""
+"""Tests run-once tasks against a real server."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ class TaskTest(ServerCase):
             self.assertEqual((nightly(), nightly(), len(runs)), ("done", "done", 1))
 
     def test_a_run_that_would_begin_too_late(self) -> None:
-        """A nightly job that is deployed in the evening waits for the night, on all machines."""
+        """A nightly job that is deployed in the evening waits for its next scheduled time."""
         runs: list[int] = []
 
         async def run() -> None:
@@ -132,7 +132,7 @@ class TaskTest(ServerCase):
 
             asyncio.run(main())
         self.assertEqual(runs, [])
-        # Without a record, nobody knows whether there was one.
+        # With `keep`, a missing record does not prove that the task is new.
         self.assertTrue(self.dd.once(self.name, cron="30 2 29 2 *", keep=1).run(lambda: None).mine)
         self.assertRaises(ValueError, self.dd.once, self.name, start_within=1)
 

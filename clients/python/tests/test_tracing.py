@@ -1,4 +1,4 @@
-"""Requests belong to the trace of the program that sends them, if it has one."""
+"""Tests that requests carry the application's trace context."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class TracingTest(FakeCase):
         server = self.serve(lock_server)
 
         def spans() -> list[Any]:
-            """The spans that the requests named, as the package itself reads them."""
+            """Returns the span contexts of the received requests, as OpenTelemetry parses them."""
             heard, server.heard[:] = list(server.heard), []
             return [trace.get_current_span(propagate.extract(h.headers, context.Context())).get_span_context() for h in heard]
 

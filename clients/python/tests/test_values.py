@@ -1,4 +1,4 @@
-"""What people type and save is read as the tables say that all clients share, and as it says nothing is sent otherwise."""
+"""Tests the parsing of user input against the shared tables in test/cases."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def table(name: str, least: int = 10) -> dict[str, Any]:
 
 def cases(name: str) -> Iterator[Case]:
     for case in table(name)["cases"]:
-        if "hex" in case:  # as Python brings such arguments and file names
+        if "hex" in case:  # decoded as Python decodes arguments and file names
             case["input"] = bytes.fromhex(case["hex"]).decode("utf-8", "surrogateescape")
         yield case
 
@@ -65,7 +65,7 @@ class TablesTest(unittest.TestCase):
     def test_api_keys(self) -> None:
         for case in cases("keys.json"):
             self.check(case, lambda text=case["input"]: values.api_key(text) or "")
-            if case["input"]:  # the same, however it is given
+            if case["input"]:  # a key file gives the same result
                 with tempfile.NamedTemporaryFile() as file:
                     file.write(case["input"].encode())
                     file.flush()
@@ -115,7 +115,7 @@ class TablesTest(unittest.TestCase):
             self.check(case, found)
 
     def test_the_proxy_of_a_cgi_program(self) -> None:
-        """There the client of the web server can set HTTP_PROXY, by a header."""
+        """Under CGI, any HTTP client can set HTTP_PROXY with a header."""
         server, sent = values.servers("http://a:1")[0], {"REQUEST_METHOD": "GET", "HTTP_PROXY": "http://evil.example"}
         self.assertIsNone(values.proxy(server, sent))
         self.assertEqual(values.proxy(server, {**sent, "http_proxy": "p:1"}), values.Proxy("p", 1))
@@ -177,7 +177,6 @@ class EnvironmentTest(unittest.TestCase):
             self.assertIsNone(Client("http://a")._settings.endpoints[0].proxy)
 
     def test_secrets_of_another_server(self) -> None:
-        """What the environment knows of one server is not for another one."""
         here, both = "http://127.0.0.1:24011", "127.0.0.1:24011,127.0.0.1:24012"
         key, file = {"DOUBLEDUTCH_API_KEY": "s3cret"}, {"DOUBLEDUTCH_API_KEY_FILE": "/no/such/file"}
         certificates = {"DOUBLEDUTCH_CA_CERT": "/no/such/file"}

@@ -1,4 +1,4 @@
-"""Bytes to answers, however they are cut; and what no answer is."""
+"""Tests HTTP request encoding and incremental response parsing."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ class RequestTest(unittest.TestCase):
     def test_through_a_proxy(self) -> None:
         request = Request("GET", "/v1/locks/a")
         proxy = Proxy("p", 3128, "u:%40")
-        said = b"Proxy-Authorization: Basic dTpA\r\n"  # u:@
+        said = b"Proxy-Authorization: Basic dTpA\r\n"  # base64 of "u:@"
         self.assertEqual(
             request.encode(Endpoint("h", 1, proxy=proxy)), b"GET http://h:1/v1/locks/a HTTP/1.1\r\nHost: h:1\r\n" + said + b"\r\n"
         )

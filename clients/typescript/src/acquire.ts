@@ -8,19 +8,31 @@ import type { Session } from "./session.js";
 import { makeKey, milliseconds, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
 
-/** How long a hold, session or claim lasts unless its ttl is said. The server's own default could be less. */
+/**
+ * The default TTL. It is sent explicitly where it matters, because a server's default may be less.
+ */
 export const DEFAULT_TTL = 30_000;
 
-/** How often an acquire begins again with a new key, if what it was granted ended before this program heard of it. */
+/** How often an acquire restarts with a new lock key if its grant ended before it was received. */
 const MOST_ANEW = 3;
 
-/** How long to wait before a request whose connection was lost is looked for again: it may still have been on its way. */
+/** How long to wait before releasing again, in case a request on a lost connection arrives late. */
 const STRAY_PAUSE = 1_000;
 
-/** What is wanted of several locks, as the interface calls it: all of them, or some. */
+/** The request field for several locks: `names` acquires all of them, `any` some of a pool. */
 type Several = "names" | "any";
 
-/** Acquires one lock, or several, for a session or on its own. */
+/**
+ * Acquires one or more locks, on their own or in a session.
+ *
+ * 1. Long-poll until the lock is granted or the wait expires. Every request carries the same lock
+ *    key, which makes retries idempotent and keeps the queue position.
+ * 2. Check that all configured servers belong to one cluster.
+ * 3. If the response was slow, renew the lease, so that the caller gets at least half of the TTL.
+ *
+ * After a failure, any lease or queue position that may remain is released in the background,
+ * unless the caller supplied the lock key.
+ */
 export async function acquire(
 	core: Core,
 	wants: readonly Want[],
@@ -41,7 +53,7 @@ export async function acquire(
 	}
 }
 
-/** An acquire under way: a chain of requests with one key. */
+/** An acquire in progress: a sequence of requests with one lock key. */
 class Acquiring {
 	readonly #core: Core;
 	readonly #o: LockOptions;
@@ -52,7 +64,7 @@ class Acquiring {
 	readonly #body: object;
 	readonly #waiting: Waiting;
 	#key: string;
-	/** A request has left, or may have left, something behind under the key. */
+	/** The server may have a lease or a waiter under the lock key. */
 	#left = false;
 
 	constructor(core: Core, wants: readonly Want[], several: Several | undefined, o: LockOptions & CountOptions, session: Session | undefined) {
@@ -82,12 +94,14 @@ class Acquiring {
 		this.#key = checkedKey(o.key) ?? makeKey(core.platform);
 	}
 
-	/** Gives up the place, or a grant that has just come. */
+	/** Returns the request that releases the queue position, or a grant that has just been made. */
 	leaving(): Freeing {
 		return freeRequest(this.#several === "any" ? "/v1/holds" : lockPath(this.#names[0] ?? ""), this.#key);
 	}
 
-	/** Asks until the lock is granted. Returns nothing if it `mayBeginAnew`, with a new key. */
+	/**
+	 * Polls until the lock is granted. Returns `undefined` to restart, if `mayRestart` allows it.
+	 */
 	async run(mayBeginAnew: boolean): Promise<Lease | undefined> {
 		for (;;) {
 			this.#session?.check();
@@ -98,7 +112,7 @@ class Acquiring {
 				this.#tell(result.members);
 			} else if (this.#session && isUsedUp(result)) {
 				this.#session.skipNumbers();
-				this.#left = true; // the key tells what came of it
+				this.#left = true; // a retry with the same lock key reveals the outcome
 			} else {
 				this.#left = (this.#left && result.kind === "none") || result.unsure;
 				const isSpent = result.kind === "refusal" && result.problem.code === "key_spent";
@@ -109,7 +123,10 @@ class Acquiring {
 		}
 	}
 
-	/** What was granted ended before this program heard of it. With a key of the caller's, or in a session, that is for the caller to know. */
+	/**
+	 * Switches to a new lock key after a grant ended before it was received, and returns whether it
+	 * did. With the caller's own key or in a session, the caller gets the error instead.
+	 */
 	#beginsAnew(may: boolean): boolean {
 		if (!may || this.#o.key || this.#session || this.#waiting.over) return false;
 		this.#key = makeKey(this.#core.platform);
@@ -117,7 +134,7 @@ class Acquiring {
 		return true;
 	}
 
-	/** Asks for what is left of the wait, and for an answer after a slice of it. */
+	/** Builds the next long poll for the remaining wait. */
 	#request(): Request {
 		const { wait, poll, answerIn } = this.#waiting.next();
 		return {
@@ -140,7 +157,7 @@ class Acquiring {
 		if (this.#o.onPlace) queueMicrotask(() => this.#o.onPlace?.(placeOf(members)));
 	}
 
-	/** Makes a lease of a grant. */
+	/** Turns a grant into a lease. */
 	async #granted({ sent, members, from }: Answer, mayBeginAnew: boolean): Promise<Lease | undefined> {
 		const session = this.#session;
 		const locks = this.#several ? members.objects("names").map((lock) => [lock.text("name"), lock] as const) : this.#names.map((name) => [name, members] as const);
@@ -162,7 +179,7 @@ class Acquiring {
 		}
 	}
 
-	/** Gives back in the background what the acquire may have left: a place, or a hold that nobody knows of. */
+	/** Releases in the background any queue position or lease that the acquire may have left. */
 	#giveUp(settled: Promise<unknown> = Promise.resolve()): void {
 		if (this.#left && !this.#o.key) giveUp(this.#core, settled, this.leaving());
 	}
@@ -177,8 +194,11 @@ export function placeOf(members: Members): Place {
 }
 
 /**
- * Releases in the background what requests may have left behind that were given up. Where the server finds nothing, the release may have
- * overtaken them. So it is repeated when they have come to their end, and once more after a while for those of which nobody will hear.
+ * Releases in the background what abandoned requests may have left.
+ *
+ * If the server finds nothing, the release may have overtaken those requests. It is therefore sent
+ * again when they have finished, and once more after a pause for requests whose connection was
+ * lost.
  */
 export function giveUp(core: Core, settled: Promise<unknown>, request: Omit<Request, "patience">): void {
 	const isDone = (result: Result) => result.kind !== "refusal" || result.problem.code !== "not_held";

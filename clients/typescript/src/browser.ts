@@ -4,12 +4,13 @@ import { BaseClient, type ClientOptions } from "./client.js";
 
 export * from "./exports.js";
 
-/** Speaks to the servers of one cluster. Make one, and keep it. */
+/** A client for one DoubleDutch server or cluster. Create one and reuse it. */
 export class Client extends BaseClient {
 	/**
-	 * Sends nothing yet.
+	 * Creates a client without connecting.
 	 *
-	 * @param servers The address under which the page reaches the server. It must be of the page's own origin: `location.origin`.
+	 * @param servers The server's address. It must have the page's origin, as `location.origin`
+	 * does.
 	 */
 	constructor(servers: string | readonly string[], options: ClientOptions = {}) {
 		super(browserPlatform(), servers, options);

@@ -16,56 +16,60 @@ import { explain, isHopeless, withHint } from "./trouble.js";
 import { quote } from "./values.js";
 import type { Waiting } from "./waiting.js";
 
-/** One thing that is asked of the cluster, however often and of whatever endpoint it takes. It must be harmless to repeat. */
+/** An idempotent API request, which may be sent several times and to any endpoint. */
 export interface Request {
 	readonly method: "GET" | "POST" | "DELETE";
 	readonly path: string;
 	readonly body?: object;
 	readonly headers?: Readonly<Record<string, string>>;
-	/** How long a server may take that has nothing to say yet. */
+	/** For a long poll, how long the server may hold the request before it responds. */
 	readonly answerIn?: number;
-	/** When an answer is of no use any more. The closer, the more hastily endpoints are tried. */
+	/** When a response becomes useless. Attempts get shorter as this deadline approaches. */
 	readonly until?: number;
-	/** How long to try, beyond `answerIn`. */
+	/** How long to keep retrying, in addition to `pollMs`. */
 	readonly patience: number;
-	/** How long the caller waits for what is asked for, which bounds an outage of the servers, too. */
+	/** The caller's wait for a lock, which also limits retries during an outage. */
 	readonly waits?: Waiting;
-	/** Throws if a successful answer cannot be one to this request; then it counts as none. */
+	/** Throws if a successful response does not match the request. The attempt then fails. */
 	readonly accept?: (members: Members) => void;
-	/** Attempts that are under way when the call ends without an answer are left to come to their end: see {@link Result.settled}. */
+	/**
+	 * Let attempts in flight finish if the call ends without success. See {@link Result.settled}.
+	 */
 	readonly lingers?: boolean;
-	/** The page that sends it may be about to go. */
+	/** The page may be about to unload. */
 	readonly last?: boolean;
 }
 
-/** What a call came to. */
+/** The outcome of a call. */
 export type Result = (
 	| { readonly kind: "answer"; readonly members: Members; /** When the request was sent that was answered. */ readonly sent: number; readonly from: Endpoint }
 	| { readonly kind: "refusal"; readonly problem: Problem }
-	/** It was given up: by its caller, if `ended`, whose reason is the error then. */
+	/**
+	 * No definitive response arrived. If `aborted`, `error` is the reason of the caller's signal.
+	 */
 	| { readonly kind: "none"; readonly error: unknown; readonly ended: boolean; readonly problem: Problem | undefined }
 ) & {
-	/** Some attempt, other than the one that was answered, may have had its effect, or may have it yet. */
+	/** An attempt other than the one that got the response may have taken effect, or still may. */
 	readonly unsure: boolean;
-	/** Resolves when no attempt is under way any more. */
+	/** Resolves when no attempt is in flight. */
 	readonly settled: Promise<unknown>;
 };
 
-/** A call that succeeded. */
+/** The outcome of a successful call. */
 export type Answer = Extract<Result, { kind: "answer" }>;
 
-/** What calls share. */
+/** The client state that a call needs. */
 export interface Caller {
 	readonly platform: Platform;
 	readonly pool: Pool;
-	/** How long an endpoint may take for an answer before another one is asked, too. */
+	/** How long to wait for one endpoint before also trying another. */
 	readonly tryTimeout: number;
 	wire(to: Endpoint, request: Request, leaves: () => void): WireRequest;
 	debug(message: string): void;
 }
 
 const LEAST_TRY = 20;
-/** How long an answer that is under way may take when the wait is over. */
+/** How long an in-flight response may still take after the wait has expired. */
 const LAST_ANSWER = 1_000;
 export const LEAST_PAUSE = 10;
 
@@ -73,37 +77,43 @@ interface Attempt {
 	readonly to: Endpoint;
 	readonly sent: number;
 	readonly abort: AbortController;
-	/** It has been given up on, unless it answers after all. */
+	/** The attempt has timed out, but a late response is still accepted. */
 	stalled: boolean;
-	/** Something of the request may have left. */
+	/** Part of the request may have been sent. */
 	out: boolean;
 	ended: Promise<void>;
 }
 
-/** Asks the cluster until a server has decided, the patience is used up, or `signal` aborts. It never rejects. */
+/**
+ * Sends a request until there is a definitive response, the retry timeout expires, or `signal`
+ * aborts. The promise never rejects.
+ */
 export function call(caller: Caller, request: Request, signal?: AbortSignal): Promise<Result> {
 	return new Promise((resolve) => new Call(caller, request, signal, resolve).begin());
 }
 
 /**
- * A request under way. Its attempts go to one endpoint after the other. One that does not answer in time is left open while another
- * endpoint is asked, and whichever answers first counts: it is the same request.
+ * The retry loop of one request.
+ *
+ * Attempts go to one endpoint after another. An attempt that times out stays open while the next
+ * endpoint is tried (a hedged request), and the first definitive response wins. This is safe
+ * because requests are idempotent.
  */
 class Call {
-	/** Under way, oldest first. */
+	/** Attempts in flight, oldest first. */
 	readonly #open: Attempt[] = [];
 	#unsure = false;
-	/** Why endpoints did not answer, or could not do it. */
+	/** The latest error from each endpoint. */
 	readonly #troubles = new Map<Endpoint, Error>();
-	/** When it has been tried for long enough. */
+	/** When to stop retrying. */
 	#until = Infinity;
 	#refusal: Problem | undefined;
-	/** The endpoint to ask when the timer fires; `undefined` while the newest attempt is given its time. */
+	/** The endpoint to try when the timer fires, or `undefined` while an attempt is being timed. */
 	#next: Endpoint | undefined;
 	#timer: Timer | undefined;
 	#enough: Timer | undefined;
 	#over = false;
-	/** Ends the listening to the signal. */
+	/** Removes the abort listener. */
 	#forget: (() => void) | undefined;
 
 	constructor(
@@ -122,7 +132,7 @@ class Call {
 		this.#until = this.#longestUntil();
 		if (this.#until < Infinity) {
 			this.#enough = this.caller.platform.after(this.#until - this.caller.platform.now(), () => {
-				// What went wrong before says more than that the last attempt was cut off.
+				// An earlier error explains more than a final attempt that ran out of time.
 				for (const { to } of this.#open) if (!this.#troubles.has(to)) this.#troubles.set(to, explain(to.base, new NoAnswer("", false, "late")));
 				this.#giveUp(this.#trouble(), false);
 			});
@@ -130,7 +140,10 @@ class Call {
 		this.#plan();
 	}
 
-	/** A caller that waits for a bounded time bounds the call, too. Also one that does not wait at all gives a server the time for an answer. */
+	/**
+	 * Returns when to stop retrying. A limited wait shortens the call, but even a caller that does
+	 * not wait gives a server time to respond.
+	 */
 	#longestUntil(): number {
 		const { patience, answerIn = 0, waits } = this.request;
 		const now = this.caller.platform.now();
@@ -139,7 +152,7 @@ class Call {
 		return Math.min(patient, Math.max(Math.max(waits.until, now) + LAST_ANSWER, waits.began + this.caller.tryTimeout));
 	}
 
-	/** Chooses the endpoint to ask, and when. If it makes no sense to ask any, what is under way is all there will be. */
+	/** Schedules the next attempt. If none is worthwhile, only the attempts in flight remain. */
 	#plan(): void {
 		const { platform, pool } = this.caller;
 		const picked = pool.pick((e) => this.#standing(e));
@@ -164,8 +177,9 @@ class Call {
 	}
 
 	/**
-	 * When an endpoint is not asked again that has failed. A caller that does not want to wait does not wait for a server that is not there; one
-	 * that is there and cannot do it now, as in an election, has the time for an answer.
+	 * Returns the time after which failed endpoints are not retried. Unreachable servers are
+	 * retried only until the wait expires. A server that is reachable but temporarily unable to
+	 * serve, as during an election, gets at least one attempt timeout.
 	 */
 	#askAgainUntil(): number {
 		const { waits } = this.request;
@@ -175,7 +189,8 @@ class Call {
 	}
 
 	/**
-	 * Whether all addresses are wrong. What must be renewed or given back is tried again all the same, and so is an address that was right before.
+	 * Returns whether every endpoint has a permanent error. Renewals, releases and endpoints that
+	 * have responded before are retried regardless.
 	 */
 	#isHopeless(): boolean {
 		if (this.request.until !== undefined) return false;
@@ -185,7 +200,7 @@ class Call {
 		});
 	}
 
-	/** What is wrong with the endpoints that were asked. */
+	/** Combines the errors of all endpoints that were tried. */
 	#trouble(): Error {
 		const texts = new Set(this.caller.pool.all().flatMap((e) => this.#troubles.get(e)?.message ?? []));
 		return new NoAnswer([...texts].join("; ") || "no server answered in time");
@@ -217,7 +232,7 @@ class Call {
 		const { until } = this.request;
 		const { tryTimeout, pool } = this.caller;
 		const most = until === undefined ? tryTimeout : Math.min(tryTimeout, Math.max(this.#left(until) / 4, LEAST_TRY));
-		// Those that were not asked yet have to get their turn.
+		// Leave time for the endpoints that have not been tried yet.
 		const fresh = pool.all().filter((e) => !this.#isAsked(e) && !this.#troubles.has(e)).length;
 		return Math.min(most, Math.max((this.#left(this.#until) - (this.request.answerIn ?? 0)) / (1 + fresh), LEAST_TRY));
 	}
@@ -241,7 +256,7 @@ class Call {
 		attempt.ended = this.#try(attempt);
 	}
 
-	/** Gives up on the newest attempt, but leaves it open. */
+	/** Marks the newest attempt as timed out, but leaves it open. */
 	#stall(): void {
 		const newest = this.#open.at(-1);
 		if (!newest) return;
@@ -300,7 +315,7 @@ class Call {
 		this.#troubles.set(attempt.to, why);
 		this.caller.pool.failed(attempt.to, leaveAlone);
 		this.caller.debug(why.message);
-		// While a newer attempt is under way, what became of an older one is no reason to hurry.
+		// While a newer attempt is in flight, the failure of an older one triggers no retry.
 		const newest = this.#open.at(-1);
 		if (!this.#next && (!newest || newest.stalled)) this.#plan();
 	}
@@ -338,7 +353,7 @@ interface NoneOutcome {
 	readonly problem: Problem | undefined;
 }
 
-/** How long an attempt that lingers is given to come to its end. */
+/** How long a lingering attempt may take to finish. */
 const LINGER = 5_000;
 
 async function read(reply: WireReply, request: Request, base: string): Promise<Members | Problem> {
@@ -349,7 +364,7 @@ async function read(reply: WireReply, request: Request, base: string): Promise<M
 	return members;
 }
 
-/** The error for a call that was not answered as it should have been. `what` says what was tried. */
+/** Returns the error to throw for an unsuccessful call. `what` describes the operation. */
 export function faultOf(what: string, result: Exclude<Result, { kind: "answer" }>, harmless = false): unknown {
 	if (result.kind === "refusal") return refusalOf(what, result.problem);
 	if (result.ended) return result.error;
@@ -360,7 +375,7 @@ export function faultOf(what: string, result: Exclude<Result, { kind: "answer" }
 	return new UnavailableError("unavailable", `${what}: no server could do it. The last trouble was: ${why}`, result.problem);
 }
 
-/** The error for what a server has decided. */
+/** Returns the error for a request that the server rejected. */
 export function refusalOf(what: string, problem: Problem): DoubleDutchError {
 	const message = `${what}: ${sentenceOf(problem)}`;
 	if (problem.code === "held") return new HeldError(`${what}: ${heldBy(problem)}`, problem);

@@ -24,34 +24,35 @@ import { either } from "./signals.js";
 import { type Claim, describeTask, type Done, type Keepable, once, type OnceOptions, taskPath } from "./task.js";
 import { addressesOf, apiKeyOf, checkName, type Duration, makeKey, milliseconds } from "./values.js";
 
-/** The settings of a client on every system. */
+/** Client settings for all platforms. */
 export interface ClientOptions {
-	/** The key of the server. */
+	/** The server's API key, or an access token. */
 	readonly apiKey?: string;
-	/** Who the client is, for people who look; at most 256 bytes. */
+	/** The holder's name in listings and the console; at most 256 bytes. */
 	readonly owner?: string;
-	/** How long a server may take for an answer before another one is asked, too; `"3s"` without it. */
+	/** How long to wait for one server's response before also trying another. Default: `"3s"`. */
 	readonly tryTimeout?: Duration;
 	/**
-	 * How long an operation goes on without a useful answer from any server; `"15s"` without it. Time in a queue does not count, as long as
-	 * some server says that the place is kept.
+	 * How long an operation retries without a usable response from any server. Default: `"15s"`.
+	 * Time in a queue does not count while a server confirms the queue position.
 	 */
 	readonly patience?: Duration | "forever";
 	/**
-	 * How much earlier than the server a lease ends here, on top of 1 % for clocks that run at different rates. It is the time that your
-	 * program has to stop. Without it, a twentieth of the ttl, at most half a second.
+	 * How much earlier a lease ends on the client than on the server, in addition to 1% for clock
+	 * drift. This is the time that your application has to stop working. Default: a twentieth of
+	 * the TTL, at most half a second.
 	 */
 	readonly margin?: Duration;
-	/** Where lost leases (`warn`) and failovers (`debug`) are reported, for example `console`. Without it, nowhere. */
+	/** A logger, such as `console`, for lost leases and failovers. Default: no logging. */
 	readonly log?: Log;
 }
 
-/** Who leads an election. */
+/** The leader of an election. */
 export interface Leader {
 	readonly owner: string;
-	/** What it said of itself when it campaigned. */
+	/** The value that the leader passed to `campaign`. */
 	readonly value: string;
-	/** Of its term; greater than that of every term before. */
+	/** The fencing token of this term, higher than that of every earlier term. */
 	readonly token: number;
 	readonly since: Date | undefined;
 }
@@ -59,16 +60,16 @@ export interface Leader {
 /** The options of `campaign`. */
 export type CampaignOptions = OwnerOptions & TTLOptions & WaitOptions & { readonly signal?: AbortSignal; readonly value?: string };
 
-/** What a question can be given up by. */
+/** The options of read-only requests. */
 export interface AskingOptions {
 	readonly signal?: AbortSignal;
 }
 
-/** Speaks to the servers of one cluster. Make one, and keep it. The client of Node and that of browsers differ in their settings only. */
+/** The client methods. The Node and browser clients differ only in their settings. */
 export abstract class BaseClient implements AsyncDisposable {
 	readonly #core: Core;
 
-	/** @internal `apiKey` is asked for the key of each request, if the options have none. */
+	/** @internal `apiKey` supplies the API key for each request if the options have none. */
 	protected constructor(platform: Platform, servers: string | readonly string[], o: ClientOptions, apiKey = () => "") {
 		const list = typeof servers === "string" ? addressesOf(servers) : servers.flatMap(addressesOf);
 		if (list.length === 0) throw invalid("invalid_field", "No address of a server is given; write for example http://127.0.0.1:7333.");
@@ -85,39 +86,41 @@ export abstract class BaseClient implements AsyncDisposable {
 	}
 
 	/**
-	 * Acquires a lock, and waits for it as long as it takes, or for the time of `wait`. The place in the queue outlives lost connections and
-	 * restarts of servers. Throws a `HeldError` when the wait is over.
+	 * Acquires a lock, waiting indefinitely or for `wait`. The queue position survives lost
+	 * connections and server restarts. Throws a `HeldError` when the wait expires.
 	 */
 	async lock(name: string, options: LockOptions = {}): Promise<Lease> {
 		return acquire(this.#core, [name], undefined, options);
 	}
 
-	/** Acquires a lock if it is free. Resolves to `undefined` if others hold it or wait for it. */
+	/** Like `lock`, but resolves to `undefined` instead of waiting. */
 	async tryLock(name: string, options: TryOptions = {}): Promise<Lease | undefined> {
 		return unlessHeld(this.lock(name, { ...options, wait: "0s" }));
 	}
 
 	/**
-	 * Acquires all of the locks or none, as one lease with one token. While it waits it holds none of them, so sets never deadlock among each
-	 * other, in whatever order they name their locks.
+	 * Acquires several locks atomically, as one lease with one fencing token. It holds none of them
+	 * while it waits, so such requests cannot deadlock each other, whatever the order of the names.
 	 */
 	async lockAll(wants: readonly Want[], options: LockAllOptions = {}): Promise<Lease> {
 		return acquire(this.#core, wants, "names", options);
 	}
 
-	/** Acquires `count` of the locks, the first that are free, as one lease whose `names` says which. */
+	/** Acquires the first `count` available locks of a pool. `lease.names` says which ones. */
 	async lockAny(wants: readonly PoolWant[], options: LockAnyOptions = {}): Promise<Lease> {
 		return acquire(this.#core, wants, "any", options);
 	}
 
-	/** `lockAny` if so many are free. Resolves to `undefined` otherwise. */
+	/** Like `lockAny`, but resolves to `undefined` instead of waiting. */
 	async tryLockAny(wants: readonly PoolWant[], options: TryAnyOptions = {}): Promise<Lease | undefined> {
 		return unlessHeld(this.lockAny(wants, { ...options, wait: "0s" }));
 	}
 
 	/**
-	 * Acquires a lock, calls `work`, and releases the lock. The `signal` that `work` gets aborts when that of the options does, and before
-	 * anybody else can have the lock. If the lease was lost before `work` came to its end, a `LeaseLostError` is thrown.
+	 * Acquires a lock, calls `work`, and releases the lock.
+	 *
+	 * The signal passed to `work` aborts when `options.signal` does, and before another client can
+	 * acquire the lock. Throws a `LeaseLostError` if the lease was lost before `work` finished.
 	 */
 	async withLock<T>(name: string, work: (lease: Lease, signal: AbortSignal) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
 		const lease = await this.lock(name, options);
@@ -126,7 +129,7 @@ export abstract class BaseClient implements AsyncDisposable {
 		try {
 			result = await work(lease, signal.signal);
 		} catch (error) {
-			await lease.release().catch(() => undefined); // the error of the work says more
+			await lease.release().catch(() => undefined); // the error from `work` takes precedence
 			throw error;
 		} finally {
 			signal.forget();
@@ -135,17 +138,17 @@ export abstract class BaseClient implements AsyncDisposable {
 		return result;
 	}
 
-	/** Opens a session: one lifetime for many locks. */
+	/** Opens a session, which renews many locks with one lease. */
 	async session(options: SessionOptions = {}): Promise<Session> {
 		return Session.open(this.#core, options);
 	}
 
 	/**
-	 * Has a task done once by all who call this with the same name, on however many machines: it calls `work`, or waits until somebody else has
-	 * done it, and resolves to the result in either case. With `every` or `cron`, the task is done once in each slot of the schedule.
+	 * Runs a task once across all callers on all machines. One call runs `work`, the others wait,
+	 * and all resolve to its result. With `every` or `cron`, the task runs once per scheduled time.
 	 *
-	 * The result is what JSON keeps of it, at most 16 KiB. If `work` throws, the attempt has failed, somebody else who waits has a turn, and the
-	 * error is thrown here.
+	 * The result is passed through JSON and may have at most 16 KiB. If `work` throws, this call
+	 * rethrows the error, the attempt counts as failed, and the next waiter tries.
 	 */
 	async once<T>(
 		name: string,
@@ -156,27 +159,33 @@ export abstract class BaseClient implements AsyncDisposable {
 	}
 
 	/**
-	 * Waits until it is elected, and returns the lease of the office; release it to resign. An election is a lock. `value` is what others want to
-	 * know of a leader, such as its address. Without a `ttl`, a leader that falls silent is replaced after 10 s.
+	 * Waits until this client is elected leader. Release the returned lease to resign.
+	 *
+	 * `value`, such as the leader's address, is published to other clients. The default TTL is 10
+	 * s.
 	 */
 	async campaign(name: string, options: CampaignOptions = {}): Promise<Lease> {
 		const { value, ...rest } = options;
 		return this.lock(name, { ttl: "10s", ...rest, ...(value !== undefined && { metadata: value }) });
 	}
 
-	/** Resolves to the leader of an election, or to `undefined` if nobody leads. */
+	/** Resolves to the leader of an election, or to `undefined` if there is none. */
 	async leader(name: string, options: AskingOptions = {}): Promise<Leader | undefined> {
 		const [holder] = (await this.get(name, options)).holders;
 		return holder && { owner: holder.owner, value: holder.metadata, token: holder.token, since: holder.since };
 	}
 
-	/** Brings who leads now, and then each change; `undefined` stands for nobody. Terms that follow each other quickly may be passed over. */
+	/**
+	 * Yields the current leader and then each change, with `undefined` for no leader. Very short
+	 * terms may be skipped.
+	 */
 	async *observe(name: string, options: AskingOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
 		let last: Leader | undefined;
 		let isFirst = true;
-		// The stream stands before the look, so that nothing is missed in between.
+		// The stream is open before the first read, so no change is missed in between.
 		for await (const { kind } of this.watch({ lock: name, ...options })) {
-			if (["queued", "cancelled", "timed_out", "asked"].includes(kind)) continue; // nobody begins or ends to lead by that
+			// These events never change the leader.
+			if (["queued", "cancelled", "timed_out", "asked"].includes(kind)) continue;
 			const now = await this.leader(name, options);
 			if (!isFirst && last?.token === now?.token) continue;
 			isFirst = false;
@@ -186,25 +195,31 @@ export abstract class BaseClient implements AsyncDisposable {
 	}
 
 	/**
-	 * Brings what happens, from now on or `after` an event. The first event is `began`. When a connection is lost it goes on, at another server if
-	 * there is one, behind the last event. Read on swiftly: a server cuts off a reader that is too slow, which shows as `missed`.
+	 * Yields events from now on, or from the event ID `after`. The first event is `began`.
+	 *
+	 * If the connection is lost, the stream resumes after the last event, on another server if
+	 * there is one. The server disconnects a consumer that is too slow, which appears as a `missed`
+	 * event.
 	 */
 	watch(options: WatchOptions = {}): AsyncGenerator<Event, void, undefined> {
 		return watch(this.#core, options);
 	}
 
-	/** Tells the state of a lock. A lock that nobody uses is free, and no error. */
+	/** Returns the state of a lock. An unused name is reported as a free lock. */
 	async get(name: string, options: AskingOptions = {}): Promise<LockInfo> {
 		checkName(name);
 		return lockInfoOf(await this.#ask(`look at ${describe([name])}`, { method: "GET", path: lockPath(name) }, options));
 	}
 
-	/** Brings all locks in use whose names begin so, in the byte order of their names, each with at most ten holders and waiters. */
+	/**
+	 * Yields the locks in use whose names start with `prefix`, in byte order. Each lists at most
+	 * ten holders and waiters.
+	 */
 	async *list(prefix = "", options: AskingOptions = {}): AsyncGenerator<LockInfo, void, undefined> {
 		for await (const page of this.#pages("/v1/locks", prefix, options)) yield* page.objects("locks").map(lockInfoOf);
 	}
 
-	/** Tells who holds a lock and who held it before; with `at`, who held it at that time. */
+	/** Returns the current and past holders of a lock or, with `at`, its holders at that time. */
 	async history(name: string, options: AskingOptions & { readonly at?: Date; readonly limit?: number } = {}): Promise<History> {
 		checkName(name);
 		const { at, limit } = options;
@@ -213,7 +228,7 @@ export abstract class BaseClient implements AsyncDisposable {
 		return historyOf(await this.#ask(`look back at ${describe([name])}`, { method: "GET", path }, options));
 	}
 
-	/** Tells the state of a task, or `undefined` if there is no record of it. */
+	/** Returns the state of a task, or `undefined` if the task does not exist. */
 	async task(name: string, options: AskingOptions = {}): Promise<TaskInfo | undefined> {
 		checkName(name);
 		try {
@@ -224,12 +239,15 @@ export abstract class BaseClient implements AsyncDisposable {
 		}
 	}
 
-	/** Brings all tasks whose names begin so, without their results, errors and progress. */
+	/** Yields the tasks whose names start with `prefix`, without results, errors and progress. */
 	async *tasks(prefix = "", options: AskingOptions = {}): AsyncGenerator<TaskInfo, void, undefined> {
 		for await (const page of this.#pages("/v1/tasks", prefix, options)) yield* page.objects("tasks").map(taskInfoOf);
 	}
 
-	/** Asks the holders of a lock to make way, and says why. They are told when they renew, and decide themselves. */
+	/**
+	 * Asks the holders of a lock to release it. They learn of the request at their next renewal and
+	 * may ignore it.
+	 */
 	async ask(name: string, options: AskingOptions & { readonly reason?: string; readonly within?: Duration } = {}): Promise<void> {
 		checkName(name);
 		const { reason = "", within } = options;
@@ -238,15 +256,17 @@ export abstract class BaseClient implements AsyncDisposable {
 	}
 
 	/**
-	 * Tells whether a token is that of the newest grant of a lock, and the lock still held under it. The answer is history when it arrives: a
-	 * resource that remembers the greatest token it has seen, and refuses smaller ones, is safer.
+	 * Returns whether a fencing token belongs to the lock's latest grant and is still held.
+	 *
+	 * The result may be outdated when it arrives. It is safer for the protected resource to store
+	 * the highest fencing token that it has seen and to reject lower ones.
 	 */
 	async verify(name: string, token: number, options: AskingOptions = {}): Promise<boolean> {
 		const what = `verify a token of ${describe([name])}`;
 		return (await this.#ask(what, { method: "POST", path: "/v1/verify", body: { name, token } }, options)).flag("valid");
 	}
 
-	/** Verifies up to 1000 tokens at one moment. The results are in the order of the tokens. */
+	/** Verifies up to 1000 fencing tokens atomically. The results are in request order. */
 	async verifyAll(tokens: readonly { readonly name: string; readonly token: number }[], options: AskingOptions = {}): Promise<boolean[]> {
 		if (tokens.length === 0) return [];
 		const body = { tokens: tokens.map(({ name, token }) => ({ name, token })) };
@@ -254,14 +274,20 @@ export abstract class BaseClient implements AsyncDisposable {
 		return answer.objects("results").map((result) => result.flag("valid"));
 	}
 
-	/** Makes a key, to be used in the options of a lock, session or task. Keep it where a restarted program finds it. */
+	/**
+	 * Returns a new lock key for the `key` option. Store it where a restarted process can find it.
+	 */
 	newKey(): string {
 		return makeKey(this.#core.platform);
 	}
 
 	/**
-	 * Ends all renewals, and the signals of what is still held. The servers keep that until its ttl has passed, since the client cannot know whether
-	 * the work has come to an end: release it first. Resolves when nothing is being given back any more, after some seconds at most.
+	 * Closes the client.
+	 *
+	 * Leases are no longer renewed and their signals abort. They are not released, because the
+	 * client cannot know whether the work has stopped; they expire after their TTL. Waiting calls
+	 * leave the queue and throw a `ClosedError`, as do later calls. Resolves within a few seconds,
+	 * when all background releases have finished.
 	 */
 	close(): Promise<void> {
 		return this.#core.close();
@@ -271,7 +297,7 @@ export abstract class BaseClient implements AsyncDisposable {
 		return this.close();
 	}
 
-	/** Asks something that changes nothing if it is repeated. */
+	/** Sends an idempotent request and returns the fields of its response. */
 	async #ask(what: string, request: Omit<Request, "patience">, { signal }: AskingOptions): Promise<Members> {
 		const result = await this.#core.call({ ...request, patience: this.#core.settings.patience }, signal);
 		if (result.kind === "answer") return result.members;

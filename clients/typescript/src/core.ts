@@ -6,40 +6,44 @@ import { Meeting } from "./meeting.js";
 import { type Endpoint, Pool } from "./pool.js";
 import { either, onAbort } from "./signals.js";
 
-/** How a client behaves. Times are milliseconds. */
+/** A client's configuration. Times are in milliseconds. */
 export interface Settings {
 	readonly servers: readonly string[];
-	/** The key for the next request, or an empty text. */
+	/** Returns the API key for the next request, or an empty string. */
 	readonly apiKey: () => string;
 	readonly owner: string;
 	readonly tryTimeout: number;
 	readonly patience: number;
-	/** `undefined`: it depends on the ttl. */
+	/** `undefined` derives the margin from the TTL. */
 	readonly margin: number | undefined;
 	readonly log: Log | undefined;
 }
 
-/** Where a client reports lost leases (`warn`) and failovers between servers (`debug`); `console` is one. Keys are never in it. */
+/**
+ * A logger, such as `console`, for lost leases (`warn`) and failovers (`debug`). Messages never
+ * contain keys.
+ */
 export interface Log {
 	debug(message: string): void;
 	warn(message: string): void;
 }
 
-/** How long what may be held by nobody is tried to be given back, in the background. */
+/** How long a release is retried. */
 export const GIVE_BACK_FOR = 5_000;
 
 /**
- * How often a client that holds something looks at the clock: timers stand still while the machine sleeps, and leases do not.
+ * How often leases are checked against the clock. Timers stop during system suspend, but leases
+ * keep expiring.
  */
 const WATCH_PAUSE = 1_000;
 
-/** For how long the end of a program may be held up by what it gives back. */
+/** How long releases may delay the exit of the process. */
 const LAST_FOR = 1_000;
 
-/** A request that gives something back. */
+/** A request that releases a lease, a session or a queue position. */
 export type Freeing = Omit<Request, "patience" | "until">;
 
-/** What everything that a client hands out has in common. */
+/** The state that a client shares with its leases, sessions and task claims. */
 export class Core implements Caller {
 	readonly pool: Pool;
 	readonly meeting = new Meeting(this);
@@ -48,7 +52,7 @@ export class Core implements Caller {
 	readonly #returning = new Set<Promise<unknown>>();
 	#watch: Timer | undefined;
 	#forgetEnd: (() => void) | undefined;
-	/** What gives back all that a program would leave behind if it ended now. */
+	/** The releases to send if the process exits now. */
 	readonly #behind = new Set<() => Freeing>();
 	#forgetExit: (() => void) | undefined;
 
@@ -96,7 +100,7 @@ export class Core implements Caller {
 		};
 	}
 
-	/** Makes a call for the user of the client, which ends with the client. */
+	/** Makes a call on behalf of the application. Closing the client aborts it. */
 	async call(request: Request, signal?: AbortSignal): Promise<Result> {
 		const both = either(signal, this.closing);
 		try {
@@ -106,7 +110,7 @@ export class Core implements Caller {
 		}
 	}
 
-	/** Resolves after so many milliseconds. Rejects with the reason if the signal or the client ends first. */
+	/** Resolves after `ms`. Rejects if the signal aborts or the client is closed first. */
 	async sleep(ms: number, signal?: AbortSignal): Promise<void> {
 		const both = either(signal, this.closing);
 		let forget: (() => void) | undefined;
@@ -124,13 +128,13 @@ export class Core implements Caller {
 		}
 	}
 
-	/** Asks to release something, for as long as that is worth it. */
+	/** Sends a release with a short retry timeout. It also works after the client is closed. */
 	free(request: Freeing): Promise<Result> {
 		const patience = request.last ? LAST_FOR : GIVE_BACK_FOR;
 		return call(this, { ...request, patience, until: this.platform.now() + patience });
 	}
 
-	/** Has a request sent if the program ends before the result is called. */
+	/** Registers a release to send if the process exits. Returns a function that unregisters it. */
 	leaveBehind(freeing: () => Freeing): () => void {
 		this.#behind.add(freeing);
 		this.#forgetExit ??= this.platform.atExit(() => [...this.#behind].map((f) => this.#lastOf(f())));
@@ -146,13 +150,13 @@ export class Core implements Caller {
 		return this.pool.all().map((to) => this.wire(to, { ...request, patience: 0, last: true }, () => undefined));
 	}
 
-	/** Does something in the background that `close` waits for. */
+	/** Runs background work that `close` waits for. */
 	later(work: () => Promise<unknown>): void {
 		const done = work().finally(() => this.#returning.delete(done));
 		this.#returning.add(done);
 	}
 
-	/** Counts on a keeper from now on. */
+	/** Tracks a lease, to check it periodically and to end it when the client is closed. */
 	hold(k: Keeper): void {
 		this.#held.add(k);
 		this.#forgetEnd ??= this.platform.atEnd(() => {

@@ -1,15 +1,18 @@
 import type { Holder, WaitStep } from "./info.js";
 import type { Problem } from "./problem.js";
 
-/** What all errors of this package have in common. When your own AbortSignal ends something, its reason is thrown instead. */
+/**
+ * Base class of the client's errors. If your own `AbortSignal` aborts a call, its reason is thrown
+ * instead.
+ */
 export class DoubleDutchError extends Error {
 	override readonly name: string = "DoubleDutchError";
 	/**
-	 * For programs: what happened. If a server said it, this is the server's code, such as `"held"` or `"broken"`; a code never changes
-	 * its meaning, and new ones may come.
+	 * A machine-readable error code. For a server error it is the server's code, such as `"held"`
+	 * or `"broken"`. The meaning of a code never changes, but new codes may be added.
 	 */
 	readonly code: string;
-	/** What the server said, if it said something. */
+	/** The server's error response, if any. */
 	readonly problem: Problem | undefined;
 
 	constructor(code: string, message: string, problem?: Problem, cause?: unknown) {
@@ -19,10 +22,10 @@ export class DoubleDutchError extends Error {
 	}
 }
 
-/** Others hold the lock, or wait for it, and your wait, if there was one, is over. You hold nothing, and have no place in the queue. */
+/** The lock is not available and the wait has expired. You neither hold it nor wait for it. */
 export class HeldError extends DoubleDutchError {
 	override readonly name = "HeldError";
-	/** Who holds the lock; if several do, the first. `undefined` if the server does not know. */
+	/** The first holder, or `undefined` if the server reported none. */
 	readonly holder: Holder | undefined;
 
 	constructor(message: string, problem: Problem) {
@@ -32,22 +35,23 @@ export class HeldError extends DoubleDutchError {
 }
 
 /**
- * What was held is not held any more, or cannot be shown to be held: it was not renewed in time (code `lease_expired`), an operator broke
- * it (`broken`), or it went with its session. Stop working on what the lock protects.
+ * The lease has ended or can no longer be confirmed: it was not renewed in time (code
+ * `lease_expired`), an operator broke it (`broken`), or its session ended. Stop using the protected
+ * resource.
  */
 export class LeaseLostError extends DoubleDutchError {
 	override readonly name = "LeaseLostError";
 }
 
-/** You released the lease or ended the session yourself (code `lease_released`). The reason of `lease.signal` then. */
+/** The abort reason of `lease.signal` after you release the lease (code `lease_released`). */
 export class LeaseReleasedError extends DoubleDutchError {
 	override readonly name = "LeaseReleasedError";
 }
 
-/** The session would wait for itself, directly or through others. Release what it holds and begin again, or use `lockAll`. */
+/** Waiting would deadlock the session. Release its locks and retry, or use `lockAll`. */
 export class DeadlockError extends DoubleDutchError {
 	override readonly name = "DeadlockError";
-	/** Who waits for whom. */
+	/** The cycle of sessions that wait for each other. */
 	readonly cycle: readonly WaitStep[];
 
 	constructor(message: string, problem: Problem) {
@@ -56,20 +60,23 @@ export class DeadlockError extends DoubleDutchError {
 	}
 }
 
-/** No server could do it, and it is certain that nothing happened. Try again later. */
+/** No server could process the request, and it had no effect. Retry later. */
 export class UnavailableError extends DoubleDutchError {
 	override readonly name: string = "UnavailableError";
 }
 
 /**
- * No server said what became of the request. It may or may not have taken effect. What an acquire may have left behind is given back in
- * the background; in the worst case the lock stays held by nobody until its ttl has passed.
+ * No server reported the outcome of the request, so it may have taken effect. A failed acquire is
+ * released in the background. At worst, the lock stays held until its TTL expires.
  */
 export class UnknownOutcomeError extends UnavailableError {
 	override readonly name = "UnknownOutcomeError";
 }
 
-/** The request is wrong as such: a name, a value, the API key, other `slots` than the other users of the lock. Do not repeat it. */
+/**
+ * The request is invalid, for example because of its name, a value, the API key, or a `slots` value
+ * that differs from other clients'. Retrying does not help.
+ */
 export class RefusedError extends DoubleDutchError {
 	override readonly name = "RefusedError";
 }
@@ -79,32 +86,32 @@ export class ClosedError extends DoubleDutchError {
 	override readonly name = "ClosedError";
 }
 
-/** The wait is over while somebody else does the task, or before its next attempt may begin. */
+/** The wait expired while another client was running the task, or before its next attempt. */
 export class TaskBusyError extends DoubleDutchError {
 	override readonly name = "TaskBusyError";
 }
 
-/** The task has used up its attempts. The message has what went wrong in the last one. */
+/** The task has no attempts left. The message includes the error of the last attempt. */
 export class TaskFailedError extends DoubleDutchError {
 	override readonly name = "TaskFailedError";
 }
 
-/** The claimant of an at-most-once task was lost or failed. A person has to find out what it did, and settle the task. */
+/** The outcome of an at-most-once task is unknown. An operator must check and settle it. */
 export class TaskUnsettledError extends DoubleDutchError {
 	override readonly name = "TaskUnsettledError";
 }
 
-/** The task is done, but its result cannot be kept: it is not JSON, or has more than 16 KiB. */
+/** The task is done, but its result was not stored because it exceeds 16 KiB or is not JSON. */
 export class ResultNotKeptError extends DoubleDutchError {
 	override readonly name = "ResultNotKeptError";
 }
 
-/** For the function of an at-most-once task to throw: it did nothing, so others may do the task. */
+/** Throw this in an at-most-once task to say that it had no effect and may be retried. */
 export class NotDoneError extends Error {
 	override readonly name = "NotDoneError";
 }
 
-/** Says that an argument or setting cannot be, with the code that a server would use. */
+/** Returns the error for an invalid argument or setting, with the code that a server would use. */
 export function invalid(code: "invalid_name" | "invalid_field", message: string): RefusedError {
 	return new RefusedError(code, message);
 }

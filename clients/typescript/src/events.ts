@@ -11,7 +11,7 @@ import { either } from "./signals.js";
 import { taskPath } from "./task.js";
 import { checkName } from "./values.js";
 
-/** What to follow: one lock, one task, or all whose names begin with a prefix. */
+/** The events to watch: those of one lock, one task, or all names with a prefix. */
 export type Scope =
 	| { readonly lock: string; readonly task?: undefined; readonly prefix?: undefined; readonly of?: undefined }
 	| { readonly task: string; readonly lock?: undefined; readonly prefix?: undefined; readonly of?: undefined }
@@ -19,41 +19,44 @@ export type Scope =
 
 /** The options of `watch`. */
 export type WatchOptions = Scope & {
-	/** Goes on behind an event that you have seen before: its `id`. */
+	/** Resumes after the event with this `id`. */
 	readonly after?: string;
 	readonly signal?: AbortSignal;
 };
 
-/** Says something about the stream. `began` comes first: nothing that happens from then on is missed. `missed`: some events may be lacking. */
+/**
+ * An event about the stream itself. `began` comes first, and no later event is missed silently.
+ * `missed` means that some events may have been lost.
+ */
 export interface StreamEvent {
 	readonly kind: "began" | "missed";
 }
 
 interface Happened {
-	/** Its place in the log, to go on from there. */
+	/** The event's position in the stream, for use as `after`. */
 	readonly id: string;
-	/** Of the lock or task. */
+	/** The name of the lock or task. */
 	readonly name: string;
-	/** By the cluster's calendar. */
+	/** The time according to the cluster's wall clock. */
 	readonly at: Date | undefined;
 	readonly token: number;
 	readonly owner: string;
 	readonly metadata: string;
 }
 
-/** Something has happened to a lock. */
+/** A change to a lock. */
 export interface LockEvent extends Happened {
 	readonly kind: "granted" | "released" | "expired" | "revoked" | "handed_over" | "queued" | "cancelled" | "timed_out" | "asked";
 	readonly mode: "exclusive" | "shared";
 	readonly slots: number;
 	readonly waitedMs: number;
 	readonly heldForMs: number;
-	/** Who broke it, asked for it, or got it. */
+	/** The owner who broke the lock, asked for it, or received it in a handover. */
 	readonly by: string;
 	readonly reason: string;
 }
 
-/** Something has happened to a task. */
+/** A change to a task. */
 export interface TaskEvent extends Happened {
 	readonly kind:
 		| "task_claimed"
@@ -71,13 +74,13 @@ export interface TaskEvent extends Happened {
 	readonly error: string;
 }
 
-/** What a stream brings. Newer servers may have more kinds; ignore those that you do not know. */
+/** An event from `watch`. Newer servers may add kinds, so ignore those that you do not know. */
 export type Event = StreamEvent | LockEvent | TaskEvent;
 
-/** A server says something at least every 15 s. A connection on which nothing came for so long is dead. */
+/** A stream is considered dead after this idle time. The server sends a keep-alive every 15 s. */
 const SILENCE = 20_000;
 
-/** Follows what happens, over however many connections. */
+/** Yields events, reconnecting as needed. */
 export async function* watch(core: Core, o: WatchOptions): AsyncGenerator<Event, never, undefined> {
 	const path = pathOf(o);
 	const stream = new Stream(core, path, o.after);
@@ -109,10 +112,10 @@ function pathOf(o: WatchOptions): string {
 }
 
 class Stream {
-	/** The id behind which to go on. */
+	/** The ID of the event after which to resume. */
 	#last: string | undefined;
 	#began = false;
-	/** When anything came last. */
+	/** When data last arrived. */
 	#heard: number;
 
 	constructor(
@@ -124,7 +127,7 @@ class Stream {
 		this.#heard = core.platform.now();
 	}
 
-	/** Notes that a connection was lost. Throws if there was none for too long. */
+	/** Records a lost connection. Throws if the stream has been down for too long. */
 	broke(to: Endpoint, why: NoAnswer): void {
 		this.core.pool.failed(to);
 		this.core.debug(`a stream of events was lost: ${why.message}`);
@@ -133,7 +136,7 @@ class Stream {
 		}
 	}
 
-	/** Reads the events of one connection. */
+	/** Yields the events of one connection. */
 	async *follow(to: Endpoint, signal: AbortSignal | undefined): AsyncGenerator<Event, void, undefined> {
 		const { core } = this;
 		const silence = new AbortController();
@@ -151,9 +154,10 @@ class Stream {
 				throw new NoAnswer(`${to.base}: ${sentenceOf(problem)}`);
 			}
 			core.pool.ok(to);
-			timer.cancel(); // the caller may take its time
+			timer.cancel(); // the consumer may be slow
 			if (!this.#began) yield { kind: "began" };
-			else if (this.#last === undefined) yield { kind: "missed" }; // there was no event yet behind which to go on
+			// There is no event ID to resume from.
+			else if (this.#last === undefined) yield { kind: "missed" };
 			this.#began = true;
 			timer = hush(SILENCE);
 			for await (const lines of blocks(reply.pieces(), () => {
@@ -222,7 +226,7 @@ function eventOf(kind: string, id: string, m: Members): Event {
 	};
 }
 
-/** Cuts a text into blocks of lines, with an empty line behind each. */
+/** Splits a stream of text into blocks of lines that are separated by blank lines. */
 async function* blocks(pieces: AsyncIterable<string>, heard: () => void): AsyncGenerator<string[], void, undefined> {
 	let rest = "";
 	for await (const piece of pieces) {

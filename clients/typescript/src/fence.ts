@@ -1,19 +1,21 @@
 import { quote, shown } from "./values.js";
 
-/** A kind of database that can keep out late writers. MariaDB is `"mysql"`. */
+/** A database that supports fencing. Use `"mysql"` for MariaDB. */
 export type Database = "postgresql" | "mysql" | "sqlite";
 
-/** Runs one statement in your transaction, with its parameters, and returns the rows that it brings, as objects. */
+/** Runs one parameterized statement in your transaction and returns its rows as objects. */
 export type Query = (sql: string, parameters: unknown[]) => Promise<readonly object[]> | readonly object[];
 
-/** The data has seen a newer token: somebody else was granted the lock since. Roll the transaction back, and stop. */
+/**
+ * The resource has seen a higher fencing token, so the lock has a newer holder. Roll back and stop.
+ */
 export class StaleTokenError extends Error {
 	override readonly name = "StaleTokenError";
 
 	constructor(
 		readonly resource: string,
 		readonly token: number,
-		/** The newest token that the data has seen. */
+		/** The highest fencing token that the resource has seen. */
 		readonly newest: number,
 	) {
 		super(`fence ${quote(resource)}: token ${String(token)} is stale, the newest is ${String(newest)}`);
@@ -22,16 +24,16 @@ export class StaleTokenError extends Error {
 
 interface Dialect {
 	readonly schema: string;
-	/** Puts the greater one of the token and what is there into the row of the resource, and locks it until the end of the transaction. */
+	/** Stores the higher of the two tokens, and locks the row until the transaction ends. */
 	readonly raise: string;
-	/** Returns what `raise` has left. */
+	/** Reads the token that `raise` left. */
 	readonly read: string;
-	/** The resource as the database compares it: byte by byte. */
+	/** Converts the resource name so that the database compares it byte by byte. */
 	readonly key: (resource: string) => unknown;
 	readonly parameters: (key: unknown, token: number) => unknown[];
 }
 
-/** The package client/fence for Go uses the same table in the same way, and says why it is so. */
+/** The Go package client/fence uses the same table and statements, and explains them. */
 const dialects: Readonly<Record<Database, Dialect>> = {
 	postgresql: {
 		schema: 'CREATE TABLE IF NOT EXISTS $TABLE (resource text COLLATE "C" PRIMARY KEY, token bigint NOT NULL)',
@@ -61,15 +63,16 @@ const dialects: Readonly<Record<Database, Dialect>> = {
 
 const TABLE = "doubledutch_fence";
 
-/** Returns the statement that creates the table of tokens, if it is not there. `table` is put into it as it is. */
+/** Returns the SQL that creates the fencing table if it does not exist. `table` is not escaped. */
 export function fenceSchema(database: Database, table = TABLE): string {
 	return dialects[database].schema.replace("$TABLE", () => table);
 }
 
 /**
- * Lets a transaction write only if `token` is the newest that the data has seen of `resource`, or newer. Call it first in the transaction. Other
- * transactions for the resource wait until this one has ended. Throws a {@link StaleTokenError} if the token is stale; what `query` throws comes
- * back as it is.
+ * Checks and records a fencing token. Call it at the start of a transaction.
+ *
+ * Throws a {@link StaleTokenError} if `resource` has seen a higher token. Errors from `query`
+ * propagate unchanged. Other transactions on the resource wait until this one ends.
  */
 export async function takeFence(database: Database, query: Query, resource: string, token: number, table = TABLE): Promise<void> {
 	if (!Number.isSafeInteger(token) || token < 1) {
@@ -80,7 +83,8 @@ export async function takeFence(database: Database, query: Query, resource: stri
 	const bytes = key(resource);
 	await query(raise.replace("$TABLE", () => table), parameters(bytes, token));
 	const [row] = await query(read.replace("$TABLE", () => table), [bytes]);
-	const newest = Number((row as { token?: unknown } | undefined)?.token); // drivers bring large numbers as texts
+	// Some drivers return large integers as strings.
+	const newest = Number((row as { token?: unknown } | undefined)?.token);
 	if (!(newest >= token)) throw new TypeError(`fence ${quote(resource)}: the query returned no row with a token`);
 	if (newest !== token) throw new StaleTokenError(resource, token, newest);
 }

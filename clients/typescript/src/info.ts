@@ -1,97 +1,97 @@
 import type { Members } from "./members.js";
 
-/** Who holds a lock, as everybody may see it. */
+/** The public information about a holder of a lock. */
 export interface Holder {
 	readonly owner: string;
 	readonly metadata: string;
 	readonly mode: "exclusive" | "shared";
-	/** The fencing token of the hold. */
+	/** The fencing token of the lease. */
 	readonly token: number;
-	/** By the cluster's calendar, for people. */
+	/** When the lock was granted, according to the cluster's wall clock. */
 	readonly since: Date | undefined;
-	/** How long it had held the lock when the server answered; 0 in a {@link Problem}. */
+	/** How long the lock had been held at the time of the response; 0 in a {@link Problem}. */
 	readonly heldForMs: number;
-	/** The lifetime without renewal; 0 in a {@link Problem}. */
+	/** The TTL of the lease; 0 in a {@link Problem}. */
 	readonly ttlMs: number;
-	/** What was left of the lifetime when the server answered. */
+	/** The remaining TTL at the time of the response. */
 	readonly expiresInMs: number;
-	/** How many slots it has taken. */
+	/** The number of permits held. */
 	readonly take: number;
-	/** Their numbers. */
+	/** The permit numbers. */
 	readonly permits: readonly number[];
-	/** Of a set: on how many locks the hold is; 0 for a single lock. */
+	/** The number of locks in a multi-lock lease; 0 for a single lock. */
 	readonly set: number;
 }
 
-/** Who waits for a lock. */
+/** A waiter in a lock's queue. */
 export interface Waiter {
 	readonly owner: string;
 	readonly metadata: string;
 	readonly mode: "exclusive" | "shared";
-	/** How many slots it wants. */
+	/** The number of permits requested. */
 	readonly take: number;
-	/** 1 is next. */
+	/** The queue position; 1 is next. */
 	readonly position: number;
 	readonly since: Date | undefined;
 	readonly waitedMs: number;
-	/** 0 if it waits without end. */
+	/** The remaining wait; 0 if it is unlimited. */
 	readonly givesUpInMs: number;
-	/** An estimate from earlier holds; 0 if there is none. */
+	/** An estimate based on earlier leases; 0 if there is none. */
 	readonly expectedWaitMs: number;
 }
 
-/** One step of who waits for whom. */
+/** One edge of a wait-for graph: `owner` waits for the lock `waitsFor`, held by `heldBy`. */
 export interface WaitStep {
 	readonly owner: string;
 	readonly waitsFor: string;
 	readonly heldBy: string;
 	readonly token: number;
-	/** `heldBy` does not hold the lock, but stands before `owner` in its queue. */
+	/** `heldBy` does not hold the lock, but is ahead of `owner` in its queue. */
 	readonly queued: boolean;
 }
 
-/** What somebody who wants the lock asks of its holder: finish what you can, and release. It is a request, not an order. */
+/** A request that the holder finish its work and release the lock. The holder may ignore it. */
 export interface Ask {
 	readonly owner: string;
 	readonly reason: string;
 	readonly since: Date | undefined;
-	/** How much time is given, counted from `since`. */
+	/** The time allowed, counted from `since`. */
 	readonly withinMs: number;
-	/** What was left of it when the server answered. */
+	/** How much of that time remained at the time of the response. */
 	readonly dueInMs: number;
 }
 
-/** The state of a lock, after everything that was acknowledged before you asked. */
+/** The state of a lock. It reflects every write that was acknowledged before the read started. */
 export interface LockInfo {
 	readonly name: string;
 	readonly held: boolean;
-	/** How many can have it at a time; 0 if only one or readers can. */
+	/** The total number of permits; 0 for a mutex or read-write lock. */
 	readonly slots: number;
-	/** How many of the slots are taken. */
+	/** The number of permits in use. */
 	readonly taken: number;
-	/** Of a rate: when a slot comes back after it was taken; else 0. */
+	/** The window of a rate limit; 0 for other locks. */
 	readonly perMs: number;
-	/** An operator has set a limit, which counts whatever the users of the lock say. */
+	/** An operator has set a limit, which takes precedence over the values that clients pass. */
 	readonly limited: boolean;
 	readonly holders: readonly Holder[];
-	/** `holders` may have fewer. */
+	/** The total number of holders. `holders` may be truncated. */
 	readonly holderCount: number;
 	readonly queue: readonly Waiter[];
-	/** `queue` may have fewer. */
+	/** The total number of waiters. `queue` may be truncated. */
 	readonly queueLength: number;
-	/** How long a lock delay still blocks the lock. */
+	/** The remaining lock delay. */
 	readonly blockedForMs: number;
-	/** How long a client that comes now would wait; an estimate, 0 if there is none. */
+	/** The estimated wait for a new request; 0 if there is no estimate. */
 	readonly expectedWaitMs: number;
-	/** What the holders are asked, if anything. */
+	/** The pending request to release the lock, if any. */
 	readonly asked: Ask | undefined;
-	/** What the first holder itself waits for, who holds that, and so on. */
+	/** The chain of locks and holders that the first holder is itself waiting for. */
 	readonly waitsFor: readonly WaitStep[];
-	/** The last step of `waitsFor` leads back to an earlier one: nobody in it will get on. */
+	/** The `waitsFor` chain contains a deadlock cycle. */
 	readonly waitsInCircle: boolean;
 }
 
-/** A hold that has ended. */
+/** A lease that has ended. */
 export interface PastHold {
 	readonly owner: string;
 	readonly mode: "exclusive" | "shared";
@@ -100,23 +100,26 @@ export interface PastHold {
 	readonly ended: Date | undefined;
 	readonly heldForMs: number;
 	readonly waitedMs: number;
-	/** `released`, `expired`, `revoked` or `handed_over`. */
+	/** How it ended: `released`, `expired`, `revoked` or `handed_over`. */
 	readonly end: string;
-	/** Who broke it, or got it; and why. */
+	/** The owner who broke the lock or received it in a handover. */
 	readonly by: string;
 	readonly reason: string;
 }
 
-/** Who holds a lock, and who held it before; or both at one moment. */
+/** The current and past holders of a lock, or its holders at one point in time. */
 export interface History {
 	readonly holders: readonly Holder[];
-	/** Newest first. */
+	/** Past leases, newest first. */
 	readonly holds: readonly PastHold[];
 }
 
 /**
- * `open`: the next attempt may begin, now or in a while. `failed`: no attempt is left. `unknown`: the claimant of an at-most-once task was
- * lost, and a person has to settle it.
+ * The status of a task.
+ *
+ * - `open`: the next attempt may start, now or after a delay.
+ * - `failed`: no attempts are left.
+ * - `unknown`: the claim on an at-most-once task was lost, and an operator must settle the task.
  */
 export type TaskStatus = "open" | "running" | "done" | "failed" | "unknown";
 
@@ -125,7 +128,7 @@ export interface TaskInfo {
 	readonly name: string;
 	readonly status: TaskStatus;
 	readonly attempt: number;
-	/** 0: any number. */
+	/** 0 means unlimited. */
 	readonly maxAttempts: number;
 	readonly atMostOnce: boolean;
 	readonly token: number;
@@ -133,19 +136,19 @@ export interface TaskInfo {
 	readonly owner: string;
 	readonly metadata: string;
 	readonly progress: string;
-	/** The text of the result, as it was reported. */
+	/** The result, as the text that was reported. */
 	readonly result: string;
 	readonly error: string;
 	readonly expiresInMs: number;
 	readonly ended: Date | undefined;
 	readonly claimableInMs: number;
 	readonly forgottenInMs: number;
-	/** Of a schedule. */
+	/** The current scheduled run, if the task has a schedule. */
 	readonly slot: Slot | undefined;
 	readonly queueLength: number;
 }
 
-/** A slot of a schedule, by the cluster's calendar. */
+/** The period of one scheduled run, according to the cluster's wall clock. */
 export interface Slot {
 	readonly start: Date | undefined;
 	readonly end: Date | undefined;

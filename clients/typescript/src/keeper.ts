@@ -6,72 +6,79 @@ import type { Members } from "./members.js";
 import type { Timer } from "./platform.js";
 import { saysLost } from "./problem.js";
 
-/** What is taken off each lifetime, for clocks of client and server that do not run at the same rate. */
+/** The maximum assumed difference between the clock rates of client and server. */
 const DRIFT = 0.01;
 
 /**
- * A lease is renewed for the first time after so long at the latest. A server that is not sure that its answer arrived takes a grant back
- * after 15 s, unless it hears of the key again; that must not wait for a third of a long ttl.
+ * The latest time for the first renewal. A server that cannot tell whether its response arrived
+ * revokes the grant after 15 s unless it sees the lock key again, so a lease with a long TTL must
+ * be renewed before then.
  */
 const FIRST_RENEWAL = 10_000;
 
-/** No timer is set for longer: the clocks of timers and leases differ, and timers of more than 24 days fire at once. */
+/** The longest timer. Timers use another clock than leases, and fire at once beyond 24 days. */
 const LONGEST_TIMER = 3_600_000;
 
 /**
- * A new lease is handed over with at least half of its lifetime before it: that counts from the moment that the request was sent, which may
- * be long ago. If it is less, the lease is renewed first, so often.
+ * The caller receives a new lease with at least this fraction of its TTL left. The TTL counts from
+ * when the request was sent, which may be long ago, so the lease may need to be renewed first.
  */
 const FRESH = 1 / 2;
 const FRESHENINGS = 3;
 
-/** What a renewal is told that comes after the end. */
+/** The error codes for a renewal that arrives after expiry. */
 const EXPIRED = new Set(["not_held", "not_claimant", "no_session"]);
 
-/** Asks for a renewal. An answer that comes after `until` is of no use. */
+/** Sends a renewal. A response that arrives after `until` is useless. */
 export type Renew = (until: number, signal: AbortSignal | undefined) => Promise<Result>;
 
 /**
- * Keeps one thing that expires: a hold, a session, or a claim on a task. It knows until when that can be relied on, and ends the belief in
- * it before the server can end the thing.
+ * Renews one lease, session or task claim, and tracks how long it is valid.
+ *
+ * Invariants:
+ *
+ * - Validity counts from when a request was sent, minus clock drift and a margin, so the lease
+ *   always ends on the client before it can expire on the server.
+ * - An ended lease never becomes valid again, even if a late renewal succeeds.
+ * - Every check reads the clock, so late timers cannot make an expired lease appear valid.
  */
 export class Keeper {
 	readonly #core: Core;
-	/** For errors and the log. */
+	/** Describes the lease in errors and log messages. */
 	readonly #what: string;
 	readonly #renew: Renew;
-	/** Of the session that this one lives by; it renews for both. */
+	/** The renewer of the session that holds this lock. It renews for both. */
 	readonly #parent: Keeper | undefined;
 	readonly #controller = new AbortController();
 	readonly #children = new Set<Keeper>();
 
 	#ttl = 0;
 	#margin = 0;
-	/** It may be believed in until then. */
+	/** The lease is valid until this time. */
 	#until = 0;
 	/** When the last acknowledged request was sent. */
 	#renewed = 0;
-	/** Why it is not believed in any more. */
+	/** Why the lease ended. */
 	#over: Error | undefined;
-	/** Why it could not be renewed lately. */
+	/** Why the last renewal failed, or an empty string. */
 	#trouble = "";
-	/** A renewal has shown the server that its grant was heard of. */
+	/** A renewal has shown the server that its grant was received. */
 	#confirmed = false;
 	#renewing = false;
 	#expiry: Timer | undefined;
 	#renewal: Timer | undefined;
 	#asked: Ask | undefined;
 
-	/** It is being handed over: if a renewal finds it gone, that is no loss. */
+	/** A handover is in progress, so a renewal that finds no lease does not mean it was lost. */
 	leaves = false;
 	onAsked: ((ask: Ask) => void) | undefined;
-	/** Releases it, when the program has nothing left to do. */
+	/** Releases the lease when the event loop has no more work. */
 	atEnd: () => void = () => undefined;
-	/** Gives it back when the program ends at once. */
+	/** Builds the release to send if the process exits abruptly. */
 	readonly #freeing: (() => Freeing) | undefined;
 	#forgetExit: (() => void) | undefined;
 
-	/** What lives by a `parent` is given back with it, and needs no `freeing` of its own. */
+	/** A lock with a `parent` is released with its session and needs no `exitRelease`. */
 	constructor(core: Core, what: string, renew: Renew, freeing: (() => Freeing) | undefined, parent?: Keeper) {
 		this.#freeing = freeing;
 		this.#core = core;
@@ -80,7 +87,7 @@ export class Keeper {
 		this.#parent = parent;
 	}
 
-	/** Aborts when it must not be relied on any more. */
+	/** Aborts when the lease ends. */
 	get signal(): AbortSignal {
 		return this.#controller.signal;
 	}
@@ -89,12 +96,12 @@ export class Keeper {
 		return this.#ttl;
 	}
 
-	/** What others ask of the holder at present. */
+	/** The pending request to release the lock, if any. */
 	get asked(): Ask | undefined {
 		return this.#asked;
 	}
 
-	/** Notes an answer of the server, before the keeper has begun. */
+	/** Records a grant or renewal that arrives before `start` has finished. */
 	acknowledge(sent: number, members: Members): void {
 		this.#ttl = members.ms("ttl");
 		this.#margin = this.#core.settings.margin ?? Math.min(this.#ttl / 20, 500);
@@ -102,14 +109,14 @@ export class Keeper {
 		this.#renewed = sent;
 	}
 
-	/** Until when an answer can be relied on that promised so much to a request sent then. */
+	/** Returns until when a response is valid, given when its request was sent. */
 	#bound(sent: number, members: Members): number {
 		return sent + members.ms("expires_in") * (1 - DRIFT) - this.#margin;
 	}
 
 	/**
-	 * Renews what was granted until enough of its lifetime is left to hand it over, and begins to keep it. Throws if there is nothing to be
-	 * handed over; what the server has granted is to be given back then.
+	 * Renews the grant until enough of its TTL is left, and starts background renewal. If this
+	 * throws, the caller must release the grant.
 	 */
 	async begin(signal: AbortSignal | undefined): Promise<void> {
 		if (this.#margin * 3 > this.#ttl) {
@@ -119,7 +126,7 @@ export class Keeper {
 		for (let tries = 0; this.#left() < this.#ttl * FRESH; tries++) {
 			const result = tries < FRESHENINGS ? await this.#renew(this.#core.platform.now() + this.#ttl, signal) : undefined;
 			if (signal?.aborted) throw signal.reason;
-			// What has expired before it was handed over was never the caller's to lose.
+			// The caller never received this lease, so its expiry is not a LeaseLostError.
 			if (!result || (result.kind === "refusal" && EXPIRED.has(result.problem.code))) {
 				throw new UnavailableError("unavailable", `${this.#what}: the servers take too long to answer for so short a ttl.`);
 			}
@@ -133,7 +140,7 @@ export class Keeper {
 		this.#planRenewal();
 	}
 
-	/** Makes it live by its parent. */
+	/** Attaches the lease to its session, which renews it. */
 	beginUnderParent(): void {
 		const parent = this.#parent;
 		if (!parent) return;
@@ -145,7 +152,9 @@ export class Keeper {
 		return this.#until - this.#core.platform.now();
 	}
 
-	/** Returns why it cannot be relied on at this moment, by the clock, whatever timers have fired. */
+	/**
+	 * Returns why the lease has ended, if it has. It reads the clock and does not rely on timers.
+	 */
 	lost(): Error | undefined {
 		const parents = this.#parent?.lost();
 		if (parents) this.finish(parents);
@@ -156,19 +165,19 @@ export class Keeper {
 		return this.#over;
 	}
 
-	/** Throws unless it can be relied on. */
+	/** Throws if the lease has ended. */
 	check(): void {
 		const lost = this.lost();
 		if (lost) throw lost;
 	}
 
-	/** For how many milliseconds it can be relied on if no further renewal succeeds. */
+	/** Returns the milliseconds until the lease ends if no renewal succeeds. */
 	remaining(): number {
 		if (this.lost()) return 0;
 		return this.#parent ? this.#parent.remaining() : Math.max(this.#left(), 0);
 	}
 
-	/** Ends the belief, for good. The first reason counts, and is told by `true`. */
+	/** Ends the lease permanently. Only the first call has an effect and returns `true`. */
 	finish(why: Error): boolean {
 		if (this.#over) return false;
 		this.#over = why;
@@ -183,7 +192,7 @@ export class Keeper {
 		return true;
 	}
 
-	/** Ends it because its owner wants so. Returns why it was lost before, if it was. */
+	/** Ends the lease at its owner's request. Returns the reason if it had already ended. */
 	release(): Error | undefined {
 		const before = this.lost();
 		if (before) return before;
@@ -191,12 +200,12 @@ export class Keeper {
 		return undefined;
 	}
 
-	/** Looks at the clock, after which timers may be late. */
+	/** Checks for expiry and overdue renewals, since timers are late after a system suspend. */
 	look(): void {
 		if (!this.lost() && this.#untilRenewal() <= LEAST_PAUSE) void this.#renewNow();
 	}
 
-	/** Finds out at once whether it is still held. */
+	/** Renews immediately, to find out whether the lease is still held. */
 	wake(): void {
 		void this.#renewNow();
 	}
@@ -218,11 +227,11 @@ export class Keeper {
 	}
 
 	/**
-	 * How long to wait before the next renewal: until a third of the ttl after the last one was sent, less up to a tenth of that, so that
-	 * leases that were taken together are not renewed together for ever.
+	 * Returns the delay until the next renewal: a third of the TTL after the last one was sent,
+	 * minus up to 10% jitter, so that leases acquired together do not renew in lockstep.
 	 */
 	#untilRenewal(): number {
-		// A renewal that failed did not fail for lack of time. There may be room for better luck before the end.
+		// The last renewal failed before its deadline, so there is time to retry.
 		if (this.#trouble) return Math.max(this.#left() / 8, LEAST_PAUSE);
 		const pause = this.#confirmed ? this.#ttl / 3 : Math.min(this.#ttl / 3, FIRST_RENEWAL);
 		const next = this.#renewed + pause * (1 - this.#core.platform.random() / 10);
@@ -245,7 +254,7 @@ export class Keeper {
 		this.#planRenewal();
 	}
 
-	/** Notes an acknowledged renewal. An older answer than the newest changes nothing, and none brings back what is lost. */
+	/** Records a renewal. An out-of-order response never shortens the lease or revives it. */
 	extend(sent: number, members: Members): void {
 		if (this.lost()) return;
 		this.#trouble = "";
@@ -256,13 +265,13 @@ export class Keeper {
 		this.tell(members.object("asked"));
 	}
 
-	/** Passes on what others ask of the holder, each request once. */
+	/** Calls `onAsked` once for each distinct request to release the lock. */
 	tell(asked: Members | undefined): void {
 		const before = this.#asked;
 		const ask = asked && askOf(asked);
 		this.#asked = ask;
 		if (!ask || (before?.since?.getTime() === ask.since?.getTime() && before?.owner === ask.owner && before.reason === ask.reason)) return;
-		// What it throws is the business of the program, as with a listener of an event.
+		// An exception from the callback is uncaught, as it is for an event listener.
 		queueMicrotask(() => this.onAsked?.(ask));
 	}
 }

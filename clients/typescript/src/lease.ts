@@ -10,11 +10,11 @@ import type { Session } from "./session.js";
 import { onAbort } from "./signals.js";
 import { quote, shown } from "./values.js";
 
-/** `Symbol.asyncDispose`, or what build tools such as esbuild put in its place where the system does not have it yet. */
+/** `Symbol.asyncDispose`, or the fallback that tools such as esbuild use on older runtimes. */
 export const asyncDispose: typeof Symbol.asyncDispose =
 	(Symbol as { asyncDispose?: typeof Symbol.asyncDispose }).asyncDispose ?? (Symbol.for("Symbol.asyncDispose") as typeof Symbol.asyncDispose);
 
-/** What can be relied on for a while, and renews itself. */
+/** A resource that is renewed in the background: a lease, a session or a task claim. */
 export abstract class Kept {
 	/** @internal */
 	declare protected readonly core: Core;
@@ -23,35 +23,37 @@ export abstract class Kept {
 
 	/** @internal */
 	protected constructor(core: Core, keeper: Keeper) {
-		// Not enumerable: whoever prints a lease must not print the API key.
+		// Not enumerable, so that logging a lease does not expose the API key.
 		Object.defineProperties(this, { core: { value: core }, keeper: { value: keeper } });
 	}
 
 	/**
-	 * Aborts before anybody else can have the lock: when the lease is lost (its reason is a {@link LeaseLostError}), and when you release it.
-	 * Pass it to whatever you do under the lock.
+	 * Aborts before another client can acquire the lock: when the lease is lost (with a {@link
+	 * LeaseLostError} as its reason) or released. Pass it to all work that needs the lock.
 	 */
 	get signal(): AbortSignal {
 		return this.keeper.signal;
 	}
 
-	/** Whether it can be relied on at this moment. Asks nobody. */
+	/** Whether the lease is valid now. This sends no request. */
 	get held(): boolean {
 		return this.keeper.lost() === undefined;
 	}
 
-	/** For how many milliseconds it can be relied on if no further renewal succeeds; 0 when it is over. */
+	/** The milliseconds until the lease ends if no renewal succeeds; 0 if it has ended. */
 	get remainingMs(): number {
 		return this.keeper.remaining();
 	}
 
-	/** Throws if it cannot be relied on any more. Asks nobody: call it before each step that needs the lock. */
+	/**
+	 * Throws if the lease has ended. It sends no request, so call it before each protected step.
+	 */
 	check(): void {
 		this.keeper.check();
 	}
 }
 
-/** What is held until it is released or lost: a lock, a set of locks, or a session. */
+/** A lease or session, which is held until it is released or lost. */
 export abstract class Held extends Kept implements AsyncDisposable {
 	#freed: Promise<void> | undefined;
 
@@ -61,7 +63,10 @@ export abstract class Held extends Kept implements AsyncDisposable {
 		keeper.atEnd = () => void this.#giveBack(true).catch(() => undefined);
 	}
 
-	/** Resolves when it is over, for whatever reason. Unlike a lease alone, somebody who waits for this keeps a Node process running. */
+	/**
+	 * Resolves with the reason when the lease ends. Awaiting this keeps a Node process running,
+	 * which a lease alone does not.
+	 */
 	async over(): Promise<Error> {
 		const sleep = stayAwake(this.core.platform);
 		await new Promise<void>((resolve) => onAbort(this.signal, resolve));
@@ -70,15 +75,17 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	}
 
 	/**
-	 * Gives it back. Throws a {@link LeaseLostError} if it was lost before: then what was done under it may have been done beside somebody
-	 * else. Throws an `UnknownOutcomeError` if no server acknowledges it within five seconds; then it ends by itself when its ttl has passed.
-	 * Calling it again does nothing more.
+	 * Releases the lease. Further calls have no additional effect.
+	 *
+	 * Throws a {@link LeaseLostError} if the lease was already lost, in which case another client
+	 * may have held the lock at the same time. Throws an `UnknownOutcomeError` if no server
+	 * acknowledges the release within five seconds; the lease then expires after its TTL.
 	 */
 	release(): Promise<void> {
 		return this.#giveBack(false);
 	}
 
-	/** Releases it at the end of an `await using` block. Throws only if it was lost. */
+	/** Releases the lease at the end of an `await using` block. Throws only if it was lost. */
 	async [asyncDispose](): Promise<void> {
 		try {
 			await this.release();
@@ -88,13 +95,13 @@ export abstract class Held extends Kept implements AsyncDisposable {
 		}
 	}
 
-	/** Names it, without its secret. */
+	/** Describes the lease without revealing its secret. */
 	abstract override toString(): string;
 
 	/** @internal */
 	protected abstract free(last: boolean): Promise<Result>;
 
-	/** Notes that it has ended otherwise than by a release. @internal */
+	/** Marks the lease as ended by something other than `release`. @internal */
 	protected settled(): void {
 		this.#freed = Promise.resolve();
 		this.keeper.release();
@@ -107,21 +114,22 @@ export abstract class Held extends Kept implements AsyncDisposable {
 
 	async #end(last: boolean): Promise<void> {
 		const before = this.keeper.release();
-		if (before instanceof LeaseReleasedError) return; // with its session
+		if (before instanceof LeaseReleasedError) return; // already released with its session
 		const freed = this.free(last);
 		this.core.later(() => freed);
 		const result = await freed;
 		if (before instanceof LeaseLostError) throw before;
 		if (result.kind === "answer") return;
 		if (result.kind === "refusal") {
-			if (result.unsure && saysLost(result.problem)) return; // gone by an attempt whose answer was lost
+			// An earlier attempt succeeded, but its response was lost.
+			if (result.unsure && saysLost(result.problem)) return;
 			throw refusalOf(`release ${String(this)}`, result.problem);
 		}
 		throw faultOf(`release ${String(this)}`, { ...result, unsure: true });
 	}
 }
 
-/** Keeps the process running until the result is called. */
+/** Keeps the process running until the returned function is called. */
 function stayAwake(platform: Platform): () => void {
 	let timer: Timer;
 	const again = () => {
@@ -131,36 +139,37 @@ function stayAwake(platform: Platform): () => void {
 	return () => timer.cancel();
 }
 
-/** So many slots a rate has at most. */
+/** The maximum number of permits of a rate limit. */
 const MOST_USED = 1_000_000_000;
 
-/** What a lease is made of. @internal */
+/** The data from which a lease is constructed. @internal */
 export interface Grant {
-	/** What the server said of each lock. */
+	/** The response fields of each lock, by name. */
 	readonly locks: ReadonlyMap<string, Members>;
 	readonly key: string;
 	readonly members: Members;
 	readonly session: Session | undefined;
 	readonly onAsked: ((ask: Ask) => void) | undefined;
-	/** The key is the caller's, who comes back with it after the end of the program. */
+	/** The caller supplied the lock key and may resume the lease after a restart. */
 	readonly isBrought: boolean;
 }
 
-/** A lock that is held, or several. */
+/** A lease on one or more locks. */
 export class Lease extends Held {
-	/** The names of all locks of the lease; of a pool, those that it has got. */
+	/** The names of the locks that are held. */
 	readonly names: readonly string[];
 	/**
-	 * The fencing token: greater than that of every grant before, over all locks, and below 2^53. Give it to whatever the lock protects, and let
-	 * that refuse tokens older than the newest it has seen. It is no secret.
+	 * The fencing token: higher than that of every earlier grant on any lock, and below 2^53. Pass
+	 * it to the protected resource, which should reject tokens lower than the highest it has seen.
+	 * It is not a secret.
 	 */
 	readonly token: number;
-	/** How long it stood in the queue. */
+	/** How long the request waited in the queue. */
 	readonly waitedMs: number;
 	readonly #key: string;
 	readonly #session: Session | undefined;
 	readonly #locks: ReadonlyMap<string, Members>;
-	/** The path for a release that says how many slots of a rate were used. */
+	/** The release path with the reported usage of a rate limit, or an empty string. */
 	#used = "";
 
 	/** @internal */
@@ -180,27 +189,28 @@ export class Lease extends Held {
 		this.#locks = locks;
 	}
 
-	/** The name of the lock; of several, the first. */
+	/** The name of the lock, or of the first one if there are several. */
 	get name(): string {
 		return this.names[0] ?? "";
 	}
 
 	/**
-	 * The numbers of the slots that it has, from 1 on; no other holder has them. Of several locks, those of the first. Empty without `slots`, for a
-	 * rate, and for more than 1000.
+	 * The permit numbers of a semaphore, starting at 1. No other holder has the same numbers. With
+	 * several locks, these are the first lock's. Empty for a mutex, for a rate limit, and if there
+	 * are more than 1000.
 	 */
 	get permits(): readonly number[] {
 		return this.permitsOf(this.name);
 	}
 
-	/** `permits` for one of several locks. */
+	/** Returns the permit numbers for one of several locks. */
 	permitsOf(name: string): readonly number[] {
 		return this.#lock(name).numbers("permits");
 	}
 
 	/**
-	 * Says how many slots of a rate were really used, which counts from the release on: what is left comes back at once, and what is more is taken,
-	 * too. Of several locks, name the one that it is about; a release can tell of one only.
+	 * Reports the actual usage of a rate limit. On release, unused permits are refunded and any
+	 * excess is charged. If the lease covers several rate limits, pass `name` to say which one.
 	 */
 	used(slots: number, name = this.name): void {
 		if (!this.#lock(name).has("per")) throw invalid("invalid_field", `${describe([name])} was not acquired as a rate, with per.`);
@@ -220,19 +230,22 @@ export class Lease extends Held {
 		return lock;
 	}
 
-	/** The secret that the lock is held by: whoever has it can renew and release. */
+	/** The lock key: the secret that proves ownership. Anyone who has it can renew and release. */
 	get key(): string {
 		return this.#key;
 	}
 
-	/** What somebody asks of the holder, as the newest renewal told. */
+	/** The pending request to release the lock, as of the last renewal. */
 	get asked(): Ask | undefined {
 		return this.keeper.asked;
 	}
 
 	/**
-	 * Gives the lock to the first waiter of the given owner, before all others. Throws a `RefusedError` with code `no_successor` if there is
-	 * none; then the lease goes on. What the lock protects must have come to rest before: the successor may be at work when this resolves.
+	 * Transfers the lock to the first waiter with the given owner, ahead of all other waiters.
+	 *
+	 * Finish using the protected resource first: the successor may already be running when this
+	 * resolves. If there is no such waiter, it throws a `RefusedError` with code `no_successor` and
+	 * you keep the lease.
 	 */
 	async handOver(to: string): Promise<void> {
 		this.check();
@@ -249,7 +262,7 @@ export class Lease extends Held {
 		throw faultOf(`hand ${describe(this.names)} over to ${quote(to)}`, result);
 	}
 
-	/** Names the lease, without its key. */
+	/** Describes the lease without revealing its lock key. */
 	override toString(): string {
 		return describe(this.names);
 	}
@@ -259,7 +272,7 @@ export class Lease extends Held {
 		if (this.#used) {
 			const result = await this.#free(this.#used, last);
 			if (result.kind !== "refusal" || saysLost(result.problem)) return result;
-			// Others must not wait for the lock because of a number.
+			// A rejected usage report must not keep the lock held.
 			this.core.warn(refusalOf(`${describe(this.names)} is released without what was used`, result.problem).message);
 		}
 		return this.#free(lockPath(this.name), last);
@@ -277,7 +290,7 @@ export class Lease extends Held {
 	}
 }
 
-/** Whether the number of a request was used before in its session. With another number it may be asked again. */
+/** Whether the session has already used this sequence number. Retry with a higher one. */
 export function isUsedUp(result: Result): boolean {
 	return result.kind === "refusal" && ["request_too_old", "request_mismatch"].includes(result.problem.code);
 }
@@ -290,12 +303,12 @@ export function lockPath(name: string): string {
 	return `/v1/locks/${encodeURIComponent(name)}`;
 }
 
-/** Releases the hold, or gives up the place, of a key. */
+/** Builds the request that releases the lease or queue position of a lock key. */
 export function freeRequest(path: string, key: string): Omit<Request, "patience"> {
 	return { method: "DELETE", path, headers: { "Lock-Key": key } };
 }
 
-/** Asks for a renewal of whatever expires. */
+/** Sends a renewal for a lease, session or task claim. */
 export function renewal(core: Core, path: string, body: object, until: number, signal: AbortSignal | undefined): Promise<Result> {
 	const accept = (members: Members) => {
 		if (!(members.number("expires_in") > 0)) throw new Error("the answer promises nothing");

@@ -3,15 +3,18 @@ import { RefusedError } from "./errors.js";
 import { Members } from "./members.js";
 import type { Endpoint } from "./pool.js";
 
-/** How long the first grant waits to hear of servers that do not answer. */
+/** How long the first grant may be delayed by servers that do not respond. */
 const MEET_FOR = 1_000;
 
-/** The id of a server that has none to tell, since it is older than the question. */
+/** Recorded for an older server that does not report a cluster ID. */
 const UNNAMED = "-";
 
 /**
- * Two servers that know nothing of each other would both grant the same lock. A client that was given several addresses therefore asks each of
- * them once for the id of its cluster, and takes nothing from servers of different clusters. A client with one address asks for nothing.
+ * Checks that a client's servers belong to one cluster.
+ *
+ * Two independent clusters would both grant the same lock. A client with several addresses
+ * therefore asks each server once for its cluster ID, and accepts no grant if the IDs differ. A
+ * client with one address skips the check.
  */
 export class Meeting {
 	readonly #core: Core;
@@ -22,19 +25,19 @@ export class Meeting {
 		this.#core = core;
 	}
 
-	/** Begins to ask, once. */
+	/** Starts fetching the cluster IDs. Further calls do nothing. */
 	begin(): void {
 		if (this.#core.pool.size > 1) this.#met ??= this.#askAll();
 	}
 
-	/** Throws if what `from` has granted is worth nothing, since others of the servers grant it as well. */
+	/** Throws if the servers, including `from`, belong to different clusters. */
 	async check(from: Endpoint): Promise<void> {
 		if (this.#core.pool.size === 1) return;
 		this.begin();
 		await this.#met;
 		if (!this.#ids.has(from)) await this.#ask(from);
 		if (!this.#strangers()) return;
-		await this.#askAll(); // a cluster may have been made anew
+		await this.#askAll(); // the cluster may have been recreated
 		const strangers = this.#strangers();
 		if (!strangers) return;
 		const text = `${strangers.join(" and ")} do not belong to one cluster, so that both would grant the same lock.`;
@@ -54,13 +57,13 @@ export class Meeting {
 			if (status === 200) this.#ids.set(e, Members.parse(text).text("cluster_id") || UNNAMED);
 			else if (status >= 400 && status < 500) this.#ids.set(e, UNNAMED);
 		} catch {
-			// It is asked again when it grants something.
+			// The server is asked again when it grants something.
 		} finally {
 			enough.cancel();
 		}
 	}
 
-	/** Two servers of different clusters, if there are any. */
+	/** Returns two servers with different cluster IDs, if there are any. */
 	#strangers(): [string, string] | undefined {
 		const named = [...this.#ids].filter(([, id]) => id !== UNNAMED);
 		const [first] = named;

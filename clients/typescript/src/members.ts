@@ -1,4 +1,7 @@
-/** A JSON object of an answer. Members that are missing or of another type read as empty, so that new servers and old clients agree. */
+/**
+ * Typed access to a JSON object. Missing or mistyped fields read as empty values, so that old
+ * clients work with new servers.
+ */
 export class Members {
 	readonly #raw: Readonly<Record<string, unknown>>;
 
@@ -6,7 +9,7 @@ export class Members {
 		this.#raw = typeof raw === "object" && raw !== null && !Array.isArray(raw) ? (raw as Record<string, unknown>) : {};
 	}
 
-	/** Reads the text of an answer. Throws if it is no JSON object. */
+	/** Parses a response body. Throws if it is not a JSON object. */
 	static parse(text: string): Members {
 		const raw: unknown = JSON.parse(text);
 		if (typeof raw !== "object" || raw === null || Array.isArray(raw)) throw new SyntaxError("the answer is no JSON object");
@@ -36,7 +39,7 @@ export class Members {
 		return Array.isArray(value) ? value.filter((element) => typeof element === "number") : [];
 	}
 
-	/** A duration, which the interface gives in seconds, in milliseconds. */
+	/** Reads a duration in seconds and returns it in milliseconds. */
 	ms(name: string): number {
 		return Math.max(this.number(name), 0) * 1000;
 	}

@@ -6,17 +6,18 @@ import { nodePlatform, type TLSOptions } from "./node/platform.js";
 export * from "./exports.js";
 export { type Database, fenceSchema, type Query, StaleTokenError, takeFence } from "./fence.js";
 
-/** The settings of a client in Node. */
+/** Client settings for Node. */
 export interface NodeClientOptions extends ClientOptions, TLSOptions {}
 
-/** Speaks to the servers of one cluster. Make one, and keep it. */
+/** A client for one DoubleDutch server or cluster. Create one and reuse it. */
 export class Client extends BaseClient {
 	/**
-	 * Sends nothing yet.
+	 * Creates a client without connecting.
 	 *
-	 * @param servers The address of a server, or those of all nodes of a cluster. Without it `$DOUBLEDUTCH_SERVER`, else http://127.0.0.1:7333.
-	 * @param options What they do not say comes from `$DOUBLEDUTCH_API_KEY` or `$DOUBLEDUTCH_API_KEY_FILE`, and
-	 * `$DOUBLEDUTCH_CA_CERT`, unless `$DOUBLEDUTCH_SERVER` names other servers than the program.
+	 * @param servers The address of each node. Default: `$DOUBLEDUTCH_SERVER`, or
+	 * http://127.0.0.1:7333.
+	 * @param options Credentials default to `$DOUBLEDUTCH_API_KEY` or `$DOUBLEDUTCH_API_KEY_FILE`,
+	 * and `$DOUBLEDUTCH_CA_CERT`, unless `$DOUBLEDUTCH_SERVER` names other servers.
 	 */
 	constructor(servers?: string | readonly string[], options: NodeClientOptions = {}) {
 		const { apiKey, ca } = secretsFor(servers, { apiKey: options.apiKey !== undefined, ca: options.ca !== undefined });

@@ -2,109 +2,122 @@ import { invalid } from "./errors.js";
 import type { Ask } from "./info.js";
 import { checkKey, checkName, type Duration, milliseconds, shown } from "./values.js";
 
-/** Where a waiting acquire stands in the queue. */
+/** A waiter's queue position. */
 export interface Place {
 	/** 1 is next. */
 	readonly position: number;
 	readonly queueLength: number;
-	/** An estimate from earlier holds; 0 if there is none. */
+	/** An estimate based on earlier leases; 0 if there is none. */
 	readonly expectedWaitMs: number;
 }
 
-/** For everything that has an owner. */
+/** Options of every lease, session and task claim. */
 export interface OwnerOptions {
-	/** Who holds it, for people who look; at most 256 bytes. The default is the client's owner. */
+	/** The holder's name in listings; at most 256 bytes. Default: the client's owner. */
 	readonly owner?: string;
-	/** Why it is held, for people who look; at most 4096 bytes. */
+	/** A description that is shown in listings and the console; at most 4096 bytes. */
 	readonly metadata?: string;
 	/**
-	 * A key that you made before, with `client.newKey()`. The same key again is the same request, so a program that was started anew gets
-	 * back what it had. Such a key is not given up when an acquire fails or is aborted.
+	 * A lock key from `client.newKey()`. Requests with the same key are idempotent, so a restarted
+	 * process can resume its lease. If an acquire with your own key fails or is aborted, the client
+	 * does not release it.
 	 */
 	readonly key?: string;
 }
 
-/** For everything that expires. */
+/** Options of everything that expires. */
 export interface TTLOptions {
 	/**
-	 * How long it lasts after the last renewal that a server acknowledged; `"30s"` without it. It is how long others wait if your program
-	 * dies. The client renews at a third of it.
+	 * How long the lease lasts after its last renewal, and so how long other clients wait if this
+	 * process dies. The client renews after a third of the TTL. Default: `"30s"`.
 	 */
 	readonly ttl?: Duration;
 }
 
-/** For everything that can wait. */
+/** Options of every call that can wait. */
 export interface WaitOptions {
-	/** How long to wait in the queue; without it, as long as it takes. */
+	/** How long to wait in the queue. Default: forever. */
 	readonly wait?: Duration;
-	/** Is called with the place in the queue, first after a second, then less often. */
+	/** Called with the queue position, first after one second and then less often. */
 	readonly onPlace?: (place: Place) => void;
 }
 
-/** How many can have a lock at a time. */
+/** Options of semaphores and rate limits. */
 export interface SlotOptions {
-	/** So many. All who use the lock say the same, or it has a limit. */
+	/**
+	 * The total number of permits. All clients must pass the same value, unless an operator has set
+	 * a limit on the lock.
+	 */
 	readonly slots?: number | undefined;
-	/** How many of the slots are taken, all at once; 1 without it. */
+	/** The weight: how many permits to acquire at once. Default: 1. */
 	readonly take?: number | undefined;
-	/** A slot comes back when so much time has passed since it was taken, and not at the release: a rate. All say the same. */
+	/**
+	 * The window of a rate limit. Permits return this long after they were acquired, rather than on
+	 * release. All clients must pass the same value.
+	 */
 	readonly per?: Duration | undefined;
 }
 
-/** How a lock is used: by one alone, together with other readers, or by at most so many. */
+/** The mode of a lock: exclusive, shared with other readers, a semaphore, or a rate limit. */
 export type Kind =
 	| ({ readonly shared?: false } & SlotOptions)
 	| { readonly shared: true; readonly slots?: undefined; readonly take?: undefined; readonly per?: undefined };
 
-/** For every lock and set of locks. */
+/** Options of every acquire. */
 export interface HoldOptions extends OwnerOptions {
-	/** Ends the acquiring when it aborts. What was acquired meanwhile is given back in the background. It does not end the lease. */
+	/**
+	 * Cancels the acquire, and releases in the background anything that it obtained. It has no
+	 * effect on a lease that was already returned.
+	 */
 	readonly signal?: AbortSignal;
-	/** Keeps the lock from everybody for so long if this hold expires or is broken, so that a holder that notices late has time to stop. */
+	/**
+	 * Keeps the lock unavailable for this long if the lease expires or is broken, so that a holder
+	 * that notices late has time to stop.
+	 */
 	readonly lockDelay?: Duration;
-	/** Is called when somebody asks the holder to make way. */
+	/** Called when another client asks the holder to release the lock. */
 	readonly onAsked?: (ask: Ask) => void;
 }
 
 /** The options of `session.tryLock`. */
 export type SessionTryOptions = HoldOptions & Kind;
-/** The options of `session.lock`; the ttl is that of the session. */
+/** The options of `session.lock`. The session's TTL applies. */
 export type SessionLockOptions = HoldOptions & Kind & WaitOptions;
-/** The options of `session.lockAll`. How each lock is used stands beside its name. */
+/** The options of `session.lockAll`. Each lock's mode is given with its name. */
 export type SessionLockAllOptions = HoldOptions & WaitOptions;
 /** The options of `client.tryLock`. */
 export type TryOptions = SessionTryOptions & TTLOptions;
 /** The options of `client.lock`. */
 export type LockOptions = SessionLockOptions & TTLOptions;
-/** The options of `client.lockAll`. How each lock is used stands beside its name. */
+/** The options of `client.lockAll`. Each lock's mode is given with its name. */
 export type LockAllOptions = SessionLockAllOptions & TTLOptions;
 
-/** The options of `client.lockAny`. How each lock is used stands beside its name. */
+/** The options of `client.lockAny`. Each lock's mode is given with its name. */
 export type LockAnyOptions = LockAllOptions & CountOptions;
 /** The options of `client.tryLockAny`. */
 export type TryAnyOptions = HoldOptions & TTLOptions & CountOptions;
 /** The options of `session.lockAny`. */
 export type SessionLockAnyOptions = SessionLockAllOptions & CountOptions;
 
-/** For pools. */
+/** Options of pools. */
 export interface CountOptions {
-	/** How many of the locks are wanted; 1 without it. */
+	/** How many locks of the pool to acquire. Default: 1. */
 	readonly count?: number;
 }
 
-/** A lock of a set: its name, or its name with the way in which it is used. */
+/** One lock of a multi-lock request: a name, optionally with its mode. */
 export type Want = string | ({ readonly name: string } & Kind);
-/** A lock of a pool. */
+/** One lock of a pool: a name, optionally with its permits. */
 export type PoolWant = string | ({ readonly name: string } & SlotOptions);
 
-/** The JSON member of a want. */
+/** Returns the request fields for one lock of several. */
 export function wantedOf(want: Want | null): { readonly name: string } {
 	const { name, ...kind } = typeof want === "object" && want !== null && "name" in want ? want : { name: want };
 	checkName(name);
 	return { name, ...kindOf(kind) };
 }
 
-/** The JSON members for the way in which a lock is used. */
+/** Returns the request fields for a lock's mode. */
 export function kindOf({ shared, slots, take, per }: { readonly shared?: boolean } & SlotOptions): object {
 	for (const [name, value] of Object.entries({ slots, take })) {
 		if (value === undefined) continue;

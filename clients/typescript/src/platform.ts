@@ -1,23 +1,26 @@
-/** What the client needs from the system that it runs on: Node, a browser, or a test with a clock of its own. */
+/** The runtime services that the client needs, from Node, a browser, or a simulation. */
 export interface Platform {
-	/** Milliseconds on a clock that never goes back and, as far as the system tells, goes on while the machine sleeps. */
+	/** A monotonic clock in milliseconds that, where possible, runs during system suspend. */
 	now(): number;
-	/** Calls `f` after so many milliseconds. A timer in the background does not keep the process alive. */
+	/** Calls `f` after `ms`. A background timer does not keep the process alive. */
 	after(ms: number, f: () => void, background?: boolean): Timer;
-	/** At least 0 and below 1. */
+	/** Returns a random number in [0, 1). */
 	random(): number;
-	/** Fills the array from a cryptographic source. */
+	/** Fills the array with cryptographically secure random bytes. */
 	fill(bytes: Uint8Array): void;
-	/** Sends one request to one address. Throws {@link NoAnswer}, or anything after `signal` has aborted. */
+	/**
+	 * Sends one HTTP request. Throws a {@link TransportError}, or anything once `signal` aborts.
+	 */
 	send(request: WireRequest, signal: AbortSignal): Promise<WireReply>;
-	/** Calls `f` when the program ends in an orderly way, as long as something can still be sent. Returns what undoes it. */
+	/** Calls `f` on an orderly exit, while requests can still be sent. Returns an undo function. */
 	atEnd(f: () => void): () => void;
 	/**
-	 * Sends what `last` returns when the program ends at once: by a signal, an uncaught error, or because it says so. Each element is one request,
-	 * in a form for each server that could take it. Returns what undoes it.
+	 * Sends the requests from `releases` on an abrupt exit: a signal, an uncaught error or
+	 * `process.exit`. Each element lists the alternative request for each server. Returns an undo
+	 * function.
 	 */
 	atExit(last: () => readonly (readonly WireRequest[])[]): () => void;
-	/** Who the program is, for people who look at a lock. */
+	/** Returns the default owner, which identifies this process in listings. */
 	owner(): string;
 }
 
@@ -30,33 +33,39 @@ export interface WireRequest {
 	readonly url: string;
 	readonly headers: Readonly<Record<string, string>>;
 	readonly body: string | undefined;
-	/** The page that sends it may be about to go. */
+	/** The page may be about to unload. */
 	readonly last?: boolean;
-	/** Is called before anything can have left. */
+	/** Called before any part of the request is sent. */
 	readonly leaves: () => void;
 }
 
 export interface WireReply {
 	readonly status: number;
-	/** The header `Retry-After`. */
+	/** The `Retry-After` header. */
 	readonly retryAfter: string | null;
-	/** The body as a whole. Throws {@link NoAnswer} if it breaks off. */
+	/** Returns the whole body. Throws a {@link TransportError} if it is truncated. */
 	text(): Promise<string>;
-	/** The body in pieces, as they come. */
+	/** Yields the body as it arrives. */
 	pieces(): AsyncIterable<string>;
 }
 
 /**
- * Nobody listens; no answer came in time; a certificate that cannot be trusted; a server that speaks no TLS, or nothing else.
+ * A recognized connection failure.
+ *
+ * - `closed`: the connection was refused.
+ * - `late`: the response timed out.
+ * - `certificate`: the server's certificate is not trusted.
+ * - `plain`: the address says HTTPS, but the server uses plain HTTP.
+ * - `secure`: the address says HTTP, but the server uses HTTPS.
  */
 export type Trouble = "closed" | "late" | "certificate" | "plain" | "secure";
 
-/** No answer came, or only a part of one. */
+/** No response was received, or only part of one. */
 export class NoAnswer extends Error {
 	override readonly name = "NoAnswer";
-	/** The server certainly did not get the request. */
+	/** The server certainly did not receive the request. */
 	readonly unsent: boolean;
-	/** What is wrong, if it is known. */
+	/** The cause, if it was recognized. */
 	readonly kind: Trouble | undefined;
 
 	constructor(message: string, unsent = false, kind?: Trouble) {
@@ -67,9 +76,11 @@ export class NoAnswer extends Error {
 }
 
 /**
- * Makes a clock of two. The monotonic clock stands still on some systems while the machine sleeps; `other` goes on, but may be coarse,
- * or be set. What `other` gains on it between two readings, by more than its `grain`, counts as sleep. So an error makes leases end too early,
- * never too late.
+ * Combines two clocks into one that is monotonic and includes system suspend.
+ *
+ * On some systems, `monotonic` stops during suspend. `other` keeps running, but may be coarse or
+ * may be set. When `other` advances more than `monotonic` by more than its `resolution`, the
+ * difference counts as suspend. An error therefore ends leases too early, never too late.
  */
 export function awakeOrAsleep(monotonic: () => number, other: () => number, grain: number): () => number {
 	let slept = 0;

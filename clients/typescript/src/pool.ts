@@ -1,48 +1,48 @@
 import type { Platform } from "./platform.js";
 
-/** One server of the cluster, or a proxy in front of it. */
+/** A server of the cluster, or a proxy in front of it. */
 export interface Endpoint {
-	/** scheme://host[:port][/path], without a slash at the end. */
+	/** scheme://host[:port][/path], without a trailing slash. */
 	readonly base: string;
-	/** In a row. */
+	/** The number of consecutive failures. */
 	failures: number;
-	/** It is not asked before. */
+	/** The endpoint is not tried before this time. */
 	badUntil: number;
-	/** Until then others are preferred, if they can be asked soon. */
+	/** Until this time, other endpoints are preferred if they are available soon. */
 	avoidUntil: number;
-	/** It has been a server of DoubleDutch once. */
+	/** The endpoint has responded as a DoubleDutch server at least once. */
 	answered: boolean;
 }
 
 /**
- * What a request knows of an endpoint: others are preferred to a `busy` one, which is being asked already; a `fresh` one was not asked yet, and is
- * to be, without a pause.
+ * An endpoint's state within one call. A `busy` endpoint already has an attempt in flight, so
+ * others are preferred. A `fresh` one has not been tried, and is tried without backoff.
  */
 export type Standing = "usual" | "busy" | "fresh";
 
-/** How much longer one waits for another endpoint, rather than to ask one that is being asked already or did not answer lately. */
+/** Penalties for busy and recently stalled endpoints: the extra delay accepted to avoid them. */
 const BUSY_COST = 1_000;
 const AVOID_COST = 2_000;
-/** More than all that can speak against an endpoint. */
+/** A bonus for fresh endpoints that outweighs every penalty. */
 const FRESH_LEAD = 3_600_000;
 
 const LEAST_BACKOFF = 50;
 const MOST_BACKOFF = 2_000;
-/** An endpoint that did not answer at all is avoided for longer: each try costs the time that it takes to find out. */
+/** An unresponsive endpoint is avoided for longer, because each attempt costs a full timeout. */
 const LEAST_AVOID = 5_000;
 const MOST_AVOID = 30_000;
 
 /**
- * Knows how the endpoints did lately. All requests of a client share it, so that what one of them has found out about an endpoint spares
- * the others the time.
+ * Tracks the health of the endpoints. All of a client's requests share it, so that one request's
+ * failure spares the others a timeout.
  */
 export class Pool {
 	readonly #platform: Platform;
 	readonly #endpoints: readonly Endpoint[];
-	/** The last that answered well. */
+	/** The index of the last endpoint that responded. */
 	#preferred: number;
 
-	/** Begins with any of the endpoints, so that the clients of a cluster spread. */
+	/** Starts at a random endpoint, to spread clients over the cluster. */
 	constructor(platform: Platform, bases: readonly string[]) {
 		this.#platform = platform;
 		this.#endpoints = bases.map((base) => ({ base, failures: 0, badUntil: 0, avoidUntil: 0, answered: false }));
@@ -53,12 +53,12 @@ export class Pool {
 		return this.#endpoints.length;
 	}
 
-	/** Returns all endpoints, beginning with the last that answered well. */
+	/** Returns all endpoints, starting with the preferred one. */
 	all(): Endpoint[] {
 		return [...this.#endpoints.slice(this.#preferred), ...this.#endpoints.slice(0, this.#preferred)];
 	}
 
-	/** Returns the endpoint to ask next, and how long to wait before. */
+	/** Returns the endpoint to try next, and how long to wait first. */
 	pick(stands: (e: Endpoint) => Standing = () => "usual"): { to: Endpoint; pause: number } {
 		const now = this.#platform.now();
 		const choices = this.all().map((to) => {
@@ -70,34 +70,34 @@ export class Pool {
 		return choices.reduce((best, next) => (next.cost < best.cost ? next : best));
 	}
 
-	/** Notes that the endpoint answered as it should. */
+	/** Records a definitive response. */
 	ok(e: Endpoint): void {
 		e.failures = e.badUntil = e.avoidUntil = 0;
 		e.answered = true;
 		this.#preferred = this.#endpoints.indexOf(e);
 	}
 
-	/** Notes that the endpoint failed, or asked to be left alone for a while. */
+	/** Records a failure, with the delay from a Retry-After header if there was one. */
 	failed(e: Endpoint, leaveAlone = 0): void {
 		const pause = Math.max(backoff(e.failures, LEAST_BACKOFF, MOST_BACKOFF), leaveAlone);
 		e.failures++;
 		e.badUntil = Math.max(e.badUntil, this.#platform.now() + this.#spread(pause));
 	}
 
-	/** Notes that the endpoint took a request and did not answer it. */
+	/** Records a timeout. */
 	stalled(e: Endpoint): void {
 		const pause = backoff(e.failures, LEAST_AVOID, MOST_AVOID);
 		e.failures++;
 		e.avoidUntil = Math.max(e.avoidUntil, this.#platform.now() + this.#spread(pause));
 	}
 
-	/** Up to a quarter more, so that clients that were refused together do not come back together. */
+	/** Adds up to 25% jitter, so that clients that failed together do not retry together. */
 	#spread(pause: number): number {
 		return pause * (1 + this.#platform.random() / 4);
 	}
 }
 
-/** Doubles with each failure. */
+/** Returns an exponential backoff delay. */
 export function backoff(failures: number, first: number, most: number): number {
 	return Math.min(first * 2 ** Math.min(failures, 30), most);
 }

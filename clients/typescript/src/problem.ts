@@ -1,46 +1,46 @@
 import { type Holder, holderOf, type WaitStep, waitStepOf } from "./info.js";
 import { Members } from "./members.js";
 
-/** A refusal, as the server worded it (a problem document, RFC 9457). */
+/** An error response (RFC 9457 problem document). */
 export interface Problem {
 	/** The HTTP status. */
 	readonly status: number;
-	/** For programs; empty if the answer did not come from a DoubleDutch server. */
+	/** The machine-readable error code; empty if the response is not from DoubleDutch. */
 	readonly code: string;
 	readonly title: string;
-	/** One sentence about this case, for people. */
+	/** A human-readable description of this occurrence. */
 	readonly detail: string;
-	/** The member, parameter or header that is wrong. */
+	/** The field, parameter or header that is invalid. */
 	readonly field: string;
-	/** Of a set of locks: the one that is not free, if known. */
+	/** In a multi-lock request, the lock that is not available, if known. */
 	readonly lock: string;
 	readonly holder: Holder | undefined;
 	readonly holderCount: number;
 	readonly queueLength: number;
-	/** How long a lock delay still blocks the lock. */
+	/** The remaining lock delay. */
 	readonly blockedForMs: number;
-	/** An estimate from earlier holds; 0 if there is none. */
+	/** An estimate based on earlier leases; 0 if there is none. */
 	readonly expectedWaitMs: number;
-	/** With code `deadlock`: who waits for whom. */
+	/** For code `deadlock`: the cycle of sessions that wait for each other. */
 	readonly cycle: readonly WaitStep[];
-	/** With code `broken`: who ended the hold. */
+	/** For code `broken`: the owner who broke the lock. */
 	readonly by: string;
-	/** With code `broken`: why. */
+	/** For code `broken`: the reason that was given. */
 	readonly reason: string;
-	/** How long the server wants to be left alone; 0 if it did not say. */
+	/** The delay from the `Retry-After` header; 0 if there is none. */
 	readonly retryAfterMs: number;
 }
 
-/** No server is left alone for longer than this, whatever it says. */
+/** The longest `Retry-After` delay that the client honors. */
 const MOST_RETRY_AFTER = 30_000;
 
-/** Reads an answer that is no success. If it does not come from a DoubleDutch server, only the status is known. */
+/** Parses an error response. If it is not from DoubleDutch, only the status is set. */
 export function problemOf(status: number, retryAfter: string | null, body: string): Problem {
 	let m = new Members(undefined);
 	try {
 		m = Members.parse(body);
 	} catch {
-		// an error page of a proxy
+		// for example, a proxy's error page
 	}
 	const holder = m.object("holder");
 	return {
@@ -62,7 +62,7 @@ export function problemOf(status: number, retryAfter: string | null, body: strin
 	};
 }
 
-/** What a problem says in one sentence. */
+/** Returns a one-sentence error message for a problem. */
 export function sentenceOf(p: Problem): string {
 	const text = p.detail || p.title;
 	if (text) return text;
@@ -72,13 +72,13 @@ export function sentenceOf(p: Problem): string {
 	return `The server answered with status ${String(p.status)}.`;
 }
 
-/** What became of a request that was answered with a problem. */
+/** What an error response says about its request. */
 export type Fate =
-	/** It had no effect, and may be repeated. */
+	/** The request had no effect and may be retried. */
 	| "not done"
-	/** It may have had one, and may be repeated. */
+	/** The request may have taken effect and may be retried. */
 	| "not known"
-	/** The server has decided; a repetition is answered likewise. */
+	/** The rejection is definitive, so a retry would get the same response. */
 	| "decided";
 
 const NOT_DONE = new Set([
@@ -88,20 +88,20 @@ const NOT_DONE = new Set([
 	"slot_passed",
 	"body_timeout",
 	"too_much_text",
-	"cancelled", // the place is gone, or a later attempt has it
+	"cancelled", // the queue position is gone, or a later attempt has taken it over
 ]);
 
 export function fateOf(p: Problem): Fate {
 	if (NOT_DONE.has(p.code) || p.code.startsWith("too_many_")) return "not done";
 	if (p.code === "unknown" || p.code === "internal") return "not known";
-	// A proxy, or a code that is newer than this client.
+	// A proxy's response, or an error code that is newer than this client.
 	if ((p.status >= 500 && p.status !== 501) || [408, 425, 429].includes(p.status)) return "not known";
 	return "decided";
 }
 
 const LOST = new Set(["not_held", "broken", "key_spent", "no_session", "not_claimant"]);
 
-/** Whether the problem says that what was held is held no more. */
+/** Whether the problem means that the lease is no longer held. */
 export function saysLost(p: Problem): boolean {
 	return LOST.has(p.code);
 }

@@ -18,16 +18,21 @@ import {
 import { saysLost } from "./problem.js";
 import { makeKey, milliseconds } from "./values.js";
 
-/** The options of a session. */
+/** The options of `client.session`. */
 export type SessionOptions = OwnerOptions & TTLOptions & { readonly signal?: AbortSignal };
 
 /**
- * One lifetime for many locks: they are renewed as one, and lost as one. A session may acquire again a lock that it holds, which is free
- * when each of the leases was released. A session that would wait for itself is refused with a `DeadlockError`.
+ * One lease for many locks, which are renewed, released and lost together.
+ *
+ * Locks are reentrant: one that is acquired several times becomes free when each of its leases is
+ * released. An acquire that would create a cycle of waiters throws a `DeadlockError`.
  */
 export class Session extends Held {
 	readonly #id: string;
-	/** The caller brought the id, so that numbers may have been given before. There the keys have to do. */
+	/**
+	 * The caller supplied the session ID, so an earlier process may have used sequence numbers.
+	 * Such a session relies on lock keys alone for deduplication.
+	 */
 	readonly #isBrought: boolean;
 	#number = 0;
 	readonly #leases = new Set<Lease>();
@@ -70,37 +75,39 @@ export class Session extends Held {
 		return session;
 	}
 
-	/** The secret that the session is known by. */
+	/** The session ID, which is a secret. */
 	get id(): string {
 		return this.#id;
 	}
 
-	/** `client.lock` for the session. */
+	/** Like `client.lock`, in this session. */
 	lock(name: string, options: SessionLockOptions = {}): Promise<Lease> {
 		return acquire(this.core, [name], undefined, options, this);
 	}
 
-	/** `client.tryLock` for the session. */
+	/** Like `client.tryLock`, in this session. */
 	tryLock(name: string, options: SessionTryOptions = {}): Promise<Lease | undefined> {
 		return unlessHeld(this.lock(name, { ...options, wait: "0s" }));
 	}
 
-	/** `client.lockAll` for the session. A session cannot acquire a set again that has a lock which it holds. */
+	/**
+	 * Like `client.lockAll`, in this session. The session must not already hold any of the locks.
+	 */
 	lockAll(wants: readonly Want[], options: SessionLockAllOptions = {}): Promise<Lease> {
 		return acquire(this.core, wants, "names", options, this);
 	}
 
-	/** `client.lockAny` for the session. */
+	/** Like `client.lockAny`, in this session. */
 	lockAny(wants: readonly PoolWant[], options: SessionLockAnyOptions = {}): Promise<Lease> {
 		return acquire(this.core, wants, "any", options, this);
 	}
 
-	/** Does not tell the id. */
+	/** Describes the session without revealing its ID. */
 	override toString(): string {
 		return "the session";
 	}
 
-	/** The path has the id in it, which is a secret. */
+	/** The path contains the secret session ID, so it must not be logged. */
 	get #path(): string {
 		return `/v1/sessions/${this.#id}`;
 	}
@@ -111,7 +118,8 @@ export class Session extends Held {
 	}
 
 	/**
-	 * Gives a request the next number of the session, so that its repetition is known as such however long the session lasts.
+	 * Returns the header with the next sequence number, by which the server deduplicates retries
+	 * for as long as the session lasts.
 	 *
 	 * @internal
 	 */
@@ -120,7 +128,8 @@ export class Session extends Held {
 	}
 
 	/**
-	 * Passes over numbers that the server has seen before. It remembers the last ones only; the steps grow, so that many are soon passed.
+	 * Skips sequence numbers that the server has already seen. Doubling passes many of them
+	 * quickly.
 	 *
 	 * @internal
 	 */
@@ -128,7 +137,7 @@ export class Session extends Held {
 		this.#number *= 2;
 	}
 
-	/** Makes a lease live by the session. @internal */
+	/** Attaches a lease to the session. @internal */
 	take(lease: Lease): void {
 		lease.keeper.beginUnderParent();
 		this.#leases.add(lease);
@@ -136,7 +145,8 @@ export class Session extends Held {
 	}
 
 	/**
-	 * Finds out which leases of the session were broken by an operator, which the session itself does not notice, and which are asked for.
+	 * Detects locks that an operator has broken or another client has asked for. Session renewals
+	 * report neither.
 	 */
 	async #review(): Promise<void> {
 		const held = [...this.#leases];
@@ -153,7 +163,9 @@ export class Session extends Held {
 		}
 	}
 
-	/** Asks about one lease by its key. Only that answer counts: since the look, the lease may have been released. */
+	/**
+	 * Checks one lease by its lock key. Only this is conclusive, as the listing may be outdated.
+	 */
 	async #probe(lease: Lease): Promise<void> {
 		const until = this.core.platform.now() + this.remainingMs;
 		const result = await renewal(this.core, `${lockPath(lease.name)}/renew`, { key: lease.key }, until, lease.signal);
@@ -163,7 +175,7 @@ export class Session extends Held {
 	}
 }
 
-/** Makes `undefined` of a lock that is held by others. */
+/** Converts a `HeldError` into `undefined`. */
 export async function unlessHeld(lease: Promise<Lease>): Promise<Lease | undefined> {
 	try {
 		return await lease;

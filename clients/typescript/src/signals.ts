@@ -1,4 +1,4 @@
-/** A signal that aborts with either of two. `forget` must be called when it is not needed any more. */
+/** Returns a signal that aborts when either input does. Call `dispose` when it is not needed. */
 export function either(a: AbortSignal | undefined, b: AbortSignal): { signal: AbortSignal; forget: () => void } {
 	if (!a) return { signal: b, forget: () => undefined };
 	const controller = new AbortController();
@@ -14,8 +14,10 @@ export function either(a: AbortSignal | undefined, b: AbortSignal): { signal: Ab
 const heard = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
- * Calls `f` when the signal aborts, at once if it has. Returns what undoes it. Each signal gets one listener, however often this is called:
- * Node warns of a leak from the eleventh on, and any number of calls may share the signal of a client or of a program.
+ * Calls `f` when the signal aborts, or immediately if it already has. Returns an undo function.
+ *
+ * Each signal gets only one real listener. Node warns of a leak above ten listeners, and any number
+ * of calls may share one signal.
  */
 export function onAbort(signal: AbortSignal, f: () => void): () => void {
 	if (signal.aborted) {

@@ -20,12 +20,15 @@ import { either } from "./signals.js";
 import { checkName, type Duration, makeKey, milliseconds, quote } from "./values.js";
 import { Waiting } from "./waiting.js";
 
-/** When a task is due: once for all, or once in each slot of a schedule. */
+/** When a task is due: once only, or once per scheduled time. */
 export type Schedule =
 	| { readonly every?: undefined; readonly cron?: undefined; readonly zone?: undefined }
-	/** Slots of this length, counted from the beginning of 1970, UTC. */
+	/** Runs once in each period of this length, counted from the Unix epoch. */
 	| { readonly every: Duration; readonly cron?: undefined; readonly zone?: undefined }
-	/** A slot begins at each time of a cron expression with five fields, in a time zone such as `"Europe/Zurich"`; without one in UTC. */
+	/**
+	 * Runs once for each time that a five-field cron expression matches. `zone` is a time zone such
+	 * as `"Europe/Zurich"`; the default is UTC.
+	 */
 	| { readonly every?: undefined; readonly cron: string; readonly zone?: string };
 
 /** The options of `once`. */
@@ -33,29 +36,34 @@ export type OnceOptions = OwnerOptions &
 	TTLOptions &
 	WaitOptions &
 	Schedule & {
-		/** Ends the wait when it aborts, and then the signal that the function gets. */
+		/** Cancels the wait and, once the task is running, aborts the signal passed to it. */
 		readonly signal?: AbortSignal;
-		/** How long the record stays when the task is over. As long as it is there, the task is not done again. Without it, for ever. */
+		/** How long the record is retained. After that, the task runs again. Default: forever. */
 		readonly keep?: Duration;
-		/** How often the task is begun, over all machines. Attempts whose claimant was lost count. */
+		/** The maximum number of attempts across all machines, including those that were lost. */
 		readonly maxAttempts?: number;
-		/** How long after a failed or lost attempt the next may begin. */
+		/** The minimum time between a failed or lost attempt and the next one. */
 		readonly retryDelay?: Duration;
 		/**
-		 * For what must rather not be done than be done twice. When the claimant is lost, or its function throws, nobody gets the task until an
-		 * operator has settled it. A function that throws a `NotDoneError` says that it did nothing; then others may do the task.
+		 * For work that is better skipped than repeated. If the claim is lost or the function
+		 * throws, the task is not retried until an operator settles it. Throw a `NotDoneError` to
+		 * say that the attempt had no effect and may be retried.
 		 */
 		readonly atMostOnce?: boolean;
 		/**
-		 * Leaves out a run that would begin later than this after its time. Without it, a run that was missed is made up for until the next slot
-		 * begins; but a `cron` task that nobody has asked for before is not done for a time that has passed by more than a minute.
+		 * Skips a run that would start more than this long after its scheduled time. By default a
+		 * run may start until the next one is due, but the first run of a `cron` task must start
+		 * within 15 minutes.
 		 */
 		readonly startWithin?: Duration;
-		/** How much time there is at least between the end of a run and the beginning of the next. */
+		/** The minimum interval between the end of one run and the start of the next. */
 		readonly atLeast?: Duration;
 	};
 
-/** `T`, if JSON keeps it as it is. Dates, maps, functions and the like are refused: others would get something else. */
+/**
+ * `T`, if it survives a JSON round trip. Dates, maps, functions and the like are rejected, because
+ * other callers would receive a different value.
+ */
 export type Keepable<T> = T extends string | number | boolean | null | undefined
 	? T
 	: T extends bigint | symbol | Date | RegExp | Error | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | ((...args: never) => unknown)
@@ -67,34 +75,34 @@ export type Keepable<T> = T extends string | number | boolean | null | undefined
 				? T
 				: never;
 
-/** What came of a task. */
+/** The outcome of a task. */
 export interface Done<T> {
-	/** What the function returned that did the task, wherever it ran. */
+	/** The return value of the function, wherever it ran. */
 	readonly result: T;
-	/** It was this call that did it. */
+	/** Whether this call ran the function. */
 	readonly mine: boolean;
-	/** It was too late for the run (see `startWithin`), so that nobody does it. There is no result then. */
+	/** The run was skipped because it was too late (see `startWithin`), so there is no result. */
 	readonly isLeftOut?: boolean;
-	/** The attempt that succeeded. */
+	/** The number of the attempt that succeeded. */
 	readonly attempt: number;
 	readonly owner: string;
 	/** The fencing token of the claim. */
 	readonly token: number;
 }
 
-/** The servers take texts up to this many bytes. */
+/** The maximum size of a result, error or progress message, in bytes. */
 const MOST_TEXT = 16 << 10;
 
-/** The permission to work on a task, while it lasts. It renews itself. */
+/** A task claim: the exclusive right to run one attempt. It is renewed in the background. */
 export class Claim extends Kept {
 	readonly name: string;
-	/** The fencing token of this attempt, greater than that of all before. */
+	/** The fencing token of this attempt, higher than that of every earlier attempt. */
 	readonly token: number;
-	/** Counts the attempts of this run, from 1 on. */
+	/** The number of this attempt within the run, starting at 1. */
 	readonly attempt: number;
-	/** What went wrong in the attempt before, if there was one. */
+	/** The error of the previous attempt, if there was one. */
 	readonly lastError: string;
-	/** The slot of the schedule. */
+	/** The period of this scheduled run. */
 	readonly slot: Slot | undefined;
 	readonly #key: string;
 
@@ -112,12 +120,12 @@ export class Claim extends Kept {
 		this.#key = key;
 	}
 
-	/** The secret that the claim is held by: whoever has it can renew, complete and fail it. */
+	/** The claim's secret key. Anyone who has it can renew, complete and fail the claim. */
 	get key(): string {
 		return this.#key;
 	}
 
-	/** Says how far the task is, for people who look; at most 16 KiB. It also renews the claim. */
+	/** Publishes a progress message of at most 16 KiB, and renews the claim. */
 	async progress(text: string): Promise<void> {
 		this.check();
 		const until = this.core.platform.now() + this.remainingMs;
@@ -127,12 +135,12 @@ export class Claim extends Kept {
 		this.keeper.extend(result.sent, result.members);
 	}
 
-	/** Reports how the attempt ended, while the claim is still renewed. @internal */
+	/** Reports the outcome of the attempt. Renewal continues meanwhile. @internal */
 	report(verb: "complete" | "fail", more: object): Promise<Result> {
 		return this.#send({ method: "POST", path: `${taskPath(this.name)}/${verb}`, body: { key: this.#key, ...more } });
 	}
 
-	/** Gives the claim back as one that was lost. @internal */
+	/** Releases the claim without an outcome, so that it counts as lost. @internal */
 	lose(): Promise<Result> {
 		return this.#send(leaveRequest(this.#key));
 	}
@@ -143,7 +151,7 @@ export class Claim extends Kept {
 	}
 }
 
-/** Has a task done once by all who name it, and returns what came of it. */
+/** Runs a task once across all callers, and returns its outcome. */
 export async function once(
 	core: Core,
 	name: string,
@@ -159,7 +167,7 @@ export async function once(
 	const bound = await startBound(core, name, o, waiting);
 	const got = await claimOrOutcome(core, name, o, waiting);
 	if (!(got instanceof Claim)) return got;
-	// A later attempt is late because of the one before, and not because the task is new.
+	// The default limit is only for a new task's first attempt. A retry is late for another reason.
 	const isBound = bound < Infinity && (o.startWithin !== undefined || got.attempt === 1);
 	const late = isBound ? await tooLate(core, got, bound) : "";
 	if (late) return leaveOut(core, got, late, o);
@@ -172,13 +180,17 @@ export async function once(
 	}
 }
 
-/** How the result of a run begins that was left out. All clients know it. What a function returns is kept as JSON, and begins otherwise. */
+/** The prefix of a skipped run's result, the same in all clients. No JSON result starts with it. */
 const LEFT_OUT = "not run: the run of ";
 
-/** How late the first run of a cron task may begin. */
+/** How late the first run of a cron task may start. */
 const FIRST_START = 60_000;
 
-/** How late a run may begin. A cron task that nobody has asked for was made after its last time, unless its records are forgotten after a while. */
+/**
+ * Returns how late a run may start. A cron task without a record was deployed after its last
+ * scheduled time, so a default limit applies. With `keep`, the record may simply have expired, so
+ * it does not.
+ */
 async function startBound(core: Core, name: string, o: OnceOptions, waits: Waiting): Promise<number> {
 	if (o.startWithin !== undefined) return milliseconds("startWithin", o.startWithin);
 	if (o.cron === undefined || o.keep !== undefined) return Infinity;
@@ -187,8 +199,8 @@ async function startBound(core: Core, name: string, o: OnceOptions, waits: Waiti
 }
 
 /**
- * Says why the run is to be left out, if it is, by the calendar of the cluster. If no server tells, it is not: the bound is for runs that were
- * missed, not for servers that are slow.
+ * Returns the reason to skip the run, or an empty string. It uses the cluster's wall clock. If no
+ * server responds, the run proceeds: the limit is for missed runs, not for slow servers.
  */
 async function tooLate(core: Core, claim: Claim, bound: number): Promise<string> {
 	const result = await core.call({ method: "GET", path: taskPath(claim.name), patience: core.tryTimeout }, claim.signal);
@@ -199,7 +211,7 @@ async function tooLate(core: Core, claim: Claim, bound: number): Promise<string>
 	return `${LEFT_OUT}${begin.toISOString()} would begin ${String(late)} s late, and may be ${String(bound / 1000)} s late`;
 }
 
-/** Ends the run for all who ask. */
+/** Completes the run as skipped, for all callers. */
 async function leaveOut(core: Core, claim: Claim, why: string, o: OnceOptions): Promise<Done<undefined>> {
 	const reported = await claim.report("complete", { result: why });
 	claim.keeper.release();
@@ -213,7 +225,8 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 	try {
 		result = await work();
 	} catch (error) {
-		// An at-most-once task that may be half done must not be tried again before a person has looked.
+		// An at-most-once task that may be half done must not be retried until an operator has
+		// checked it.
 		if (o.atMostOnce && !(error instanceof NotDoneError)) await claim.lose();
 		else await claim.report("fail", { error: clip(String(error)) });
 		throw error;
@@ -224,7 +237,7 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 	if (reported.kind !== "answer") {
 		const isGone = reported.kind === "refusal" && reported.unsure && saysLost(reported.problem);
 		if (isGone && o.keep !== undefined && milliseconds("keep", o.keep) === 0) {
-			// With nothing kept, a completion whose answer was lost cannot be told from a claim that was.
+			// Without a record, a completion whose response was lost looks like a lost claim.
 			throw new UnknownOutcomeError("unknown", `${what}: it is done, or the claim was lost before.`, reported.problem);
 		}
 		throw faultOf(what, reported);
@@ -234,7 +247,7 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 	return { result: parsed(text), mine: true, attempt: claim.attempt, owner, token: claim.token };
 }
 
-/** Asks for the task until it is ours or over. */
+/** Waits until the task is claimed by this client or has an outcome. */
 async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const key = checkedKey(o.key) ?? makeKey(core.platform);
 	const forget = o.key === undefined ? core.leaveBehind(() => leaveRequest(key)) : () => undefined;
@@ -293,7 +306,7 @@ async function askFor(core: Core, name: string, key: string, o: OnceOptions, wai
 	}
 }
 
-/** The members of a claim, in seconds. */
+/** Returns the request fields of a claim. Durations are in seconds. */
 function bodyOf(o: OnceOptions): object {
 	const seconds = (name: keyof OnceOptions, member: string): object => {
 		const duration = o[name] as Duration | undefined;
@@ -313,7 +326,7 @@ function bodyOf(o: OnceOptions): object {
 	};
 }
 
-/** What `once` returns, or throws, of a task that this client did not claim. */
+/** Returns or throws the outcome of a task that this client did not claim. */
 function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
 	const by = task.owner || "a client without a name";
 	switch (task.status) {
@@ -336,8 +349,9 @@ function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
 }
 
 /**
- * Gives up in the background what a claim may have left behind. Nobody has begun to work on it. So the attempt is reported to have failed, and
- * others can do also an at-most-once task. If the key has no claim, its place is given up.
+ * Releases in the background the claim or queue position that a failed request may have left. A
+ * claim is reported as a failed attempt: no work has started, so another client may run the task
+ * even if it is at-most-once.
  */
 function giveUpTask(core: Core, settled: Promise<unknown>, name: string, key: string): void {
 	const fail: Omit<Request, "patience"> = {
@@ -354,13 +368,13 @@ function giveUpTask(core: Core, settled: Promise<unknown>, name: string, key: st
 	});
 }
 
-/** Returns the text that keeps a result, or none, and why. The work is done all the same. */
+/** Encodes a result as JSON, or returns why it cannot be stored. The task is done either way. */
 function keepable(result: unknown): { text: string; trouble?: string } {
 	if (result === undefined) return { text: "" };
 	try {
 		const json = JSON.stringify(result) as string | undefined;
 		if (json === undefined) return { text: "", trouble: "its result is not JSON" };
-		// JSON may have these control characters as they are, but the servers take none.
+		// JSON allows these control characters unescaped, but the server rejects them.
 		const text = json.replace(/[\x7f-\x9f]/g, (c) => `\\u00${c.charCodeAt(0).toString(16)}`);
 		const length = new TextEncoder().encode(text).length;
 		if (length <= MOST_TEXT) return { text };
@@ -370,7 +384,7 @@ function keepable(result: unknown): { text: string; trouble?: string } {
 	}
 }
 
-/** Reads a result. One that is no JSON was reported by another program, and is returned as it is. */
+/** Decodes a result. Text that is not JSON came from another client and is returned unchanged. */
 function parsed(text: string): unknown {
 	if (text === "") return undefined;
 	try {
@@ -380,7 +394,7 @@ function parsed(text: string): unknown {
 	}
 }
 
-/** Makes of a text one that the server takes. A character has at most three bytes for each unit of its length. */
+/** Truncates and sanitizes text for the server. A UTF-16 code unit takes at most three bytes. */
 function clip(text: string): string {
 	return text
 		.replace(/[^\P{Cc}\t\r\n]/gu, " ")
@@ -389,7 +403,7 @@ function clip(text: string): string {
 		.replace(/\p{Cs}$/u, "");
 }
 
-/** Gives up whatever a key has: a claim counts as lost, and a place is free. */
+/** Builds the request that releases a queue position, or a claim, which then counts as lost. */
 function leaveRequest(key: string): Freeing {
 	return { method: "DELETE", path: "/v1/holds", headers: { "Lock-Key": key } };
 }

@@ -1,7 +1,10 @@
 import { NoAnswer } from "./platform.js";
 import { type Problem } from "./problem.js";
 
-/** Says what is wrong with a server's address, and what to do about it. The rest of the address can have a secret in it, and stays out. */
+/**
+ * Describes a failed attempt with its cause and fix. It names only the base URL, because the path
+ * may contain a secret.
+ */
 export function explain(base: string, error: unknown): NoAnswer {
 	const text = error instanceof Error ? error.message : String(error);
 	if (!(error instanceof NoAnswer)) return new NoAnswer(`${base}: ${text}`);
@@ -21,12 +24,12 @@ export function explain(base: string, error: unknown): NoAnswer {
 	}
 }
 
-/** Whether another try at the same address will not be better. */
+/** Whether a retry at the same address would fail too. */
 export function isHopeless(error: Error): boolean {
 	return error instanceof NoAnswer && ["certificate", "plain", "secure"].includes(error.kind ?? "");
 }
 
-/** What servers written in Go, and nginx, answer to HTTP where they speak HTTPS has no code of ours. This says what is wrong. */
+/** Explains the 400 that Go servers and nginx return for a plain HTTP request to an HTTPS port. */
 export function withHint(base: string, problem: Problem, body: string): Problem {
 	const isOurs = problem.code !== "" || problem.status !== 400 || !base.startsWith("http:") || !body.includes("HTTPS");
 	return isOurs ? problem : { ...problem, detail: speaksTLS(base) };

@@ -3,12 +3,15 @@ import type { Platform } from "./platform.js";
 
 type Unit = "ms" | "s" | "m" | "h" | "d" | "w";
 
-/** A time with its unit, such as `"30s"`, `"250ms"`, `"1.5h"` or `"2d"`. A bare number is refused: it could be seconds or milliseconds. */
+/**
+ * A duration with a unit, such as `"30s"`, `"250ms"`, `"1.5h"` or `"2d"`. A bare number is
+ * rejected, because it could mean seconds or milliseconds.
+ */
 export type Duration = `${number}${Unit}` | `${number}h${number}m` | `${number}m${number}s`;
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
 
-/** Reads a duration as milliseconds. `what` names it in the error. */
+/** Parses a duration into milliseconds. `what` names the option in the error. */
 export function milliseconds(what: string, duration: Duration): number {
 	const text = String(duration).trim();
 	const parts = [...text.matchAll(/(\d+(?:\.\d+)?|\.\d+)(ms|[smhdw])/g)];
@@ -18,13 +21,13 @@ export function milliseconds(what: string, duration: Duration): number {
 	return parts.reduce((sum, part) => sum + Number(part[1]) * (UNITS[part[2] ?? ""] ?? 0), 0);
 }
 
-/** Takes blanks, line ends and a byte-order mark from the ends of a text. */
+/** Strips whitespace and a leading byte-order mark. */
 export function trimmed(text: string): string {
 	const ends = /^[ \t\r\n]+|[ \t\r\n]+$/g;
 	return text.replace(ends, "").replace(/^\uFEFF/, "").replace(ends, "");
 }
 
-/** The same, and takes away a pair of quotes around the whole text, which files with variables leave there. */
+/** Like `trimmed`, and also removes one pair of enclosing quotes, as found in .env files. */
 export function unquoted(text: string): string {
 	const inner = trimmed(text);
 	const quoted = /^(["'])([^]*)\1$/.exec(inner);
@@ -33,7 +36,7 @@ export function unquoted(text: string): string {
 
 const utf8 = new TextEncoder();
 
-/** Refuses what no server takes as the name of a lock or a task. A name counts as it is: nothing is trimmed or folded. */
+/** Validates a lock or task name. Names are never trimmed or case-folded. */
 export function checkName(name: unknown): asserts name is string {
 	if (typeof name !== "string") throw invalid("invalid_name", `A name is a text, and not ${shown(name)}.`);
 	let why = "";
@@ -50,7 +53,7 @@ export function quote(name: string): string {
 	return JSON.stringify(name);
 }
 
-/** Shows what is not as it should be. The text "35" is not to be taken for a number. */
+/** Formats a value for an error message, quoting strings so that "35" differs from 35. */
 export function shown(value: unknown): string {
 	return typeof value === "string" || Array.isArray(value) ? JSON.stringify(value) : String(value);
 }
@@ -58,14 +61,14 @@ export function shown(value: unknown): string {
 const KEY_LENGTH = 32;
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-/** Makes a key: 32 characters of 0-9A-Za-z from a cryptographic source. */
+/** Returns a lock key: 32 cryptographically random letters and digits. */
 export function makeKey(platform: Pick<Platform, "fill">): string {
 	const random = new Uint8Array(2 * KEY_LENGTH);
 	let key = "";
 	while (key.length < KEY_LENGTH) {
 		platform.fill(random);
 		for (const byte of random) {
-			// What would make some characters more likely than others is thrown away.
+			// Discard the highest byte values to avoid modulo bias.
 			if (byte < 256 - (256 % ALPHABET.length)) key += ALPHABET.charAt(byte % ALPHABET.length);
 		}
 	}
@@ -76,7 +79,7 @@ export function checkKey(key: string): void {
 	if (!/^[0-9A-Za-z]{32}$/.test(key)) throw invalid("invalid_field", "A key, or the id of a session, has 32 characters of 0-9A-Za-z.");
 }
 
-/** Reads an API key as people paste or save it. An empty text is no key. */
+/** Parses an API key as it is pasted or saved. An empty string means no key. */
 export function apiKeyOf(text: string): string {
 	const key = unquoted(text);
 	if (key.length > 4096) throw invalid("invalid_field", "The API key is longer than 4096 characters.");
@@ -86,7 +89,7 @@ export function apiKeyOf(text: string): string {
 	return key;
 }
 
-/** Reads the addresses of servers, with commas between them. Each result is the base of URLs, without a slash at its end. */
+/** Parses a comma-separated list of server addresses into base URLs without a trailing slash. */
 export function addressesOf(text: string): string[] {
 	if (typeof text !== "string") throw invalid("invalid_field", `The address of a server is a text, and not ${shown(text)}.`);
 	const addresses = unquoted(text).split(",").map(trimmed).filter(Boolean).map(addressOf);
@@ -94,10 +97,7 @@ export function addressesOf(text: string): string[] {
 	return addresses;
 }
 
-/**
- * Reads one address. With a scheme it is a URL like any other, so that no port means 80 or 443. Without a scheme it is a host that runs a
- * server, and no port means 7333.
- */
+/** Parses one address. The default port is 80 or 443 with a scheme, and 7333 without one. */
 function addressOf(text: string): string {
 	if (/[^\x21-\x7e]/.test(text)) throw notAddress(text, "it may only have visible ASCII characters; put a comma between two addresses");
 	const [, scheme, rest = ""] = /^(?:([^/]*):\/\/)?([^]*)$/.exec(text) ?? [];
@@ -129,7 +129,8 @@ function hostOf(text: string, name: string): string {
 	if (name.length > 254 || !labels.every((label) => /^[a-z0-9_][a-z0-9_-]{0,62}$/.test(label))) {
 		throw notAddress(text, "it has no valid host");
 	}
-	// Systems read 38663 or 127.1 as addresses, each in its own way. They are typed by mistake, and must not be asked.
+	// Resolvers interpret 38663 or 127.1 as addresses, inconsistently. These are typos, so never
+	// connect to them.
 	const numeric = /^(\d+|0x.*)$/.test(labels.at(-1) ?? "");
 	if (numeric && !(labels.length === 4 && labels.every((label) => /^(0|[1-9]\d{0,2})$/.test(label) && Number(label) < 256))) {
 		throw notAddress(text, "a host that ends with a number must be an IPv4 address of four numbers; a port stands behind a colon");

@@ -1,7 +1,7 @@
 import type { Platform } from "./platform.js";
 import { backoff } from "./pool.js";
 
-/** The time in a queue, in milliseconds. It is spent in slices, each of which is a request. */
+/** A caller's wait in a queue, divided into long polls. Times are in milliseconds. */
 export class Waiting {
 	readonly #platform: Platform;
 	readonly #ttl: number;
@@ -17,7 +17,7 @@ export class Waiting {
 		this.#until = this.began + wait;
 	}
 
-	/** When the wait ends; `Infinity` if it does not. */
+	/** When the wait expires; `Infinity` if it never does. */
 	get until(): number {
 		return this.#until;
 	}
@@ -32,8 +32,9 @@ export class Waiting {
 	}
 
 	/**
-	 * What to ask for next. Slices are short against the ttl, so that the lease that a slice brings has most of its lifetime before it. The
-	 * first ones are shorter, so that a server that does not answer is found out soon.
+	 * Returns the parameters of the next long poll. Polls are short compared with the TTL, so that
+	 * a granted lease has most of its TTL left. The first ones are shorter still, to detect an
+	 * unresponsive server sooner.
 	 */
 	next(): { wait: number; poll: number; answerIn: number } {
 		const left = this.#left();
@@ -45,9 +46,9 @@ export class Waiting {
 
 const FIRST_SLICE = 1_000;
 /**
- * A place stays for 15 s after the last sign of its client that its node could pass on, which was some seconds ago when the node is cut
- * off. In what is left, that has to be noticed, and another node asked.
+ * The server drops a waiter 15 s after its last sign of life reached the leader, which was several
+ * seconds ago if its node is partitioned. The client must fail over in the remaining time.
  */
 const LONGEST_SLICE = 5_000;
-/** Servers take no longer waits than of a year. What is longer waits without end until the next slice. */
+/** The server accepts waits of up to a year. A longer one is sent as unlimited for each poll. */
 const LONGEST_WAIT = 300 * 86_400_000;

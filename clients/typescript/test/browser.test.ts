@@ -1,4 +1,4 @@
-// The client in a real browser, on a page whose site passes requests on to the server, as a reverse proxy does.
+// Tests the client in a real browser, on a site that reverse-proxies /v1 to the server.
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -18,14 +18,14 @@ const needsBrowser = browser ? needsProgram : { skip: "there is no chromium" };
 
 const PAGE = '<!doctype html><script type="module" src="/test/page.js"></script>';
 
-/** Serves the pages, takes their reports, and passes on to the server what is below /v1. */
+/** Serves the test page, collects its reports, and proxies /v1 to the server. */
 class Site {
 	readonly #http = http.createServer((request, response) => void this.#serve(request, response));
 	readonly #server: Server;
 	readonly #reports: Report[] = [];
-	/** What the browser does, for when it fails. */
+	/** The browser's requests and output, for failure messages. */
 	readonly log: string[] = [];
-	/** Whether a page has got as far as to run its scripts. */
+	/** Whether a page has started running its script. */
 	pageRuns = false;
 
 	constructor(server: Server) {
@@ -45,7 +45,7 @@ class Site {
 		return `${this.origin}/page?${new URLSearchParams({ server, patience }).toString()}`;
 	}
 
-	/** What the page reports that is open. */
+	/** Waits for the open page's report. */
 	async report(): Promise<Report> {
 		try {
 			return await eventually("a page reports", () => this.#reports.shift());
@@ -115,11 +115,15 @@ describe("browser", needsBrowser, () => {
 		if (chromium?.exitCode === null && chromium.kill("SIGTERM")) await once(chromium, "exit");
 	};
 
-	/** Opens a page in a browser of its own. If the machine's network changes meanwhile, Chromium may not load all scripts; then another one is started. */
+	/**
+	 * Opens a page in a new browser. If the machine's network changes meanwhile, Chromium may fail
+	 * to load the scripts, so this retries with another browser.
+	 */
 	async function open(page: string): Promise<void> {
 		const quiet = ["background-networking", "component-update", "sync", "gpu", "quic", "default-apps", "extensions"].map((what) => `--disable-${what}`);
 		const nobodyElse = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*";
-		const asRoot = process.getuid?.() === 0 ? ["--no-sandbox"] : []; // Chromium does not start as root otherwise
+		// Chromium refuses to run as root with its sandbox.
+		const asRoot = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
 		const flags = ["--headless", "--enable-logging=stderr", "--no-first-run", ...quiet, nobodyElse, ...asRoot];
 		for (let left = 3; ; left--) {
 			await endBrowser();

@@ -1,4 +1,4 @@
-// Programs that end in each of the usual ways, with a lock, a session, a task and a place in a queue.
+// Tests each way of exiting while holding a lock, a session, a task claim and a queue position.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -18,7 +18,7 @@ while ((await dd.task("task"))?.status !== "running" || (await dd.get("taken")).
 console.log("ready");
 `;
 
-/** What programs that care for signals load somewhere: it ends the program if nobody but itself listens. */
+/** Imitates the signal-exit package, which terminates the process if it is the only listener. */
 const SIGNAL_EXIT = `
 const emitter = (globalThis[Symbol.for("signal-exit emitter")] = { count: 1 });
 process.on("SIGTERM", function listen() {

@@ -1,4 +1,4 @@
-// Whatever the network does: no two clients believe in the same lock at a time, and all of them get it.
+// Simulates an unreliable network, and checks that no two clients ever treat one lock as held.
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
@@ -10,7 +10,7 @@ import { type Network, replyOf, SimClient, SimServer, untilAborted, World } from
 
 const TTL = 3_000;
 
-/** Requests and answers are late, lost and repeated. */
+/** A network that delays, drops and duplicates requests and responses. */
 function faulty(world: World, server: SimServer, loss: number, slow: number): Network {
 	const delay = () => (world.random() < 0.1 ? world.between(0, slow) : world.between(1, 20));
 	let brokenUntil = 0;
@@ -21,7 +21,8 @@ function faulty(world: World, server: SimServer, loss: number, slow: number): Ne
 		request.leaves();
 		await world.sleep(delay());
 		if (world.random() < loss) return untilAborted(signal);
-		if (world.random() < loss / 2) void world.sleep(delay()).then(() => server.handle(request)); // again, later
+		// a delayed duplicate
+		if (world.random() < loss / 2) void world.sleep(delay()).then(() => server.handle(request));
 		const answer = await server.handle(request);
 		await world.sleep(delay());
 		if (world.random() < loss) throw new NoAnswer("connection reset");
@@ -41,10 +42,10 @@ interface Story {
 	readonly losses: number;
 }
 
-/** Four clients contend for one lock, in a world that follows from a seed. */
+/** Runs four clients that contend for one lock. The seed determines the whole run. */
 async function story(seed: number, slow: number, loss?: number): Promise<Story> {
 	const world = new World(seed);
-	// A clock that runs faster is the dangerous direction.
+	// A server clock that runs fast is the dangerous direction.
 	const server = new SimServer(world, world.between(1, 1.009));
 	const lossy = loss ?? world.choose(0.01, 0.05, 0.2);
 	const windows: Window[] = [];

@@ -1,4 +1,4 @@
-// What the client does when servers, networks and clocks do not do what they should, in virtual time.
+// Tests server, network and clock faults in virtual time.
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
@@ -7,7 +7,7 @@ import { upFor } from "../src/node/platform.js";
 import { awakeOrAsleep, NoAnswer } from "../src/platform.js";
 import { type Answer, type Network, perfect, refusal, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
-/** Answers as `f` says for each request; `undefined` is silence. */
+/** A network that responds with the result of `f`, or never if that is `undefined`. */
 function by(f: (method: string, path: string, count: number) => Answer | undefined): Network {
 	let count = 0;
 	return (request, signal) => {
@@ -39,7 +39,7 @@ describe("faults", () => {
 		assert.equal(lease.token, 1);
 		assert.equal(keys.size, 1);
 		assert.ok(world.now <= 4_000, `it took ${String(world.now)} ms`);
-		await world.run(world.sleep(120_000)); // renewed, and the silent server does not stand in the way
+		await world.run(world.sleep(120_000)); // Renewals succeed despite the unresponsive server.
 		assert.ok(lease.held);
 		await world.run(lease.release());
 		assert.equal(holder(server), undefined);
@@ -79,7 +79,7 @@ describe("faults", () => {
 		const server = new SimServer(world);
 		const network: Network = async (request, signal) => {
 			request.leaves();
-			// The acquire is under way for two seconds, and reaches the server whether the client waits or not.
+			// The acquire takes two seconds to arrive, and arrives even if the client aborts it.
 			if (request.method === "POST") await world.sleep(2_000);
 			return Promise.race([server.handle(request).then(replyOf), untilAborted(signal)]);
 		};
@@ -165,10 +165,10 @@ describe("faults", () => {
 		monotonic += 1_000;
 		other += 1_003;
 		assert.equal(now(), 1_000);
-		other -= 3_600_000; // set back
+		other -= 3_600_000; // the wall clock is set back
 		assert.equal(now(), 1_000);
 		monotonic += 10;
-		other += 60_010; // slept for a minute
+		other += 60_010; // suspended for a minute
 		assert.ok(now() >= 61_010 && now() < 61_100);
 	});
 
@@ -186,7 +186,7 @@ describe("faults", () => {
 		now();
 		assert.deepEqual([pass(1_000), pass(500), asked], [6_000, 6_500, 1]);
 		assert.deepEqual([pass(0, 60_000), pass(10), asked], [66_500, 66_510, 2]);
-		calendar -= 3_600_000; // set back
+		calendar -= 3_600_000; // the wall clock is set back
 		assert.deepEqual([pass(10), asked], [66_520, 3]);
 	});
 
@@ -233,7 +233,8 @@ describe("faults", () => {
 		const network: Network = async (request) => {
 			request.leaves();
 			if (request.url.endsWith("/renew")) return replyOf(refusal(404, "not_held"));
-			if (request.url.endsWith("/handover")) await world.sleep(15_000); // renewals come meanwhile
+			// renewals happen meanwhile
+			if (request.url.endsWith("/handover")) await world.sleep(15_000);
 			const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
 			return replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30 } });
 		};

@@ -1,4 +1,4 @@
-// Late writers, in databases that run within this process.
+// Tests fencing with in-process databases.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
@@ -10,7 +10,7 @@ import { type Database, fenceSchema, type Query, StaleTokenError, takeFence } fr
 
 async function keepsLateWritersOut(database: "postgresql" | "sqlite", query: Query): Promise<void> {
 	await query(fenceSchema(database), []);
-	await query(fenceSchema(database), []); // does nothing
+	await query(fenceSchema(database), []); // idempotent
 	const write = async (resource: string, token: number) => {
 		await query("BEGIN", []);
 		try {
@@ -25,13 +25,13 @@ async function keepsLateWritersOut(database: "postgresql" | "sqlite", query: Que
 	await write("reports", 34);
 	await write("reports", 34);
 	await assert.rejects(write("reports", 33), (error) => error instanceof StaleTokenError && error.newest === 34 && error.token === 33);
-	await write("Reports", 2 ** 53 - 1); // another name
+	await write("Reports", 2 ** 53 - 1); // resource names are case-sensitive
 	await write("reports", 35);
 	await assert.rejects(write("reports", 0), RangeError);
 	await assert.rejects(write("reports", "35" as unknown as number), /"35" is no fencing token: it must be a number, which Number\(token\) makes/);
 }
 
-/** The statements are those of all clients. */
+/** The statements that all clients must use. */
 const { dialects } = JSON.parse(readFileSync("../../test/cases/fencing.json", "utf8")) as {
 	dialects: Record<Database, { schema: string; raise: string; read: string }>;
 };

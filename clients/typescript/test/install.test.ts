@@ -1,4 +1,4 @@
-// The package as users get it, outside of this repository: from a tarball and from git, in each kind of program.
+// Installs the package from a tarball and from git, and uses it from each module system.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 
 import { needsProgram, Server } from "./server.js";
 
-// The types are written by a newer compiler, which not all users have.
+// The type declarations come from a newer compiler than some users have.
 const olderCompiler = createRequire(import.meta.url).resolve("typescript/bin/tsc");
 
 const ROOT = "../..";
@@ -21,7 +21,7 @@ dd.lock("installed")
 	.then(() => console.log("done"));
 `;
 
-/** Blocks of the documentation, which are whole programs, and what they promise to print. */
+/** Returns the runnable examples of the manual, with their expected output. */
 function documented(): Map<string, { code: string; promised: string[] }> {
 	const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
 	const blocks = Array.from(page.matchAll(/<!-- run -->\n```ts\n([^]*?)\n```/g), ([, code = ""]) => code);
@@ -36,7 +36,7 @@ describe("install", needsProgram, () => {
 	before(async () => (server = await new Server().start().ready()));
 	after(() => rmSync(home, { recursive: true, force: true }));
 
-	/** Runs a command in a directory, and returns what it prints. */
+	/** Runs a command in a directory and returns its output. */
 	const run = async (cwd: string, command: string, ...argv: string[]): Promise<string> => {
 		const env = { ...process.env, DOUBLEDUTCH_SERVER: server.url, npm_config_prefer_offline: "true" };
 		const { stdout } = await promisify(execFile)(command, argv, { cwd, env }).catch((error: unknown) => {
@@ -46,7 +46,7 @@ describe("install", needsProgram, () => {
 		return stdout;
 	};
 
-	/** Makes a project that depends on the package, and has programs in JavaScript take a lock. */
+	/** Creates a project that depends on the package, and acquires a lock from ESM and CommonJS. */
 	const install = async (name: string, spec: string): Promise<string> => {
 		const project = join(home, name);
 		mkdirSync(project);
@@ -59,7 +59,8 @@ describe("install", needsProgram, () => {
 	};
 
 	it("from a tarball, also in TypeScript, as the documentation says", async () => {
-		await run(ROOT, "npm", "pack", "--ignore-scripts", "--pack-destination", home); // it has just been built
+		// The test runner has just built the package.
+		await run(ROOT, "npm", "pack", "--ignore-scripts", "--pack-destination", home);
 		const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { version: string };
 		const project = await install("tarball", join(home, `doubledutch-lock-client-${version}.tgz`));
 		const blocks = documented();
@@ -77,7 +78,7 @@ describe("install", needsProgram, () => {
 	});
 
 	it("in the bundles that people make for Node", async () => {
-		const project = join(home, "tarball"); // of the test before
+		const project = join(home, "tarball"); // created by the previous test
 		const esbuild = createRequire(import.meta.url).resolve("esbuild/bin/esbuild");
 		for (const [format, entry, out] of [["esm", "module.mjs", "bundle.mjs"], ["cjs", "common.cjs", "bundle.cjs"]] as const) {
 			await run(project, esbuild, entry, "--bundle", "--platform=node", `--format=${format}`, `--outfile=${out}`, "--log-level=warning");

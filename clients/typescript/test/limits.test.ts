@@ -1,4 +1,4 @@
-// test/cases/limits.json: slots, rates and pools.
+// Runs test/cases/limits.json: semaphores, rate limits and pools.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { before, describe, it } from "node:test";
@@ -29,7 +29,7 @@ const { cases } = JSON.parse(readFileSync("../../test/cases/limits.json", "utf8"
 	cases: readonly { readonly about: string; readonly steps: readonly Step[] }[];
 };
 
-/** The options, with the unit that this client wants. */
+/** Converts `per` from seconds to a duration string. */
 function inUnits<T extends Options>({ per, ...rest }: T): Omit<T, "per"> & { per?: `${number}s` } {
 	return { ...rest, ...(per !== undefined && { per: `${per}s` as const }) };
 }

@@ -1,4 +1,4 @@
-// Which servers a client trusts with what: the secrets of the environment, and its locks.
+// Tests which servers receive the environment's credentials, and the cluster ID check.
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -49,14 +49,15 @@ describe("servers of one list", needsProgram, () => {
 		await assert.rejects(dd.session(), /do not belong to one cluster/);
 		await assert.rejects(dd.once("x", () => assert.fail("it is done")), /do not belong to one cluster/);
 		await dd.close();
-		for (const server of [one, other]) await (await server.client().lock("x", { wait: "10s" })).release(); // nothing is left behind
+		// The rejected grants were released.
+		for (const server of [one, other]) await (await server.client().lock("x", { wait: "10s" })).release();
 		const same = new Client([one.url, `${one.url}/`]);
 		await (await same.lock("x")).release();
 	});
 
 	it("do the first run of a cron task at its next time", async () => {
 		const dd = (await new Server().start().ready()).client();
-		const yearly = { cron: "0 0 1 1 *" }; // its time was long ago, unless a new year has just begun
+		const yearly = { cron: "0 0 1 1 *" }; // long past, unless the year has just started
 		for (const who of ["the one that leaves it out", "the next"]) {
 			const { isLeftOut, mine, result } = await dd.once("report", () => assert.fail("it is done"), yearly);
 			assert.deepEqual([isLeftOut, mine, result], [true, false, undefined], who);

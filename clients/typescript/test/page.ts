@@ -1,17 +1,17 @@
-// Runs in a browser, and reports to the test that has opened it what came of it.
+// Runs in the browser and reports its results to browser.test.ts.
 import { Client, type Duration } from "../src/browser.js";
 import { renewed } from "./renewed.js";
 
-/** What the page reports before it goes. */
+/** The results that the page reports before it unloads. */
 export interface Report {
 	readonly error?: string;
-	/** What happened to the lock of the page, in the order of the event stream. */
+	/** The kinds of the lock's events, in stream order. */
 	readonly kinds?: readonly string[];
 	readonly held?: boolean;
 	readonly tried?: boolean;
 }
 
-/** Uses a server that the page's own origin leads to. */
+/** Exercises the client against the server at `address`. */
 async function use(address: string, patience: Duration): Promise<Report> {
 	const dd = new Client(address, { patience });
 	const { held } = await dd.get("page");
@@ -34,7 +34,8 @@ const { server = "", patience = "" } = Object.fromEntries(new URLSearchParams(lo
 let report: Report;
 do {
 	report = await use(server, patience as Duration).catch((error: unknown): Report => ({ error: String(error) }));
-	// On a busy machine, the patience can end before the browser has refused the request to another origin.
+	// On a busy machine, the retry timeout can expire before the browser blocks the cross-origin
+	// request.
 } while (server !== location.origin && report.error?.endsWith(" in time"));
 await fetch("/report", { method: "POST", body: JSON.stringify(report) });
 location.assign("/end");

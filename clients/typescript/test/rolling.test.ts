@@ -1,4 +1,4 @@
-// The nodes of a cluster are restarted one after the other, and its clients go on.
+// Tests that clients keep working through a rolling restart of the cluster.
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,4 +1,4 @@
-// The client in Node against a real server.
+// Tests the Node client against a real server.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { after, before, describe, it } from "node:test";
@@ -280,7 +280,7 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		const code = `const { Client } = require(${JSON.stringify(new URL("../../dist/cjs/node.js", import.meta.url).pathname)});
 			const dd = new Client(${JSON.stringify(server.url)}, { apiKey: "s3cret" });
 			dd.lock("end").then(() => dd.session()).then((session) => session.lock("end/2")).then(() => console.log("held"));`;
-		// The tests beside this one need the event loop meanwhile.
+		// Run it asynchronously, because concurrent tests need the event loop.
 		const { stdout, stderr } = await promisify(execFile)(process.execPath, ["-e", code], { timeout: PATIENCE, killSignal: "SIGKILL" });
 		assert.deepEqual([stdout, stderr], ["held\n", ""]);
 		assert.deepEqual([(await dd.get("end")).held, (await dd.get("end/2")).held], [false, false]);

@@ -1,4 +1,4 @@
-// Real servers, started from the program that the environment names.
+// Starts real servers from the binary in $DOUBLEDUTCH_PROGRAM.
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
@@ -9,13 +9,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Client, type NodeClientOptions } from "../src/node.js";
 
-/** The program to test. */
+/** The path of the server binary. */
 export const program = process.env["DOUBLEDUTCH_PROGRAM"] ?? "";
 
-/** For the options of a test: why it is skipped, if it is. */
+/** Test options that skip the test if there is no server binary. */
 export const needsProgram = program ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test ./test/typescript" };
 
-/** A deadline that only something that hangs will miss. */
+/** A deadline that only a hang misses. */
 export const PATIENCE = 60_000;
 
 for (const name of Object.keys(process.env)) if (name.startsWith("DOUBLEDUTCH_")) Reflect.deleteProperty(process.env, name);
@@ -27,12 +27,12 @@ after(async () => {
 
 let addresses = 1;
 
-/** A loopback address that no other process uses on this machine, so that ports on it stay free while a server is down. */
+/** Returns a loopback address unique to this process, so its ports stay free during restarts. */
 export function ownAddress(): string {
 	return `127.${String(1 + (process.pid % 250))}.${String(Math.floor(process.pid / 250) % 250)}.${String(++addresses)}`;
 }
 
-/** Repeats `look` until it returns something. */
+/** Polls `probe` until it returns a value other than `undefined` or `false`. */
 export async function eventually<T>(what: string, look: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
 	for (const end = Date.now() + PATIENCE; Date.now() < end; ) {
 		const found = await look();
@@ -42,7 +42,7 @@ export async function eventually<T>(what: string, look: () => Promise<T | undefi
 	throw new Error(`it did not happen: ${what}`);
 }
 
-/** A server that can be killed and started again. */
+/** A server process that can be stopped and restarted. */
 export class Server {
 	readonly url: string;
 	readonly #listen: string;
@@ -88,7 +88,7 @@ export class Server {
 		this.#process?.kill(name);
 	}
 
-	/** Ends the process, and resolves when it has ended. */
+	/** Signals the process and waits for it to exit. */
 	async end(name: NodeJS.Signals): Promise<void> {
 		const ended = new Promise((resolve) => this.#process?.once("exit", resolve));
 		if (this.#process?.exitCode !== null || this.#process.signalCode !== null) return;
@@ -96,7 +96,7 @@ export class Server {
 		await ended;
 	}
 
-	/** Is called when the tests of a file are over. */
+	/** Kills the process and deletes its data, after the file's tests have finished. */
 	async clean(): Promise<void> {
 		await this.end("SIGKILL");
 		rmSync(this.#dir, { recursive: true, force: true });
@@ -106,20 +106,20 @@ export class Server {
 		return new Client(this.url, options);
 	}
 
-	/** A request that does not go through the client under test. */
+	/** Sends a request without the client under test. */
 	async plain(method: string, path: string, body?: object): Promise<unknown> {
 		const key = this.#flags[this.#flags.indexOf("--api-key") + 1] ?? "";
 		const headers = { Authorization: `Bearer ${key}`, ...(body && { "Content-Type": "application/json" }) };
 		return (await fetch(this.url + path, { method, headers, ...(body && { body: JSON.stringify(body) }) })).json();
 	}
 
-	/** What an operator does. */
+	/** Force-releases a lock, as an operator would. */
 	async breakHold(name: string): Promise<void> {
 		await this.plain("DELETE", `/v1/locks/${encodeURIComponent(name)}/holders?owner=ops&reason=it+hangs`);
 	}
 }
 
-/** Three nodes. */
+/** A three-node cluster. */
 export class Cluster {
 	readonly nodes: readonly Server[];
 

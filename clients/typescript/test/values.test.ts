@@ -1,4 +1,4 @@
-// What people type and save is read as everywhere: the tables of test/cases.
+// Tests the parsing of user input against the shared tables in test/cases.
 import assert from "node:assert/strict";
 import { createHash, randomFillSync, X509Certificate } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ function table(name: string): Table {
 	return read;
 }
 
-/** Holds what `read` makes of each case against what is wanted. */
+/** Checks the result of `read` for each case. */
 function hold(cases: readonly Case[], read: (c: Case) => unknown): void {
 	for (const c of cases) {
 		const about = JSON.stringify(c).slice(0, 300);
@@ -44,7 +44,7 @@ function hold(cases: readonly Case[], read: (c: Case) => unknown): void {
 	}
 }
 
-/** Writes a text as a program does that uses this encoding. */
+/** Encodes text in the given encoding. */
 function encoded(text: string, encoding = "utf-8"): Buffer {
 	if (encoding === "utf-16be") return Buffer.from(text, "utf16le").swap16();
 	if (encoding === "utf-32le") return Buffer.from(Uint32Array.from(Array.from(text, (character) => character.codePointAt(0) ?? 0)).buffer);
@@ -82,7 +82,7 @@ describe("values", () => {
 	});
 
 	it("names", () => {
-		// A string holds no bytes that are not UTF-8, but it can hold half of a character.
+		// A string cannot contain invalid UTF-8, but it can contain a lone surrogate.
 		const cases = table("names").cases.filter(({ hex }) => hex === undefined);
 		hold([...cases, { input: "a\ud800", refused: "half of a surrogate pair" }], ({ input = "" }) => {
 			checkName(input);

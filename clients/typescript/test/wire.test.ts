@@ -1,4 +1,4 @@
-// The client in Node on real sockets, with servers that fail on request, and proxies.
+// Tests the Node transport on real sockets, with faulty servers and with proxies.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ interface Heard {
 
 const servers: http.Server[] = [];
 
-/** A server that does to each request what a test says, and grants the rest. */
+/** Starts a server that passes each request to `act`, and grants it if `act` returns false. */
 async function fake(act: (heard: Heard, response: http.ServerResponse, count: number) => boolean): Promise<string> {
 	let count = 0;
 	const server = http.createServer((request, response) => {
@@ -83,7 +83,7 @@ describe("wire", () => {
 	it("a server that hangs is left for another", async () => {
 		const [hangs, works] = [await fake(() => true), await fake(() => false)];
 		for (let i = 0; i < 4; i++) {
-			// Each client begins with any of the servers.
+			// Each client starts with a random server.
 			const lease = await new Client([hangs, works], { tryTimeout: "50ms" }).tryLock("db");
 			assert.ok(lease);
 			await lease.release();
@@ -136,7 +136,7 @@ describe("wire", () => {
 			response.writeHead(200, { "Content-Type": "text/event-stream" });
 			const data = JSON.stringify({ name: "Müller", token: count });
 			const text = Buffer.from(`retry: 1000\n\n: nothing\n\nid: 7-${String(count)}\nevent: granted\ndata: ${data}\n\n`);
-			const cut = text.indexOf("ü") + 1; // in the middle of a character
+			const cut = text.indexOf("ü") + 1; // split a multi-byte character
 			response.write(text.subarray(0, cut), () => {
 				setImmediate(() => response.write(text.subarray(cut), () => setTimeout(() => socket.destroy(), 10)));
 			});
@@ -213,14 +213,14 @@ describe("wire", () => {
 			assert.ok(lease);
 			await lease.release();
 		});
-		// The certificate is that of another name.
+		// The certificate is for another host name.
 		const ca = readFileSync(join(certs, "ca.pem"), "utf8");
 		await assert.rejects(new Client(server.url, { ca }).tryLock("db"), /certificate/);
 		rmSync(certs, { recursive: true });
 	});
 });
 
-/** Runs something with these variables. */
+/** Runs `f` with these environment variables. */
 async function withEnvironment(env: Record<string, string>, f: () => unknown): Promise<void> {
 	const before = { ...process.env };
 	Object.assign(process.env, env);

@@ -1,8 +1,8 @@
-// A world with a clock of its own: timers fire in their order, and no time passes but by them. Servers and networks live in it, too.
+// A deterministic simulation with virtual time, simulated networks and a model server.
 import { BaseClient, type ClientOptions } from "../src/client.js";
 import { NoAnswer, type Platform, type Timer, type WireReply, type WireRequest } from "../src/platform.js";
 
-/** How a request is carried to a server, and its answer back. */
+/** Delivers a request to a server and returns its response. */
 export type Network = (request: WireRequest, signal: AbortSignal) => Promise<WireReply>;
 
 export interface Answer {
@@ -10,7 +10,7 @@ export interface Answer {
 	readonly body: object;
 }
 
-/** The client in such a world. */
+/** A client that runs on a simulated platform. */
 export class SimClient extends BaseClient {
 	constructor(platform: Platform, options: ClientOptions = {}, servers: readonly string[] = ["http://a:1"]) {
 		super(platform, servers, options);
@@ -18,7 +18,7 @@ export class SimClient extends BaseClient {
 }
 
 export class World {
-	/** Milliseconds. */
+	/** The virtual time in milliseconds. */
 	now = 0;
 	#timers: { at: number; f: () => void }[] = [];
 	#state: number;
@@ -27,7 +27,7 @@ export class World {
 		this.#state = seed;
 	}
 
-	/** mulberry32: good enough, and the same everywhere. */
+	/** The mulberry32 generator, which is reproducible on every platform. */
 	readonly random = (): number => {
 		this.#state = (this.#state + 0x6d2b79f5) | 0;
 		let t = Math.imul(this.#state ^ (this.#state >>> 15), 1 | this.#state);
@@ -54,19 +54,19 @@ export class World {
 		return new Promise((resolve) => void this.after(ms, resolve));
 	}
 
-	/** The machine sleeps: time passes, and timers that are due meanwhile fire late. */
+	/** Simulates a system suspend: time passes, and pending timers fire late. */
 	suspend(ms: number): void {
 		for (const timer of this.#timers) timer.at += ms;
 		this.now += ms;
 	}
 
-	/** Lets time pass until `what` has come to its end, and returns what came of it. */
+	/** Advances virtual time until the promise settles, and returns its result. */
 	async run<T>(what: Promise<T>): Promise<T> {
 		let isOver = false as boolean;
 		const over = () => void (isOver = true);
 		what.then(over, over);
 		for (;;) {
-			await new Promise(setImmediate); // everything that needs no time has happened then
+			await new Promise(setImmediate); // let all ready callbacks run
 			if (isOver) return what;
 			const next = this.#timers.shift();
 			if (!next || next.at > 1e9) throw new Error("nothing will happen any more");
@@ -97,7 +97,7 @@ export function replyOf({ status, body }: Answer): WireReply {
 	return { status, retryAfter: null, text: () => Promise.resolve(text), pieces };
 }
 
-/** A promise that rejects when the signal aborts, as a transport does. */
+/** Rejects when the signal aborts, as a transport does. */
 export function untilAborted(signal: AbortSignal): Promise<never> {
 	return new Promise((_, reject) => {
 		const abort = () => reject(new NoAnswer("aborted"));
@@ -106,7 +106,7 @@ export function untilAborted(signal: AbortSignal): Promise<never> {
 	});
 }
 
-/** A network that brings everything at once. */
+/** A network without delay or loss. */
 export function perfect(server: SimServer): Network {
 	return async (request, signal) => {
 		request.leaves();
@@ -124,7 +124,7 @@ interface Hold {
 interface Place {
 	readonly key: string;
 	readonly ttl: number;
-	/** Ends the request that stands for the place at present. */
+	/** Completes the waiter's current long poll. */
 	wake: () => void;
 	lapse: Timer;
 }
@@ -134,13 +134,16 @@ interface Lock {
 	queue: Place[];
 }
 
-/** What the interface promises of exclusive locks, in a few lines: keys that may be repeated, slices, spent keys, places that lapse. */
+/**
+ * A model of exclusive locks with idempotent retries, long polling, used lock keys and waiter
+ * expiry.
+ */
 export class SimServer {
 	readonly locks = new Map<string, Lock>();
 	readonly #spent = new Set<string>();
 	#token = 0;
 
-	/** `rate`: how much faster than the world the clock of the server runs. */
+	/** `rate` is the speed of the server's clock relative to virtual time. */
 	constructor(
 		readonly world: World,
 		readonly rate = 1,
@@ -188,7 +191,7 @@ export class SimServer {
 			mine.wake = resolve;
 			this.#after(wait < 0 ? poll : Math.min(wait, poll), resolve);
 		});
-		// Another request of the same wait may have come since; what is true now is right for both.
+		// A retry may have replaced this request. The current state is the right response to both.
 		const hold = lock.hold;
 		if (hold?.key === key) return this.#granted(hold);
 		if (this.#spent.has(key)) return refusal(409, "cancelled");

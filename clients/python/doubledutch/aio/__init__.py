@@ -1,4 +1,4 @@
-"""The client of DoubleDutch for asyncio.
+"""The asyncio client for DoubleDutch.
 
     from doubledutch.aio import Client
 
@@ -6,8 +6,8 @@
     async with dd.lock("database", ttl=30) as lease:
         await write(..., token=lease.token)
 
-When a lease is lost, the task that is in its block is cancelled, and LeaseLost raised at the end of the block. The errors are those of
-the package doubledutch.
+If a lease is lost, the task inside its block is cancelled and the block raises LeaseLost. Import
+the exceptions from the doubledutch package.
 """
 
 from .client import Client, current_claim

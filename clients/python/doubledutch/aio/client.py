@@ -1,4 +1,4 @@
-"""The client for asyncio."""
+"""The asyncio client."""
 
 from __future__ import annotations
 
@@ -30,8 +30,10 @@ if TYPE_CHECKING:
 
 
 class Client(BaseClient["Once"]):
-    """Speaks to a DoubleDutch server or cluster, from the tasks of one event loop at a time. Leases belong to the loop and the process
-    that acquired them."""
+    """An asyncio client for a DoubleDutch server or cluster.
+
+    Use it from one event loop at a time. A lease belongs to the loop and process that acquired it.
+    """
 
     _runner: Runner
 
@@ -39,40 +41,29 @@ class Client(BaseClient["Once"]):
         return Runner(self._settings, Transport(context))
 
     def lock(self, name: Names, **options: Unpack[LockOptions]) -> Opening[Lease]:
-        """Acquires a lock, or with a list of names (or Want) all of them at once: `async with dd.lock(…) as lease:`, or
-        `lease = await dd.lock(…)`. Only with the former a task is cancelled when the lease is lost.
+        """Acquires a lock: `async with dd.lock(…) as lease:` or `lease = await dd.lock(…)`.
 
-        wait        seconds to stand in the queue. None: for ever. 0: only try
-        ttl         how long others wait if this program dies; the client's, where nothing else is said
-        shared      together with others that want it shared
-        slots       how many can have it at a time; `take` of them (else 1) are taken. All who use the lock say the same, or it has a limit
-        per         a slot comes back so many seconds after it was taken, and not at the release: a rate
-        owner       who you are, for people who look
-        metadata    why, for people who look
-        lock_delay  seconds for which the lock stays blocked if this hold expires
-        key         of your own, from new_key(): whoever has it can come back to the hold with the same call, or release(key). Then a
-                    failed or cancelled acquire is yours to give back, too
-        on_lost     called with the lease when it is lost
-        on_wait     called with the place in the queue, now and then while waiting
-        on_asked    called when somebody asks the holder to make way
+        Only the first form cancels the task if the lease is lost. Given a list of names or Want
+        objects, it acquires all of them atomically. LockOptions documents the options.
 
-        Raises Held when the wait is over, Unavailable or Unknown when no server answers, Refused for what cannot be.
+        Raises Held when the wait expires, Unavailable or Unknown if no server responds, and Refused
+        if the server rejects the request.
         """
         return self._open(asking.lock(self._settings, name, **options))
 
     async def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
-        """Acquires a lock if that is possible at once, or returns None. For the options see lock."""
+        """Like `lock`, but returns None instead of waiting."""
         try:
             return await self.lock(name, **asking.at_once(options))
         except Held:
             return None
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[LockOptions]) -> Opening[Lease]:
-        """Acquires `count` of these locks, the first that are free, for a lease whose `names` says which. For the options see lock."""
+        """Acquires the first `count` available locks of a pool. `lease.names` says which ones."""
         return self._open(asking.lock(self._settings, names, count, **options))
 
     async def try_lock_any(self, names: Names, count: int = 1, **options: Unpack[TryOptions]) -> Lease | None:
-        """lock_any if that is possible at once, or returns None."""
+        """Like `lock_any`, but returns None instead of waiting."""
         try:
             return await self.lock_any(names, count, **asking.at_once(options))
         except Held:
@@ -82,8 +73,11 @@ class Client(BaseClient["Once"]):
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
     ) -> Opening[Lease]:  # fmt: skip
-        """Waits, however long it takes and whatever fails meanwhile, until it leads: `async with dd.campaign(…) as office:`. `value` is
-        shown to whoever asks who leads. Leaving the block resigns."""
+        """Waits until this client is elected leader, retrying through any outage.
+
+        Leaving the `async with` block resigns. `value` is published to clients that look up the
+        leader.
+        """
         ask = asking.lock(self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
         ask.patience = float("inf")
         return self._open(ask)
@@ -92,7 +86,7 @@ class Client(BaseClient["Once"]):
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
         on_lost: Callable[[Session], object] | None = None,
     ) -> Opening[Session]:  # fmt: skip
-        """Opens a session, for `async with`: one lease for many locks."""
+        """Opens a session, which renews many locks with one lease. Use it with `async with`."""
         check_seconds(ttl=ttl)
         lifetime = self._settings.ttl if ttl is None else ttl
         who = owner or self._settings.owner_now()
@@ -102,11 +96,11 @@ class Client(BaseClient["Once"]):
         return Once(self._do_once, order)
 
     async def show(self, name: str) -> LockState:
-        """Tells who holds a lock, and who waits for it."""
+        """Returns the holders and waiters of a lock."""
         return lock_state(await self._ask(protocol.show(name)))
 
     async def show_task(self, name: str) -> dict[str, Any] | None:
-        """Tells how a task stands, as the server says it; None if nobody has claimed it yet."""
+        """Returns the state of a task as a JSON object, or None if the task does not exist."""
         try:
             return await self._ask(protocol.show_task(name))
         except Refused as refused:
@@ -115,26 +109,33 @@ class Client(BaseClient["Once"]):
             raise
 
     async def verify(self, name: str, token: int) -> bool:
-        """Whether the token is that of the newest grant of the lock, and this is held now."""
+        """Returns whether the fencing token belongs to the lock's latest grant and is still held.
+        """
         return bool((await self._ask(protocol.verify(name, token)))["valid"])
 
     async def verify_all(self, tokens: Iterable[tuple[str, int]]) -> list[bool]:
-        """verify for up to 1000 pairs of name and token, in one request."""
+        """Verifies up to 1000 (name, fencing token) pairs in one request."""
         return protocol.valid_results(await self._ask(protocol.verify_all(tokens)))
 
     def events(self, prefix: str = "", *, of: str | None = None, lock: str | None = None, task: str | None = None) -> Events:
-        """Follows what happens from now on, in all locks and tasks whose names begin with the prefix (`of`: "locks" or "tasks" only), or
-        in one lock, or in one task. An asynchronous iterator; with
-        `async with` it has begun when the block begins. It goes on at another server when one is lost."""
+        """Returns an asynchronous iterator over future events.
+
+        It covers one `lock`, one `task`, or all names that start with `prefix`, optionally
+        restricted by `of` to "locks" or "tasks". With `async with`, the stream is open when the
+        block starts. If the connection is lost, the stream resumes on another server.
+        """
         return Events(self._runner, Subscription(prefix, of, lock, task))
 
     async def release(self, key: str) -> bool:
-        """Gives back what a key stands for, whoever has acquired it: a lock, or a place in a queue. False if there is nothing, and after
-        1.5 seconds still not: an acquire that was given up may have been on its way."""
+        """Releases the lease or queue position of a lock key, even if another process acquired it.
+
+        Returns False if there is none. It retries for 1.5 seconds first, because a cancelled
+        acquire may still be in flight.
+        """
         return await self._runner.finish(release_key(self._settings, key))
 
     async def close(self) -> None:
-        """Closes idle connections. Leases live on."""
+        """Closes idle connections. Leases stay valid."""
         self._runner.transport.close()
 
     async def __aenter__(self) -> Client:
@@ -161,7 +162,7 @@ class Client(BaseClient["Once"]):
         return lease
 
     async def _get(self, ask: Ask, mark: ending.Mark | None) -> Got:
-        """Acquires. One that is cancelled gives back what it has got."""
+        """Runs an acquire. If it fails or is cancelled, releases whatever it may have left."""
         pending = Pending(self._runner, ask, mark)
         try:
             await self._runner.prepare_end()
@@ -193,7 +194,7 @@ class Client(BaseClient["Once"]):
                 )
                 if left_out is None:
                     claim.check()
-            except BaseException:  # nobody has begun to work
+            except BaseException:  # the function has not started
                 claim._stop()
                 await self._runner.finish(leave(self._settings, ask))
                 raise
@@ -201,7 +202,7 @@ class Client(BaseClient["Once"]):
                 return left_out
             value = await self._attempt(claim, plan, functools.partial(function, *args, **kwargs))
             if not claim._validity.is_ours:
-                claim.check()  # a child that was forked within the function has nothing to report
+                claim.check()  # a child forked inside the function must not report a result
             kept, trouble = tasks.try_encode(value)
             await self._runner.finish(tasks.complete(self._settings, claim.target, claim.key, kept, plan.keep, keeping))
             if trouble is not None:
@@ -224,7 +225,7 @@ class Client(BaseClient["Once"]):
                 if claim._validity.is_ours:
                     report = tasks.report_failure(self._settings, claim.target, claim.key, error, plan.at_most_once)
                     await self._runner.finish(report)
-            except Exception as trouble:  # the claim runs out by itself
+            except Exception as trouble:  # the claim expires by itself
                 log.debug("the failure of %r was not reported: %s", claim.name, trouble)
             raise
         finally:
@@ -232,7 +233,7 @@ class Client(BaseClient["Once"]):
 
 
 class Once:
-    """What makes coroutine functions that are done once, of all calls on all machines."""
+    """The decorator that `Client.once` returns."""
 
     def __init__(
         self, do: Callable[[Order, Callable[..., Any], tuple[Any, ...], dict[str, Any]], Awaitable[Done]], order: Order
@@ -240,7 +241,7 @@ class Once:
         self._run = functools.partial(do, order)
 
     def __call__(self, function: Function) -> Function:
-        """Decorates a function."""
+        """Wraps a coroutine function so that it runs once and every call returns its result."""
         _check(function)
 
         @functools.wraps(function)
@@ -250,7 +251,7 @@ class Once:
         return cast(Function, do_once)
 
     async def run(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Done:
-        """Calls a function with these arguments, or waits for somebody else who does, and tells what came of it."""
+        """Runs the function with these arguments, or waits for the caller that is running it."""
         _check(function)
         return await self._run(function, args, kwargs)
 
@@ -261,6 +262,6 @@ def _check(function: Callable[..., Any]) -> None:
 
 
 def current_claim() -> Claim:
-    """The claim on the task that is being done: for its token, attempt, check() and progress(). Raises LookupError elsewhere."""
+    """Returns the claim of the running task. Raises LookupError outside a `once` function."""
     claim: Claim = tasks.current_claim()
     return claim

@@ -1,4 +1,4 @@
-"""Following what happens, with asyncio."""
+"""The asyncio event iterator."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from .running import Runner
 
 
 class Events:
-    """An asynchronous iterator over events, for one task. It begins when it is entered with `async with`, or with the first event that
-    is asked for."""
+    """An asynchronous iterator over events, for use by one task.
+
+    The stream opens on entering `async with`, or when the first event is requested.
+    """
 
     def __init__(self, runner: Runner, subscription: Subscription) -> None:
         self._runner = runner

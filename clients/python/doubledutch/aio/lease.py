@@ -1,4 +1,4 @@
-"""What the client for asyncio hands out: leases, sessions, claims."""
+"""Leases, sessions and task claims of the asyncio client."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ H = TypeVar("H", bound="_Held")
 
 
 class Guard:
-    """Cancels the task that is in a block, once, when its lease is lost."""
+    """Cancels the task inside an `async with` block, at most once, when the lease is lost."""
 
     def __init__(self) -> None:
         self._task: asyncio.Task[Any] | None = None
@@ -44,21 +44,21 @@ class Guard:
         self._cancelled = False
 
     def is_of(self, task: asyncio.Task[Any] | None) -> bool:
-        """Whether the task is the one in the block."""
+        """Returns whether `task` is the one inside the block."""
         return self._task is task
 
     def trip(self) -> None:
-        """The lease is lost."""
+        """Cancels the task because the lease is lost."""
         if self._task is not None and not self._cancelled:
             self._cancelled = True
             self._task.cancel()
 
     def leave(self, error: BaseException | None) -> bool:
-        """Ends the block. Tells whether the error with which it ends comes from here, and from nowhere else."""
+        """Ends the block. Returns whether `error` is a cancellation caused by this guard alone."""
         task, self._task = self._task, None
         if task is None or not self._cancelled:
             return False
-        if hasattr(task, "uncancel"):  # Python 3.11: the task knows how many want it cancelled
+        if hasattr(task, "uncancel"):  # Python 3.11 and later count cancellation requests
             return task.uncancel() <= self._before and isinstance(error, asyncio.CancelledError)
         return isinstance(error, asyncio.CancelledError)
 
@@ -67,13 +67,14 @@ class Guard:
 
 
 class _Held(Holding):
-    """Something that is held until it is released or lost."""
+    """A lease, session or task claim that a background task renews."""
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         super().__init__(runner, what, validity)
         self._keeper: Keeper | None = None
         self._guard = Guard()
-        self._dependents: weakref.WeakSet[_Held] = weakref.WeakSet()  # are lost together with it
+        # Leases that are lost together with this one.
+        self._dependents: weakref.WeakSet[_Held] = weakref.WeakSet()
         self._stopped = False
 
     def _start(
@@ -99,7 +100,7 @@ class _Held(Holding):
         return self._stopped
 
     def _stop(self) -> bool:
-        """Notes that it has ended; False if it had already."""
+        """Marks the lease as ended and stops renewing. Returns False if it had already ended."""
         stopped, self._stopped = self._stopped, True
         leaving.forget(self)
         if self._keeper is not None:
@@ -107,13 +108,16 @@ class _Held(Holding):
         return not stopped
 
     def _settled(self) -> None:
-        """Notes that it has ended otherwise than by release."""
+        """Marks the lease as ended by something other than `release`."""
         self._stop()
         ending.end(self._mark)
 
     async def release(self) -> None:
-        """Ends it, so that others can have it. Raises LeaseLost if it had been lost before: then what was done under it may have been
-        done beside somebody else. The second time it does nothing. It is done even if the caller is cancelled meanwhile."""
+        """Releases the lease, even if the caller is cancelled meanwhile. Further calls do nothing.
+
+        Raises LeaseLost if the lease was already lost, in which case another client may have held
+        the lock at the same time.
+        """
         await self._release()
 
     async def _release(self, hurry: bool = False) -> None:
@@ -137,7 +141,7 @@ class _Held(Holding):
 
     async def __aenter__(self: H) -> H:
         if self.lost:
-            await self.release()  # the server may not know it yet
+            await self.release()  # the server may still consider it held
         self.check()
         self._guard.enter()
         if self._mark is not None:
@@ -150,19 +154,23 @@ class _Held(Holding):
             await self.release()
             return
         try:
-            await self._release(hurry=not isinstance(error, Exception))  # a cancellation, or the end of the program
-        except Exception as trouble:  # the error of the block says more
+            # hurry after cancellation or at exit
+            await self._release(hurry=not isinstance(error, Exception))
+        except Exception as trouble:  # the block's own exception takes precedence
             log.debug("at the end of a block that raised: %s", trouble)
         if lost:
             raise self._loss() from error
 
 
 class Opening(Generic[H]):
-    """What acquires when it is awaited, or entered with `async with`: each time anew, so that tasks can share it."""
+    """An awaitable and asynchronous context manager that acquires a lease.
+
+    Each use acquires a new lease, so tasks can share one Opening.
+    """
 
     def __init__(self, acquire: Callable[[], Awaitable[H]]) -> None:
         self._acquire = acquire
-        self._held: list[H] = []  # by the blocks that are under way
+        self._held: list[H] = []  # the leases of the blocks in progress
 
     def __await__(self) -> Generator[Any, Any, H]:
         return self._acquire().__await__()
@@ -180,7 +188,7 @@ class Opening(Generic[H]):
 
 
 class Pending(Possession):
-    """An acquire that has not come to its end."""
+    """An acquire in progress."""
 
     _is_held = False
 
@@ -191,8 +199,11 @@ class Pending(Possession):
         leaving.note(self)
 
     async def leave(self, error: BaseException) -> None:
-        """Gives back what there may be after the error. A task that is cancelled waits for that; one that learns that no server answers does
-        not."""
+        """Releases whatever the failed acquire may have left.
+
+        If no server is available, this happens in the background so that the caller does not wait
+        again.
+        """
         if not self._ask.pending or self._ask.own_key:
             self.settle()
         elif isinstance(error, Unavailable):
@@ -203,12 +214,13 @@ class Pending(Possession):
     async def _leave(self) -> None:
         try:
             await self._runner.finish(self._to_give_back(GIVE_UP_WITHIN))
-            leaving.forget(self)  # the end of the event loop, which cancels this, does the rest
+            # if loop shutdown cancels this first, the shutdown hook releases it
+            leaving.forget(self)
         finally:
             ending.end(self._mark)
 
     def settle(self) -> None:
-        """Notes that there is nothing to give back."""
+        """Records that nothing is left to release."""
         leaving.forget(self)
         ending.end(self._mark)
 
@@ -221,21 +233,25 @@ class Pending(Possession):
 
 
 class Lease(HeldLock, _Held):
-    """What is held of locks. It is renewed in a task of its own."""
+    """A lease on one or more locks. A background task renews it."""
 
     async def hand_over(self, to: str) -> None:
-        """Releases the lock to the first waiter of that owner. Raises Refused, code no_successor, if there is none; then it is kept.
-        What the lock protects must have come to rest before: the successor may be at work when this returns."""
+        """Transfers the lock to the first waiter with the given owner.
+
+        Finish using the protected resource first: the successor may already be running when this
+        returns. If there is no such waiter, it raises Refused with code no_successor and you keep
+        the lease.
+        """
         self.check()
         await self._runner.finish(self._hand_over(to))
         self._settled()
 
 
 class Claim(HeldTask, _Held):
-    """The permission to do a task, which the function that does it gets from current_claim()."""
+    """The claim on a running task. The task's function gets it from `current_claim()`."""
 
     async def progress(self, text: str) -> None:
-        """Tells how far the work is, to whoever looks at the task; renews as well. Raises LeaseLost."""
+        """Publishes a progress message and renews the claim. Raises LeaseLost if it is lost."""
         assert self._keeping is not None
         await self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._keeping))
 
@@ -244,7 +260,7 @@ Acquirer = Callable[[Ask], Awaitable[Lease]]
 
 
 class Session(_Held):
-    """One lease for many locks: renewed as one, ended as one, and all lost together."""
+    """One lease for many locks, which are renewed, released and lost together."""
 
     _advice = "; open a new one with dd.session"
 
@@ -255,19 +271,22 @@ class Session(_Held):
         self._leases: weakref.WeakSet[Lease] = weakref.WeakSet()
 
     def lock(self, name: Names, **options: Unpack[SessionOptions]) -> Opening[Lease]:
-        """Acquires a lock for the session; see Client.lock. Raises Deadlock if it would wait for itself, directly or through others. A
-        lock that the session holds may be acquired again; it is free when each of these was released."""
+        """Acquires a lock in the session, like `Client.lock`.
+
+        Raises Deadlock if waiting would create a cycle. Locks are reentrant: one that is acquired
+        several times becomes free when each of its leases is released.
+        """
         return Opening(lambda: self._lock(name, None, **options))
 
     async def try_lock(self, name: Names, **options: Unpack[HoldOptions]) -> Lease | None:
-        """Acquires a lock if that is possible at once, or returns None."""
+        """Like `lock`, but returns None instead of waiting."""
         try:
             return await self.lock(name, **asking.at_once(options))
         except Held:
             return None
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[SessionOptions]) -> Opening[Lease]:
-        """Acquires `count` of these locks for the session; see Client.lock_any."""
+        """Acquires `count` locks of a pool in the session, like `Client.lock_any`."""
         return Opening(lambda: self._lock(names, count, **options))
 
     async def _lock(self, names: Names, count: int | None, **options: Unpack[SessionOptions]) -> Lease:
@@ -291,7 +310,7 @@ async def begin_session(
     runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
     on_lost: Callable[[Session], object] | None,
 ) -> Session:  # fmt: skip
-    """Opens a session. One that is not known to be open is ended."""
+    """Opens a session. On failure, ends the session in case the server did create it."""
     session, mark = protocol.new_key(), ending.begin(asyncio.current_task())
     await runner.prepare_end()
     try:

@@ -1,4 +1,4 @@
-"""Runs flows in tasks of asyncio."""
+"""Runs flows and renews leases in asyncio tasks."""
 
 from __future__ import annotations
 
@@ -17,17 +17,21 @@ log = logging.getLogger("doubledutch")
 
 
 class Runner:
-    """Runs flows."""
+    """Runs flows in the current event loop."""
 
     def __init__(self, settings: Settings, transport: Transport) -> None:
         self.settings = settings
         self.transport = transport
-        self._background: set[asyncio.Task[Any]] = set()  # what nobody else holds on to
-        self._loop: asyncio.AbstractEventLoop | None = None  # whose end is prepared
+        self._background: set[asyncio.Task[Any]] = set()  # keeps tasks from being garbage collected
+        self._loop: asyncio.AbstractEventLoop | None = None  # the loop that has the shutdown hook
         self._last: AsyncGenerator[None, None] | None = None
 
     async def prepare_end(self) -> None:
-        """Has what is still there when the event loop ends given back. asyncio.run closes generators after all tasks have ended."""
+        """Arranges to release the remaining leases when the event loop shuts down.
+
+        The hook is an asynchronous generator, because asyncio.run closes those after all tasks have
+        finished.
+        """
         loop = asyncio.get_running_loop()
         if self._loop is not loop:
             self._loop, self._last = loop, self._outlive_tasks()
@@ -41,11 +45,11 @@ class Runner:
             await asyncio.gather(*left, return_exceptions=True)
 
     def run_blocking(self, flow: Flow[T]) -> T:
-        """Runs the flow when there is no event loop any more."""
+        """Runs a flow with blocking I/O, for use after the event loop has stopped."""
         return running.Runner(self.settings, self.transport.blocking()).run(flow)
 
     async def run(self, flow: Flow[T]) -> T:
-        """Runs the flow to its end, and raises what it raises."""
+        """Runs a flow and returns its result."""
         reply: Any = None
         try:
             while True:
@@ -63,8 +67,11 @@ class Runner:
             flow.close()
 
     async def finish(self, flow: Flow[T]) -> T:
-        """Runs the flow to its end, also if the caller is cancelled meanwhile. The caller learns of that when the end is reached, or after
-        GIVE_UP_WITHIN: the loop may end with it, and what goes on in the background then."""
+        """Runs a flow to completion even if the caller is cancelled.
+
+        The cancellation is delayed until the flow finishes, for at most CLEANUP_TIMEOUT, because
+        the loop and its background tasks may end with the caller.
+        """
         task = self.start(self.run(flow))
         try:
             return await asyncio.shield(task)
@@ -73,7 +80,7 @@ class Runner:
             raise
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        """Runs something in a task of its own."""
+        """Runs a coroutine in a background task."""
         task = asyncio.get_running_loop().create_task(work)
         self._background.add(task)
         task.add_done_callback(self._background.discard)
@@ -82,16 +89,17 @@ class Runner:
 
 
 def _look_at(task: asyncio.Task[Any]) -> None:
-    """Nobody may be there any more for what it raised: whoever waited for it may have been cancelled."""
+    """Avoids asyncio's "never retrieved" warning if the task that awaited this one was cancelled.
+    """
     if not task.cancelled():
         task.exception()
 
 
 class Keeper:
-    """A task that keeps a lease alive."""
+    """A task that renews one lease."""
 
     def __init__(self, runner: Runner, keeping: Keeping, on_lost: Callable[[], object]) -> None:
-        """Starts. `on_lost` is called if the lease is lost before `stop`."""
+        """Starts renewing. `on_lost` is called if the lease is lost before `stop`."""
         self._runner = runner
         self._keeping = keeping
         self._on_lost = on_lost
@@ -99,7 +107,7 @@ class Keeper:
         self._task: asyncio.Task[None] | None = runner.start(self._run())
 
     def stop(self) -> None:
-        """Ends the renewing. A renewal that is on its way can do no harm."""
+        """Stops renewing. A renewal in flight is harmless."""
         self._stopped = True
         if self._task is not None:
             self._task.cancel()
@@ -111,6 +119,6 @@ class Keeper:
         except Exception as error:
             log.exception("renewing stopped")
             self._keeping.validity.lose(f"renewing failed: {error}")
-        self._task = None  # whoever is told now may call stop, which must not cancel what tells it
+        self._task = None  # on_lost may call stop, which must not cancel this task
         if not self._stopped:
             notify(lambda _: self._on_lost(), None)

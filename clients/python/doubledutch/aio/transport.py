@@ -1,4 +1,4 @@
-"""Sends requests with asyncio's streams, whose connections are kept for the next request."""
+"""The asyncio client's HTTP transport: asyncio streams with a connection pool."""
 
 from __future__ import annotations
 
@@ -20,8 +20,11 @@ T = TypeVar("T")
 
 
 async def within(seconds: float, work: Coroutine[Any, Any, T]) -> T:
-    """Awaits the work. Raises TimeoutError when it takes longer. Unlike wait_for in older versions of Python, it never swallows a
-    cancellation that comes together with the result."""
+    """Awaits `work`, and raises TimeoutError after `seconds`.
+
+    Unlike wait_for in older Python versions, it never swallows a cancellation that arrives together
+    with the result.
+    """
     task = asyncio.ensure_future(work)
     try:
         done, _ = await asyncio.wait({task}, timeout=seconds)
@@ -35,7 +38,7 @@ async def within(seconds: float, work: Coroutine[Any, Any, T]) -> T:
 
 
 class Connection:
-    """One connection, used by one task at a time."""
+    """A connection, used by one task at a time."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader = reader
@@ -51,7 +54,7 @@ class Connection:
 
 
 class Stream:
-    """The body of an answer that goes on and on."""
+    """A streaming response body."""
 
     def __init__(self, connection: Connection, reader: AnswerReader) -> None:
         self._connection = connection
@@ -59,7 +62,7 @@ class Stream:
         self._first = reader.take_body()
 
     async def read(self, seconds: float) -> bytes:
-        """Returns what has come, some bytes at least. Raises OSError or WireError at the end, and when nothing comes for so long."""
+        """Returns at least one byte. Raises OSError or WireError at EOF or after `seconds`."""
         data, self._first = self._first, b""
         while not data:
             if self._reader.complete:
@@ -73,7 +76,7 @@ class Stream:
 
 
 class Transport:
-    """Sends requests. For one event loop at a time; in another it makes new connections."""
+    """Sends requests over pooled connections. Each new event loop gets new connections."""
 
     def __init__(self, context: ssl.SSLContext | None) -> None:
         self._context = context
@@ -81,8 +84,10 @@ class Transport:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     async def send(self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False) -> Reply:
-        """Sends the request and returns its answer, or why there is none, within so many seconds. The answer of a stream is Opened, if
-        its status is 200; the Stream in it belongs to the caller."""
+        """Sends a request and returns the response or the failure within `timeout` seconds.
+
+        With `stream`, a 200 returns a StreamResponse whose stream the caller must close.
+        """
         progress = _Progress()
         try:
             return await within(timeout, self._send(endpoint, request, stream, progress))
@@ -92,13 +97,13 @@ class Transport:
             return explain(endpoint, error, progress.sent)
 
     def close(self) -> None:
-        """Closes the idle connections. The transport can be used again."""
+        """Closes the idle connections. The transport remains usable."""
         for idle in self._idle_here().values():
             while idle:
                 idle.pop().close()
 
     def blocking(self) -> transport.Transport:
-        """Returns one that needs no event loop."""
+        """Returns an equivalent transport that needs no event loop."""
         return transport.Transport(self._context)
 
     async def _send(self, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress) -> Reply:
@@ -109,7 +114,8 @@ class Transport:
             except (OSError, WireError) as error:
                 if is_of_program(error):
                     raise
-                # The server may have closed the connection in this very moment; requests can be repeated without harm.
+                # The server may have just closed the idle connection. Requests are idempotent, so
+                # retry on a new one.
         reply = await self._exchange(await self._connect(endpoint), endpoint, request, stream, progress)
         return replace(reply, repeated=True) if kept is not None and isinstance(reply, Answer) else reply
 
@@ -153,7 +159,7 @@ class Transport:
         return self._context
 
     def _idle_here(self) -> dict[Endpoint, list[Connection]]:
-        """The idle connections of the loop that runs; those of another cannot be used, nor closed."""
+        """Returns the running loop's idle connections. Another loop's cannot be used or closed."""
         loop = asyncio.get_running_loop()
         if self._loop is not loop:
             self._idle, self._loop = {}, loop
@@ -178,7 +184,7 @@ class Transport:
 
 
 async def _open_tunnel(endpoint: Endpoint) -> socket.socket:
-    """Returns a connection to the endpoint that the proxy has made. (Before Python 3.11 a stream cannot begin with TLS later.)"""
+    """Opens a CONNECT tunnel on a raw socket, since streams lack start_tls before Python 3.11."""
     loop, reader = asyncio.get_running_loop(), AnswerReader(of_tunnel=True)
     sock = await _connect_to(*endpoint.next_hop)
     try:
@@ -214,6 +220,6 @@ async def _connect_to(host: str, port: int) -> socket.socket:
 
 
 class _Progress:
-    """How far a request has come."""
+    """Records whether a request may have been sent."""
 
     sent = False

@@ -1,12 +1,12 @@
 import { awakeOrAsleep, NoAnswer, type Platform, type WireReply } from "../platform.js";
 
-/** The coarsest clock of a browser that protects its users from being recognised has steps of 100 ms. */
+/** Browsers coarsen their clocks to as much as 100 ms to prevent fingerprinting. */
 const GRAIN = 250;
 
-/** Whatever has `fetch`: browsers, their workers, and runtimes like them. */
+/** The platform for runtimes with `fetch`: browsers, web workers and the like. */
 export function browserPlatform(): Platform {
 	return {
-		// Browsers disagree on whether performance.now() goes on while the machine sleeps. The time of day does.
+		// In some browsers, performance.now() stops during system suspend. Date.now() does not.
 		now: awakeOrAsleep(
 			() => performance.now(),
 			() => Date.now(),
@@ -19,7 +19,7 @@ export function browserPlatform(): Platform {
 		random: Math.random,
 		fill: (bytes) => void crypto.getRandomValues(bytes as Uint8Array<ArrayBuffer>),
 		send: (request, signal) => {
-			request.leaves(); // it is not known when
+			request.leaves(); // fetch does not report when it starts sending
 			return sendBy(
 				request.url,
 				fetch(request.url, {
@@ -34,7 +34,8 @@ export function browserPlatform(): Platform {
 			);
 		},
 		atEnd(f) {
-			if (typeof document === "undefined") return () => undefined; // a worker is not told
+			// workers get no pagehide event
+			if (typeof document === "undefined") return () => undefined;
 			addEventListener("pagehide", f);
 			return () => removeEventListener("pagehide", f);
 		},
@@ -67,7 +68,7 @@ async function sendBy(url: string, sent: Promise<Response>): Promise<WireReply> 
 	};
 }
 
-/** Browsers do not tell a page why it gets no answer. */
+/** Adds a hint about cross-origin requests, since browsers hide why a request failed. */
 function hintFor(url: string): string {
 	if (typeof location === "undefined" || new URL(url).origin === location.origin) return "";
 	return `; this page is of ${location.origin}, and a browser passes on no answer of another origin, unless the server there allows it`;

@@ -3,25 +3,25 @@ import { isMainThread, Worker } from "node:worker_threads";
 import type { WireRequest } from "../platform.js";
 import type { TLSOptions } from "./platform.js";
 
-/** What is sent when the program ends, and by which certificates. */
+/** One client's releases to send at exit, with its TLS settings. */
 export interface Last {
-	/** One element for each request: the forms that it has for each server. */
+	/** One element per release, which lists the alternative request for each server. */
 	readonly requests: readonly (readonly WireRequest[])[];
 	readonly secure: TLSOptions;
 }
 
-/** For how long the end of a program is held up by servers that do not answer. */
+/** How long unresponsive servers may delay the exit. */
 const MOST = 1_000;
 
-/** And by a machine that is too busy to ask them. */
+/** How long a busy machine may take to start the worker thread that sends the releases. */
 const MOST_TO_ASK = 5_000;
 
-/** The signals that end a program which does not listen to them. */
+/** The signals that terminate a process that has no listener for them. */
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
 const ending = new Set<() => Last>();
 
-/** Has requests sent when the program ends without coming to rest. Returns what undoes it. */
+/** Registers releases to send if the process exits abruptly. Returns a function that undoes it. */
 export function atExit(last: () => Last): () => void {
 	if (!listens) {
 		listens = true;
@@ -35,7 +35,10 @@ export function atExit(last: () => Last): () => void {
 	};
 }
 
-/** A program that takes one lock after the other need not begin and end to listen for each: that takes system calls. */
+/**
+ * How long the listeners stay installed after the last release. Installing them takes system calls,
+ * which a process that acquires locks in a loop should not repeat.
+ */
 const PAUSE = 1_000;
 let idle: NodeJS.Timeout | undefined;
 let listens = false;
@@ -51,7 +54,10 @@ function forget(): void {
 	for (const signal of SIGNALS) process.off(signal, onSignal);
 }
 
-/** A signal that nobody else listens to ends the program, as it would without this package. Otherwise the program decides what it means. */
+/**
+ * If the application has no listener for the signal, releases everything and terminates the process
+ * as the signal would have. Otherwise the application decides.
+ */
 function onSignal(signal: NodeJS.Signals): void {
 	if (process.listenerCount(signal) > 1 + signalExits()) return;
 	sendAll();
@@ -61,25 +67,28 @@ function onSignal(signal: NodeJS.Signals): void {
 }
 
 /**
- * How many listeners the package signal-exit has, which many programs have somewhere below them. It ends the program only if nobody but itself
- * listens, so it must be passed over here, and find itself alone afterwards.
+ * Returns the number of listeners installed by the widely used signal-exit package. It terminates
+ * the process only if it is the sole listener, so its listeners must not count as the
+ * application's.
  */
 function signalExits(): number {
 	const emitters = [
-		(process as { __signal_exit_emitter__?: { count?: number } }).__signal_exit_emitter__, // up to version 3
+		// version 3 and earlier
+		(process as { __signal_exit_emitter__?: { count?: number } }).__signal_exit_emitter__,
 		(globalThis as Record<symbol, { count?: number } | undefined>)[Symbol.for("signal-exit emitter")],
 	];
 	return emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);
 }
 
 /**
- * Sends everything before it returns, since Node does nothing more afterwards. A thread of its own does it, while this one stands still. It
- * goes to the servers directly, without a proxy.
+ * Sends all releases synchronously, because Node runs no more callbacks during exit. A worker
+ * thread sends them, without a proxy, while this thread blocks.
  */
 function sendAll(): void {
 	const all = [...ending].map((last) => last()).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
-	const left = new Int32Array(new SharedArrayBuffer(8)); // how many requests, and whether the thread has sent them
+	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
+	const left = new Int32Array(new SharedArrayBuffer(8));
 	left[0] = all.reduce((sum, { requests }) => sum + requests.length, 0);
 	const lasts = all.map(({ requests, secure: { ca, cert, key } }) => ({
 		secure: { ca: typeof ca === "object" ? [...ca] : ca, cert, key },
@@ -88,7 +97,7 @@ function sendAll(): void {
 	try {
 		new Worker(SEND, { eval: true, workerData: { left, lasts }, env: {}, execArgv: [] }).on("error", () => undefined).unref();
 	} catch {
-		return; // the leases end when their ttl has passed
+		return; // the leases expire after their TTL
 	}
 	Atomics.wait(left, 1, 0, MOST_TO_ASK);
 	for (const end = performance.now() + MOST; ; ) {
@@ -98,7 +107,10 @@ function sendAll(): void {
 	}
 }
 
-/** What the thread runs: each request goes to one server after the other, until one answers. It is a text, so that bundlers leave it whole. */
+/**
+ * The worker's source: each release goes to one server after another until one responds. It is a
+ * string so that bundlers leave it intact.
+ */
 const SEND = `
 const { workerData: { left, lasts } } = require("node:worker_threads");
 const done = () => { Atomics.sub(left, 0, 1); Atomics.notify(left, 0); };

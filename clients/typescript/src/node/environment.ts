@@ -1,7 +1,7 @@
 import { addressesOf, apiKeyOf } from "../values.js";
 import { certificatesOf, keyFile, readWith } from "./files.js";
 
-/** What the environment says that is secret, or meant for certain servers. */
+/** The API key and CA certificates from the environment. */
 export interface Secrets {
 	readonly apiKey: () => string;
 	readonly ca: readonly string[] | undefined;
@@ -10,9 +10,11 @@ export interface Secrets {
 const NONE: Secrets = { apiKey: () => "", ca: undefined };
 
 /**
- * The key and the certificates in the environment are for the servers in the environment: a program that names others does not get them. Where the
- * environment names no server, they are for whatever server it is; but then the program may need neither, so that what is wrong with them is no
- * error. So it is where `doubledutch run` has set the server for its command. `given` has what the program says itself.
+ * Returns the credentials from the environment that apply to `servers`.
+ *
+ * They apply only to the servers in DOUBLEDUTCH_SERVER. If that is unset, or was set by
+ * `doubledutch run`, they apply to any server, and invalid values are ignored because the server
+ * may need no credentials. `given` says which credentials the application passed itself.
  */
 export function secretsFor(servers: string | readonly string[] | undefined, given: { apiKey: boolean; ca: boolean }, env = process.env): Secrets {
 	const meant = env["DOUBLEDUTCH_SERVER"];

@@ -5,16 +5,16 @@ import { homedir } from "node:os";
 import { invalid } from "../errors.js";
 import { apiKeyOf, trimmed, unquoted } from "../values.js";
 
-/** The largest bundles of certificates have less than a tenth of it. */
+/** The maximum file size. The largest CA bundles are less than a tenth of this. */
 const MOST_BYTES = 8 << 20;
 
-/** Decodes a text file: UTF-8 or UTF-16, with or without a byte-order mark. Anything else is an error that says what it is. */
+/** Decodes UTF-8 or UTF-16 text, with or without a byte-order mark. Throws for other encodings. */
 export function textOf(data: Uint8Array): string {
 	const [a, b, c, d] = data;
 	if ((a === 0xff && b === 0xfe && c === 0 && d === 0) || (a === 0 && b === 0 && c === 0xfe && d === 0xff)) {
 		throw new Error("it is UTF-32; save it as UTF-8");
 	}
-	// Without a mark, but no text in UTF-8 has a zero byte.
+	// UTF-16 is recognizable without a mark, since UTF-8 text has no zero bytes.
 	const little = (a === 0xff && b === 0xfe) || (a !== undefined && a !== 0 && b === 0);
 	const big = (a === 0xfe && b === 0xff) || (a === 0 && b !== undefined && b !== 0);
 	const even = data.length - (data.length % 2);
@@ -31,10 +31,7 @@ function decoded(data: Uint8Array, encoding: string): string {
 	}
 }
 
-/**
- * Reads the name of a file where no shell does: `~/` at its beginning is the home directory, and `$NAME` a variable. A file that exists
- * under the very name that is given is meant by it.
- */
+/** Expands `~/` and `$NAME` in a path, unless a file with that literal name exists. */
 export function pathOf(text: string, env: NodeJS.ProcessEnv = process.env): string {
 	if (text === "" || existsSync(text)) return text;
 	const path = unquoted(text)
@@ -49,7 +46,7 @@ export function pathOf(text: string, env: NodeJS.ProcessEnv = process.env): stri
 	return path;
 }
 
-/** Reads a file and has `read` make something of its bytes. Errors name the file. */
+/** Reads a file and parses it with `read`. Errors include the path. */
 export function readWith<T>(name: string, read: (data: Uint8Array) => T): T {
 	const path = pathOf(name);
 	try {
@@ -61,12 +58,12 @@ export function readWith<T>(name: string, read: (data: Uint8Array) => T): T {
 	}
 }
 
-/** For so many milliseconds a key file is not read again. */
+/** The minimum time between reads of a key file, in milliseconds. */
 const FRESH = 1_000;
 
 /**
- * Reads an API key from a file. Others may replace it while the program runs, as Kubernetes does with the tokens of service accounts. The
- * result returns what is in the file, or was when it could be read last.
+ * Reads an API key file that may be replaced at run time, like a Kubernetes service account token.
+ * The returned function gives the current key, or the previous one if the file is unreadable.
  */
 export function keyFile(name: string): () => string {
 	const read = () =>
@@ -83,7 +80,7 @@ export function keyFile(name: string): () => string {
 			try {
 				key = read();
 			} catch {
-				// It may be there again when the next request is sent.
+				// Keep the previous key, and try again for a later request.
 			}
 		}
 		return key;
@@ -92,7 +89,7 @@ export function keyFile(name: string): () => string {
 
 const EDGE = /(-----(?:BEGIN|END) [A-Z0-9 ]+-----)/;
 
-/** Returns the certificates of a PEM file, however it was saved. There is one at least, and none is left out in silence. */
+/** Returns the certificates of a PEM file. Throws if there is none or if any cannot be parsed. */
 export function certificatesOf(data: Uint8Array): string[] {
 	if (data[0] === 0x30 && data[1] === 0x82) throw new Error("it is binary (DER); convert it with: openssl x509 -inform der -in FILE -out FILE.pem");
 	const certificates: string[] = [];

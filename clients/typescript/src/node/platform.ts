@@ -11,25 +11,29 @@ import { awakeOrAsleep, NoAnswer, type Platform, type Trouble, type WireReply, t
 import { atExit } from "./ending.js";
 import { proxyFor } from "./proxy.js";
 
-/** Certificates and keys in PEM form, as `node:tls` takes them. */
+/** PEM certificates and keys, in the form that `node:tls` accepts. */
 export interface TLSOptions {
-	/** The authorities to trust instead of those of the system. */
+	/** The CA certificates to trust instead of the system's. */
 	readonly ca?: string | readonly string[];
-	/** A certificate of the client's own, and its key. */
+	/** A client certificate for mutual TLS. `key` is its private key. */
 	readonly cert?: string;
 	readonly key?: string;
 }
 
-/** Linux says to the hundredth of a second for how long it has been up, other systems to the second. */
+/** The resolution of the system uptime: 10 ms on Linux, and one second elsewhere. */
 const GRAIN = process.platform === "linux" ? 50 : 1_100;
 
-/** For so many milliseconds the calendar and the monotonic clock may part before somebody asks why. */
+/**
+ * How far the wall clock and the monotonic clock may diverge before uptime is read again, in ms.
+ */
 const AGREED = 10;
 
 /**
- * For how long the system has been up, with the time that it slept. To learn that takes a system call with a file, and this is asked many times
- * for each lock. So the system is asked only when the clock of the calendar has gone another way than `performance.now`: then the machine has
- * slept, or somebody has set the clock.
+ * Returns a clock for the system uptime, which includes time spent suspended.
+ *
+ * Reading the uptime takes a file system call, and the clock is read many times per lock. So it is
+ * read only when the wall clock diverges from `performance.now`, which means that the machine was
+ * suspended or its clock was set.
  */
 export function upFor(ask: () => number = uptime): () => number {
 	let apart = NaN;
@@ -45,17 +49,17 @@ export function upFor(ask: () => number = uptime): () => number {
 	};
 }
 
-/** The server closes idle connections after 60 s. */
+/** How long idle connections are kept. The server closes them after 60 s. */
 const IDLE = 45_000;
 
-/** What to call when nothing is left to do for this process. */
+/** Callbacks to run when the event loop has no more work. */
 const ending = new Set<() => void>();
 
 function end(): void {
 	for (const f of [...ending]) f();
 }
 
-/** Node: connections that are kept, and a clock that goes on while the machine sleeps. */
+/** The platform for Node: pooled connections, and a clock that runs during system suspend. */
 export function nodePlatform(options: TLSOptions): Platform {
 	const { ca, cert, key } = options;
 	const secure = { ...(ca && { ca: typeof ca === "string" ? ca : [...ca] }), ...(cert && { cert }), ...(key && { key }) };
@@ -64,7 +68,7 @@ export function nodePlatform(options: TLSOptions): Platform {
 	const encrypted = new https.Agent({ ...keep, ...secure });
 	const tunnels = new Map<string, https.Agent>();
 
-	/** Where a request goes, and through which agent. */
+	/** Selects the agent for a request, and the proxy if there is one. */
 	const route = (url: URL): http.RequestOptions => {
 		const proxy = proxyFor(url);
 		if (url.protocol === "https:") {
@@ -114,7 +118,7 @@ function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => ht
 		};
 		const module = url.protocol === "https:" ? https : http;
 		const req = module.request(url, { method: request.method, ...way, headers });
-		// The option `signal` of Node costs a tenth of a request.
+		// Node's `signal` option would add about 10% to the cost of a request.
 		if (signal.aborted) req.destroy();
 		else signal.addEventListener("abort", () => req.destroy(), { once: true });
 		req.on("socket", (socket) => {
@@ -129,13 +133,14 @@ function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => ht
 	});
 }
 
-/** What Node says of a connection, as far as it tells what to do. */
+/** Classifies the connection errors for which the client can suggest a fix. */
 function troubleOf(error: Error & { code?: string; rawPacket?: Uint8Array; errors?: Error[] }): Trouble | undefined {
 	const { code = "", rawPacket, errors = [] } = error;
 	if (code === "ECONNREFUSED" || (errors.length > 0 && errors.every((one) => troubleOf(one) === "closed"))) return "closed";
 	if (/wrong version number|packet length too long|record layer failure/i.test(error.message)) return "plain";
 	if (/^(CERT_|SELF_SIGNED_|DEPTH_ZERO_|UNABLE_TO_(GET|VERIFY)|ERR_TLS_CERT_)/.test(code)) return "certificate";
-	return code.startsWith("HPE_") && rawPacket?.[0] === 0x15 && rawPacket[1] === 3 ? "secure" : undefined; // an alert of TLS
+	// Bytes 0x15 0x03 start a TLS alert.
+	return code.startsWith("HPE_") && rawPacket?.[0] === 0x15 && rawPacket[1] === 3 ? "secure" : undefined;
 }
 
 function replyOf(response: http.IncomingMessage): WireReply {
@@ -171,7 +176,7 @@ function authorizationFor(proxy: URL): http.OutgoingHttpHeaders {
 	return { "Proxy-Authorization": `Basic ${Buffer.from(user).toString("base64")}` };
 }
 
-/** Reaches https servers through a proxy, with CONNECT. */
+/** An agent that reaches HTTPS servers through a proxy, with CONNECT. */
 class Tunnel extends https.Agent {
 	readonly #proxy: URL;
 
@@ -180,7 +185,9 @@ class Tunnel extends https.Agent {
 		this.#proxy = proxy;
 	}
 
-	/** Node calls it for each new connection, and waits for the callback if nothing is returned. */
+	/**
+	 * Node calls this for each new connection, and waits for the callback if it returns nothing.
+	 */
 	override createConnection(options: tls.ConnectionOptions, callback?: (error: Error | null, socket: Duplex) => void): undefined {
 		const target = `${options.host ?? ""}:${String(options.port ?? 443)}`;
 		const headers = { Host: target, ...authorizationFor(this.#proxy) };

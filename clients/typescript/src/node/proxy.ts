@@ -5,8 +5,8 @@ import { invalid } from "../errors.js";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Returns the proxy for a server, as `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY` (or the same in small letters) say, or `undefined`. Servers
- * on this machine are asked directly.
+ * Returns the proxy for a server according to `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, in upper
+ * or lower case. Loopback addresses never use a proxy.
  */
 export function proxyFor(server: URL, env: Environment = process.env): URL | undefined {
 	if (isLocal(server.hostname)) return undefined;
@@ -17,7 +17,7 @@ export function proxyFor(server: URL, env: Environment = process.env): URL | und
 		const proxy = new URL(text.includes("://") ? text : `http://${text}`);
 		if (/^https?:$/.test(proxy.protocol)) return proxy;
 	} catch {
-		// as below
+		// reported below
 	}
 	throw invalid("invalid_field", `The variable ${name} does not name a proxy such as http://proxy.example:3128.`);
 }
