@@ -18,35 +18,27 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Callable
 
 from . import protocol
-from .belonging import check_cluster
-from .errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
-from .flow import GIVE_UP_WITHIN, LEAST_TRY, Answered, Bound, Flow, Settings, call, notify, sleep_until
+from .cluster_check import check_cluster
+from .errors import Deadlock, Held, Problem, Refused, Unavailable, Unknown
+from .flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, WaitWindow, call, notify, sleep_until
 from .protocol import Target
+from .releasing import clean_up
 from .validity import Validity
 from .values import check_key
-from .wire import Request
 
-RENEW_AFTER = 1 / 3
-JITTER = 0.15
-"""Renewals happen up to this fraction earlier, so that clients do not renew in lockstep."""
-FIRST_POLL, LONGEST_POLL = 1.0, 5.0
+FIRST_POLL, MAX_POLL = 1.0, 5.0
 """Length of a long poll, in seconds. The server drops a waiter 15 s after its last request, so the
 client must detect an unresponsive server and fail over within that time. The first polls are
 shorter, which detects it sooner.
 """
-FRESHENINGS = 3
+MAX_INITIAL_RENEWALS = 3
 """How often a slow grant is renewed before the servers are considered too slow for the TTL."""
-KEYS_A_TRY = 3
+MAX_TRIES = 3
 """How many lock keys a non-blocking acquire tries if each one ends before its grant arrives, and
 how many requests it may take to open a session.
 """
 
-LATE = (0.1, 0.4, 1.0)
-"""Pauses, in seconds, before retrying a release that found nothing. The release may have overtaken
-the acquire that it is meant to undo.
-"""
-
-GONE_KEY = frozenset(("key_spent", "cancelled", "broken"))
+ENDED_KEY_CODES = frozenset(("key_spent", "cancelled", "broken"))
 
 
 @dataclass(frozen=True)
@@ -60,7 +52,7 @@ class Place:
 
 
 @dataclass
-class Ask:
+class Acquisition:
     """The state of one acquire.
 
     `key` is the current lock key. `pending` is true if the server may have a waiter or a lease
@@ -75,332 +67,168 @@ class Ask:
     on_lost: Callable[[Any], object] | None = None
     on_asked: Callable[[dict[str, Any]], object] | None = None
     session: Validity | None = None
-    patience: float | None = None
+    retry_timeout: float | None = None
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
     own_key: bool = False
     """The caller supplied the lock key and may retry with it, so it is never replaced or released.
     """
 
-    def with_key(self, key: str | None) -> Ask:
+    def with_key(self, key: str | None) -> Acquisition:
         """Uses the caller's lock key, if there is one."""
         if key is not None:
             self.key, self.own_key = check_key(key), True
         return self
 
-    def anew(self) -> Ask:
+    def with_new_key(self) -> Acquisition:
         """Returns an independent acquisition with the same options."""
         return self if self.own_key else replace(self, key=protocol.new_key())
 
 
 @dataclass
-class Got:
+class AcquireResult:
     """The server's response to a successful acquire.
 
     `validity` is None for a lock in a session, and for a task that this client did not claim.
     """
 
-    members: dict[str, Any]
+    fields: dict[str, Any]
     validity: Validity | None
 
 
-def acquire(s: Settings, ask: Ask) -> Flow[Got]:
+def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]:
     """Waits until the lock is granted or, for a task, until it is claimed or finished.
 
     Raises Held, Deadlock, Refused, Unavailable or Unknown, and LeaseLost if the lock's session is
     lost.
     """
-    if ask.wait is not None and not ask.wait >= 0:
+    if acquisition.wait is not None and not acquisition.wait >= 0:
         raise ValueError("wait must be a number of seconds, 0 or more; None waits for ever")
-    slice_ = FIRST_POLL
-    began = s.clock()
-    until = math.inf if ask.wait is None else began + ask.wait
-    bound = None if ask.wait is None else Bound(began, until)
+    poll_length = FIRST_POLL
+    start = settings.clock()
+    until = math.inf if acquisition.wait is None else start + acquisition.wait
+    window = None if acquisition.wait is None else WaitWindow(start, until)
     keys = 1
     while True:
-        if ask.session is not None:
-            ask.session.check("the session")
-        left, poll = max(until - s.clock(), 0.0), min(ask.ttl / 3, slice_, LONGEST_POLL)
-        slice_ = min(2 * slice_, LONGEST_POLL)
-        got = yield from _ask_once(s, ask, -1.0 if left == math.inf else left, poll, bound)
-        if isinstance(got, Got):
-            return got
-        if got is None:
+        if acquisition.session is not None:
+            acquisition.session.check("the session")
+        left, poll = max(until - settings.clock(), 0.0), min(acquisition.ttl / 3, poll_length, MAX_POLL)
+        poll_length = min(2 * poll_length, MAX_POLL)
+        acquired = yield from _poll(settings, acquisition, -1.0 if left == math.inf else left, poll, window)
+        if isinstance(acquired, AcquireResult):
+            return acquired
+        if acquired is None:
             continue  # still queued; poll again
-        if got.code in GONE_KEY and not ask.own_key:
+        if acquired.code in ENDED_KEY_CODES and not acquisition.own_key:
             # The lease or waiter ended before this client saw it, for example because the response
             # with the grant was lost. Start again with a new lock key.
-            ask.key, ask.pending, keys = protocol.new_key(), False, keys + 1
-            if left or keys <= KEYS_A_TRY:
-                yield from sleep_until(s, s.clock() + min(0.1 * keys, 2.0) * s.random())
+            acquisition.key, acquisition.pending, keys = protocol.new_key(), False, keys + 1
+            if left or keys <= MAX_TRIES:
+                yield from sleep_until(settings, settings.clock() + min(0.1 * keys, 2.0) * settings.random())
                 continue
-        if got.code != "held" or s.clock() >= until:
-            raise _refusal(got, ask.target.names)
+        if acquired.code != "held" or settings.clock() >= until:
+            raise _rejection(acquired, acquisition.target.names)
         # The server's wait expired slightly before the client's.
-        yield from sleep_until(s, min(s.clock() + 0.1, until))
+        yield from sleep_until(settings, min(settings.clock() + 0.1, until))
 
 
-def _ask_once(s: Settings, ask: Ask, wait: float, poll: float, bound: Bound | None) -> Flow[Got | Problem | None]:
+def _poll(
+    settings: Settings, acquisition: Acquisition, wait: float, poll: float, window: WaitWindow | None
+) -> Flow[AcquireResult | Problem | None]:
     """Sends one long poll. Returns the result, the server's error, or None if still waiting."""
-    request = protocol.acquire(ask.target, ask.key, wait, poll, ask.common)
-    before, ask.pending = ask.pending, True
+    request = protocol.acquire(acquisition.target, acquisition.key, wait, poll, acquisition.common)
+    before, acquisition.pending = acquisition.pending, True
     try:
-        patience = ask.patience or s.patience
-        answered = yield from call(s, request, patience, s.try_timeout, poll=poll if wait < 0 else min(poll, wait), bound=bound)
+        retry_timeout = acquisition.retry_timeout or settings.retry_timeout
+        result = yield from call(
+            settings, request, retry_timeout, settings.try_timeout, poll=poll if wait < 0 else min(poll, wait), window=window
+        )
     except Unavailable as error:
-        ask.pending = before or isinstance(error, Unknown)
+        acquisition.pending = before or isinstance(error, Unknown)
         raise
-    members, problem = answered.members, answered.problem
+    fields, problem = result.fields, result.problem
     if problem is not None:
-        ask.pending = False
-        if ask.session is not None and problem.code in ("no_session", "session_private"):
-            ask.session.lose(str(problem), problem)
-            ask.session.check("the session")
+        acquisition.pending = False
+        if acquisition.session is not None and problem.code in ("no_session", "session_private"):
+            acquisition.session.lose(str(problem), problem)
+            acquisition.session.check("the session")
         if problem.code == "no_task":
-            yield from sleep_until(s, s.clock() + 0.1 * s.random())
+            yield from sleep_until(settings, settings.clock() + 0.1 * settings.random())
             return None
         return problem
-    if members.get("waiting"):
-        expected = members.get("expected_wait")
+    if fields.get("waiting"):
+        expected = fields.get("expected_wait")
         notify(
-            ask.on_wait, Place(members.get("position", 0), members.get("queue_length", 0), members.get("waited", 0.0), expected)
+            acquisition.on_wait,
+            Place(fields.get("position", 0), fields.get("queue_length", 0), fields.get("waited", 0.0), expected),
         )
         return None
-    if ask.target.is_task and members.get("status") != "claimed":
-        ask.pending = False
-        return Got(members, None)
-    yield from check_cluster(s, answered.endpoint)
-    return (yield from _accept(s, ask, answered))
+    if acquisition.target.is_task and fields.get("status") != "claimed":
+        acquisition.pending = False
+        return AcquireResult(fields, None)
+    yield from check_cluster(settings, result.endpoint)
+    return (yield from _accept(settings, acquisition, result))
 
 
-def _accept(s: Settings, ask: Ask, answered: Answered) -> Flow[Got | None]:
+def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) -> Flow[AcquireResult | None]:
     """Accepts a grant, renewing it first if it arrived late. Returns None if it has expired."""
-    if ask.session is not None:
-        return Got(answered.members, None)
-    ttl, expires_in = protocol.lease_of(answered.members)
-    validity = Validity(s.clock, answered.sent, expires_in, s.margin_of(ttl))
-    for tries in range(FRESHENINGS + 1):
+    if acquisition.session is not None:
+        return AcquireResult(result.fields, None)
+    ttl, expires_in = protocol.lease_of(result.fields)
+    validity = Validity(settings.clock, result.sent, expires_in, settings.margin_of(ttl))
+    for tries in range(MAX_INITIAL_RENEWALS + 1):
         if validity.remaining() >= ttl / 2:
             break
-        if tries == FRESHENINGS:
+        if tries == MAX_INITIAL_RENEWALS:
             raise Unavailable(
-                f"the servers take too long to answer for a ttl of {ttl:g} s and a margin of {s.margin_of(ttl):g} s"
+                f"the servers take too long to answer for a ttl of {ttl:g} s and a margin of {settings.margin_of(ttl):g} s"
             )
-        renewed = yield from call(s, protocol.renew(ask.target, ask.key), ask.patience or s.patience, s.try_timeout)
+        renewed = yield from call(
+            settings,
+            protocol.renew(acquisition.target, acquisition.key),
+            acquisition.retry_timeout or settings.retry_timeout,
+            settings.try_timeout,
+        )
         if renewed.problem is not None:
-            if ask.own_key:
+            if acquisition.own_key:
                 raise Refused(renewed.problem)
-            ask.key, ask.pending = protocol.new_key(), False
+            acquisition.key, acquisition.pending = protocol.new_key(), False
             return None
-        ttl, expires_in = protocol.lease_of(renewed.members)
-        validity = Validity(s.clock, renewed.sent, expires_in, s.margin_of(ttl))
-    return Got(answered.members, validity)
+        ttl, expires_in = protocol.lease_of(renewed.fields)
+        validity = Validity(settings.clock, renewed.sent, expires_in, settings.margin_of(ttl))
+    return AcquireResult(result.fields, validity)
 
 
-def _refusal(problem: Problem, names: tuple[str, ...]) -> Refused:
+def _rejection(problem: Problem, names: tuple[str, ...]) -> Refused:
     if problem.code == "held":
         return Held(problem, names)
     return Deadlock(problem) if problem.code == "deadlock" else Refused(problem)
 
 
-def call_to_end(s: Settings, request: Request, patience: float, timeout: float) -> Flow[Answered]:
-    """Sends a release request.
-
-    If the server rejects the reported usage, the lock is released without it. Otherwise the lock
-    would stay held until its TTL expired.
-    """
-    answered = yield from call(s, request, patience, timeout)
-    plain = protocol.without_used(request)
-    if plain is None or answered.problem is None or answered.problem.status in (404, 409):
-        return answered
-    return (yield from call(s, plain, patience, timeout))
-
-
-def give_up(s: Settings, *requests: Request, within: float = GIVE_UP_WITHIN) -> Flow[None]:
-    """Makes a best-effort attempt, for about `within` seconds, to release something that may exist.
-
-    The requests are alternatives: they are sent in order until one succeeds.
-    """
-    end = s.clock() + within
-    for pause in (0.0, *LATE):
-        yield from sleep_until(s, min(s.clock() + pause, end))
-        for request in requests:
-            try:
-                answered = yield from call_to_end(s, request, max(end - s.clock(), LEAST_TRY), within)
-            except Unavailable:
-                return  # the lease or waiter expires by itself
-            problem = answered.problem
-            if problem is None:
-                return
-        if problem is None or problem.code not in ("not_held", "no_session"):
-            return
-
-
-def leave(s: Settings, ask: Ask, within: float = GIVE_UP_WITHIN) -> Flow[None]:
+def abandon_acquire(settings: Settings, acquisition: Acquisition, within: float = CLEANUP_TIMEOUT) -> Flow[None]:
     """Releases the lease or queue position that a failed acquire may have left.
 
     A task claim is reported as a failed attempt. No work has started, so another client may run the
     task even if it is at-most-once.
     """
-    requests = [protocol.release(ask.key)]
-    if ask.target.is_task:
-        requests.insert(0, protocol.fail(ask.target, ask.key, "it was given up before it had begun"))
-    return give_up(s, *requests, within=within)
+    requests = [protocol.release(acquisition.key)]
+    if acquisition.target.is_task:
+        requests.insert(0, protocol.fail(acquisition.target, acquisition.key, "it was given up before it had begun"))
+    return clean_up(settings, *requests, within=within)
 
 
-def release_key(s: Settings, key: str) -> Flow[bool]:
-    """Releases the lease or queue position of a lock key. Returns whether there was one."""
-    request = protocol.release(check_key(key))
-    for pause in (0.0, *LATE):
-        yield from sleep_until(s, s.clock() + pause)
-        answered = yield from call(s, request, s.patience, s.try_timeout)
-        problem = answered.problem
-        if problem is None:
-            return True
-        if problem.code != "not_held":
-            break
-    if problem is not None and problem.status not in (404, 409):
-        raise Refused(problem)
-    return False
-
-
-def open_session(s: Settings, session: str, ttl: float, owner: str, metadata: str | None) -> Flow[Validity]:
+def open_session(settings: Settings, session: str, ttl: float, owner: str, metadata: str | None) -> Flow[Validity]:
     """Opens a session, renewing it first if the response was slow."""
     request = protocol.open_session(session, ttl, owner, metadata)
-    for tries in range(1, KEYS_A_TRY + 1):
-        answered = yield from call(s, request, s.patience, s.try_timeout)
-        if answered.problem is not None:
-            raise Refused(answered.problem)
-        yield from check_cluster(s, answered.endpoint)
-        validity = Validity(s.clock, answered.sent, protocol.lease_of(answered.members)[1], s.margin_of(ttl))
-        if validity.remaining() >= ttl / 2 or tries == KEYS_A_TRY:
+    for tries in range(1, MAX_TRIES + 1):
+        result = yield from call(settings, request, settings.retry_timeout, settings.try_timeout)
+        if result.problem is not None:
+            raise Refused(result.problem)
+        yield from check_cluster(settings, result.endpoint)
+        validity = Validity(settings.clock, result.sent, protocol.lease_of(result.fields)[1], settings.margin_of(ttl))
+        if validity.remaining() >= ttl / 2 or tries == MAX_TRIES:
             break
         request = protocol.renew_session(session)
     if not validity.remaining():
         raise Unavailable(f"the servers take too long to answer for a ttl of {ttl:g} s")
     return validity
-
-
-@dataclass
-class Keeping:
-    """A lease, session or task claim to renew, with its callbacks."""
-
-    what: str
-    validity: Validity
-    request: Request  # the renewal request
-    on_asked: Callable[[dict[str, Any]], object] | None = None
-    asked: dict[str, Any] | None = None
-    # Runs after each renewal of a session, to find out which of its locks are still held.
-    review: Callable[[], Flow[None]] | None = None
-    # Whether a release has started. If that release is interrupted, the lease expires.
-    is_ending: Callable[[], bool] = lambda: False
-    was_left: Callable[[], bool] = lambda: False  # whether its `with` block ended without a release
-    # A handover is in progress, so a renewal that finds no lease does not mean that it was lost.
-    leaves: bool = False
-
-
-def renewal_due(s: Settings, validity: Validity) -> float:
-    """Returns the time of the next renewal: after a third of the TTL, minus jitter."""
-    return min(validity.renew_at(RENEW_AFTER * (1 - JITTER * s.random())), validity.end)
-
-
-def keep(s: Settings, k: Keeping, first: float | None = None) -> Flow[None]:
-    """Renews after each third of the TTL, starting at `first`, and returns when the lease is lost.
-
-    `renewal.validity` then has the reason.
-    """
-    due = renewal_due(s, k.validity) if first is None else first
-    while not k.validity.why_lost():
-        yield from sleep_until(s, due)
-        while k.validity.remaining() > 0:
-            if k.was_left():
-                return
-            try:
-                if not k.is_ending():
-                    yield from renew_once(s, k)
-                    if k.review is not None:
-                        yield from k.review()
-                    break
-            except (Unavailable, Refused) as error:
-                k.validity.note(str(error))
-            yield from sleep_until(s, s.clock() + min(0.5, k.validity.remaining() / 4 + 0.01))
-        due = renewal_due(s, k.validity)
-
-
-@dataclass
-class Member:
-    """A lock held in a session, with the callback for losing it while the session lives on."""
-
-    token: int
-    renewal: Request
-    lose: Callable[[Problem], object]
-
-
-def review(s: Settings, session: str, validity: Validity, members: list[Member]) -> Flow[None]:
-    """Detects locks of a session that an operator has broken. Session renewals do not report them.
-    """
-    if not members:
-        return
-    try:
-        answered = yield from call(s, protocol.show_session(session), validity.remaining() / 4, s.try_timeout)
-        locks = answered.members.get("locks")
-        if answered.problem is not None or not isinstance(locks, list) or answered.members.get("key_count", 0) > len(locks):
-            return  # the listing is incomplete, so a missing lock proves nothing
-        held = {lock.get("token") for lock in locks if lock.get("held")}
-        for member in members:
-            if member.token in held:
-                continue
-            # The listing may predate the grant. Only a renewal by lock key is conclusive.
-            answered = yield from call(s, member.renewal, validity.remaining() / 4, s.try_timeout)
-            problem = answered.problem
-            if problem is not None and problem.status in (404, 409):
-                member.lose(problem)
-    except Unavailable:
-        pass  # checked again after the next renewal
-
-
-def renew_once(s: Settings, k: Keeping, request: Request | None = None) -> Flow[bool]:
-    """Renews now, optionally with another request that also renews. Returns False if lost.
-
-    Raises Unavailable, Unknown, or Refused if the request is rejected for an unrelated reason, such
-    as a wrong API key.
-    """
-    left = k.validity.remaining()
-    if left <= 0:
-        return False
-    answered = yield from call(s, request or k.request, left, min(s.try_timeout, left / 3), min(2.0, left / 10))
-    problem = answered.problem
-    if problem is None:
-        asked = answered.members.get("asked")
-        if asked is not None and asked != k.asked and (k.asked or {}).get("since") != asked.get("since"):
-            notify(k.on_asked, asked)
-        k.asked = asked
-        return k.validity.extend(answered.sent, protocol.lease_of(answered.members)[1])
-    if problem.status in (404, 409) and not k.leaves:
-        k.validity.lose(str(problem), problem)
-        return False
-    raise Refused(problem)
-
-
-def release(s: Settings, request: Request, validity: Validity, what: str, own: bool = True, hurry: bool = False) -> Flow[None]:
-    """Releases a lease or session. Raises LeaseLost if it had already ended.
-
-    An unreachable server is not an error, because the lease then expires. `own` is false if
-    `validity` belongs to the lock's session. `hurry` shortens the retry timeout for a process that
-    is about to exit.
-    """
-    why = validity.why_lost()
-    patience = GIVE_UP_WITHIN if hurry else min(s.patience, max(validity.remaining(), GIVE_UP_WITHIN))
-    try:
-        answered = yield from call_to_end(s, request, patience, s.try_timeout)
-    except Unavailable:
-        answered = None
-    if why:
-        raise LeaseLost(f"{what} was lost: {why}", validity.problem)
-    if answered is None or answered.problem is None or answered.repeated:
-        return  # after a retry, "not held" means that an earlier attempt succeeded
-    problem = answered.problem
-    if problem.status in (404, 409):
-        if own:
-            validity.lose(str(problem), problem)
-        raise LeaseLost(f"{what} was lost before it was released: {problem}", problem)

@@ -8,7 +8,7 @@ from typing import Any, Callable, Generic, TypeVar
 
 from .acquiring import Place
 from .environment import make_settings
-from .tasks import NameOf, Order, Plan
+from .tasks import TaskName, TaskOptions, TaskPolicy
 
 OnceT = TypeVar("OnceT")
 """The type of the decorator that `once` returns."""
@@ -56,7 +56,7 @@ class BaseClient(Generic[OnceT]):
 
     def once(
         self,
-        name: NameOf,
+        name: TaskName,
         *,
         wait: float | None = None,
         keep: float | None = None,
@@ -107,10 +107,10 @@ class BaseClient(Generic[OnceT]):
         `once(…).run(function, …)` calls an undecorated function and returns a Done, which also says
         whether this caller ran it.
         """
-        plan = Plan(keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within)
-        return self._make_once(Order(name, plan, ttl, wait, metadata, on_lost, on_wait))
+        policy = TaskPolicy(keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within)
+        return self._make_once(TaskOptions(name, policy, ttl, wait, metadata, on_lost, on_wait))
 
-    def _make_once(self, order: Order) -> OnceT:
+    def _make_once(self, task_options: TaskOptions) -> OnceT:
         raise NotImplementedError
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -8,18 +8,20 @@ import ssl
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Callable, cast
 
-from . import asking, ending, leaving, protocol, tasks
-from .acquiring import Ask, Place, acquire, release_key
+from . import cleanup, protocol, signals, tasks
+from .acquiring import Acquisition, Place, acquire
 from .base import BaseClient
 from .errors import Held, Refused
 from .events import Events, Subscription
-from .flow import Answered, Flow, call, log
-from .interruptions import is_of_program
-from .lease import Claim, Lease, LockOptions, Pending, Session, TryOptions
+from .flow import CallResult, Flow, call, log
+from .interruptions import is_interruption
+from .lease import Claim, Lease, LockOptions, PendingAcquire, Session, TryOptions
 from .model import LockState, lock_state
+from .options import lock_acquisition, without_waiting
 from .protocol import Names
-from .running import Runner
-from .tasks import Done, Function, Order, Plan
+from .releasing import release_key
+from .runner import Runner
+from .tasks import Done, Function, TaskOptions, TaskPolicy
 from .transport import Transport
 from .values import check_seconds
 from .wire import Request
@@ -48,23 +50,23 @@ class Client(BaseClient["Once"]):
         Raises Held when the wait expires, Unavailable or Unknown if no server responds, and Refused
         if the server rejects the request.
         """
-        return self._acquire(asking.lock(self._settings, name, **options))
+        return self._acquire(lock_acquisition(self._settings, name, **options))
 
     def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
         try:
-            return self.lock(name, **asking.at_once(options))
+            return self.lock(name, **without_waiting(options))
         except Held:
             return None
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[LockOptions]) -> Lease:
         """Acquires the first `count` available locks of a pool. `lease.names` says which ones."""
-        return self._acquire(asking.lock(self._settings, names, count, **options))
+        return self._acquire(lock_acquisition(self._settings, names, count, **options))
 
     def try_lock_any(self, names: Names, count: int = 1, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock_any`, but returns None instead of waiting."""
         try:
-            return self.lock_any(names, count, **asking.at_once(options))
+            return self.lock_any(names, count, **without_waiting(options))
         except Held:
             return None
 
@@ -77,9 +79,11 @@ class Client(BaseClient["Once"]):
         Releasing the returned lease resigns. `value` is published to clients that look up the
         leader.
         """
-        ask = asking.lock(self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
-        ask.patience = float("inf")
-        return self._acquire(ask)
+        acquisition = lock_acquisition(
+            self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait
+        )
+        acquisition.retry_timeout = float("inf")
+        return self._acquire(acquisition)
 
     def session(
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
@@ -90,30 +94,29 @@ class Client(BaseClient["Once"]):
         ttl = self._settings.ttl if ttl is None else ttl
         return Session(self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost)
 
-    def _make_once(self, order: Order) -> Once:
-        return Once(self._do_once, order)
+    def _make_once(self, task_options: TaskOptions) -> Once:
+        return Once(self._run_task, task_options)
 
     def show(self, name: str) -> LockState:
         """Returns the holders and waiters of a lock."""
-        return lock_state(self._ask(protocol.show(name)))
+        return lock_state(self._query(protocol.show(name)))
 
     def show_task(self, name: str) -> dict[str, Any] | None:
         """Returns the state of a task as a JSON object, or None if the task does not exist."""
         try:
-            return self._ask(protocol.show_task(name))
+            return self._query(protocol.show_task(name))
         except Refused as refused:
             if refused.problem.code == "no_task":
                 return None
             raise
 
     def verify(self, name: str, token: int) -> bool:
-        """Returns whether the fencing token belongs to the lock's latest grant and is still held.
-        """
-        return bool(self._ask(protocol.verify(name, token))["valid"])
+        """Returns whether the fencing token belongs to the lock's latest grant and is still held."""
+        return bool(self._query(protocol.verify(name, token))["valid"])
 
     def verify_all(self, tokens: Iterable[tuple[str, int]]) -> list[bool]:
         """Verifies up to 1000 (name, fencing token) pairs in one request."""
-        return protocol.valid_results(self._ask(protocol.verify_all(tokens)))
+        return protocol.valid_results(self._query(protocol.verify_all(tokens)))
 
     def events(self, prefix: str = "", *, of: str | None = None, lock: str | None = None, task: str | None = None) -> Events:
         """Returns an iterator over future events. It is also a context manager.
@@ -130,7 +133,7 @@ class Client(BaseClient["Once"]):
         Returns False if there is none. It retries for 1.5 seconds first, because a cancelled
         acquire may still be in flight.
         """
-        return self._runner.finish(lambda s: release_key(s, key))
+        return self._runner.finish(lambda settings: release_key(settings, key))
 
     def close(self) -> None:
         """Closes idle connections. Leases stay valid."""
@@ -142,89 +145,95 @@ class Client(BaseClient["Once"]):
     def __exit__(self, *error: object) -> None:
         self.close()
 
-    def _call(self, flow: Flow[Answered]) -> dict[str, Any]:
-        answered = self._runner.run(flow)
-        if answered.problem is not None:
-            raise Refused(answered.problem)
-        return answered.members
+    def _call(self, flow: Flow[CallResult]) -> dict[str, Any]:
+        result = self._runner.run(flow)
+        if result.problem is not None:
+            raise Refused(result.problem)
+        return result.fields
 
-    def _ask(self, request: Request) -> dict[str, Any]:
-        return self._call(call(self._settings, request, self._settings.patience, self._settings.try_timeout))
+    def _query(self, request: Request) -> dict[str, Any]:
+        return self._call(call(self._settings, request, self._settings.retry_timeout, self._settings.try_timeout))
 
-    def _acquire(self, ask: Ask, session: Session | None = None) -> Lease:
-        mark = ending.begin() if session is None else None
-        pending, lease = Pending(self._runner, ask, mark), None
+    def _acquire(self, acquisition: Acquisition, session: Session | None = None) -> Lease:
+        mark = signals.begin() if session is None else None
+        pending, lease = PendingAcquire(self._runner, acquisition, mark), None
         try:
-            lease = Lease(self._runner, ask, self._runner.run(acquire(self._settings, ask)))
+            lease = Lease(self._runner, acquisition, self._runner.run(acquire(self._settings, acquisition)))
             lease._mark = mark
             if session is None:
-                lease._start(protocol.renew(ask.target, ask.key), ask.on_lost, ask.on_asked)
+                lease._start(protocol.renew(acquisition.target, acquisition.key), acquisition.on_lost, acquisition.on_asked)
             else:
                 lease._join(session)
-            leaving.forget(pending)
+            cleanup.unregister(pending)
             return lease
         # Includes KeyboardInterrupt: do not leave a lease that the caller never received.
         except BaseException as error:
             pending.leave(error, lease)
             raise
 
-    def _do_once(self, order: Order, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Done:
-        ask, plan = order.ask(self._settings, args, kwargs), order.plan
-        name = ask.target.names[0]
-        late = self._runner.run(tasks.start_bound(self._settings, name, plan))
-        mark = ending.begin()
-        pending, claim = Pending(self._runner, ask, mark), None
+    def _run_task(
+        self, task_options: TaskOptions, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Done:
+        acquisition, policy = task_options.acquisition(self._settings, args, kwargs), task_options.policy
+        name = acquisition.target.names[0]
+        max_delay = self._runner.run(tasks.max_start_delay(self._settings, name, policy))
+        mark = signals.begin()
+        pending, claim = PendingAcquire(self._runner, acquisition, mark), None
         try:
-            got = self._runner.run(acquire(self._settings, ask))
-            if got.validity is None:
+            acquired = self._runner.run(acquire(self._settings, acquisition))
+            if acquired.validity is None:
                 pending.settle()
-                return tasks.outcome(name, got.members)
-            claim = Claim(self._runner, ask, got)
+                return tasks.outcome(name, acquired.fields)
+            claim = Claim(self._runner, acquisition, acquired)
             claim._mark = mark
-            claim._start(protocol.renew(ask.target, ask.key), order.on_lost, None)
-            assert claim._keeping is not None
-            left_out = self._runner.run(
-                tasks.leave_out_if_late(self._settings, ask.target, ask.key, got.members, plan, late, claim._keeping)
+            claim._start(protocol.renew(acquisition.target, acquisition.key), task_options.on_lost, None)
+            assert claim._renewal is not None
+            skipped = self._runner.run(
+                tasks.skip_if_late(
+                    self._settings, acquisition.target, acquisition.key, acquired.fields, policy, max_delay, claim._renewal
+                )
             )
-            if left_out is not None:
-                claim._settled()
+            if skipped is not None:
+                claim._mark_ended()
                 pending.settle()
-                return left_out
+                return skipped
             claim.check()
-            leaving.forget(pending)
+            cleanup.unregister(pending)
         except BaseException as error:
             pending.leave(error, claim)
             raise
         with claim:
-            return self._do(claim, plan, functools.partial(function, *args, **kwargs))
+            return self._run_claimed(claim, policy, functools.partial(function, *args, **kwargs))
 
-    def _do(self, claim: Claim, plan: Plan, function: Callable[[], Any]) -> Done:
-        assert claim._keeping is not None
-        keeping = claim._keeping
-        value = self._attempt(claim, plan, function)
-        if not claim._validity.is_ours:
+    def _run_claimed(self, claim: Claim, policy: TaskPolicy, function: Callable[[], Any]) -> Done:
+        assert claim._renewal is not None
+        renewal = claim._renewal
+        value = self._attempt(claim, policy, function)
+        if not claim._validity.in_owner_process:
             claim.check()  # a child forked inside the function must not report a result
-        kept, trouble = tasks.try_encode(value)
-        self._runner.finish(lambda s: tasks.complete(s, claim.target, claim.key, kept, plan.keep, keeping))
+        encoded, not_stored = tasks.try_encode(value)
+        self._runner.finish(lambda settings: tasks.complete(settings, claim.target, claim.key, encoded, policy.keep, renewal))
         claim._reported = True
-        if trouble is not None:
-            raise trouble
-        return Done(tasks.decode_result(kept), True, claim.attempt, claim.owner, claim.token)
+        if not_stored is not None:
+            raise not_stored
+        return Done(tasks.decode_result(encoded), True, claim.attempt, claim.owner, claim.token)
 
-    def _attempt(self, claim: Claim, plan: Plan, function: Callable[[], Any]) -> Any:
+    def _attempt(self, claim: Claim, policy: TaskPolicy, function: Callable[[], Any]) -> Any:
         before = tasks.current.get(None)
         try:
             tasks.current.set(claim)
             return function()
         except BaseException as error:
             try:
-                if claim._validity.is_ours:
+                if claim._validity.in_owner_process:
                     failure = error
-                    self._runner.finish(lambda s: tasks.report_failure(s, claim.target, claim.key, failure, plan.at_most_once))
-            except Exception as trouble:  # the claim expires by itself
-                if is_of_program(trouble):
+                    self._runner.finish(
+                        lambda settings: tasks.report_failure(settings, claim.target, claim.key, failure, policy.at_most_once)
+                    )
+            except Exception as report_error:  # the claim expires by itself
+                if is_interruption(report_error):
                     raise
-                log.debug("the failure of %r was not reported: %s", claim.name, trouble)
+                log.debug("the failure of %r was not reported: %s", claim.name, report_error)
             claim._reported = True
             raise
         finally:
@@ -234,18 +243,22 @@ class Client(BaseClient["Once"]):
 class Once:
     """The decorator that `Client.once` returns."""
 
-    def __init__(self, do: Callable[[Order, Callable[..., Any], tuple[Any, ...], dict[str, Any]], Done], order: Order) -> None:
-        self._run = functools.partial(do, order)
+    def __init__(
+        self,
+        run_task: Callable[[TaskOptions, Callable[..., Any], tuple[Any, ...], dict[str, Any]], Done],
+        task_options: TaskOptions,
+    ) -> None:
+        self._run = functools.partial(run_task, task_options)
 
     def __call__(self, function: Function) -> Function:
         """Wraps a function so that it runs once and every call returns its result."""
         _check(function)
 
         @functools.wraps(function)
-        def do_once(*args: Any, **kwargs: Any) -> Any:
+        def wrapper(*args: Any, **kwargs: Any) -> Any:
             return self._run(function, args, kwargs).result
 
-        return cast(Function, do_once)
+        return cast(Function, wrapper)
 
     def run(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Done:
         """Runs the function with these arguments, or waits for the caller that is running it."""

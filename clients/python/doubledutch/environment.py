@@ -11,7 +11,7 @@ from typing import Callable, TypeVar
 
 from . import values
 from .flow import Settings, log
-from .interruptions import is_of_program
+from .interruptions import is_interruption
 from .wire import Endpoint
 
 T = TypeVar("T")
@@ -29,7 +29,7 @@ def make_settings(
     api_key: str | None,
     owner: str | None,
     ttl: float,
-    patience: float,
+    retry_timeout: float,
     try_timeout: float,
     margin: float | None,
     use_proxies: bool,
@@ -39,22 +39,22 @@ def make_settings(
 
     Raises ValueError for an invalid setting.
     """
-    values.check_seconds(ttl=ttl, patience=patience, try_timeout=try_timeout, margin=margin)
-    for name, value in (("ttl", ttl), ("patience", patience), ("try_timeout", try_timeout)):
+    values.check_seconds(ttl=ttl, patience=retry_timeout, try_timeout=try_timeout, margin=margin)
+    for name, value in (("ttl", ttl), ("patience", retry_timeout), ("try_timeout", try_timeout)):
         if not value > 0:
             raise ValueError(f"{name} must be a number of seconds greater than 0")
     if margin is not None and not margin >= 0:
         raise ValueError("margin must be a number of seconds, 0 or more")
     endpoints = _servers(servers)
-    secrets = _Secrets(servers is not None, endpoints)
-    key = secrets.read(_api_key, _always(None)) if api_key is None else _always(values.api_key(api_key))
-    context = context or secrets.read(lambda: tls_context(endpoints), None)
+    credentials = _Credentials(servers is not None, endpoints)
+    key = credentials.read(_api_key, _always(None)) if api_key is None else _always(values.api_key(api_key))
+    context = context or credentials.read(lambda: tls_context(endpoints), None)
     if use_proxies:
         endpoints = [replace(e, proxy=values.proxy(e, os.environ)) for e in endpoints]
-    return Settings(endpoints, key, owner, ttl, patience, try_timeout, margin), context
+    return Settings(endpoints, key, owner, ttl, retry_timeout, try_timeout, margin), context
 
 
-class _Secrets:
+class _Credentials:
     """Decides whether the API key and CA certificate in the environment apply to a client.
 
     They apply only to the servers in DOUBLEDUTCH_SERVER, or to any server if that is unset. In the
@@ -63,26 +63,26 @@ class _Secrets:
     """
 
     def __init__(self, named: bool, endpoints: Sequence[Endpoint]) -> None:
-        meant = None if os.environ.get(FROM_RUN) else os.environ.get(SERVER)
-        self._lenient = named and not meant
-        self._count = True
-        if named and meant:
+        configured = None if os.environ.get(FROM_RUN) else os.environ.get(SERVER)
+        self._lenient = named and not configured
+        self._applies = True
+        if named and configured:
             try:
-                self._count = set(endpoints) <= set(values.servers(meant))
+                self._applies = set(endpoints) <= set(values.servers(configured))
             except ValueError:
-                self._count = False
+                self._applies = False
 
-    def read(self, read: Callable[[], T], without: T) -> T:
+    def read(self, read: Callable[[], T], default: T) -> T:
         """Returns `read()` if the environment applies, and `default` otherwise."""
-        if not self._count:
-            return without
+        if not self._applies:
+            return default
         try:
             return read()
         except ValueError as error:
             if not self._lenient:
                 raise
             log.warning("the environment is left aside: %s", error)
-            return without
+            return default
 
 
 def _servers(given: str | Sequence[str] | None) -> list[Endpoint]:
@@ -113,7 +113,7 @@ def _always(key: str | None) -> Callable[[], str | None]:
 class KeyFile:
     """An API key file that may be replaced at run time, like a Kubernetes service account token."""
 
-    FRESH = 1.0
+    RELOAD_INTERVAL = 1.0
     """The minimum time between reads, in seconds."""
 
     def __init__(self, path: str) -> None:
@@ -122,16 +122,16 @@ class KeyFile:
 
     def __call__(self) -> str:
         """Returns the key in the file, or the previous key if the file is currently unreadable."""
-        if time.monotonic() - self._when >= self.FRESH:
+        if time.monotonic() - self._read_at >= self.RELOAD_INTERVAL:
             try:
                 self._read()
             except (OSError, ValueError) as error:
-                if is_of_program(error):
+                if is_interruption(error):
                     raise
         return self._key
 
     def _read(self) -> None:
-        self._when = time.monotonic()
+        self._read_at = time.monotonic()
         key = values.api_key(values.text(values.read_file(self._path)))
         if key is None:
             raise ValueError("it holds no key")

@@ -9,15 +9,15 @@ from typing import Any
 from . import protocol
 from .errors import Refused
 from .flow import Flow, Settings, call, sleep_until
-from .interruptions import is_of_program
+from .interruptions import is_interruption
 from .model import MISSED, Event, EventReader
-from .running import Runner
-from .wire import Opened, WireError
+from .runner import Runner
+from .wire import StreamResponse, WireError
 
-SILENCE = 40.0
+IDLE_TIMEOUT = 40.0
 """A stream is considered dead after this many idle seconds. The server sends a keep-alive every 15.
 """
-PAUSE = 0.3
+RECONNECT_DELAY = 0.3
 """The maximum delay before reconnecting, in seconds."""
 
 
@@ -29,28 +29,30 @@ class Subscription:
             raise ValueError('of is "locks" or "tasks"')
         if (lock is not None) + (task is not None) + bool(prefix or of) > 1:
             raise ValueError("either a prefix, a lock or a task is followed")
-        self._about: tuple[str, str | None, str | None, str | None] = (prefix, of, lock, task)
+        self._filter: tuple[str, str | None, str | None, str | None] = (prefix, of, lock, task)
         self._last: str | None = None
-        self._begun = False
+        self._started = False
         self._reader = EventReader()
         self.ready: deque[Event] = deque()
 
-    def open(self, s: Settings) -> Flow[Any]:
+    def open(self, settings: Settings) -> Flow[Any]:
         """Opens the stream after the last event seen. Raises Unavailable or Refused."""
-        if self._begun:
-            yield from sleep_until(s, s.clock() + PAUSE * s.random())
-        answered = yield from call(s, protocol.events(*self._about, self._last), s.patience, s.try_timeout, stream=True)
-        if answered.problem is not None:
-            raise Refused(answered.problem)
-        if not isinstance(answered.answer, Opened):
+        if self._started:
+            yield from sleep_until(settings, settings.clock() + RECONNECT_DELAY * settings.random())
+        result = yield from call(
+            settings, protocol.events(*self._filter, self._last), settings.retry_timeout, settings.try_timeout, stream=True
+        )
+        if result.problem is not None:
+            raise Refused(result.problem)
+        if not isinstance(result.response, StreamResponse):
             raise WireError("the answer is no stream")
         self._reader = EventReader()
-        if self._begun and self._last is None:
+        if self._started and self._last is None:
             # The stream broke before its first event, so there is no position to resume from.
             detail = "The connection was lost, and events may have been. Look at the present state, and go on from here."
             self.ready.append(Event(MISSED, "", {"detail": detail}, None))
-        self._begun = True
-        return answered.answer.stream
+        self._started = True
+        return result.response.stream
 
     def feed(self, data: bytes) -> None:
         """Parses received bytes and appends complete events to `ready`."""
@@ -59,9 +61,9 @@ class Subscription:
             self.ready.append(event)
 
     @staticmethod
-    def broke(s: Settings) -> None:
+    def fail_over(settings: Settings) -> None:
         """Makes the next connection attempt start with another server."""
-        s.first = (s.first + 1) % len(s.endpoints)
+        settings.preferred = (settings.preferred + 1) % len(settings.endpoints)
 
 
 class Events:
@@ -83,9 +85,9 @@ class Events:
             if self._closed.is_set():
                 raise StopIteration
             try:
-                self._subscription.feed(self._stream.read(SILENCE))
+                self._subscription.feed(self._stream.read(IDLE_TIMEOUT))
             except (OSError, WireError, ValueError) as error:
-                if is_of_program(error):
+                if is_interruption(error):
                     raise
                 self._reopen()
         return ready.popleft()
@@ -94,7 +96,7 @@ class Events:
         self._stream.close()
         if self._closed.is_set():
             return
-        self._subscription.broke(self._runner.settings)
+        self._subscription.fail_over(self._runner.settings)
         self._stream = self._runner.run(self._subscription.open(self._runner.settings))
         if self._closed.is_set():
             self._stream.close()

@@ -13,7 +13,7 @@ from types import CodeType, FrameType, TracebackType
 from typing import Any
 
 
-def is_of_program(error: BaseException) -> bool:
+def is_interruption(error: BaseException) -> bool:
     """Returns whether a signal handler raised the exception or another thread injected it."""
     frames = _frames(error.__traceback__)
     if any(_was_passed(frame, interrupted) for interrupted, frame in zip(frames, frames[1:])):

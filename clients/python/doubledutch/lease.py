@@ -7,18 +7,20 @@ import threading
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Callable, Optional, TypeVar
 
-from . import asking, ending, leaving, protocol
-from .acquiring import Ask, Keeping, call_to_end, give_up, leave, open_session, release, review
-from .asking import HoldOptions, SessionOptions, WaitOptions
-from .belonging import DIFFERENT_CLUSTERS
+from . import cleanup, protocol, signals
+from .acquiring import Acquisition, abandon_acquire, open_session
 from .blocks import Block
+from .cleanup import Resource
+from .cluster_check import DIFFERENT_CLUSTERS
 from .errors import DoubleDutchError, Held, Refused, Unavailable
-from .flow import GIVE_UP_WITHIN, Flow
-from .holding import HeldLock, HeldTask, Holding
-from .interruptions import is_of_program, start_thread
-from .leaving import Possession
+from .flow import CLEANUP_TIMEOUT, Flow
+from .interruptions import is_interruption, start_thread
+from .lease_base import Expiring, HeldLock, HeldTask
+from .options import HoldOptions, SessionOptions, WaitOptions, session_acquisition, without_waiting
 from .protocol import Json, Names
-from .running import Keeper, Runner
+from .releasing import clean_up, release, send_release
+from .renewing import Renewal, check_session_locks
+from .runner import Renewer, Runner
 from .tasks import report_progress
 from .validity import Validity
 from .wire import Request
@@ -30,36 +32,36 @@ log = logging.getLogger("doubledutch")
 H = TypeVar("H", bound="_Held")
 
 
-class _Held(Block, Holding):
+class _Held(Block, Expiring):
     """A lease, session or task claim that a background thread renews."""
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         Block.__init__(self)
-        Holding.__init__(self, runner, what, validity)
-        self._keeper: Keeper | None = None
+        Expiring.__init__(self, runner, what, validity)
+        self._renewer: Renewer | None = None
         # Acquired by the first caller that releases the lease, and never unlocked.
-        self._ending = threading.Lock()
+        self._release_started = threading.Lock()
 
     def _start(
-        self, renewal: Request, on_lost: Callable[[Any], object] | None, on_asked: Callable[[Json], object] | None
+        self, request: Request, on_lost: Callable[[Any], object] | None, on_asked: Callable[[Json], object] | None
     ) -> None:
         def lost() -> None:
-            leaving.forget(self)
+            cleanup.unregister(self)
             if self._ended:  # it expired after an interrupted release
-                ending.end(self._mark)
+                signals.end(self._mark)
             elif on_lost is not None:
                 on_lost(self)
 
-        self._keeping = Keeping(
-            self._what, self._validity, renewal, on_asked, is_ending=self._ending.locked, was_left=self._was_left
+        self._renewal = Renewal(
+            self._what, self._validity, request, on_asked, is_releasing=self._release_started.locked, was_left=self._was_left
         )
-        leaving.note(self)
-        self._keeper = Keeper(self._runner, self._keeping, lost, self._give_back)
-        self._keeper.begin()
+        cleanup.register(self)
+        self._renewer = Renewer(self._runner, self._renewal, lost, self._give_back)
+        self._renewer.start()
 
     @property
     def _ended(self) -> bool:
-        return self._ending.locked()
+        return self._release_started.locked()
 
     def release(self) -> None:
         """Releases the lease. Further calls do nothing.
@@ -70,47 +72,47 @@ class _Held(Block, Holding):
         self._release()
 
     def _release(self, hurry: bool = False) -> None:
-        if not self._validity.is_ours:
+        if not self._validity.in_owner_process:
             self.check()
-        if not self._ending.acquire(blocking=False):
+        if not self._release_started.acquire(blocking=False):
             return
         try:
-            request, own = self._request_to_end(), self._session is None
+            request, own = self._release_request(), self._session is None
             self._runner.run(release(self._runner.settings, request, self._validity, self._what, own, hurry))
         except DoubleDutchError:
             raise
         except BaseException:  # KeyboardInterrupt or another asynchronous exception
-            self._abandon(GIVE_UP_WITHIN)
+            self._abandon(CLEANUP_TIMEOUT)
             raise
         finally:
-            self._settled()
+            self._mark_ended()
 
-    def _settled(self) -> None:
+    def _mark_ended(self) -> None:
         """Marks the lease as ended.
 
         The renewer is stopped last, so that it can finish the cleanup if this method is
         interrupted.
         """
-        self._ending.acquire(blocking=False)
-        leaving.forget(self)
-        ending.end(self._mark)
-        if self._keeper is not None:
-            self._keeper.stop()
+        self._release_started.acquire(blocking=False)
+        cleanup.unregister(self)
+        signals.end(self._mark)
+        if self._renewer is not None:
+            self._renewer.stop()
 
     def _give_back(self) -> None:
         """Releases it for somebody whose interruption came before the release."""
-        self._abandon(GIVE_UP_WITHIN)
-        self._settled()
+        self._abandon(CLEANUP_TIMEOUT)
+        self._mark_ended()
 
     def _abandon(self, within: float) -> None:
         """Makes a best-effort release, for a caller that was interrupted or is exiting."""
-        if not self._validity.is_ours:
+        if not self._validity.in_owner_process:
             return
-        self._ending.acquire(blocking=False)
-        if self._keeper is not None:
-            self._keeper.stop()
+        self._release_started.acquire(blocking=False)
+        if self._renewer is not None:
+            self._renewer.stop()
         try:
-            self._runner.run(call_to_end(self._runner.settings, self._request_to_end(), within, within))
+            self._runner.run(send_release(self._runner.settings, self._release_request(), within, within))
         except Exception as error:
             log.debug("%s was not released: %s", self._what, error)
 
@@ -127,22 +129,22 @@ class _Held(Block, Holding):
         try:
             # hurry after Ctrl-C, sys.exit or a signal
             self._release(hurry=not isinstance(error, Exception))
-        except Exception as trouble:  # the block's own exception takes precedence
-            if is_of_program(trouble):
+        except Exception as cleanup_error:  # the block's own exception takes precedence
+            if is_interruption(cleanup_error):
                 raise
-            log.debug("at the end of a block that raised: %s", trouble)
+            log.debug("at the end of a block that raised: %s", cleanup_error)
 
 
-class Pending(Possession):
+class PendingAcquire(Resource):
     """An acquire in progress."""
 
     _is_held = False
 
-    def __init__(self, runner: Runner, ask: Ask, mark: ending.Mark | None) -> None:
+    def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
-        self._ask = ask
+        self._ask = acquisition
         self._mark = mark
-        leaving.note(self)
+        cleanup.register(self)
 
     def leave(self, error: BaseException, held: _Held | None) -> None:
         """Releases whatever the failed acquire may have left.
@@ -151,30 +153,30 @@ class Pending(Possession):
         again.
         """
         if held is not None:
-            held._settled()
+            held._mark_ended()
         if self._ask.pending and not self._ask.own_key and isinstance(error, Unavailable):
             try:
-                start_thread(threading.Thread(target=self._leave, name="doubledutch-leaving", daemon=True))
+                start_thread(threading.Thread(target=self._leave, name="doubledutch-cleanup", daemon=True))
                 return
-            except RuntimeError as trouble:  # threads cannot be started during interpreter shutdown
-                if is_of_program(trouble):
+            except RuntimeError as cleanup_error:  # threads cannot be started during interpreter shutdown
+                if is_interruption(cleanup_error):
                     raise
         self._leave()
 
     def _leave(self) -> None:
         try:
-            self._abandon(GIVE_UP_WITHIN)
+            self._abandon(CLEANUP_TIMEOUT)
         finally:
             self.settle()
 
     def settle(self) -> None:
         """Records that nothing is left to release."""
-        leaving.forget(self)
-        ending.end(self._mark)
+        cleanup.unregister(self)
+        signals.end(self._mark)
 
     def _abandon(self, within: float) -> None:
         if self._ask.pending and not self._ask.own_key:
-            self._runner.run(leave(self._runner.settings, self._ask, within))
+            self._runner.run(abandon_acquire(self._runner.settings, self._ask, within))
 
 
 class Lease(HeldLock, _Held):
@@ -191,15 +193,15 @@ class Lease(HeldLock, _Held):
         """
         self.check()
         self._runner.run(self._hand_over(to))
-        self._settled()
+        self._mark_ended()
 
     def _join(self, session: Session) -> None:
         """Attaches the lease to a session, which renews it."""
         self._session = session
         session._leases.add(self)
 
-    def _settled(self) -> None:
-        super()._settled()
+    def _mark_ended(self) -> None:
+        super()._mark_ended()
         if self._session is not None:
             self._session._leases.discard(self)
 
@@ -211,27 +213,27 @@ class Claim(HeldTask, _Held):
 
     def progress(self, text: str) -> None:
         """Publishes a progress message and renews the claim. Raises LeaseLost if it is lost."""
-        assert self._keeping is not None
-        self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._keeping))
+        assert self._renewal is not None
+        self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._renewal))
 
     def _exit(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         # Interrupted before the outcome could be reported.
         if not self._reported and not isinstance(error, DoubleDutchError):
-            self._abandon(GIVE_UP_WITHIN)
-        self._settled()
+            self._abandon(CLEANUP_TIMEOUT)
+        self._mark_ended()
 
 
 class Session(_Held):
     """One lease for many locks, which are renewed, released and lost together."""
 
-    _advice = "; open a new one with dd.session"
+    _hint = "; open a new one with dd.session"
 
     def __init__(
         self, runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
         on_lost: Callable[[Session], object] | None,
     ) -> None:  # fmt: skip
         self.id = protocol.new_key()
-        mark = ending.begin()
+        mark = signals.begin()
         try:
             validity = runner.run(open_session(runner.settings, self.id, ttl, owner, metadata))
             super().__init__(runner, "the session", validity)
@@ -239,16 +241,16 @@ class Session(_Held):
             self._acquirer, self._ttl = acquirer, ttl
             self._leases: set[Lease] = set()  # the locks that are currently held
             self._start(protocol.renew_session(self.id), on_lost, None)
-            assert self._keeping is not None
-            self._keeping.review = self._review
+            assert self._renewal is not None
+            self._renewal.after_renewal = self._check_locks
         except BaseException as error:
             try:
-                if getattr(self, "_keeper", None) is not None:
-                    self._settled()
+                if getattr(self, "_renewer", None) is not None:
+                    self._mark_ended()
                 if not isinstance(error, Refused) or error.problem.code == DIFFERENT_CLUSTERS:
-                    runner.run(give_up(runner.settings, protocol.end_session(self.id)))
+                    runner.run(clean_up(runner.settings, protocol.end_session(self.id)))
             finally:
-                ending.end(mark)
+                signals.end(mark)
             raise
 
     def lock(self, name: Names, **options: Unpack[SessionOptions]) -> Lease:
@@ -262,7 +264,7 @@ class Session(_Held):
     def try_lock(self, name: Names, **options: Unpack[HoldOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
         try:
-            return self.lock(name, **asking.at_once(options))
+            return self.lock(name, **without_waiting(options))
         except Held:
             return None
 
@@ -272,22 +274,22 @@ class Session(_Held):
 
     def _lock(self, names: Names, count: int | None, **options: Unpack[SessionOptions]) -> Lease:
         self.check()
-        return self._acquirer(asking.lock_of_session(self.id, self._ttl, self._validity, names, count, **options), self)
+        return self._acquirer(session_acquisition(self.id, self._ttl, self._validity, names, count, **options), self)
 
-    def _review(self) -> Flow[None]:
+    def _check_locks(self) -> Flow[None]:
         held = self._leases.copy()
         for lease in held:
             if lease._was_left():
-                yield from give_up(self._runner.settings, lease._request_to_end())
-                lease._settled()
-        members = [lease._as_member() for lease in held if not lease._ended and lease._broken is None]
-        yield from review(self._runner.settings, self.id, self._validity, members)
+                yield from clean_up(self._runner.settings, lease._release_request())
+                lease._mark_ended()
+        locks = [lease._as_session_lock() for lease in held if not lease._ended and lease._broken is None]
+        yield from check_session_locks(self._runner.settings, self.id, self._validity, locks)
 
-    def _request_to_end(self) -> Request:
+    def _release_request(self) -> Request:
         return protocol.end_session(self.id)
 
 
-Acquirer = Callable[[Ask, Optional[Session]], Lease]
+Acquirer = Callable[[Acquisition, Optional[Session]], Lease]
 
 
 class TryOptions(HoldOptions, total=False):

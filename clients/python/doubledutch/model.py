@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
-from .interruptions import is_of_program
+from .interruptions import is_interruption
 from .wire import WireError
 
 
@@ -47,16 +47,16 @@ class LockState:
     """The complete JSON response."""
 
 
-def lock_state(members: dict[str, Any]) -> LockState:
+def lock_state(fields: dict[str, Any]) -> LockState:
     holders = [
         Holder(h["token"], h.get("owner", ""), h.get("metadata", ""), h["mode"] == "shared", h["since"], float(h["expires_in"]))
-        for h in members["holders"]
+        for h in fields["holders"]
     ]
     queue = [
         Waiter(w["position"], w.get("owner", ""), w.get("metadata", ""), w["mode"] == "shared", w["since"])
-        for w in members["queue"]
+        for w in fields["queue"]
     ]
-    return LockState(members["name"], members["held"], holders, members["holder_count"], queue, members["queue_length"], members)
+    return LockState(fields["name"], fields["held"], holders, fields["holder_count"], queue, fields["queue_length"], fields)
 
 
 MISSED = "missed"
@@ -108,7 +108,7 @@ def _event(fields: dict[str, str]) -> Event:
     try:
         data = json.loads(fields["data"])
     except ValueError as error:
-        if is_of_program(error):
+        if is_interruption(error):
             raise
         raise WireError("an event cannot be read") from None
     return Event(fields["event"], str(data.get("name", "")), data, fields.get("id"))

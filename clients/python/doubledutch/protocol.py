@@ -1,5 +1,4 @@
-"""Builds requests and interprets responses of the v1 HTTP API. It does no I/O and reads no clock.
-"""
+"""Builds requests and interprets responses of the v1 HTTP API. It does no I/O and reads no clock."""
 
 from __future__ import annotations
 
@@ -12,9 +11,9 @@ from typing import Any, Union
 from urllib.parse import quote, urlencode
 
 from .errors import Problem, Unknown
-from .interruptions import is_of_program
+from .interruptions import is_interruption
 from .values import check_name
-from .wire import Answer, Request
+from .wire import Request, Response
 
 KEY_ALPHABET = string.digits + string.ascii_letters
 KEY_LENGTH = 32
@@ -25,7 +24,7 @@ Json = dict[str, Any]
 
 
 _LETTERS = bytes(ord(KEY_ALPHABET[byte % len(KEY_ALPHABET)]) for byte in range(256))
-_SURPLUS = bytes(range(256 - 256 % len(KEY_ALPHABET), 256))
+_BIASED = bytes(range(256 - 256 % len(KEY_ALPHABET), 256))
 """Byte values that are discarded to avoid modulo bias."""
 
 
@@ -33,7 +32,7 @@ def new_key() -> str:
     """Returns a new lock key: a secret of 32 random letters and digits."""
     key = b""
     while len(key) < KEY_LENGTH:
-        key += secrets.token_bytes(2 * KEY_LENGTH).translate(_LETTERS, _SURPLUS)
+        key += secrets.token_bytes(2 * KEY_LENGTH).translate(_LETTERS, _BIASED)
     return key[:KEY_LENGTH].decode("ascii")
 
 
@@ -48,10 +47,10 @@ class Want:
     per: float | None = None
 
     def members(self) -> Json:
-        members = {
+        fields = {
             "name": self.name, "mode": "shared" if self.shared else None, "slots": self.slots, "take": self.take, "per": self.per,
         }  # fmt: skip
-        return {name: value for name, value in members.items() if value is not None}
+        return {name: value for name, value in fields.items() if value is not None}
 
 
 _EXCLUSIVE = Want("")
@@ -66,9 +65,9 @@ def segment(name: str) -> str:
 _encode = json.JSONEncoder(allow_nan=False).encode
 
 
-def post(path: str, members: Mapping[str, Any]) -> Request:
+def post(path: str, fields: Mapping[str, Any]) -> Request:
     """Builds a POST request with the fields that are not None."""
-    body = {name: value for name, value in members.items() if value is not None}
+    body = {name: value for name, value in fields.items() if value is not None}
     return Request("POST", path, _encode(body).encode())
 
 
@@ -78,12 +77,12 @@ class Target:
 
     path: str
     renew_path: str
-    members: Json
+    fields: Json
     names: tuple[str, ...]
     is_task: bool = False
 
 
-def lock_target(names: Names, count: int | None = None, like: Want = _EXCLUSIVE) -> Target:
+def lock_target(names: Names, count: int | None = None, defaults: Want = _EXCLUSIVE) -> Target:
     """Returns the target for one lock, several locks, or `count` locks of a pool.
 
     Plain names take their options from `defaults`.
@@ -92,33 +91,31 @@ def lock_target(names: Names, count: int | None = None, like: Want = _EXCLUSIVE)
     if not is_one and (isinstance(names, bytes) or not isinstance(names, Iterable)):
         raise ValueError(f"the name of a lock is a text, or several in a list, and not {names!r}")
     several: Sequence[str | Want] = [names] if isinstance(names, (str, Want)) else names
-    wants = [w if isinstance(w, Want) else replace(like, name=w) for w in several]
+    wants = [w if isinstance(w, Want) else replace(defaults, name=w) for w in several]
     if not wants:
         raise ValueError("no lock is named")
     paths = [segment(want.name) for want in wants]
-    members = [want.members() for want in wants]
+    fields = [want.members() for want in wants]
     found = tuple(want.name for want in wants)
     if is_one and count is None:
-        del members[0]["name"]
+        del fields[0]["name"]
         path = "/v1/locks/" + paths[0]
-        return Target(path, path + "/renew", members[0], found)
-    return Target(
-        "/v1/locks", "/v1/holds/renew", {"names": members} if count is None else {"any": members, "count": count}, found
-    )
+        return Target(path, path + "/renew", fields[0], found)
+    return Target("/v1/locks", "/v1/holds/renew", {"names": fields} if count is None else {"any": fields, "count": count}, found)
 
 
-def task_target(name: str, members: Mapping[str, Any]) -> Target:
+def task_target(name: str, fields: Mapping[str, Any]) -> Target:
     """Returns the target for a task claim."""
     path = "/v1/tasks/" + segment(name)
-    return Target(path, path + "/renew", dict(members), (name,), True)
+    return Target(path, path + "/renew", dict(fields), (name,), True)
 
 
 def acquire(target: Target, key: str, wait: float, poll: float | None, common: Mapping[str, Any]) -> Request:
     """Builds an acquire or claim request. `poll` is omitted if `wait` is 0."""
-    members: Json = {**target.members, **common, "key": key}
+    fields: Json = {**target.fields, **common, "key": key}
     if wait:
-        members["wait"], members["poll"] = wait, poll
-    return post(target.path, members)
+        fields["wait"], fields["poll"] = wait, poll
+    return post(target.path, fields)
 
 
 def renew(target: Target, key: str, progress: str | None = None) -> Request:
@@ -198,72 +195,72 @@ def events(prefix: str, of: str | None, lock: str | None, task: str | None, last
     return Request("GET", path, None, tuple(headers))
 
 
-def clip(text: str, most: int = MAX_TASK_TEXT) -> str:
+def clip(text: str, limit: int = MAX_TASK_TEXT) -> str:
     """Truncates text to `limit` bytes of UTF-8 and replaces characters that the server rejects."""
     text = "".join(c if c in "\t\n" or c.isprintable() else " " for c in text)
-    return text.encode("utf-8", "replace")[:most].decode("utf-8", "ignore")
+    return text.encode("utf-8", "replace")[:limit].decode("utf-8", "ignore")
 
 
-def members_of(answer: Answer) -> Json | None:
+def json_object(response: Response) -> Json | None:
     """Returns the response body as a JSON object, or None if it is not one."""
     try:
-        value = json.loads(answer.body)
+        value = json.loads(response.body)
     except ValueError as error:
-        if is_of_program(error):
+        if is_interruption(error):
             raise
         return None
     return value if isinstance(value, dict) else None
 
 
-def lease_of(members: Json) -> tuple[float, float]:
+def lease_of(fields: Json) -> tuple[float, float]:
     """Returns the ttl and expires_in of a grant or renewal.
 
     Raises Unknown if they are missing, which means that the response is not from DoubleDutch.
     """
-    ttl, expires_in = members.get("ttl"), members.get("expires_in")
+    ttl, expires_in = fields.get("ttl"), fields.get("expires_in")
     if not isinstance(ttl, (int, float)) or not isinstance(expires_in, (int, float)):
         raise Unknown("an answer is not one of DoubleDutch: it tells no lifetime")
     return float(ttl), float(expires_in)
 
 
-def locks_of(target: Target, members: Json) -> dict[str, Json]:
+def locks_of(target: Target, fields: Json) -> dict[str, Json]:
     """Returns the fields of each lock in a grant, by name."""
-    if "names" in members:
-        return {lock["name"]: lock for lock in members["names"]}
-    return dict.fromkeys(target.names, members)
+    if "names" in fields:
+        return {lock["name"]: lock for lock in fields["names"]}
+    return dict.fromkeys(target.names, fields)
 
 
-def problem_of(answer: Answer) -> Problem:
+def problem_of(response: Response) -> Problem:
     """Parses an error response. A proxy's error page yields only its status and some text."""
-    members = members_of(answer) or {}
-    text = answer.body[:200].decode("utf-8", "replace").strip()
+    fields = json_object(response) or {}
+    text = response.body[:200].decode("utf-8", "replace").strip()
     return Problem(
-        status=answer.status,
-        code=str(members.get("code", "")),
-        title=str(members.get("title", "")) or f"HTTP status {answer.status}",
-        detail=str(members.get("detail", "")) if members else text,
-        more=members,
+        status=response.status,
+        code=str(fields.get("code", "")),
+        title=str(fields.get("title", "")) or f"HTTP status {response.status}",
+        detail=str(fields.get("detail", "")) if fields else text,
+        more=fields,
     )
 
 
-REPEATABLE = frozenset((408, 429, 500, 502, 503, 504, 507))
+RETRYABLE = frozenset((408, 429, 500, 502, 503, 504, 507))
 """HTTP statuses after which a request is retried."""
 
-HARMLESS = frozenset(("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout"))
+NO_EFFECT_CODES = frozenset(("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout"))
 """Error codes that guarantee that the request had no effect, as do all that start with too_m."""
 
 
-def nothing_happened(problem: Problem) -> bool:
+def had_no_effect(problem: Problem) -> bool:
     """Returns whether a retryable error guarantees that the request had no effect."""
-    return problem.code in HARMLESS or problem.code.startswith("too_m")
+    return problem.code in NO_EFFECT_CODES or problem.code.startswith("too_m")
 
 
-def retry_after(answer: Answer) -> float:
+def retry_after(response: Response) -> float:
     """Returns the Retry-After header in seconds, capped at 60, or 0 if there is none."""
-    text = answer.headers.get("retry-after", "")
+    text = response.headers.get("retry-after", "")
     return min(float(text), 60.0) if text.isdigit() else 0.0
 
 
-def valid_results(members: Json) -> list[bool]:
+def valid_results(fields: Json) -> list[bool]:
     """Returns the results of a batch verification, in request order."""
-    return [bool(result.get("valid")) for result in members.get("results", [])]
+    return [bool(result.get("valid")) for result in fields.get("results", [])]

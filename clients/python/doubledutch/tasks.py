@@ -9,19 +9,20 @@ from datetime import datetime
 from typing import Any, Callable, TypeVar, Union
 
 from . import protocol, values
-from .acquiring import Ask, Keeping, Place, renew_once
+from .acquiring import Acquisition, Place
 from .errors import LeaseLost, NotDone, Refused, ResultNotKept, TaskBusy, TaskFailed, TaskUnknown, Unavailable
-from .flow import Bound, Flow, Settings, call, log
-from .interruptions import is_of_program
+from .flow import Flow, Settings, WaitWindow, call, log
+from .interruptions import is_interruption
 from .protocol import Target
+from .renewing import Renewal, renew_once
 
 Function = TypeVar("Function", bound=Callable[..., Any])
-NameOf = Union[str, Callable[..., str]]
+TaskName = Union[str, Callable[..., str]]
 """A task name, or a function that derives it from the arguments of the call."""
 
 
 @dataclass(frozen=True)
-class Plan:
+class TaskPolicy:
     """A task's schedule, retry and retention settings. Times are in seconds."""
 
     keep: float | None = None
@@ -42,14 +43,14 @@ class Plan:
         if self.start_within is not None and not self.start_within >= 0:
             raise ValueError(f"start_within must be 0 or more, and not {self.start_within}")
 
-    def members(self) -> dict[str, Any]:
-        members: dict[str, Any] = {
+    def fields(self) -> dict[str, Any]:
+        fields: dict[str, Any] = {
             "keep": self.keep, "max_attempts": self.max_attempts, "retry_delay": self.retry_delay, "every": self.every,
             "cron": self.cron, "zone": self.zone, "at_least": self.at_least,
         }  # fmt: skip
         if self.at_most_once:
-            members["at_most_once"] = True
-        return members
+            fields["at_most_once"] = True
+        return fields
 
 
 @dataclass(frozen=True)
@@ -67,97 +68,105 @@ class Done:
     """Why this scheduled run was skipped, or "" if it was not. See `start_within`."""
 
 
-LEFT_OUT = "not run: the run of "
+SKIPPED_PREFIX = "not run: the run of "
 """The prefix of a skipped run's result, the same in all clients. No JSON result starts with it."""
-FIRST_START = 60.0
+FIRST_RUN_MAX_DELAY = 60.0
 """How late the first run of a cron task may start, in seconds."""
 
 
-def start_bound(s: Settings, name: str, plan: Plan) -> Flow[float | None]:
+def max_start_delay(settings: Settings, name: str, policy: TaskPolicy) -> Flow[float | None]:
     """Returns how late a run may start, or None if there is no limit.
 
     A cron task without a record was deployed after its last scheduled time, so a default limit
     applies. With `keep`, the record may simply have expired, so it does not.
     """
-    if plan.start_within is not None or plan.cron is None or (plan.keep is not None and plan.keep >= 0):
-        return plan.start_within
-    now = s.clock()
+    if policy.start_within is not None or policy.cron is None or (policy.keep is not None and policy.keep >= 0):
+        return policy.start_within
+    now = settings.clock()
     try:
-        answered = yield from call(s, protocol.show_task(name), s.patience, s.try_timeout, bound=Bound(now, now))
+        result = yield from call(
+            settings, protocol.show_task(name), settings.retry_timeout, settings.try_timeout, window=WaitWindow(now, now)
+        )
     except Unavailable:
         return None
-    return FIRST_START if answered.problem is not None and answered.problem.code == "no_task" else None
+    return FIRST_RUN_MAX_DELAY if result.problem is not None and result.problem.code == "no_task" else None
 
 
-def leave_out_if_late(
-    s: Settings, target: Target, key: str, members: dict[str, Any], plan: Plan, bound: float | None, k: Keeping
+def skip_if_late(
+    settings: Settings,
+    target: Target,
+    key: str,
+    fields: dict[str, Any],
+    policy: TaskPolicy,
+    max_delay: float | None,
+    renewal: Renewal,
 ) -> Flow[Done | None]:
     """Completes the run as skipped, for all callers, if it would start too late.
 
     If no server reports the delay, the run proceeds: the limit is for missed runs, not for slow
     servers.
     """
-    start = (members.get("slot") or {}).get("start")
-    if bound is None or start is None:
+    start = (fields.get("slot") or {}).get("start")
+    if max_delay is None or start is None:
         return None
-    if plan.start_within is None and members["attempt"] > 1:
+    if policy.start_within is None and fields["attempt"] > 1:
         return None  # the default limit is only for a new task's first attempt
     try:
-        answered = yield from call(s, protocol.show_task(target.names[0]), s.patience, s.try_timeout)
+        result = yield from call(settings, protocol.show_task(target.names[0]), settings.retry_timeout, settings.try_timeout)
     except Unavailable:
         return None
-    since = answered.members.get("since")
-    late = _moment(since) - _moment(start) if since else 0.0
-    if late <= bound:
+    since = result.fields.get("since")
+    late = _parse_time(since) - _parse_time(start) if since else 0.0
+    if late <= max_delay:
         return None
-    why = f"{LEFT_OUT}{start[:16].replace('T', ' ')} UTC would begin {late:.0f} s late, and may be {bound:g} s late"
+    why = f"{SKIPPED_PREFIX}{start[:16].replace('T', ' ')} UTC would begin {late:.0f} s late, and may be {max_delay:g} s late"
     log.info("%s: %s", target.names[0], why)
-    yield from complete(s, target, key, why, None, k)
-    return Done(None, False, members["attempt"], "", members["token"], why)
+    yield from complete(settings, target, key, why, None, renewal)
+    return Done(None, False, fields["attempt"], "", fields["token"], why)
 
 
-def _moment(text: str) -> float:
+def _parse_time(text: str) -> float:
     """Parses a server timestamp, which is in UTC."""
     return datetime.strptime(text[:19] + "+0000", "%Y-%m-%dT%H:%M:%S%z").timestamp() + float("0" + text[19:].rstrip("Z"))
 
 
 @dataclass(frozen=True)
-class Order:
+class TaskOptions:
     """The arguments of `once`."""
 
-    name: NameOf
-    plan: Plan
+    name: TaskName
+    policy: TaskPolicy
     ttl: float | None
     wait: float | None
     metadata: str | None
     on_lost: Callable[[Any], object] | None
     on_wait: Callable[[Place], object] | None
 
-    def ask(self, s: Settings, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Ask:
+    def acquisition(self, settings: Settings, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Acquisition:
         """Returns the acquisition that claims the task for a call with these arguments."""
         values.check_seconds(ttl=self.ttl, wait=self.wait)
         name = self.name(*args, **kwargs) if callable(self.name) else self.name
-        ttl = s.ttl if self.ttl is None else self.ttl
-        common = {"ttl": ttl, "owner": s.owner_now(), "metadata": self.metadata}
-        return Ask(protocol.task_target(name, self.plan.members()), ttl, self.wait, common, self.on_wait)
+        ttl = settings.ttl if self.ttl is None else self.ttl
+        common = {"ttl": ttl, "owner": settings.owner_now(), "metadata": self.metadata}
+        return Acquisition(protocol.task_target(name, self.policy.fields()), ttl, self.wait, common, self.on_wait)
 
 
-def outcome(name: str, members: dict[str, Any]) -> Done:
+def outcome(name: str, fields: dict[str, Any]) -> Done:
     """Returns the outcome of a task that this client did not claim, or raises if it is not done."""
-    status, who = members.get("status"), members.get("owner") or "somebody"
+    status, who = fields.get("status"), fields.get("owner") or "somebody"
     if status == "done":
-        text = members.get("result", "")
-        late = text if text.startswith(LEFT_OUT) else ""
+        text = fields.get("result", "")
+        late = text if text.startswith(SKIPPED_PREFIX) else ""
         result = None if late else decode_result(text)
-        return Done(result, False, members.get("attempt", 0), members.get("owner", ""), members.get("token", 0), late)
+        return Done(result, False, fields.get("attempt", 0), fields.get("owner", ""), fields.get("token", 0), late)
     if status == "failed":
-        error = str(members.get("error", ""))
+        error = str(fields.get("error", ""))
         raise TaskFailed(f"the task {name!r} has failed, with no attempts left: {error}", error)
     if status == "unknown":
         raise TaskUnknown(f"the task {name!r} may be done only once, and {who} was lost while doing it")
     if status == "running":
         raise TaskBusy(f"the task {name!r} is being done by {who}")
-    raise TaskBusy(f"the task {name!r} cannot be claimed before {members.get('claimable_in', 0)} s have passed")
+    raise TaskBusy(f"the task {name!r} cannot be claimed before {fields.get('claimable_in', 0)} s have passed")
 
 
 def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
@@ -170,7 +179,7 @@ def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
     try:
         text = json.dumps(value, allow_nan=False)
     except (TypeError, ValueError, RecursionError) as error:
-        if is_of_program(error):
+        if is_interruption(error):
             raise
         return "", ResultNotKept(f"the task is done, but its result is not JSON: {error}")
     if len(text) > protocol.MAX_TASK_TEXT:
@@ -180,33 +189,32 @@ def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
 
 
 def decode_result(text: str) -> Any:
-    """Decodes a result. Text that is not JSON came from another client and is returned unchanged.
-    """
+    """Decodes a result. Text that is not JSON came from another client and is returned unchanged."""
     if not text:
         return None
     try:
         return json.loads(text)
     except ValueError as error:
-        if is_of_program(error):
+        if is_interruption(error):
             raise
         return text
 
 
-def complete(s: Settings, target: Target, key: str, text: str, keep: float | None, k: Keeping) -> Flow[None]:
+def complete(settings: Settings, target: Target, key: str, text: str, keep: float | None, renewal: Renewal) -> Flow[None]:
     """Reports success. Raises LeaseLost if the claim was lost, so the task may run twice."""
-    answered = yield from call(s, protocol.complete(target, key, text), s.patience, s.try_timeout)
-    problem = answered.problem
+    result = yield from call(settings, protocol.complete(target, key, text), settings.retry_timeout, settings.try_timeout)
+    problem = result.problem
     if problem is None:
         return
-    if problem.code == "not_claimant" and answered.repeated and keep == 0:
+    if problem.code == "not_claimant" and result.retried and keep == 0:
         return  # an earlier attempt succeeded, and keep=0 deleted the record
     if problem.status in (404, 409):
-        k.validity.lose(str(problem), problem)
-        raise LeaseLost(f"{k.what} was lost before it was reported as done: {problem}", problem)
+        renewal.validity.lose(str(problem), problem)
+        raise LeaseLost(f"{renewal.what} was lost before it was reported as done: {problem}", problem)
     raise Refused(problem)
 
 
-def report_failure(s: Settings, target: Target, key: str, error: BaseException, at_most_once: bool) -> Flow[None]:
+def report_failure(settings: Settings, target: Target, key: str, error: BaseException, at_most_once: bool) -> Flow[None]:
     """Reports a failed attempt.
 
     An at-most-once task that may have had an effect is released instead. That makes its outcome
@@ -216,13 +224,13 @@ def report_failure(s: Settings, target: Target, key: str, error: BaseException, 
         request = protocol.release(key)
     else:
         request = protocol.fail(target, key, f"{type(error).__name__}: {error}")
-    yield from call(s, request, s.patience, s.try_timeout)
+    yield from call(settings, request, settings.retry_timeout, settings.try_timeout)
 
 
-def report_progress(s: Settings, target: Target, key: str, text: str, k: Keeping) -> Flow[None]:
+def report_progress(settings: Settings, target: Target, key: str, text: str, renewal: Renewal) -> Flow[None]:
     """Publishes a progress message, which also renews the claim. Raises LeaseLost."""
-    yield from renew_once(s, k, protocol.renew(target, key, protocol.clip(text)))
-    k.validity.check(k.what)
+    yield from renew_once(settings, renewal, protocol.renew(target, key, protocol.clip(text)))
+    renewal.validity.check(renewal.what)
 
 
 current: contextvars.ContextVar[Any] = contextvars.ContextVar("doubledutch-claim")

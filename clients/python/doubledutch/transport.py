@@ -12,15 +12,15 @@ import time
 from dataclasses import replace
 from typing import Any, Callable
 
-from .interruptions import is_of_program, start_thread
-from .trouble import explain
-from .wire import Answer, AnswerReader, Endpoint, Opened, Reply, Request, WireError
+from .connection_errors import describe_failure
+from .interruptions import is_interruption, start_thread
+from .wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResponse, WireError
 
-KEEP_IDLE = 20.0
+MAX_IDLE_TIME = 20.0
 """Idle connections are discarded after this many seconds. The server closes them after 60."""
-KEEP_COUNT = 8
+MAX_IDLE_CONNECTIONS = 8
 """The maximum number of idle connections per endpoint."""
-RECEIVE = 64 << 10
+READ_SIZE = 64 << 10
 
 
 class Connection:
@@ -35,10 +35,9 @@ class Connection:
         self._sock.sendall(data)
 
     def receive(self, deadline: float) -> bytes:
-        """Returns received bytes, or b"" at EOF. Raises OSError, or TimeoutError at the deadline.
-        """
+        """Returns received bytes, or b"" at EOF. Raises OSError, or TimeoutError at the deadline."""
         self._sock.settimeout(_left(deadline))
-        return self._sock.recv(RECEIVE)
+        return self._sock.recv(READ_SIZE)
 
     def is_quiet(self) -> bool:
         """Returns whether there is nothing to read, not even EOF."""
@@ -50,7 +49,7 @@ class Connection:
             poll.register(self._sock, select.POLLIN)
             return not poll.poll(0)
         except (OSError, ValueError) as error:
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
             return False
 
@@ -58,20 +57,19 @@ class Connection:
         try:
             self._sock.shutdown(socket.SHUT_RDWR)  # wakes a blocked reader
         except OSError as error:
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
         finally:
             self._sock.close()
 
     def forget(self) -> None:
-        """Closes the descriptor without shutting down the connection, which the parent still uses.
-        """
+        """Closes the descriptor without shutting down the connection, which the parent still uses."""
         self._sock.close()
 
 
 def _open_tunnel(connection: Connection, endpoint: Endpoint, deadline: float) -> None:
     """Opens a CONNECT tunnel through the proxy. Raises OSError."""
-    reader = AnswerReader(of_tunnel=True)
+    reader = ResponseParser(of_tunnel=True)
     try:
         connection.send(endpoint.tunnel_request(), deadline)
         while not reader.complete:
@@ -89,8 +87,7 @@ def _left(deadline: float) -> float:
 
 
 def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
-    """Resolves a host name. getaddrinfo has no timeout, so it runs in a thread that is abandoned.
-    """
+    """Resolves a host name. getaddrinfo has no timeout, so it runs in a thread that is abandoned."""
     try:
         return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST))
     except socket.gaierror:
@@ -108,7 +105,7 @@ def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
     try:
         start_thread(thread)
     except RuntimeError as error:  # threads cannot be started during interpreter shutdown
-        if is_of_program(error):
+        if is_interruption(error):
             raise
         return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
     thread.join(timeout)
@@ -122,14 +119,13 @@ def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
 class Stream:
     """A streaming response body. Any thread may call `close`."""
 
-    def __init__(self, connection: Connection, reader: AnswerReader) -> None:
+    def __init__(self, connection: Connection, reader: ResponseParser) -> None:
         self._connection = connection
         self._reader = reader
         self._first = reader.take_body()
 
     def read(self, within: float) -> bytes:
-        """Returns at least one byte. Raises OSError or WireError at EOF or after `within` seconds.
-        """
+        """Returns at least one byte. Raises OSError or WireError at EOF or after `within` seconds."""
         data, self._first = self._first, b""
         deadline = time.monotonic() + within
         while not data:
@@ -159,21 +155,21 @@ class Transport:
         With `stream`, a 200 returns a StreamResponse whose stream the caller must close.
         """
         deadline = time.monotonic() + timeout
-        kept = None if stream else self._take(endpoint)
-        if kept is not None:
-            reply = self._exchange(kept, endpoint, request, deadline)
-            if isinstance(reply, Answer) or time.monotonic() >= deadline:
+        pooled = None if stream else self._take(endpoint)
+        if pooled is not None:
+            reply = self._exchange(pooled, endpoint, request, deadline)
+            if isinstance(reply, Response) or time.monotonic() >= deadline:
                 return reply
             # The server may have just closed the idle connection. Requests are idempotent, so retry
             # on a new one, but the first attempt may have taken effect.
         try:
             connection = self.connect(endpoint, deadline)
         except (OSError, ValueError) as error:
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
-            return explain(endpoint, error, kept is not None)
+            return describe_failure(endpoint, error, pooled is not None)
         reply = self._exchange(connection, endpoint, request, deadline, stream)
-        return replace(reply, repeated=True) if kept is not None and isinstance(reply, Answer) else reply
+        return replace(reply, retried=True) if pooled is not None and isinstance(reply, Response) else reply
 
     def connect(self, endpoint: Endpoint, deadline: float) -> Connection:
         """Opens a new connection. Raises OSError."""
@@ -193,7 +189,7 @@ class Transport:
                 return Connection(sock)
             except OSError as error:
                 sock.close()
-                if is_of_program(error):
+                if is_interruption(error):
                     raise
                 last = error
             except BaseException:
@@ -204,7 +200,7 @@ class Transport:
 
     def close(self) -> None:
         """Closes the idle connections. The transport remains usable."""
-        idle = self._idle_here()
+        idle = self._pool()
         self._idle = {}
         for connections in idle.values():
             while connections:
@@ -218,48 +214,48 @@ class Transport:
     def _exchange(
         self, connection: Connection, endpoint: Endpoint, request: Request, deadline: float, stream: bool = False
     ) -> Reply:
-        reader = AnswerReader()
-        kept = given = False
+        reader = ResponseParser()
+        reusable = streaming = False
         try:
             connection.send(request.encode(endpoint), deadline)
             while not reader.complete:
                 reader.feed(connection.receive(deadline))
                 if stream and reader.status == 200:
-                    given = True
-                    return Opened(reader.status, reader.headers, b"", stream=Stream(connection, reader))
-            kept = reader.reusable
-            return reader.answer()
+                    streaming = True
+                    return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
+            reusable = reader.reusable
+            return reader.response()
         except (OSError, WireError) as error:
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
-            return explain(endpoint, error, True)
+            return describe_failure(endpoint, error, True)
         finally:
-            if kept:
+            if reusable:
                 self._put(endpoint, connection)
-            elif not given:
+            elif not streaming:
                 connection.close()
 
     def _take(self, endpoint: Endpoint) -> Connection | None:
-        idle = self._idle_here().get(endpoint)
+        idle = self._pool().get(endpoint)
         while idle:
             try:
                 connection = idle.pop()
             except IndexError:  # another thread took it
                 break
-            if time.monotonic() - connection.idle_since < KEEP_IDLE and connection.is_quiet():
+            if time.monotonic() - connection.idle_since < MAX_IDLE_TIME and connection.is_quiet():
                 return connection
             connection.close()
         return None
 
     def _put(self, endpoint: Endpoint, connection: Connection) -> None:
         connection.idle_since = time.monotonic()
-        idle = self._idle_here().setdefault(endpoint, [])
-        if len(idle) < KEEP_COUNT:
+        idle = self._pool().setdefault(endpoint, [])
+        if len(idle) < MAX_IDLE_CONNECTIONS:
             idle.append(connection)
         else:
             connection.close()
 
-    def _idle_here(self) -> dict[Endpoint, list[Connection]]:
+    def _pool(self) -> dict[Endpoint, list[Connection]]:
         """Returns this process's idle connections, dropping those inherited through a fork."""
         if self._pid != os.getpid():
             for idle in self._idle.values():

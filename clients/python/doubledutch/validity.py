@@ -14,8 +14,7 @@ FORKED = "it belongs to the process that this one was forked from"
 
 
 def default_margin(ttl: float) -> float:
-    """Returns the safety margin in seconds: time for the holder to stop before the lease expires.
-    """
+    """Returns the safety margin in seconds: time for the holder to stop before the lease expires."""
     return min(0.5, ttl / 20)
 
 
@@ -40,10 +39,10 @@ class Validity:
         # There is no mutex, because a signal handler could deadlock on it. The lease is lost once
         # _why is set.
         self._sent = sent
-        self._span = expires_in
+        self._duration = expires_in
         self._end = end_of(sent, expires_in, margin)
         self._why = ""
-        self._note = ""
+        self._last_error = ""
         self._problem: Problem | None = None
 
     @property
@@ -56,23 +55,23 @@ class Validity:
         return self._problem
 
     @property
-    def is_ours(self) -> bool:
+    def in_owner_process(self) -> bool:
         """Whether the current process acquired the lease."""
         return self._pid == os.getpid()
 
-    def renew_at(self, share: float) -> float:
+    def renew_at(self, fraction: float) -> float:
         """Returns the time at which this fraction of the last renewal's duration has passed."""
-        return self._sent + self._span * share
+        return self._sent + self._duration * fraction
 
     def remaining(self) -> float:
         """Returns the seconds left, or 0 if the lease is lost."""
-        if not self.is_ours:
+        if not self.in_owner_process:
             return 0.0
         return 0.0 if self._find_loss() else max(self._end - self._clock(), 0.0)
 
     def why_lost(self) -> str:
         """Returns why the lease is lost, or "" if it is valid."""
-        if not self.is_ours:
+        if not self.in_owner_process:
             return FORKED
         return self._find_loss()
 
@@ -85,13 +84,13 @@ class Validity:
         if self._find_loss():
             return False
         if sent > self._sent:
-            self._sent, self._span = sent, expires_in
+            self._sent, self._duration = sent, expires_in
             self._end = end_of(sent, expires_in, self._margin)
         return not self._find_loss()
 
-    def note(self, trouble: str) -> None:
+    def record_error(self, error: str) -> None:
         """Records why a renewal failed, for the error message if the lease expires."""
-        self._note = trouble
+        self._last_error = error
 
     def lose(self, why: str, problem: Problem | None = None) -> None:
         """Marks the lease as lost. The first reason is kept."""
@@ -106,5 +105,5 @@ class Validity:
 
     def _find_loss(self) -> str:
         if not self._why and self._clock() >= self._end:
-            self._why = "it was not renewed in time" + (f" ({self._note})" if self._note else "")
+            self._why = "it was not renewed in time" + (f" ({self._last_error})" if self._last_error else "")
         return self._why

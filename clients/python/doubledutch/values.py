@@ -26,7 +26,7 @@ MAX_API_KEY = 4096
 MAX_NAME = 512
 """In bytes of UTF-8."""
 MAX_FILE = 8 << 20
-BLANKS = " \t\r\n"
+WHITESPACE = " \t\r\n"
 """Listed explicitly, because languages disagree about which other characters are whitespace."""
 BOM = "\ufeff"
 
@@ -34,13 +34,13 @@ _KEY = re.compile(r"[0-9A-Za-z]{32}")
 _LABEL = re.compile(r"[a-z0-9_][a-z0-9_-]{0,62}")
 _VARIABLE = re.compile(r"\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*))")
 _VISIBLE = re.compile(r"[!-~]*")
-_PEM_EDGE = re.compile(r"(-----(?:BEGIN|END) [A-Z0-9 ]+-----)")
+_PEM_MARKER = re.compile(r"(-----(?:BEGIN|END) [A-Z0-9 ]+-----)")
 
 
 def trim(text: str) -> str:
     """Strips whitespace and a leading byte-order mark."""
-    text = text.strip(BLANKS)
-    return text[1:].strip(BLANKS) if text.startswith(BOM) else text
+    text = text.strip(WHITESPACE)
+    return text[1:].strip(WHITESPACE) if text.startswith(BOM) else text
 
 
 def unquote(text: str) -> str:
@@ -131,8 +131,7 @@ def _host(host: str) -> str:
 
 
 def api_key(text: str) -> str | None:
-    """Parses an API key, which consists of visible ASCII characters. Returns None if it is empty.
-    """
+    """Parses an API key, which consists of visible ASCII characters. Returns None if it is empty."""
     key = unquote(text)
     if len(key) > MAX_API_KEY:
         raise ValueError(f"the API key is longer than {MAX_API_KEY} characters")
@@ -179,8 +178,7 @@ def check_seconds(**given: Any) -> None:
 
 
 def text(data: bytes) -> str:
-    """Decodes UTF-8 or UTF-16 text, with or without a byte-order mark. Line endings are unchanged.
-    """
+    """Decodes UTF-8 or UTF-16 text, with or without a byte-order mark. Line endings are unchanged."""
     if data[:4] in (b"\xff\xfe\0\0", b"\0\0\xfe\xff"):
         raise ValueError("it is UTF-32; save it as UTF-8")
     encoding = ""
@@ -201,8 +199,7 @@ def text(data: bytes) -> str:
 
 
 def path(given: str) -> str:
-    """Expands ~ and environment variables in a path, unless a file with that literal name exists.
-    """
+    """Expands ~ and environment variables in a path, unless a file with that literal name exists."""
     if not given or os.path.lexists(given):
         return given
     name, home = unquote(given), ""
@@ -259,7 +256,7 @@ def certificates(data: bytes) -> list[bytes]:
 def _pem_blocks(pem: str) -> list[tuple[str, str]]:
     """Splits PEM text into (type, body) pairs. The markers need not be on lines of their own."""
     blocks: list[tuple[str, str]] = []
-    pieces = _PEM_EDGE.split(pem)  # text, marker, text, marker, …, text
+    pieces = _PEM_MARKER.split(pem)  # text, marker, text, marker, …, text
     for at in range(1, len(pieces), 4):
         begin, end = pieces[at], pieces[at + 2] if at + 2 < len(pieces) else ""
         kind = begin[len("-----BEGIN ") : -5]

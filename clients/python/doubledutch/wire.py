@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Union
 from urllib.parse import unquote_to_bytes
 
-from .interruptions import is_of_program
+from .interruptions import is_interruption
 
 MAX_HEAD = 64 << 10
 MAX_BODY = 64 << 20
@@ -107,46 +107,46 @@ def _head(first: str, headers: list[tuple[str, str]]) -> bytes:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A complete HTTP response."""
 
     status: int
     headers: dict[str, str]  # names are lowercase
     body: bytes
-    repeated: bool = False
+    retried: bool = False
     """The request was first sent on a pooled connection that broke, and may have taken effect then.
     """
 
 
 @dataclass(frozen=True)
-class Opened(Answer):
+class StreamResponse(Response):
     """The headers of a 200 response, and the transport's stream for reading its body."""
 
     stream: Any = None
 
 
 @dataclass(frozen=True)
-class Failed:
+class TransportFailure:
     """No response was received. `sent` is true if the request may have reached a server."""
 
     why: str
     sent: bool
-    hopeless: bool = False
+    permanent: bool = False
     """The address or certificate is wrong, so a retry would fail too."""
 
 
-Reply = Union[Answer, Failed]
+Reply = Union[Response, TransportFailure]
 
 
 class WireError(Exception):
     """The received bytes are not a valid HTTP response."""
 
 
-class TLSAnswer(WireError):
+class TLSAlert(WireError):
     """The server responded with a TLS alert."""
 
 
-class AnswerReader:
+class ResponseParser:
     """An incremental parser for one response. A successful CONNECT response has no body."""
 
     def __init__(self, of_tunnel: bool = False) -> None:
@@ -183,9 +183,9 @@ class AnswerReader:
         if self.status != 200:
             raise WireError(f"the proxy refuses the connection: HTTP status {self.status}")
 
-    def answer(self) -> Answer:
+    def response(self) -> Response:
         """Returns the complete response."""
-        return Answer(self.status, self.headers, bytes(self._body))
+        return Response(self.status, self.headers, bytes(self._body))
 
     @property
     def has_head(self) -> bool:
@@ -225,7 +225,7 @@ class AnswerReader:
         try:
             self._left = int(line.split(b";")[0], 16)
         except ValueError as error:
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
             raise WireError("a chunk has no size") from None
         if self._left < 0:
@@ -246,7 +246,7 @@ class AnswerReader:
         end = self._buffer.find(b"\r\n\r\n")
         if end < 0:
             if self._buffer.startswith(b"\x15\x03"):
-                raise TLSAnswer("the server speaks TLS")
+                raise TLSAlert("the server speaks TLS")
             if len(self._buffer) > MAX_HEAD:
                 raise WireError("the head of the answer is too long")
             return False

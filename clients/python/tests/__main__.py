@@ -12,17 +12,17 @@ import unittest
 from typing import Any
 
 
-class Lines(unittest.TestResult):
+class JSONResult(unittest.TestResult):
     """Prints the result of each test when it finishes."""
 
     def startTest(self, test: unittest.TestCase) -> None:
         super().startTest(test)
-        self._outcome, self._begun = "ok", time.monotonic()
-        self._said: list[str] = []
+        self._outcome, self._started = "ok", time.monotonic()
+        self._output: list[str] = []
 
     def stopTest(self, test: unittest.TestCase) -> None:
         super().stopTest(test)
-        self._print(test.id(), self._outcome, "\n".join(self._said), time.monotonic() - self._begun)
+        self._print(test.id(), self._outcome, "\n".join(self._output), time.monotonic() - self._started)
 
     def addError(self, test: Any, err: Any) -> None:
         if isinstance(test, unittest.TestCase):
@@ -39,11 +39,11 @@ class Lines(unittest.TestResult):
             self._note("failed", f"{subtest}\n{self._exc_info_to_string(err, test)}")  # type: ignore[attr-defined]
 
     def addSkip(self, test: Any, reason: str) -> None:
-        self._outcome, self._said = "skipped", [reason]
+        self._outcome, self._output = "skipped", [reason]
 
     def _note(self, outcome: str, text: str) -> None:
         self._outcome = outcome
-        self._said.append(text)
+        self._output.append(text)
 
     @staticmethod
     def _print(test: str, outcome: str, text: str, seconds: float) -> None:
@@ -54,7 +54,7 @@ class Lines(unittest.TestResult):
 def main(names: list[str]) -> None:
     loader = unittest.defaultTestLoader
     suite = loader.loadTestsFromNames(names) if names else loader.discover("tests", top_level_dir=".")
-    suite.run(Lines())
+    suite.run(JSONResult())
     print(json.dumps({"test": "", "outcome": "end", "text": "", "seconds": 0}), flush=True)
 
 

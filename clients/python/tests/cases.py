@@ -8,7 +8,7 @@ from typing import Any, Callable
 
 from doubledutch import Client
 
-from .common import SOON, eventually
+from .common import TIMEOUT, eventually
 from .server import Server
 
 
@@ -29,8 +29,8 @@ class Background(threading.Thread):
             self._error.append(error)
 
     def result(self) -> Any:
-        self.join(SOON)
-        assert not self.is_alive(), "it hangs"
+        self.join(TIMEOUT)
+        assert not self.is_alive(), "the background thread did not finish"
         if self._error:
             raise self._error[0]
         return self._value
@@ -51,8 +51,8 @@ class ServerCase(unittest.TestCase):
 
     def setUp(self) -> None:
         self.name = self.id().rpartition(".")[2]
-        self.dd = Client(self.server.url, owner="me", ttl=600, patience=SOON)
+        self.dd = Client(self.server.url, owner="me", ttl=600, patience=TIMEOUT)
         self.addCleanup(self.dd.close)
 
     def waiting(self, name: str, count: int) -> None:
-        eventually(f"{count} wait", lambda: self.dd.show(name).queue_length == count)
+        eventually(f"{count} clients wait", lambda: self.dd.show(name).queue_length == count)

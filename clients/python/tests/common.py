@@ -10,42 +10,42 @@ import unittest
 from typing import Any, Callable
 from unittest import mock
 
-from .fake import Action, FakeServer, Heard
+from .fake import Action, FakeServer, Received
 
-HERE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+CLIENT_DIR = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
-SOON = 60.0
+TIMEOUT = 60.0
 """A deadline, in seconds, that only a hang misses."""
 
 
 def eventually(what: str, condition: Callable[[], Any]) -> Any:
     """Polls `condition` until it returns a true value, and returns that value."""
-    end = time.monotonic() + SOON
+    end = time.monotonic() + TIMEOUT
     while True:
         value = condition()
         if value:
             return value
         if time.monotonic() > end:
-            raise AssertionError(f"it did not come to pass: {what}")
+            raise AssertionError(f"timed out waiting until {what}")
         time.sleep(0.01)
 
 
 def run_script(url: str, text: str) -> subprocess.CompletedProcess[bytes]:
     """Runs Python code in a subprocess, with a client named `dd`."""
     head = f"import doubledutch, os, sys\ndd = doubledutch.Client({url!r}, ttl=600)\n"
-    env = {**os.environ, "PYTHONPATH": HERE}
+    env = {**os.environ, "PYTHONPATH": CLIENT_DIR}
     # Python 3.12 warns about every fork in a multi-threaded process.
     argv = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", head + text]
-    return subprocess.run(argv, env=env, capture_output=True, timeout=SOON)
+    return subprocess.run(argv, env=env, capture_output=True, timeout=TIMEOUT)
 
 
-def hasty() -> Any:
+def fast_renewals() -> Any:
     """Renews leases after 1% of their TTL, so that tests are fast and tolerate a slow machine."""
-    return mock.patch("doubledutch.acquiring.RENEW_AFTER", 0.01)
+    return mock.patch("doubledutch.renewing.RENEW_AFTER", 0.01)
 
 
 class FakeCase(unittest.TestCase):
-    def serve(self, act: Callable[[Heard], Action]) -> FakeServer:
+    def serve(self, act: Callable[[Received], Action]) -> FakeServer:
         server = FakeServer(act)
         self.addCleanup(server.close)
         return server

@@ -10,7 +10,7 @@ from typing import Any, Callable
 
 
 @dataclass
-class Heard:
+class Received:
     """A request that the fake server received."""
 
     method: str
@@ -27,8 +27,8 @@ HANG: Action = ("hang", None)
 """Never respond, and keep the connection open."""
 
 
-def say(status: int, members: dict[str, Any]) -> Action:
-    return ("say", (status, members))
+def respond(status: int, fields: dict[str, Any]) -> Action:
+    return ("say", (status, fields))
 
 
 def raw(data: bytes) -> Action:
@@ -45,9 +45,9 @@ def stream(data: bytes) -> Action:
 class FakeServer:
     """Handles each request with the action that `act` returns. The caller must close it."""
 
-    def __init__(self, act: Callable[[Heard], Action]) -> None:
+    def __init__(self, act: Callable[[Received], Action]) -> None:
         self.act = act
-        self.heard: list[Heard] = []
+        self.received: list[Received] = []
         self._closed = threading.Event()
         self._listener = socket.create_server(("127.0.0.1", 0))
         self._lock = threading.Lock()  # guards `received` and `_open`
@@ -60,12 +60,12 @@ class FakeServer:
 
     def paths(self) -> list[str]:
         with self._lock:
-            return [f"{h.method} {h.path}" for h in self.heard]
+            return [f"{h.method} {h.path}" for h in self.received]
 
     def keys(self) -> set[str]:
         """Returns the lock keys in all request bodies."""
         with self._lock:
-            return {h.body["key"] for h in self.heard if "key" in h.body}
+            return {h.body["key"] for h in self.received if "key" in h.body}
 
     def close(self) -> None:
         self._closed.set()
@@ -102,14 +102,14 @@ class FakeServer:
         with connection, connection.makefile("rb") as lines:
             while True:
                 try:
-                    heard = self._read(lines, number)
+                    received = self._read(lines, number)
                 except OSError:
                     return
-                if heard is None:
+                if received is None:
                     return
                 with self._lock:
-                    self.heard.append(heard)
-                kind, what = self.act(heard)
+                    self.received.append(received)
+                kind, what = self.act(received)
                 try:
                     if not self._do(connection, kind, what):
                         return
@@ -119,8 +119,8 @@ class FakeServer:
     def _do(self, connection: socket.socket, kind: str, what: Any) -> bool:
         """Performs an action. Returns whether the connection stays open."""
         if kind == "say":
-            status, members = what
-            body = json.dumps(members).encode()
+            status, fields = what
+            body = json.dumps(fields).encode()
             connection.sendall(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n" % (status, len(body)) + body)
             return True
         if kind == "raw":
@@ -132,7 +132,7 @@ class FakeServer:
         return False
 
     @staticmethod
-    def _read(lines: Any, number: int) -> Heard | None:
+    def _read(lines: Any, number: int) -> Received | None:
         first = lines.readline().decode("latin-1").split()
         if not first:
             return None
@@ -143,12 +143,12 @@ class FakeServer:
                 break
             headers[name.lower()] = value.strip()
         body = lines.read(int(headers.get("content-length", 0)))
-        return Heard(first[0], first[1], headers, json.loads(body or b"{}"), number)
+        return Received(first[0], first[1], headers, json.loads(body or b"{}"), number)
 
 
-def lock_server(heard: Heard) -> Action:
+def lock_server(received: Received) -> Action:
     """Grants every request."""
-    if heard.method == "DELETE":
-        return say(200, {"released": True})
-    ttl = heard.body.get("ttl", 30)
-    return say(200, {"key": heard.body.get("key"), "token": 1, "ttl": ttl, "expires_in": ttl, "waited": 0, "id": "x"})
+    if received.method == "DELETE":
+        return respond(200, {"released": True})
+    ttl = received.body.get("ttl", 30)
+    return respond(200, {"key": received.body.get("key"), "token": 1, "ttl": ttl, "expires_in": ttl, "waited": 0, "id": "x"})

@@ -16,14 +16,14 @@ from typing import Any
 
 from .common import eventually
 
-PROGRAM = os.environ.get("DOUBLEDUTCH_PROGRAM", "")
-needs_program = unittest.skipUnless(PROGRAM, "set DOUBLEDUTCH_PROGRAM, or run go test ./test/python")
+BINARY = os.environ.get("DOUBLEDUTCH_PROGRAM", "")
+needs_server = unittest.skipUnless(BINARY, "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/python")
 
 _addresses = iter(range(2, 250))
 _guard = threading.Lock()
 
 
-def own_address() -> str:
+def unique_address() -> str:
     """Returns a loopback address unique to this process, so its ports stay free during restarts."""
     with _guard:
         last = next(_addresses)
@@ -35,7 +35,7 @@ class Server:
     """A server process that can be killed and restarted."""
 
     def __init__(self, *flags: str, volatile: bool = True, env: dict[str, str] | None = None, scheme: str = "http") -> None:
-        self.address = own_address()
+        self.address = unique_address()
         self.url = f"{scheme}://{self.address}:7333"
         self.dir = tempfile.mkdtemp(prefix="doubledutch-python")
         self._log = open(os.path.join(self.dir, "log"), "wb")
@@ -46,7 +46,7 @@ class Server:
 
     def start(self) -> Server:
         """Starts the process without waiting for it to be ready."""
-        argv = [PROGRAM, "serve", "--listen", f"{self.address}:7333", *self._flags]
+        argv = [BINARY, "serve", "--listen", f"{self.address}:7333", *self._flags]
         self._process = subprocess.Popen(argv, env=self._env, stdout=self._log, stderr=self._log)
         return self
 
@@ -81,22 +81,22 @@ class Server:
         if self.url.startswith("https"):
             return "serves on" in self.log()
         try:
-            with urllib.request.urlopen(self.url + "/readyz", timeout=10) as answer:
-                return bool(answer.status == 200)
+            with urllib.request.urlopen(self.url + "/readyz", timeout=10) as response:
+                return bool(response.status == 200)
         except OSError:
             return False
 
 
-def plain(url: str, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
+def raw_request(url: str, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
     """Sends a request without the client under test."""
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(url + path, data, {"Content-Type": "application/json"}, method=method)
-    with urllib.request.urlopen(request, timeout=60) as answer:
-        return json.loads(answer.read())
+    with urllib.request.urlopen(request, timeout=60) as response:
+        return json.loads(response.read())
 
 
-def break_hold(url: str, name: str) -> None:
-    plain(url, "DELETE", f"/v1/locks/{name}/holders?owner=ops&reason=it+hangs")
+def break_lock(url: str, name: str) -> None:
+    raw_request(url, "DELETE", f"/v1/locks/{name}/holders?owner=ops&reason=it+hangs")
 
 
 class Cluster:
@@ -104,7 +104,7 @@ class Cluster:
 
     def __init__(self) -> None:
         self.nodes: list[Server] = []
-        peers = [own_address() for _ in range(3)]
+        peers = [unique_address() for _ in range(3)]
         members = ",".join(f"n{i}={peer}:7334" for i, peer in enumerate(peers))
         for i, peer in enumerate(peers):
             flags = ("--name", f"n{i}", "--cluster-listen", f"{peer}:7334", "--cluster", members)
@@ -120,14 +120,14 @@ class Cluster:
         def look() -> Server | None:
             for node in self.nodes:
                 try:
-                    name = plain(node.url, "GET", "/v1/cluster").get("leader")
+                    name = raw_request(node.url, "GET", "/v1/cluster").get("leader")
                 except OSError:
                     continue
                 if name:
                     return self.nodes[int(name[1:])]
             return None
 
-        found: Server = eventually("somebody leads", look)
+        found: Server = eventually("a leader is elected", look)
         return found
 
     def clean(self) -> None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Callable
 
 from doubledutch.flow import Send, Settings, Sleep
-from doubledutch.wire import Answer, Endpoint, Failed, Request
+from doubledutch.wire import Endpoint, Request, Response, TransportFailure
 
 
 def settings(clock: Callable[[], float], rng: random.Random, nodes: int = 2, **options: Any) -> Settings:
@@ -20,12 +20,12 @@ def settings(clock: Callable[[], float], rng: random.Random, nodes: int = 2, **o
     return Settings(endpoints, owner="sim", clock=clock, random=rng.random, clusters=clusters, **options)
 
 
-def answer(status: int, members: dict[str, Any], **headers: str) -> Answer:
-    return Answer(status, headers, json.dumps(members).encode())
+def response(status: int, fields: dict[str, Any], **headers: str) -> Response:
+    return Response(status, headers, json.dumps(fields).encode())
 
 
-def problem(status: int, code: str, **more: Any) -> Answer:
-    return answer(status, {"status": status, "code": code, "title": code, "detail": code, **more})
+def problem(status: int, code: str, **more: Any) -> Response:
+    return response(status, {"status": status, "code": code, "title": code, "detail": code, **more})
 
 
 class World:
@@ -36,23 +36,23 @@ class World:
         self.rng = random.Random(seed)
         self.network: Callable[[Send, Callable[[Any], None]], None] = lambda effect, reply: None
         self._order = itertools.count()
-        self._agenda: list[tuple[float, int, Callable[[], None]]] = []
+        self._events: list[tuple[float, int, Callable[[], None]]] = []
         self.failures: list[BaseException] = []
 
     def clock(self) -> float:
         return self.now
 
     def at(self, moment: float, action: Callable[[], None]) -> None:
-        heapq.heappush(self._agenda, (max(moment, self.now), next(self._order), action))
+        heapq.heappush(self._events, (max(moment, self.now), next(self._order), action))
 
     def run(self, until: float) -> None:
-        while self._agenda and self._agenda[0][0] <= until:
+        while self._events and self._events[0][0] <= until:
             self._next()
         if self.failures:
             raise self.failures[0]
 
     def _next(self) -> None:
-        self.now, _, action = heapq.heappop(self._agenda)
+        self.now, _, action = heapq.heappop(self._events)
         action()
 
     def start(self, flow: Generator[Any, Any, Any], done: Callable[[Any], None] | None = None) -> Process:
@@ -64,7 +64,7 @@ class World:
         """Runs a flow to completion and returns its result, or raises its exception."""
         results: list[Any] = []
         self.start(flow, results.append)
-        while not results and not self.failures and self._agenda and self._agenda[0][0] <= until:
+        while not results and not self.failures and self._events and self._events[0][0] <= until:
             self._next()
         if self.failures:
             raise self.failures.pop()
@@ -111,7 +111,7 @@ class Process:
                 waiting.clear()
                 self.step(what)
 
-        self.world.at(self.world.now + effect.timeout, lambda: reply(Failed("no answer in time", True)))
+        self.world.at(self.world.now + effect.timeout, lambda: reply(TransportFailure("no answer in time", True)))
         self.world.network(effect, reply)
 
 
@@ -121,7 +121,7 @@ class Waiting:
     ttl: float
     until: float
     grace: float
-    replies: list[Callable[[Answer], None]] = field(default_factory=list)
+    replies: list[Callable[[Response], None]] = field(default_factory=list)
 
 
 @dataclass
@@ -147,8 +147,8 @@ class Server:
     def now(self) -> float:
         return self.world.now * self.rate
 
-    def handle(self, request: Request, reply: Callable[[Answer], None]) -> None:
-        self._pump()
+    def handle(self, request: Request, reply: Callable[[Response], None]) -> None:
+        self._advance()
         body = json.loads(request.body or b"{}")
         key = dict(request.headers).get("Lock-Key") or body["key"]
         if request.method == "DELETE":
@@ -157,9 +157,9 @@ class Server:
             self._renew(key, reply)
         else:
             self._acquire(key, body, reply)
-        self._pump()
+        self._advance()
 
-    def _release(self, key: str, reply: Callable[[Answer], None]) -> None:
+    def _release(self, key: str, reply: Callable[[Response], None]) -> None:
         if self.held and self.held.key == key:
             self.held = None
         elif any(w.key == key for w in self.queue):
@@ -168,17 +168,17 @@ class Server:
             reply(problem(404, "not_held"))
             return
         self.spent.add(key)
-        reply(answer(200, {"released": True}))
+        reply(response(200, {"released": True}))
 
-    def _renew(self, key: str, reply: Callable[[Answer], None]) -> None:
+    def _renew(self, key: str, reply: Callable[[Response], None]) -> None:
         if not self.held or self.held.key != key:
             reply(problem(404, "not_held"))
             return
         self.held.deadline = self.now() + self.held.ttl
         self._wake_at(self.held.deadline)
-        reply(answer(200, {"ttl": self.held.ttl, "expires_in": self.held.ttl}))
+        reply(response(200, {"ttl": self.held.ttl, "expires_in": self.held.ttl}))
 
-    def _acquire(self, key: str, body: dict[str, Any], reply: Callable[[Answer], None]) -> None:
+    def _acquire(self, key: str, body: dict[str, Any], reply: Callable[[Response], None]) -> None:
         wait, now = body.get("wait", 0), self.now()
         if self.held and self.held.key == key:
             reply(self._grant(self.held))
@@ -204,12 +204,12 @@ class Server:
         if wait:
             self.world.at((now + body["poll"]) / self.rate, lambda: self._poll_over(place, reply))
 
-    def _poll_over(self, place: Waiting, reply: Callable[[Answer], None]) -> None:
-        self._pump()
+    def _poll_over(self, place: Waiting, reply: Callable[[Response], None]) -> None:
+        self._advance()
         if reply in place.replies:
             place.replies.remove(reply)
             at = self.queue.index(place) + 1
-            reply(answer(202, {"waiting": True, "position": at, "queue_length": len(self.queue), "waited": 0}))
+            reply(response(202, {"waiting": True, "position": at, "queue_length": len(self.queue), "waited": 0}))
 
     def _drop(self, key: str, code: str) -> None:
         for w in [w for w in self.queue if w.key == key]:
@@ -220,9 +220,9 @@ class Server:
 
     def _wake_at(self, moment: float) -> None:
         if moment != float("inf"):
-            self.world.at(moment / self.rate + 1e-9, self._pump)
+            self.world.at(moment / self.rate + 1e-9, self._advance)
 
-    def _pump(self) -> None:
+    def _advance(self) -> None:
         """Applies expiries and grants the lock to the next waiter."""
         if self.held and self.held.deadline <= self.now():
             self.spent.add(self.held.key)
@@ -238,8 +238,8 @@ class Server:
             for reply in replies:
                 reply(self._grant(self.held))
 
-    def _grant(self, held: Held) -> Answer:
-        return answer(200, {"token": held.token, "ttl": held.ttl, "expires_in": held.deadline - self.now(), "waited": 0})
+    def _grant(self, held: Held) -> Response:
+        return response(200, {"token": held.token, "ttl": held.ttl, "expires_in": held.deadline - self.now(), "waited": 0})
 
 
 def faulty(
@@ -251,7 +251,7 @@ def faulty(
         return world.rng.uniform(0, slow) if world.rng.random() < 0.2 else world.rng.uniform(0, 0.01)
 
     def send(effect: Send, reply: Callable[[Any], None]) -> None:
-        def back(what: Answer) -> None:
+        def back(what: Response) -> None:
             if world.rng.random() >= loss:
                 world.at(world.now + delay(), lambda: reply(what))
 

@@ -11,9 +11,9 @@ from typing import Any, Callable
 from doubledutch import Held, LeaseLost, NotDone, Refused, ResultNotKept, TaskUnknown, Unavailable, Unknown
 from doubledutch.aio import Client, current_claim
 
-from .common import SOON, FakeCase, eventually, hasty
-from .fake import DROP, HANG, Action, Heard, lock_server, raw, say, stream
-from .server import Server, break_hold, needs_program, plain
+from .common import TIMEOUT, FakeCase, eventually, fast_renewals
+from .fake import DROP, HANG, Action, Received, lock_server, raw, respond, stream
+from .server import Server, break_lock, needs_server, raw_request
 from .test_client import EVENT, refusing_port
 
 
@@ -30,21 +30,21 @@ async def until(what: str, condition: Callable[[], Any]) -> None:
             await asyncio.sleep(0.01)
 
     try:
-        await asyncio.wait_for(poll(), SOON)
+        await asyncio.wait_for(poll(), TIMEOUT)
     except asyncio.TimeoutError:
-        raise AssertionError(f"it did not come to pass: {what}") from None
+        raise AssertionError(f"timed out waiting until {what}") from None
 
 
 def run(main: Callable[[], Any]) -> Any:
-    return asyncio.run(asyncio.wait_for(main(), 2 * SOON))
+    return asyncio.run(asyncio.wait_for(main(), 2 * TIMEOUT))
 
 
-def no_renewal(h: Heard) -> Action:
-    return say(404, {"code": "not_held"}) if h.path.endswith("/renew") else lock_server(h)
+def no_renewal(h: Received) -> Action:
+    return respond(404, {"code": "not_held"}) if h.path.endswith("/renew") else lock_server(h)
 
 
 class FakeTest(FakeCase):
-    def test_a_block(self) -> None:
+    def test_acquire_and_release(self) -> None:
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -57,10 +57,10 @@ class FakeTest(FakeCase):
 
         run(main)
         self.assertEqual(server.paths(), ["POST /v1/locks/a", "DELETE /v1/holds", "POST /v1/locks/b", "DELETE /v1/holds"])
-        self.assertEqual(server.heard[1].headers["lock-key"], server.heard[0].body["key"])
-        self.assertEqual({h.connection for h in server.heard[:2]}, {1})
+        self.assertEqual(server.received[1].headers["lock-key"], server.received[0].body["key"])
+        self.assertEqual({h.connection for h in server.received[:2]}, {1})
 
-    def test_tasks_that_share_an_opening(self) -> None:
+    def test_tasks_sharing_an_opening_get_separate_leases(self) -> None:
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -77,24 +77,24 @@ class FakeTest(FakeCase):
 
         run(main)
         keys = [
-            {h.headers.get("lock-key") or h.body["key"] for h in server.heard if h.method == method}
+            {h.headers.get("lock-key") or h.body["key"] for h in server.received if h.method == method}
             for method in ("POST", "DELETE")
         ]
         self.assertEqual(len(keys[0]), 2)
         self.assertEqual(*keys)
 
-    def test_a_client_in_two_loops(self) -> None:
-        server = self.serve(lambda h: say(200, {"valid": True}))
+    def test_client_works_in_successive_loops(self) -> None:
+        server = self.serve(lambda h: respond(200, {"valid": True}))
         dd = Client(server.url)
         for _ in range(2):
             self.assertTrue(run(lambda: dd.verify("a", 1)))
 
-    def test_a_connection_that_the_server_has_closed(self) -> None:
+    def test_broken_pooled_connection_is_replaced(self) -> None:
         seen: list[int] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             seen.append(h.connection)
-            return DROP if seen.count(h.connection) == 2 else say(200, {"valid": True})
+            return DROP if seen.count(h.connection) == 2 else respond(200, {"valid": True})
 
         server = self.serve(act)
 
@@ -106,33 +106,33 @@ class FakeTest(FakeCase):
         run(main)
         self.assertEqual(seen, [1, 1, 2, 2, 3])
 
-    def test_the_other_server_is_asked_with_the_same_key(self) -> None:
-        for trouble in (DROP, HANG, raw(b"SSH-2.0\r\n\r\n"), say(503, {"code": "unavailable"})):
-            with self.subTest(trouble=trouble):
-                bad = self.serve(lambda h, trouble=trouble: trouble)  # type: ignore[misc]
+    def test_failover_reuses_the_lock_key(self) -> None:
+        for fault in (DROP, HANG, raw(b"SSH-2.0\r\n\r\n"), respond(503, {"code": "unavailable"})):
+            with self.subTest(fault=fault):
+                bad = self.serve(lambda h, fault=fault: fault)  # type: ignore[misc]
                 good = self.serve(lock_server)
 
                 async def main() -> None:
-                    async with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=SOON).lock("a"):
+                    async with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=TIMEOUT).lock("a"):
                         pass
 
                 run(main)
                 self.assertEqual(eventually("the first server has read its request", bad.keys), good.keys())
 
-    def test_nobody_answers(self) -> None:
+    def test_outage_raises_unavailable_or_unknown(self) -> None:
         now = [0.0]
 
         async def main(url: str) -> None:
             dd = Client(url, patience=0.3)
             if url != refusing:
                 dd._settings.clock = lambda: time.monotonic() + now[0]
-                dd._settings.patience = SOON
+                dd._settings.retry_timeout = TIMEOUT
             await dd.lock("a", wait=0)
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method == "DELETE":
                 return lock_server(h)
-            now[0] += 2 * SOON  # longer than the retry timeout
+            now[0] += 2 * TIMEOUT  # longer than the retry timeout
             return DROP
 
         refusing, server = refusing_port(), self.serve(act)
@@ -140,9 +140,9 @@ class FakeTest(FakeCase):
             run(lambda: main(refusing))
         self.assertNotIsInstance(caught.exception, Unknown)
         self.assertRaises(Unknown, run, lambda: main(server.url))
-        eventually("it is given up", lambda: server.heard[-1].headers.get("lock-key") == server.heard[0].body["key"])
+        eventually("the release is sent", lambda: server.received[-1].headers.get("lock-key") == server.received[0].body["key"])
 
-    def test_nothing_is_believed_in_after_the_release(self) -> None:
+    def test_lease_is_invalid_after_release(self) -> None:
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -159,7 +159,7 @@ class FakeTest(FakeCase):
 
         run(main)
 
-    def test_a_block_after_the_release(self) -> None:
+    def test_entering_a_released_lease_raises(self) -> None:
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -178,7 +178,7 @@ class FakeTest(FakeCase):
 
         run(main)
 
-    def test_options_of_another_method(self) -> None:
+    def test_inapplicable_options_are_rejected(self) -> None:
         server = self.serve(lock_server)
 
         async def main() -> None:
@@ -190,15 +190,15 @@ class FakeTest(FakeCase):
 
         run(main)
 
-    def test_a_release_that_broke_a_connection_was_done(self) -> None:
+    def test_not_held_after_a_retried_release_is_success(self) -> None:
         """The first attempt released the lock, so the retry gets not_held."""
         ends: list[int] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method == "POST":
                 return lock_server(h)
             ends.append(h.connection)
-            return DROP if len(ends) == 1 else say(404, {"code": "not_held"})
+            return DROP if len(ends) == 1 else respond(404, {"code": "not_held"})
 
         server = self.serve(act)
 
@@ -209,21 +209,21 @@ class FakeTest(FakeCase):
         run(main)
         self.assertEqual(ends, [1, 2])
 
-    def test_a_cancelled_wait_gives_its_place_up(self) -> None:
-        server = self.serve(lambda h: HANG if h.method == "POST" else say(200, {"released": True}))
+    def test_cancellation_sends_a_release(self) -> None:
+        server = self.serve(lambda h: HANG if h.method == "POST" else respond(200, {"released": True}))
 
         async def main() -> None:
             task = asyncio.ensure_future(Client(server.url).lock("a"))
-            await until("the request", lambda: server.heard)
+            await until("the request arrives", lambda: server.received)
             task.cancel()
             with self.assertRaises(asyncio.CancelledError):
                 await task
 
         run(main)
         self.assertEqual(server.paths(), ["POST /v1/locks/a", "DELETE /v1/holds"])
-        self.assertEqual(server.heard[1].headers["lock-key"], server.heard[0].body["key"])
+        self.assertEqual(server.received[1].headers["lock-key"], server.received[0].body["key"])
 
-    def test_a_lost_lease_cancels_the_block(self) -> None:
+    def test_lost_lease_cancels_the_block(self) -> None:
         server = self.serve(no_renewal)
         lost: list[Any] = []
 
@@ -231,42 +231,42 @@ class FakeTest(FakeCase):
             with self.assertRaises(LeaseLost) as caught:
                 async with Client(server.url).lock("a", ttl=30, on_lost=lost.append) as lease:
                     try:
-                        await asyncio.sleep(SOON)
+                        await asyncio.sleep(TIMEOUT)
                     finally:
                         self.assertTrue(lease.lost)
             self.assertIsInstance(caught.exception.__cause__, asyncio.CancelledError)
             await asyncio.sleep(0)  # the task is no longer cancelled
             return "went on"
 
-        with hasty():
+        with fast_renewals():
             self.assertEqual(run(main), "went on")
         self.assertEqual(len(lost), 1)
 
-    def test_one_that_the_block_takes_no_notice_of(self) -> None:
+    def test_loss_is_raised_if_the_block_swallows_the_cancellation(self) -> None:
         server = self.serve(no_renewal)
 
         async def main() -> None:
             with self.assertRaises(LeaseLost):
                 async with Client(server.url).lock("a", ttl=30):
                     try:
-                        await asyncio.sleep(SOON)
+                        await asyncio.sleep(TIMEOUT)
                     except asyncio.CancelledError:
                         pass
             await asyncio.sleep(0)
 
-        with hasty():
+        with fast_renewals():
             run(main)
 
-    def test_a_cancellation_from_elsewhere_stays_one(self) -> None:
+    def test_external_cancellation_propagates(self) -> None:
         server = self.serve(lock_server)
 
         async def block() -> None:
             async with Client(server.url).lock("a", ttl=600):
-                await asyncio.sleep(SOON)
+                await asyncio.sleep(TIMEOUT)
 
         async def main() -> None:
             task = asyncio.ensure_future(block())
-            await until("the lock", lambda: server.heard)
+            await until("the lock is requested", lambda: server.received)
             await asyncio.sleep(0.05)
             task.cancel()
             with self.assertRaises(asyncio.CancelledError):
@@ -275,8 +275,8 @@ class FakeTest(FakeCase):
         run(main)
         self.assertEqual(server.paths()[-1], "DELETE /v1/holds")
 
-    def test_the_error_of_the_block_wins(self) -> None:
-        server = self.serve(lambda h: say(404, {"code": "not_held"}) if h.method == "DELETE" else lock_server(h))
+    def test_block_exception_takes_precedence(self) -> None:
+        server = self.serve(lambda h: respond(404, {"code": "not_held"}) if h.method == "DELETE" else lock_server(h))
 
         async def main() -> None:
             async with Client(server.url).lock("a", ttl=600):
@@ -284,28 +284,28 @@ class FakeTest(FakeCase):
 
         self.assertRaises(ZeroDivisionError, run, main)
 
-    def test_a_lost_session_cancels_the_blocks_of_its_locks(self) -> None:
+    def test_lost_session_cancels_the_blocks_of_its_locks(self) -> None:
         server = self.serve(no_renewal)
 
         async def block(lease: Any) -> None:
             async with lease:
-                await asyncio.sleep(SOON)
+                await asyncio.sleep(TIMEOUT)
 
         async def main() -> None:
             with self.assertRaises(LeaseLost):
                 async with Client(server.url).session(ttl=30) as session:
                     other = asyncio.ensure_future(block(session.lock("b")))
                     async with session.lock("a"):
-                        await asyncio.sleep(SOON)
+                        await asyncio.sleep(TIMEOUT)
             with self.assertRaises(LeaseLost):
                 await other
             await asyncio.sleep(0)
 
-        with hasty():
+        with fast_renewals():
             run(main)
 
-    def test_events_go_on_where_they_broke(self) -> None:
-        def act(h: Heard) -> Action:
+    def test_event_stream_resumes_after_disconnect(self) -> None:
+        def act(h: Received) -> Action:
             at = int(h.headers.get("last-event-id", "0"))
             return stream(EVENT % (at + 1, at + 1))
 
@@ -319,12 +319,12 @@ class FakeTest(FakeCase):
                     break
                 server.drop_all()
             self.assertEqual(found, [1, 2, 3])
-            self.assertEqual(server.heard[0].path, "/v1/events?prefix=x")
+            self.assertEqual(server.received[0].path, "/v1/events?prefix=x")
 
         run(main)
 
 
-@needs_program
+@needs_server
 class ServerTest(unittest.TestCase):
     server: Server
 
@@ -338,9 +338,9 @@ class ServerTest(unittest.TestCase):
 
     def setUp(self) -> None:
         self.name = "aio/" + self.id().rpartition(".")[2]
-        self.dd = Client(self.server.url, owner="me", ttl=600, patience=SOON)
+        self.dd = Client(self.server.url, owner="me", ttl=600, patience=TIMEOUT)
 
-    def test_locks(self) -> None:
+    def test_acquire_inspect_and_hand_over(self) -> None:
         async def main() -> None:
             dd = self.dd
             async with dd.lock(self.name, metadata="why") as lease:
@@ -352,7 +352,7 @@ class ServerTest(unittest.TestCase):
                         pass
                 self.assertTrue(await dd.verify(self.name, lease.token))
                 waits = asyncio.ensure_future(self.first(dd.lock(self.name, owner="b")))
-                await until("one waits", lambda: self.queue(1))
+                await until("one client waits", lambda: self.queue(1))
                 with self.assertRaises(Refused):
                     await lease.hand_over("c")
                 await lease.hand_over("b")
@@ -370,49 +370,49 @@ class ServerTest(unittest.TestCase):
     async def queue(self, length: int) -> bool:
         return (await self.dd.show(self.name)).queue_length == length
 
-    def test_a_broken_lease(self) -> None:
+    def test_broken_lock_raises_lease_lost(self) -> None:
         async def main() -> None:
             loop = asyncio.get_running_loop()
             with self.assertRaises(LeaseLost) as caught:
                 async with self.dd.lock(self.name, ttl=30):
-                    await loop.run_in_executor(None, break_hold, self.server.url, self.name.replace("/", "%2F"))
-                    await asyncio.sleep(SOON)
+                    await loop.run_in_executor(None, break_lock, self.server.url, self.name.replace("/", "%2F"))
+                    await asyncio.sleep(TIMEOUT)
             problem = caught.exception.problem
             assert problem is not None
             self.assertEqual(problem.code, "broken")
 
-        with hasty():
+        with fast_renewals():
             run(main)
 
-    def test_a_broken_lease_of_a_session(self) -> None:
+    def test_broken_lock_does_not_end_its_session(self) -> None:
         async def main() -> None:
             loop = asyncio.get_running_loop()
             async with self.dd.session(ttl=30) as session:
                 with self.assertRaises(LeaseLost) as caught:
                     async with session.lock(self.name):
-                        await loop.run_in_executor(None, break_hold, self.server.url, self.name.replace("/", "%2F"))
-                        await asyncio.sleep(SOON)
+                        await loop.run_in_executor(None, break_lock, self.server.url, self.name.replace("/", "%2F"))
+                        await asyncio.sleep(TIMEOUT)
                 assert caught.exception.problem is not None
                 self.assertEqual(caught.exception.problem.code, "broken")
                 session.check()
 
-        with hasty():
+        with fast_renewals():
             run(main)
 
-    def test_it_is_renewed(self) -> None:
+    def test_lease_is_renewed(self) -> None:
         async def main() -> None:
             async with self.dd.lock(self.name, ttl=30) as lease:
                 end = lease._validity.end
-                await until("two renewals", lambda: lease._validity.end > end + 0.5)
+                await until("the lease is renewed twice", lambda: lease._validity.end > end + 0.5)
 
-        with hasty():
+        with fast_renewals():
             run(main)
 
-    def test_a_cancelled_wait(self) -> None:
+    def test_cancellation_leaves_the_queue(self) -> None:
         async def main() -> None:
             async with self.dd.lock(self.name):
                 task = asyncio.ensure_future(self.first(self.dd.lock(self.name)))
-                await until("one waits", lambda: self.queue(1))
+                await until("one client waits", lambda: self.queue(1))
                 task.cancel()
                 with self.assertRaises(asyncio.CancelledError):
                     await task
@@ -463,14 +463,14 @@ class ServerTest(unittest.TestCase):
 
         run(main)
 
-    def test_a_lost_claim_cancels_the_function(self) -> None:
+    def test_lost_claim_cancels_the_function(self) -> None:
         @self.dd.once("aio-lost", ttl=30)
         async def work() -> None:
             path = f"/v1/tasks/aio-lost?token={current_claim().token}"
-            await asyncio.get_running_loop().run_in_executor(None, plain, self.server.url, "DELETE", path)
-            await asyncio.sleep(SOON)
+            await asyncio.get_running_loop().run_in_executor(None, raw_request, self.server.url, "DELETE", path)
+            await asyncio.sleep(TIMEOUT)
 
-        with hasty():
+        with fast_renewals():
             self.assertRaises(LeaseLost, run, work)
 
     def test_events(self) -> None:

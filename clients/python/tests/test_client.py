@@ -19,8 +19,8 @@ import doubledutch.aio
 from doubledutch import Client, Held, LeaseLost, Refused, TaskFailed, Unavailable, Unknown
 from doubledutch.transport import Connection
 
-from .common import SOON, FakeCase, eventually, hasty, run_script
-from .fake import DROP, HANG, Action, Heard, lock_server, raw, say, stream
+from .common import TIMEOUT, FakeCase, eventually, fast_renewals, run_script
+from .fake import DROP, HANG, Action, Received, lock_server, raw, respond, stream
 
 FORKS = """
 lease = dd.lock("a")
@@ -50,15 +50,15 @@ def refusing_port() -> str:
 
 
 class TransportTest(FakeCase):
-    def test_a_connection_is_used_again(self) -> None:
-        server = self.serve(lambda h: say(200, {"valid": True}))
+    def test_connection_is_reused(self) -> None:
+        server = self.serve(lambda h: respond(200, {"valid": True}))
         with Client(server.url) as dd:
             for _ in range(3):
                 self.assertTrue(dd.verify("a", 1))
-        self.assertEqual({h.connection for h in server.heard}, {1})
+        self.assertEqual({h.connection for h in server.received}, {1})
 
-    @unittest.skipUnless(hasattr(select, "poll"), "there is no poll")
-    def test_with_more_open_files_than_select_knows(self) -> None:
+    @unittest.skipUnless(hasattr(select, "poll"), "select.poll is not available")
+    def test_descriptor_above_the_select_limit(self) -> None:
         import fcntl
         import resource
 
@@ -72,20 +72,20 @@ class TransportTest(FakeCase):
             theirs.send(b"x")
             self.assertFalse(connection.is_quiet())
 
-    def test_one_that_the_server_has_closed_is_not(self) -> None:
-        server = self.serve(lambda h: say(200, {"valid": True}))
+    def test_closed_connection_is_not_reused(self) -> None:
+        server = self.serve(lambda h: respond(200, {"valid": True}))
         dd = Client(server.url)
         for _ in range(3):
             self.assertTrue(dd.verify("a", 1))
             server.drop_all()
-        self.assertEqual([h.connection for h in server.heard], [1, 2, 3])
+        self.assertEqual([h.connection for h in server.received], [1, 2, 3])
 
-    def test_one_that_breaks_at_its_second_request_is_replaced(self) -> None:
+    def test_broken_pooled_connection_is_replaced(self) -> None:
         seen: list[int] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             seen.append(h.connection)
-            return DROP if seen.count(h.connection) == 2 else say(200, {"valid": True})
+            return DROP if seen.count(h.connection) == 2 else respond(200, {"valid": True})
 
         server = self.serve(act)
         dd = Client(server.url)
@@ -93,24 +93,24 @@ class TransportTest(FakeCase):
             self.assertTrue(dd.verify("a", 1))
         self.assertEqual(seen, [1, 1, 2, 2, 3])
 
-    def test_a_release_that_broke_a_connection_was_done(self) -> None:
+    def test_not_held_after_a_retried_release_is_success(self) -> None:
         """The first attempt released the lock, so the retry gets not_held."""
         ends: list[int] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method == "POST":
                 return lock_server(h)
             ends.append(h.connection)
-            return DROP if len(ends) == 1 else say(404, {"code": "not_held"})
+            return DROP if len(ends) == 1 else respond(404, {"code": "not_held"})
 
         server = self.serve(act)
         Client(server.url).lock("a", ttl=600).release()
         self.assertEqual(ends, [1, 2])
 
-    def test_what_a_broken_connection_has_done_is_unknown(self) -> None:
-        def act(h: Heard) -> Action:
+    def test_broken_connection_makes_the_outcome_unknown(self) -> None:
+        def act(h: Received) -> Action:
             if h.path == "/v1/verify":
-                return say(200, {"valid": True})
+                return respond(200, {"valid": True})
             server.close()
             return DROP
 
@@ -120,39 +120,39 @@ class TransportTest(FakeCase):
         self.assertRaises(Unknown, dd.lock, "a", wait=0)
         self.assertEqual(server.paths(), ["POST /v1/verify", "POST /v1/locks/a"])
 
-    def test_the_other_server_is_asked_with_the_same_key(self) -> None:
-        for trouble in (DROP, HANG, raw(b"SSH-2.0\r\n\r\n"), raw(b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{"),
-                        say(503, {"code": "unavailable"}), say(500, {"code": "internal"})):  # fmt: skip
-            with self.subTest(trouble=trouble):
-                bad = self.serve(lambda h, trouble=trouble: trouble)  # type: ignore[misc]
+    def test_failover_reuses_the_lock_key(self) -> None:
+        for fault in (DROP, HANG, raw(b"SSH-2.0\r\n\r\n"), raw(b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{"),
+                        respond(503, {"code": "unavailable"}), respond(500, {"code": "internal"})):  # fmt: skip
+            with self.subTest(fault=fault):
+                bad = self.serve(lambda h, fault=fault: fault)  # type: ignore[misc]
                 good = self.serve(lock_server)
-                with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=SOON).lock("a"):
+                with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=TIMEOUT).lock("a"):
                     pass
                 self.assertEqual(eventually("the first server has read its request", bad.keys), good.keys())
 
-    def test_nobody_answers(self) -> None:
+    def test_refused_connections_raise_unavailable(self) -> None:
         with self.assertRaises(Unavailable) as caught:
             Client([refusing_port(), refusing_port()], patience=0.5).lock("a")
         self.assertNotIsInstance(caught.exception, Unknown)
 
-    def test_a_name_that_does_not_resolve_in_time(self) -> None:
+    def test_slow_dns_lookup_fails_over(self) -> None:
         held = threading.Event()
         self.addCleanup(held.set)
-        good = self.serve(lambda h: say(200, {"valid": True}))
+        good = self.serve(lambda h: respond(200, {"valid": True}))
         real = socket.getaddrinfo
 
         def slow(host: Any, *args: Any, **options: Any) -> Any:
             if host == "slow.invalid" and not options.get("flags"):
-                held.wait(SOON)
+                held.wait(TIMEOUT)
             return real(host, *args, **options)
 
         with mock.patch("socket.getaddrinfo", slow):
-            self.assertTrue(Client(["http://slow.invalid", good.url], try_timeout=0.2, patience=SOON).verify("a", 1))
+            self.assertTrue(Client(["http://slow.invalid", good.url], try_timeout=0.2, patience=TIMEOUT).verify("a", 1))
 
-    def test_the_give_up_of_what_is_unknown(self) -> None:
+    def test_acquire_with_unknown_outcome_is_released(self) -> None:
         now = [0.0]
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method == "DELETE":
                 return lock_server(h)
             now[0] += 100  # longer than the retry timeout
@@ -163,32 +163,32 @@ class TransportTest(FakeCase):
         dd._settings.clock = lambda: time.monotonic() + now[0]
         with self.assertRaises(Unknown):
             dd.lock("a", wait=0)
-        eventually("it is given up", lambda: server.heard[-1].method == "DELETE")
-        self.assertEqual(server.heard[-1].headers["lock-key"], server.heard[0].body["key"])
+        eventually("the release is sent", lambda: server.received[-1].method == "DELETE")
+        self.assertEqual(server.received[-1].headers["lock-key"], server.received[0].body["key"])
 
-    def test_the_give_up_of_a_task_that_nobody_has_begun(self) -> None:
+    def test_claim_with_unknown_outcome_is_reported_as_failed(self) -> None:
         """Releasing the claim instead would make an at-most-once task's outcome unknown."""
         for claimed, more in ((200, []), (409, ["DELETE /v1/holds"])):
             with self.subTest(claimed=claimed):
                 now = [0.0]
 
-                def act(h: Heard, claimed: int = claimed, now: list[float] = now) -> Action:
+                def act(h: Received, claimed: int = claimed, now: list[float] = now) -> Action:
                     if h.path == "/v1/tasks/t":
                         now[0] += 100  # longer than the retry timeout
                         return DROP
-                    return say(claimed, {"status": "open"} if claimed == 200 else {"code": "not_claimant"})
+                    return respond(claimed, {"status": "open"} if claimed == 200 else {"code": "not_claimant"})
 
                 server = self.serve(act)
                 dd = Client(server.url)
                 dd._settings.clock = lambda now=now: time.monotonic() + now[0]  # type: ignore[misc]
                 self.assertRaises(Unknown, dd.once("t", at_most_once=True)(lambda: None))
-                eventually("it is given up", lambda server=server, more=more: len(server.paths()) == 2 + len(more))
+                eventually("the release is sent", lambda server=server, more=more: len(server.paths()) == 2 + len(more))
                 self.assertEqual(server.paths(), ["POST /v1/tasks/t", "POST /v1/tasks/t/fail", *more])
-                self.assertEqual(server.heard[1].body["key"], server.heard[0].body["key"])
+                self.assertEqual(server.received[1].body["key"], server.received[0].body["key"])
 
 
 class LockTest(FakeCase):
-    def test_nothing_is_believed_in_after_the_release(self) -> None:
+    def test_lease_is_invalid_after_release(self) -> None:
         dd = Client(self.serve(lock_server).url)
         lease, session = dd.lock("a", ttl=600), dd.session(ttl=600)
         of_session, released = session.lock("b"), session.lock("c")
@@ -200,7 +200,7 @@ class LockTest(FakeCase):
             self.assertRaises(LeaseLost, over.check)
             self.assertEqual((over.remaining(), over.lost), (0, False))
 
-    def test_a_block_after_the_release(self) -> None:
+    def test_entering_a_released_lease_raises(self) -> None:
         dd = Client(self.serve(lock_server).url, ttl=600)
         session, ended = dd.session(), dd.session()
         of_ended = ended.lock("a")
@@ -222,25 +222,25 @@ class LockTest(FakeCase):
         with self.assertRaises(LeaseLost), of_ended:
             self.fail("the block was entered")
 
-    def test_a_release_that_the_server_refuses_for_what_was_used(self) -> None:
+    def test_rejected_usage_report_still_releases(self) -> None:
         got = {"token": 1, "ttl": 600, "expires_in": 600, "slots": 9, "per": 60}
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if "?" in h.path:
-                return say(400, {"code": "invalid_field"})
-            return say(200, {"released": True} if h.method == "DELETE" else got)
+                return respond(400, {"code": "invalid_field"})
+            return respond(200, {"released": True} if h.method == "DELETE" else got)
 
-        for leave in (lambda lease: lease.release(), lambda lease: lease._give_back()):
+        for release in (lambda lease: lease.release(), lambda lease: lease._give_back()):
             server = self.serve(act)
             lease = Client(server.url).lock("b", slots=9, per=60, ttl=600)
             lease.used(5)
-            leave(lease)
+            release(lease)
             self.assertEqual(server.paths()[1:], ["DELETE /v1/locks/b?used=5", "DELETE /v1/holds"])
-            self.assertEqual(server.heard[2].headers["lock-key"], lease.key)
+            self.assertEqual(server.received[2].headers["lock-key"], lease.key)
 
-    def test_what_cannot_have_been_used(self) -> None:
+    def test_usage_reports_are_validated(self) -> None:
         names = [{"name": "a", "per": 60}, {"name": "b", "per": 60}, {"name": "c"}]
-        server = self.serve(lambda h: say(200, {"token": 1, "ttl": 600, "expires_in": 600, "names": names}))
+        server = self.serve(lambda h: respond(200, {"token": 1, "ttl": 600, "expires_in": 600, "names": names}))
         lease = Client(server.url).lock(["a", "b", "c"], ttl=600)
         lease.used(1_000_000_000, "b")
         lease.used(4, "b")
@@ -250,7 +250,7 @@ class LockTest(FakeCase):
         lease.release()
         self.assertEqual(server.paths()[1:], ["DELETE /v1/locks/b?used=4"])
 
-    def test_what_is_no_name(self) -> None:
+    def test_non_string_names_are_rejected(self) -> None:
         dd = Client(self.serve(lock_server).url, ttl=600)
         session = dd.session()
         self.addCleanup(session.release)
@@ -265,7 +265,7 @@ class LockTest(FakeCase):
                     call(name)
         self.assertRaisesRegex(ValueError, "a key has", dd.release, None)
 
-    def test_options_of_another_method(self) -> None:
+    def test_inapplicable_options_are_rejected(self) -> None:
         dd = Client(self.serve(lock_server).url, ttl=600)
         session = dd.session()
         self.addCleanup(session.release)
@@ -274,46 +274,46 @@ class LockTest(FakeCase):
         for lock in (dd.try_lock, dd.try_lock_any, session.try_lock):
             self.assertRaisesRegex(ValueError, "a try does not wait", lock, "a", wait=5)
 
-    def test_a_rate(self) -> None:
+    def test_rate_limit_requests(self) -> None:
         got = {"token": 1, "ttl": 600, "expires_in": 600, "slots": 9, "per": 60}
-        server = self.serve(lambda h: say(200, {"released": True} if h.method == "DELETE" else got))
+        server = self.serve(lambda h: respond(200, {"released": True} if h.method == "DELETE" else got))
         with Client(server.url).lock("b", slots=9, per=60, ttl=600) as lease:
             self.assertEqual(lease.permits, ())
             lease.used(5)
             self.assertRaises(ValueError, lease.used, -1)
-        body = server.heard[0].body
+        body = server.received[0].body
         self.assertEqual((body["slots"], body["per"]), (9, 60))
         self.assertEqual(server.paths(), ["POST /v1/locks/b", "DELETE /v1/locks/b?used=5"])
 
-    def test_a_pool(self) -> None:
+    def test_pool_requests(self) -> None:
         got = {"token": 1, "ttl": 600, "expires_in": 600, "names": [{"name": "b", "mode": "exclusive", "slots": 9, "per": 60}]}
-        server = self.serve(lambda h: say(200, {"released": True} if h.method == "DELETE" else got))
+        server = self.serve(lambda h: respond(200, {"released": True} if h.method == "DELETE" else got))
         with Client(server.url).lock_any(["a", "b"], slots=9, per=60, ttl=600) as lease:
             self.assertEqual((lease.name, lease.names, lease.permits), ("b", ("b",), ()))
             lease.used(5)
-        body = server.heard[0].body
+        body = server.received[0].body
         self.assertEqual((body["any"], body["count"]), ([{"name": name, "slots": 9, "per": 60} for name in "ab"], 1))
         self.assertEqual(server.paths(), ["POST /v1/locks", "DELETE /v1/locks/b?used=5"])
 
-    def test_a_block(self) -> None:
+    def test_acquire_and_release(self) -> None:
         server = self.serve(lock_server)
         with Client(server.url, owner="me", api_key="s3cret").lock("a/b", ttl=600, metadata="why", lock_delay=2) as lease:
             self.assertEqual((lease.name, lease.token, lease.lost), ("a/b", 1, False))
             self.assertTrue(500 < lease.remaining() < 594)
             self.assertRaises(ValueError, lease.used, 1)  # not a rate limit
             lease.check()
-        acquire, release = server.heard
+        acquire, release = server.received
         self.assertEqual(acquire.path, "/v1/locks/a%2Fb")
         self.assertEqual({**acquire.body, "key": ""}, {"ttl": 600, "wait": -1, "poll": 1, "owner": "me", "metadata": "why",
                                                        "lock_delay": 2, "key": ""})  # fmt: skip
         self.assertEqual((release.method, release.headers["lock-key"]), ("DELETE", lease.key))
-        self.assertEqual({h.headers["authorization"] for h in server.heard}, {"Bearer s3cret"})
+        self.assertEqual({h.headers["authorization"] for h in server.received}, {"Bearer s3cret"})
         for text in (repr(lease), repr(Client(server.url, api_key="s3cret"))):
             self.assertNotIn(lease.key, text)
             self.assertNotIn("s3cret", text)
 
-    def test_no_lock(self) -> None:
-        server = self.serve(lambda h: say(409, {"code": "held", "detail": "no", "holder": {"owner": "x"}}))
+    def test_held_error_has_details_and_can_be_pickled(self) -> None:
+        server = self.serve(lambda h: respond(409, {"code": "held", "detail": "no", "holder": {"owner": "x"}}))
         dd = Client(server.url)
         self.assertIsNone(dd.try_lock("a"))
         with self.assertRaises(Held) as caught:
@@ -325,15 +325,15 @@ class LockTest(FakeCase):
         self.assertEqual((str(again), again.problem), (str(caught.exception), problem))
         self.assertEqual(pickle.loads(pickle.dumps(TaskFailed("a", "b"))).error, "b")
 
-    def test_what_belongs_to_a_process(self) -> None:
+    def test_clients_and_leases_cannot_be_pickled(self) -> None:
         dd = Client(self.serve(lock_server).url)
         for what, why in ((dd, "Make one there"), (doubledutch.aio.Client(), "Make one there"), (dd.lock("a"), "Send its key")):
             with self.assertRaisesRegex(TypeError, why):
                 pickle.dumps(what)
 
-    def test_messages_name_the_lock_and_what_to_do(self) -> None:
+    def test_errors_name_the_lock_and_the_cause(self) -> None:
         held = {"code": "held", "detail": "Somebody else holds the lock."}
-        for status, members, names, message in (
+        for status, fields, names, message in (
             (
                 409,
                 {**held, "holder": {"owner": "x", "metadata": "y"}, "holder_count": 3},
@@ -356,45 +356,45 @@ class LockTest(FakeCase):
                 "No. (unauthorized). Pass the right api_key to the client, or set $DOUBLEDUTCH_API_KEY",
             ),
         ):
-            server = self.serve(lambda h, status=status, members=members: say(status, members))
+            server = self.serve(lambda h, status=status, fields=fields: respond(status, fields))
             with self.subTest(message), self.assertRaises(Refused) as caught:
                 Client(server.url).lock(names, wait=0)
             self.assertEqual(str(caught.exception), message)
 
-    def test_a_lost_lease(self) -> None:
-        server = self.serve(lambda h: say(404, {"code": "not_held"}) if h.path.endswith("/renew") else lock_server(h))
+    def test_lost_lease_calls_on_lost_and_raises(self) -> None:
+        server = self.serve(lambda h: respond(404, {"code": "not_held"}) if h.path.endswith("/renew") else lock_server(h))
         lost: list[Any] = []
-        with hasty(), self.assertRaises(LeaseLost):
+        with fast_renewals(), self.assertRaises(LeaseLost):
             with Client(server.url).lock("a", ttl=30, on_lost=lost.append) as lease:
-                eventually("the callback", lambda: lost)
+                eventually("the callback is called", lambda: lost)
                 self.assertIs(lost[0], lease)
                 self.assertRaises(LeaseLost, lease.check)
                 self.assertEqual((lease.remaining(), lease.lost), (0, True))
 
-    def test_the_error_of_the_block_wins(self) -> None:
-        server = self.serve(lambda h: say(404, {"code": "not_held"}) if h.method == "DELETE" else lock_server(h))
+    def test_block_exception_takes_precedence(self) -> None:
+        server = self.serve(lambda h: respond(404, {"code": "not_held"}) if h.method == "DELETE" else lock_server(h))
         with self.assertRaises(ZeroDivisionError):
             with Client(server.url).lock("a", ttl=600):
                 raise ZeroDivisionError
-        self.assertEqual(server.heard[-1].method, "DELETE")
+        self.assertEqual(server.received[-1].method, "DELETE")
 
-    def test_a_callback_that_raises_harms_nobody(self) -> None:
-        server = self.serve(lambda h: say(404, {"code": "not_held"}) if h.path.endswith("/renew") else lock_server(h))
+    def test_callback_exception_is_logged(self) -> None:
+        server = self.serve(lambda h: respond(404, {"code": "not_held"}) if h.path.endswith("/renew") else lock_server(h))
         called = threading.Event()
 
         def callback(_: Any) -> None:
             called.set()
             raise ValueError("on purpose")
 
-        with hasty(), self.assertLogs("doubledutch", "ERROR"):
+        with fast_renewals(), self.assertLogs("doubledutch", "ERROR"):
             lease = Client(server.url).lock("a", ttl=30, on_lost=callback)
-            self.assertTrue(called.wait(SOON))
-            lease._keeper.thread.join(SOON)  # type: ignore[union-attr]
+            self.assertTrue(called.wait(TIMEOUT))
+            lease._renewer.thread.join(TIMEOUT)  # type: ignore[union-attr]
 
-    def test_ctrl_c_gives_the_place_up(self) -> None:
-        def act(h: Heard) -> Action:
+    def test_ctrl_c_leaves_the_queue(self) -> None:
+        def act(h: Received) -> Action:
             if h.method == "DELETE":
-                return say(200, {"released": True})
+                return respond(200, {"released": True})
             main = threading.main_thread().ident
             assert main is not None
             signal.pthread_kill(main, signal.SIGINT)
@@ -404,56 +404,56 @@ class LockTest(FakeCase):
         self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
         server = self.serve(act)
         with self.assertRaises(KeyboardInterrupt):
-            Client(server.url, try_timeout=SOON).lock("a")
+            Client(server.url, try_timeout=TIMEOUT).lock("a")
         self.assertEqual(server.paths(), ["POST /v1/locks/a", "DELETE /v1/holds"])
-        self.assertEqual(server.heard[1].headers["lock-key"], server.heard[0].body["key"])
+        self.assertEqual(server.received[1].headers["lock-key"], server.received[0].body["key"])
 
-    def test_a_forked_child_has_no_lease(self) -> None:
+    def test_forked_child_inherits_no_lease(self) -> None:
         server = self.serve(lock_server)
         done = run_script(server.url, FORKS)
         self.assertEqual((done.returncode, done.stderr, done.stdout), (0, b"", b"child\nparent\n"))
         # The child acquires and releases between the parent's two requests.
-        first, child, released, last = server.heard
+        first, child, released, last = server.received
         self.assertEqual(
             (first.path, child.path, released.method, last.method), ("/v1/locks/a", "/v1/locks/b", "DELETE", "DELETE")
         )
         self.assertEqual(released.headers["lock-key"], child.body["key"])
         self.assertEqual(last.headers["lock-key"], first.body["key"])
 
-    def test_a_renewal_while_it_is_handed_over(self) -> None:
+    def test_failed_renewal_during_handover_is_not_a_loss(self) -> None:
         handed = threading.Event()
-        gone: list[Heard] = []
+        gone: list[Received] = []
         lost: list[Any] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.path.endswith("/handover"):
                 handed.set()
-                eventually("the client takes notice", lambda: len(gone) > 1 or lost)
+                eventually("the client has seen the failed renewal", lambda: len(gone) > 1 or lost)
             elif handed.is_set():
                 gone.append(h)
-                return say(404, {"code": "not_held"})
+                return respond(404, {"code": "not_held"})
             return lock_server(h)
 
-        with hasty(), Client(self.serve(act).url, try_timeout=SOON).lock("a", on_lost=lost.append) as lease:
+        with fast_renewals(), Client(self.serve(act).url, try_timeout=TIMEOUT).lock("a", on_lost=lost.append) as lease:
             lease.hand_over("b")
         self.assertEqual(lost, [])
 
-    def test_a_thread_that_cannot_be_started(self) -> None:
+    def test_renewal_thread_start_is_retried(self) -> None:
         start = threading.Thread.start
         refused: list[threading.Thread] = []
 
         def refuse_once(thread: threading.Thread) -> None:
-            if thread.name == "doubledutch-keeper" and not refused:
+            if thread.name == "doubledutch-renewer" and not refused:
                 refused.append(thread)
                 raise RuntimeError("can't start new thread")
             start(thread)
 
         server = self.serve(lock_server)
-        with hasty(), mock.patch.object(threading.Thread, "start", refuse_once), Client(server.url).lock("a"):
+        with fast_renewals(), mock.patch.object(threading.Thread, "start", refuse_once), Client(server.url).lock("a"):
             eventually("it is renewed", lambda: "POST /v1/locks/a/renew" in server.paths())
         self.assertEqual(len(refused), 1)
 
-    def test_many_threads(self) -> None:
+    def test_threads_can_share_a_client(self) -> None:
         server = self.serve(lock_server)
         dd = Client(server.url)
         failures: list[BaseException] = []
@@ -470,9 +470,9 @@ class LockTest(FakeCase):
         for t in threads:
             t.start()
         for t in threads:
-            t.join(SOON)
+            t.join(TIMEOUT)
         self.assertEqual(failures, [])
-        keys = [h.body["key"] for h in server.heard if h.method == "POST"]
+        keys = [h.body["key"] for h in server.received if h.method == "POST"]
         self.assertEqual((len(keys), len(set(keys))), (50, 50))
 
 
@@ -480,13 +480,13 @@ class TaskTest(FakeCase):
     def run_late(self, attempt: int, **plan: Any) -> list[doubledutch.Done]:
         """Runs a new cron task in both clients. Each claims it 65 s after its scheduled time."""
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method == "GET":
                 is_claimed = server.paths()[-2:-1] == ["POST /v1/tasks/t"]
-                return say(200, {"since": "2026-01-01T00:01:05Z"}) if is_claimed else say(404, {"code": "no_task"})
+                return respond(200, {"since": "2026-01-01T00:01:05Z"}) if is_claimed else respond(404, {"code": "no_task"})
             slot = {"start": "2026-01-01T00:00:00Z"}
             claimed = {"status": "claimed", "token": 1, "attempt": attempt, "ttl": 600, "expires_in": 600, "slot": slot}
-            return say(200, claimed)
+            return respond(200, claimed)
 
         async def work() -> None:
             pass
@@ -498,7 +498,7 @@ class TaskTest(FakeCase):
             asyncio.run(doubledutch.aio.Client(server.url).once("t", **options).run(work)),
         ]
 
-    def test_how_late_a_run_may_begin(self) -> None:
+    def test_late_runs_are_skipped(self) -> None:
         for attempt, plan, runs in (
             (1, {}, False),
             (2, {}, True),  # a retry is exempt from the limit for new tasks
@@ -508,22 +508,22 @@ class TaskTest(FakeCase):
         ):
             with self.subTest(attempt=attempt, plan=plan):
                 self.assertEqual([done.mine for done in self.run_late(attempt, **plan)], [runs, runs])
-        for nonsense in (-1, float("nan")):
-            self.assertRaises(ValueError, Client("http://a").once, "t", every=60, start_within=nonsense)
+        for invalid in (-1, float("nan")):
+            self.assertRaises(ValueError, Client("http://a").once, "t", every=60, start_within=invalid)
 
-    def test_a_claim_that_is_lost_before_the_function_begins(self) -> None:
+    def test_function_does_not_start_if_the_claim_is_lost(self) -> None:
         async def later() -> None:
-            self.fail("it has begun")
+            self.fail("the function ran")
 
-        for kind, work in ((Client, lambda: self.fail("it has begun")), (doubledutch.aio.Client, later)):
+        for kind, work in ((Client, lambda: self.fail("the function ran")), (doubledutch.aio.Client, later)):
             now = [0.0]
 
-            def act(h: Heard, now: list[float] = now) -> Action:
+            def act(h: Received, now: list[float] = now) -> Action:
                 if h.method == "GET":
                     now[0] += 1000
-                    return say(200, {})
+                    return respond(200, {})
                 slot = {"start": "2026-01-01T00:00:00Z"}
-                return say(200, {"status": "claimed", "token": 1, "attempt": 1, "ttl": 600, "expires_in": 600, "slot": slot})
+                return respond(200, {"status": "claimed", "token": 1, "attempt": 1, "ttl": 600, "expires_in": 600, "slot": slot})
 
             server = self.serve(act)
             dd: Any = kind(server.url, ttl=600)
@@ -533,41 +533,41 @@ class TaskTest(FakeCase):
                 asyncio.run(done)
             self.assertEqual(server.paths()[-1], "POST /v1/tasks/t/fail")
 
-    def test_a_lost_claim(self) -> None:
-        def act(h: Heard) -> Action:
+    def test_completing_a_lost_claim_raises(self) -> None:
+        def act(h: Received) -> Action:
             if h.path.endswith("/complete"):
-                return say(409, {"code": "not_claimant"})
-            return say(200, {"status": "claimed", "token": 1, "attempt": 1, "ttl": 600, "expires_in": 600, "waited": 0})
+                return respond(409, {"code": "not_claimant"})
+            return respond(200, {"status": "claimed", "token": 1, "attempt": 1, "ttl": 600, "expires_in": 600, "waited": 0})
 
         server = self.serve(act)
         with self.assertRaises(LeaseLost):
             Client(server.url).once("t", ttl=600)(lambda: 1)()
 
-    def test_failed(self) -> None:
-        server = self.serve(lambda h: say(200, {"status": "failed", "error": "ValueError: x"}))
+    def test_exhausted_task_raises_task_failed(self) -> None:
+        server = self.serve(lambda h: respond(200, {"status": "failed", "error": "ValueError: x"}))
         with self.assertRaises(TaskFailed) as caught:
             Client(server.url).once("t")(lambda: 1)()
         self.assertEqual(caught.exception.error, "ValueError: x")
 
-    def test_a_result_that_only_begins_like_that_of_a_run_that_was_left_out(self) -> None:
-        server = self.serve(lambda h: say(200, {"status": "done", "result": "not run: the disk is full"}))
+    def test_result_resembling_the_skip_prefix_is_returned(self) -> None:
+        server = self.serve(lambda h: respond(200, {"status": "done", "result": "not run: the disk is full"}))
         done = Client(server.url).once("t").run(lambda: None)
         self.assertEqual((done.result, done.left_out), ("not run: the disk is full", ""))
 
-    def test_functions_of_the_wrong_kind(self) -> None:
+    def test_sync_and_async_functions_are_not_interchangeable(self) -> None:
         async def later() -> None:
             pass
 
         self.assertRaises(TypeError, Client("http://a").once("t"), later)
         self.assertRaises(TypeError, doubledutch.aio.Client("http://a").once("t"), lambda: 1)
 
-    def test_nobody_has_a_claim_outside(self) -> None:
+    def test_current_claim_raises_outside_a_task(self) -> None:
         self.assertRaises(LookupError, doubledutch.current_claim)
 
 
 class EventsTest(FakeCase):
-    def test_it_goes_on_where_it_broke(self) -> None:
-        def act(h: Heard) -> Action:
+    def test_stream_resumes_after_disconnect(self) -> None:
+        def act(h: Received) -> Action:
             at = int(h.headers.get("last-event-id", "0"))
             return stream(EVENT % (at + 1, at + 1) if at < 3 else b":\n\n")
 
@@ -580,12 +580,12 @@ class EventsTest(FakeCase):
             self.assertEqual(next(events).token, 3)
             threading.Timer(0.05, events.close).start()
             self.assertEqual(list(events), [])
-        self.assertEqual(server.heard[0].path, "/v1/events?prefix=x")
+        self.assertEqual(server.received[0].path, "/v1/events?prefix=x")
 
-    def test_what_may_be_missing_is_told(self) -> None:
+    def test_disconnect_before_the_first_event_yields_missed(self) -> None:
         first = [True]
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             return stream(b"retry: 1000\n\n" if first.pop() else EVENT % (9, 9)) if first else stream(EVENT % (9, 9))
 
         server = self.serve(act)
@@ -593,15 +593,15 @@ class EventsTest(FakeCase):
             server.drop_all()
             self.assertEqual([next(events).kind, next(events).kind], ["missed", "granted"])
 
-    def test_a_refusal(self) -> None:
-        server = self.serve(lambda h: say(400, {"code": "invalid_field"}))
+    def test_invalid_subscriptions_are_rejected(self) -> None:
+        server = self.serve(lambda h: respond(400, {"code": "invalid_field"}))
         self.assertRaises(Refused, Client(server.url).events)
         self.assertRaises(ValueError, Client(server.url).events, "a", of="x")
         self.assertRaises(ValueError, Client(server.url).events, "a", lock="x")
 
 
 class SettingsTest(unittest.TestCase):
-    def test_nonsense(self) -> None:
+    def test_invalid_settings_are_rejected(self) -> None:
         for options in ({"ttl": 0}, {"patience": -1}, {"try_timeout": float("nan")}, {"margin": -1}):
             self.assertRaises(ValueError, Client, "http://a", **options)
         self.assertRaises(ValueError, Client, [])

@@ -12,11 +12,11 @@ from doubledutch import Client
 from doubledutch.aio import Client as AsyncClient
 
 from .cases import Background
-from .common import SOON, eventually, hasty
-from .server import Cluster, Server, needs_program
+from .common import TIMEOUT, eventually, fast_renewals
+from .server import Cluster, Server, needs_server
 
 
-@needs_program
+@needs_server
 class ClusterTest(unittest.TestCase):
     cluster: Cluster
 
@@ -29,11 +29,11 @@ class ClusterTest(unittest.TestCase):
         cls.cluster.clean()
 
     def setUp(self) -> None:
-        for patch in (hasty(), mock.patch("doubledutch.acquiring.LONGEST_POLL", 0.2)):
+        for patch in (fast_renewals(), mock.patch("doubledutch.acquiring.MAX_POLL", 0.2)):
             patch.start()
             self.addCleanup(patch.stop)
 
-    def hurt(self, what: str) -> Server:
+    def fail_leader(self, what: str) -> Server:
         leader = self.cluster.leader()
         if what == "kill":
             leader.kill()
@@ -41,7 +41,7 @@ class ClusterTest(unittest.TestCase):
             leader.signal(signal.SIGSTOP)
         return leader
 
-    def heal(self, node: Server, what: str) -> None:
+    def recover(self, node: Server, what: str) -> None:
         if what == "kill":
             node.start()
         else:
@@ -51,20 +51,20 @@ class ClusterTest(unittest.TestCase):
     def test_threads(self) -> None:
         for what in ("kill", "stop"):
             with self.subTest(what=what):
-                self.live_through(what)
+                self.survive_failure(what)
 
-    def live_through(self, what: str) -> None:
+    def survive_failure(self, what: str) -> None:
         """Checks that a lease and the queue positions survive a leader failure."""
-        dd = Client(self.cluster.urls, ttl=600, patience=SOON, try_timeout=0.5)
+        dd = Client(self.cluster.urls, ttl=600, patience=TIMEOUT, try_timeout=0.5)
         lost: list[Any] = []
         with dd.lock(what, ttl=60, on_lost=lost.append) as lease:
             first = Background(lambda: dd.lock(what, owner="first"))
-            eventually("one waits", lambda: dd.show(what).queue_length == 1)
+            eventually("one client waits", lambda: dd.show(what).queue_length == 1)
             second = Background(lambda: dd.lock(what, owner="second"))
-            eventually("two wait", lambda: dd.show(what).queue_length == 2)
-            node = self.hurt(what)
+            eventually("two clients wait", lambda: dd.show(what).queue_length == 2)
+            node = self.fail_leader(what)
             end = lease._validity.end
-            eventually("a renewal by the others", lambda: lease._validity.end > end + 1)
+            eventually("a surviving node renews the lease", lambda: lease._validity.end > end + 1)
             self.assertEqual(dd.show(what).queue_length, 2)
         after = first.result()
         self.assertEqual(dd.show(what).holders[0].owner, "first")
@@ -73,27 +73,27 @@ class ClusterTest(unittest.TestCase):
         self.assertTrue(lease.token < after.token < last.token)
         last.release()
         self.assertEqual(lost, [])
-        self.heal(node, what)
+        self.recover(node, what)
 
     def test_asyncio(self) -> None:
         async def live() -> None:
-            dd = AsyncClient(self.cluster.urls, ttl=600, patience=SOON, try_timeout=0.5)
+            dd = AsyncClient(self.cluster.urls, ttl=600, patience=TIMEOUT, try_timeout=0.5)
             async with dd, dd.lock("aio", ttl=60) as lease:
                 waits = asyncio.ensure_future(dd.lock("aio"))
                 while (await dd.show("aio")).queue_length != 1:
                     await asyncio.sleep(0.01)
-                node = await asyncio.get_running_loop().run_in_executor(None, self.hurt, "kill")
+                node = await asyncio.get_running_loop().run_in_executor(None, self.fail_leader, "kill")
                 end = lease._validity.end
                 while lease._validity.end <= end + 1:
                     await asyncio.sleep(0.01)
                 lease.check()
                 await lease.release()
-                after = await asyncio.wait_for(waits, SOON)
+                after = await asyncio.wait_for(waits, TIMEOUT)
                 self.assertGreater(after.token, lease.token)
                 await after.release()
-                await asyncio.get_running_loop().run_in_executor(None, self.heal, node, "kill")
+                await asyncio.get_running_loop().run_in_executor(None, self.recover, node, "kill")
 
-        asyncio.run(asyncio.wait_for(live(), SOON))
+        asyncio.run(asyncio.wait_for(live(), TIMEOUT))
 
 
 if __name__ == "__main__":

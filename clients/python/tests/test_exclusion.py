@@ -7,9 +7,11 @@ from typing import Any
 from unittest import mock
 
 from doubledutch import protocol, validity
-from doubledutch.acquiring import Ask, Keeping, acquire, keep, leave, release
+from doubledutch.acquiring import Acquisition, abandon_acquire, acquire
 from doubledutch.errors import Held, LeaseLost, Unavailable
 from doubledutch.flow import sleep_until
+from doubledutch.releasing import release
+from doubledutch.renewing import Renewal, renew_until_lost
 from doubledutch.validity import Validity
 
 from .sim import Server, World, faulty, settings
@@ -18,7 +20,7 @@ TTL = 3.0
 Window = tuple[float, float, int]
 
 
-class Story:
+class Simulation:
     """Four clients that contend for one lock. The seed determines the whole run."""
 
     def __init__(self, seed: int, slow: float, loss: float | None = None) -> None:
@@ -42,57 +44,57 @@ class Story:
 
     def _client(self) -> Any:
         world = self.world
-        s = settings(world.clock, world.rng, patience=1e9, try_timeout=1.0)
+        s = settings(world.clock, world.rng, retry_timeout=1e9, try_timeout=1.0)
         while world.now < 200:
             wait = world.rng.choice([None, None, 0, 2.0, 20.0])
-            ask = Ask(protocol.lock_target("db"), TTL, wait, {"ttl": TTL})
+            acquisition = Acquisition(protocol.lock_target("db"), TTL, wait, {"ttl": TTL})
             try:
-                got = yield from acquire(s, ask)
+                got = yield from acquire(s, acquisition)
             except Held:
                 yield from sleep_until(s, world.now + world.rng.uniform(0, 2))
                 continue
             except Unavailable:
-                yield from leave(s, ask)
+                yield from abandon_acquire(s, acquisition)
                 continue
             assert got.validity is not None
-            yield from self._hold(s, ask, got.validity, got.members["token"])
+            yield from self._hold(s, acquisition, got.validity, got.fields["token"])
 
-    def _hold(self, s: Any, ask: Ask, valid: Validity, token: int) -> Any:
+    def _hold(self, s: Any, acquisition: Acquisition, valid: Validity, token: int) -> Any:
         world, begin = self.world, self.world.now
         self.grants += 1
-        keeper = world.start(keep(s, Keeping("db", valid, protocol.renew(ask.target, ask.key))))
+        renewer = world.start(renew_until_lost(s, Renewal("db", valid, protocol.renew(acquisition.target, acquisition.key))))
         until = begin + world.rng.choice([0.01, 1.0, 8.0])
         while world.now < until and not valid.why_lost():
             yield from sleep_until(s, min(world.now + 0.05, until))
-        keeper.stop()
+        renewer.stop()
         self.windows.append((begin, max(begin, min(world.now, valid.end)), token))
         try:
-            yield from release(s, protocol.release(ask.key), valid, "db")
+            yield from release(s, protocol.release(acquisition.key), valid, "db")
         except LeaseLost:
             self.losses += 1
 
 
 class ExclusionTest(unittest.TestCase):
-    def test_nobody_overlaps(self) -> None:
+    def test_leases_never_overlap(self) -> None:
         grants = losses = 0
         for seed in range(15):
             with self.subTest(seed=seed):
-                story = Story(seed, slow=0.9 * TTL)
-                self.assertEqual(story.overlaps(), [])
-                tokens = [token for _, _, token in sorted(story.windows)]
-                self.assertEqual(tokens, sorted(set(tokens)), "tokens grow in the order of the windows")
-                grants, losses = grants + story.grants, losses + story.losses
+                simulation = Simulation(seed, slow=0.9 * TTL)
+                self.assertEqual(simulation.overlaps(), [])
+                tokens = [token for _, _, token in sorted(simulation.windows)]
+                self.assertEqual(tokens, sorted(set(tokens)), "fencing tokens must increase over time")
+                grants, losses = grants + simulation.grants, losses + simulation.losses
         self.assertGreater(grants, 250)
-        self.assertGreater(losses, 5, "the network was not bad enough to show anything")
+        self.assertGreater(losses, 5, "too few leases were lost for the test to be meaningful")
 
-    def test_nobody_loses_without_a_fault(self) -> None:
+    def test_no_lease_is_lost_without_faults(self) -> None:
         for seed in range(5):
-            story = Story(seed, slow=0.01, loss=0)
-            self.assertEqual(story.overlaps(), [])
-            self.assertEqual(story.losses, 0)
-            self.assertGreater(story.grants, 20)
+            simulation = Simulation(seed, slow=0.01, loss=0)
+            self.assertEqual(simulation.overlaps(), [])
+            self.assertEqual(simulation.losses, 0)
+            self.assertGreater(simulation.grants, 20)
 
-    def test_counting_from_the_answer_would_overlap(self) -> None:
+    def test_counting_from_the_response_would_overlap(self) -> None:
         """Shows that the overlap check can fail, using a client that counts from the response."""
 
         def from_receipt(self: Validity, clock: Any, sent: float, expires_in: float, margin: float) -> None:
@@ -103,11 +105,11 @@ class ExclusionTest(unittest.TestCase):
 
         original, prolong = Validity.__init__, Validity.extend
         with mock.patch.object(Validity, "__init__", from_receipt), mock.patch.object(Validity, "extend", extend):
-            self.assertTrue(any(Story(seed, slow=0.9 * TTL).overlaps() for seed in range(100)))
+            self.assertTrue(any(Simulation(seed, slow=0.9 * TTL).overlaps() for seed in range(100)))
 
-    def test_forgetting_the_drift_would_overlap(self) -> None:
+    def test_ignoring_clock_drift_would_overlap(self) -> None:
         with mock.patch.object(validity, "DRIFT", -0.02), mock.patch("doubledutch.flow.default_margin", lambda ttl: 0.0):
-            self.assertTrue(any(Story(seed, slow=0.9 * TTL).overlaps() for seed in range(100)))
+            self.assertTrue(any(Simulation(seed, slow=0.9 * TTL).overlaps() for seed in range(100)))
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ from unittest import mock
 
 from doubledutch import fence
 
-from .common import SOON
+from .common import TIMEOUT
 
 
 class FenceTest(unittest.TestCase):
@@ -28,7 +28,7 @@ class FenceTest(unittest.TestCase):
         self.db.commit()
 
     def connect(self, **options: Any) -> sqlite3.Connection:
-        db = sqlite3.connect(self.path, timeout=SOON, **options)
+        db = sqlite3.connect(self.path, timeout=TIMEOUT, **options)
         self.addCleanup(db.close)
         return db
 
@@ -60,7 +60,7 @@ class FenceTest(unittest.TestCase):
         self.save(39, 2)  # token 40 was rolled back too
         self.assertEqual(self.totals(), [2])
 
-    def test_a_connection_that_commits_by_itself(self) -> None:
+    def test_autocommit_connection(self) -> None:
         class Autocommit(sqlite3.Connection):
             """Behaves like autocommit=True, which needs Python 3.12."""
 
@@ -73,30 +73,30 @@ class FenceTest(unittest.TestCase):
         self.save(35, 3)
         self.assertEqual(self.totals(), [1, 3])
 
-    def test_an_error_is_raised_though_the_connection_is_lost_with_it(self) -> None:
+    def test_failed_rollback_does_not_hide_the_error(self) -> None:
         db = mock.MagicMock(autocommit=False)
         db.cursor().fetchone.return_value = (1,)
         db.rollback.side_effect = OSError("the connection is closed")
         with self.assertRaises(ZeroDivisionError), fence.POSTGRESQL.transaction(db, "report", 1):
             raise ZeroDivisionError
 
-    def test_a_writer_that_waits_is_refused(self) -> None:
-        came: list[BaseException] = []
+    def test_blocked_stale_writer_is_rejected(self) -> None:
+        observed: list[BaseException] = []
 
         def late() -> None:
             try:
-                self.save(33, 2, sqlite3.connect(self.path, timeout=SOON))
+                self.save(33, 2, sqlite3.connect(self.path, timeout=TIMEOUT))
             except fence.Stale as error:
-                came.append(error)
+                observed.append(error)
 
         with fence.SQLITE.transaction(self.db, "report", 34) as cursor:
             thread = threading.Thread(target=late)
             thread.start()
             cursor.execute("INSERT INTO report VALUES (1)")
-        thread.join(SOON)
-        self.assertEqual((len(came), self.totals()), (1, [1]))
+        thread.join(TIMEOUT)
+        self.assertEqual((len(observed), self.totals()), (1, [1]))
 
-    def test_what_cannot_be(self) -> None:
+    def test_invalid_arguments_are_rejected(self) -> None:
         for token in (0, -1, 1 << 53):
             self.assertRaises(ValueError, self.save, token, 1)
         for text in ("36", 36.5, None):

@@ -17,10 +17,10 @@ from unittest import mock
 
 import doubledutch
 from doubledutch import Client
-from doubledutch.interruptions import is_of_program, start_thread
+from doubledutch.interruptions import is_interruption, start_thread
 
-from .common import SOON, FakeCase, eventually
-from .fake import HANG, Action, Heard, lock_server, say
+from .common import TIMEOUT, FakeCase, eventually
+from .fake import HANG, Action, Received, lock_server, respond
 
 Work = Callable[[Client], Any]
 
@@ -38,19 +38,19 @@ class TimeLimitTest(FakeCase):
         "release": lambda dd: dd.release(doubledutch.new_key()),
     }
 
-    def limited(self, error: BaseException, act: Callable[[Heard], Action]) -> Callable[[Heard], Action]:
+    def limited(self, error: BaseException, act: Callable[[Received], Action]) -> Callable[[Received], Action]:
         """Returns a fake server action that sends SIGALRM during the first request."""
 
         def handler(number: int, frame: FrameType | None) -> None:
             raise error
 
         self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, handler))
-        struck: list[Heard] = []
+        interrupted_by: list[Received] = []
 
-        def act_once(h: Heard) -> Action:
-            if struck:
+        def act_once(h: Received) -> Action:
+            if interrupted_by:
                 return act(h)
-            struck.append(h)
+            interrupted_by.append(h)
             main = threading.main_thread().ident
             assert main is not None
             signal.pthread_kill(main, signal.SIGALRM)
@@ -58,15 +58,15 @@ class TimeLimitTest(FakeCase):
 
         return act_once
 
-    def test_it_passes_through_every_call(self) -> None:
+    def test_exception_propagates_from_every_call(self) -> None:
         for what, call in self.CALLS.items():
             for error in (TimeoutError("too long"), ConnectionError("x"), ValueError("x"), RuntimeError("x")):
                 server = self.serve(self.limited(error, lock_server))
                 with self.subTest(what=what, error=error), self.assertRaises(type(error)) as caught:
-                    call(Client(server.url, try_timeout=SOON))
+                    call(Client(server.url, try_timeout=TIMEOUT))
                 self.assertIs(caught.exception, error)
 
-    def test_whatever_its_handler_is(self) -> None:
+    def test_every_kind_of_handler_is_recognized(self) -> None:
         error = TimeoutError("too long")
 
         def forgetful(number: int, frame: FrameType | None) -> None:
@@ -86,61 +86,61 @@ class TimeLimitTest(FakeCase):
             server = self.serve(self.limited(error, lock_server))
             signal.signal(signal.SIGALRM, handler)
             with self.subTest(handler=handler), self.assertRaises(TimeoutError) as caught:
-                Client(server.url, try_timeout=SOON).lock("a")
+                Client(server.url, try_timeout=TIMEOUT).lock("a")
             self.assertIs(caught.exception, error)
 
-    def test_in_a_callback(self) -> None:
+    def test_exception_inside_a_callback_propagates(self) -> None:
         error = TimeoutError("too long")
 
         def place(_: Any) -> None:
             signal.raise_signal(signal.SIGALRM)
 
         self.limited(error, lock_server)
-        server = self.serve(lambda h: say(202, {"waiting": True}) if h.method == "POST" else lock_server(h))
+        server = self.serve(lambda h: respond(202, {"waiting": True}) if h.method == "POST" else lock_server(h))
         with self.assertRaises(TimeoutError) as caught:
             Client(server.url).lock("a", on_wait=place)
         self.assertIs(caught.exception, error)
 
-    def test_that_another_thread_sets(self) -> None:
+    def test_injected_exception_propagates(self) -> None:
         """Libraries do this to implement timeouts outside the main thread."""
-        came: list[Any] = []
+        observed: list[Any] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method == "DELETE":
-                return say(200, {"released": True})
+                return respond(200, {"released": True})
             ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(TimeoutError))
-            return say(202, {"waiting": True})
+            return respond(202, {"waiting": True})
 
         def work() -> None:
             try:
                 Client(server.url).lock("a")
             except Exception as error:
-                came.append(error)
+                observed.append(error)
 
         server = self.serve(act)
         thread = threading.Thread(target=work, daemon=True)
         thread.start()
-        thread.join(SOON)
-        self.assertEqual([type(error) for error in came], [TimeoutError])
+        thread.join(TIMEOUT)
+        self.assertEqual([type(error) for error in observed], [TimeoutError])
 
-    def test_that_another_thread_sets_while_python_waits(self) -> None:
+    def test_injected_exception_inside_ssl_is_recognized(self) -> None:
         """With HTTPS, a thread that waits for a response is blocked in the ssl module."""
         python: dict[str, Any] = {"__name__": "ssl"}
         exec("def read(*said): raise TimeoutError(*said)", python)
-        for caller, said, expected in (
+        for caller, output, expected in (
             ("doubledutch.transport", (), True),
             ("doubledutch.transport", ("timed out",), False),
             ("callback", (), False),
         ):
             scope: dict[str, Any] = {"__name__": caller, "read": python["read"]}
             exec("def receive(*said): read(*said)", scope)
-            with self.subTest(caller=caller, said=said):
+            with self.subTest(caller=caller, output=output):
                 try:
-                    scope["receive"](*said)
+                    scope["receive"](*output)
                 except TimeoutError as error:
-                    self.assertEqual(is_of_program(error), expected)
+                    self.assertEqual(is_interruption(error), expected)
 
-    def test_when_a_thread_has_just_begun(self) -> None:
+    def test_exception_during_thread_start_propagates(self) -> None:
         """Thread.start raises a KeyError in that case."""
         error, go = TimeoutError("too long"), threading.Event()
         thread = threading.Thread(target=go.wait, daemon=True)
@@ -165,7 +165,7 @@ class Interruption(Exception):
 class Steps:
     """Raises an Interruption at each bytecode instruction where Python may run a signal handler."""
 
-    FILES = frozenset(("blocks.py", "client.py", "ending.py", "lease.py", "running.py"))
+    FILES = frozenset(("blocks.py", "client.py", "signals.py", "lease.py", "runner.py"))
     SILENT = frozenset(("RETURN_VALUE", "RETURN_CONST", "BEFORE_WITH", "SETUP_WITH", "SETUP_FINALLY"))
     """Python checks for signals on function entry and after calls and jumps, but not before these.
     """
@@ -174,12 +174,12 @@ class Steps:
         self._work = work
         self._seen: set[tuple[Any, int]] = set()
         self._before: dict[FrameType, str] = {}  # the previous opcode of each frame
-        self._struck = ""
+        self._location = ""
 
     def __iter__(self) -> Iterator[str]:
         """Runs the work repeatedly, and yields each new location where it was interrupted."""
         while True:
-            self._struck = ""
+            self._location = ""
             self._before.clear()
             sys.settrace(self._trace)
             try:
@@ -188,9 +188,9 @@ class Steps:
                 pass
             finally:
                 sys.settrace(None)
-            if not self._struck:
+            if not self._location:
                 return
-            yield self._struck
+            yield self._location
 
     def _trace(self, frame: FrameType, event: str, _: Any) -> Any:
         code = frame.f_code
@@ -209,36 +209,36 @@ class Steps:
             ):
                 self._seen.add(step)
                 sys.settrace(None)
-                self._struck = f"{name}:{frame.f_lineno} {opcode}"
+                self._location = f"{name}:{frame.f_lineno} {opcode}"
                 raise Interruption
         return self._trace
 
 
-class Holds:
+class HeldKeys:
     """A fake server that tracks which lock keys are held."""
 
     def __init__(self) -> None:
         self.held: dict[str, str] = {}
 
-    def __call__(self, h: Heard) -> Action:
+    def __call__(self, h: Received) -> Action:
         key = h.headers.get("lock-key") or h.body.get("key", "")
         if "/sessions" in h.path:
             return lock_server(h)
         if h.method == "DELETE" or h.path.endswith(("/complete", "/fail")):
-            return say(200, {}) if self.held.pop(key, None) else say(404, {"code": "not_held"})
+            return respond(200, {}) if self.held.pop(key, None) else respond(404, {"code": "not_held"})
         if h.path.endswith("/renew") and key and key not in self.held:
-            return say(404, {"code": "not_held"})
+            return respond(404, {"code": "not_held"})
         if key:
             self.held[key] = h.path
-        _, (status, members) = lock_server(h)
-        return say(status, {**members, "status": "claimed", "attempt": 1})
+        _, (status, fields) = lock_server(h)
+        return respond(status, {**fields, "status": "claimed", "attempt": 1})
 
 
-@unittest.skipIf(sys.version_info[:2] == (3, 12), "this Python traces no single steps")
+@unittest.skipIf(sys.version_info[:2] == (3, 12), "opcode tracing does not work in Python 3.12")
 class EveryStepTest(FakeCase):
     def test_a_lock_is_given_back_wherever_an_interruption_comes(self) -> None:
-        holds = Holds()
-        dd = Client(self.serve(holds).url, ttl=600)
+        keys = HeldKeys()
+        dd = Client(self.serve(keys).url, ttl=600)
 
         def lock() -> None:
             with dd.lock("a") as lease:
@@ -247,17 +247,17 @@ class EveryStepTest(FakeCase):
         def task() -> None:
             dd.once("t")(lambda: 1)()
 
-        with mock.patch("doubledutch.acquiring.RENEW_AFTER", 0.00001), mock.patch("doubledutch.acquiring.LATE", ()):
+        with mock.patch("doubledutch.renewing.RENEW_AFTER", 0.00001), mock.patch("doubledutch.releasing.CLEANUP_PAUSES", ()):
             for work in (lock, task):
                 work()
                 self.assertGreater(len(list(Steps(work))), 25)
-                eventually("everything is given back", lambda: not holds.held)
+                eventually("everything is given back", lambda: not keys.held)
         eventually("no thread is left", lambda: not [t for t in threading.enumerate() if t.name.startswith("doubledutch")])
 
     def test_a_lock_of_a_session(self) -> None:
-        holds = Holds()
-        dd = Client(self.serve(holds).url, ttl=600)
-        with mock.patch("doubledutch.acquiring.RENEW_AFTER", 0.00001), mock.patch("doubledutch.acquiring.LATE", ()):
+        keys = HeldKeys()
+        dd = Client(self.serve(keys).url, ttl=600)
+        with mock.patch("doubledutch.renewing.RENEW_AFTER", 0.00001), mock.patch("doubledutch.releasing.CLEANUP_PAUSES", ()):
             with dd.session() as session:
 
                 def lock() -> None:
@@ -266,7 +266,7 @@ class EveryStepTest(FakeCase):
 
                 lock()
                 self.assertGreater(len(list(Steps(lock))), 25)
-                eventually("everything is given back, while the session goes on", lambda: not holds.held)
+                eventually("everything is given back, while the session goes on", lambda: not keys.held)
 
 
 if __name__ == "__main__":

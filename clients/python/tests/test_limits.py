@@ -9,7 +9,7 @@ from typing import Any, Callable
 from doubledutch import Client, Held, Refused, Want
 from doubledutch.aio import Client as AsyncClient
 
-from .server import Server, needs_program
+from .server import Server, needs_server
 from .test_values import Case, table
 
 
@@ -25,7 +25,7 @@ def attempt(dd: Any, step: Case) -> Any:
     return dd.lock(named(step["all"]) if "all" in step else step["lock"], wait=0, **options)
 
 
-@needs_program
+@needs_server
 class LimitsTest(unittest.TestCase):
     def check(self, dd: Any, do: Callable[[Any], Any]) -> None:
         """Runs the table with one client. `do` runs a call and returns its result."""

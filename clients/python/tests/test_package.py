@@ -17,8 +17,8 @@ from collections.abc import Iterator
 
 import doubledutch
 
-from .common import HERE, SOON
-from .server import Server, needs_program
+from .common import CLIENT_DIR, TIMEOUT
+from .server import Server, needs_server
 
 
 def read(*path: str) -> bytes:
@@ -27,16 +27,16 @@ def read(*path: str) -> bytes:
 
 
 def sources() -> Iterator[tuple[str, str]]:
-    for directory, _, files in os.walk(os.path.join(HERE, "doubledutch")):
+    for directory, _, files in os.walk(os.path.join(CLIENT_DIR, "doubledutch")):
         for name in files:
             if name.endswith(".py"):
                 path = os.path.join(directory, name)
                 with open(path, encoding="utf-8") as f:
-                    yield os.path.relpath(path, HERE), f.read()
+                    yield os.path.relpath(path, CLIENT_DIR), f.read()
 
 
 class PackageTest(unittest.TestCase):
-    @unittest.skipUnless(hasattr(sys, "stdlib_module_names"), "Python 3.10 knows what its standard library is")
+    @unittest.skipUnless(hasattr(sys, "stdlib_module_names"), "sys.stdlib_module_names needs Python 3.10")
     def test_only_the_standard_library_is_used(self) -> None:
         used: set[str] = set()
         not_run: set[ast.AST] = set()
@@ -53,15 +53,15 @@ class PackageTest(unittest.TestCase):
         self.assertLessEqual(used, set(sys.stdlib_module_names))
         self.assertIn("socket", used)
 
-    def test_the_licence_is_that_of_the_project(self) -> None:
-        self.assertEqual(read(HERE, "LICENSE"), read(HERE, "..", "..", "LICENSE"))
+    def test_license_matches_the_repository(self) -> None:
+        self.assertEqual(read(CLIENT_DIR, "LICENSE"), read(CLIENT_DIR, "..", "..", "LICENSE"))
 
-    def test_links_lead_somewhere_outside_the_repository(self) -> None:
-        links = re.findall(rb"\]\(([^)]*)\)", read(HERE, "README.md"))
+    def test_readme_links_are_absolute(self) -> None:
+        links = re.findall(rb"\]\(([^)]*)\)", read(CLIENT_DIR, "README.md"))
         self.assertTrue(links)
         self.assertEqual([link for link in links if not link.startswith(b"https://")], [])
 
-    def test_all_names_are_there(self) -> None:
+    def test_exported_names_exist(self) -> None:
         for name in doubledutch.__all__:
             self.assertTrue(hasattr(doubledutch, name), name)
 
@@ -79,7 +79,7 @@ with doubledutch.Client(sys.argv[2]).lock("installed") as lease:
 @unittest.skipUnless(
     importlib.util.find_spec("hatchling") and importlib.util.find_spec("build"), "no build or hatchling; see requirements-dev.txt"
 )
-@needs_program
+@needs_server
 class InstallTest(unittest.TestCase):
     """Installs the package outside the repository, as users do, and acquires a lock with it."""
 
@@ -99,7 +99,7 @@ class InstallTest(unittest.TestCase):
 
     def run_python(self, *args: str) -> str:
         done = subprocess.run(
-            [sys.executable, *args], cwd=self.dir, capture_output=True, text=True, check=False, timeout=4 * SOON
+            [sys.executable, *args], cwd=self.dir, capture_output=True, text=True, check=False, timeout=4 * TIMEOUT
         )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
@@ -109,15 +109,15 @@ class InstallTest(unittest.TestCase):
         self.run_python("-m", "pip", "install", *options, "--target", f"{self.dir}/site", what)
         self.assertEqual(self.run_python("-I", "-c", HOLD, f"{self.dir}/site", self.server.url), "True\n")
 
-    def test_a_wheel(self) -> None:
+    def test_install_from_a_wheel(self) -> None:
         # This builds the wheel from the source distribution.
-        self.run_python("-m", "build", "--no-isolation", "--outdir", self.dir, HERE)
+        self.run_python("-m", "build", "--no-isolation", "--outdir", self.dir, CLIENT_DIR)
         name = f"doubledutch-{doubledutch.__version__}"
         wheel = f"{self.dir}/{name}-py3-none-any.whl"
         with zipfile.ZipFile(wheel) as files:
             here = {path.replace(os.sep, "/") for path, _ in sources()} | {"doubledutch/py.typed"}
             self.assertEqual({file for file in files.namelist() if ".dist-info/" not in file}, here)
-            self.assertEqual(files.read(f"{name}.dist-info/licenses/LICENSE"), read(HERE, "LICENSE"))
+            self.assertEqual(files.read(f"{name}.dist-info/licenses/LICENSE"), read(CLIENT_DIR, "LICENSE"))
             metadata = email.message_from_bytes(files.read(f"{name}.dist-info/METADATA"))
         self.assertEqual(
             (metadata["License-Expression"], metadata["Requires-Python"], metadata["Requires-Dist"]),
@@ -126,19 +126,19 @@ class InstallTest(unittest.TestCase):
         self.assertIn("with dd.lock(", metadata.get_payload())
         self.install_and_lock(wheel)
 
-    def test_a_git_url(self) -> None:
+    def test_install_from_git(self) -> None:
         """Installs the working tree from a temporary git repository with the real layout."""
         git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"]
         listed = subprocess.run(
-            [*git, "ls-files", "-co", "--exclude-standard"], cwd=HERE, capture_output=True, text=True, check=True
+            [*git, "ls-files", "-co", "--exclude-standard"], cwd=CLIENT_DIR, capture_output=True, text=True, check=True
         ).stdout
         repository = os.path.join(self.dir, "repository")
         for path in listed.splitlines():
-            if os.path.exists(os.path.join(HERE, path)):
+            if os.path.exists(os.path.join(CLIENT_DIR, path)):
                 to = os.path.join(repository, "clients", "python", path)
                 os.makedirs(os.path.dirname(to), exist_ok=True)
-                shutil.copy(os.path.join(HERE, path), to)
-        shutil.copy(os.path.join(HERE, "..", "..", ".gitignore"), repository)
+                shutil.copy(os.path.join(CLIENT_DIR, path), to)
+        shutil.copy(os.path.join(CLIENT_DIR, "..", "..", ".gitignore"), repository)
         for command in (["init", "--quiet"], ["add", "."], ["commit", "--quiet", "--message", "all"]):
             subprocess.run([*git, *command], cwd=repository, check=True, capture_output=True)
         self.install_and_lock(f"git+file://{repository}#subdirectory=clients/python")

@@ -19,13 +19,13 @@ from doubledutch import Client, Deadlock, Event, Held, LeaseLost, Refused, Unava
 from doubledutch.aio import Client as AsyncClient
 
 from .cases import Background, ServerCase
-from .common import HERE, SOON, eventually, hasty, run_script
-from .server import PROGRAM, Server, break_hold, needs_program, plain
+from .common import CLIENT_DIR, TIMEOUT, eventually, fast_renewals, run_script
+from .server import BINARY, Server, break_lock, needs_server, raw_request
 
 
-@needs_program
+@needs_server
 class LockTest(ServerCase):
-    def test_hold(self) -> None:
+    def test_acquire_inspect_and_release(self) -> None:
         with self.dd.lock(self.name, metadata="why") as lease:
             state = self.dd.show(self.name)
             self.assertEqual((state.held, state.holders[0].owner, state.holders[0].metadata), (True, "me", "why"))
@@ -48,13 +48,13 @@ class LockTest(ServerCase):
         with self.dd.lock(self.name) as lease:
             self.assertEqual(self.dd.verify_all([(self.name, lease.token), (self.name, 1 << 50)]), [True, False])
 
-    def test_names_are_any_text(self) -> None:
+    def test_names_with_special_characters(self) -> None:
         for name in ("a/b", "ü ?#%", "..."):
             with self.dd.lock(self.name + name) as lease:
                 self.assertEqual(self.dd.show(lease.name).holders[0].token, lease.token)
 
-    def test_waiting_in_slices_keeps_the_order(self) -> None:
-        places: list[Any] = []
+    def test_long_polling_keeps_the_queue_order(self) -> None:
+        positions: list[Any] = []
         order: list[str] = []
 
         def wait(who: str, **options: Any) -> None:
@@ -62,19 +62,19 @@ class LockTest(ServerCase):
                 order.append(who)
                 lease.check()
 
-        with mock.patch("doubledutch.acquiring.LONGEST_POLL", 0.05):
+        with mock.patch("doubledutch.acquiring.MAX_POLL", 0.05):
             with self.dd.lock(self.name):
-                first = Background(lambda: wait("first", on_wait=places.append))
+                first = Background(lambda: wait("first", on_wait=positions.append))
                 self.waiting(self.name, 1)
-                second = Background(lambda: wait("second", wait=SOON))
+                second = Background(lambda: wait("second", wait=TIMEOUT))
                 self.waiting(self.name, 2)
-                eventually("some slices", lambda: len(places) > 3)
+                eventually("several polls have returned", lambda: len(positions) > 3)
             first.result()
             second.result()
         self.assertEqual(order, ["first", "second"])
-        self.assertEqual((places[0].position, places[-1].queue_length), (1, 2))
+        self.assertEqual((positions[0].position, positions[-1].queue_length), (1, 2))
 
-    def test_shared_and_slots(self) -> None:
+    def test_shared_locks_and_semaphores(self) -> None:
         with self.dd.lock(self.name, shared=True), self.dd.lock(self.name, shared=True, wait=0):
             self.assertIsNone(self.dd.try_lock(self.name))
             self.assertTrue(self.dd.show(self.name).holders[0].shared)
@@ -85,9 +85,9 @@ class LockTest(ServerCase):
                 self.dd.lock(gpu, slots=3)
             self.assertEqual(caught.exception.problem.code, "mode_mismatch")
 
-    def test_sets(self) -> None:
+    def test_multi_lock(self) -> None:
         a, b = self.name + "a", self.name + "b"
-        with hasty(), self.dd.lock([a, Want(b, shared=True)]) as lease:
+        with fast_renewals(), self.dd.lock([a, Want(b, shared=True)]) as lease:
             self.assertEqual((lease.names, lease.name), ((a, b), a))
             self.assertIsNone(self.dd.try_lock(a))
             with self.dd.lock(b, shared=True, wait=0):
@@ -109,47 +109,49 @@ class LockTest(ServerCase):
 
     def test_a_lock_delay_blocks_after_a_break(self) -> None:
         with self.assertRaises(LeaseLost), self.dd.lock(self.name, lock_delay=600):
-            break_hold(self.server.url, self.name)
+            break_lock(self.server.url, self.name)
         self.assertIsNone(self.dd.try_lock(self.name))
 
     def test_a_broken_lease_is_lost(self) -> None:
         lost: list[Any] = []
-        with hasty(), self.assertRaises(LeaseLost) as caught:
+        with fast_renewals(), self.assertRaises(LeaseLost) as caught:
             with self.dd.lock(self.name, ttl=30, on_lost=lost.append) as lease:
-                break_hold(self.server.url, self.name)
-                eventually("the callback", lambda: lost)
+                break_lock(self.server.url, self.name)
+                eventually("the callback is called", lambda: lost)
                 lease.check()
         problem = caught.exception.problem
         assert problem is not None
         self.assertEqual((problem.code, problem.more["by"], problem.more["reason"]), ("broken", "ops", "it hangs"))
 
-    def test_a_loss_is_told_at_the_end_at_the_latest(self) -> None:
+    def test_block_exit_reports_an_unnoticed_loss(self) -> None:
         with self.assertRaises(LeaseLost), self.dd.lock(self.name):
-            break_hold(self.server.url, self.name)
+            break_lock(self.server.url, self.name)
 
-    def test_it_is_renewed(self) -> None:
-        with hasty(), self.dd.lock(self.name, ttl=30) as lease:
+    def test_lease_is_renewed(self) -> None:
+        with fast_renewals(), self.dd.lock(self.name, ttl=30) as lease:
             end = lease._validity.end
 
-            def lifetime() -> float:
+            def total_ttl() -> float:
                 holder = self.dd.show(self.name).raw["holders"][0]
                 return float(holder["held_for"] + holder["expires_in"])
 
-            eventually("two renewals", lambda: lifetime() > 30.5 and lease._validity.end > end + 0.5)
+            eventually("the lease is renewed twice", lambda: total_ttl() > 30.5 and lease._validity.end > end + 0.5)
 
-    def test_no_thread_is_left(self) -> None:
+    def test_no_thread_outlives_its_lease(self) -> None:
         for _ in range(3):
             with self.dd.lock(self.name):
                 pass
         with self.dd.session():
             pass
-        eventually("they end", lambda: not [t for t in threading.enumerate() if t.name.startswith("doubledutch")])
+        eventually(
+            "the client's threads exit", lambda: not [t for t in threading.enumerate() if t.name.startswith("doubledutch")]
+        )
 
-    def test_being_asked(self) -> None:
+    def test_on_asked_is_called(self) -> None:
         asked: list[Any] = []
-        with hasty(), self.dd.lock(self.name, ttl=30, on_asked=asked.append) as lease:
-            plain(self.server.url, "POST", f"/v1/locks/{self.name}/ask", {"reason": "new disk"})
-            eventually("the callback", lambda: asked)
+        with fast_renewals(), self.dd.lock(self.name, ttl=30, on_asked=asked.append) as lease:
+            raw_request(self.server.url, "POST", f"/v1/locks/{self.name}/ask", {"reason": "new disk"})
+            eventually("the callback is called", lambda: asked)
             assert lease.asked is not None
             self.assertEqual(lease.asked["reason"], "new disk")
 
@@ -165,16 +167,16 @@ class LockTest(ServerCase):
             second.result().release()
             first.result().release()
 
-    def test_a_try_in_vain_leaves_nothing(self) -> None:
+    def test_expired_wait_leaves_no_waiter(self) -> None:
         with self.dd.lock(self.name):
             self.assertRaises(Held, self.dd.lock, self.name, wait=0.01)
             self.assertEqual(self.dd.show(self.name).queue_length, 0)
 
 
-@needs_program
+@needs_server
 class SessionTest(ServerCase):
     def test_session(self) -> None:
-        with hasty(), self.dd.session(ttl=30) as session:
+        with fast_renewals(), self.dd.session(ttl=30) as session:
             # Locks in a session are reentrant.
             with session.lock(self.name) as lease, session.lock(self.name, wait=0) as again:
                 self.assertEqual(lease.token, again.token)
@@ -197,42 +199,42 @@ class SessionTest(ServerCase):
                 self.assertEqual({step["owner"] for step in caught.exception.cycle}, {"one", "two"})
             waits.result()
 
-    def test_a_broken_lease_of_a_session(self) -> None:
+    def test_broken_lock_does_not_end_its_session(self) -> None:
         broken, other = self.name + "-1", self.name + "-2"
-        with hasty(), self.dd.session(ttl=30) as session, session.lock(other) as kept:
+        with fast_renewals(), self.dd.session(ttl=30) as session, session.lock(other) as kept:
             with self.assertRaises(LeaseLost) as caught, session.lock(broken) as lease:
-                break_hold(self.server.url, broken)
-                eventually("the loss", lambda: lease.lost)
+                break_lock(self.server.url, broken)
+                eventually("the lease is lost", lambda: lease.lost)
                 self.assertEqual(lease.remaining(), 0)
                 lease.check()
             assert caught.exception.problem is not None
             self.assertEqual(caught.exception.problem.code, "broken")
             lease = session.lock(broken)
-            break_hold(self.server.url, broken)
+            break_lock(self.server.url, broken)
             self.assertRaises(LeaseLost, lease.release)
             kept.check()
             session.check()
 
-    def test_a_session_that_ended(self) -> None:
+    def test_ended_session_loses_its_locks(self) -> None:
         lost: list[Any] = []
-        with hasty(), self.assertRaises(LeaseLost):
+        with fast_renewals(), self.assertRaises(LeaseLost):
             with self.dd.session(ttl=30, on_lost=lost.append) as session:
                 lease = session.lock(self.name)
-                plain(self.server.url, "DELETE", f"/v1/sessions/{session.id}")
-                eventually("the callback", lambda: lost)
+                raw_request(self.server.url, "DELETE", f"/v1/sessions/{session.id}")
+                eventually("the callback is called", lambda: lost)
                 self.assertTrue(lease.lost)
                 self.assertRaises(LeaseLost, session.lock, self.name)
 
 
-@needs_program
-class OthersTest(ServerCase):
+@needs_server
+class ElectionEventAndExitTest(ServerCase):
     def test_an_election(self) -> None:
-        with self.dd.campaign(self.name, owner="one", value="http://one") as office:
+        with self.dd.campaign(self.name, owner="one", value="http://one") as leadership:
             self.assertEqual(self.dd.show(self.name).holders[0].metadata, "http://one")
             next_one = Background(lambda: self.dd.campaign(self.name, owner="two", ttl=600))
             self.waiting(self.name, 1)
         after = next_one.result()
-        self.assertGreater(after.token, office.token)
+        self.assertGreater(after.token, leadership.token)
         after.release()
 
     def test_events(self) -> None:
@@ -251,13 +253,13 @@ class OthersTest(ServerCase):
     def script(self, text: str) -> Any:
         return run_script(self.server.url, f"name = {self.name!r}\n{text}")
 
-    def test_the_end_of_the_program_releases(self) -> None:
+    def test_exit_releases(self) -> None:
         done = self.script("lease = dd.lock(name)\ndd.session().lock(name + 'x')\nprint(lease.token)")
         self.assertEqual((done.returncode, done.stderr), (0, b""))
         self.assertGreater(int(done.stdout), 0)
         self.assertFalse(self.dd.show(self.name).held or self.dd.show(self.name + "x").held)
 
-    def test_the_end_of_a_forked_child_does_not(self) -> None:
+    def test_exit_of_a_forked_child_releases_nothing(self) -> None:
         done = self.script(
             "lease = dd.lock(name)\n"
             "if os.fork() == 0:\n    sys.exit(0)\n"
@@ -320,7 +322,7 @@ class Proxy:
             pass
 
 
-@needs_program
+@needs_server
 class OwnServerTest(unittest.TestCase):
     def serve(self, *flags: str, **options: Any) -> Server:
         server = Server(*flags, **options)
@@ -338,7 +340,7 @@ class OwnServerTest(unittest.TestCase):
     def test_tls(self) -> None:
         certs = tempfile.mkdtemp(prefix="doubledutch-python")
         self.addCleanup(shutil.rmtree, certs)
-        subprocess.run([PROGRAM, "cluster", "certs", certs, "n1"], check=True, capture_output=True)
+        subprocess.run([BINARY, "cluster", "certs", certs, "n1"], check=True, capture_output=True)
         server = self.serve("--tls-cert", f"{certs}/n1.pem", "--tls-key", f"{certs}/n1-key.pem", scheme="https")
         context = ssl.create_default_context(cafile=f"{certs}/ca.pem")
         context.check_hostname = False  # node certificates contain no IP addresses
@@ -362,8 +364,8 @@ class OwnServerTest(unittest.TestCase):
             proxy.refuses = True
             with self.assertRaisesRegex(Unavailable, "the proxy refuses the connection: HTTP status 403"):
                 Client(server.url, try_timeout=60, ssl_context=context, use_proxies=True).lock("a", wait=0)
-        for strange in (ssl.create_default_context(), None):
-            eventually("it says why", lambda: self.is_distrusted(server.url, strange))
+        for untrusting in (ssl.create_default_context(), None):
+            eventually("the error mentions the certificate", lambda: self.is_distrusted(server.url, untrusting))
 
     def proxy(self) -> Proxy:
         proxy = Proxy()
@@ -395,35 +397,35 @@ class OwnServerTest(unittest.TestCase):
             Client(url, patience=0.2, ssl_context=context).lock("a", wait=0)
         return "certificate" in str(caught.exception)
 
-    def test_a_killed_server_comes_back(self) -> None:
+    def test_lease_and_waiter_survive_a_server_restart(self) -> None:
         server = self.serve(volatile=False)
-        dd = Client(server.url, ttl=600, patience=SOON)
-        with hasty(), mock.patch("doubledutch.acquiring.LONGEST_POLL", 0.2), dd.lock("a", ttl=60) as lease:
+        dd = Client(server.url, ttl=600, patience=TIMEOUT)
+        with fast_renewals(), mock.patch("doubledutch.acquiring.MAX_POLL", 0.2), dd.lock("a", ttl=60) as lease:
             waits = Background(lambda: dd.lock("a", ttl=600, owner="waiter"))
-            eventually("one waits", lambda: dd.show("a").queue_length == 1)
+            eventually("one client waits", lambda: dd.show("a").queue_length == 1)
             with dd.events() as events:
                 server.kill()
                 server.start().await_ready()
                 self.assertIn(next(events).kind, ("missed", "queued"))
             end = lease._validity.end
-            eventually("a renewal", lambda: lease._validity.end > end)
+            eventually("the lease is renewed", lambda: lease._validity.end > end)
             lease.check()
         after = waits.result()
         self.assertGreater(after.token, lease.token)
         after.release()
 
-    def test_the_program_ends_without_a_server(self) -> None:
+    def test_exit_without_a_server(self) -> None:
         server = self.serve()
         text = (
             f"import doubledutch, os\ndd = doubledutch.Client({server.url!r}, ttl=600)\nlease = dd.lock('a')\n"
             "print('held', flush=True)\ninput()\n"
         )
-        env = {**os.environ, "PYTHONPATH": HERE}
+        env = {**os.environ, "PYTHONPATH": CLIENT_DIR}
         with subprocess.Popen([sys.executable, "-c", text], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
             assert program.stdout is not None
             self.assertEqual(program.stdout.readline(), b"held\n")
             server.kill()
-            program.communicate(b"\n", timeout=SOON)
+            program.communicate(b"\n", timeout=TIMEOUT)
             self.assertEqual(program.returncode, 0)
 
 

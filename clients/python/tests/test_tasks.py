@@ -12,11 +12,11 @@ from doubledutch import LeaseLost, NotDone, ResultNotKept, TaskBusy, TaskFailed,
 from doubledutch.aio import Client as AsyncClient
 
 from .cases import Background, ServerCase
-from .common import SOON, eventually, hasty, run_script
-from .server import needs_program, plain
+from .common import TIMEOUT, eventually, fast_renewals, run_script
+from .server import needs_server, raw_request
 
 
-@needs_program
+@needs_server
 class TaskTest(ServerCase):
     def test_once(self) -> None:
         runs: list[int] = []
@@ -39,7 +39,7 @@ class TaskTest(ServerCase):
         self.assertEqual(len(runs), 2)
         self.assertEqual(migrate.__name__, "migrate")
 
-    def test_failures_count(self) -> None:
+    def test_failures_use_up_attempts(self) -> None:
         runs: list[int] = []
 
         @self.dd.once(self.name, max_attempts=2)
@@ -53,7 +53,7 @@ class TaskTest(ServerCase):
             fragile()
         self.assertEqual((runs, caught.exception.error), ([1, 2], "ValueError: no luck"))
 
-    def test_the_next_attempt_has_to_wait(self) -> None:
+    def test_retry_delay(self) -> None:
         fragile = self.dd.once(self.name, retry_delay=600, wait=0.01)(lambda: 1 / 0)
         self.assertRaises(ZeroDivisionError, fragile)
         self.assertRaises(TaskBusy, fragile)
@@ -63,11 +63,11 @@ class TaskTest(ServerCase):
 
         def work() -> int:
             begun.set()
-            end.wait(SOON)
+            end.wait(TIMEOUT)
             return 1
 
         first = Background(self.dd.once(self.name)(work))
-        self.assertTrue(begun.wait(SOON))
+        self.assertTrue(begun.wait(TIMEOUT))
         self.assertRaises(TaskBusy, self.dd.once(self.name, wait=0)(work))
         second = Background(self.dd.once(self.name)(work))
         end.set()
@@ -86,11 +86,11 @@ class TaskTest(ServerCase):
         self.assertRaises(TaskUnknown, pay)
         self.assertEqual(len(runs), 2)
 
-    def test_a_result_that_is_not_kept(self) -> None:
+    def test_unstorable_result(self) -> None:
         self.assertRaises(ResultNotKept, self.dd.once(self.name)(object))
         self.assertIsNone(self.dd.once(self.name)(object)())
 
-    def test_kept_for_no_time(self) -> None:
+    def test_zero_retention_runs_again(self) -> None:
         runs: list[int] = []
         often = self.dd.once(self.name, keep=0)(lambda: runs.append(1))
         often()
@@ -110,7 +110,7 @@ class TaskTest(ServerCase):
 
             self.assertEqual((nightly(), nightly(), len(runs)), ("done", "done", 1))
 
-    def test_a_run_that_would_begin_too_late(self) -> None:
+    def test_late_run_is_skipped(self) -> None:
         """A nightly job that is deployed in the evening waits for its next scheduled time."""
         runs: list[int] = []
 
@@ -136,7 +136,7 @@ class TaskTest(ServerCase):
         self.assertTrue(self.dd.once(self.name, cron="30 2 29 2 *", keep=1).run(lambda: None).mine)
         self.assertRaises(ValueError, self.dd.once, self.name, start_within=1)
 
-    def test_who_has_done_it(self) -> None:
+    def test_done_says_who_ran_the_task(self) -> None:
         first = self.dd.once(self.name).run(lambda a, b: a + b, 1, b=2)
         second = self.dd.once(self.name).run(lambda: 0)
         self.assertEqual((first.result, first.mine, first.attempt, first.owner), (3, True, 1, "me"))
@@ -152,7 +152,7 @@ class TaskTest(ServerCase):
 
         asyncio.run(main())
 
-    def test_a_child_that_is_forked_within(self) -> None:
+    def test_forked_child_reports_nothing(self) -> None:
         text = (
             f"@dd.once({self.name!r})\ndef work():\n    child = os.fork()\n    if child == 0:\n        sys.exit(0)\n"
             "    assert os.waitpid(child, 0)[1] == 0\n    return 'done by the parent'\nprint(work())"
@@ -168,11 +168,11 @@ class TaskTest(ServerCase):
 
         def work() -> None:
             token = current_claim().token
-            plain(self.server.url, "DELETE", f"/v1/tasks/{self.name}?token={token}")
-            eventually("the callback", lambda: lost)
+            raw_request(self.server.url, "DELETE", f"/v1/tasks/{self.name}?token={token}")
+            eventually("the callback is called", lambda: lost)
             current_claim().check()
 
-        with hasty():
+        with fast_renewals():
             self.assertRaises(LeaseLost, self.dd.once(self.name, ttl=30, on_lost=lost.append)(work))
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from doubledutch import Client
 from doubledutch.aio import Client as AsyncClient
 
-from .common import FakeCase, eventually, hasty
+from .common import FakeCase, eventually, fast_renewals
 from .fake import lock_server
 
 INSTALLED = importlib.util.find_spec("opentelemetry") is not None
@@ -27,8 +27,8 @@ class TracingTest(FakeCase):
 
         def spans() -> list[Any]:
             """Returns the span contexts of the received requests, as OpenTelemetry parses them."""
-            heard, server.heard[:] = list(server.heard), []
-            return [trace.get_current_span(propagate.extract(h.headers, context.Context())).get_span_context() for h in heard]
+            received, server.received[:] = list(server.received), []
+            return [trace.get_current_span(propagate.extract(h.headers, context.Context())).get_span_context() for h in received]
 
         dd = Client(server.url, ttl=600)
         with dd.lock("a"):
@@ -50,19 +50,19 @@ class TracingTest(FakeCase):
         self.assertEqual([(s.trace_id, s.span_id, s.trace_flags) for s in found], [(1, want.span_id, want.trace_flags)] * 4)
         self.assertEqual([s.trace_state.to_header() for s in found], ["vendor=x"] * 4)
 
-        with hasty(), tracer.start_as_current_span("short"):
+        with fast_renewals(), tracer.start_as_current_span("short"):
 
             async def renewed() -> None:
                 async with AsyncClient(server.url) as client, client.lock("a", ttl=30):
-                    while not any(h.path.endswith("/renew") for h in server.heard):
+                    while not any(h.path.endswith("/renew") for h in server.received):
                         await asyncio.sleep(0.01)
 
             with dd.lock("a", ttl=30):
-                eventually("a renewal", lambda: any(h.path.endswith("/renew") for h in server.heard))
-            self.assertEqual({"traceparent" in h.headers for h in server.heard if h.path.endswith("/renew")}, {False})
-            server.heard.clear()
+                eventually("the lease is renewed", lambda: any(h.path.endswith("/renew") for h in server.received))
+            self.assertEqual({"traceparent" in h.headers for h in server.received if h.path.endswith("/renew")}, {False})
+            server.received.clear()
             asyncio.run(renewed())
-            self.assertEqual({"traceparent" in h.headers for h in server.heard if h.path.endswith("/renew")}, {False})
+            self.assertEqual({"traceparent" in h.headers for h in server.received if h.path.endswith("/renew")}, {False})
 
 
 if __name__ == "__main__":

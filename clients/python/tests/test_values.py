@@ -16,10 +16,10 @@ from doubledutch import Client, values
 from doubledutch.aio import Client as AsyncClient
 from doubledutch.environment import tls_context
 
-from .common import HERE, FakeCase
+from .common import CLIENT_DIR, FakeCase
 from .fake import lock_server
 
-CASES = os.path.join(HERE, "..", "..", "test", "cases")
+CASES = os.path.join(CLIENT_DIR, "..", "..", "test", "cases")
 Case = dict[str, Any]
 
 
@@ -114,7 +114,7 @@ class TablesTest(unittest.TestCase):
 
             self.check(case, found)
 
-    def test_the_proxy_of_a_cgi_program(self) -> None:
+    def test_http_proxy_is_ignored_under_cgi(self) -> None:
         """Under CGI, any HTTP client can set HTTP_PROXY with a header."""
         server, sent = values.servers("http://a:1")[0], {"REQUEST_METHOD": "GET", "HTTP_PROXY": "http://evil.example"}
         self.assertIsNone(values.proxy(server, sent))
@@ -122,14 +122,14 @@ class TablesTest(unittest.TestCase):
 
 
 class EnvironmentTest(unittest.TestCase):
-    def test_what_the_program_says_goes_first(self) -> None:
+    def test_arguments_override_the_environment(self) -> None:
         with environment(DOUBLEDUTCH_SERVER="http://a:1, http://b:2", DOUBLEDUTCH_API_KEY="k\r\n"):
             self.assertEqual(repr(Client()), "<Client http://a:1, http://b:2>")
             self.assertEqual(Client()._settings.api_key(), "k")
             self.assertEqual(repr(Client(["c:1,d:2", "e"])), "<Client http://c:1, http://d:2, http://e:7333>")
             self.assertIsNone(Client(api_key="")._settings.api_key())
 
-    def test_a_key_file_that_is_replaced(self) -> None:
+    def test_key_file_is_reloaded(self) -> None:
         now = 0.0
 
         def later() -> str | None:
@@ -152,11 +152,11 @@ class EnvironmentTest(unittest.TestCase):
             write("")
             self.assertEqual(later(), "two", "half written")
             os.remove(path)
-            self.assertEqual(later(), "two", "not there for a moment")
+            self.assertEqual(later(), "two", "briefly missing")
             write("three")
             self.assertEqual(later(), "three")
 
-    def test_what_contradicts_itself_or_is_missing(self) -> None:
+    def test_invalid_environment_is_rejected(self) -> None:
         for variables, why in (
             ({"DOUBLEDUTCH_API_KEY": "a", "DOUBLEDUTCH_API_KEY_FILE": "/dev/null"}, "contradict"),
             ({"DOUBLEDUTCH_API_KEY_FILE": "/dev/null"}, "no key"),
@@ -172,11 +172,11 @@ class EnvironmentTest(unittest.TestCase):
                 with self.subTest(why=why), environment(**variables), self.assertRaisesRegex(ValueError, why):
                     client(use_proxies=True)
 
-    def test_a_proxy_that_nobody_has_asked_for(self) -> None:
+    def test_invalid_proxy_is_ignored_by_default(self) -> None:
         with environment(HTTP_PROXY="socks5://b:1"):
             self.assertIsNone(Client("http://a")._settings.endpoints[0].proxy)
 
-    def test_secrets_of_another_server(self) -> None:
+    def test_credentials_apply_only_to_their_servers(self) -> None:
         here, both = "http://127.0.0.1:24011", "127.0.0.1:24011,127.0.0.1:24012"
         key, file = {"DOUBLEDUTCH_API_KEY": "s3cret"}, {"DOUBLEDUTCH_API_KEY_FILE": "/no/such/file"}
         certificates = {"DOUBLEDUTCH_CA_CERT": "/no/such/file"}
@@ -217,20 +217,20 @@ class EnvironmentTest(unittest.TestCase):
         )
 
 
-class NothingElseIsSentTest(FakeCase):
-    def test_an_api_key_with_its_line_end(self) -> None:
+class RequestValidationTest(FakeCase):
+    def test_api_key_is_trimmed(self) -> None:
         server = self.serve(lock_server)
         with Client(server.url, api_key="s3cret\n").lock("a", ttl=600) as lease:
-            self.assertEqual(lease.key, server.heard[0].body["key"])
+            self.assertEqual(lease.key, server.received[0].body["key"])
 
         async def main() -> None:
             async with AsyncClient(server.url, api_key="s3cret\r\n") as dd, dd.lock("a", ttl=600):
                 pass
 
         asyncio.run(main())
-        self.assertEqual([h.headers["authorization"] for h in server.heard], ["Bearer s3cret"] * 4)
+        self.assertEqual([h.headers["authorization"] for h in server.received], ["Bearer s3cret"] * 4)
 
-    def test_what_would_break_a_request(self) -> None:
+    def test_invalid_arguments_send_nothing(self) -> None:
         server = self.serve(lock_server)
         self.assertRaises(ValueError, Client, server.url, api_key="a\r\nX: b")
         dd = Client(server.url)

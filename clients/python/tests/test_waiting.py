@@ -21,8 +21,8 @@ SLOW_MACHINE = 5.0
 class SmallServer:
     """Reads what it is sent, answers with a text, and closes the connection."""
 
-    def __init__(self, kind: str, answer: str) -> None:
-        self._answer = answer
+    def __init__(self, kind: str, response: str) -> None:
+        self._answer = response
         self._silent = kind == "silent"
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self._listener.getsockname()[1]}"
@@ -86,19 +86,19 @@ class WaitingTest(unittest.TestCase):
                 servers.append((scheme and scheme + "://") + server.address)
             options = {"try_timeout": case["client"]} if "client" in case else {}
             for _ in range(5):  # a slow machine may need longer for an answer than the client allows
-                said, came, began = "", None, time.monotonic()
+                output, observed, began = "", None, time.monotonic()
                 try:
                     lock(servers, options, case["wait"])
                 except Exception as error:
-                    said, came = str(error), type(error)
+                    output, observed = str(error), type(error)
                 took = time.monotonic() - began
-                if came is self.WANT.get(case["want"]):
+                if observed is self.WANT.get(case["want"]):
                     break
             first = servers[0].replace("https://", "")
-            with self.subTest(case=case, said=said):
-                self.assertIs(came, self.WANT.get(case["want"]))
+            with self.subTest(case=case, output=output):
+                self.assertIs(observed, self.WANT.get(case["want"]))
                 for text in case.get("says", []):
-                    self.assertIn(text.replace("{1}", first), said)
+                    self.assertIn(text.replace("{1}", first), output)
                 self.assertLess(took, case["within"] + SLOW_MACHINE)
 
 

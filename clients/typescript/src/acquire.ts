@@ -1,8 +1,8 @@
-import { type Answer, faultOf, type Request, type Result } from "./call.js";
-import type { Core, Freeing } from "./core.js";
+import { type Success, errorOf, type Request, type Result } from "./call.js";
+import type { Core, ReleaseRequest } from "./core.js";
 import { RefusedError } from "./errors.js";
-import { describe, freeRequest, isUsedUp, Lease, lockPath } from "./lease.js";
-import type { Members } from "./members.js";
+import { describe, releaseRequest, isStaleSequence, Lease, lockPath } from "./lease.js";
+import type { Fields } from "./fields.js";
 import { checkedKey, type CountOptions, kindOf, type LockOptions, type Place, type Want, wantedOf } from "./options.js";
 import type { Session } from "./session.js";
 import { makeKey, milliseconds, shown } from "./values.js";
@@ -14,13 +14,13 @@ import { Waiting } from "./waiting.js";
 export const DEFAULT_TTL = 30_000;
 
 /** How often an acquire restarts with a new lock key if its grant ended before it was received. */
-const MOST_ANEW = 3;
+const MAX_RESTARTS = 3;
 
 /** How long to wait before releasing again, in case a request on a lost connection arrives late. */
-const STRAY_PAUSE = 1_000;
+const LATE_REQUEST_DELAY = 1_000;
 
 /** The request field for several locks: `names` acquires all of them, `any` some of a pool. */
-type Several = "names" | "any";
+type MultiField = "names" | "any";
 
 /**
  * Acquires one or more locks, on their own or in a session.
@@ -36,38 +36,38 @@ type Several = "names" | "any";
 export async function acquire(
 	core: Core,
 	wants: readonly Want[],
-	several: Several | undefined,
+	multi: MultiField | undefined,
 	o: LockOptions & CountOptions,
 	session?: Session,
 ): Promise<Lease> {
-	const acquiring = new Acquiring(core, wants, several, o, session);
-	core.meeting.begin();
-	const forget = o.key === undefined ? core.leaveBehind(() => acquiring.leaving()) : () => undefined;
+	const acquisition = new Acquisition(core, wants, multi, o, session);
+	core.clusterCheck.start();
+	const dispose = o.key === undefined ? core.releaseAtExit(() => acquisition.releaseRequest()) : () => undefined;
 	try {
-		for (let anew = 0; ; anew++) {
-			const lease = await acquiring.run(anew < MOST_ANEW);
+		for (let restarts = 0; ; restarts++) {
+			const lease = await acquisition.run(restarts < MAX_RESTARTS);
 			if (lease) return lease;
 		}
 	} finally {
-		forget();
+		dispose();
 	}
 }
 
 /** An acquire in progress: a sequence of requests with one lock key. */
-class Acquiring {
+class Acquisition {
 	readonly #core: Core;
 	readonly #o: LockOptions;
 	readonly #session: Session | undefined;
 	readonly #names: readonly string[];
-	readonly #several: Several | undefined;
+	readonly #multi: MultiField | undefined;
 	readonly #path: string;
 	readonly #body: object;
 	readonly #waiting: Waiting;
 	#key: string;
 	/** The server may have a lease or a waiter under the lock key. */
-	#left = false;
+	#mayExist = false;
 
-	constructor(core: Core, wants: readonly Want[], several: Several | undefined, o: LockOptions & CountOptions, session: Session | undefined) {
+	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: LockOptions & CountOptions, session: Session | undefined) {
 		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `Several locks are a list, such as ["a", "b"], and not ${shown(wants)}.`);
 		const wanted = wants.map(wantedOf);
 		const [first] = wanted;
@@ -80,45 +80,45 @@ class Acquiring {
 		this.#o = o;
 		this.#session = session;
 		this.#names = wanted.map(({ name }) => name);
-		this.#several = several;
-		this.#path = several ? "/v1/locks" : lockPath(first.name);
+		this.#multi = multi;
+		this.#path = multi ? "/v1/locks" : lockPath(first.name);
 		this.#body = {
-			...(several ? { [several]: wanted, count: o.count } : kindOf(o)),
+			...(multi ? { [multi]: wanted, count: o.count } : kindOf(o)),
 			...(ttl !== undefined && { ttl: ttl / 1000 }),
 			...(delay !== undefined && { lock_delay: delay }),
 			...(session && { session: session.id }),
 			...((o.owner ?? !session) && { owner: o.owner ?? core.settings.owner }),
 			...(o.metadata && { metadata: o.metadata }),
 		};
-		this.#waiting = new Waiting(core.platform, session?.keeper.ttl ?? ttl ?? DEFAULT_TTL, wait);
+		this.#waiting = new Waiting(core.platform, session?.renewer.ttl ?? ttl ?? DEFAULT_TTL, wait);
 		this.#key = checkedKey(o.key) ?? makeKey(core.platform);
 	}
 
 	/** Returns the request that releases the queue position, or a grant that has just been made. */
-	leaving(): Freeing {
-		return freeRequest(this.#several === "any" ? "/v1/holds" : lockPath(this.#names[0] ?? ""), this.#key);
+	releaseRequest(): ReleaseRequest {
+		return releaseRequest(this.#multi === "any" ? "/v1/holds" : lockPath(this.#names[0] ?? ""), this.#key);
 	}
 
 	/**
 	 * Polls until the lock is granted. Returns `undefined` to restart, if `mayRestart` allows it.
 	 */
-	async run(mayBeginAnew: boolean): Promise<Lease | undefined> {
+	async run(mayRestart: boolean): Promise<Lease | undefined> {
 		for (;;) {
 			this.#session?.check();
 			const result = await this.#core.call(this.#request(), this.#o.signal);
-			if (result.kind === "answer") {
-				this.#left = true;
-				if (!result.members.flag("waiting")) return this.#granted(result, mayBeginAnew);
-				this.#tell(result.members);
-			} else if (this.#session && isUsedUp(result)) {
-				this.#session.skipNumbers();
-				this.#left = true; // a retry with the same lock key reveals the outcome
+			if (result.kind === "success") {
+				this.#mayExist = true;
+				if (!result.fields.flag("waiting")) return this.#granted(result, mayRestart);
+				this.#reportPosition(result.fields);
+			} else if (this.#session && isStaleSequence(result)) {
+				this.#session.skipSequences();
+				this.#mayExist = true; // a retry with the same lock key reveals the outcome
 			} else {
-				this.#left = (this.#left && result.kind === "none") || result.unsure;
-				const isSpent = result.kind === "refusal" && result.problem.code === "key_spent";
-				if (isSpent && this.#beginsAnew(mayBeginAnew)) return undefined;
-				this.#giveUp(result.settled);
-				throw faultOf(describe(this.#names), result);
+				this.#mayExist = (this.#mayExist && result.kind === "none") || result.uncertain;
+				const isSpent = result.kind === "rejected" && result.problem.code === "key_spent";
+				if (isSpent && this.#restart(mayRestart)) return undefined;
+				this.#cleanUp(result.settled);
+				throw errorOf(describe(this.#names), result);
 			}
 		}
 	}
@@ -127,69 +127,69 @@ class Acquiring {
 	 * Switches to a new lock key after a grant ended before it was received, and returns whether it
 	 * did. With the caller's own key or in a session, the caller gets the error instead.
 	 */
-	#beginsAnew(may: boolean): boolean {
-		if (!may || this.#o.key || this.#session || this.#waiting.over) return false;
+	#restart(mayRestart: boolean): boolean {
+		if (!mayRestart || this.#o.key || this.#session || this.#waiting.over) return false;
 		this.#key = makeKey(this.#core.platform);
-		this.#left = false;
+		this.#mayExist = false;
 		return true;
 	}
 
 	/** Builds the next long poll for the remaining wait. */
 	#request(): Request {
-		const { wait, poll, answerIn } = this.#waiting.next();
+		const { wait, poll, pollMs } = this.#waiting.next();
 		return {
 			method: "POST",
 			path: this.#path,
 			body: { ...this.#body, key: this.#key, ...(wait !== 0 && { wait, poll }) },
-			headers: { ...this.#session?.nextNumber() },
-			answerIn,
-			patience: this.#core.settings.patience,
+			headers: { ...this.#session?.nextSequence() },
+			pollMs,
+			retryTimeout: this.#core.settings.retryTimeout,
 			waits: this.#waiting,
 			lingers: true,
-			accept: (members) => {
-				if (members.text("key") !== this.#key) throw new Error("the answer is not for this request");
-				if (!members.flag("waiting") && !Number.isSafeInteger(members.number("token"))) throw new Error("the token cannot be read");
+			accept: (fields) => {
+				if (fields.text("key") !== this.#key) throw new Error("the answer is not for this request");
+				if (!fields.flag("waiting") && !Number.isSafeInteger(fields.number("token"))) throw new Error("the token cannot be read");
 			},
 		};
 	}
 
-	#tell(members: Members): void {
-		if (this.#o.onPlace) queueMicrotask(() => this.#o.onPlace?.(placeOf(members)));
+	#reportPosition(fields: Fields): void {
+		if (this.#o.onPlace) queueMicrotask(() => this.#o.onPlace?.(placeOf(fields)));
 	}
 
 	/** Turns a grant into a lease. */
-	async #granted({ sent, members, from }: Answer, mayBeginAnew: boolean): Promise<Lease | undefined> {
+	async #granted({ sent, fields, from }: Success, mayRestart: boolean): Promise<Lease | undefined> {
 		const session = this.#session;
-		const locks = this.#several ? members.objects("names").map((lock) => [lock.text("name"), lock] as const) : this.#names.map((name) => [name, members] as const);
-		const lease = new Lease(this.#core, { locks: new Map(locks), key: this.#key, members, session, onAsked: this.#o.onAsked, isBrought: this.#o.key !== undefined });
+		const locks = this.#multi ? fields.objects("names").map((lock) => [lock.text("name"), lock] as const) : this.#names.map((name) => [name, fields] as const);
+		const lease = new Lease(this.#core, { locks: new Map(locks), key: this.#key, fields, session, onAsked: this.#o.onAsked, ownKey: this.#o.key !== undefined });
 		const { signal } = this.#o;
 		try {
-			await this.#core.meeting.check(from);
+			await this.#core.clusterCheck.check(from);
 			if (session) {
-				session.take(lease);
+				session.attach(lease);
 			} else {
-				lease.keeper.acknowledge(sent, members);
-				await lease.keeper.begin(signal);
+				lease.renewer.acknowledge(sent, fields);
+				await lease.renewer.start(signal);
 			}
 			return lease;
 		} catch (error) {
-			this.#giveUp();
-			if (!signal?.aborted && !(error instanceof RefusedError) && this.#beginsAnew(mayBeginAnew)) return undefined;
+			this.#cleanUp();
+			if (!signal?.aborted && !(error instanceof RefusedError) && this.#restart(mayRestart)) return undefined;
 			throw error;
 		}
 	}
 
 	/** Releases in the background any queue position or lease that the acquire may have left. */
-	#giveUp(settled: Promise<unknown> = Promise.resolve()): void {
-		if (this.#left && !this.#o.key) giveUp(this.#core, settled, this.leaving());
+	#cleanUp(settled: Promise<unknown> = Promise.resolve()): void {
+		if (this.#mayExist && !this.#o.key) cleanUp(this.#core, settled, this.releaseRequest());
 	}
 }
 
-export function placeOf(members: Members): Place {
+export function placeOf(fields: Fields): Place {
 	return {
-		position: members.number("position"),
-		queueLength: members.number("queue_length"),
-		expectedWaitMs: members.ms("expected_wait"),
+		position: fields.number("position"),
+		queueLength: fields.number("queue_length"),
+		expectedWaitMs: fields.ms("expected_wait"),
 	};
 }
 
@@ -200,13 +200,13 @@ export function placeOf(members: Members): Place {
  * again when they have finished, and once more after a pause for requests whose connection was
  * lost.
  */
-export function giveUp(core: Core, settled: Promise<unknown>, request: Omit<Request, "patience">): void {
-	const isDone = (result: Result) => result.kind !== "refusal" || result.problem.code !== "not_held";
-	core.later(async () => {
-		if (isDone(await core.free(request))) return;
+export function cleanUp(core: Core, settled: Promise<unknown>, request: Omit<Request, "retryTimeout">): void {
+	const isDone = (result: Result) => result.kind !== "rejected" || result.problem.code !== "not_held";
+	core.background(async () => {
+		if (isDone(await core.sendRelease(request))) return;
 		await settled;
-		if (isDone(await core.free(request))) return;
-		await new Promise<void>((resolve) => void core.platform.after(STRAY_PAUSE, resolve));
-		await core.free(request);
+		if (isDone(await core.sendRelease(request))) return;
+		await new Promise<void>((resolve) => void core.platform.after(LATE_REQUEST_DELAY, resolve));
+		await core.sendRelease(request);
 	});
 }

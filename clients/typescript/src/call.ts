@@ -7,12 +7,12 @@ import {
 	UnavailableError,
 	UnknownOutcomeError,
 } from "./errors.js";
-import { Members } from "./members.js";
-import { NoAnswer, type Platform, type Timer, type WireReply, type WireRequest } from "./platform.js";
-import type { Endpoint, Pool, Standing } from "./pool.js";
-import { fateOf, type Problem, problemOf, saysLost, sentenceOf } from "./problem.js";
+import { Fields } from "./fields.js";
+import { TransportError, type Platform, type Timer, type WireReply, type WireRequest } from "./platform.js";
+import type { Endpoint, Pool, EndpointState } from "./pool.js";
+import { dispositionOf, type Problem, problemOf, meansLost, messageOf } from "./problem.js";
 import { onAbort } from "./signals.js";
-import { explain, isHopeless, withHint } from "./trouble.js";
+import { describeFailure, isPermanent, withHint } from "./connection-errors.js";
 import { quote } from "./values.js";
 import type { Waiting } from "./waiting.js";
 
@@ -23,40 +23,40 @@ export interface Request {
 	readonly body?: object;
 	readonly headers?: Readonly<Record<string, string>>;
 	/** For a long poll, how long the server may hold the request before it responds. */
-	readonly answerIn?: number;
+	readonly pollMs?: number;
 	/** When a response becomes useless. Attempts get shorter as this deadline approaches. */
 	readonly until?: number;
 	/** How long to keep retrying, in addition to `pollMs`. */
-	readonly patience: number;
+	readonly retryTimeout: number;
 	/** The caller's wait for a lock, which also limits retries during an outage. */
 	readonly waits?: Waiting;
 	/** Throws if a successful response does not match the request. The attempt then fails. */
-	readonly accept?: (members: Members) => void;
+	readonly accept?: (fields: Fields) => void;
 	/**
 	 * Let attempts in flight finish if the call ends without success. See {@link Result.settled}.
 	 */
 	readonly lingers?: boolean;
 	/** The page may be about to unload. */
-	readonly last?: boolean;
+	readonly atUnload?: boolean;
 }
 
 /** The outcome of a call. */
 export type Result = (
-	| { readonly kind: "answer"; readonly members: Members; /** When the request was sent that was answered. */ readonly sent: number; readonly from: Endpoint }
-	| { readonly kind: "refusal"; readonly problem: Problem }
+	| { readonly kind: "success"; readonly fields: Fields; /** When the request was sent that was answered. */ readonly sent: number; readonly from: Endpoint }
+	| { readonly kind: "rejected"; readonly problem: Problem }
 	/**
 	 * No definitive response arrived. If `aborted`, `error` is the reason of the caller's signal.
 	 */
-	| { readonly kind: "none"; readonly error: unknown; readonly ended: boolean; readonly problem: Problem | undefined }
+	| { readonly kind: "none"; readonly error: unknown; readonly aborted: boolean; readonly problem: Problem | undefined }
 ) & {
 	/** An attempt other than the one that got the response may have taken effect, or still may. */
-	readonly unsure: boolean;
+	readonly uncertain: boolean;
 	/** Resolves when no attempt is in flight. */
 	readonly settled: Promise<unknown>;
 };
 
 /** The outcome of a successful call. */
-export type Answer = Extract<Result, { kind: "answer" }>;
+export type Success = Extract<Result, { kind: "success" }>;
 
 /** The client state that a call needs. */
 export interface Caller {
@@ -64,14 +64,14 @@ export interface Caller {
 	readonly pool: Pool;
 	/** How long to wait for one endpoint before also trying another. */
 	readonly tryTimeout: number;
-	wire(to: Endpoint, request: Request, leaves: () => void): WireRequest;
+	wire(to: Endpoint, request: Request, onSend: () => void): WireRequest;
 	debug(message: string): void;
 }
 
-const LEAST_TRY = 20;
+const MIN_ATTEMPT_TIMEOUT = 20;
 /** How long an in-flight response may still take after the wait has expired. */
-const LAST_ANSWER = 1_000;
-export const LEAST_PAUSE = 10;
+const RESPONSE_GRACE = 1_000;
+export const MIN_PAUSE = 10;
 
 interface Attempt {
 	readonly to: Endpoint;
@@ -80,7 +80,7 @@ interface Attempt {
 	/** The attempt has timed out, but a late response is still accepted. */
 	stalled: boolean;
 	/** Part of the request may have been sent. */
-	out: boolean;
+	mayHaveSent: boolean;
 	ended: Promise<void>;
 }
 
@@ -102,19 +102,19 @@ export function call(caller: Caller, request: Request, signal?: AbortSignal): Pr
 class Call {
 	/** Attempts in flight, oldest first. */
 	readonly #open: Attempt[] = [];
-	#unsure = false;
+	#uncertain = false;
 	/** The latest error from each endpoint. */
-	readonly #troubles = new Map<Endpoint, Error>();
+	readonly #errors = new Map<Endpoint, Error>();
 	/** When to stop retrying. */
 	#until = Infinity;
-	#refusal: Problem | undefined;
+	#problem: Problem | undefined;
 	/** The endpoint to try when the timer fires, or `undefined` while an attempt is being timed. */
 	#next: Endpoint | undefined;
 	#timer: Timer | undefined;
-	#enough: Timer | undefined;
-	#over = false;
+	#deadlineTimer: Timer | undefined;
+	#done = false;
 	/** Removes the abort listener. */
-	#forget: (() => void) | undefined;
+	#dispose: (() => void) | undefined;
 
 	constructor(
 		readonly caller: Caller,
@@ -128,51 +128,51 @@ class Call {
 			this.#aborted();
 			return;
 		}
-		if (this.signal) this.#forget = onAbort(this.signal, this.#aborted);
-		this.#until = this.#longestUntil();
+		if (this.signal) this.#dispose = onAbort(this.signal, this.#aborted);
+		this.#until = this.#deadline();
 		if (this.#until < Infinity) {
-			this.#enough = this.caller.platform.after(this.#until - this.caller.platform.now(), () => {
+			this.#deadlineTimer = this.caller.platform.after(this.#until - this.caller.platform.now(), () => {
 				// An earlier error explains more than a final attempt that ran out of time.
-				for (const { to } of this.#open) if (!this.#troubles.has(to)) this.#troubles.set(to, explain(to.base, new NoAnswer("", false, "late")));
-				this.#giveUp(this.#trouble(), false);
+				for (const { to } of this.#open) if (!this.#errors.has(to)) this.#errors.set(to, describeFailure(to.base, new TransportError("", false, "late")));
+				this.#giveUp(this.#combinedError(), false);
 			});
 		}
-		this.#plan();
+		this.#schedule();
 	}
 
 	/**
 	 * Returns when to stop retrying. A limited wait shortens the call, but even a caller that does
 	 * not wait gives a server time to respond.
 	 */
-	#longestUntil(): number {
-		const { patience, answerIn = 0, waits } = this.request;
+	#deadline(): number {
+		const { retryTimeout, pollMs = 0, waits } = this.request;
 		const now = this.caller.platform.now();
-		const patient = now + patience + answerIn;
-		if (!waits || waits.until === Infinity) return patient;
-		return Math.min(patient, Math.max(Math.max(waits.until, now) + LAST_ANSWER, waits.began + this.caller.tryTimeout));
+		const retryUntil = now + retryTimeout + pollMs;
+		if (!waits || waits.until === Infinity) return retryUntil;
+		return Math.min(retryUntil, Math.max(Math.max(waits.until, now) + RESPONSE_GRACE, waits.began + this.caller.tryTimeout));
 	}
 
 	/** Schedules the next attempt. If none is worthwhile, only the attempts in flight remain. */
-	#plan(): void {
+	#schedule(): void {
 		const { platform, pool } = this.caller;
-		const picked = pool.pick((e) => this.#standing(e));
+		const picked = pool.pick((e) => this.#stateOf(e));
 		const { until } = this.request;
-		const pause = until === undefined ? picked.pause : Math.min(picked.pause, Math.max(this.#left(until) / 8, LEAST_PAUSE));
-		if (this.#isHopeless() || (pause > 0 && platform.now() + pause >= this.#askAgainUntil())) {
+		const pause = until === undefined ? picked.pause : Math.min(picked.pause, Math.max(this.#left(until) / 8, MIN_PAUSE));
+		if (this.#allPermanent() || (pause > 0 && platform.now() + pause >= this.#retryDeadline())) {
 			this.#timer?.cancel();
-			if (this.#open.length === 0) this.#giveUp(this.#trouble(), false);
+			if (this.#open.length === 0) this.#giveUp(this.#combinedError(), false);
 			return;
 		}
 		this.#next = picked.to;
 		this.#wait(pause);
 	}
 
-	#standing(e: Endpoint): Standing {
-		if (this.#isAsked(e)) return "busy";
-		return (this.request.waits?.until ?? Infinity) < Infinity && !this.#troubles.has(e) ? "fresh" : "usual";
+	#stateOf(e: Endpoint): EndpointState {
+		if (this.#inFlight(e)) return "busy";
+		return (this.request.waits?.until ?? Infinity) < Infinity && !this.#errors.has(e) ? "fresh" : "usual";
 	}
 
-	#isAsked(e: Endpoint): boolean {
+	#inFlight(e: Endpoint): boolean {
 		return this.#open.some((attempt) => attempt.to === e);
 	}
 
@@ -181,46 +181,46 @@ class Call {
 	 * retried only until the wait expires. A server that is reachable but temporarily unable to
 	 * serve, as during an election, gets at least one attempt timeout.
 	 */
-	#askAgainUntil(): number {
+	#retryDeadline(): number {
 		const { waits } = this.request;
 		if (!waits) return Infinity;
-		const isThere = [...this.#troubles.values()].some((error) => !(error instanceof NoAnswer && error.unsent));
-		return isThere ? Math.max(waits.until, waits.began + this.caller.tryTimeout) : waits.until;
+		const reachable = [...this.#errors.values()].some((error) => !(error instanceof TransportError && error.unsent));
+		return reachable ? Math.max(waits.until, waits.began + this.caller.tryTimeout) : waits.until;
 	}
 
 	/**
 	 * Returns whether every endpoint has a permanent error. Renewals, releases and endpoints that
 	 * have responded before are retried regardless.
 	 */
-	#isHopeless(): boolean {
+	#allPermanent(): boolean {
 		if (this.request.until !== undefined) return false;
 		return this.caller.pool.all().every((e) => {
-			const why = this.#troubles.get(e);
-			return !e.answered && why !== undefined && isHopeless(why);
+			const why = this.#errors.get(e);
+			return !e.responded && why !== undefined && isPermanent(why);
 		});
 	}
 
 	/** Combines the errors of all endpoints that were tried. */
-	#trouble(): Error {
-		const texts = new Set(this.caller.pool.all().flatMap((e) => this.#troubles.get(e)?.message ?? []));
-		return new NoAnswer([...texts].join("; ") || "no server answered in time");
+	#combinedError(): Error {
+		const texts = new Set(this.caller.pool.all().flatMap((e) => this.#errors.get(e)?.message ?? []));
+		return new TransportError([...texts].join("; ") || "no server answered in time");
 	}
 
 	#wait(ms: number): void {
 		this.#timer?.cancel();
-		if (ms > 0) this.#timer = this.caller.platform.after(ms, this.#due);
-		else this.#due();
+		if (ms > 0) this.#timer = this.caller.platform.after(ms, this.#onTimer);
+		else this.#onTimer();
 	}
 
-	readonly #due = (): void => {
+	readonly #onTimer = (): void => {
 		const to = this.#next;
 		if (to) {
 			this.#next = undefined;
 			this.#launch(to);
-			this.#wait((this.request.answerIn ?? 0) + this.#tryTimeout());
+			this.#wait((this.request.pollMs ?? 0) + this.#tryTimeout());
 		} else {
 			this.#stall();
-			this.#plan();
+			this.#schedule();
 		}
 	};
 
@@ -231,17 +231,17 @@ class Call {
 	#tryTimeout(): number {
 		const { until } = this.request;
 		const { tryTimeout, pool } = this.caller;
-		const most = until === undefined ? tryTimeout : Math.min(tryTimeout, Math.max(this.#left(until) / 4, LEAST_TRY));
+		const limit = until === undefined ? tryTimeout : Math.min(tryTimeout, Math.max(this.#left(until) / 4, MIN_ATTEMPT_TIMEOUT));
 		// Leave time for the endpoints that have not been tried yet.
-		const fresh = pool.all().filter((e) => !this.#isAsked(e) && !this.#troubles.has(e)).length;
-		return Math.min(most, Math.max((this.#left(this.#until) - (this.request.answerIn ?? 0)) / (1 + fresh), LEAST_TRY));
+		const fresh = pool.all().filter((e) => !this.#inFlight(e) && !this.#errors.has(e)).length;
+		return Math.min(limit, Math.max((this.#left(this.#until) - (this.request.pollMs ?? 0)) / (1 + fresh), MIN_ATTEMPT_TIMEOUT));
 	}
 
 	#launch(to: Endpoint): void {
 		const oldest = this.#open[0];
 		if (oldest && this.#open.length >= Math.max(2, this.caller.pool.size)) {
 			this.#drop(oldest);
-			this.#unsure ||= oldest.out;
+			this.#uncertain ||= oldest.mayHaveSent;
 			oldest.abort.abort();
 		}
 		const attempt: Attempt = {
@@ -249,7 +249,7 @@ class Call {
 			sent: this.caller.platform.now(),
 			abort: new AbortController(),
 			stalled: false,
-			out: false,
+			mayHaveSent: false,
 			ended: Promise.resolve(),
 		};
 		this.#open.push(attempt);
@@ -263,7 +263,7 @@ class Call {
 		newest.stalled = true;
 		this.caller.pool.stalled(newest.to);
 		this.caller.debug(`${newest.to.base} does not answer; another server is asked`);
-		this.#troubles.set(newest.to, explain(newest.to.base, new NoAnswer("", false, "late")));
+		this.#errors.set(newest.to, describeFailure(newest.to.base, new TransportError("", false, "late")));
 	}
 
 	#drop(attempt: Attempt): void {
@@ -273,120 +273,120 @@ class Call {
 	async #try(attempt: Attempt): Promise<void> {
 		const { caller, request } = this;
 		try {
-			const wire = caller.wire(attempt.to, request, () => (attempt.out = true));
+			const wire = caller.wire(attempt.to, request, () => (attempt.mayHaveSent = true));
 			const reply = await caller.platform.send(wire, attempt.abort.signal);
-			const answer = await read(reply, request, attempt.to.base);
-			if (this.#isOpen(attempt)) this.#answered(attempt, answer);
+			const response = await read(reply, request, attempt.to.base);
+			if (this.#isOpen(attempt)) this.#responded(attempt, response);
 		} catch (error) {
 			if (this.#isOpen(attempt)) this.#failed(attempt, error);
 		}
 	}
 
 	#isOpen(attempt: Attempt): boolean {
-		return !this.#over && this.#open.includes(attempt);
+		return !this.#done && this.#open.includes(attempt);
 	}
 
-	#answered(attempt: Attempt, answer: Members | Problem): void {
+	#responded(attempt: Attempt, response: Fields | Problem): void {
 		const { pool } = this.caller;
 		this.#drop(attempt);
-		if (answer instanceof Members) {
+		if (response instanceof Fields) {
 			if (!attempt.stalled) pool.ok(attempt.to);
-			this.#end({ kind: "answer", members: answer, sent: attempt.sent, from: attempt.to });
+			this.#end({ kind: "success", fields: response, sent: attempt.sent, from: attempt.to });
 			return;
 		}
-		const fate = fateOf(answer);
-		if (fate === "decided") {
+		const disposition = dispositionOf(response);
+		if (disposition === "decided") {
 			pool.ok(attempt.to);
-			this.#end({ kind: "refusal", problem: answer });
+			this.#end({ kind: "rejected", problem: response });
 			return;
 		}
-		this.#refusal = answer;
-		this.#unsure ||= fate === "not known";
-		this.#goOn(attempt, new NoAnswer(`${attempt.to.base}: ${sentenceOf(answer)}`), answer.retryAfterMs);
+		this.#problem = response;
+		this.#uncertain ||= disposition === "not known";
+		this.#retry(attempt, new TransportError(`${attempt.to.base}: ${messageOf(response)}`), response.retryAfterMs);
 	}
 
 	#failed(attempt: Attempt, error: unknown): void {
 		this.#drop(attempt);
-		this.#unsure ||= attempt.out && !(error instanceof NoAnswer && error.unsent);
-		this.#goOn(attempt, explain(attempt.to.base, error), 0);
+		this.#uncertain ||= attempt.mayHaveSent && !(error instanceof TransportError && error.unsent);
+		this.#retry(attempt, describeFailure(attempt.to.base, error), 0);
 	}
 
-	#goOn(attempt: Attempt, why: Error, leaveAlone: number): void {
-		this.#troubles.set(attempt.to, why);
-		this.caller.pool.failed(attempt.to, leaveAlone);
+	#retry(attempt: Attempt, why: Error, retryAfter: number): void {
+		this.#errors.set(attempt.to, why);
+		this.caller.pool.failed(attempt.to, retryAfter);
 		this.caller.debug(why.message);
 		// While a newer attempt is in flight, the failure of an older one triggers no retry.
 		const newest = this.#open.at(-1);
-		if (!this.#next && (!newest || newest.stalled)) this.#plan();
+		if (!this.#next && (!newest || newest.stalled)) this.#schedule();
 	}
 
 	readonly #aborted = (): void => {
 		this.#giveUp(this.signal?.reason, true);
 	};
 
-	#giveUp(error: unknown, ended: boolean): void {
-		this.#end({ kind: "none", error, ended, problem: this.#refusal });
+	#giveUp(error: unknown, aborted: boolean): void {
+		this.#end({ kind: "none", error, aborted, problem: this.#problem });
 	}
 
-	#end(outcome: { kind: "answer"; members: Members; sent: number; from: Endpoint } | { kind: "refusal"; problem: Problem } | NoneOutcome): void {
-		this.#over = true;
+	#end(outcome: { kind: "success"; fields: Fields; sent: number; from: Endpoint } | { kind: "rejected"; problem: Problem } | NoneOutcome): void {
+		this.#done = true;
 		this.#timer?.cancel();
-		this.#enough?.cancel();
-		this.#forget?.();
-		const unsure = this.#unsure || this.#open.some((attempt) => attempt.out);
+		this.#deadlineTimer?.cancel();
+		this.#dispose?.();
+		const uncertain = this.#uncertain || this.#open.some((attempt) => attempt.mayHaveSent);
 		for (const attempt of this.#open) {
-			if (outcome.kind === "answer" || !this.request.lingers || !attempt.out) {
+			if (outcome.kind === "success" || !this.request.lingers || !attempt.mayHaveSent) {
 				attempt.abort.abort();
 				continue;
 			}
-			const enough = this.caller.platform.after(LINGER, () => attempt.abort.abort());
-			void attempt.ended.then(() => enough.cancel());
+			const timer = this.caller.platform.after(LINGER, () => attempt.abort.abort());
+			void attempt.ended.then(() => timer.cancel());
 		}
-		this.resolve({ ...outcome, unsure, settled: Promise.all(this.#open.map((attempt) => attempt.ended)) });
+		this.resolve({ ...outcome, uncertain, settled: Promise.all(this.#open.map((attempt) => attempt.ended)) });
 	}
 }
 
 interface NoneOutcome {
 	readonly kind: "none";
 	readonly error: unknown;
-	readonly ended: boolean;
+	readonly aborted: boolean;
 	readonly problem: Problem | undefined;
 }
 
 /** How long a lingering attempt may take to finish. */
 const LINGER = 5_000;
 
-async function read(reply: WireReply, request: Request, base: string): Promise<Members | Problem> {
+async function read(reply: WireReply, request: Request, base: string): Promise<Fields | Problem> {
 	const text = await reply.text();
 	if (reply.status < 200 || reply.status > 299) return withHint(base, problemOf(reply.status, reply.retryAfter, text), text);
-	const members = Members.parse(text);
-	request.accept?.(members);
-	return members;
+	const fields = Fields.parse(text);
+	request.accept?.(fields);
+	return fields;
 }
 
 /** Returns the error to throw for an unsuccessful call. `what` describes the operation. */
-export function faultOf(what: string, result: Exclude<Result, { kind: "answer" }>, harmless = false): unknown {
-	if (result.kind === "refusal") return refusalOf(what, result.problem);
-	if (result.ended) return result.error;
+export function errorOf(what: string, result: Exclude<Result, { kind: "success" }>, readOnly = false): unknown {
+	if (result.kind === "rejected") return rejectionOf(what, result.problem);
+	if (result.aborted) return result.error;
 	const why = result.error instanceof Error ? result.error.message : String(result.error);
-	if (result.unsure && !harmless) {
+	if (result.uncertain && !readOnly) {
 		return new UnknownOutcomeError("unknown", `${what}: no server said what came of it. The last trouble was: ${why}`, result.problem);
 	}
 	return new UnavailableError("unavailable", `${what}: no server could do it. The last trouble was: ${why}`, result.problem);
 }
 
 /** Returns the error for a request that the server rejected. */
-export function refusalOf(what: string, problem: Problem): DoubleDutchError {
-	const message = `${what}: ${sentenceOf(problem)}`;
+export function rejectionOf(what: string, problem: Problem): DoubleDutchError {
+	const message = `${what}: ${messageOf(problem)}`;
 	if (problem.code === "held") return new HeldError(`${what}: ${heldBy(problem)}`, problem);
 	if (problem.code === "deadlock") return new DeadlockError(message, problem);
-	if (saysLost(problem)) return new LeaseLostError(problem.code, message, problem);
+	if (meansLost(problem)) return new LeaseLostError(problem.code, message, problem);
 	return new RefusedError(problem.code || "refused", message, problem);
 }
 
 function heldBy(problem: Problem): string {
 	const { holder, holderCount, lock } = problem;
-	if (!holder) return sentenceOf(problem);
+	if (!holder) return messageOf(problem);
 	const others = holderCount > 1 ? ` and ${String(holderCount - 1)} more` : "";
 	const why = holder.metadata && ` (${holder.metadata.slice(0, 200)})`;
 	return `${lock ? quote(lock) : "it"} is held by ${holder.owner || "a client without a name"}${why}${others}.`;

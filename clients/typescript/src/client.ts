@@ -1,11 +1,11 @@
 import { acquire } from "./acquire.js";
-import { faultOf, type Request } from "./call.js";
+import { errorOf, type Request } from "./call.js";
 import { Core, type Log } from "./core.js";
 import { invalid, RefusedError } from "./errors.js";
 import { type Event, watch, type WatchOptions } from "./events.js";
 import { type History, historyOf, type LockInfo, lockInfoOf, type TaskInfo, taskInfoOf } from "./info.js";
 import { asyncDispose, describe, type Lease, lockPath } from "./lease.js";
-import type { Members } from "./members.js";
+import type { Fields } from "./fields.js";
 import type {
 	LockAllOptions,
 	LockAnyOptions,
@@ -79,7 +79,7 @@ export abstract class BaseClient implements AsyncDisposable {
 			apiKey: given === undefined ? apiKey : () => given,
 			owner: o.owner ?? platform.owner(),
 			tryTimeout: milliseconds("tryTimeout", o.tryTimeout ?? "3s"),
-			patience: o.patience === "forever" ? Infinity : milliseconds("patience", o.patience ?? "15s"),
+			retryTimeout: o.patience === "forever" ? Infinity : milliseconds("patience", o.patience ?? "15s"),
 			margin: o.margin === undefined ? undefined : milliseconds("margin", o.margin),
 			log: o.log,
 		});
@@ -132,7 +132,7 @@ export abstract class BaseClient implements AsyncDisposable {
 			await lease.release().catch(() => undefined); // the error from `work` takes precedence
 			throw error;
 		} finally {
-			signal.forget();
+			signal.dispose();
 		}
 		await lease[asyncDispose]();
 		return result;
@@ -208,7 +208,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	/** Returns the state of a lock. An unused name is reported as a free lock. */
 	async get(name: string, options: AskingOptions = {}): Promise<LockInfo> {
 		checkName(name);
-		return lockInfoOf(await this.#ask(`look at ${describe([name])}`, { method: "GET", path: lockPath(name) }, options));
+		return lockInfoOf(await this.#query(`look at ${describe([name])}`, { method: "GET", path: lockPath(name) }, options));
 	}
 
 	/**
@@ -225,14 +225,14 @@ export abstract class BaseClient implements AsyncDisposable {
 		const { at, limit } = options;
 		const query = new URLSearchParams({ ...(at && { at: at.toISOString() }), ...(limit !== undefined && { limit: String(limit) }) });
 		const path = `${lockPath(name)}/history?${query.toString()}`;
-		return historyOf(await this.#ask(`look back at ${describe([name])}`, { method: "GET", path }, options));
+		return historyOf(await this.#query(`look back at ${describe([name])}`, { method: "GET", path }, options));
 	}
 
 	/** Returns the state of a task, or `undefined` if the task does not exist. */
 	async task(name: string, options: AskingOptions = {}): Promise<TaskInfo | undefined> {
 		checkName(name);
 		try {
-			return taskInfoOf(await this.#ask(`look at ${describeTask(name)}`, { method: "GET", path: taskPath(name) }, options));
+			return taskInfoOf(await this.#query(`look at ${describeTask(name)}`, { method: "GET", path: taskPath(name) }, options));
 		} catch (error) {
 			if (error instanceof RefusedError && error.code === "no_task") return undefined;
 			throw error;
@@ -252,7 +252,7 @@ export abstract class BaseClient implements AsyncDisposable {
 		checkName(name);
 		const { reason = "", within } = options;
 		const body = { owner: this.#core.settings.owner, reason, ...(within && { within: milliseconds("within", within) / 1000 }) };
-		await this.#ask(`ask for ${describe([name])}`, { method: "POST", path: `${lockPath(name)}/ask`, body }, options);
+		await this.#query(`ask for ${describe([name])}`, { method: "POST", path: `${lockPath(name)}/ask`, body }, options);
 	}
 
 	/**
@@ -263,15 +263,15 @@ export abstract class BaseClient implements AsyncDisposable {
 	 */
 	async verify(name: string, token: number, options: AskingOptions = {}): Promise<boolean> {
 		const what = `verify a token of ${describe([name])}`;
-		return (await this.#ask(what, { method: "POST", path: "/v1/verify", body: { name, token } }, options)).flag("valid");
+		return (await this.#query(what, { method: "POST", path: "/v1/verify", body: { name, token } }, options)).flag("valid");
 	}
 
 	/** Verifies up to 1000 fencing tokens atomically. The results are in request order. */
 	async verifyAll(tokens: readonly { readonly name: string; readonly token: number }[], options: AskingOptions = {}): Promise<boolean[]> {
 		if (tokens.length === 0) return [];
 		const body = { tokens: tokens.map(({ name, token }) => ({ name, token })) };
-		const answer = await this.#ask("verify tokens", { method: "POST", path: "/v1/verify", body }, options);
-		return answer.objects("results").map((result) => result.flag("valid"));
+		const response = await this.#query("verify tokens", { method: "POST", path: "/v1/verify", body }, options);
+		return response.objects("results").map((result) => result.flag("valid"));
 	}
 
 	/**
@@ -298,17 +298,17 @@ export abstract class BaseClient implements AsyncDisposable {
 	}
 
 	/** Sends an idempotent request and returns the fields of its response. */
-	async #ask(what: string, request: Omit<Request, "patience">, { signal }: AskingOptions): Promise<Members> {
-		const result = await this.#core.call({ ...request, patience: this.#core.settings.patience }, signal);
-		if (result.kind === "answer") return result.members;
-		throw faultOf(what, result, true);
+	async #query(what: string, request: Omit<Request, "retryTimeout">, { signal }: AskingOptions): Promise<Fields> {
+		const result = await this.#core.call({ ...request, retryTimeout: this.#core.settings.retryTimeout }, signal);
+		if (result.kind === "success") return result.fields;
+		throw errorOf(what, result, true);
 	}
 
-	async *#pages(path: string, prefix: string, options: AskingOptions): AsyncGenerator<Members, void, undefined> {
+	async *#pages(path: string, prefix: string, options: AskingOptions): AsyncGenerator<Fields, void, undefined> {
 		let cursor = "";
 		do {
 			const query = new URLSearchParams({ prefix, limit: "1000", ...(cursor && { cursor }) });
-			const page = await this.#ask("list", { method: "GET", path: `${path}?${query.toString()}` }, options);
+			const page = await this.#query("list", { method: "GET", path: `${path}?${query.toString()}` }, options);
 			yield page;
 			cursor = page.text("cursor");
 		} while (cursor);

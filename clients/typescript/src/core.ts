@@ -1,8 +1,8 @@
 import { call, type Caller, type Request, type Result } from "./call.js";
 import { ClosedError } from "./errors.js";
-import type { Keeper } from "./keeper.js";
+import type { Renewer } from "./renewer.js";
 import type { Platform, Timer, WireRequest } from "./platform.js";
-import { Meeting } from "./meeting.js";
+import { ClusterCheck } from "./cluster-check.js";
 import { type Endpoint, Pool } from "./pool.js";
 import { either, onAbort } from "./signals.js";
 
@@ -13,7 +13,7 @@ export interface Settings {
 	readonly apiKey: () => string;
 	readonly owner: string;
 	readonly tryTimeout: number;
-	readonly patience: number;
+	readonly retryTimeout: number;
 	/** `undefined` derives the margin from the TTL. */
 	readonly margin: number | undefined;
 	readonly log: Log | undefined;
@@ -29,32 +29,32 @@ export interface Log {
 }
 
 /** How long a release is retried. */
-export const GIVE_BACK_FOR = 5_000;
+export const RELEASE_TIMEOUT = 5_000;
 
 /**
  * How often leases are checked against the clock. Timers stop during system suspend, but leases
  * keep expiring.
  */
-const WATCH_PAUSE = 1_000;
+const CHECK_INTERVAL = 1_000;
 
 /** How long releases may delay the exit of the process. */
-const LAST_FOR = 1_000;
+const EXIT_TIMEOUT = 1_000;
 
 /** A request that releases a lease, a session or a queue position. */
-export type Freeing = Omit<Request, "patience" | "until">;
+export type ReleaseRequest = Omit<Request, "retryTimeout" | "until">;
 
 /** The state that a client shares with its leases, sessions and task claims. */
 export class Core implements Caller {
 	readonly pool: Pool;
-	readonly meeting = new Meeting(this);
+	readonly clusterCheck = new ClusterCheck(this);
 	readonly #closing = new AbortController();
-	readonly #held = new Set<Keeper>();
-	readonly #returning = new Set<Promise<unknown>>();
-	#watch: Timer | undefined;
-	#forgetEnd: (() => void) | undefined;
+	readonly #held = new Set<Renewer>();
+	readonly #background = new Set<Promise<unknown>>();
+	#checkTimer: Timer | undefined;
+	#disposeEnd: (() => void) | undefined;
 	/** The releases to send if the process exits now. */
-	readonly #behind = new Set<() => Freeing>();
-	#forgetExit: (() => void) | undefined;
+	readonly #exitReleases = new Set<() => ReleaseRequest>();
+	#disposeExit: (() => void) | undefined;
 
 	constructor(
 		readonly platform: Platform,
@@ -84,7 +84,7 @@ export class Core implements Caller {
 		this.settings.log?.warn(`doubledutch: ${message}`);
 	}
 
-	wire(to: Endpoint, request: Request, leaves: () => void): WireRequest {
+	wire(to: Endpoint, request: Request, onSend: () => void): WireRequest {
 		const apiKey = this.settings.apiKey();
 		return {
 			method: request.method,
@@ -95,8 +95,8 @@ export class Core implements Caller {
 				...request.headers,
 			},
 			body: request.body && JSON.stringify(request.body),
-			last: request.last ?? false,
-			leaves,
+			atUnload: request.atUnload ?? false,
+			onSend,
 		};
 	}
 
@@ -106,80 +106,80 @@ export class Core implements Caller {
 		try {
 			return await call(this, request, both.signal);
 		} finally {
-			both.forget();
+			both.dispose();
 		}
 	}
 
 	/** Resolves after `ms`. Rejects if the signal aborts or the client is closed first. */
 	async sleep(ms: number, signal?: AbortSignal): Promise<void> {
 		const both = either(signal, this.closing);
-		let forget: (() => void) | undefined;
+		let dispose: (() => void) | undefined;
 		try {
 			await new Promise<void>((resolve, reject) => {
 				const timer = this.platform.after(ms, resolve);
-				forget = onAbort(both.signal, () => {
+				dispose = onAbort(both.signal, () => {
 					timer.cancel();
 					reject(both.signal.reason as Error);
 				});
 			});
 		} finally {
-			forget?.();
-			both.forget();
+			dispose?.();
+			both.dispose();
 		}
 	}
 
 	/** Sends a release with a short retry timeout. It also works after the client is closed. */
-	free(request: Freeing): Promise<Result> {
-		const patience = request.last ? LAST_FOR : GIVE_BACK_FOR;
-		return call(this, { ...request, patience, until: this.platform.now() + patience });
+	sendRelease(request: ReleaseRequest): Promise<Result> {
+		const retryTimeout = request.atUnload ? EXIT_TIMEOUT : RELEASE_TIMEOUT;
+		return call(this, { ...request, retryTimeout, until: this.platform.now() + retryTimeout });
 	}
 
 	/** Registers a release to send if the process exits. Returns a function that unregisters it. */
-	leaveBehind(freeing: () => Freeing): () => void {
-		this.#behind.add(freeing);
-		this.#forgetExit ??= this.platform.atExit(() => [...this.#behind].map((f) => this.#lastOf(f())));
+	releaseAtExit(exitRelease: () => ReleaseRequest): () => void {
+		this.#exitReleases.add(exitRelease);
+		this.#disposeExit ??= this.platform.atExit(() => [...this.#exitReleases].map((f) => this.#exitRequests(f())));
 		return () => {
-			this.#behind.delete(freeing);
-			if (this.#behind.size > 0) return;
-			this.#forgetExit?.();
-			this.#forgetExit = undefined;
+			this.#exitReleases.delete(exitRelease);
+			if (this.#exitReleases.size > 0) return;
+			this.#disposeExit?.();
+			this.#disposeExit = undefined;
 		};
 	}
 
-	#lastOf(request: Freeing): WireRequest[] {
-		return this.pool.all().map((to) => this.wire(to, { ...request, patience: 0, last: true }, () => undefined));
+	#exitRequests(request: ReleaseRequest): WireRequest[] {
+		return this.pool.all().map((to) => this.wire(to, { ...request, retryTimeout: 0, atUnload: true }, () => undefined));
 	}
 
 	/** Runs background work that `close` waits for. */
-	later(work: () => Promise<unknown>): void {
-		const done = work().finally(() => this.#returning.delete(done));
-		this.#returning.add(done);
+	background(work: () => Promise<unknown>): void {
+		const done = work().finally(() => this.#background.delete(done));
+		this.#background.add(done);
 	}
 
 	/** Tracks a lease, to check it periodically and to end it when the client is closed. */
-	hold(k: Keeper): void {
-		this.#held.add(k);
-		this.#forgetEnd ??= this.platform.atEnd(() => {
+	track(renewer: Renewer): void {
+		this.#held.add(renewer);
+		this.#disposeEnd ??= this.platform.atEnd(() => {
 			for (const held of [...this.#held]) held.atEnd();
 		});
-		if (!this.#watch) this.#look();
+		if (!this.#checkTimer) this.#scheduleCheck();
 	}
 
-	letGo(k: Keeper): void {
-		this.#held.delete(k);
+	untrack(renewer: Renewer): void {
+		this.#held.delete(renewer);
 		if (this.#held.size > 0) return;
-		this.#watch?.cancel();
-		this.#watch = undefined;
-		this.#forgetEnd?.();
-		this.#forgetEnd = undefined;
+		this.#checkTimer?.cancel();
+		this.#checkTimer = undefined;
+		this.#disposeEnd?.();
+		this.#disposeEnd = undefined;
 	}
 
-	#look(): void {
-		this.#watch = this.platform.after(
-			WATCH_PAUSE,
+	#scheduleCheck(): void {
+		this.#checkTimer = this.platform.after(
+			CHECK_INTERVAL,
 			() => {
-				this.#look();
-				for (const k of [...this.#held]) k.look();
+				this.#scheduleCheck();
+				for (const renewer of [...this.#held]) renewer.checkClock();
 			},
 			true,
 		);
@@ -187,8 +187,8 @@ export class Core implements Caller {
 
 	async close(): Promise<void> {
 		const closed = new ClosedError("client_closed", "The client was closed.");
-		for (const k of [...this.#held]) k.finish(closed);
+		for (const renewer of [...this.#held]) renewer.finish(closed);
 		this.#closing.abort(closed);
-		while (this.#returning.size > 0) await Promise.all(this.#returning);
+		while (this.#background.size > 0) await Promise.all(this.#background);
 	}
 }

@@ -1,12 +1,12 @@
-import { refusalOf, type Request } from "./call.js";
+import { rejectionOf, type Request } from "./call.js";
 import type { Core } from "./core.js";
 import { DoubleDutchError, UnavailableError } from "./errors.js";
 import type { TaskStatus } from "./info.js";
 import { lockPath } from "./lease.js";
-import { Members } from "./members.js";
-import { NoAnswer } from "./platform.js";
+import { Fields } from "./fields.js";
+import { TransportError } from "./platform.js";
 import type { Endpoint } from "./pool.js";
-import { fateOf, problemOf, sentenceOf } from "./problem.js";
+import { dispositionOf, problemOf, messageOf } from "./problem.js";
 import { either } from "./signals.js";
 import { taskPath } from "./task.js";
 import { checkName } from "./values.js";
@@ -32,7 +32,7 @@ export interface StreamEvent {
 	readonly kind: "began" | "missed";
 }
 
-interface Happened {
+interface EventBase {
 	/** The event's position in the stream, for use as `after`. */
 	readonly id: string;
 	/** The name of the lock or task. */
@@ -45,7 +45,7 @@ interface Happened {
 }
 
 /** A change to a lock. */
-export interface LockEvent extends Happened {
+export interface LockEvent extends EventBase {
 	readonly kind: "granted" | "released" | "expired" | "revoked" | "handed_over" | "queued" | "cancelled" | "timed_out" | "asked";
 	readonly mode: "exclusive" | "shared";
 	readonly slots: number;
@@ -57,7 +57,7 @@ export interface LockEvent extends Happened {
 }
 
 /** A change to a task. */
-export interface TaskEvent extends Happened {
+export interface TaskEvent extends EventBase {
 	readonly kind:
 		| "task_claimed"
 		| "task_progress"
@@ -78,7 +78,7 @@ export interface TaskEvent extends Happened {
 export type Event = StreamEvent | LockEvent | TaskEvent;
 
 /** A stream is considered dead after this idle time. The server sends a keep-alive every 15 s. */
-const SILENCE = 20_000;
+const IDLE_TIMEOUT = 20_000;
 
 /** Yields events, reconnecting as needed. */
 export async function* watch(core: Core, o: WatchOptions): AsyncGenerator<Event, never, undefined> {
@@ -92,8 +92,8 @@ export async function* watch(core: Core, o: WatchOptions): AsyncGenerator<Event,
 		} catch (error) {
 			o.signal?.throwIfAborted();
 			core.closing.throwIfAborted();
-			if (error instanceof DoubleDutchError || !(error instanceof NoAnswer)) throw error;
-			stream.broke(to, error);
+			if (error instanceof DoubleDutchError || !(error instanceof TransportError)) throw error;
+			stream.disconnected(to, error);
 		}
 	}
 }
@@ -116,7 +116,7 @@ class Stream {
 	#last: string | undefined;
 	#began = false;
 	/** When data last arrived. */
-	#heard: number;
+	#lastData: number;
 
 	constructor(
 		readonly core: Core,
@@ -124,14 +124,14 @@ class Stream {
 		after: string | undefined,
 	) {
 		this.#last = after;
-		this.#heard = core.platform.now();
+		this.#lastData = core.platform.now();
 	}
 
 	/** Records a lost connection. Throws if the stream has been down for too long. */
-	broke(to: Endpoint, why: NoAnswer): void {
+	disconnected(to: Endpoint, why: TransportError): void {
 		this.core.pool.failed(to);
 		this.core.debug(`a stream of events was lost: ${why.message}`);
-		if (this.core.platform.now() - this.#heard > this.core.settings.patience + SILENCE) {
+		if (this.core.platform.now() - this.#lastData > this.core.settings.retryTimeout + IDLE_TIMEOUT) {
 			throw new UnavailableError("unavailable", `watch: no server could be followed. The last trouble was: ${why.message}`);
 		}
 	}
@@ -139,19 +139,19 @@ class Stream {
 	/** Yields the events of one connection. */
 	async *follow(to: Endpoint, signal: AbortSignal | undefined): AsyncGenerator<Event, void, undefined> {
 		const { core } = this;
-		const silence = new AbortController();
+		const idle = new AbortController();
 		const ended = either(signal, core.closing);
-		const both = either(ended.signal, silence.signal);
-		const hush = (ms: number) => core.platform.after(ms, () => silence.abort(new NoAnswer(`${to.base}: nothing came in time`)));
-		let timer = hush(core.tryTimeout);
+		const both = either(ended.signal, idle.signal);
+		const abortAfter = (ms: number) => core.platform.after(ms, () => idle.abort(new TransportError(`${to.base}: nothing came in time`)));
+		let timer = abortAfter(core.tryTimeout);
 		try {
 			const headers = { Accept: "text/event-stream", ...(this.#last !== undefined && { "Last-Event-ID": this.#last }) };
-			const request: Request = { method: "GET", path: this.path, headers, patience: 0 };
+			const request: Request = { method: "GET", path: this.path, headers, retryTimeout: 0 };
 			const reply = await core.platform.send(core.wire(to, request, () => undefined), both.signal);
 			if (reply.status !== 200) {
 				const problem = problemOf(reply.status, reply.retryAfter, await reply.text());
-				if (fateOf(problem) === "decided") throw refusalOf("watch", problem);
-				throw new NoAnswer(`${to.base}: ${sentenceOf(problem)}`);
+				if (dispositionOf(problem) === "decided") throw rejectionOf("watch", problem);
+				throw new TransportError(`${to.base}: ${messageOf(problem)}`);
 			}
 			core.pool.ok(to);
 			timer.cancel(); // the consumer may be slow
@@ -159,26 +159,26 @@ class Stream {
 			// There is no event ID to resume from.
 			else if (this.#last === undefined) yield { kind: "missed" };
 			this.#began = true;
-			timer = hush(SILENCE);
-			for await (const lines of blocks(reply.pieces(), () => {
+			timer = abortAfter(IDLE_TIMEOUT);
+			for await (const lines of blocks(reply.chunks(), () => {
 				timer.cancel();
-				timer = hush(SILENCE);
-				this.#heard = core.platform.now();
+				timer = abortAfter(IDLE_TIMEOUT);
+				this.#lastData = core.platform.now();
 			})) {
 				const event = this.#read(lines);
 				if (!event) continue;
 				timer.cancel();
 				yield event;
-				timer = hush(SILENCE);
+				timer = abortAfter(IDLE_TIMEOUT);
 			}
-			throw new NoAnswer(`${to.base}: the stream ended`);
+			throw new TransportError(`${to.base}: the stream ended`);
 		} catch (error) {
-			throw silence.signal.aborted ? silence.signal.reason : error;
+			throw idle.signal.aborted ? idle.signal.reason : error;
 		} finally {
 			timer.cancel();
-			silence.abort();
-			both.forget();
-			ended.forget();
+			idle.abort();
+			both.dispose();
+			ended.dispose();
 		}
 	}
 
@@ -186,16 +186,16 @@ class Stream {
 		const fields = new Map(lines.map((line) => /^([^:]*):? ?(.*)$/.exec(line)).map((field) => [field?.[1] ?? "", field?.[2] ?? ""]));
 		const kind = fields.get("event");
 		if (!kind) return undefined;
-		const m = Members.parse(fields.get("data") ?? "");
+		const m = Fields.parse(fields.get("data") ?? "");
 		const id = fields.get("id");
 		this.#last = id ?? this.#last;
 		return eventOf(kind, id ?? "", m);
 	}
 }
 
-function eventOf(kind: string, id: string, m: Members): Event {
+function eventOf(kind: string, id: string, m: Fields): Event {
 	if (kind === "missed") return { kind };
-	const happened = {
+	const base = {
 		id,
 		name: m.text("name"),
 		at: m.date("at"),
@@ -205,7 +205,7 @@ function eventOf(kind: string, id: string, m: Members): Event {
 	};
 	if (kind.startsWith("task_")) {
 		return {
-			...happened,
+			...base,
 			kind: kind as TaskEvent["kind"],
 			status: m.text("status") as TaskStatus,
 			attempt: m.number("attempt"),
@@ -215,7 +215,7 @@ function eventOf(kind: string, id: string, m: Members): Event {
 		};
 	}
 	return {
-		...happened,
+		...base,
 		kind: kind as LockEvent["kind"],
 		mode: m.text("mode") === "shared" ? "shared" : "exclusive",
 		slots: m.number("slots"),
@@ -227,11 +227,11 @@ function eventOf(kind: string, id: string, m: Members): Event {
 }
 
 /** Splits a stream of text into blocks of lines that are separated by blank lines. */
-async function* blocks(pieces: AsyncIterable<string>, heard: () => void): AsyncGenerator<string[], void, undefined> {
+async function* blocks(chunks: AsyncIterable<string>, onData: () => void): AsyncGenerator<string[], void, undefined> {
 	let rest = "";
-	for await (const piece of pieces) {
-		heard();
-		const parts = (rest + piece).replace(/\r\n/g, "\n").split("\n\n");
+	for await (const chunk of chunks) {
+		onData();
+		const parts = (rest + chunk).replace(/\r\n/g, "\n").split("\n\n");
 		rest = parts.pop() ?? "";
 		for (const part of parts) yield part.split("\n");
 	}

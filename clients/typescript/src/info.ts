@@ -1,4 +1,4 @@
-import type { Members } from "./members.js";
+import type { Fields } from "./fields.js";
 
 /** The public information about a holder of a lock. */
 export interface Holder {
@@ -154,11 +154,11 @@ export interface Slot {
 	readonly end: Date | undefined;
 }
 
-function modeOf(m: Members): "exclusive" | "shared" {
+function modeOf(m: Fields): "exclusive" | "shared" {
 	return m.text("mode") === "shared" ? "shared" : "exclusive";
 }
 
-export function holderOf(m: Members): Holder {
+export function holderOf(m: Fields): Holder {
 	return {
 		owner: m.text("owner"),
 		metadata: m.text("metadata"),
@@ -174,7 +174,7 @@ export function holderOf(m: Members): Holder {
 	};
 }
 
-function waiterOf(m: Members): Waiter {
+function waiterOf(m: Fields): Waiter {
 	return {
 		owner: m.text("owner"),
 		metadata: m.text("metadata"),
@@ -188,7 +188,7 @@ function waiterOf(m: Members): Waiter {
 	};
 }
 
-export function waitStepOf(m: Members): WaitStep {
+export function waitStepOf(m: Fields): WaitStep {
 	return {
 		owner: m.text("owner"),
 		waitsFor: m.text("waits_for"),
@@ -198,7 +198,7 @@ export function waitStepOf(m: Members): WaitStep {
 	};
 }
 
-export function askOf(m: Members): Ask {
+export function askOf(m: Fields): Ask {
 	return {
 		owner: m.text("owner"),
 		reason: m.text("reason"),
@@ -208,7 +208,7 @@ export function askOf(m: Members): Ask {
 	};
 }
 
-export function lockInfoOf(m: Members): LockInfo {
+export function lockInfoOf(m: Fields): LockInfo {
 	const asked = m.object("asked");
 	return {
 		name: m.text("name"),
@@ -229,7 +229,7 @@ export function lockInfoOf(m: Members): LockInfo {
 	};
 }
 
-export function historyOf(m: Members): History {
+export function historyOf(m: Fields): History {
 	return {
 		holders: m.objects("holders").map(holderOf),
 		holds: m.objects("holds").map((h) => ({
@@ -247,7 +247,7 @@ export function historyOf(m: Members): History {
 	};
 }
 
-export function taskInfoOf(m: Members): TaskInfo {
+export function taskInfoOf(m: Fields): TaskInfo {
 	const slot = m.object("slot");
 	return {
 		name: m.text("name"),
@@ -271,6 +271,6 @@ export function taskInfoOf(m: Members): TaskInfo {
 	};
 }
 
-export function slotOf(m: Members): Slot {
+export function slotOf(m: Fields): Slot {
 	return { start: m.date("start"), end: m.date("end") };
 }

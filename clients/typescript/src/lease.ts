@@ -1,11 +1,11 @@
-import { call, faultOf, refusalOf, type Request, type Result } from "./call.js";
+import { call, errorOf, rejectionOf, type Request, type Result } from "./call.js";
 import type { Core } from "./core.js";
 import { invalid, LeaseLostError, LeaseReleasedError } from "./errors.js";
 import type { Ask } from "./info.js";
-import { Keeper, type Renew } from "./keeper.js";
-import type { Members } from "./members.js";
+import { Renewer, type Renew } from "./renewer.js";
+import type { Fields } from "./fields.js";
 import type { Platform, Timer } from "./platform.js";
-import { saysLost } from "./problem.js";
+import { meansLost } from "./problem.js";
 import type { Session } from "./session.js";
 import { onAbort } from "./signals.js";
 import { quote, shown } from "./values.js";
@@ -19,12 +19,12 @@ export abstract class Kept {
 	/** @internal */
 	declare protected readonly core: Core;
 	/** @internal */
-	declare readonly keeper: Keeper;
+	declare readonly renewer: Renewer;
 
 	/** @internal */
-	protected constructor(core: Core, keeper: Keeper) {
+	protected constructor(core: Core, renewer: Renewer) {
 		// Not enumerable, so that logging a lease does not expose the API key.
-		Object.defineProperties(this, { core: { value: core }, keeper: { value: keeper } });
+		Object.defineProperties(this, { core: { value: core }, renewer: { value: renewer } });
 	}
 
 	/**
@@ -32,35 +32,35 @@ export abstract class Kept {
 	 * LeaseLostError} as its reason) or released. Pass it to all work that needs the lock.
 	 */
 	get signal(): AbortSignal {
-		return this.keeper.signal;
+		return this.renewer.signal;
 	}
 
 	/** Whether the lease is valid now. This sends no request. */
 	get held(): boolean {
-		return this.keeper.lost() === undefined;
+		return this.renewer.lost() === undefined;
 	}
 
 	/** The milliseconds until the lease ends if no renewal succeeds; 0 if it has ended. */
 	get remainingMs(): number {
-		return this.keeper.remaining();
+		return this.renewer.remaining();
 	}
 
 	/**
 	 * Throws if the lease has ended. It sends no request, so call it before each protected step.
 	 */
 	check(): void {
-		this.keeper.check();
+		this.renewer.check();
 	}
 }
 
 /** A lease or session, which is held until it is released or lost. */
 export abstract class Held extends Kept implements AsyncDisposable {
-	#freed: Promise<void> | undefined;
+	#released: Promise<void> | undefined;
 
 	/** @internal */
-	protected constructor(core: Core, keeper: Keeper) {
-		super(core, keeper);
-		keeper.atEnd = () => void this.#giveBack(true).catch(() => undefined);
+	protected constructor(core: Core, renewer: Renewer) {
+		super(core, renewer);
+		renewer.atEnd = () => void this.#releaseOnce(true).catch(() => undefined);
 	}
 
 	/**
@@ -68,9 +68,9 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	 * which a lease alone does not.
 	 */
 	async over(): Promise<Error> {
-		const sleep = stayAwake(this.core.platform);
+		const stop = keepAlive(this.core.platform);
 		await new Promise<void>((resolve) => onAbort(this.signal, resolve));
-		sleep();
+		stop();
 		return this.signal.reason as Error;
 	}
 
@@ -82,7 +82,7 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	 * acknowledges the release within five seconds; the lease then expires after its TTL.
 	 */
 	release(): Promise<void> {
-		return this.#giveBack(false);
+		return this.#releaseOnce(false);
 	}
 
 	/** Releases the lease at the end of an `await using` block. Throws only if it was lost. */
@@ -99,38 +99,38 @@ export abstract class Held extends Kept implements AsyncDisposable {
 	abstract override toString(): string;
 
 	/** @internal */
-	protected abstract free(last: boolean): Promise<Result>;
+	protected abstract sendRelease(atUnload: boolean): Promise<Result>;
 
 	/** Marks the lease as ended by something other than `release`. @internal */
-	protected settled(): void {
-		this.#freed = Promise.resolve();
-		this.keeper.release();
+	protected markEnded(): void {
+		this.#released = Promise.resolve();
+		this.renewer.release();
 	}
 
-	#giveBack(last: boolean): Promise<void> {
-		this.#freed ??= this.#end(last);
-		return this.#freed;
+	#releaseOnce(atUnload: boolean): Promise<void> {
+		this.#released ??= this.#end(atUnload);
+		return this.#released;
 	}
 
-	async #end(last: boolean): Promise<void> {
-		const before = this.keeper.release();
+	async #end(atUnload: boolean): Promise<void> {
+		const before = this.renewer.release();
 		if (before instanceof LeaseReleasedError) return; // already released with its session
-		const freed = this.free(last);
-		this.core.later(() => freed);
-		const result = await freed;
+		const released = this.sendRelease(atUnload);
+		this.core.background(() => released);
+		const result = await released;
 		if (before instanceof LeaseLostError) throw before;
-		if (result.kind === "answer") return;
-		if (result.kind === "refusal") {
+		if (result.kind === "success") return;
+		if (result.kind === "rejected") {
 			// An earlier attempt succeeded, but its response was lost.
-			if (result.unsure && saysLost(result.problem)) return;
-			throw refusalOf(`release ${String(this)}`, result.problem);
+			if (result.uncertain && meansLost(result.problem)) return;
+			throw rejectionOf(`release ${String(this)}`, result.problem);
 		}
-		throw faultOf(`release ${String(this)}`, { ...result, unsure: true });
+		throw errorOf(`release ${String(this)}`, { ...result, uncertain: true });
 	}
 }
 
 /** Keeps the process running until the returned function is called. */
-function stayAwake(platform: Platform): () => void {
+function keepAlive(platform: Platform): () => void {
 	let timer: Timer;
 	const again = () => {
 		timer = platform.after(3_600_000, again);
@@ -140,18 +140,18 @@ function stayAwake(platform: Platform): () => void {
 }
 
 /** The maximum number of permits of a rate limit. */
-const MOST_USED = 1_000_000_000;
+const MAX_USED = 1_000_000_000;
 
 /** The data from which a lease is constructed. @internal */
 export interface Grant {
 	/** The response fields of each lock, by name. */
-	readonly locks: ReadonlyMap<string, Members>;
+	readonly locks: ReadonlyMap<string, Fields>;
 	readonly key: string;
-	readonly members: Members;
+	readonly fields: Fields;
 	readonly session: Session | undefined;
 	readonly onAsked: ((ask: Ask) => void) | undefined;
 	/** The caller supplied the lock key and may resume the lease after a restart. */
-	readonly isBrought: boolean;
+	readonly ownKey: boolean;
 }
 
 /** A lease on one or more locks. */
@@ -168,22 +168,22 @@ export class Lease extends Held {
 	readonly waitedMs: number;
 	readonly #key: string;
 	readonly #session: Session | undefined;
-	readonly #locks: ReadonlyMap<string, Members>;
+	readonly #locks: ReadonlyMap<string, Fields>;
 	/** The release path with the reported usage of a rate limit, or an empty string. */
 	#used = "";
 
 	/** @internal */
 	constructor(core: Core, grant: Grant) {
-		const { locks, key, members, session, isBrought } = grant;
+		const { locks, key, fields, session, ownKey } = grant;
 		const names = [...locks.keys()];
-		const token = members.number("token");
+		const token = fields.number("token");
 		const renew: Renew = (until, signal) => renewal(core, `${lockPath(names[0] ?? "")}/renew`, { key }, until, signal);
-		const freeing = session || isBrought ? undefined : () => freeRequest(lockPath(names[0] ?? ""), key);
-		super(core, new Keeper(core, `${describe(names)}, token ${String(token)}`, renew, freeing, session?.keeper));
-		this.keeper.onAsked = grant.onAsked;
+		const exitRelease = session || ownKey ? undefined : () => releaseRequest(lockPath(names[0] ?? ""), key);
+		super(core, new Renewer(core, `${describe(names)}, token ${String(token)}`, renew, exitRelease, session?.renewer));
+		this.renewer.onAsked = grant.onAsked;
 		this.names = names;
 		this.token = token;
-		this.waitedMs = members.ms("waited");
+		this.waitedMs = fields.ms("waited");
 		this.#key = key;
 		this.#session = session;
 		this.#locks = locks;
@@ -214,8 +214,8 @@ export class Lease extends Held {
 	 */
 	used(slots: number, name = this.name): void {
 		if (!this.#lock(name).has("per")) throw invalid("invalid_field", `${describe([name])} was not acquired as a rate, with per.`);
-		if (!Number.isSafeInteger(slots) || slots < 0 || slots > MOST_USED) {
-			throw invalid("invalid_field", `used takes a whole number of slots from 0 to ${String(MOST_USED)}, and not ${shown(slots)}.`);
+		if (!Number.isSafeInteger(slots) || slots < 0 || slots > MAX_USED) {
+			throw invalid("invalid_field", `used takes a whole number of slots from 0 to ${String(MAX_USED)}, and not ${shown(slots)}.`);
 		}
 		const path = `${lockPath(name)}?used=`;
 		if (this.#used && !this.#used.startsWith(path)) {
@@ -224,7 +224,7 @@ export class Lease extends Held {
 		this.#used = path + String(slots);
 	}
 
-	#lock(name: string): Members {
+	#lock(name: string): Fields {
 		const lock = this.#locks.get(name);
 		if (!lock) throw invalid("invalid_name", `${describe([name])} is not one of the lease.`);
 		return lock;
@@ -237,7 +237,7 @@ export class Lease extends Held {
 
 	/** The pending request to release the lock, as of the last renewal. */
 	get asked(): Ask | undefined {
-		return this.keeper.asked;
+		return this.renewer.asked;
 	}
 
 	/**
@@ -249,17 +249,17 @@ export class Lease extends Held {
 	 */
 	async handOver(to: string): Promise<void> {
 		this.check();
-		const { patience } = this.core.settings;
-		const request: Request = { method: "POST", path: `${lockPath(this.name)}/handover`, body: { key: this.#key, to }, patience };
-		this.keeper.leaves = true;
+		const { retryTimeout } = this.core.settings;
+		const request: Request = { method: "POST", path: `${lockPath(this.name)}/handover`, body: { key: this.#key, to }, retryTimeout };
+		this.renewer.handingOver = true;
 		const result = await this.core.call(request);
-		if (result.kind === "answer" || (result.kind === "refusal" && result.unsure && saysLost(result.problem))) {
-			this.settled();
+		if (result.kind === "success" || (result.kind === "rejected" && result.uncertain && meansLost(result.problem))) {
+			this.markEnded();
 			return;
 		}
-		this.keeper.leaves = false;
-		if (result.unsure) this.keeper.wake();
-		throw faultOf(`hand ${describe(this.names)} over to ${quote(to)}`, result);
+		this.renewer.handingOver = false;
+		if (result.uncertain) this.renewer.wake();
+		throw errorOf(`hand ${describe(this.names)} over to ${quote(to)}`, result);
 	}
 
 	/** Describes the lease without revealing its lock key. */
@@ -268,31 +268,31 @@ export class Lease extends Held {
 	}
 
 	/** @internal */
-	protected override async free(last: boolean): Promise<Result> {
+	protected override async sendRelease(atUnload: boolean): Promise<Result> {
 		if (this.#used) {
-			const result = await this.#free(this.#used, last);
-			if (result.kind !== "refusal" || saysLost(result.problem)) return result;
+			const result = await this.#sendRelease(this.#used, atUnload);
+			if (result.kind !== "rejected" || meansLost(result.problem)) return result;
 			// A rejected usage report must not keep the lock held.
-			this.core.warn(refusalOf(`${describe(this.names)} is released without what was used`, result.problem).message);
+			this.core.warn(rejectionOf(`${describe(this.names)} is released without what was used`, result.problem).message);
 		}
-		return this.#free(lockPath(this.name), last);
+		return this.#sendRelease(lockPath(this.name), atUnload);
 	}
 
-	async #free(path: string, last: boolean): Promise<Result> {
-		const request = { ...freeRequest(path, this.#key), last };
-		if (!this.#session) return this.core.free(request);
+	async #sendRelease(path: string, atUnload: boolean): Promise<Result> {
+		const request = { ...releaseRequest(path, this.#key), atUnload };
+		if (!this.#session) return this.core.sendRelease(request);
 		for (;;) {
-			const headers = { "Lock-Key": this.#key, "Lock-Session": this.#session.id, ...this.#session.nextNumber() };
-			const result = await this.core.free({ ...request, headers });
-			if (!isUsedUp(result)) return result;
-			this.#session.skipNumbers();
+			const headers = { "Lock-Key": this.#key, "Lock-Session": this.#session.id, ...this.#session.nextSequence() };
+			const result = await this.core.sendRelease({ ...request, headers });
+			if (!isStaleSequence(result)) return result;
+			this.#session.skipSequences();
 		}
 	}
 }
 
 /** Whether the session has already used this sequence number. Retry with a higher one. */
-export function isUsedUp(result: Result): boolean {
-	return result.kind === "refusal" && ["request_too_old", "request_mismatch"].includes(result.problem.code);
+export function isStaleSequence(result: Result): boolean {
+	return result.kind === "rejected" && ["request_too_old", "request_mismatch"].includes(result.problem.code);
 }
 
 export function describe(names: readonly string[]): string {
@@ -304,15 +304,15 @@ export function lockPath(name: string): string {
 }
 
 /** Builds the request that releases the lease or queue position of a lock key. */
-export function freeRequest(path: string, key: string): Omit<Request, "patience"> {
+export function releaseRequest(path: string, key: string): Omit<Request, "retryTimeout"> {
 	return { method: "DELETE", path, headers: { "Lock-Key": key } };
 }
 
 /** Sends a renewal for a lease, session or task claim. */
 export function renewal(core: Core, path: string, body: object, until: number, signal: AbortSignal | undefined): Promise<Result> {
-	const accept = (members: Members) => {
-		if (!(members.number("expires_in") > 0)) throw new Error("the answer promises nothing");
+	const accept = (fields: Fields) => {
+		if (!(fields.number("expires_in") > 0)) throw new Error("the answer promises nothing");
 	};
-	const patience = Math.max(until - core.platform.now(), 0);
-	return call(core, { method: "POST", path, body, until, patience, accept }, signal);
+	const retryTimeout = Math.max(until - core.platform.now(), 0);
+	return call(core, { method: "POST", path, body, until, retryTimeout, accept }, signal);
 }

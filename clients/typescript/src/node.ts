@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { BaseClient, type ClientOptions } from "./client.js";
-import { secretsFor } from "./node/environment.js";
+import { credentialsFor } from "./node/environment.js";
 import { nodePlatform, type TLSOptions } from "./node/platform.js";
 
 export * from "./exports.js";
@@ -20,7 +20,7 @@ export class Client extends BaseClient {
 	 * and `$DOUBLEDUTCH_CA_CERT`, unless `$DOUBLEDUTCH_SERVER` names other servers.
 	 */
 	constructor(servers?: string | readonly string[], options: NodeClientOptions = {}) {
-		const { apiKey, ca } = secretsFor(servers, { apiKey: options.apiKey !== undefined, ca: options.ca !== undefined });
+		const { apiKey, ca } = credentialsFor(servers, { apiKey: options.apiKey !== undefined, ca: options.ca !== undefined });
 		const platform = nodePlatform({ ...options, ...(ca && { ca }) });
 		super(platform, servers ?? (process.env["DOUBLEDUTCH_SERVER"] || "http://127.0.0.1:7333"), options, apiKey);
 	}

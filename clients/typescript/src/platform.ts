@@ -19,7 +19,7 @@ export interface Platform {
 	 * `process.exit`. Each element lists the alternative request for each server. Returns an undo
 	 * function.
 	 */
-	atExit(last: () => readonly (readonly WireRequest[])[]): () => void;
+	atExit(releases: () => readonly (readonly WireRequest[])[]): () => void;
 	/** Returns the default owner, which identifies this process in listings. */
 	owner(): string;
 }
@@ -34,9 +34,9 @@ export interface WireRequest {
 	readonly headers: Readonly<Record<string, string>>;
 	readonly body: string | undefined;
 	/** The page may be about to unload. */
-	readonly last?: boolean;
+	readonly atUnload?: boolean;
 	/** Called before any part of the request is sent. */
-	readonly leaves: () => void;
+	readonly onSend: () => void;
 }
 
 export interface WireReply {
@@ -46,7 +46,7 @@ export interface WireReply {
 	/** Returns the whole body. Throws a {@link TransportError} if it is truncated. */
 	text(): Promise<string>;
 	/** Yields the body as it arrives. */
-	pieces(): AsyncIterable<string>;
+	chunks(): AsyncIterable<string>;
 }
 
 /**
@@ -58,17 +58,17 @@ export interface WireReply {
  * - `plain`: the address says HTTPS, but the server uses plain HTTP.
  * - `secure`: the address says HTTP, but the server uses HTTPS.
  */
-export type Trouble = "closed" | "late" | "certificate" | "plain" | "secure";
+export type FailureKind = "closed" | "late" | "certificate" | "plain" | "secure";
 
 /** No response was received, or only part of one. */
-export class NoAnswer extends Error {
+export class TransportError extends Error {
 	override readonly name = "NoAnswer";
 	/** The server certainly did not receive the request. */
 	readonly unsent: boolean;
 	/** The cause, if it was recognized. */
-	readonly kind: Trouble | undefined;
+	readonly kind: FailureKind | undefined;
 
-	constructor(message: string, unsent = false, kind?: Trouble) {
+	constructor(message: string, unsent = false, kind?: FailureKind) {
 		super(message);
 		this.unsent = unsent;
 		this.kind = kind;
@@ -82,7 +82,7 @@ export class NoAnswer extends Error {
  * may be set. When `other` advances more than `monotonic` by more than its `resolution`, the
  * difference counts as suspend. An error therefore ends leases too early, never too late.
  */
-export function awakeOrAsleep(monotonic: () => number, other: () => number, grain: number): () => number {
+export function suspendAwareClock(monotonic: () => number, other: () => number, resolution: number): () => number {
 	let slept = 0;
 	let lastMonotonic = monotonic();
 	let lastOther = other();
@@ -90,7 +90,7 @@ export function awakeOrAsleep(monotonic: () => number, other: () => number, grai
 		const nowMonotonic = monotonic();
 		const nowOther = other();
 		const missed = nowOther - lastOther - (nowMonotonic - lastMonotonic);
-		if (missed > grain) slept += missed + grain;
+		if (missed > resolution) slept += missed + resolution;
 		lastMonotonic = nowMonotonic;
 		lastOther = nowOther;
 		return nowMonotonic + slept;

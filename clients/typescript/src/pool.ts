@@ -11,26 +11,26 @@ export interface Endpoint {
 	/** Until this time, other endpoints are preferred if they are available soon. */
 	avoidUntil: number;
 	/** The endpoint has responded as a DoubleDutch server at least once. */
-	answered: boolean;
+	responded: boolean;
 }
 
 /**
  * An endpoint's state within one call. A `busy` endpoint already has an attempt in flight, so
  * others are preferred. A `fresh` one has not been tried, and is tried without backoff.
  */
-export type Standing = "usual" | "busy" | "fresh";
+export type EndpointState = "usual" | "busy" | "fresh";
 
 /** Penalties for busy and recently stalled endpoints: the extra delay accepted to avoid them. */
 const BUSY_COST = 1_000;
 const AVOID_COST = 2_000;
 /** A bonus for fresh endpoints that outweighs every penalty. */
-const FRESH_LEAD = 3_600_000;
+const FRESH_BONUS = 3_600_000;
 
-const LEAST_BACKOFF = 50;
-const MOST_BACKOFF = 2_000;
+const MIN_BACKOFF = 50;
+const MAX_BACKOFF = 2_000;
 /** An unresponsive endpoint is avoided for longer, because each attempt costs a full timeout. */
-const LEAST_AVOID = 5_000;
-const MOST_AVOID = 30_000;
+const MIN_AVOID = 5_000;
+const MAX_AVOID = 30_000;
 
 /**
  * Tracks the health of the endpoints. All of a client's requests share it, so that one request's
@@ -45,7 +45,7 @@ export class Pool {
 	/** Starts at a random endpoint, to spread clients over the cluster. */
 	constructor(platform: Platform, bases: readonly string[]) {
 		this.#platform = platform;
-		this.#endpoints = bases.map((base) => ({ base, failures: 0, badUntil: 0, avoidUntil: 0, answered: false }));
+		this.#endpoints = bases.map((base) => ({ base, failures: 0, badUntil: 0, avoidUntil: 0, responded: false }));
 		this.#preferred = Math.floor(platform.random() * bases.length);
 	}
 
@@ -59,13 +59,13 @@ export class Pool {
 	}
 
 	/** Returns the endpoint to try next, and how long to wait first. */
-	pick(stands: (e: Endpoint) => Standing = () => "usual"): { to: Endpoint; pause: number } {
+	pick(stateOf: (e: Endpoint) => EndpointState = () => "usual"): { to: Endpoint; pause: number } {
 		const now = this.#platform.now();
 		const choices = this.all().map((to) => {
-			const standing = stands(to);
+			const state = stateOf(to);
 			const pause = Math.max(to.badUntil - now, 0);
-			const cost = pause + (now < to.avoidUntil ? AVOID_COST : 0) + (standing === "busy" ? BUSY_COST : 0);
-			return standing === "fresh" ? { to, pause: 0, cost: cost - FRESH_LEAD } : { to, pause, cost };
+			const cost = pause + (now < to.avoidUntil ? AVOID_COST : 0) + (state === "busy" ? BUSY_COST : 0);
+			return state === "fresh" ? { to, pause: 0, cost: cost - FRESH_BONUS } : { to, pause, cost };
 		});
 		return choices.reduce((best, next) => (next.cost < best.cost ? next : best));
 	}
@@ -73,31 +73,31 @@ export class Pool {
 	/** Records a definitive response. */
 	ok(e: Endpoint): void {
 		e.failures = e.badUntil = e.avoidUntil = 0;
-		e.answered = true;
+		e.responded = true;
 		this.#preferred = this.#endpoints.indexOf(e);
 	}
 
 	/** Records a failure, with the delay from a Retry-After header if there was one. */
-	failed(e: Endpoint, leaveAlone = 0): void {
-		const pause = Math.max(backoff(e.failures, LEAST_BACKOFF, MOST_BACKOFF), leaveAlone);
+	failed(e: Endpoint, retryAfter = 0): void {
+		const pause = Math.max(backoff(e.failures, MIN_BACKOFF, MAX_BACKOFF), retryAfter);
 		e.failures++;
-		e.badUntil = Math.max(e.badUntil, this.#platform.now() + this.#spread(pause));
+		e.badUntil = Math.max(e.badUntil, this.#platform.now() + this.#jitter(pause));
 	}
 
 	/** Records a timeout. */
 	stalled(e: Endpoint): void {
-		const pause = backoff(e.failures, LEAST_AVOID, MOST_AVOID);
+		const pause = backoff(e.failures, MIN_AVOID, MAX_AVOID);
 		e.failures++;
-		e.avoidUntil = Math.max(e.avoidUntil, this.#platform.now() + this.#spread(pause));
+		e.avoidUntil = Math.max(e.avoidUntil, this.#platform.now() + this.#jitter(pause));
 	}
 
 	/** Adds up to 25% jitter, so that clients that failed together do not retry together. */
-	#spread(pause: number): number {
+	#jitter(pause: number): number {
 		return pause * (1 + this.#platform.random() / 4);
 	}
 }
 
 /** Returns an exponential backoff delay. */
-export function backoff(failures: number, first: number, most: number): number {
-	return Math.min(first * 2 ** Math.min(failures, 30), most);
+export function backoff(failures: number, first: number, max: number): number {
+	return Math.min(first * 2 ** Math.min(failures, 30), max);
 }

@@ -1,5 +1,5 @@
 import { type Holder, holderOf, type WaitStep, waitStepOf } from "./info.js";
-import { Members } from "./members.js";
+import { Fields } from "./fields.js";
 
 /** An error response (RFC 9457 problem document). */
 export interface Problem {
@@ -32,13 +32,13 @@ export interface Problem {
 }
 
 /** The longest `Retry-After` delay that the client honors. */
-const MOST_RETRY_AFTER = 30_000;
+const MAX_RETRY_AFTER = 30_000;
 
 /** Parses an error response. If it is not from DoubleDutch, only the status is set. */
 export function problemOf(status: number, retryAfter: string | null, body: string): Problem {
-	let m = new Members(undefined);
+	let m = new Fields(undefined);
 	try {
-		m = Members.parse(body);
+		m = Fields.parse(body);
 	} catch {
 		// for example, a proxy's error page
 	}
@@ -58,12 +58,12 @@ export function problemOf(status: number, retryAfter: string | null, body: strin
 		cycle: m.objects("cycle").map(waitStepOf),
 		by: m.text("by"),
 		reason: m.text("reason"),
-		retryAfterMs: /^\d{1,5}$/.test(retryAfter ?? "") ? Math.min(Number(retryAfter) * 1000, MOST_RETRY_AFTER) : 0,
+		retryAfterMs: /^\d{1,5}$/.test(retryAfter ?? "") ? Math.min(Number(retryAfter) * 1000, MAX_RETRY_AFTER) : 0,
 	};
 }
 
 /** Returns a one-sentence error message for a problem. */
-export function sentenceOf(p: Problem): string {
+export function messageOf(p: Problem): string {
 	const text = p.detail || p.title;
 	if (text) return text;
 	if (p.status === 0 || (p.status >= 300 && p.status < 400)) {
@@ -73,7 +73,7 @@ export function sentenceOf(p: Problem): string {
 }
 
 /** What an error response says about its request. */
-export type Fate =
+export type Disposition =
 	/** The request had no effect and may be retried. */
 	| "not done"
 	/** The request may have taken effect and may be retried. */
@@ -91,7 +91,7 @@ const NOT_DONE = new Set([
 	"cancelled", // the queue position is gone, or a later attempt has taken it over
 ]);
 
-export function fateOf(p: Problem): Fate {
+export function dispositionOf(p: Problem): Disposition {
 	if (NOT_DONE.has(p.code) || p.code.startsWith("too_many_")) return "not done";
 	if (p.code === "unknown" || p.code === "internal") return "not known";
 	// A proxy's response, or an error code that is newer than this client.
@@ -102,6 +102,6 @@ export function fateOf(p: Problem): Fate {
 const LOST = new Set(["not_held", "broken", "key_spent", "no_session", "not_claimant"]);
 
 /** Whether the problem means that the lease is no longer held. */
-export function saysLost(p: Problem): boolean {
+export function meansLost(p: Problem): boolean {
 	return LOST.has(p.code);
 }

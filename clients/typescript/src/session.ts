@@ -1,8 +1,8 @@
 import { acquire, DEFAULT_TTL } from "./acquire.js";
-import { faultOf, refusalOf, type Request, type Result } from "./call.js";
+import { errorOf, rejectionOf, type Request, type Result } from "./call.js";
 import type { Core } from "./core.js";
 import { HeldError } from "./errors.js";
-import { Keeper } from "./keeper.js";
+import { Renewer } from "./renewer.js";
 import { Held, type Lease, lockPath, renewal } from "./lease.js";
 import {
 	checkedKey,
@@ -15,7 +15,7 @@ import {
 	type TTLOptions,
 	type Want,
 } from "./options.js";
-import { saysLost } from "./problem.js";
+import { meansLost } from "./problem.js";
 import { makeKey, milliseconds } from "./values.js";
 
 /** The options of `client.session`. */
@@ -33,22 +33,22 @@ export class Session extends Held {
 	 * The caller supplied the session ID, so an earlier process may have used sequence numbers.
 	 * Such a session relies on lock keys alone for deduplication.
 	 */
-	readonly #isBrought: boolean;
-	#number = 0;
+	readonly #ownId: boolean;
+	#sequence = 0;
 	readonly #leases = new Set<Lease>();
 
 	/** @internal */
-	constructor(core: Core, id: string, isBrought: boolean) {
+	constructor(core: Core, id: string, ownKey: boolean) {
 		super(
 			core,
-			new Keeper(core, "the session", async (until, signal) => {
+			new Renewer(core, "the session", async (until, signal) => {
 				const result = await renewal(core, `${this.#path}/renew`, {}, until, signal);
-				if (result.kind === "answer") void this.#review();
+				if (result.kind === "success") void this.#checkLocks();
 				return result;
-			}, isBrought ? undefined : () => ({ method: "DELETE", path: this.#path })),
+			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path })),
 		);
 		this.#id = id;
-		this.#isBrought = isBrought;
+		this.#ownId = ownKey;
 	}
 
 	/** @internal */
@@ -61,15 +61,15 @@ export class Session extends Held {
 			owner: o.owner ?? core.settings.owner,
 			...(o.metadata && { metadata: o.metadata }),
 		};
-		const request: Request = { method: "POST", path: "/v1/sessions", body, patience: core.settings.patience };
+		const request: Request = { method: "POST", path: "/v1/sessions", body, retryTimeout: core.settings.retryTimeout };
 		const result = await core.call(request, o.signal);
 		try {
-			if (result.kind !== "answer") throw faultOf("open a session", result);
-			await core.meeting.check(result.from);
-			session.keeper.acknowledge(result.sent, result.members);
-			await session.keeper.begin(o.signal);
+			if (result.kind !== "success") throw errorOf("open a session", result);
+			await core.clusterCheck.check(result.from);
+			session.renewer.acknowledge(result.sent, result.fields);
+			await session.renewer.start(o.signal);
 		} catch (error) {
-			if (!o.key && (result.kind === "answer" || result.unsure)) core.later(() => session.free(false));
+			if (!o.key && (result.kind === "success" || result.uncertain)) core.background(() => session.sendRelease(false));
 			throw error;
 		}
 		return session;
@@ -113,8 +113,8 @@ export class Session extends Held {
 	}
 
 	/** @internal */
-	protected override free(last: boolean): Promise<Result> {
-		return this.core.free({ method: "DELETE", path: this.#path, last });
+	protected override sendRelease(atUnload: boolean): Promise<Result> {
+		return this.core.sendRelease({ method: "DELETE", path: this.#path, atUnload });
 	}
 
 	/**
@@ -123,8 +123,8 @@ export class Session extends Held {
 	 *
 	 * @internal
 	 */
-	nextNumber(): Record<string, string> {
-		return this.#isBrought ? {} : { "Idempotency-Key": String(++this.#number) };
+	nextSequence(): Record<string, string> {
+		return this.#ownId ? {} : { "Idempotency-Key": String(++this.#sequence) };
 	}
 
 	/**
@@ -133,13 +133,13 @@ export class Session extends Held {
 	 *
 	 * @internal
 	 */
-	skipNumbers(): void {
-		this.#number *= 2;
+	skipSequences(): void {
+		this.#sequence *= 2;
 	}
 
 	/** Attaches a lease to the session. @internal */
-	take(lease: Lease): void {
-		lease.keeper.beginUnderParent();
+	attach(lease: Lease): void {
+		lease.renewer.attachToParent();
 		this.#leases.add(lease);
 		lease.signal.addEventListener("abort", () => this.#leases.delete(lease));
 	}
@@ -148,18 +148,18 @@ export class Session extends Held {
 	 * Detects locks that an operator has broken or another client has asked for. Session renewals
 	 * report neither.
 	 */
-	async #review(): Promise<void> {
+	async #checkLocks(): Promise<void> {
 		const held = [...this.#leases];
 		if (held.length === 0) return;
-		const patience = this.remainingMs / 2;
-		const result = await this.core.call({ method: "GET", path: this.#path, patience }, this.signal);
-		if (result.kind !== "answer") return;
-		const locks = result.members.objects("locks");
-		const isWhole = result.members.number("key_count") <= locks.length;
+		const retryTimeout = this.remainingMs / 2;
+		const result = await this.core.call({ method: "GET", path: this.#path, retryTimeout }, this.signal);
+		if (result.kind !== "success") return;
+		const locks = result.fields.objects("locks");
+		const isComplete = result.fields.number("key_count") <= locks.length;
 		for (const lease of held) {
 			const lock = locks.find((one) => one.flag("held") && one.number("token") === lease.token);
-			if (lock) lease.keeper.tell(lock.object("asked"));
-			else if (isWhole) await this.#probe(lease);
+			if (lock) lease.renewer.notifyAsked(lock.object("asked"));
+			else if (isComplete) await this.#probe(lease);
 		}
 	}
 
@@ -169,8 +169,8 @@ export class Session extends Held {
 	async #probe(lease: Lease): Promise<void> {
 		const until = this.core.platform.now() + this.remainingMs;
 		const result = await renewal(this.core, `${lockPath(lease.name)}/renew`, { key: lease.key }, until, lease.signal);
-		if (result.kind === "refusal" && saysLost(result.problem)) {
-			lease.keeper.finish(refusalOf(`${String(lease)} is lost`, result.problem));
+		if (result.kind === "rejected" && meansLost(result.problem)) {
+			lease.renewer.finish(rejectionOf(`${String(lease)} is lost`, result.problem));
 		}
 	}
 }

@@ -1,17 +1,17 @@
 /** Returns a signal that aborts when either input does. Call `dispose` when it is not needed. */
-export function either(a: AbortSignal | undefined, b: AbortSignal): { signal: AbortSignal; forget: () => void } {
-	if (!a) return { signal: b, forget: () => undefined };
+export function either(a: AbortSignal | undefined, b: AbortSignal): { signal: AbortSignal; dispose: () => void } {
+	if (!a) return { signal: b, dispose: () => undefined };
 	const controller = new AbortController();
-	const forgets = [a, b].map((signal) => onAbort(signal, () => controller.abort(signal.reason)));
+	const disposers = [a, b].map((signal) => onAbort(signal, () => controller.abort(signal.reason)));
 	return {
 		signal: controller.signal,
-		forget: () => {
-			for (const forget of forgets) forget();
+		dispose: () => {
+			for (const dispose of disposers) dispose();
 		},
 	};
 }
 
-const heard = new WeakMap<AbortSignal, Set<() => void>>();
+const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
  * Calls `f` when the signal aborts, or immediately if it already has. Returns an undo function.
@@ -24,11 +24,11 @@ export function onAbort(signal: AbortSignal, f: () => void): () => void {
 		f();
 		return () => undefined;
 	}
-	const all = heard.get(signal) ?? new Set();
-	if (!heard.has(signal)) {
-		heard.set(signal, all);
+	const all = listeners.get(signal) ?? new Set();
+	if (!listeners.has(signal)) {
+		listeners.set(signal, all);
 		signal.addEventListener("abort", () => {
-			for (const tell of all) tell();
+			for (const listener of all) listener();
 		}, { once: true });
 	}
 	all.add(f);

@@ -1,6 +1,6 @@
 import { DEFAULT_TTL, placeOf } from "./acquire.js";
-import { faultOf, type Request, type Result } from "./call.js";
-import type { Core, Freeing } from "./core.js";
+import { errorOf, type Request, type Result } from "./call.js";
+import type { Core, ReleaseRequest } from "./core.js";
 import {
 	invalid,
 	NotDoneError,
@@ -11,11 +11,11 @@ import {
 	UnknownOutcomeError,
 } from "./errors.js";
 import { type Slot, slotOf, type TaskInfo, taskInfoOf } from "./info.js";
-import { Keeper } from "./keeper.js";
+import { Renewer } from "./renewer.js";
 import { Kept, renewal } from "./lease.js";
-import type { Members } from "./members.js";
+import type { Fields } from "./fields.js";
 import { checkedKey, type OwnerOptions, type TTLOptions, type WaitOptions } from "./options.js";
-import { saysLost } from "./problem.js";
+import { meansLost } from "./problem.js";
 import { either } from "./signals.js";
 import { checkName, type Duration, makeKey, milliseconds, quote } from "./values.js";
 import { Waiting } from "./waiting.js";
@@ -91,7 +91,7 @@ export interface Done<T> {
 }
 
 /** The maximum size of a result, error or progress message, in bytes. */
-const MOST_TEXT = 16 << 10;
+const MAX_TEXT = 16 << 10;
 
 /** A task claim: the exclusive right to run one attempt. It is renewed in the background. */
 export class Claim extends Kept {
@@ -107,15 +107,15 @@ export class Claim extends Kept {
 	readonly #key: string;
 
 	/** @internal */
-	constructor(core: Core, name: string, key: string, members: Members, isBrought: boolean) {
+	constructor(core: Core, name: string, key: string, fields: Fields, ownKey: boolean) {
 		const path = `${taskPath(name)}/renew`;
-		const freeing = isBrought ? undefined : () => leaveRequest(key);
-		super(core, new Keeper(core, describeTask(name), (until, signal) => renewal(core, path, { key }, until, signal), freeing));
-		const slot = members.object("slot");
+		const exitRelease = ownKey ? undefined : () => releaseClaimRequest(key);
+		super(core, new Renewer(core, describeTask(name), (until, signal) => renewal(core, path, { key }, until, signal), exitRelease));
+		const slot = fields.object("slot");
 		this.name = name;
-		this.token = members.number("token");
-		this.attempt = members.number("attempt");
-		this.lastError = members.text("error");
+		this.token = fields.number("token");
+		this.attempt = fields.number("attempt");
+		this.lastError = fields.text("error");
 		this.slot = slot && slotOf(slot);
 		this.#key = key;
 	}
@@ -131,8 +131,8 @@ export class Claim extends Kept {
 		const until = this.core.platform.now() + this.remainingMs;
 		const body = { key: this.#key, progress: text };
 		const result = await renewal(this.core, `${taskPath(this.name)}/renew`, body, until, this.signal);
-		if (result.kind !== "answer") throw faultOf(`report the progress of ${describeTask(this.name)}`, result);
-		this.keeper.extend(result.sent, result.members);
+		if (result.kind !== "success") throw errorOf(`report the progress of ${describeTask(this.name)}`, result);
+		this.renewer.extend(result.sent, result.fields);
 	}
 
 	/** Reports the outcome of the attempt. Renewal continues meanwhile. @internal */
@@ -142,12 +142,12 @@ export class Claim extends Kept {
 
 	/** Releases the claim without an outcome, so that it counts as lost. @internal */
 	lose(): Promise<Result> {
-		return this.#send(leaveRequest(this.#key));
+		return this.#send(releaseClaimRequest(this.#key));
 	}
 
-	#send(request: Omit<Request, "patience">): Promise<Result> {
-		const { patience } = this.core.settings;
-		return this.core.call({ ...request, patience: patience < Infinity ? patience : Math.max(this.keeper.ttl, DEFAULT_TTL) });
+	#send(request: Omit<Request, "retryTimeout">): Promise<Result> {
+		const { retryTimeout } = this.core.settings;
+		return this.core.call({ ...request, retryTimeout: retryTimeout < Infinity ? retryTimeout : Math.max(this.renewer.ttl, DEFAULT_TTL) });
 	}
 }
 
@@ -164,58 +164,58 @@ export async function once(
 	}
 	const ttl = o.ttl === undefined ? DEFAULT_TTL : milliseconds("ttl", o.ttl);
 	const waiting = new Waiting(core.platform, ttl, o.wait === undefined ? Infinity : milliseconds("wait", o.wait));
-	const bound = await startBound(core, name, o, waiting);
-	const got = await claimOrOutcome(core, name, o, waiting);
-	if (!(got instanceof Claim)) return got;
+	const maxDelay = await maxStartDelay(core, name, o, waiting);
+	const claim = await claimOrOutcome(core, name, o, waiting);
+	if (!(claim instanceof Claim)) return claim;
 	// The default limit is only for a new task's first attempt. A retry is late for another reason.
-	const isBound = bound < Infinity && (o.startWithin !== undefined || got.attempt === 1);
-	const late = isBound ? await tooLate(core, got, bound) : "";
-	if (late) return leaveOut(core, got, late, o);
-	const signal = either(o.signal, got.signal);
+	const isLimited = maxDelay < Infinity && (o.startWithin !== undefined || claim.attempt === 1);
+	const late = isLimited ? await skipReason(core, claim, maxDelay) : "";
+	if (late) return skipRun(core, claim, late, o);
+	const signal = either(o.signal, claim.signal);
 	try {
-		return await attempt(core, got, () => work(got, signal.signal), o);
+		return await attempt(core, claim, () => work(claim, signal.signal), o);
 	} finally {
-		signal.forget();
-		got.keeper.release();
+		signal.dispose();
+		claim.renewer.release();
 	}
 }
 
 /** The prefix of a skipped run's result, the same in all clients. No JSON result starts with it. */
-const LEFT_OUT = "not run: the run of ";
+const SKIPPED_PREFIX = "not run: the run of ";
 
 /** How late the first run of a cron task may start. */
-const FIRST_START = 60_000;
+const FIRST_RUN_MAX_DELAY = 60_000;
 
 /**
  * Returns how late a run may start. A cron task without a record was deployed after its last
  * scheduled time, so a default limit applies. With `keep`, the record may simply have expired, so
  * it does not.
  */
-async function startBound(core: Core, name: string, o: OnceOptions, waits: Waiting): Promise<number> {
+async function maxStartDelay(core: Core, name: string, o: OnceOptions, waits: Waiting): Promise<number> {
 	if (o.startWithin !== undefined) return milliseconds("startWithin", o.startWithin);
 	if (o.cron === undefined || o.keep !== undefined) return Infinity;
-	const result = await core.call({ method: "GET", path: taskPath(name), patience: core.tryTimeout, waits }, o.signal);
-	return result.kind === "refusal" && result.problem.code === "no_task" ? FIRST_START : Infinity;
+	const result = await core.call({ method: "GET", path: taskPath(name), retryTimeout: core.tryTimeout, waits }, o.signal);
+	return result.kind === "rejected" && result.problem.code === "no_task" ? FIRST_RUN_MAX_DELAY : Infinity;
 }
 
 /**
  * Returns the reason to skip the run, or an empty string. It uses the cluster's wall clock. If no
  * server responds, the run proceeds: the limit is for missed runs, not for slow servers.
  */
-async function tooLate(core: Core, claim: Claim, bound: number): Promise<string> {
-	const result = await core.call({ method: "GET", path: taskPath(claim.name), patience: core.tryTimeout }, claim.signal);
-	const since = result.kind === "answer" ? taskInfoOf(result.members).since : undefined;
+async function skipReason(core: Core, claim: Claim, maxDelay: number): Promise<string> {
+	const result = await core.call({ method: "GET", path: taskPath(claim.name), retryTimeout: core.tryTimeout }, claim.signal);
+	const since = result.kind === "success" ? taskInfoOf(result.fields).since : undefined;
 	const begin = claim.slot?.start;
-	if (!since || !begin || since.getTime() - begin.getTime() <= bound) return "";
+	if (!since || !begin || since.getTime() - begin.getTime() <= maxDelay) return "";
 	const late = Math.round((since.getTime() - begin.getTime()) / 1000);
-	return `${LEFT_OUT}${begin.toISOString()} would begin ${String(late)} s late, and may be ${String(bound / 1000)} s late`;
+	return `${SKIPPED_PREFIX}${begin.toISOString()} would begin ${String(late)} s late, and may be ${String(maxDelay / 1000)} s late`;
 }
 
 /** Completes the run as skipped, for all callers. */
-async function leaveOut(core: Core, claim: Claim, why: string, o: OnceOptions): Promise<Done<undefined>> {
+async function skipRun(core: Core, claim: Claim, why: string, o: OnceOptions): Promise<Done<undefined>> {
 	const reported = await claim.report("complete", { result: why });
-	claim.keeper.release();
-	if (reported.kind !== "answer") throw faultOf(`leave out ${describeTask(claim.name)}`, reported);
+	claim.renewer.release();
+	if (reported.kind !== "success") throw errorOf(`leave out ${describeTask(claim.name)}`, reported);
 	const owner = o.owner ?? core.settings.owner;
 	return { result: undefined, mine: false, isLeftOut: true, attempt: claim.attempt, owner, token: claim.token };
 }
@@ -231,47 +231,47 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 		else await claim.report("fail", { error: clip(String(error)) });
 		throw error;
 	}
-	const { text, trouble } = keepable(result);
+	const { text, notStored } = encodeResult(result);
 	const what = `complete ${describeTask(claim.name)}`;
 	const reported = await claim.report("complete", { result: text });
-	if (reported.kind !== "answer") {
-		const isGone = reported.kind === "refusal" && reported.unsure && saysLost(reported.problem);
+	if (reported.kind !== "success") {
+		const isGone = reported.kind === "rejected" && reported.uncertain && meansLost(reported.problem);
 		if (isGone && o.keep !== undefined && milliseconds("keep", o.keep) === 0) {
 			// Without a record, a completion whose response was lost looks like a lost claim.
 			throw new UnknownOutcomeError("unknown", `${what}: it is done, or the claim was lost before.`, reported.problem);
 		}
-		throw faultOf(what, reported);
+		throw errorOf(what, reported);
 	}
-	if (trouble) throw new ResultNotKeptError("result_not_kept", `${describeTask(claim.name)} is done, but ${trouble}.`);
+	if (notStored) throw new ResultNotKeptError("result_not_kept", `${describeTask(claim.name)} is done, but ${notStored}.`);
 	const owner = o.owner ?? core.settings.owner;
-	return { result: parsed(text), mine: true, attempt: claim.attempt, owner, token: claim.token };
+	return { result: decodeResult(text), mine: true, attempt: claim.attempt, owner, token: claim.token };
 }
 
 /** Waits until the task is claimed by this client or has an outcome. */
 async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const key = checkedKey(o.key) ?? makeKey(core.platform);
-	const forget = o.key === undefined ? core.leaveBehind(() => leaveRequest(key)) : () => undefined;
+	const dispose = o.key === undefined ? core.releaseAtExit(() => releaseClaimRequest(key)) : () => undefined;
 	try {
-		return await askFor(core, name, key, o, waiting);
+		return await pollForClaim(core, name, key, o, waiting);
 	} finally {
-		forget();
+		dispose();
 	}
 }
 
-async function askFor(core: Core, name: string, key: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
+async function pollForClaim(core: Core, name: string, key: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const body = { ...bodyOf(o), key, owner: o.owner ?? core.settings.owner };
-	const giveUp = (settled: Promise<unknown>) => {
-		if (!o.key) giveUpTask(core, settled, name, key);
+	const cleanUp = (settled: Promise<unknown>) => {
+		if (!o.key) cleanUpClaim(core, settled, name, key);
 	};
-	for (let left = false; ; left = true) {
-		const { wait, poll, answerIn } = waiting.next();
+	for (let queued = false; ; queued = true) {
+		const { wait, poll, pollMs } = waiting.next();
 		const result = await core.call(
 			{
 				method: "POST",
 				path: taskPath(name),
 				body: { ...body, ...(wait !== 0 && { wait, poll }) },
-				answerIn,
-				patience: core.settings.patience,
+				pollMs,
+				retryTimeout: core.settings.retryTimeout,
 				waits: waiting,
 				lingers: true,
 				accept: (m) => {
@@ -281,36 +281,36 @@ async function askFor(core: Core, name: string, key: string, o: OnceOptions, wai
 			},
 			o.signal,
 		);
-		if (result.kind !== "answer") {
-			if (result.unsure || (left && result.kind === "none")) giveUp(result.settled);
-			throw faultOf(describeTask(name), result);
+		if (result.kind !== "success") {
+			if (result.uncertain || (queued && result.kind === "none")) cleanUp(result.settled);
+			throw errorOf(describeTask(name), result);
 		}
-		const { members, sent } = result;
-		if (members.flag("waiting")) {
-			if (o.onPlace) queueMicrotask(() => o.onPlace?.(placeOf(members)));
-		} else if (members.text("status") === "claimed") {
-			const claim = new Claim(core, name, key, members, o.key !== undefined);
-			claim.keeper.acknowledge(sent, members);
+		const { fields, sent } = result;
+		if (fields.flag("waiting")) {
+			if (o.onPlace) queueMicrotask(() => o.onPlace?.(placeOf(fields)));
+		} else if (fields.text("status") === "claimed") {
+			const claim = new Claim(core, name, key, fields, o.key !== undefined);
+			claim.renewer.acknowledge(sent, fields);
 			try {
-				await core.meeting.check(result.from);
-				await claim.keeper.begin(o.signal);
+				await core.clusterCheck.check(result.from);
+				await claim.renewer.start(o.signal);
 			} catch (error) {
-				giveUp(result.settled);
+				cleanUp(result.settled);
 				throw error;
 			}
 			return claim;
 		} else {
-			if (result.unsure) giveUp(result.settled);
-			return outcomeOf(taskInfoOf(members), describeTask(name));
+			if (result.uncertain) cleanUp(result.settled);
+			return outcomeOf(taskInfoOf(fields), describeTask(name));
 		}
 	}
 }
 
 /** Returns the request fields of a claim. Durations are in seconds. */
 function bodyOf(o: OnceOptions): object {
-	const seconds = (name: keyof OnceOptions, member: string): object => {
+	const seconds = (name: keyof OnceOptions, field: string): object => {
 		const duration = o[name] as Duration | undefined;
-		return duration === undefined ? {} : { [member]: milliseconds(name, duration) / 1000 };
+		return duration === undefined ? {} : { [field]: milliseconds(name, duration) / 1000 };
 	};
 	return {
 		...seconds("ttl", "ttl"),
@@ -331,8 +331,8 @@ function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
 	const by = task.owner || "a client without a name";
 	switch (task.status) {
 		case "done": {
-			const isLeftOut = task.result.startsWith(LEFT_OUT);
-			const result = isLeftOut ? undefined : parsed(task.result);
+			const isLeftOut = task.result.startsWith(SKIPPED_PREFIX);
+			const result = isLeftOut ? undefined : decodeResult(task.result);
 			return { result, mine: false, ...(isLeftOut && { isLeftOut }), attempt: task.attempt, owner: task.owner, token: task.token };
 		}
 		case "failed":
@@ -340,8 +340,8 @@ function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
 		case "unknown":
 			throw new TaskUnsettledError("task_unsettled", `${what} may be done only once, and ${by} was lost while doing it. Somebody has to settle it.`);
 		case "open": {
-			const left = (task.claimableInMs / 1000).toFixed(1);
-			throw new TaskBusyError("task_busy", `${what}: the next attempt may begin in ${left} s.`);
+			const queued = (task.claimableInMs / 1000).toFixed(1);
+			throw new TaskBusyError("task_busy", `${what}: the next attempt may begin in ${queued} s.`);
 		}
 		default:
 			throw new TaskBusyError("task_busy", `${what} is being done by ${by}.`);
@@ -353,39 +353,39 @@ function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
  * claim is reported as a failed attempt: no work has started, so another client may run the task
  * even if it is at-most-once.
  */
-function giveUpTask(core: Core, settled: Promise<unknown>, name: string, key: string): void {
-	const fail: Omit<Request, "patience"> = {
+function cleanUpClaim(core: Core, settled: Promise<unknown>, name: string, key: string): void {
+	const fail: Omit<Request, "retryTimeout"> = {
 		method: "POST",
 		path: `${taskPath(name)}/fail`,
 		body: { key, error: "it was given up before it had begun" },
 	};
-	const leave = leaveRequest(key);
-	core.later(async () => {
-		if ((await core.free(fail)).kind === "answer") return;
-		await core.free(leave);
+	const leave = releaseClaimRequest(key);
+	core.background(async () => {
+		if ((await core.sendRelease(fail)).kind === "success") return;
+		await core.sendRelease(leave);
 		await settled;
-		if ((await core.free(fail)).kind !== "answer") await core.free(leave);
+		if ((await core.sendRelease(fail)).kind !== "success") await core.sendRelease(leave);
 	});
 }
 
 /** Encodes a result as JSON, or returns why it cannot be stored. The task is done either way. */
-function keepable(result: unknown): { text: string; trouble?: string } {
+function encodeResult(result: unknown): { text: string; notStored?: string } {
 	if (result === undefined) return { text: "" };
 	try {
 		const json = JSON.stringify(result) as string | undefined;
-		if (json === undefined) return { text: "", trouble: "its result is not JSON" };
+		if (json === undefined) return { text: "", notStored: "its result is not JSON" };
 		// JSON allows these control characters unescaped, but the server rejects them.
 		const text = json.replace(/[\x7f-\x9f]/g, (c) => `\\u00${c.charCodeAt(0).toString(16)}`);
 		const length = new TextEncoder().encode(text).length;
-		if (length <= MOST_TEXT) return { text };
-		return { text: "", trouble: `its result has ${String(length)} bytes as JSON, and at most ${String(MOST_TEXT)} are kept` };
+		if (length <= MAX_TEXT) return { text };
+		return { text: "", notStored: `its result has ${String(length)} bytes as JSON, and at most ${String(MAX_TEXT)} are kept` };
 	} catch (error) {
-		return { text: "", trouble: `its result is not JSON: ${String(error)}` };
+		return { text: "", notStored: `its result is not JSON: ${String(error)}` };
 	}
 }
 
 /** Decodes a result. Text that is not JSON came from another client and is returned unchanged. */
-function parsed(text: string): unknown {
+function decodeResult(text: string): unknown {
 	if (text === "") return undefined;
 	try {
 		return JSON.parse(text);
@@ -399,12 +399,12 @@ function clip(text: string): string {
 	return text
 		.replace(/[^\P{Cc}\t\r\n]/gu, " ")
 		.replace(/\p{Cs}/gu, "\uFFFD")
-		.slice(0, Math.floor(MOST_TEXT / 3))
+		.slice(0, Math.floor(MAX_TEXT / 3))
 		.replace(/\p{Cs}$/u, "");
 }
 
 /** Builds the request that releases a queue position, or a claim, which then counts as lost. */
-function leaveRequest(key: string): Freeing {
+function releaseClaimRequest(key: string): ReleaseRequest {
 	return { method: "DELETE", path: "/v1/holds", headers: { "Lock-Key": key } };
 }
 

@@ -7,7 +7,7 @@ export class Waiting {
 	readonly #ttl: number;
 	readonly #until: number;
 	readonly began: number;
-	#slices = 0;
+	#polls = 0;
 
 	/** `wait` may be `Infinity`. */
 	constructor(platform: Platform, ttl: number, wait: number) {
@@ -36,19 +36,19 @@ export class Waiting {
 	 * a granted lease has most of its TTL left. The first ones are shorter still, to detect an
 	 * unresponsive server sooner.
 	 */
-	next(): { wait: number; poll: number; answerIn: number } {
+	next(): { wait: number; poll: number; pollMs: number } {
 		const left = this.#left();
-		if (left === 0) return { wait: 0, poll: 0, answerIn: 0 };
-		const slice = Math.min(this.#ttl / 3, backoff(this.#slices++, FIRST_SLICE, LONGEST_SLICE));
-		return { wait: left > LONGEST_WAIT ? -1 : left / 1000, poll: slice / 1000, answerIn: Math.min(left, slice) };
+		if (left === 0) return { wait: 0, poll: 0, pollMs: 0 };
+		const length = Math.min(this.#ttl / 3, backoff(this.#polls++, FIRST_POLL, MAX_POLL));
+		return { wait: left > MAX_WAIT ? -1 : left / 1000, poll: length / 1000, pollMs: Math.min(left, length) };
 	}
 }
 
-const FIRST_SLICE = 1_000;
+const FIRST_POLL = 1_000;
 /**
  * The server drops a waiter 15 s after its last sign of life reached the leader, which was several
  * seconds ago if its node is partitioned. The client must fail over in the remaining time.
  */
-const LONGEST_SLICE = 5_000;
+const MAX_POLL = 5_000;
 /** The server accepts waits of up to a year. A longer one is sent as unlimited for each poll. */
-const LONGEST_WAIT = 300 * 86_400_000;
+const MAX_WAIT = 300 * 86_400_000;

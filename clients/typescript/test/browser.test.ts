@@ -11,10 +11,10 @@ import { after, before, describe, it } from "node:test";
 
 import type { Duration } from "../src/browser.js";
 import type { Report } from "./page.js";
-import { eventually, needsProgram, Server } from "./server.js";
+import { eventually, needsServer, Server } from "./server.js";
 
 const browser = ["chromium", "chromium-browser", "google-chrome"].find((name) => spawnSync(name, ["--version"]).status === 0);
-const needsBrowser = browser ? needsProgram : { skip: "there is no chromium" };
+const needsBrowser = browser ? needsServer : { skip: "there is no chromium" };
 
 const PAGE = '<!doctype html><script type="module" src="/test/page.js"></script>';
 
@@ -71,7 +71,7 @@ class Site {
 			response.end();
 		} else if (url === "/report") {
 			let text = "";
-			for await (const piece of request) text += String(piece);
+			for await (const chunk of request) text += String(chunk);
 			this.#reports.push(JSON.parse(text) as Report);
 			response.end();
 		} else if (source ?? test) {
@@ -121,16 +121,16 @@ describe("browser", needsBrowser, () => {
 	 */
 	async function open(page: string): Promise<void> {
 		const quiet = ["background-networking", "component-update", "sync", "gpu", "quic", "default-apps", "extensions"].map((what) => `--disable-${what}`);
-		const nobodyElse = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*";
+		const noOtherHosts = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*";
 		// Chromium refuses to run as root with its sandbox.
 		const asRoot = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
-		const flags = ["--headless", "--enable-logging=stderr", "--no-first-run", ...quiet, nobodyElse, ...asRoot];
+		const flags = ["--headless", "--enable-logging=stderr", "--no-first-run", ...quiet, noOtherHosts, ...asRoot];
 		for (let left = 3; ; left--) {
 			await endBrowser();
 			site.pageRuns = false;
 			const profile = `--user-data-dir=${mkdtempSync(join(home, "profile"))}`;
 			chromium = spawn(browser ?? "", [...flags, profile, page], { stdio: ["ignore", "ignore", "pipe"] });
-			chromium.stderr?.on("data", (said) => site.log.push(String(said).trimEnd()));
+			chromium.stderr?.on("data", (output) => site.log.push(String(output).trimEnd()));
 			try {
 				await eventually("a page runs", () => site.pageRuns);
 				return;
@@ -140,11 +140,11 @@ describe("browser", needsBrowser, () => {
 		}
 	}
 
-	it("a page of the server's origin has everything, and one of another origin is told why not", async () => {
+	it("works from the server's origin, and explains a cross-origin failure", async () => {
 		await open(site.pageFor(site.origin, "30s"));
 		assert.deepEqual(await site.report(), { held: false, kinds: ["began", "granted", "released"], tried: false });
 		const dd = server.client();
-		await eventually("what the page held is free, since it has gone", async () => !(await dd.get("left behind")).held);
+		await eventually("the unloaded page has released its lock", async () => !(await dd.get("left behind")).held);
 		assert.equal((await dd.history("left behind")).holds[0]?.end, "released");
 
 		await open(site.pageFor(server.url, "5s"));

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
 import { HeldError, LeaseLostError, UnavailableError } from "../src/errors.js";
-import { Keeper } from "../src/keeper.js";
-import type { Members } from "../src/members.js";
-import { NoAnswer } from "../src/platform.js";
+import { Renewer } from "../src/renewer.js";
+import type { Fields } from "../src/fields.js";
+import { TransportError } from "../src/platform.js";
 import { type Network, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 const TTL = 3_000;
@@ -17,15 +17,15 @@ function faulty(world: World, server: SimServer, loss: number, slow: number): Ne
 	const carry: Network = async (request, signal) => {
 		if (world.random() < loss / 10) brokenUntil = world.now + world.between(0, 2 * TTL);
 		if (world.now < brokenUntil) return untilAborted(signal);
-		if (world.random() < loss / 4) throw new NoAnswer("connection refused", true);
-		request.leaves();
+		if (world.random() < loss / 4) throw new TransportError("connection refused", true);
+		request.onSend();
 		await world.sleep(delay());
 		if (world.random() < loss) return untilAborted(signal);
 		// a delayed duplicate
 		if (world.random() < loss / 2) void world.sleep(delay()).then(() => server.handle(request));
 		const answer = await server.handle(request);
 		await world.sleep(delay());
-		if (world.random() < loss) throw new NoAnswer("connection reset");
+		if (world.random() < loss) throw new TransportError("connection reset");
 		return replyOf(answer);
 	};
 	return (request, signal) => Promise.race([carry(request, signal), untilAborted(signal)]);
@@ -37,13 +37,13 @@ interface Window {
 	readonly token: number;
 }
 
-interface Story {
+interface Simulation {
 	readonly windows: Window[];
 	readonly losses: number;
 }
 
 /** Runs four clients that contend for one lock. The seed determines the whole run. */
-async function story(seed: number, slow: number, loss?: number): Promise<Story> {
+async function simulate(seed: number, slow: number, loss?: number): Promise<Simulation> {
 	const world = new World(seed);
 	// A server clock that runs fast is the dangerous direction.
 	const server = new SimServer(world, world.between(1, 1.009));
@@ -74,50 +74,50 @@ async function story(seed: number, slow: number, loss?: number): Promise<Story> 
 	return { windows: windows.sort((a, b) => a.begin - b.begin), losses };
 }
 
-function overlaps({ windows }: Story): Window[] {
+function overlaps({ windows }: Simulation): Window[] {
 	return windows.filter((window, i) => window.begin < (windows[i - 1]?.end ?? 0) - 1e-6);
 }
 
 describe("exclusion", () => {
-	it("nobody overlaps, whatever the network does", async () => {
+	it("leases never overlap on an unreliable network", async () => {
 		let [grants, losses] = [0, 0];
 		for (let seed = 1; seed <= 15; seed++) {
-			const told = await story(seed, 0.9 * TTL);
-			assert.deepEqual(overlaps(told), [], `seed ${String(seed)}`);
-			const tokens = told.windows.map(({ token }) => token);
-			assert.deepEqual(tokens, [...new Set(tokens)].sort((a, b) => a - b), "tokens grow in the order of the windows");
-			grants += told.windows.length;
-			losses += told.losses;
+			const run = await simulate(seed, 0.9 * TTL);
+			assert.deepEqual(overlaps(run), [], `seed ${String(seed)}`);
+			const tokens = run.windows.map(({ token }) => token);
+			assert.deepEqual(tokens, [...new Set(tokens)].sort((a, b) => a - b), "fencing tokens must increase over time");
+			grants += run.windows.length;
+			losses += run.losses;
 		}
 		assert.ok(grants > 150, `only ${String(grants)} grants`);
-		assert.ok(losses > 5, "the network was not bad enough to show anything");
+		assert.ok(losses > 5, "too few leases were lost for the test to be meaningful");
 	});
 
-	it("nobody loses a lease without a fault", async () => {
+	it("no lease is lost without faults", async () => {
 		for (let seed = 1; seed <= 5; seed++) {
-			const told = await story(seed, 10, 0);
-			assert.deepEqual(overlaps(told), []);
-			assert.equal(told.losses, 0);
-			assert.ok(told.windows.length > 15);
+			const run = await simulate(seed, 10, 0);
+			assert.deepEqual(overlaps(run), []);
+			assert.equal(run.losses, 0);
+			assert.ok(run.windows.length > 15);
 		}
 	});
 
-	it("a client that counted from the answer would be found out", async () => {
-		// eslint-disable-next-line @typescript-eslint/unbound-method -- they are called with a keeper
-		const { acknowledge, extend } = Keeper.prototype;
-		const late = (original: (sent: number, members: Members) => void) =>
-			function (this: Keeper, sent: number, members: Members): void {
-				original.call(this, sent + LATE.by, members);
+	it("the check detects a client that counts the TTL from the response", async () => {
+		// eslint-disable-next-line @typescript-eslint/unbound-method -- they are called with a renewer
+		const { acknowledge, extend } = Renewer.prototype;
+		const late = (original: (sent: number, fields: Fields) => void) =>
+			function (this: Renewer, sent: number, fields: Fields): void {
+				original.call(this, sent + LATE.by, fields);
 			};
 		const LATE = { by: 0.5 * TTL };
-		Keeper.prototype.acknowledge = late(acknowledge);
-		Keeper.prototype.extend = late(extend);
+		Renewer.prototype.acknowledge = late(acknowledge);
+		Renewer.prototype.extend = late(extend);
 		try {
 			let found = 0;
-			for (let seed = 1; seed <= 30 && found === 0; seed++) found += overlaps(await story(seed, 0.9 * TTL)).length;
+			for (let seed = 1; seed <= 30 && found === 0; seed++) found += overlaps(await simulate(seed, 0.9 * TTL)).length;
 			assert.ok(found > 0);
 		} finally {
-			Object.assign(Keeper.prototype, { acknowledge, extend });
+			Object.assign(Renewer.prototype, { acknowledge, extend });
 		}
 	});
 });

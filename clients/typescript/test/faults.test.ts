@@ -3,15 +3,15 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
 import { HeldError, LeaseLostError, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/errors.js";
-import { upFor } from "../src/node/platform.js";
-import { awakeOrAsleep, NoAnswer } from "../src/platform.js";
-import { type Answer, type Network, perfect, refusal, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
+import { uptimeClock } from "../src/node/platform.js";
+import { suspendAwareClock, TransportError } from "../src/platform.js";
+import { type SimResponse, type Network, perfect, problem, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 /** A network that responds with the result of `f`, or never if that is `undefined`. */
-function by(f: (method: string, path: string, count: number) => Answer | undefined): Network {
+function scripted(f: (method: string, path: string, count: number) => SimResponse | undefined): Network {
 	let count = 0;
 	return (request, signal) => {
-		request.leaves();
+		request.onSend();
 		const answer = f(request.method, new URL(request.url).pathname, ++count);
 		return answer ? Promise.resolve(replyOf(answer)) : untilAborted(signal);
 	};
@@ -22,14 +22,14 @@ function holder(server: SimServer, name = "db"): number | undefined {
 }
 
 describe("faults", () => {
-	it("a server that is silent is left for another, with the same key", async () => {
+	it("a timeout fails over with the same lock key", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const keys = new Set<string>();
 		const network: Network = async (request, signal) => {
 			if (request.method === "POST") keys.add((JSON.parse(request.body ?? "") as { key: string }).key);
 			if (!request.url.startsWith("http://b")) {
-				request.leaves();
+				request.onSend();
 				return untilAborted(signal);
 			}
 			return perfect(server)(request, signal);
@@ -45,11 +45,11 @@ describe("faults", () => {
 		assert.equal(holder(server), undefined);
 	});
 
-	it("the error names what went wrong, and not that the last attempt was cut off", async () => {
+	it("a final timeout does not hide the cause", async () => {
 		const world = new World();
 		const network: Network = async (request, signal) => {
-			request.leaves();
-			if (world.now < 900) throw new NoAnswer("refused by the browser");
+			request.onSend();
+			if (world.now < 900) throw new TransportError("refused by the browser");
 			return untilAborted(signal);
 		};
 		const dd = new SimClient(world.platform(network), { patience: "1s" });
@@ -57,13 +57,13 @@ describe("faults", () => {
 		assert.equal(world.now, 1_000);
 	});
 
-	it("an answer that is lost costs time, and nothing else", async () => {
+	it("a lost response is retried without a second grant", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		let lost = 0;
 		const network: Network = async (request, signal) => {
 			const reply = await perfect(server)(request, signal);
-			if (lost++ % 2 === 0) throw new NoAnswer("connection reset");
+			if (lost++ % 2 === 0) throw new TransportError("connection reset");
 			return reply;
 		};
 		const dd = new SimClient(world.platform(network));
@@ -74,11 +74,11 @@ describe("faults", () => {
 		}
 	});
 
-	it("an acquire that is aborted is given back, though its release comes first", async () => {
+	it("an aborted acquire is released even if the release overtakes it", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const network: Network = async (request, signal) => {
-			request.leaves();
+			request.onSend();
 			// The acquire takes two seconds to arrive, and arrives even if the client aborts it.
 			if (request.method === "POST") await world.sleep(2_000);
 			return Promise.race([server.handle(request).then(replyOf), untilAborted(signal)]);
@@ -88,10 +88,10 @@ describe("faults", () => {
 		const acquired = dd.lock("db", { signal: stop.signal });
 		world.after(10, () => stop.abort(new Error("enough")));
 		await assert.rejects(world.run(acquired), /enough/);
-		assert.ok(world.now < 20, "it ends at once");
+		assert.ok(world.now < 20, "the abort must take effect immediately");
 		await world.run(world.sleep(2_500));
 		assert.equal(holder(server), undefined);
-		assert.equal((await world.run(dd.lock("db"))).token, 2, "there was a grant, and it was given back");
+		assert.equal((await world.run(dd.lock("db"))).token, 2, "want one earlier grant that was released");
 	});
 
 	it("an acquire that is aborted in the queue leaves it", async () => {
@@ -107,7 +107,7 @@ describe("faults", () => {
 		assert.equal(server.locks.get("db")?.queue.length, 0);
 	});
 
-	it("a long wait keeps its place, and its end is no error of the network", async () => {
+	it("a long wait keeps its queue position and ends with HeldError", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const dd = new SimClient(world.platform(perfect(server)));
@@ -118,32 +118,32 @@ describe("faults", () => {
 		assert.ok(world.now >= 60_000 && world.now < 61_000);
 		await world.run(first.release());
 		assert.equal((await world.run(second)).token, 2);
-		assert.ok(places.length > 10 && places.every((place) => place === 1));
+		assert.ok(places.length > 10 && places.every((waiter) => waiter === 1));
 	});
 
-	it("a lease ends here before it can end on the server, and says why", async () => {
+	it("a lease ends on the client before it expires on the server", async () => {
 		const world = new World();
 		const server = new SimServer(world, 1.009);
-		let isCut = false;
-		const dd = new SimClient(world.platform((request, signal) => (isCut ? untilAborted(signal) : perfect(server)(request, signal))));
+		let partitioned = false;
+		const dd = new SimClient(world.platform((request, signal) => (partitioned ? untilAborted(signal) : perfect(server)(request, signal))));
 		const lease = await world.run(dd.lock("db", { ttl: "10s" }));
 		let lostAt = 0;
 		lease.signal.addEventListener("abort", () => (lostAt = world.now));
-		isCut = true;
+		partitioned = true;
 		const why = await world.run(lease.over());
 		assert.ok(why instanceof LeaseLostError);
 		assert.equal(why.code, "lease_expired");
 		assert.match(why.message, /lock "db".*not renewed in time/);
 		assert.equal(holder(server), 1, "it is still held on the server");
-		assert.ok(lostAt > 9_000, "and not for longer than need be");
+		assert.ok(lostAt > 9_000, "the lease ended too early");
 		assert.throws(() => lease.check(), why);
 		assert.equal(lease.remainingMs, 0);
-		isCut = false;
+		partitioned = false;
 		await assert.rejects(world.run(lease.release()), why);
-		assert.ok(!lease.held, "it does not come back");
+		assert.ok(!lease.held, "a lost lease must stay lost");
 	});
 
-	it("time that the machine slept counts", async () => {
+	it("a system suspend counts against the TTL", async () => {
 		const world = new World();
 		const dd = new SimClient(world.platform(perfect(new SimServer(world))));
 		const long = await world.run(dd.lock("long", { ttl: "1h" }));
@@ -155,9 +155,9 @@ describe("faults", () => {
 		assert.ok(short.signal.aborted);
 	});
 
-	it("a clock of two counts sleep, and no setting of the time of day back", () => {
+	it("the combined clock includes suspend and ignores a wall clock that is set back", () => {
 		let [monotonic, other] = [0, 1e12];
-		const now = awakeOrAsleep(
+		const now = suspendAwareClock(
 			() => monotonic,
 			() => other,
 			50,
@@ -172,25 +172,25 @@ describe("faults", () => {
 		assert.ok(now() >= 61_010 && now() < 61_100);
 	});
 
-	it("the system is asked for how long it is up only when the clocks part", (t) => {
-		let [monotonic, calendar, up, asked] = [0, 1e12, 5, 0];
+	it("uptime is read only when the clocks diverge", (t) => {
+		let [monotonic, wallClock, up, asked] = [0, 1e12, 5, 0];
 		t.mock.method(performance, "now", () => monotonic);
-		t.mock.method(Date, "now", () => calendar);
-		const now = upFor(() => (asked++, up));
+		t.mock.method(Date, "now", () => wallClock);
+		const now = uptimeClock(() => (asked++, up));
 		const pass = (ms: number, asleep = 0) => {
 			monotonic += ms;
-			calendar += ms + asleep;
+			wallClock += ms + asleep;
 			up += (ms + asleep) / 1_000;
 			return Math.round(now());
 		};
 		now();
 		assert.deepEqual([pass(1_000), pass(500), asked], [6_000, 6_500, 1]);
 		assert.deepEqual([pass(0, 60_000), pass(10), asked], [66_500, 66_510, 2]);
-		calendar -= 3_600_000; // the wall clock is set back
+		wallClock -= 3_600_000; // the wall clock is set back
 		assert.deepEqual([pass(10), asked], [66_520, 3]);
 	});
 
-	it("a ttl of months overflows no timer", async () => {
+	it("a TTL of months does not overflow a timer", async () => {
 		const world = new World();
 		let requests = 0;
 		const server = new SimServer(world);
@@ -202,19 +202,19 @@ describe("faults", () => {
 		const lease = await world.run(dd.lock("db", { ttl: "300d" }));
 		await world.run(world.sleep(3_600_000));
 		assert.ok(lease.held);
-		assert.equal(requests, 2, "one renewal, by which the server knows that its grant was heard of");
+		assert.equal(requests, 2, "want the acquire and the renewal that confirms it");
 	});
 
-	it("a server that says that the lease is gone is believed at once", async () => {
+	it("a rejected renewal ends the lease immediately", async () => {
 		const world = new World();
-		const network = by((method, path) => {
-			if (path.endsWith("/renew")) return refusal(409, "broken", { by: "ops", reason: "it hangs", detail: "ops broke the hold: it hangs." });
-			return method === "POST" ? { status: 200, body: {} } : refusal(404, "not_held");
+		const network = scripted((method, path) => {
+			if (path.endsWith("/renew")) return problem(409, "broken", { by: "ops", reason: "it hangs", detail: "ops broke the hold: it hangs." });
+			return method === "POST" ? { status: 200, body: {} } : problem(404, "not_held");
 		});
 		const withKey: Network = async (request, signal) => {
 			const key = (JSON.parse(request.body ?? "{}") as { key?: string }).key;
 			if (!request.url.endsWith("/renew") && request.method === "POST") {
-				request.leaves();
+				request.onSend();
 				return replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30 } });
 			}
 			return network(request, signal);
@@ -228,11 +228,11 @@ describe("faults", () => {
 		assert.ok(world.now <= 10_000);
 	});
 
-	it("a lock that is handed over is not lost, though a renewal finds it gone", async () => {
+	it("a failed renewal during a handover is not a loss", async () => {
 		const world = new World();
 		const network: Network = async (request) => {
-			request.leaves();
-			if (request.url.endsWith("/renew")) return replyOf(refusal(404, "not_held"));
+			request.onSend();
+			if (request.url.endsWith("/renew")) return replyOf(problem(404, "not_held"));
 			// renewals happen meanwhile
 			if (request.url.endsWith("/handover")) await world.sleep(15_000);
 			const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
@@ -244,11 +244,11 @@ describe("faults", () => {
 		assert.equal((lease.signal.reason as { code: string }).code, "lease_released");
 	});
 
-	it("what was used may be refused, but not the release", async () => {
+	it("a rejected usage report still releases the lock", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const network: Network = async (request, signal) => {
-			if (request.url.includes("?used=")) return replyOf(refusal(400, "invalid_parameter"));
+			if (request.url.includes("?used=")) return replyOf(problem(400, "invalid_parameter"));
 			const reply = await perfect(server)(request, signal);
 			return { ...reply, text: async () => (await reply.text()).replace("{", '{"per":60,') };
 		};
@@ -259,7 +259,7 @@ describe("faults", () => {
 		assert.equal(holder(server), undefined);
 	});
 
-	it("a grant that ends before its answer comes is no lease that was lost", async () => {
+	it("a grant that expires before it arrives throws UnavailableError", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const network: Network = async (request, signal) => {
@@ -274,17 +274,17 @@ describe("faults", () => {
 		assert.ok(world.now < 1_000);
 	});
 
-	it("the next one tries a new task whose first attempt has failed, however late it is", async () => {
+	it("the default start limit applies only to a new task's first attempt", async () => {
 		for (const [attempt, startWithin] of [[1], [2], [2, "1m"]] as const) {
 			const world = new World();
 			let isNew = true;
 			const network: Network = (request) => {
-				request.leaves();
+				request.onSend();
 				const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
 				const claim = { key, status: "claimed", attempt, token: 2, ttl: 30, expires_in: 30, slot: { start: "2026-01-01T02:30:00Z" } };
 				const task = { status: "running", since: "2026-01-01T02:31:05Z" };
 				if (request.method === "POST") return Promise.resolve(replyOf({ status: 200, body: claim }));
-				const answer = isNew && !startWithin ? refusal(404, "no_task") : { status: 200, body: task };
+				const answer = isNew && !startWithin ? problem(404, "no_task") : { status: 200, body: task };
 				isNew = false;
 				return Promise.resolve(replyOf(answer));
 			};
@@ -294,35 +294,35 @@ describe("faults", () => {
 		}
 	});
 
-	it("a task with a schedule that does not wait does not wait for a server either", async () => {
+	it("a scheduled task with wait 0 fails fast without a server", async () => {
 		const world = new World();
-		const refuse: Network = () => Promise.reject(new NoAnswer("connection refused", true));
+		const refuse: Network = () => Promise.reject(new TransportError("connection refused", true));
 		const task = new SimClient(world.platform(refuse)).once("nightly", () => 1, { cron: "30 2 * * *", wait: "0s" });
 		await assert.rejects(world.run(task), UnavailableError);
 		assert.ok(world.now < 100, `it took ${String(world.now)} ms`);
 	});
 
-	it("errors are as certain as they say", async () => {
+	it("errors distinguish no effect from an unknown outcome", async () => {
 		const world = new World();
-		const refuse: Network = () => Promise.reject(new NoAnswer("connection refused", true));
+		const refuse: Network = () => Promise.reject(new TransportError("connection refused", true));
 		await assert.rejects(world.run(new SimClient(world.platform(refuse)).lock("db")), (error) => {
 			assert.ok(error instanceof UnavailableError && !(error instanceof UnknownOutcomeError));
 			assert.match(error.message, /lock "db".*connection refused/);
 			return true;
 		});
-		assert.ok(world.now >= 15_000 && world.now < 17_000, "the patience, and a slice of the wait");
-		const silent = new SimClient(world.platform(by(() => undefined)));
+		assert.ok(world.now >= 15_000 && world.now < 17_000, "want the retry timeout plus one poll");
+		const silent = new SimClient(world.platform(scripted(() => undefined)));
 		await assert.rejects(world.run(silent.lock("db")), UnknownOutcomeError);
-		const busy = new SimClient(world.platform(by(() => refusal(429, "overloaded"))));
+		const busy = new SimClient(world.platform(scripted(() => problem(429, "overloaded"))));
 		await assert.rejects(world.run(busy.lock("db")), (error) => !(error instanceof UnknownOutcomeError) && error instanceof UnavailableError);
 	});
 
-	it("what the server has decided is not asked again", async () => {
+	it("a definitive error is not retried", async () => {
 		const world = new World();
 		let requests = 0;
-		const network = by((_, __, count) => {
+		const network = scripted((_, __, count) => {
 			requests = count;
-			return refusal(401, "unauthorized", { detail: "The API key is missing." });
+			return problem(401, "unauthorized", { detail: "The API key is missing." });
 		});
 		await assert.rejects(world.run(new SimClient(world.platform(network)).lock("db")), (error) => {
 			assert.ok(error instanceof RefusedError);
@@ -333,7 +333,7 @@ describe("faults", () => {
 		assert.equal(requests, 1);
 	});
 
-	it("an answer that is none of ours counts as none", async () => {
+	it("a response that is not from DoubleDutch is retried", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		let count = 0;
@@ -344,7 +344,7 @@ describe("faults", () => {
 		assert.equal((await world.run(new SimClient(world.platform(network)).lock("db"))).token, 1);
 	});
 
-	it("a margin must leave something of the ttl", async () => {
+	it("a margin that is too large for the TTL is rejected", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const dd = new SimClient(world.platform(perfect(server)), { margin: "5s" });
@@ -353,7 +353,7 @@ describe("faults", () => {
 		assert.equal(holder(server), undefined);
 	});
 
-	it("a closed client ends its leases here, and lets go of nothing", async () => {
+	it("close ends leases on the client but does not release them", async () => {
 		const world = new World();
 		const server = new SimServer(world);
 		const dd = new SimClient(world.platform(perfect(server)));

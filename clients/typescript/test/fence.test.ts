@@ -8,7 +8,7 @@ import initSqlJs from "sql.js";
 
 import { type Database, fenceSchema, type Query, StaleTokenError, takeFence } from "../src/node.js";
 
-async function keepsLateWritersOut(database: "postgresql" | "sqlite", query: Query): Promise<void> {
+async function rejectsStaleTokens(database: "postgresql" | "sqlite", query: Query): Promise<void> {
 	await query(fenceSchema(database), []);
 	await query(fenceSchema(database), []); // idempotent
 	const write = async (resource: string, token: number) => {
@@ -36,35 +36,35 @@ const { dialects } = JSON.parse(readFileSync("../../test/cases/fencing.json", "u
 	dialects: Record<Database, { schema: string; raise: string; read: string }>;
 };
 
-describe("a fence refuses late writers", () => {
+describe("a fence rejects stale tokens", () => {
 	for (const database of ["postgresql", "mysql", "sqlite"] as const) {
-		it(`with the SQL of all clients for ${database}`, async () => {
-			const said: string[] = [];
+		it(`with the shared SQL statements for ${database}`, async () => {
+			const output: string[] = [];
 			const { schema, raise, read } = dialects[database];
 			const query: Query = (sql) => {
-				said.push(sql);
+				output.push(sql);
 				return [{ token: "7" }];
 			};
 			await takeFence(database, query, "reports", 7, "t");
-			assert.deepEqual([fenceSchema(database, "t"), ...said], [schema, raise, read].map((sql) => sql.replace("{table}", "t")));
+			assert.deepEqual([fenceSchema(database, "t"), ...output], [schema, raise, read].map((sql) => sql.replace("{table}", "t")));
 		});
 	}
 
 	it("in PostgreSQL", async () => {
 		const db = await PGlite.create();
-		await keepsLateWritersOut("postgresql", async (sql, parameters) => (await db.query<object>(sql, parameters)).rows);
+		await rejectsStaleTokens("postgresql", async (sql, parameters) => (await db.query<object>(sql, parameters)).rows);
 		await db.close();
 	});
 
 	it("in SQLite", async () => {
 		const db = new (await initSqlJs()).Database();
-		await keepsLateWritersOut("sqlite", (sql, parameters) => {
+		await rejectsStaleTokens("sqlite", (sql, parameters) => {
 			const [result] = db.exec(sql, parameters as (string | number)[]);
 			return (result?.values ?? []).map((row) => Object.fromEntries(row.map((value, i) => [result?.columns[i], value])) as object);
 		});
 	});
 
-	it("and tells a query that brings no rows from a stale token", async () => {
+	it("and distinguishes an empty query result from a stale token", async () => {
 		await assert.rejects(takeFence("mysql", () => [], "reports", 1), TypeError);
 	});
 });

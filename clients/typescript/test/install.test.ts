@@ -8,7 +8,7 @@ import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
 
-import { needsProgram, Server } from "./server.js";
+import { needsServer, Server } from "./server.js";
 
 // The type declarations come from a newer compiler than some users have.
 const olderCompiler = createRequire(import.meta.url).resolve("typescript/bin/tsc");
@@ -22,15 +22,15 @@ dd.lock("installed")
 `;
 
 /** Returns the runnable examples of the manual, with their expected output. */
-function documented(): Map<string, { code: string; promised: string[] }> {
+function documented(): Map<string, { code: string; expected: string[] }> {
 	const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
 	const blocks = Array.from(page.matchAll(/<!-- run -->\n```ts\n([^]*?)\n```/g), ([, code = ""]) => code);
-	assert.ok(blocks.length >= 3, "marks were lost");
-	const promises = (code: string) => Array.from(code.matchAll(/\/\/ → (.*?)(?: {2}\(.*)?$/gm), ([, text = ""]) => text);
-	return new Map(blocks.map((code, i) => [`block${i}`, { code, promised: promises(code) }]));
+	assert.ok(blocks.length >= 3, "the manual has too few runnable examples");
+	const expectedOutput = (code: string) => Array.from(code.matchAll(/\/\/ → (.*?)(?: {2}\(.*)?$/gm), ([, text = ""]) => text);
+	return new Map(blocks.map((code, i) => [`block${i}`, { code, expected: expectedOutput(code) }]));
 }
 
-describe("install", needsProgram, () => {
+describe("install", needsServer, () => {
 	const home = mkdtempSync(join(tmpdir(), "doubledutch-install"));
 	let server: Server;
 	before(async () => (server = await new Server().start().ready()));
@@ -40,8 +40,8 @@ describe("install", needsProgram, () => {
 	const run = async (cwd: string, command: string, ...argv: string[]): Promise<string> => {
 		const env = { ...process.env, DOUBLEDUTCH_SERVER: server.url, npm_config_prefer_offline: "true" };
 		const { stdout } = await promisify(execFile)(command, argv, { cwd, env }).catch((error: unknown) => {
-			const { stdout: said, stderr } = error as { stdout: string; stderr: string };
-			throw new Error(`${basename(command)} ${argv.join(" ")}: ${said}${stderr}`);
+			const { stdout: output, stderr } = error as { stdout: string; stderr: string };
+			throw new Error(`${basename(command)} ${argv.join(" ")}: ${output}${stderr}`);
 		});
 		return stdout;
 	};
@@ -58,7 +58,7 @@ describe("install", needsProgram, () => {
 		return project;
 	};
 
-	it("from a tarball, also in TypeScript, as the documentation says", async () => {
+	it("from a tarball, and runs the manual's examples", async () => {
 		// The test runner has just built the package.
 		await run(ROOT, "npm", "pack", "--ignore-scripts", "--pack-destination", home);
 		const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { version: string };
@@ -72,12 +72,12 @@ describe("install", needsProgram, () => {
 		writeFileSync(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions, include: ["*.ts", "*.cts"] }));
 		await run(project, process.execPath, olderCompiler);
 		assert.equal(await run(project, process.execPath, "out/common.cjs"), "done\n");
-		for (const [name, { code, promised }] of blocks) {
-			assert.deepEqual((await run(project, process.execPath, `out/${name}.js`)).trimEnd().split("\n"), promised, code);
+		for (const [name, { code, expected }] of blocks) {
+			assert.deepEqual((await run(project, process.execPath, `out/${name}.js`)).trimEnd().split("\n"), expected, code);
 		}
 	});
 
-	it("in the bundles that people make for Node", async () => {
+	it("into esbuild bundles for Node", async () => {
 		const project = join(home, "tarball"); // created by the previous test
 		const esbuild = createRequire(import.meta.url).resolve("esbuild/bin/esbuild");
 		for (const [format, entry, out] of [["esm", "module.mjs", "bundle.mjs"], ["cjs", "common.cjs", "bundle.cjs"]] as const) {

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { before, describe, it } from "node:test";
 
 import { type Client, HeldError, type Lease, type PoolWant, RefusedError, type Want } from "../src/node.js";
-import { needsProgram, Server } from "./server.js";
+import { needsServer, Server } from "./server.js";
 
 interface Options {
 	readonly slots?: number | undefined;
@@ -41,7 +41,7 @@ function attempt(dd: Client, { lock = "", all, any, count, slots, take, per }: S
 	return dd.lock(lock, { wait: "0s", ...inUnits({ slots, take, per }) });
 }
 
-describe("slots, rates and pools", needsProgram, () => {
+describe("slots, rates and pools", needsServer, () => {
 	let dd: Client;
 	const leases = new Map<string | undefined, Lease>();
 	before(async () => {

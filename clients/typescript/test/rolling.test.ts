@@ -4,12 +4,12 @@ import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Client } from "../src/node.js";
-import { Cluster, eventually, needsProgram } from "./server.js";
+import { Cluster, eventually, needsServer } from "./server.js";
 
 const ttl = "30s";
 
-describe("rolling restarts", needsProgram, () => {
-	it("no lease, place or event is lost, and nobody overlaps", async () => {
+describe("rolling restarts", needsServer, () => {
+	it("no lease, queue position or event is lost, and leases never overlap", async () => {
 		const cluster = await new Cluster().start();
 		const client = () => new Client(cluster.urls, { patience: "forever" });
 		const dd = client();
@@ -27,7 +27,7 @@ describe("rolling restarts", needsProgram, () => {
 				await own.withLock(
 					"busy",
 					async ({ token }) => {
-						assert.equal(++inside, 1, "two are at work");
+						assert.equal(++inside, 1, "two workers hold the lock");
 						turns.push(token);
 						await sleep(5);
 						inside--;
@@ -46,22 +46,22 @@ describe("rolling restarts", needsProgram, () => {
 		};
 		const followed = assert.rejects(follow(), { name: "AbortError" });
 		const workers = [work(), work(), work()];
-		const goOn = async () => {
+		const awaitProgress = async () => {
 			const most = turns.length + 5;
-			await eventually("all go on", () => turns.length > most && granted.length > most);
+			await eventually("the workers make progress", () => turns.length > most && granted.length > most);
 		};
 
-		await goOn();
+		await awaitProgress();
 		for (const node of cluster.nodes) {
 			await node.end("SIGTERM");
-			await goOn();
+			await awaitProgress();
 			await node.start().ready();
-			await goOn();
+			await awaitProgress();
 		}
 		stop.abort();
 		await Promise.all([...workers, followed]);
 
-		assert.deepEqual(turns, [...turns].sort((a, b) => a - b), "tokens grow with each turn");
+		assert.deepEqual(turns, [...turns].sort((a, b) => a - b), "fencing tokens must increase");
 		assert.deepEqual(turns.slice(0, granted.length).filter((token) => !granted.includes(token)), []);
 		held.check();
 		inSession.check();

@@ -19,9 +19,9 @@ import {
 	TaskUnsettledError,
 } from "../src/node.js";
 import { renewed } from "./renewed.js";
-import { eventually, needsProgram, PATIENCE, Server } from "./server.js";
+import { eventually, needsServer, TIMEOUT, Server } from "./server.js";
 
-describe("server", { ...needsProgram, concurrency: true }, () => {
+describe("server", { ...needsServer, concurrency: true }, () => {
 	let server: Server;
 	let dd: Client;
 	before(async () => {
@@ -61,12 +61,12 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		assert.equal((await dd.get("press")).held, false, "the block has released it");
 	});
 
-	it("a wait is served in order", async () => {
+	it("waiters are served in order", async () => {
 		const first = await dd.lock("queue");
 		const second = dd.lock("queue");
-		await eventually("one waits", async () => (await dd.get("queue")).queueLength === 1);
+		await eventually("one client waits", async () => (await dd.get("queue")).queueLength === 1);
 		const third = dd.lock("queue");
-		await eventually("two wait", async () => (await dd.get("queue")).queueLength === 2);
+		await eventually("two clients wait", async () => (await dd.get("queue")).queueLength === 2);
 		await first.release();
 		const got = await second;
 		assert.ok(got.waitedMs > 0);
@@ -74,7 +74,7 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		await (await third).release();
 	});
 
-	it("readers, permits and sets", async () => {
+	it("shared locks, semaphores and multi-locks", async () => {
 		const held = [await dd.lock("file", { shared: true }), await dd.lock("file", { shared: true }), await dd.lock("gpu", { slots: 1 })];
 		assert.equal(await dd.tryLock("file"), undefined);
 		assert.equal(await dd.tryLock("gpu", { slots: 1 }), undefined);
@@ -85,30 +85,30 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		for (const lease of [...held, set]) await lease.release();
 	});
 
-	it("whoever waits for any of several locks has the one that falls free", async () => {
+	it("a pool waiter gets the first lock that becomes free", async () => {
 		const phones = ["phone/a", "phone/b"];
 		const [a, b] = [await dd.lockAny(phones), await dd.lockAny(phones)];
 		assert.equal(await dd.tryLockAny(phones), undefined);
 		const next = dd.lockAny(phones);
-		await eventually("one waits", async () => (await dd.get("phone/a")).queueLength === 1);
+		await eventually("one client waits", async () => (await dd.get("phone/a")).queueLength === 1);
 		await b.release();
 		const lease = await next;
 		assert.deepEqual(lease.names, ["phone/b"]);
 		await a.release();
 		const free = await dd.tryLock("phone/a");
-		assert.ok(free, "it waits for no other any more");
+		assert.ok(free, "the waiter must have left the other queue");
 		for (const held of [free, lease]) await held.release();
 	});
 
-	it("a hold that an operator breaks is lost, and its block says so", async () => {
+	it("a broken lock ends its lease, and withLock throws", async () => {
 		const lease = await dd.lock("broken", { ttl: "15s" });
-		await server.breakHold("broken");
+		await server.breakLock("broken");
 		const why = await lease.over();
 		assert.ok(why instanceof LeaseLostError);
 		assert.deepEqual([why.code, why.problem?.by, why.problem?.reason], ["broken", "ops", "it hangs"]);
 		await assert.rejects(
 			dd.withLock("broken", async (again, signal) => {
-				await server.breakHold("broken");
+				await server.breakLock("broken");
 				await again.over();
 				assert.ok(signal.aborted);
 			}, { ttl: "15s" }),
@@ -122,15 +122,15 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		assert.equal((await dd.get("with")).held, false);
 	});
 
-	it("a holder is asked, and hands over", async () => {
+	it("a holder is asked for the lock and hands it over", async () => {
 		const asked = new Promise<string>((resolve) => {
 			void dd.lock("care", { ttl: "15s", onAsked: ({ reason }) => resolve(reason) }).then(async (lease) => {
 				await dd.ask("care", { reason: "new disk", within: "1m" });
-				await eventually("it is told", () => lease.asked);
+				await eventually("the holder sees the request", () => lease.asked);
 				await assert.rejects(lease.handOver("worker-8"), { code: "no_successor" });
 				lease.check();
 				const next = dd.lock("care", { owner: "worker-8" });
-				await eventually("it waits", async () => (await dd.get("care")).queueLength === 1);
+				await eventually("one client waits", async () => (await dd.get("care")).queueLength === 1);
 				await lease.handOver("worker-8");
 				assert.ok(!lease.held);
 				await (await next).release();
@@ -140,13 +140,13 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		await eventually("it was handed over", async () => !(await dd.get("care")).held);
 	});
 
-	it("a session", async () => {
+	it("session locks are reentrant, and breaking one does not end the session", async () => {
 		const session = await dd.session({ ttl: "15s" });
 		const [one, again, other] = [await session.lock("s/1"), await session.lock("s/1"), await session.lock("s/2")];
 		assert.equal(one.token, again.token);
 		await one.release();
 		assert.ok((await dd.get("s/1")).held);
-		await server.breakHold("s/2");
+		await server.breakLock("s/2");
 		const why = await other.over();
 		assert.ok(why instanceof LeaseLostError);
 		assert.equal(why.code, "broken");
@@ -158,19 +158,19 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		assert.equal((await dd.get("s/1")).held, false);
 	});
 
-	it("a deadlock is told", async () => {
+	it("a deadlock is reported with its cycle", async () => {
 		const [a, b] = [await dd.session({ owner: "a" }), await dd.session({ owner: "b" })];
 		await a.lock("d/1");
 		await b.lock("d/2");
 		const waits = a.lock("d/2");
-		await eventually("it waits", async () => (await dd.get("d/2")).queueLength === 1);
+		await eventually("one client waits", async () => (await dd.get("d/2")).queueLength === 1);
 		await assert.rejects(b.lock("d/1"), (error) => error instanceof DeadlockError && error.cycle.length === 2);
 		await b.release();
 		await waits;
 		await a.release();
 	});
 
-	it("a key finds its hold again", async () => {
+	it("a lock key resumes its lease", async () => {
 		const key = dd.newKey();
 		const [first, second] = [await dd.lock("key", { key }), await server.client({ apiKey: "s3cret" }).lock("key", { key })];
 		assert.equal(first.token, second.token);
@@ -178,7 +178,7 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		await first.release().catch(() => undefined);
 	});
 
-	it("a task is done once", async () => {
+	it("a task runs once", async () => {
 		let runs = 0;
 		const migrate = () =>
 			dd.once("migrate", async (claim) => {
@@ -194,7 +194,7 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		assert.equal(await dd.task("nobody"), undefined);
 	});
 
-	it("a task fails, is unsettled, or has no result", async () => {
+	it("failed, unknown and unstorable task outcomes", async () => {
 		const fail = () => Promise.reject(new Error("no\0 disk"));
 		await assert.rejects(dd.once("fails", fail, { maxAttempts: 1 }), /no\0 disk/);
 		await assert.rejects(dd.once("fails", fail), (error) => error instanceof TaskFailedError && error.message.includes("no  disk"));
@@ -210,30 +210,30 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		}
 	});
 
-	it("a schedule", async () => {
+	it("a scheduled task runs once per scheduled time", async () => {
 		const nightly = () => dd.once("nightly", (claim) => claim.slot?.end?.getTime() ?? 0, { cron: "30 2 * * *", zone: "Europe/Zurich", startWithin: "25h" });
 		const [first, second] = [await nightly(), await nightly()];
 		assert.deepEqual([first.mine, second.mine], [true, false]);
 		assert.ok(first.result > Date.now());
 		const yearly = { cron: "30 2 29 2 *" };
 		const forgotten = await dd.once("forgotten", () => 1, { ...yearly, keep: "1s" });
-		assert.deepEqual([(await dd.once("new", () => 1, yearly)).mine, forgotten.mine], [false, true], "nobody knows whether the second is new");
+		assert.deepEqual([(await dd.once("new", () => 1, yearly)).mine, forgotten.mine], [false, true], "with keep, a missing record does not prove that the task is new");
 		await assert.rejects(dd.once("no schedule", () => 1, { startWithin: "1h" }), /startWithin needs a schedule/);
 	});
 
-	it("an election", async () => {
+	it("observe reports each leader", async () => {
 		const leaders: (Leader | undefined)[] = [];
-		let office: Promise<Lease> | undefined;
+		let leadership: Promise<Lease> | undefined;
 		for await (const leader of dd.observe("scheduler")) {
 			leaders.push(leader);
 			if (leaders.length === 3) break;
-			if (leader) await (await office)?.release();
-			else office = dd.campaign("scheduler", { value: "http://10.0.0.7:8080" });
+			if (leader) await (await leadership)?.release();
+			else leadership = dd.campaign("scheduler", { value: "http://10.0.0.7:8080" });
 		}
 		assert.deepEqual(leaders.map((leader) => leader?.value), [undefined, "http://10.0.0.7:8080", undefined]);
 	});
 
-	it("events, from the beginning and behind one that was seen", async () => {
+	it("watch starts now or resumes after an event", async () => {
 		const seen: Event[] = [];
 		for await (const event of dd.watch({ prefix: "seen/" })) {
 			seen.push(event);
@@ -257,7 +257,7 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		);
 	});
 
-	it("a list has everything", async () => {
+	it("list yields all locks with the prefix", async () => {
 		const leases = await Promise.all(["l/1", "l/2", "l/3"].map((name) => dd.lock(name)));
 		const names = [];
 		for await (const { name } of dd.list("l/")) names.push(name);
@@ -265,7 +265,7 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		await Promise.all(leases.map((lease) => lease.release()));
 	});
 
-	it("a wrong API key is refused", async () => {
+	it("a wrong API key is rejected", async () => {
 		await assert.rejects(server.client({ apiKey: "other" }).lock("x"), (error) => error instanceof RefusedError && error.code === "unauthorized");
 	});
 
@@ -276,12 +276,12 @@ describe("server", { ...needsProgram, concurrency: true }, () => {
 		await lease.release();
 	});
 
-	it("the end of a program releases what it holds, and leases do not keep it running", async () => {
+	it("leases do not keep the process alive, and are released at exit", async () => {
 		const code = `const { Client } = require(${JSON.stringify(new URL("../../dist/cjs/node.js", import.meta.url).pathname)});
 			const dd = new Client(${JSON.stringify(server.url)}, { apiKey: "s3cret" });
 			dd.lock("end").then(() => dd.session()).then((session) => session.lock("end/2")).then(() => console.log("held"));`;
 		// Run it asynchronously, because concurrent tests need the event loop.
-		const { stdout, stderr } = await promisify(execFile)(process.execPath, ["-e", code], { timeout: PATIENCE, killSignal: "SIGKILL" });
+		const { stdout, stderr } = await promisify(execFile)(process.execPath, ["-e", code], { timeout: TIMEOUT, killSignal: "SIGKILL" });
 		assert.deepEqual([stdout, stderr], ["held\n", ""]);
 		assert.deepEqual([(await dd.get("end")).held, (await dd.get("end/2")).held], [false, false]);
 	});

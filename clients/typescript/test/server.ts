@@ -13,10 +13,10 @@ import { Client, type NodeClientOptions } from "../src/node.js";
 export const program = process.env["DOUBLEDUTCH_PROGRAM"] ?? "";
 
 /** Test options that skip the test if there is no server binary. */
-export const needsProgram = program ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test ./test/typescript" };
+export const needsServer = program ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/typescript" };
 
 /** A deadline that only a hang misses. */
-export const PATIENCE = 60_000;
+export const TIMEOUT = 60_000;
 
 for (const name of Object.keys(process.env)) if (name.startsWith("DOUBLEDUTCH_")) Reflect.deleteProperty(process.env, name);
 
@@ -28,18 +28,18 @@ after(async () => {
 let addresses = 1;
 
 /** Returns a loopback address unique to this process, so its ports stay free during restarts. */
-export function ownAddress(): string {
+export function uniqueAddress(): string {
 	return `127.${String(1 + (process.pid % 250))}.${String(Math.floor(process.pid / 250) % 250)}.${String(++addresses)}`;
 }
 
 /** Polls `probe` until it returns a value other than `undefined` or `false`. */
-export async function eventually<T>(what: string, look: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
-	for (const end = Date.now() + PATIENCE; Date.now() < end; ) {
-		const found = await look();
+export async function eventually<T>(what: string, probe: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
+	for (const end = Date.now() + TIMEOUT; Date.now() < end; ) {
+		const found = await probe();
 		if (found !== undefined && found !== false) return found;
 		await sleep(10);
 	}
-	throw new Error(`it did not happen: ${what}`);
+	throw new Error(`timed out waiting until ${what}`);
 }
 
 /** A server process that can be stopped and restarted. */
@@ -51,7 +51,7 @@ export class Server {
 	#process: ChildProcess | undefined;
 
 	constructor(flags: readonly string[] = ["--volatile"], scheme = "http") {
-		this.#listen = `${ownAddress()}:7333`;
+		this.#listen = `${uniqueAddress()}:7333`;
 		this.url = `${scheme}://${this.#listen}`;
 		this.#flags = flags.includes("--volatile") ? flags : [...flags, "--data-dir", join(this.#dir, "data")];
 	}
@@ -107,15 +107,15 @@ export class Server {
 	}
 
 	/** Sends a request without the client under test. */
-	async plain(method: string, path: string, body?: object): Promise<unknown> {
+	async request(method: string, path: string, body?: object): Promise<unknown> {
 		const key = this.#flags[this.#flags.indexOf("--api-key") + 1] ?? "";
 		const headers = { Authorization: `Bearer ${key}`, ...(body && { "Content-Type": "application/json" }) };
 		return (await fetch(this.url + path, { method, headers, ...(body && { body: JSON.stringify(body) }) })).json();
 	}
 
 	/** Force-releases a lock, as an operator would. */
-	async breakHold(name: string): Promise<void> {
-		await this.plain("DELETE", `/v1/locks/${encodeURIComponent(name)}/holders?owner=ops&reason=it+hangs`);
+	async breakLock(name: string): Promise<void> {
+		await this.request("DELETE", `/v1/locks/${encodeURIComponent(name)}/holders?owner=ops&reason=it+hangs`);
 	}
 }
 
@@ -124,7 +124,7 @@ export class Cluster {
 	readonly nodes: readonly Server[];
 
 	constructor() {
-		const peers = [ownAddress(), ownAddress(), ownAddress()].map((address) => `${address}:7334`);
+		const peers = [uniqueAddress(), uniqueAddress(), uniqueAddress()].map((address) => `${address}:7334`);
 		const members = peers.map((peer, i) => `n${String(i)}=${peer}`).join(",");
 		this.nodes = peers.map((peer, i) => new Server(["--name", `n${String(i)}`, "--cluster-listen", peer, "--cluster", members]));
 	}

@@ -36,7 +36,7 @@ function table(name: string): Table {
 }
 
 /** Checks the result of `read` for each case. */
-function hold(cases: readonly Case[], read: (c: Case) => unknown): void {
+function checkCases(cases: readonly Case[], read: (c: Case) => unknown): void {
 	for (const c of cases) {
 		const about = JSON.stringify(c).slice(0, 300);
 		if (c.refused === undefined) assert.deepEqual(read(c), c.want, about);
@@ -54,16 +54,16 @@ function encoded(text: string, encoding = "utf-8"): Buffer {
 describe("values", () => {
 	it("addresses", () => {
 		const { cases } = table("addresses");
-		hold(cases, ({ input = "" }) => addressesOf(input));
+		checkCases(cases, ({ input = "" }) => addressesOf(input));
 		for (const { input = "", refused } of cases) if (refused === undefined) assert.deepEqual(addressesOf(addressesOf(input).join()), addressesOf(input));
 		assert.throws(() => new Client([]), /No address/);
 	});
 
 	it("API keys", () => {
-		hold(table("keys").cases, ({ input = "" }) => apiKeyOf(input));
+		checkCases(table("keys").cases, ({ input = "" }) => apiKeyOf(input));
 	});
 
-	it("a key file that is replaced", (t) => {
+	it("a key file is reloaded", (t) => {
 		let now = 0;
 		t.mock.method(performance, "now", () => now);
 		const file = join(tmpdir(), `key-${String(process.pid)}`);
@@ -75,7 +75,7 @@ describe("values", () => {
 		writeFileSync(file, "");
 		assert.equal(later(), "two", "half written");
 		rmSync(file);
-		assert.equal(later(), "two", "not there for a moment");
+		assert.equal(later(), "two", "briefly missing");
 		writeFileSync(file, "three");
 		assert.equal(later(), "three");
 		rmSync(file);
@@ -84,13 +84,13 @@ describe("values", () => {
 	it("names", () => {
 		// A string cannot contain invalid UTF-8, but it can contain a lone surrogate.
 		const cases = table("names").cases.filter(({ hex }) => hex === undefined);
-		hold([...cases, { input: "a\ud800", refused: "half of a surrogate pair" }], ({ input = "" }) => {
+		checkCases([...cases, { input: "a\ud800", refused: "half of a surrogate pair" }], ({ input = "" }) => {
 			checkName(input);
 			return input;
 		});
 	});
 
-	it("what is no text is called so", async () => {
+	it("non-string arguments are rejected", async () => {
 		const dd = new Client("http://127.0.0.1:1");
 		for (const bad of [undefined, null, 5, ["a"]] as unknown as string[]) {
 			const asks = [() => dd.lock(bad), () => dd.lockAll(["a", bad]), () => dd.lockAny([{ name: bad }]), () => dd.once(bad, () => 1), () => dd.get(bad)];
@@ -102,14 +102,14 @@ describe("values", () => {
 	});
 
 	it("text files", () => {
-		hold(table("files").cases, ({ file = "", encoding }) => textOf(encoded(file, encoding)));
+		checkCases(table("files").cases, ({ file = "", encoding }) => textOf(encoded(file, encoding)));
 	});
 
 	it("paths", () => {
-		hold(table("paths").cases, ({ input = "" }) => pathOf(input, { HOME: "/home/me" }));
+		checkCases(table("paths").cases, ({ input = "" }) => pathOf(input, { HOME: "/home/me" }));
 		const here = join(tmpdir(), `$HOME-${String(process.pid)}`);
 		writeFileSync(here, "");
-		assert.equal(pathOf(here, { HOME: "/home/me" }), here, "what is there under the very name is meant");
+		assert.equal(pathOf(here, { HOME: "/home/me" }), here, "an existing file takes precedence over expansion");
 		rmSync(here);
 	});
 
@@ -125,14 +125,14 @@ describe("values", () => {
 			":cut": (pem) => pem.slice(0, -100),
 		};
 		const names = Object.fromEntries(Object.entries(sha256).map(([name, sum]) => [sum, name]));
-		hold(cases, ({ file = "", encoding }) => {
+		checkCases(cases, ({ file = "", encoding }) => {
 			const text = file.replace(/\{(one|two)(:\w+)?\}/g, (_, name: "one" | "two", form = "") => forms[form as string]?.(pems[name]) ?? "");
 			return certificatesOf(encoded(text, encoding)).map((pem) => names[createHash("sha256").update(new X509Certificate(pem).raw).digest("hex")]);
 		});
 	});
 
 	it("proxies", () => {
-		hold(table("proxies").cases, ({ server = "", env }) => proxyFor(new URL(server), env)?.origin ?? null);
+		checkCases(table("proxies").cases, ({ server = "", env }) => proxyFor(new URL(server), env)?.origin ?? null);
 	});
 
 	it("durations have a unit", () => {
@@ -141,7 +141,7 @@ describe("values", () => {
 		for (const bad of ["30", "", "s", "-1s", "1x", "1e3s", "NaNs", "1s!", 30 as unknown as string]) assert.throws(() => read(bad), /ttl is a time with its unit/);
 	});
 
-	it("keys are 32 characters, all alike", () => {
+	it("lock keys have 32 characters and use the whole alphabet", () => {
 		const fill = (bytes: Uint8Array) => void randomFillSync(bytes);
 		const keys = Array.from({ length: 500 }, () => makeKey({ fill }));
 		for (const key of keys) checkKey(key);

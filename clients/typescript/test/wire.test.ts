@@ -9,9 +9,9 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 
 import { Client, type Event, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/node.js";
-import { needsProgram, program, Server } from "./server.js";
+import { needsServer, program, Server } from "./server.js";
 
-interface Heard {
+interface Received {
 	readonly method: string;
 	readonly url: string;
 	readonly headers: http.IncomingHttpHeaders;
@@ -22,14 +22,14 @@ interface Heard {
 const servers: http.Server[] = [];
 
 /** Starts a server that passes each request to `act`, and grants it if `act` returns false. */
-async function fake(act: (heard: Heard, response: http.ServerResponse, count: number) => boolean): Promise<string> {
+async function fake(act: (received: Received, response: http.ServerResponse, count: number) => boolean): Promise<string> {
 	let count = 0;
 	const server = http.createServer((request, response) => {
 		void (async () => {
 			let text = "";
-			for await (const piece of request) text += String(piece);
+			for await (const chunk of request) text += String(chunk);
 			const { method = "", url = "", headers, socket } = request;
-			const body = JSON.parse(text || "{}") as Heard["body"];
+			const body = JSON.parse(text || "{}") as Received["body"];
 			if (act({ method, url, headers, body, socket }, response, ++count)) return;
 			const { key, ttl = 30 } = body;
 			answer(response, 200, method === "DELETE" ? { released: true } : { key, token: count, ttl, expires_in: ttl });
@@ -52,25 +52,25 @@ after(() => {
 });
 
 describe("wire", () => {
-	for (const [name, hurt] of Object.entries<(response: http.ServerResponse, heard: Heard) => void>({
+	for (const [name, inject] of Object.entries<(response: http.ServerResponse, received: Received) => void>({
 		"a connection that breaks": (_, { socket }) => socket.destroy(),
-		"an answer that breaks off": (response, { socket }) => {
+		"a truncated response": (response, { socket }) => {
 			response.writeHead(200, { "Content-Length": 1000 }).write('{"key":', () => socket.destroy());
 		},
-		"a chunk that breaks off": (response, { socket }) => {
+		"a truncated chunk": (response, { socket }) => {
 			response.writeHead(200).write('{"key":', () => socket.destroy());
 		},
 		"no HTTP": (_, { socket }) => socket.end("SSH-2.0-OpenSSH\r\n"),
-		"a page that is no JSON": (response) => response.end("<html>Sign in, please</html>"),
+		"an HTML page": (response) => response.end("<html>Sign in, please</html>"),
 		"503 for a moment": (response) => answer(response, 503, { code: "unavailable", detail: "The server stops." }),
-		"502 of a proxy": (response) => response.writeHead(502).end("Bad gateway"),
+		"a proxy's 502": (response) => response.writeHead(502).end("Bad gateway"),
 	})) {
-		it(`${name}: asked again with the same key`, async () => {
+		it(`${name}: retried with the same lock key`, async () => {
 			const keys: (string | undefined)[] = [];
-			const url = await fake((heard, response, count) => {
-				if (heard.method === "POST") keys.push(heard.body.key);
+			const url = await fake((received, response, count) => {
+				if (received.method === "POST") keys.push(received.body.key);
 				if (count % 2 === 0) return false;
-				hurt(response, heard);
+				inject(response, received);
 				return true;
 			});
 			const lease = await new Client(url).lock("db");
@@ -80,7 +80,7 @@ describe("wire", () => {
 		});
 	}
 
-	it("a server that hangs is left for another", async () => {
+	it("a hanging server causes a failover", async () => {
 		const [hangs, works] = [await fake(() => true), await fake(() => false)];
 		for (let i = 0; i < 4; i++) {
 			// Each client starts with a random server.
@@ -105,17 +105,17 @@ describe("wire", () => {
 		assert.ok(!isFollowed);
 	});
 
-	it("nobody listens: it is certain that nothing happened", async () => {
-		const deaf = "127.0.0.1:1";
-		await assert.rejects(new Client(deaf).tryLock("db"), (error) => {
+	it("a refused connection throws UnavailableError", async () => {
+		const closed = "127.0.0.1:1";
+		await assert.rejects(new Client(closed).tryLock("db"), (error) => {
 			assert.ok(error instanceof UnavailableError && !(error instanceof UnknownOutcomeError));
 			assert.match(error.message, /lock "db".*cannot reach .*is the server running\?/);
-			assert.ok(error.message.includes(deaf));
+			assert.ok(error.message.includes(closed));
 			return true;
 		});
 	});
 
-	it("connections are used again, and none that the server has closed", async () => {
+	it("connections are reused unless the server has closed them", async () => {
 		const sockets = new Set<Socket>();
 		const url = await fake(({ socket }) => {
 			sockets.add(socket);
@@ -129,7 +129,7 @@ describe("wire", () => {
 		assert.equal(sockets.size, 2);
 	});
 
-	it("an event stream goes on where it broke", async () => {
+	it("an event stream resumes after a disconnect", async () => {
 		const after: unknown[] = [];
 		const url = await fake(({ headers, socket }, response, count) => {
 			after.push(headers["last-event-id"]);
@@ -151,7 +151,7 @@ describe("wire", () => {
 		assert.deepEqual(after, [undefined, "7-1", "7-2"]);
 	});
 
-	it("any number of calls at once, without a warning of Node", async () => {
+	it("many concurrent calls cause no listener leak warning", async () => {
 		const warnings: Error[] = [];
 		const hear = (warning: Error) => warnings.push(warning);
 		process.on("warning", hear);
@@ -175,9 +175,9 @@ describe("wire", () => {
 		assert.deepEqual(asked[0], ["http://locks.example:7333/v1/locks/a%2Fb", "locks.example:7333", user]);
 	});
 
-	it("the environment is read, and what is said goes before it", async () => {
-		const heard: unknown[] = [];
-		const url = await fake(({ headers }) => heard.push(headers.authorization) < 0);
+	it("options override environment variables", async () => {
+		const received: unknown[] = [];
+		const url = await fake(({ headers }) => received.push(headers.authorization) < 0);
 		const file = join(mkdtempSync(join(tmpdir(), "doubledutch-typescript")), "key");
 		writeFileSync(file, Buffer.from("\ufefffrom-file\r\n", "utf16le"));
 		await withEnvironment({ DOUBLEDUTCH_SERVER: `127.0.0.1:1, ${url}`, DOUBLEDUTCH_API_KEY_FILE: file }, async () => {
@@ -186,14 +186,14 @@ describe("wire", () => {
 			process.env["DOUBLEDUTCH_API_KEY"] = "variable";
 			await new Client(url).tryLock("db");
 		});
-		assert.deepEqual([...new Set(heard)], ["Bearer from-file", "Bearer said", "Bearer variable"]);
+		assert.deepEqual([...new Set(received)], ["Bearer from-file", "Bearer said", "Bearer variable"]);
 		await withEnvironment({ DOUBLEDUTCH_SERVER: "https://127.0.0.1:1", DOUBLEDUTCH_CA_CERT: "/not/there.pem" }, () => {
 			assert.throws(() => new Client(), /\/not\/there\.pem/);
 		});
 		rmSync(join(file, ".."), { recursive: true });
 	});
 
-	it("TLS, directly and through a proxy", needsProgram, async () => {
+	it("TLS, directly and through a proxy", needsServer, async () => {
 		const certs = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
 		execFileSync(program, ["cluster", "certs", certs, "n1"]);
 		const server = new Server(["--volatile", "--tls-cert", join(certs, "n1.pem"), "--tls-key", join(certs, "n1-key.pem"), "--allowed-host", "n1"], "https").start();

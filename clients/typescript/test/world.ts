@@ -1,11 +1,11 @@
 // A deterministic simulation with virtual time, simulated networks and a model server.
 import { BaseClient, type ClientOptions } from "../src/client.js";
-import { NoAnswer, type Platform, type Timer, type WireReply, type WireRequest } from "../src/platform.js";
+import { TransportError, type Platform, type Timer, type WireReply, type WireRequest } from "../src/platform.js";
 
 /** Delivers a request to a server and returns its response. */
 export type Network = (request: WireRequest, signal: AbortSignal) => Promise<WireReply>;
 
-export interface Answer {
+export interface SimResponse {
 	readonly status: number;
 	readonly body: object;
 }
@@ -69,7 +69,7 @@ export class World {
 			await new Promise(setImmediate); // let all ready callbacks run
 			if (isOver) return what;
 			const next = this.#timers.shift();
-			if (!next || next.at > 1e9) throw new Error("nothing will happen any more");
+			if (!next || next.at > 1e9) throw new Error("the simulation is stuck: no timer is pending");
 			this.now = Math.max(this.now, next.at);
 			next.f();
 		}
@@ -89,18 +89,18 @@ export class World {
 	}
 }
 
-export function replyOf({ status, body }: Answer): WireReply {
+export function replyOf({ status, body }: SimResponse): WireReply {
 	const text = JSON.stringify(body);
-	const pieces = async function* () {
+	const chunks = async function* () {
 		yield await Promise.resolve(text);
 	};
-	return { status, retryAfter: null, text: () => Promise.resolve(text), pieces };
+	return { status, retryAfter: null, text: () => Promise.resolve(text), chunks };
 }
 
 /** Rejects when the signal aborts, as a transport does. */
 export function untilAborted(signal: AbortSignal): Promise<never> {
 	return new Promise((_, reject) => {
-		const abort = () => reject(new NoAnswer("aborted"));
+		const abort = () => reject(new TransportError("aborted"));
 		if (signal.aborted) abort();
 		else signal.addEventListener("abort", abort);
 	});
@@ -109,19 +109,19 @@ export function untilAborted(signal: AbortSignal): Promise<never> {
 /** A network without delay or loss. */
 export function perfect(server: SimServer): Network {
 	return async (request, signal) => {
-		request.leaves();
+		request.onSend();
 		return replyOf(await Promise.race([server.handle(request), untilAborted(signal)]));
 	};
 }
 
-interface Hold {
+interface ModelLease {
 	readonly key: string;
 	readonly token: number;
 	ttl: number;
 	expires: number;
 }
 
-interface Place {
+interface ModelWaiter {
 	readonly key: string;
 	readonly ttl: number;
 	/** Completes the waiter's current long poll. */
@@ -130,8 +130,8 @@ interface Place {
 }
 
 interface Lock {
-	hold?: Hold | undefined;
-	queue: Place[];
+	hold?: ModelLease | undefined;
+	queue: ModelWaiter[];
 }
 
 /**
@@ -149,8 +149,8 @@ export class SimServer {
 		readonly rate = 1,
 	) {}
 
-	async handle(request: WireRequest): Promise<Answer> {
-		if (request.url.endsWith("/v1/cluster/id")) return refusal(404, "no_route");
+	async handle(request: WireRequest): Promise<SimResponse> {
+		if (request.url.endsWith("/v1/cluster/id")) return problem(404, "no_route");
 		const [, name = "", verb] = /\/v1\/locks\/([^/]+)(\/renew)?$/.exec(request.url) ?? [];
 		const body = JSON.parse(request.body ?? "{}") as { key?: string; ttl?: number; wait?: number; poll?: number };
 		const lock = this.locks.get(name) ?? { queue: [] };
@@ -168,25 +168,25 @@ export class SimServer {
 		return this.world.after(ms / this.rate, f);
 	}
 
-	async #acquire(lock: Lock, key: string, ttl: number, wait: number, poll: number): Promise<Answer> {
-		if (this.#spent.has(key)) return refusal(409, "key_spent");
+	async #acquire(lock: Lock, key: string, ttl: number, wait: number, poll: number): Promise<SimResponse> {
+		if (this.#spent.has(key)) return problem(409, "key_spent");
 		if (!lock.hold && lock.queue.length === 0) this.#grant(lock, key, ttl);
 		if (lock.hold?.key === key) return this.#granted(lock.hold);
-		let place = lock.queue.find((other) => other.key === key);
-		if (place) {
-			place.wake();
-			place.lapse.cancel();
+		let waiter = lock.queue.find((other) => other.key === key);
+		if (waiter) {
+			waiter.wake();
+			waiter.lapse.cancel();
 		}
 		if (wait === 0) {
 			lock.queue = lock.queue.filter((other) => other.key !== key);
-			return refusal(409, "held");
+			return problem(409, "held");
 		}
-		if (!place) {
-			place = { key, ttl, wake: () => undefined, lapse: { cancel: () => undefined } };
-			lock.queue.push(place);
+		if (!waiter) {
+			waiter = { key, ttl, wake: () => undefined, lapse: { cancel: () => undefined } };
+			lock.queue.push(waiter);
 		}
 		const { queue } = lock;
-		const mine = place;
+		const mine = waiter;
 		await new Promise<void>((resolve) => {
 			mine.wake = resolve;
 			this.#after(wait < 0 ? poll : Math.min(wait, poll), resolve);
@@ -194,13 +194,13 @@ export class SimServer {
 		// A retry may have replaced this request. The current state is the right response to both.
 		const hold = lock.hold;
 		if (hold?.key === key) return this.#granted(hold);
-		if (this.#spent.has(key)) return refusal(409, "cancelled");
+		if (this.#spent.has(key)) return problem(409, "cancelled");
 		mine.lapse.cancel();
 		mine.lapse = this.#after(15_000, () => (lock.queue = lock.queue.filter((other) => other !== mine)));
 		return { status: 202, body: { key, waiting: true, position: queue.indexOf(mine) + 1, queue_length: queue.length } };
 	}
 
-	#granted(hold: Hold): Answer {
+	#granted(hold: ModelLease): SimResponse {
 		return { status: 200, body: { key: hold.key, token: hold.token, ttl: hold.ttl / 1000, expires_in: (hold.expires - this.#time()) / 1000 } };
 	}
 
@@ -209,7 +209,7 @@ export class SimServer {
 		this.#expire(lock, lock.hold);
 	}
 
-	#expire(lock: Lock, hold: Hold): void {
+	#expire(lock: Lock, hold: ModelLease): void {
 		this.#after(hold.expires - this.#time(), () => {
 			if (lock.hold !== hold) return;
 			if (hold.expires > this.#time() + 1e-6) this.#expire(lock, hold);
@@ -217,7 +217,7 @@ export class SimServer {
 		});
 	}
 
-	#end(lock: Lock, hold: Hold): void {
+	#end(lock: Lock, hold: ModelLease): void {
 		this.#spent.add(hold.key);
 		lock.hold = undefined;
 		const next = lock.queue.shift();
@@ -227,27 +227,27 @@ export class SimServer {
 		next.wake();
 	}
 
-	#renew(lock: Lock, key: string): Answer {
-		if (lock.hold?.key !== key) return refusal(404, "not_held");
+	#renew(lock: Lock, key: string): SimResponse {
+		if (lock.hold?.key !== key) return problem(404, "not_held");
 		lock.hold.expires = this.#time() + lock.hold.ttl;
 		return { status: 200, body: { ttl: lock.hold.ttl / 1000, expires_in: lock.hold.ttl / 1000 } };
 	}
 
-	#release(lock: Lock, key: string): Answer {
-		const place = lock.queue.find((other) => other.key === key);
+	#release(lock: Lock, key: string): SimResponse {
+		const waiter = lock.queue.find((other) => other.key === key);
 		if (lock.hold?.key === key) {
 			this.#end(lock, lock.hold);
-		} else if (place) {
-			lock.queue = lock.queue.filter((other) => other !== place);
+		} else if (waiter) {
+			lock.queue = lock.queue.filter((other) => other !== waiter);
 			this.#spent.add(key);
-			place.wake();
+			waiter.wake();
 		} else {
-			return refusal(404, "not_held");
+			return problem(404, "not_held");
 		}
 		return { status: 200, body: { released: true } };
 	}
 }
 
-export function refusal(status: number, code: string, more: object = {}): Answer {
+export function problem(status: number, code: string, more: object = {}): SimResponse {
 	return { status, body: { code, status, title: code, detail: "", ...more } };
 }

@@ -9,20 +9,22 @@ import ssl
 from collections.abc import Awaitable, Iterable
 from typing import TYPE_CHECKING, Any, Callable, cast
 
-from .. import asking, ending, leaving, protocol, tasks
-from ..acquiring import Ask, Got, Place, acquire, leave, release_key
+from .. import cleanup, protocol, signals, tasks
+from ..acquiring import AcquireResult, Acquisition, Place, abandon_acquire, acquire
 from ..base import BaseClient
 from ..errors import Held, Refused
 from ..events import Subscription
 from ..flow import call, log
 from ..model import LockState, lock_state
+from ..options import lock_acquisition, without_waiting
 from ..protocol import Names
-from ..tasks import Done, Function, Order, Plan
+from ..releasing import release_key
+from ..tasks import Done, Function, TaskOptions, TaskPolicy
 from ..values import check_seconds
 from ..wire import Request
 from .events import Events
-from .lease import Claim, Lease, LockOptions, Opening, Pending, Session, TryOptions, begin_session
-from .running import Runner
+from .lease import Claim, Lease, LockOptions, Opening, PendingAcquire, Session, TryOptions, start_session
+from .runner import Runner
 from .transport import Transport
 
 if TYPE_CHECKING:
@@ -49,23 +51,23 @@ class Client(BaseClient["Once"]):
         Raises Held when the wait expires, Unavailable or Unknown if no server responds, and Refused
         if the server rejects the request.
         """
-        return self._open(asking.lock(self._settings, name, **options))
+        return self._open(lock_acquisition(self._settings, name, **options))
 
     async def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
         try:
-            return await self.lock(name, **asking.at_once(options))
+            return await self.lock(name, **without_waiting(options))
         except Held:
             return None
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[LockOptions]) -> Opening[Lease]:
         """Acquires the first `count` available locks of a pool. `lease.names` says which ones."""
-        return self._open(asking.lock(self._settings, names, count, **options))
+        return self._open(lock_acquisition(self._settings, names, count, **options))
 
     async def try_lock_any(self, names: Names, count: int = 1, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock_any`, but returns None instead of waiting."""
         try:
-            return await self.lock_any(names, count, **asking.at_once(options))
+            return await self.lock_any(names, count, **without_waiting(options))
         except Held:
             return None
 
@@ -78,9 +80,11 @@ class Client(BaseClient["Once"]):
         Leaving the `async with` block resigns. `value` is published to clients that look up the
         leader.
         """
-        ask = asking.lock(self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
-        ask.patience = float("inf")
-        return self._open(ask)
+        acquisition = lock_acquisition(
+            self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait
+        )
+        acquisition.retry_timeout = float("inf")
+        return self._open(acquisition)
 
     def session(
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
@@ -88,34 +92,33 @@ class Client(BaseClient["Once"]):
     ) -> Opening[Session]:  # fmt: skip
         """Opens a session, which renews many locks with one lease. Use it with `async with`."""
         check_seconds(ttl=ttl)
-        lifetime = self._settings.ttl if ttl is None else ttl
-        who = owner or self._settings.owner_now()
-        return Opening(lambda: begin_session(self._runner, self._acquire, lifetime, who, metadata, on_lost))
+        session_ttl = self._settings.ttl if ttl is None else ttl
+        session_owner = owner or self._settings.owner_now()
+        return Opening(lambda: start_session(self._runner, self._acquire, session_ttl, session_owner, metadata, on_lost))
 
-    def _make_once(self, order: Order) -> Once:
-        return Once(self._do_once, order)
+    def _make_once(self, task_options: TaskOptions) -> Once:
+        return Once(self._run_task, task_options)
 
     async def show(self, name: str) -> LockState:
         """Returns the holders and waiters of a lock."""
-        return lock_state(await self._ask(protocol.show(name)))
+        return lock_state(await self._query(protocol.show(name)))
 
     async def show_task(self, name: str) -> dict[str, Any] | None:
         """Returns the state of a task as a JSON object, or None if the task does not exist."""
         try:
-            return await self._ask(protocol.show_task(name))
+            return await self._query(protocol.show_task(name))
         except Refused as refused:
             if refused.problem.code == "no_task":
                 return None
             raise
 
     async def verify(self, name: str, token: int) -> bool:
-        """Returns whether the fencing token belongs to the lock's latest grant and is still held.
-        """
-        return bool((await self._ask(protocol.verify(name, token)))["valid"])
+        """Returns whether the fencing token belongs to the lock's latest grant and is still held."""
+        return bool((await self._query(protocol.verify(name, token)))["valid"])
 
     async def verify_all(self, tokens: Iterable[tuple[str, int]]) -> list[bool]:
         """Verifies up to 1000 (name, fencing token) pairs in one request."""
-        return protocol.valid_results(await self._ask(protocol.verify_all(tokens)))
+        return protocol.valid_results(await self._query(protocol.verify_all(tokens)))
 
     def events(self, prefix: str = "", *, of: str | None = None, lock: str | None = None, task: str | None = None) -> Events:
         """Returns an asynchronous iterator over future events.
@@ -144,74 +147,76 @@ class Client(BaseClient["Once"]):
     async def __aexit__(self, *error: object) -> None:
         await self.close()
 
-    async def _ask(self, request: Request) -> dict[str, Any]:
-        answered = await self._runner.run(call(self._settings, request, self._settings.patience, self._settings.try_timeout))
-        if answered.problem is not None:
-            raise Refused(answered.problem)
-        return answered.members
+    async def _query(self, request: Request) -> dict[str, Any]:
+        result = await self._runner.run(call(self._settings, request, self._settings.retry_timeout, self._settings.try_timeout))
+        if result.problem is not None:
+            raise Refused(result.problem)
+        return result.fields
 
-    def _open(self, ask: Ask) -> Opening[Lease]:
-        return Opening(lambda: self._acquire(ask.anew()))
+    def _open(self, acquisition: Acquisition) -> Opening[Lease]:
+        return Opening(lambda: self._acquire(acquisition.with_new_key()))
 
-    async def _acquire(self, ask: Ask) -> Lease:
-        mark = ending.begin(asyncio.current_task()) if ask.session is None else None
-        lease = Lease(self._runner, ask, await self._get(ask, mark))
+    async def _acquire(self, acquisition: Acquisition) -> Lease:
+        mark = signals.begin(asyncio.current_task()) if acquisition.session is None else None
+        lease = Lease(self._runner, acquisition, await self._run_acquire(acquisition, mark))
         lease._mark = mark
-        if ask.session is None:
-            lease._start(protocol.renew(ask.target, ask.key), ask.on_lost, ask.on_asked)
+        if acquisition.session is None:
+            lease._start(protocol.renew(acquisition.target, acquisition.key), acquisition.on_lost, acquisition.on_asked)
         return lease
 
-    async def _get(self, ask: Ask, mark: ending.Mark | None) -> Got:
+    async def _run_acquire(self, acquisition: Acquisition, mark: signals.Mark | None) -> AcquireResult:
         """Runs an acquire. If it fails or is cancelled, releases whatever it may have left."""
-        pending = Pending(self._runner, ask, mark)
+        pending = PendingAcquire(self._runner, acquisition, mark)
         try:
-            await self._runner.prepare_end()
-            got = await self._runner.run(acquire(self._settings, ask))
-            leaving.forget(pending)
-            return got
+            await self._runner.hook_loop_shutdown()
+            acquired = await self._runner.run(acquire(self._settings, acquisition))
+            cleanup.unregister(pending)
+            return acquired
         except BaseException as error:
             await pending.leave(error)
             raise
 
-    async def _do_once(self, order: Order, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Done:
-        ask, plan = order.ask(self._settings, args, kwargs), order.plan
-        name = ask.target.names[0]
-        late = await self._runner.run(tasks.start_bound(self._settings, name, plan))
-        mark = ending.begin(asyncio.current_task())
-        got = await self._get(ask, mark)
-        if got.validity is None:
-            ending.end(mark)
-            return tasks.outcome(name, got.members)
-        claim = Claim(self._runner, ask, got)
+    async def _run_task(
+        self, task_options: TaskOptions, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Done:
+        acquisition, policy = task_options.acquisition(self._settings, args, kwargs), task_options.policy
+        name = acquisition.target.names[0]
+        max_delay = await self._runner.run(tasks.max_start_delay(self._settings, name, policy))
+        mark = signals.begin(asyncio.current_task())
+        acquired = await self._run_acquire(acquisition, mark)
+        if acquired.validity is None:
+            signals.end(mark)
+            return tasks.outcome(name, acquired.fields)
+        claim = Claim(self._runner, acquisition, acquired)
         claim._mark = mark
-        claim._start(protocol.renew(ask.target, ask.key), order.on_lost, None)
-        assert claim._keeping is not None
-        keeping = claim._keeping
+        claim._start(protocol.renew(acquisition.target, acquisition.key), task_options.on_lost, None)
+        assert claim._renewal is not None
+        renewal = claim._renewal
         try:
             try:
-                left_out = await self._runner.run(
-                    tasks.leave_out_if_late(self._settings, claim.target, claim.key, got.members, plan, late, keeping)
+                skipped = await self._runner.run(
+                    tasks.skip_if_late(self._settings, claim.target, claim.key, acquired.fields, policy, max_delay, renewal)
                 )
-                if left_out is None:
+                if skipped is None:
                     claim.check()
             except BaseException:  # the function has not started
                 claim._stop()
-                await self._runner.finish(leave(self._settings, ask))
+                await self._runner.finish(abandon_acquire(self._settings, acquisition))
                 raise
-            if left_out is not None:
-                return left_out
-            value = await self._attempt(claim, plan, functools.partial(function, *args, **kwargs))
-            if not claim._validity.is_ours:
+            if skipped is not None:
+                return skipped
+            value = await self._attempt(claim, policy, functools.partial(function, *args, **kwargs))
+            if not claim._validity.in_owner_process:
                 claim.check()  # a child forked inside the function must not report a result
-            kept, trouble = tasks.try_encode(value)
-            await self._runner.finish(tasks.complete(self._settings, claim.target, claim.key, kept, plan.keep, keeping))
-            if trouble is not None:
-                raise trouble
-            return Done(tasks.decode_result(kept), True, claim.attempt, claim.owner, claim.token)
+            encoded, not_stored = tasks.try_encode(value)
+            await self._runner.finish(tasks.complete(self._settings, claim.target, claim.key, encoded, policy.keep, renewal))
+            if not_stored is not None:
+                raise not_stored
+            return Done(tasks.decode_result(encoded), True, claim.attempt, claim.owner, claim.token)
         finally:
-            claim._settled()
+            claim._mark_ended()
 
-    async def _attempt(self, claim: Claim, plan: Plan, function: Callable[[], Any]) -> Any:
+    async def _attempt(self, claim: Claim, policy: TaskPolicy, function: Callable[[], Any]) -> Any:
         mark = tasks.current.set(claim)
         claim._guard.enter()
         try:
@@ -222,11 +227,11 @@ class Client(BaseClient["Once"]):
             if claim._guard.leave(error):
                 claim.check()
             try:
-                if claim._validity.is_ours:
-                    report = tasks.report_failure(self._settings, claim.target, claim.key, error, plan.at_most_once)
+                if claim._validity.in_owner_process:
+                    report = tasks.report_failure(self._settings, claim.target, claim.key, error, policy.at_most_once)
                     await self._runner.finish(report)
-            except Exception as trouble:  # the claim expires by itself
-                log.debug("the failure of %r was not reported: %s", claim.name, trouble)
+            except Exception as report_error:  # the claim expires by itself
+                log.debug("the failure of %r was not reported: %s", claim.name, report_error)
             raise
         finally:
             tasks.current.reset(mark)
@@ -236,19 +241,21 @@ class Once:
     """The decorator that `Client.once` returns."""
 
     def __init__(
-        self, do: Callable[[Order, Callable[..., Any], tuple[Any, ...], dict[str, Any]], Awaitable[Done]], order: Order
+        self,
+        run_task: Callable[[TaskOptions, Callable[..., Any], tuple[Any, ...], dict[str, Any]], Awaitable[Done]],
+        task_options: TaskOptions,
     ) -> None:
-        self._run = functools.partial(do, order)
+        self._run = functools.partial(run_task, task_options)
 
     def __call__(self, function: Function) -> Function:
         """Wraps a coroutine function so that it runs once and every call returns its result."""
         _check(function)
 
         @functools.wraps(function)
-        async def do_once(*args: Any, **kwargs: Any) -> Any:
+        async def wrapper(*args: Any, **kwargs: Any) -> Any:
             return (await self._run(function, args, kwargs)).result
 
-        return cast(Function, do_once)
+        return cast(Function, wrapper)
 
     async def run(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Done:
         """Runs the function with these arguments, or waits for the caller that is running it."""

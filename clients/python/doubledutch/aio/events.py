@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..events import SILENCE, Subscription
-from ..interruptions import is_of_program
+from ..events import IDLE_TIMEOUT, Subscription
+from ..interruptions import is_interruption
 from ..model import Event
 from ..wire import WireError
-from .running import Runner
+from .runner import Runner
 
 
 class Events:
@@ -35,12 +35,12 @@ class Events:
                 await self._open()
                 continue
             try:
-                self._subscription.feed(await self._stream.read(SILENCE))
+                self._subscription.feed(await self._stream.read(IDLE_TIMEOUT))
             except (OSError, TimeoutError, WireError) as error:
-                if is_of_program(error):
+                if is_interruption(error):
                     raise
                 self._drop()
-                self._subscription.broke(self._runner.settings)
+                self._subscription.fail_over(self._runner.settings)
         return ready.popleft()
 
     async def _open(self) -> None:

@@ -9,19 +9,21 @@ from collections.abc import Awaitable, Generator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
 
-from .. import asking, ending, leaving, protocol
-from ..acquiring import Ask, Keeping, give_up, leave, open_session, release, review
-from ..asking import HoldOptions, SessionOptions, WaitOptions
-from ..belonging import DIFFERENT_CLUSTERS
+from .. import cleanup, protocol, signals
+from ..acquiring import Acquisition, abandon_acquire, open_session
+from ..cleanup import Resource
+from ..cluster_check import DIFFERENT_CLUSTERS
 from ..errors import Held, Problem, Refused, Unavailable
-from ..flow import GIVE_UP_WITHIN, Flow
-from ..holding import HeldLock, HeldTask, Holding
-from ..leaving import Possession
+from ..flow import CLEANUP_TIMEOUT, Flow
+from ..lease_base import Expiring, HeldLock, HeldTask
+from ..options import HoldOptions, SessionOptions, WaitOptions, session_acquisition, without_waiting
 from ..protocol import Json, Names
+from ..releasing import clean_up, release
+from ..renewing import Renewal, check_session_locks
 from ..tasks import report_progress
 from ..validity import Validity
 from ..wire import Request
-from .running import Keeper, Runner
+from .runner import Renewer, Runner
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -66,26 +68,26 @@ class Guard:
         return int(self._task.cancelling()) if self._task is not None and hasattr(self._task, "cancelling") else 0
 
 
-class _Held(Holding):
+class _Held(Expiring):
     """A lease, session or task claim that a background task renews."""
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         super().__init__(runner, what, validity)
-        self._keeper: Keeper | None = None
+        self._renewer: Renewer | None = None
         self._guard = Guard()
         # Leases that are lost together with this one.
         self._dependents: weakref.WeakSet[_Held] = weakref.WeakSet()
         self._stopped = False
 
     def _start(
-        self, renewal: Request, on_lost: Callable[[Any], object] | None, on_asked: Callable[[Json], object] | None
+        self, request: Request, on_lost: Callable[[Any], object] | None, on_asked: Callable[[Json], object] | None
     ) -> None:
-        self._keeping = Keeping(self._what, self._validity, renewal, on_asked)
-        leaving.note(self)
-        self._keeper = Keeper(self._runner, self._keeping, lambda: self._was_lost(on_lost))
+        self._renewal = Renewal(self._what, self._validity, request, on_asked)
+        cleanup.register(self)
+        self._renewer = Renewer(self._runner, self._renewal, lambda: self._was_lost(on_lost))
 
     def _was_lost(self, on_lost: Callable[[Any], object] | None) -> None:
-        leaving.forget(self)
+        cleanup.unregister(self)
         for held in (self, *self._dependents):
             held._guard.trip()
         if on_lost is not None:
@@ -102,15 +104,15 @@ class _Held(Holding):
     def _stop(self) -> bool:
         """Marks the lease as ended and stops renewing. Returns False if it had already ended."""
         stopped, self._stopped = self._stopped, True
-        leaving.forget(self)
-        if self._keeper is not None:
-            self._keeper.stop()
+        cleanup.unregister(self)
+        if self._renewer is not None:
+            self._renewer.stop()
         return not stopped
 
-    def _settled(self) -> None:
+    def _mark_ended(self) -> None:
         """Marks the lease as ended by something other than `release`."""
         self._stop()
-        ending.end(self._mark)
+        signals.end(self._mark)
 
     async def release(self) -> None:
         """Releases the lease, even if the caller is cancelled meanwhile. Further calls do nothing.
@@ -121,23 +123,23 @@ class _Held(Holding):
         await self._release()
 
     async def _release(self, hurry: bool = False) -> None:
-        if not self._validity.is_ours:
+        if not self._validity.in_owner_process:
             self.check()
         if self._stop():
-            s = self._runner.settings
+            settings = self._runner.settings
             try:
                 await self._runner.finish(
-                    release(s, self._request_to_end(), self._validity, self._what, self._session is None, hurry)
+                    release(settings, self._release_request(), self._validity, self._what, self._session is None, hurry)
                 )
             finally:
-                ending.end(self._mark)
+                signals.end(self._mark)
 
-    def _to_give_back(self, within: float) -> Flow[Any]:
-        return give_up(self._runner.settings, self._request_to_end(), within=within)
+    def _cleanup_flow(self, within: float) -> Flow[Any]:
+        return clean_up(self._runner.settings, self._release_request(), within=within)
 
     def _abandon(self, within: float) -> None:
-        if self._validity.is_ours:
-            self._runner.run_blocking(self._to_give_back(within))
+        if self._validity.in_owner_process:
+            self._runner.run_blocking(self._cleanup_flow(within))
 
     async def __aenter__(self: H) -> H:
         if self.lost:
@@ -156,8 +158,8 @@ class _Held(Holding):
         try:
             # hurry after cancellation or at exit
             await self._release(hurry=not isinstance(error, Exception))
-        except Exception as trouble:  # the block's own exception takes precedence
-            log.debug("at the end of a block that raised: %s", trouble)
+        except Exception as cleanup_error:  # the block's own exception takes precedence
+            log.debug("at the end of a block that raised: %s", cleanup_error)
         if lost:
             raise self._loss() from error
 
@@ -187,16 +189,16 @@ class Opening(Generic[H]):
         await held.__aexit__(kind, error, trace)
 
 
-class Pending(Possession):
+class PendingAcquire(Resource):
     """An acquire in progress."""
 
     _is_held = False
 
-    def __init__(self, runner: Runner, ask: Ask, mark: ending.Mark | None) -> None:
+    def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
-        self._ask = ask
+        self._ask = acquisition
         self._mark = mark
-        leaving.note(self)
+        cleanup.register(self)
 
     async def leave(self, error: BaseException) -> None:
         """Releases whatever the failed acquire may have left.
@@ -213,23 +215,23 @@ class Pending(Possession):
 
     async def _leave(self) -> None:
         try:
-            await self._runner.finish(self._to_give_back(GIVE_UP_WITHIN))
+            await self._runner.finish(self._cleanup_flow(CLEANUP_TIMEOUT))
             # if loop shutdown cancels this first, the shutdown hook releases it
-            leaving.forget(self)
+            cleanup.unregister(self)
         finally:
-            ending.end(self._mark)
+            signals.end(self._mark)
 
     def settle(self) -> None:
         """Records that nothing is left to release."""
-        leaving.forget(self)
-        ending.end(self._mark)
+        cleanup.unregister(self)
+        signals.end(self._mark)
 
-    def _to_give_back(self, within: float) -> Flow[Any]:
-        return leave(self._runner.settings, self._ask, within)
+    def _cleanup_flow(self, within: float) -> Flow[Any]:
+        return abandon_acquire(self._runner.settings, self._ask, within)
 
     def _abandon(self, within: float) -> None:
         if self._ask.pending and not self._ask.own_key:
-            self._runner.run_blocking(self._to_give_back(within))
+            self._runner.run_blocking(self._cleanup_flow(within))
 
 
 class Lease(HeldLock, _Held):
@@ -244,7 +246,7 @@ class Lease(HeldLock, _Held):
         """
         self.check()
         await self._runner.finish(self._hand_over(to))
-        self._settled()
+        self._mark_ended()
 
 
 class Claim(HeldTask, _Held):
@@ -252,17 +254,17 @@ class Claim(HeldTask, _Held):
 
     async def progress(self, text: str) -> None:
         """Publishes a progress message and renews the claim. Raises LeaseLost if it is lost."""
-        assert self._keeping is not None
-        await self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._keeping))
+        assert self._renewal is not None
+        await self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._renewal))
 
 
-Acquirer = Callable[[Ask], Awaitable[Lease]]
+Acquirer = Callable[[Acquisition], Awaitable[Lease]]
 
 
 class Session(_Held):
     """One lease for many locks, which are renewed, released and lost together."""
 
-    _advice = "; open a new one with dd.session"
+    _hint = "; open a new one with dd.session"
 
     def __init__(self, runner: Runner, acquirer: Acquirer, session: str, ttl: float, validity: Validity) -> None:
         super().__init__(runner, "the session", validity)
@@ -281,7 +283,7 @@ class Session(_Held):
     async def try_lock(self, name: Names, **options: Unpack[HoldOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
         try:
-            return await self.lock(name, **asking.at_once(options))
+            return await self.lock(name, **without_waiting(options))
         except Held:
             return None
 
@@ -291,42 +293,42 @@ class Session(_Held):
 
     async def _lock(self, names: Names, count: int | None, **options: Unpack[SessionOptions]) -> Lease:
         self.check()
-        ask = asking.lock_of_session(self.id, self._ttl, self._validity, names, count, **options)
-        lease = await self._acquirer(ask)
+        acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, **options)
+        lease = await self._acquirer(acquisition)
         self._dependents.add(lease)
         lease._session = self
         self._leases.add(lease)
         return lease
 
-    def _review(self) -> Flow[None]:
-        members = [lease._as_member() for lease in list(self._leases) if not lease._ended and lease._broken is None]
-        return review(self._runner.settings, self.id, self._validity, members)
+    def _check_locks(self) -> Flow[None]:
+        locks = [lease._as_session_lock() for lease in list(self._leases) if not lease._ended and lease._broken is None]
+        return check_session_locks(self._runner.settings, self.id, self._validity, locks)
 
-    def _request_to_end(self) -> Request:
+    def _release_request(self) -> Request:
         return protocol.end_session(self.id)
 
 
-async def begin_session(
+async def start_session(
     runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
     on_lost: Callable[[Session], object] | None,
 ) -> Session:  # fmt: skip
     """Opens a session. On failure, ends the session in case the server did create it."""
-    session, mark = protocol.new_key(), ending.begin(asyncio.current_task())
-    await runner.prepare_end()
+    session, mark = protocol.new_key(), signals.begin(asyncio.current_task())
+    await runner.hook_loop_shutdown()
     try:
         validity = await runner.run(open_session(runner.settings, session, ttl, owner, metadata))
     except BaseException as error:
         try:
             if not isinstance(error, Refused) or error.problem.code == DIFFERENT_CLUSTERS:
-                await runner.finish(give_up(runner.settings, protocol.end_session(session)))
+                await runner.finish(clean_up(runner.settings, protocol.end_session(session)))
         finally:
-            ending.end(mark)
+            signals.end(mark)
         raise
     opened = Session(runner, acquirer, session, ttl, validity)
     opened._mark = mark
     opened._start(protocol.renew_session(session), on_lost, None)
-    assert opened._keeping is not None
-    opened._keeping.review = opened._review
+    assert opened._renewal is not None
+    opened._renewal.after_renewal = opened._check_locks
     return opened
 
 

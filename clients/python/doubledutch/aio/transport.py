@@ -11,10 +11,10 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from .. import transport
-from ..interruptions import is_of_program
-from ..transport import KEEP_COUNT, KEEP_IDLE, RECEIVE
-from ..trouble import explain
-from ..wire import Answer, AnswerReader, Endpoint, Opened, Reply, Request, WireError
+from ..connection_errors import describe_failure
+from ..interruptions import is_interruption
+from ..transport import MAX_IDLE_CONNECTIONS, MAX_IDLE_TIME, READ_SIZE
+from ..wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResponse, WireError
 
 T = TypeVar("T")
 
@@ -46,7 +46,7 @@ class Connection:
         self.idle_since = 0.0
 
     def is_usable(self) -> bool:
-        fresh = time.monotonic() - self.idle_since < KEEP_IDLE
+        fresh = time.monotonic() - self.idle_since < MAX_IDLE_TIME
         return fresh and not self.reader.at_eof() and not self.writer.is_closing()
 
     def close(self) -> None:
@@ -56,7 +56,7 @@ class Connection:
 class Stream:
     """A streaming response body."""
 
-    def __init__(self, connection: Connection, reader: AnswerReader) -> None:
+    def __init__(self, connection: Connection, reader: ResponseParser) -> None:
         self._connection = connection
         self._reader = reader
         self._first = reader.take_body()
@@ -67,7 +67,7 @@ class Stream:
         while not data:
             if self._reader.complete:
                 raise WireError("the stream ended")
-            self._reader.feed(await within(seconds, self._connection.reader.read(RECEIVE)))
+            self._reader.feed(await within(seconds, self._connection.reader.read(READ_SIZE)))
             data = self._reader.take_body()
         return data
 
@@ -92,13 +92,13 @@ class Transport:
         try:
             return await within(timeout, self._send(endpoint, request, stream, progress))
         except (OSError, TimeoutError, WireError, ValueError) as error:
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
-            return explain(endpoint, error, progress.sent)
+            return describe_failure(endpoint, error, progress.sent)
 
     def close(self) -> None:
         """Closes the idle connections. The transport remains usable."""
-        for idle in self._idle_here().values():
+        for idle in self._pool().values():
             while idle:
                 idle.pop().close()
 
@@ -107,26 +107,26 @@ class Transport:
         return transport.Transport(self._context)
 
     async def _send(self, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress) -> Reply:
-        kept = None if stream else self._take(endpoint)
-        if kept is not None:
+        pooled = None if stream else self._take(endpoint)
+        if pooled is not None:
             try:
-                return await self._exchange(kept, endpoint, request, stream, progress)
+                return await self._exchange(pooled, endpoint, request, stream, progress)
             except (OSError, WireError) as error:
-                if is_of_program(error):
+                if is_interruption(error):
                     raise
                 # The server may have just closed the idle connection. Requests are idempotent, so
                 # retry on a new one.
         reply = await self._exchange(await self._connect(endpoint), endpoint, request, stream, progress)
-        return replace(reply, repeated=True) if kept is not None and isinstance(reply, Answer) else reply
+        return replace(reply, retried=True) if pooled is not None and isinstance(reply, Response) else reply
 
     async def _connect(self, endpoint: Endpoint) -> Connection:
         host, port = endpoint.next_hop
         tls = self._tls() if endpoint.tls else None
         if not endpoint.needs_tunnel:
-            return Connection(*await asyncio.open_connection(host, port, ssl=tls, limit=RECEIVE))
+            return Connection(*await asyncio.open_connection(host, port, ssl=tls, limit=READ_SIZE))
         sock = await _open_tunnel(endpoint)
         try:
-            return Connection(*await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=endpoint.host, limit=RECEIVE))
+            return Connection(*await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=endpoint.host, limit=READ_SIZE))
         except BaseException:
             sock.close()
             raise
@@ -134,23 +134,23 @@ class Transport:
     async def _exchange(
         self, connection: Connection, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress
     ) -> Reply:
-        reader = AnswerReader()
-        kept = given = False
+        reader = ResponseParser()
+        reusable = streaming = False
         try:
             progress.sent = True
             connection.writer.write(request.encode(endpoint))
             await connection.writer.drain()
             while not reader.complete:
-                reader.feed(await connection.reader.read(RECEIVE))
+                reader.feed(await connection.reader.read(READ_SIZE))
                 if stream and reader.status == 200:
-                    given = True
-                    return Opened(reader.status, reader.headers, b"", stream=Stream(connection, reader))
-            kept = reader.reusable
-            return Answer(reader.status, reader.headers, reader.take_body())
+                    streaming = True
+                    return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
+            reusable = reader.reusable
+            return Response(reader.status, reader.headers, reader.take_body())
         finally:
-            if kept:
+            if reusable:
                 self._put(endpoint, connection)
-            elif not given:
+            elif not streaming:
                 connection.close()
 
     def _tls(self) -> ssl.SSLContext:
@@ -158,7 +158,7 @@ class Transport:
             self._context = ssl.create_default_context()
         return self._context
 
-    def _idle_here(self) -> dict[Endpoint, list[Connection]]:
+    def _pool(self) -> dict[Endpoint, list[Connection]]:
         """Returns the running loop's idle connections. Another loop's cannot be used or closed."""
         loop = asyncio.get_running_loop()
         if self._loop is not loop:
@@ -166,7 +166,7 @@ class Transport:
         return self._idle
 
     def _take(self, endpoint: Endpoint) -> Connection | None:
-        idle = self._idle_here().get(endpoint, [])
+        idle = self._pool().get(endpoint, [])
         while idle:
             connection = idle.pop()
             if connection.is_usable():
@@ -176,8 +176,8 @@ class Transport:
 
     def _put(self, endpoint: Endpoint, connection: Connection) -> None:
         connection.idle_since = time.monotonic()
-        idle = self._idle_here().setdefault(endpoint, [])
-        if len(idle) < KEEP_COUNT:
+        idle = self._pool().setdefault(endpoint, [])
+        if len(idle) < MAX_IDLE_CONNECTIONS:
             idle.append(connection)
         else:
             connection.close()
@@ -185,12 +185,12 @@ class Transport:
 
 async def _open_tunnel(endpoint: Endpoint) -> socket.socket:
     """Opens a CONNECT tunnel on a raw socket, since streams lack start_tls before Python 3.11."""
-    loop, reader = asyncio.get_running_loop(), AnswerReader(of_tunnel=True)
+    loop, reader = asyncio.get_running_loop(), ResponseParser(of_tunnel=True)
     sock = await _connect_to(*endpoint.next_hop)
     try:
         await loop.sock_sendall(sock, endpoint.tunnel_request())
         while not reader.complete:
-            reader.feed(await loop.sock_recv(sock, RECEIVE))
+            reader.feed(await loop.sock_recv(sock, READ_SIZE))
         reader.check_tunnel()
         return sock
     except BaseException:
@@ -209,7 +209,7 @@ async def _connect_to(host: str, port: int) -> socket.socket:
             return sock
         except OSError as error:
             sock.close()
-            if is_of_program(error):
+            if is_interruption(error):
                 raise
             last = error
         except BaseException:

@@ -1,16 +1,16 @@
-import { awakeOrAsleep, NoAnswer, type Platform, type WireReply } from "../platform.js";
+import { suspendAwareClock, TransportError, type Platform, type WireReply } from "../platform.js";
 
 /** Browsers coarsen their clocks to as much as 100 ms to prevent fingerprinting. */
-const GRAIN = 250;
+const CLOCK_RESOLUTION = 250;
 
 /** The platform for runtimes with `fetch`: browsers, web workers and the like. */
 export function browserPlatform(): Platform {
 	return {
 		// In some browsers, performance.now() stops during system suspend. Date.now() does not.
-		now: awakeOrAsleep(
+		now: suspendAwareClock(
 			() => performance.now(),
 			() => Date.now(),
-			GRAIN,
+			CLOCK_RESOLUTION,
 		),
 		after(ms, f) {
 			const timer = setTimeout(f, ms);
@@ -19,15 +19,15 @@ export function browserPlatform(): Platform {
 		random: Math.random,
 		fill: (bytes) => void crypto.getRandomValues(bytes as Uint8Array<ArrayBuffer>),
 		send: (request, signal) => {
-			request.leaves(); // fetch does not report when it starts sending
-			return sendBy(
+			request.onSend(); // fetch does not report when it starts sending
+			return toReply(
 				request.url,
 				fetch(request.url, {
 					method: request.method,
 					headers: { ...request.headers },
 					redirect: "manual",
 					cache: "no-store",
-					keepalive: request.last ?? false,
+					keepalive: request.atUnload ?? false,
 					signal,
 					...(request.body !== undefined && { body: request.body }),
 				}),
@@ -39,11 +39,11 @@ export function browserPlatform(): Platform {
 			addEventListener("pagehide", f);
 			return () => removeEventListener("pagehide", f);
 		},
-		atExit(last) {
+		atExit(releases) {
 			if (typeof document === "undefined") return () => undefined;
 			const send = () => {
-				for (const [way] of last()) {
-					if (way) void fetch(way.url, { method: way.method, headers: { ...way.headers }, keepalive: true, ...(way.body !== undefined && { body: way.body }) }).catch(() => undefined);
+				for (const [request] of releases()) {
+					if (request) void fetch(request.url, { method: request.method, headers: { ...request.headers }, keepalive: true, ...(request.body !== undefined && { body: request.body }) }).catch(() => undefined);
 				}
 			};
 			addEventListener("pagehide", send);
@@ -53,18 +53,18 @@ export function browserPlatform(): Platform {
 	};
 }
 
-async function sendBy(url: string, sent: Promise<Response>): Promise<WireReply> {
+async function toReply(url: string, sent: Promise<Response>): Promise<WireReply> {
 	const response = await sent.catch((error: unknown) => {
-		throw new NoAnswer(`${String(error)}${hintFor(url)}`);
+		throw new TransportError(`${String(error)}${hintFor(url)}`);
 	});
 	return {
 		status: response.status,
 		retryAfter: response.headers.get("Retry-After"),
 		text: () =>
 			response.text().catch((error: unknown) => {
-				throw new NoAnswer(`the answer broke off: ${String(error)}`);
+				throw new TransportError(`the answer broke off: ${String(error)}`);
 			}),
-		pieces: () => piecesOf(response),
+		chunks: () => chunksOf(response),
 	};
 }
 
@@ -74,17 +74,17 @@ function hintFor(url: string): string {
 	return `; this page is of ${location.origin}, and a browser passes on no answer of another origin, unless the server there allows it`;
 }
 
-async function* piecesOf(response: Response): AsyncIterable<string> {
+async function* chunksOf(response: Response): AsyncIterable<string> {
 	const reader = response.body?.getReader();
 	const decoder = new TextDecoder();
 	try {
 		for (;;) {
-			const piece = await reader?.read();
-			if (!piece || piece.done) return;
-			yield decoder.decode(piece.value, { stream: true });
+			const chunk = await reader?.read();
+			if (!chunk || chunk.done) return;
+			yield decoder.decode(chunk.value, { stream: true });
 		}
 	} catch (error) {
-		throw new NoAnswer(`the answer broke off: ${String(error)}`);
+		throw new TransportError(`the answer broke off: ${String(error)}`);
 	} finally {
 		await reader?.cancel().catch(() => undefined);
 	}

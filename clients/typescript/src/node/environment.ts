@@ -2,12 +2,12 @@ import { addressesOf, apiKeyOf } from "../values.js";
 import { certificatesOf, keyFile, readWith } from "./files.js";
 
 /** The API key and CA certificates from the environment. */
-export interface Secrets {
+export interface Credentials {
 	readonly apiKey: () => string;
 	readonly ca: readonly string[] | undefined;
 }
 
-const NONE: Secrets = { apiKey: () => "", ca: undefined };
+const NONE: Credentials = { apiKey: () => "", ca: undefined };
 
 /**
  * Returns the credentials from the environment that apply to `servers`.
@@ -16,26 +16,26 @@ const NONE: Secrets = { apiKey: () => "", ca: undefined };
  * `doubledutch run`, they apply to any server, and invalid values are ignored because the server
  * may need no credentials. `given` says which credentials the application passed itself.
  */
-export function secretsFor(servers: string | readonly string[] | undefined, given: { apiKey: boolean; ca: boolean }, env = process.env): Secrets {
-	const meant = env["DOUBLEDUTCH_SERVER"];
-	if (servers === undefined) return secretsIn(env, given, addressesOf(meant || "http://127.0.0.1:7333"));
+export function credentialsFor(servers: string | readonly string[] | undefined, given: { apiKey: boolean; ca: boolean }, env = process.env): Credentials {
+	const configured = env["DOUBLEDUTCH_SERVER"];
+	if (servers === undefined) return credentialsIn(env, given, addressesOf(configured || "http://127.0.0.1:7333"));
 	const named = [servers].flat().flatMap(addressesOf);
-	if (!meant || env["DOUBLEDUTCH_SERVER_FROM_RUN"]) return unless(() => secretsIn(env, given, named));
-	const known = unless(() => ({ addresses: addressesOf(meant) }), { addresses: [] }).addresses;
-	return named.every((address) => known.includes(address)) ? secretsIn(env, given, named) : NONE;
+	if (!configured || env["DOUBLEDUTCH_SERVER_FROM_RUN"]) return orDefault(() => credentialsIn(env, given, named));
+	const known = orDefault(() => ({ addresses: addressesOf(configured) }), { addresses: [] }).addresses;
+	return named.every((address) => known.includes(address)) ? credentialsIn(env, given, named) : NONE;
 }
 
-function unless(read: () => Secrets): Secrets;
-function unless<T>(read: () => T, otherwise: T): T;
-function unless(read: () => unknown, otherwise: unknown = NONE): unknown {
+function orDefault(read: () => Credentials): Credentials;
+function orDefault<T>(read: () => T, fallback: T): T;
+function orDefault(read: () => unknown, fallback: unknown = NONE): unknown {
 	try {
 		return read();
 	} catch {
-		return otherwise;
+		return fallback;
 	}
 }
 
-function secretsIn(env: NodeJS.ProcessEnv, given: { apiKey: boolean; ca: boolean }, servers: readonly string[]): Secrets {
+function credentialsIn(env: NodeJS.ProcessEnv, given: { apiKey: boolean; ca: boolean }, servers: readonly string[]): Credentials {
 	const file = env["DOUBLEDUTCH_CA_CERT"];
 	const isSecure = servers.some((server) => server.startsWith("https:"));
 	return {

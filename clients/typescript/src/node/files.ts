@@ -6,7 +6,7 @@ import { invalid } from "../errors.js";
 import { apiKeyOf, trimmed, unquoted } from "../values.js";
 
 /** The maximum file size. The largest CA bundles are less than a tenth of this. */
-const MOST_BYTES = 8 << 20;
+const MAX_FILE_SIZE = 8 << 20;
 
 /** Decodes UTF-8 or UTF-16 text, with or without a byte-order mark. Throws for other encodings. */
 export function textOf(data: Uint8Array): string {
@@ -51,7 +51,7 @@ export function readWith<T>(name: string, read: (data: Uint8Array) => T): T {
 	const path = pathOf(name);
 	try {
 		const data = readFileSync(path);
-		if (data.length > MOST_BYTES) throw new Error("it is larger than 8 MiB");
+		if (data.length > MAX_FILE_SIZE) throw new Error("it is larger than 8 MiB");
 		return read(data);
 	} catch (error) {
 		throw invalid("invalid_field", `${path}: ${error instanceof Error ? error.message : String(error)}`);
@@ -59,7 +59,7 @@ export function readWith<T>(name: string, read: (data: Uint8Array) => T): T {
 }
 
 /** The minimum time between reads of a key file, in milliseconds. */
-const FRESH = 1_000;
+const RELOAD_INTERVAL = 1_000;
 
 /**
  * Reads an API key file that may be replaced at run time, like a Kubernetes service account token.
@@ -75,7 +75,7 @@ export function keyFile(name: string): () => string {
 	let key = read();
 	let when = performance.now();
 	return () => {
-		if (performance.now() - when >= FRESH) {
+		if (performance.now() - when >= RELOAD_INTERVAL) {
 			when = performance.now();
 			try {
 				key = read();
@@ -87,29 +87,29 @@ export function keyFile(name: string): () => string {
 	};
 }
 
-const EDGE = /(-----(?:BEGIN|END) [A-Z0-9 ]+-----)/;
+const PEM_MARKER = /(-----(?:BEGIN|END) [A-Z0-9 ]+-----)/;
 
 /** Returns the certificates of a PEM file. Throws if there is none or if any cannot be parsed. */
 export function certificatesOf(data: Uint8Array): string[] {
 	if (data[0] === 0x30 && data[1] === 0x82) throw new Error("it is binary (DER); convert it with: openssl x509 -inform der -in FILE -out FILE.pem");
 	const certificates: string[] = [];
-	let begun = "";
+	let openBlock = "";
 	let body = "";
-	for (const piece of textOf(data).split(EDGE)) {
-		const [, edge, type = ""] = /^-----(BEGIN|END) (.*)-----$/.exec(piece) ?? [];
-		if (edge === undefined) {
-			body = piece;
-		} else if (edge === "BEGIN" ? begun !== "" : begun !== type) {
+	for (const chunk of textOf(data).split(PEM_MARKER)) {
+		const [, marker, type = ""] = /^-----(BEGIN|END) (.*)-----$/.exec(chunk) ?? [];
+		if (marker === undefined) {
+			body = chunk;
+		} else if (marker === "BEGIN" ? openBlock !== "" : openBlock !== type) {
 			throw new Error("a PEM block is not whole");
-		} else if (edge === "BEGIN") {
-			begun = type;
+		} else if (marker === "BEGIN") {
+			openBlock = type;
 		} else {
-			begun = "";
+			openBlock = "";
 			if (type === "TRUSTED CERTIFICATE") throw new Error("it has a certificate in OpenSSL's own form; convert it with: openssl x509");
 			if (/^(X509 )?CERTIFICATE$/.test(type)) certificates.push(certificateOf(body, certificates.length + 1));
 		}
 	}
-	if (begun) throw new Error("a PEM block is not whole");
+	if (openBlock) throw new Error("a PEM block is not whole");
 	if (certificates.length === 0) throw new Error("it holds no certificate in PEM form");
 	return certificates;
 }

@@ -7,8 +7,8 @@ import { performance } from "node:perf_hooks";
 import { Duplex } from "node:stream";
 import * as tls from "node:tls";
 
-import { awakeOrAsleep, NoAnswer, type Platform, type Trouble, type WireReply, type WireRequest } from "../platform.js";
-import { atExit } from "./ending.js";
+import { suspendAwareClock, TransportError, type Platform, type FailureKind, type WireReply, type WireRequest } from "../platform.js";
+import { atExit } from "./exit.js";
 import { proxyFor } from "./proxy.js";
 
 /** PEM certificates and keys, in the form that `node:tls` accepts. */
@@ -21,12 +21,12 @@ export interface TLSOptions {
 }
 
 /** The resolution of the system uptime: 10 ms on Linux, and one second elsewhere. */
-const GRAIN = process.platform === "linux" ? 50 : 1_100;
+const UPTIME_RESOLUTION = process.platform === "linux" ? 50 : 1_100;
 
 /**
  * How far the wall clock and the monotonic clock may diverge before uptime is read again, in ms.
  */
-const AGREED = 10;
+const MAX_DIVERGENCE = 10;
 
 /**
  * Returns a clock for the system uptime, which includes time spent suspended.
@@ -35,15 +35,15 @@ const AGREED = 10;
  * read only when the wall clock diverges from `performance.now`, which means that the machine was
  * suspended or its clock was set.
  */
-export function upFor(ask: () => number = uptime): () => number {
-	let apart = NaN;
+export function uptimeClock(readUptime: () => number = uptime): () => number {
+	let offset = NaN;
 	let before = 0;
 	return () => {
 		const now = performance.now();
-		const nowApart = Date.now() - now;
-		if (!(Math.abs(nowApart - apart) < AGREED)) {
-			apart = nowApart;
-			before = ask() * 1000 - now;
+		const currentOffset = Date.now() - now;
+		if (!(Math.abs(currentOffset - offset) < MAX_DIVERGENCE)) {
+			offset = currentOffset;
+			before = readUptime() * 1000 - now;
 		}
 		return before + now;
 	};
@@ -53,10 +53,10 @@ export function upFor(ask: () => number = uptime): () => number {
 const IDLE = 45_000;
 
 /** Callbacks to run when the event loop has no more work. */
-const ending = new Set<() => void>();
+const beforeExit = new Set<() => void>();
 
-function end(): void {
-	for (const f of [...ending]) f();
+function onBeforeExit(): void {
+	for (const f of [...beforeExit]) f();
 }
 
 /** The platform for Node: pooled connections, and a clock that runs during system suspend. */
@@ -82,7 +82,7 @@ export function nodePlatform(options: TLSOptions): Platform {
 	};
 
 	return {
-		now: awakeOrAsleep(() => performance.now(), upFor(), GRAIN),
+		now: suspendAwareClock(() => performance.now(), uptimeClock(), UPTIME_RESOLUTION),
 		after(ms, f, background = false) {
 			const timer = setTimeout(f, ms);
 			if (background) timer.unref();
@@ -92,51 +92,51 @@ export function nodePlatform(options: TLSOptions): Platform {
 		fill: (bytes) => void randomFillSync(bytes),
 		send: (request, signal) => send(request, signal, route),
 		atEnd(f) {
-			if (ending.size === 0) process.on("beforeExit", end);
-			ending.add(f);
+			if (beforeExit.size === 0) process.on("beforeExit", onBeforeExit);
+			beforeExit.add(f);
 			return () => {
-				ending.delete(f);
-				if (ending.size === 0) process.off("beforeExit", end);
+				beforeExit.delete(f);
+				if (beforeExit.size === 0) process.off("beforeExit", onBeforeExit);
 			};
 		},
-		atExit: (last) => atExit(() => ({ requests: last(), secure: options })),
+		atExit: (releases) => atExit(() => ({ requests: releases(), secure: options })),
 		owner: () => `${basename(process.argv[1] ?? "node").slice(0, 100)}@${hostname().slice(0, 100)}#${String(process.pid)}`,
 	};
 }
 
 function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => http.RequestOptions): Promise<WireReply> {
 	const url = new URL(request.url);
-	const way = route(url);
+	const target = route(url);
 	const { body } = request;
-	const headers = { ...request.headers, ...(way.headers as http.OutgoingHttpHeaders | undefined) };
+	const headers = { ...request.headers, ...(target.headers as http.OutgoingHttpHeaders | undefined) };
 	if (body !== undefined) headers["Content-Length"] = Buffer.byteLength(body);
 	return new Promise((resolve, reject) => {
-		let left = false;
-		const leaves = () => {
-			left = true;
-			request.leaves();
+		let sending = false;
+		const onSend = () => {
+			sending = true;
+			request.onSend();
 		};
 		const module = url.protocol === "https:" ? https : http;
-		const req = module.request(url, { method: request.method, ...way, headers });
+		const req = module.request(url, { method: request.method, ...target, headers });
 		// Node's `signal` option would add about 10% to the cost of a request.
 		if (signal.aborted) req.destroy();
 		else signal.addEventListener("abort", () => req.destroy(), { once: true });
 		req.on("socket", (socket) => {
-			if (req.reusedSocket) leaves();
-			else if (url.protocol === "https:") socket.once("secureConnect", leaves);
-			else if (socket.connecting) socket.once("connect", leaves);
-			else leaves();
+			if (req.reusedSocket) onSend();
+			else if (url.protocol === "https:") socket.once("secureConnect", onSend);
+			else if (socket.connecting) socket.once("connect", onSend);
+			else onSend();
 		});
 		req.on("response", (response) => resolve(replyOf(response)));
-		req.on("error", (error) => reject(new NoAnswer(error.message || String((error as NodeJS.ErrnoException).code), !left, troubleOf(error))));
+		req.on("error", (error) => reject(new TransportError(error.message || String((error as NodeJS.ErrnoException).code), !sending, failureKindOf(error))));
 		req.end(body);
 	});
 }
 
 /** Classifies the connection errors for which the client can suggest a fix. */
-function troubleOf(error: Error & { code?: string; rawPacket?: Uint8Array; errors?: Error[] }): Trouble | undefined {
+function failureKindOf(error: Error & { code?: string; rawPacket?: Uint8Array; errors?: Error[] }): FailureKind | undefined {
 	const { code = "", rawPacket, errors = [] } = error;
-	if (code === "ECONNREFUSED" || (errors.length > 0 && errors.every((one) => troubleOf(one) === "closed"))) return "closed";
+	if (code === "ECONNREFUSED" || (errors.length > 0 && errors.every((one) => failureKindOf(one) === "closed"))) return "closed";
 	if (/wrong version number|packet length too long|record layer failure/i.test(error.message)) return "plain";
 	if (/^(CERT_|SELF_SIGNED_|DEPTH_ZERO_|UNABLE_TO_(GET|VERIFY)|ERR_TLS_CERT_)/.test(code)) return "certificate";
 	// Bytes 0x15 0x03 start a TLS alert.
@@ -145,23 +145,23 @@ function troubleOf(error: Error & { code?: string; rawPacket?: Uint8Array; error
 
 function replyOf(response: http.IncomingMessage): WireReply {
 	response.setEncoding("utf8");
-	const brokeOff = (error: unknown) => new NoAnswer(`the answer broke off: ${error instanceof Error ? error.message : String(error)}`);
+	const truncated = (error: unknown) => new TransportError(`the answer broke off: ${error instanceof Error ? error.message : String(error)}`);
 	return {
 		status: response.statusCode ?? 0,
 		retryAfter: response.headers["retry-after"] ?? null,
-		async *pieces() {
+		async *chunks() {
 			try {
-				for await (const piece of response) yield piece as string;
+				for await (const chunk of response) yield chunk as string;
 			} catch (error) {
-				throw brokeOff(error);
+				throw truncated(error);
 			}
 		},
 		text: () =>
 			new Promise((resolve, reject) => {
 				let text = "";
-				response.on("data", (piece: string) => (text += piece));
+				response.on("data", (chunk: string) => (text += chunk));
 				response.on("end", () => resolve(text));
-				response.on("error", (error) => reject(brokeOff(error)));
+				response.on("error", (error) => reject(truncated(error)));
 			}),
 	};
 }

@@ -12,17 +12,17 @@ from queue import Empty, SimpleQueue
 from typing import Any, Callable, TypeVar
 
 from . import tracing
-from .acquiring import Keeping, keep, renewal_due
+from .cleanup import block_if_exiting
 from .errors import DoubleDutchError
-from .flow import GIVE_UP_WITHIN, NAP, Flow, Settings, Sleep, notify
-from .interruptions import is_of_program, start_thread
-from .leaving import stay_if_over
+from .flow import CLEANUP_TIMEOUT, MAX_SLEEP, Flow, Settings, Sleep, notify
+from .interruptions import is_interruption, start_thread
+from .renewing import Renewal, renew_until_lost, renewal_due
 from .transport import Transport
 
 T = TypeVar("T")
 log = logging.getLogger("doubledutch")
 
-TRY_AGAIN = 0.1
+THREAD_RETRY_DELAY = 0.1
 """Seconds to wait before retrying after the system refused to start a thread."""
 
 
@@ -37,7 +37,7 @@ class Runner:
         self.settings = settings
         self.transport = transport
 
-    def run(self, flow: Flow[T], going: threading.Lock | None = None) -> T:
+    def run(self, flow: Flow[T], running: threading.Lock | None = None) -> T:
         """Runs a flow and returns its result. Raises Stopped soon after `running` is released."""
         reply: Any = None
         try:
@@ -48,16 +48,16 @@ class Runner:
                     value: T = end.value
                     return value
                 if not isinstance(effect, Sleep):
-                    stay_if_over()
+                    block_if_exiting()
                     reply = self.transport.send(effect.endpoint, effect.request, effect.timeout, effect.stream)
-                    stay_if_over()
-                    if going is not None and not going.locked():
+                    block_if_exiting()
+                    if running is not None and not running.locked():
                         raise Stopped
                     continue
                 reply = None
-                if going is None:
+                if running is None:
                     time.sleep(effect.seconds)
-                elif going.acquire(timeout=effect.seconds):
+                elif running.acquire(timeout=effect.seconds):
                     raise Stopped
         finally:
             flow.close()
@@ -74,70 +74,70 @@ class Runner:
             raise
         except BaseException:
             try:
-                self.run(flow(replace(self.settings, patience=GIVE_UP_WITHIN)))
-            except Exception as trouble:
-                if is_of_program(trouble):
+                self.run(flow(replace(self.settings, retry_timeout=CLEANUP_TIMEOUT)))
+            except Exception as retry_error:
+                if is_interruption(retry_error):
                     raise
-                log.debug("after an interruption: %s", trouble)
+                log.debug("after an interruption: %s", retry_error)
             raise
 
 
-class Keeper:
+class Renewer:
     """Renews one lease in a daemon thread, which starts only when the first renewal is due."""
 
-    def __init__(self, runner: Runner, keeping: Keeping, on_lost: Callable[[], object], on_left: Callable[[], object]) -> None:
+    def __init__(self, runner: Runner, renewal: Renewal, on_lost: Callable[[], object], on_left: Callable[[], object]) -> None:
         """`on_lost` is called in the renewal thread if the lease is lost before `stop`."""
         self._runner = runner
-        self._keeping = keeping
+        self._renewal = renewal
         self._on_lost = on_lost
         self._on_left = on_left
-        self._going = threading.Lock()  # held until `stop`
-        self._going.acquire()
+        self._running = threading.Lock()  # held until `stop`
+        self._running.acquire()
         self.thread: threading.Thread | None = None
-        self._due = renewal_due(runner.settings, keeping.validity)
+        self._due = renewal_due(runner.settings, renewal.validity)
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """Schedules the first renewal."""
-        _starter.add(self)
+        _scheduler.add(self)
 
     def stop(self) -> None:
         """Stops renewing. It does not wait for a renewal in flight, which is harmless."""
-        _starter.discard(self)
-        if self._going.locked():
-            self._going.release()
+        _scheduler.discard(self)
+        if self._running.locked():
+            self._running.release()
 
     def start_if_due(self) -> float:
         """Starts the thread if the first renewal is due. Returns the seconds until it is due."""
         left = self._due - self._runner.settings.clock()
-        if left <= 0 and _starter.discard(self):
-            self.thread = threading.Thread(target=self._run, name="doubledutch-keeper", daemon=True)
+        if left <= 0 and _scheduler.discard(self):
+            self.thread = threading.Thread(target=self._run, name="doubledutch-renewer", daemon=True)
             try:
                 start_thread(self.thread)
             except RuntimeError as error:  # the system has run out of threads for now
-                if is_of_program(error):
+                if is_interruption(error):
                     raise
-                log.debug("%s is renewed a little later: %s", self._keeping.what, error)
-                _starter.put_back(self)
-                return TRY_AGAIN
+                log.debug("%s is renewed a little later: %s", self._renewal.what, error)
+                _scheduler.reschedule(self)
+                return THREAD_RETRY_DELAY
         return left
 
     def _run(self) -> None:
         tracing.leave()
-        validity = self._keeping.validity
-        if not self._going.locked():
+        validity = self._renewal.validity
+        if not self._running.locked():
             return
         try:
-            self._runner.run(keep(self._runner.settings, self._keeping, self._due), self._going)
+            self._runner.run(renew_until_lost(self._runner.settings, self._renewal, self._due), self._running)
         except Stopped:
             return
         except Exception as error:
             log.exception("renewing stopped")
             validity.lose(f"renewing failed: {error}")
-        if self._going.locked():
+        if self._running.locked():
             notify(lambda _: self._on_lost() if validity.why_lost() else self._on_left(), None)
 
 
-class _Starter:
+class _Scheduler:
     """One thread that starts renewal threads when they are due, and exits when none is waiting.
 
     Most leases are released before their first renewal and never need a thread. The class uses no
@@ -145,48 +145,48 @@ class _Starter:
     """
 
     def __init__(self) -> None:
-        self._waiting: set[Keeper] = set()
-        self._runs = False  # racy, but a second scheduler thread is harmless
-        self._bell: SimpleQueue[None] = SimpleQueue()
+        self._waiting: set[Renewer] = set()
+        self._active = False  # racy, but a second scheduler thread is harmless
+        self._wakeup: SimpleQueue[None] = SimpleQueue()
 
-    def add(self, keeper: Keeper) -> None:
-        self._waiting.add(keeper)
-        if not self._runs:
-            start_thread(threading.Thread(target=self._run, name="doubledutch-starter", daemon=True))
-        if keeper.start_if_due() < NAP:
-            self._bell.put(None)
+    def add(self, renewer: Renewer) -> None:
+        self._waiting.add(renewer)
+        if not self._active:
+            start_thread(threading.Thread(target=self._run, name="doubledutch-scheduler", daemon=True))
+        if renewer.start_if_due() < MAX_SLEEP:
+            self._wakeup.put(None)
 
-    def put_back(self, keeper: Keeper) -> None:
+    def reschedule(self, renewer: Renewer) -> None:
         """Reschedules a renewer whose thread could not be started."""
-        self._waiting.add(keeper)
+        self._waiting.add(renewer)
 
-    def discard(self, keeper: Keeper) -> bool:
+    def discard(self, renewer: Renewer) -> bool:
         """Removes a renewer. Returns True, to exactly one caller, if it was waiting."""
         try:
-            self._waiting.remove(keeper)
+            self._waiting.remove(renewer)
         except KeyError:
             return False
         return True
 
     def _run(self) -> None:
-        self._runs = True
+        self._active = True
         while self._waiting or self._is_needed():
-            left = min((keeper.start_if_due() for keeper in self._waiting.copy()), default=NAP)
+            left = min((renewer.start_if_due() for renewer in self._waiting.copy()), default=MAX_SLEEP)
             with contextlib.suppress(Empty):
-                self._bell.get(timeout=min(max(left, 0), NAP))
+                self._wakeup.get(timeout=min(max(left, 0), MAX_SLEEP))
 
     def _is_needed(self) -> bool:
         """Marks the thread as stopped, unless a renewer was added concurrently."""
-        self._runs = False
-        self._runs = bool(self._waiting)
-        return self._runs
+        self._active = False
+        self._active = bool(self._waiting)
+        return self._active
 
 
-_starter = _Starter()
+_scheduler = _Scheduler()
 
 
 def _after_fork() -> None:
-    _starter.__init__()  # type: ignore[misc]
+    _scheduler.__init__()  # type: ignore[misc]
 
 
 if hasattr(os, "register_at_fork"):

@@ -7,9 +7,10 @@ import logging
 from collections.abc import AsyncGenerator, Coroutine
 from typing import Any, Callable, TypeVar
 
-from .. import leaving, running, tracing
-from ..acquiring import Keeping, keep
-from ..flow import GIVE_UP_WITHIN, Flow, Settings, Sleep, notify
+from .. import cleanup, tracing
+from ..flow import CLEANUP_TIMEOUT, Flow, Settings, Sleep, notify
+from ..renewing import Renewal, renew_until_lost
+from ..runner import Runner as BlockingRunner
 from .transport import Transport
 
 T = TypeVar("T")
@@ -24,9 +25,9 @@ class Runner:
         self.transport = transport
         self._background: set[asyncio.Task[Any]] = set()  # keeps tasks from being garbage collected
         self._loop: asyncio.AbstractEventLoop | None = None  # the loop that has the shutdown hook
-        self._last: AsyncGenerator[None, None] | None = None
+        self._shutdown_hook: AsyncGenerator[None, None] | None = None
 
-    async def prepare_end(self) -> None:
+    async def hook_loop_shutdown(self) -> None:
         """Arranges to release the remaining leases when the event loop shuts down.
 
         The hook is an asynchronous generator, because asyncio.run closes those after all tasks have
@@ -34,19 +35,19 @@ class Runner:
         """
         loop = asyncio.get_running_loop()
         if self._loop is not loop:
-            self._loop, self._last = loop, self._outlive_tasks()
-            await self._last.__anext__()
+            self._loop, self._shutdown_hook = loop, self._release_at_shutdown()
+            await self._shutdown_hook.__anext__()
 
-    async def _outlive_tasks(self) -> AsyncGenerator[None, None]:
+    async def _release_at_shutdown(self) -> AsyncGenerator[None, None]:
         try:
             yield
         finally:
-            left = [self.run(what._to_give_back(GIVE_UP_WITHIN)) for what in leaving.of(self)]
+            left = [self.run(what._cleanup_flow(CLEANUP_TIMEOUT)) for what in cleanup.of_runner(self)]
             await asyncio.gather(*left, return_exceptions=True)
 
     def run_blocking(self, flow: Flow[T]) -> T:
         """Runs a flow with blocking I/O, for use after the event loop has stopped."""
-        return running.Runner(self.settings, self.transport.blocking()).run(flow)
+        return BlockingRunner(self.settings, self.transport.blocking()).run(flow)
 
     async def run(self, flow: Flow[T]) -> T:
         """Runs a flow and returns its result."""
@@ -76,7 +77,7 @@ class Runner:
         try:
             return await asyncio.shield(task)
         except asyncio.CancelledError:
-            await asyncio.wait({task}, timeout=GIVE_UP_WITHIN)
+            await asyncio.wait({task}, timeout=CLEANUP_TIMEOUT)
             raise
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -84,24 +85,23 @@ class Runner:
         task = asyncio.get_running_loop().create_task(work)
         self._background.add(task)
         task.add_done_callback(self._background.discard)
-        task.add_done_callback(_look_at)
+        task.add_done_callback(_retrieve_exception)
         return task
 
 
-def _look_at(task: asyncio.Task[Any]) -> None:
-    """Avoids asyncio's "never retrieved" warning if the task that awaited this one was cancelled.
-    """
+def _retrieve_exception(task: asyncio.Task[Any]) -> None:
+    """Avoids asyncio's "never retrieved" warning if the task that awaited this one was cancelled."""
     if not task.cancelled():
         task.exception()
 
 
-class Keeper:
+class Renewer:
     """A task that renews one lease."""
 
-    def __init__(self, runner: Runner, keeping: Keeping, on_lost: Callable[[], object]) -> None:
+    def __init__(self, runner: Runner, renewal: Renewal, on_lost: Callable[[], object]) -> None:
         """Starts renewing. `on_lost` is called if the lease is lost before `stop`."""
         self._runner = runner
-        self._keeping = keeping
+        self._renewal = renewal
         self._on_lost = on_lost
         self._stopped = False
         self._task: asyncio.Task[None] | None = runner.start(self._run())
@@ -115,10 +115,10 @@ class Keeper:
     async def _run(self) -> None:
         tracing.leave()
         try:
-            await self._runner.run(keep(self._runner.settings, self._keeping))
+            await self._runner.run(renew_until_lost(self._runner.settings, self._renewal))
         except Exception as error:
             log.exception("renewing stopped")
-            self._keeping.validity.lose(f"renewing failed: {error}")
+            self._renewal.validity.lose(f"renewing failed: {error}")
         self._task = None  # on_lost may call stop, which must not cancel this task
         if not self._stopped:
             notify(lambda _: self._on_lost(), None)

@@ -1,10 +1,10 @@
-import { LEAST_PAUSE, refusalOf, type Result } from "./call.js";
-import type { Core, Freeing } from "./core.js";
+import { MIN_PAUSE, rejectionOf, type Result } from "./call.js";
+import type { Core, ReleaseRequest } from "./core.js";
 import { LeaseLostError, LeaseReleasedError, RefusedError, UnavailableError } from "./errors.js";
 import { type Ask, askOf } from "./info.js";
-import type { Members } from "./members.js";
+import type { Fields } from "./fields.js";
 import type { Timer } from "./platform.js";
-import { saysLost } from "./problem.js";
+import { meansLost } from "./problem.js";
 
 /** The maximum assumed difference between the clock rates of client and server. */
 const DRIFT = 0.01;
@@ -17,14 +17,14 @@ const DRIFT = 0.01;
 const FIRST_RENEWAL = 10_000;
 
 /** The longest timer. Timers use another clock than leases, and fire at once beyond 24 days. */
-const LONGEST_TIMER = 3_600_000;
+const MAX_TIMER = 3_600_000;
 
 /**
  * The caller receives a new lease with at least this fraction of its TTL left. The TTL counts from
  * when the request was sent, which may be long ago, so the lease may need to be renewed first.
  */
-const FRESH = 1 / 2;
-const FRESHENINGS = 3;
+const MIN_INITIAL_FRACTION = 1 / 2;
+const MAX_INITIAL_RENEWALS = 3;
 
 /** The error codes for a renewal that arrives after expiry. */
 const EXPIRED = new Set(["not_held", "not_claimant", "no_session"]);
@@ -42,15 +42,15 @@ export type Renew = (until: number, signal: AbortSignal | undefined) => Promise<
  * - An ended lease never becomes valid again, even if a late renewal succeeds.
  * - Every check reads the clock, so late timers cannot make an expired lease appear valid.
  */
-export class Keeper {
+export class Renewer {
 	readonly #core: Core;
 	/** Describes the lease in errors and log messages. */
 	readonly #what: string;
 	readonly #renew: Renew;
 	/** The renewer of the session that holds this lock. It renews for both. */
-	readonly #parent: Keeper | undefined;
+	readonly #parent: Renewer | undefined;
 	readonly #controller = new AbortController();
-	readonly #children = new Set<Keeper>();
+	readonly #children = new Set<Renewer>();
 
 	#ttl = 0;
 	#margin = 0;
@@ -59,9 +59,9 @@ export class Keeper {
 	/** When the last acknowledged request was sent. */
 	#renewed = 0;
 	/** Why the lease ended. */
-	#over: Error | undefined;
+	#endReason: Error | undefined;
 	/** Why the last renewal failed, or an empty string. */
-	#trouble = "";
+	#lastError = "";
 	/** A renewal has shown the server that its grant was received. */
 	#confirmed = false;
 	#renewing = false;
@@ -70,17 +70,17 @@ export class Keeper {
 	#asked: Ask | undefined;
 
 	/** A handover is in progress, so a renewal that finds no lease does not mean it was lost. */
-	leaves = false;
+	handingOver = false;
 	onAsked: ((ask: Ask) => void) | undefined;
 	/** Releases the lease when the event loop has no more work. */
 	atEnd: () => void = () => undefined;
 	/** Builds the release to send if the process exits abruptly. */
-	readonly #freeing: (() => Freeing) | undefined;
-	#forgetExit: (() => void) | undefined;
+	readonly #exitRelease: (() => ReleaseRequest) | undefined;
+	#disposeExit: (() => void) | undefined;
 
 	/** A lock with a `parent` is released with its session and needs no `exitRelease`. */
-	constructor(core: Core, what: string, renew: Renew, freeing: (() => Freeing) | undefined, parent?: Keeper) {
-		this.#freeing = freeing;
+	constructor(core: Core, what: string, renew: Renew, exitRelease: (() => ReleaseRequest) | undefined, parent?: Renewer) {
+		this.#exitRelease = exitRelease;
 		this.#core = core;
 		this.#what = what;
 		this.#renew = renew;
@@ -102,46 +102,46 @@ export class Keeper {
 	}
 
 	/** Records a grant or renewal that arrives before `start` has finished. */
-	acknowledge(sent: number, members: Members): void {
-		this.#ttl = members.ms("ttl");
+	acknowledge(sent: number, fields: Fields): void {
+		this.#ttl = fields.ms("ttl");
 		this.#margin = this.#core.settings.margin ?? Math.min(this.#ttl / 20, 500);
-		this.#until = this.#bound(sent, members);
+		this.#until = this.#validUntil(sent, fields);
 		this.#renewed = sent;
 	}
 
 	/** Returns until when a response is valid, given when its request was sent. */
-	#bound(sent: number, members: Members): number {
-		return sent + members.ms("expires_in") * (1 - DRIFT) - this.#margin;
+	#validUntil(sent: number, fields: Fields): number {
+		return sent + fields.ms("expires_in") * (1 - DRIFT) - this.#margin;
 	}
 
 	/**
 	 * Renews the grant until enough of its TTL is left, and starts background renewal. If this
 	 * throws, the caller must release the grant.
 	 */
-	async begin(signal: AbortSignal | undefined): Promise<void> {
+	async start(signal: AbortSignal | undefined): Promise<void> {
 		if (this.#margin * 3 > this.#ttl) {
 			const text = `${this.#what}: a margin of ${String(this.#margin)} ms leaves nothing of a ttl of ${String(this.#ttl)} ms.`;
 			throw new RefusedError("invalid_field", text);
 		}
-		for (let tries = 0; this.#left() < this.#ttl * FRESH; tries++) {
-			const result = tries < FRESHENINGS ? await this.#renew(this.#core.platform.now() + this.#ttl, signal) : undefined;
+		for (let tries = 0; this.#left() < this.#ttl * MIN_INITIAL_FRACTION; tries++) {
+			const result = tries < MAX_INITIAL_RENEWALS ? await this.#renew(this.#core.platform.now() + this.#ttl, signal) : undefined;
 			if (signal?.aborted) throw signal.reason;
 			// The caller never received this lease, so its expiry is not a LeaseLostError.
-			if (!result || (result.kind === "refusal" && EXPIRED.has(result.problem.code))) {
+			if (!result || (result.kind === "rejected" && EXPIRED.has(result.problem.code))) {
 				throw new UnavailableError("unavailable", `${this.#what}: the servers take too long to answer for so short a ttl.`);
 			}
-			if (result.kind === "refusal") throw refusalOf(this.#what, result.problem);
-			if (result.kind === "answer") this.acknowledge(result.sent, result.members);
+			if (result.kind === "rejected") throw rejectionOf(this.#what, result.problem);
+			if (result.kind === "success") this.acknowledge(result.sent, result.fields);
 		}
 		if (this.#core.closed) throw this.#core.closing.reason;
-		this.#core.hold(this);
-		this.#forgetExit = this.#freeing && this.#core.leaveBehind(this.#freeing);
-		this.#planExpiry();
-		this.#planRenewal();
+		this.#core.track(this);
+		this.#disposeExit = this.#exitRelease && this.#core.releaseAtExit(this.#exitRelease);
+		this.#scheduleExpiry();
+		this.#scheduleRenewal();
 	}
 
 	/** Attaches the lease to its session, which renews it. */
-	beginUnderParent(): void {
+	attachToParent(): void {
 		const parent = this.#parent;
 		if (!parent) return;
 		parent.check();
@@ -156,13 +156,13 @@ export class Keeper {
 	 * Returns why the lease has ended, if it has. It reads the clock and does not rely on timers.
 	 */
 	lost(): Error | undefined {
-		const parents = this.#parent?.lost();
-		if (parents) this.finish(parents);
-		if (!this.#parent && !this.#over && this.#left() <= 0) {
-			const why = this.#trouble && ` The last trouble was: ${this.#trouble}`;
+		const parentEnd = this.#parent?.lost();
+		if (parentEnd) this.finish(parentEnd);
+		if (!this.#parent && !this.#endReason && this.#left() <= 0) {
+			const why = this.#lastError && ` The last trouble was: ${this.#lastError}`;
 			this.finish(new LeaseLostError("lease_expired", `${this.#what} is lost: it was not renewed in time.${why}`));
 		}
-		return this.#over;
+		return this.#endReason;
 	}
 
 	/** Throws if the lease has ended. */
@@ -179,13 +179,13 @@ export class Keeper {
 
 	/** Ends the lease permanently. Only the first call has an effect and returns `true`. */
 	finish(why: Error): boolean {
-		if (this.#over) return false;
-		this.#over = why;
+		if (this.#endReason) return false;
+		this.#endReason = why;
 		this.#expiry?.cancel();
 		this.#renewal?.cancel();
-		this.#forgetExit?.();
+		this.#disposeExit?.();
 		if (this.#parent) this.#parent.#children.delete(this);
-		else this.#core.letGo(this);
+		else this.#core.untrack(this);
 		if (why instanceof LeaseLostError) this.#core.warn(why.message);
 		for (const child of [...this.#children]) child.finish(why);
 		this.#controller.abort(why);
@@ -201,8 +201,8 @@ export class Keeper {
 	}
 
 	/** Checks for expiry and overdue renewals, since timers are late after a system suspend. */
-	look(): void {
-		if (!this.lost() && this.#untilRenewal() <= LEAST_PAUSE) void this.#renewNow();
+	checkClock(): void {
+		if (!this.lost() && this.#untilRenewal() <= MIN_PAUSE) void this.#renewNow();
 	}
 
 	/** Renews immediately, to find out whether the lease is still held. */
@@ -210,20 +210,20 @@ export class Keeper {
 		void this.#renewNow();
 	}
 
-	#planExpiry(): void {
+	#scheduleExpiry(): void {
 		this.#expiry?.cancel();
 		const later = () => {
-			if (!this.lost()) this.#planExpiry();
+			if (!this.lost()) this.#scheduleExpiry();
 		};
-		this.#expiry = this.#core.platform.after(Math.min(Math.max(this.#left(), 1), LONGEST_TIMER), later, true);
+		this.#expiry = this.#core.platform.after(Math.min(Math.max(this.#left(), 1), MAX_TIMER), later, true);
 	}
 
-	#planRenewal(): void {
+	#scheduleRenewal(): void {
 		this.#renewal?.cancel();
-		if (this.#over) return;
+		if (this.#endReason) return;
 		const pause = this.#untilRenewal();
-		const then = pause > LONGEST_TIMER ? () => this.#planRenewal() : () => void this.#renewNow();
-		this.#renewal = this.#core.platform.after(Math.min(pause, LONGEST_TIMER), then, true);
+		const then = pause > MAX_TIMER ? () => this.#scheduleRenewal() : () => void this.#renewNow();
+		this.#renewal = this.#core.platform.after(Math.min(pause, MAX_TIMER), then, true);
 	}
 
 	/**
@@ -232,41 +232,41 @@ export class Keeper {
 	 */
 	#untilRenewal(): number {
 		// The last renewal failed before its deadline, so there is time to retry.
-		if (this.#trouble) return Math.max(this.#left() / 8, LEAST_PAUSE);
+		if (this.#lastError) return Math.max(this.#left() / 8, MIN_PAUSE);
 		const pause = this.#confirmed ? this.#ttl / 3 : Math.min(this.#ttl / 3, FIRST_RENEWAL);
 		const next = this.#renewed + pause * (1 - this.#core.platform.random() / 10);
-		return Math.max(next - this.#core.platform.now(), LEAST_PAUSE);
+		return Math.max(next - this.#core.platform.now(), MIN_PAUSE);
 	}
 
 	async #renewNow(): Promise<void> {
-		if (this.#renewing || this.#parent || this.#over) return;
+		if (this.#renewing || this.#parent || this.#endReason) return;
 		this.#renewing = true;
 		const result = await this.#renew(this.#until, this.signal);
 		this.#renewing = false;
-		if (result.kind === "answer") {
-			this.extend(result.sent, result.members);
-		} else if (result.kind === "refusal" && saysLost(result.problem) && !this.leaves) {
-			this.finish(refusalOf(`${this.#what} is lost`, result.problem));
+		if (result.kind === "success") {
+			this.extend(result.sent, result.fields);
+		} else if (result.kind === "rejected" && meansLost(result.problem) && !this.handingOver) {
+			this.finish(rejectionOf(`${this.#what} is lost`, result.problem));
 		} else {
-			const why = result.kind === "refusal" ? refusalOf("the renewal", result.problem) : result.error;
-			this.#trouble = why instanceof Error ? why.message : String(why);
+			const why = result.kind === "rejected" ? rejectionOf("the renewal", result.problem) : result.error;
+			this.#lastError = why instanceof Error ? why.message : String(why);
 		}
-		this.#planRenewal();
+		this.#scheduleRenewal();
 	}
 
 	/** Records a renewal. An out-of-order response never shortens the lease or revives it. */
-	extend(sent: number, members: Members): void {
+	extend(sent: number, fields: Fields): void {
 		if (this.lost()) return;
-		this.#trouble = "";
+		this.#lastError = "";
 		this.#confirmed = true;
-		this.#until = Math.max(this.#until, this.#bound(sent, members));
+		this.#until = Math.max(this.#until, this.#validUntil(sent, fields));
 		this.#renewed = Math.max(this.#renewed, sent);
-		this.#planExpiry();
-		this.tell(members.object("asked"));
+		this.#scheduleExpiry();
+		this.notifyAsked(fields.object("asked"));
 	}
 
 	/** Calls `onAsked` once for each distinct request to release the lock. */
-	tell(asked: Members | undefined): void {
+	notifyAsked(asked: Fields | undefined): void {
 		const before = this.#asked;
 		const ask = asked && askOf(asked);
 		this.#asked = ask;

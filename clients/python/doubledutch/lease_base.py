@@ -5,26 +5,27 @@ from __future__ import annotations
 from typing import Any
 
 from . import protocol
-from .acquiring import Ask, Got, Keeping, Member
+from .acquiring import AcquireResult, Acquisition
+from .cleanup import Resource
 from .errors import LeaseLost, Problem, Refused
 from .flow import Flow, call
-from .leaving import Possession
 from .protocol import Json
+from .renewing import Renewal, SessionLock
 from .validity import Validity
 from .wire import Request
 
 
-class Holding(Possession):
+class Expiring(Resource):
     """A lease, session or task claim. It is valid until it is released or lost."""
 
-    _advice = ""  # appended to the error for use after release
+    _hint = ""  # appended to the error for use after release
 
     def __init__(self, runner: Any, what: str, validity: Validity) -> None:
         self._runner = runner
         self._what = what
         self._validity = validity
-        self._keeping: Keeping | None = None
-        self._session: Holding | None = None  # the session that holds this lock
+        self._renewal: Renewal | None = None
+        self._session: Expiring | None = None  # the session that holds this lock
         self._broken: Problem | None = None  # set if it was broken while its session lives on
 
     @property
@@ -36,16 +37,15 @@ class Holding(Possession):
         return bool(self._why_lost())
 
     def remaining(self) -> float:
-        """Returns the seconds until the lease ends if no renewal succeeds; 0 if lost or released.
-        """
-        return 0.0 if self._is_over() or self._broken else self._validity.remaining()
+        """Returns the seconds until the lease ends if no renewal succeeds; 0 if lost or released."""
+        return 0.0 if self._is_released() or self._broken else self._validity.remaining()
 
     def check(self) -> None:
         """Raises LeaseLost if the lease is lost or released. It is cheap and sends no request."""
         if self._why_lost():
             raise self._loss()
-        if self._is_over():
-            raise LeaseLost(f"{self._what} was released{self._advice}")
+        if self._is_released():
+            raise LeaseLost(f"{self._what} was released{self._hint}")
 
     def _loss(self) -> LeaseLost:
         return LeaseLost(f"{self._what} is lost: {self._why_lost()}", self._broken or self._validity.problem)
@@ -61,14 +61,14 @@ class Holding(Possession):
         """Whether the release has started or finished."""
         raise NotImplementedError
 
-    def _is_over(self) -> bool:
+    def _is_released(self) -> bool:
         return self._ended or (self._session is not None and self._session._ended)
 
-    def _request_to_end(self) -> Request:
+    def _release_request(self) -> Request:
         raise NotImplementedError
 
 
-class HeldLock(Holding):
+class HeldLock(Expiring):
     """A lease on one lock, on several locks, or on locks from a pool."""
 
     names: tuple[str, ...]
@@ -79,15 +79,15 @@ class HeldLock(Holding):
     """
     key: str
     """The lock key: the secret that proves ownership. Anyone who has it can release the lock."""
-    _advice = "; ask for a new lease, for example with dd.lock"
+    _hint = "; ask for a new lease, for example with dd.lock"
 
-    def __init__(self, runner: Any, ask: Ask, got: Got) -> None:
-        validity = got.validity or ask.session
+    def __init__(self, runner: Any, acquisition: Acquisition, acquired: AcquireResult) -> None:
+        validity = acquired.validity or acquisition.session
         assert validity is not None
-        self._locks = protocol.locks_of(ask.target, got.members)
-        self.names, self.token, self.key = tuple(self._locks), got.members["token"], ask.key
+        self._locks = protocol.locks_of(acquisition.target, acquired.fields)
+        self.names, self.token, self.key = tuple(self._locks), acquired.fields["token"], acquisition.key
         super().__init__(runner, f"the lock {', '.join(map(repr, self.names))}", validity)
-        self._target = ask.target
+        self._target = acquisition.target
         self._used: tuple[str, int] | None = None
 
     @property
@@ -131,44 +131,46 @@ class HeldLock(Holding):
 
         It has the keys owner, reason, within and due_in.
         """
-        return self._keeping.asked if self._keeping else None
+        return self._renewal.asked if self._renewal else None
 
     def _hand_over(self, to: str) -> Flow[None]:
-        s, keeping = self._runner.settings, self._keeping
-        if keeping is not None:
-            keeping.leaves = True
+        settings, renewal = self._runner.settings, self._renewal
+        if renewal is not None:
+            renewal.handing_over = True
         try:
-            answered = yield from call(s, protocol.hand_over(self.name, self.key, to), s.patience, s.try_timeout)
-            problem = answered.problem
-            if problem is not None and not (answered.repeated and problem.code == "not_held"):
+            result = yield from call(
+                settings, protocol.hand_over(self.name, self.key, to), settings.retry_timeout, settings.try_timeout
+            )
+            problem = result.problem
+            if problem is not None and not (result.retried and problem.code == "not_held"):
                 raise Refused(problem)
         except BaseException:
-            if keeping is not None:
+            if renewal is not None:
                 # The next renewal shows whether the handover happened anyway.
-                keeping.leaves = False
+                renewal.handing_over = False
             raise
 
-    def _as_member(self) -> Member:
-        return Member(self.token, protocol.renew(self._target, self.key), self._break)
+    def _as_session_lock(self) -> SessionLock:
+        return SessionLock(self.token, protocol.renew(self._target, self.key), self._break)
 
-    def _request_to_end(self) -> Request:
+    def _release_request(self) -> Request:
         return protocol.release(self.key, self._used)
 
     def __repr__(self) -> str:
         return f"<Lease {', '.join(self.names)} token={self.token} remaining={self.remaining():.3f}>"
 
 
-class HeldTask(Holding):
+class HeldTask(Expiring):
     """A task claim: the exclusive right to run one attempt of a task."""
 
-    def __init__(self, runner: Any, ask: Ask, got: Got) -> None:
-        assert got.validity is not None
-        self.target, self.key, self.owner = ask.target, ask.key, str(ask.common["owner"])
-        self.name = ask.target.names[0]
-        super().__init__(runner, f"the claim on the task {self.name!r}", got.validity)
-        self.token: int = got.members["token"]
-        self.attempt: int = got.members["attempt"]
-        self.slot: dict[str, str] | None = got.members.get("slot")
+    def __init__(self, runner: Any, acquisition: Acquisition, acquired: AcquireResult) -> None:
+        assert acquired.validity is not None
+        self.target, self.key, self.owner = acquisition.target, acquisition.key, str(acquisition.common["owner"])
+        self.name = acquisition.target.names[0]
+        super().__init__(runner, f"the claim on the task {self.name!r}", acquired.validity)
+        self.token: int = acquired.fields["token"]
+        self.attempt: int = acquired.fields["attempt"]
+        self.slot: dict[str, str] | None = acquired.fields.get("slot")
 
-    def _request_to_end(self) -> Request:
+    def _release_request(self) -> Request:
         return protocol.release(self.key)

@@ -1,13 +1,13 @@
 import type { Core } from "./core.js";
 import { RefusedError } from "./errors.js";
-import { Members } from "./members.js";
+import { Fields } from "./fields.js";
 import type { Endpoint } from "./pool.js";
 
 /** How long the first grant may be delayed by servers that do not respond. */
-const MEET_FOR = 1_000;
+const CHECK_TIMEOUT = 1_000;
 
 /** Recorded for an older server that does not report a cluster ID. */
-const UNNAMED = "-";
+const NO_ID = "-";
 
 /**
  * Checks that a client's servers belong to one cluster.
@@ -16,56 +16,56 @@ const UNNAMED = "-";
  * therefore asks each server once for its cluster ID, and accepts no grant if the IDs differ. A
  * client with one address skips the check.
  */
-export class Meeting {
+export class ClusterCheck {
 	readonly #core: Core;
 	readonly #ids = new Map<Endpoint, string>();
-	#met: Promise<unknown> | undefined;
+	#fetched: Promise<unknown> | undefined;
 
 	constructor(core: Core) {
 		this.#core = core;
 	}
 
 	/** Starts fetching the cluster IDs. Further calls do nothing. */
-	begin(): void {
-		if (this.#core.pool.size > 1) this.#met ??= this.#askAll();
+	start(): void {
+		if (this.#core.pool.size > 1) this.#fetched ??= this.#fetchAll();
 	}
 
 	/** Throws if the servers, including `from`, belong to different clusters. */
 	async check(from: Endpoint): Promise<void> {
 		if (this.#core.pool.size === 1) return;
-		this.begin();
-		await this.#met;
-		if (!this.#ids.has(from)) await this.#ask(from);
-		if (!this.#strangers()) return;
-		await this.#askAll(); // the cluster may have been recreated
-		const strangers = this.#strangers();
-		if (!strangers) return;
-		const text = `${strangers.join(" and ")} do not belong to one cluster, so that both would grant the same lock.`;
+		this.start();
+		await this.#fetched;
+		if (!this.#ids.has(from)) await this.#fetch(from);
+		if (!this.#mismatch()) return;
+		await this.#fetchAll(); // the cluster may have been recreated
+		const mismatch = this.#mismatch();
+		if (!mismatch) return;
+		const text = `${mismatch.join(" and ")} do not belong to one cluster, so that both would grant the same lock.`;
 		throw new RefusedError("invalid_field", text);
 	}
 
-	#askAll(): Promise<unknown> {
-		return Promise.all(this.#core.pool.all().map((e) => this.#ask(e)));
+	#fetchAll(): Promise<unknown> {
+		return Promise.all(this.#core.pool.all().map((e) => this.#fetch(e)));
 	}
 
-	async #ask(e: Endpoint): Promise<void> {
+	async #fetch(e: Endpoint): Promise<void> {
 		const abort = new AbortController();
-		const enough = this.#core.platform.after(MEET_FOR, () => abort.abort(), true);
+		const timer = this.#core.platform.after(CHECK_TIMEOUT, () => abort.abort(), true);
 		try {
-			const wire = this.#core.wire(e, { method: "GET", path: "/v1/cluster/id", patience: 0 }, () => undefined);
+			const wire = this.#core.wire(e, { method: "GET", path: "/v1/cluster/id", retryTimeout: 0 }, () => undefined);
 			const { status, text } = await this.#core.platform.send(wire, abort.signal).then(async (reply) => ({ status: reply.status, text: await reply.text() }));
-			if (status === 200) this.#ids.set(e, Members.parse(text).text("cluster_id") || UNNAMED);
-			else if (status >= 400 && status < 500) this.#ids.set(e, UNNAMED);
+			if (status === 200) this.#ids.set(e, Fields.parse(text).text("cluster_id") || NO_ID);
+			else if (status >= 400 && status < 500) this.#ids.set(e, NO_ID);
 		} catch {
 			// The server is asked again when it grants something.
 		} finally {
-			enough.cancel();
+			timer.cancel();
 		}
 	}
 
 	/** Returns two servers with different cluster IDs, if there are any. */
-	#strangers(): [string, string] | undefined {
-		const named = [...this.#ids].filter(([, id]) => id !== UNNAMED);
+	#mismatch(): [string, string] | undefined {
+		const named = [...this.#ids].filter(([, id]) => id !== NO_ID);
 		const [first] = named;
 		const other = first && named.find(([, id]) => id !== first[1]);
 		return other && [first[0].base, other[0].base];

@@ -5,26 +5,26 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 
-import { secretsFor } from "../src/node/environment.js";
+import { credentialsFor } from "../src/node/environment.js";
 import { Client, RefusedError } from "../src/node.js";
-import { needsProgram, Server } from "./server.js";
+import { needsServer, Server } from "./server.js";
 
 const NOTHING = { apiKey: false, ca: false };
 
-describe("the secrets of the environment", () => {
-	const key = (servers: string | undefined, env: NodeJS.ProcessEnv) => secretsFor(servers, NOTHING, env).apiKey();
+describe("credentials from the environment", () => {
+	const key = (servers: string | undefined, env: NodeJS.ProcessEnv) => credentialsFor(servers, NOTHING, env).apiKey();
 
-	it("are for the servers of the environment", () => {
+	it("apply only to the servers in DOUBLEDUTCH_SERVER", () => {
 		const env = { DOUBLEDUTCH_SERVER: "http://a:1,http://b:1", DOUBLEDUTCH_API_KEY: "secret" };
 		assert.equal(key(undefined, env), "secret");
 		assert.equal(key("http://b:1/", env), "secret");
 		assert.equal(key("http://c:1", env), "");
 		assert.equal(key("http://a:1,http://c:1", env), "");
-		assert.equal(key("http://c:1", { DOUBLEDUTCH_API_KEY: "secret" }), "secret", "it names no server");
-		assert.equal(key("http://c:1", { ...env, DOUBLEDUTCH_SERVER_FROM_RUN: "1" }), "secret", "it named none before");
+		assert.equal(key("http://c:1", { DOUBLEDUTCH_API_KEY: "secret" }), "secret", "DOUBLEDUTCH_SERVER is unset");
+		assert.equal(key("http://c:1", { ...env, DOUBLEDUTCH_SERVER_FROM_RUN: "1" }), "secret", "DOUBLEDUTCH_SERVER was set by run");
 	});
 
-	it("are no error for a program that may not need them", () => {
+	it("may be invalid if the application names its own server", () => {
 		const env = { DOUBLEDUTCH_API_KEY_FILE: "/nowhere", DOUBLEDUTCH_CA_CERT: "/nowhere" };
 		assert.equal(key("https://c:1", env), "");
 		assert.equal(key("https://c:1", { ...env, DOUBLEDUTCH_SERVER: "https://a:1" }), "");
@@ -32,22 +32,22 @@ describe("the secrets of the environment", () => {
 		assert.throws(() => key("https://a:1", { ...env, DOUBLEDUTCH_SERVER: "https://a:1" }), RefusedError);
 	});
 
-	it("do not go before what the program says", () => {
+	it("are overridden by options", () => {
 		const dir = mkdtempSync(join(tmpdir(), "doubledutch-secrets"));
 		writeFileSync(join(dir, "ca.pem"), "no certificate");
 		const env = { DOUBLEDUTCH_API_KEY: "secret", DOUBLEDUTCH_CA_CERT: join(dir, "ca.pem"), DOUBLEDUTCH_SERVER: "https://a:1" };
-		assert.equal(secretsFor(undefined, { apiKey: true, ca: true }, env).apiKey(), "");
+		assert.equal(credentialsFor(undefined, { apiKey: true, ca: true }, env).apiKey(), "");
 		rmSync(dir, { recursive: true });
 	});
 });
 
-describe("servers of one list", needsProgram, () => {
-	it("that know nothing of each other grant nothing", async () => {
+describe("with real servers", needsServer, () => {
+	it("servers of different clusters are rejected", async () => {
 		const [one, other] = await Promise.all([new Server().start().ready(), new Server().start().ready()]);
 		const dd = new Client([one.url, other.url]);
 		await assert.rejects(dd.tryLock("x"), /do not belong to one cluster/);
 		await assert.rejects(dd.session(), /do not belong to one cluster/);
-		await assert.rejects(dd.once("x", () => assert.fail("it is done")), /do not belong to one cluster/);
+		await assert.rejects(dd.once("x", () => assert.fail("the function ran")), /do not belong to one cluster/);
 		await dd.close();
 		// The rejected grants were released.
 		for (const server of [one, other]) await (await server.client().lock("x", { wait: "10s" })).release();
@@ -55,11 +55,11 @@ describe("servers of one list", needsProgram, () => {
 		await (await same.lock("x")).release();
 	});
 
-	it("do the first run of a cron task at its next time", async () => {
+	it("a new cron task waits for its next scheduled time", async () => {
 		const dd = (await new Server().start().ready()).client();
 		const yearly = { cron: "0 0 1 1 *" }; // long past, unless the year has just started
-		for (const who of ["the one that leaves it out", "the next"]) {
-			const { isLeftOut, mine, result } = await dd.once("report", () => assert.fail("it is done"), yearly);
+		for (const who of ["the caller that skips the run", "a later caller"]) {
+			const { isLeftOut, mine, result } = await dd.once("report", () => assert.fail("the function ran"), yearly);
 			assert.deepEqual([isLeftOut, mine, result], [true, false, undefined], who);
 		}
 		assert.equal((await dd.once("late", () => 1, { ...yearly, startWithin: "400d" })).mine, true);

@@ -10,8 +10,8 @@ from unittest import mock
 from doubledutch import Client, Refused
 from doubledutch.aio import Client as AsyncClient
 
-from .common import SOON, FakeCase, eventually
-from .fake import Action, FakeServer, Heard, lock_server, say
+from .common import TIMEOUT, FakeCase, eventually
+from .fake import Action, FakeServer, Received, lock_server, respond
 
 
 class Node:
@@ -21,17 +21,17 @@ class Node:
         self.cluster = cluster
         self.works = True
 
-    def __call__(self, h: Heard) -> Action:
+    def __call__(self, h: Received) -> Action:
         if not self.works:
-            return say(503, {"code": "unavailable"})
+            return respond(503, {"code": "unavailable"})
         if h.path == "/v1/cluster/id":
-            return say(200, {"cluster_id": self.cluster}) if self.cluster else say(404, {"code": "not_found"})
-        _, (status, members) = lock_server(h)
-        return say(status, {**members, "status": "claimed", "attempt": 1})
+            return respond(200, {"cluster_id": self.cluster}) if self.cluster else respond(404, {"code": "not_found"})
+        _, (status, fields) = lock_server(h)
+        return respond(status, {**fields, "status": "claimed", "attempt": 1})
 
 
 # Every server responds, so a slow machine must not make the check time out.
-@mock.patch("doubledutch.belonging.MEET_FOR", SOON)
+@mock.patch("doubledutch.cluster_check.CHECK_TIMEOUT", TIMEOUT)
 class ClusterTest(FakeCase):
     def nodes(self, *clusters: str | None) -> tuple[list[Node], list[FakeServer]]:
         nodes = [Node(cluster) for cluster in clusters]
@@ -41,7 +41,7 @@ class ClusterTest(FakeCase):
         with self.assertRaisesRegex(Refused, "^http.* and http.* do not belong to one cluster"):
             call()
 
-    def test_different_clusters_are_refused(self) -> None:
+    def test_different_clusters_are_rejected(self) -> None:
         _, servers = self.nodes("a", "b")
         urls = [server.url for server in servers]
 
@@ -54,18 +54,18 @@ class ClusterTest(FakeCase):
         calls: list[Callable[[], Any]] = [
             lambda: Client(urls).try_lock("x"),
             lambda: Client(urls).session(),
-            lambda: Client(urls).once("t")(lambda: self.fail("it runs"))(),
+            lambda: Client(urls).once("t")(lambda: self.fail("the function ran"))(),
             lambda: asyncio.run(lock()),
             lambda: asyncio.run(session()),
         ]
         for call in calls:
-            del servers[0].heard[:]
+            del servers[0].received[:]
             self.refuses(call)
             eventually(
-                "it is given back", lambda: servers[0].paths()[-1].startswith("DELETE") or "/fail" in servers[0].paths()[-1]
+                "the lease is released", lambda: servers[0].paths()[-1].startswith("DELETE") or "/fail" in servers[0].paths()[-1]
             )
 
-    def test_one_that_comes_later(self) -> None:
+    def test_server_that_was_down_is_checked_when_it_grants(self) -> None:
         (first, second), servers = self.nodes("a", "b")
         second.works = False
         dd = Client([server.url for server in servers])
@@ -73,7 +73,7 @@ class ClusterTest(FakeCase):
         first.works, second.works = False, True
         self.refuses(lambda: dd.lock("x"))
 
-    def test_those_of_one_cluster_are_asked_once(self) -> None:
+    def test_cluster_id_is_fetched_once_per_server(self) -> None:
         for clusters in (("a", "a"), ("a", None), (None, None)):
             _, servers = self.nodes(*clusters)
             dd = Client([server.url for server in servers])
@@ -81,7 +81,7 @@ class ClusterTest(FakeCase):
                 dd.lock("x").release()
             self.assertEqual([server.paths().count("GET /v1/cluster/id") for server in servers], [1, 1])
 
-    def test_a_cluster_that_was_made_anew(self) -> None:
+    def test_recreated_cluster_is_accepted(self) -> None:
         nodes, servers = self.nodes("a", "a")
         nodes[1].works = False
         dd = Client([server.url for server in servers])
@@ -89,7 +89,7 @@ class ClusterTest(FakeCase):
         for node in nodes:
             node.cluster, node.works = "b", node is nodes[1]
         nodes[0].works = True
-        dd._settings.first = 1
+        dd._settings.preferred = 1
         dd.lock("x").release()
 
 

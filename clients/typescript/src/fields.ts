@@ -2,7 +2,7 @@
  * Typed access to a JSON object. Missing or mistyped fields read as empty values, so that old
  * clients work with new servers.
  */
-export class Members {
+export class Fields {
 	readonly #raw: Readonly<Record<string, unknown>>;
 
 	constructor(raw: unknown) {
@@ -10,10 +10,10 @@ export class Members {
 	}
 
 	/** Parses a response body. Throws if it is not a JSON object. */
-	static parse(text: string): Members {
+	static parse(text: string): Fields {
 		const raw: unknown = JSON.parse(text);
 		if (typeof raw !== "object" || raw === null || Array.isArray(raw)) throw new SyntaxError("the answer is no JSON object");
-		return new Members(raw);
+		return new Fields(raw);
 	}
 
 	has(name: string): boolean {
@@ -49,12 +49,12 @@ export class Members {
 		return Number.isNaN(date.getTime()) ? undefined : date;
 	}
 
-	object(name: string): Members | undefined {
-		return this.has(name) ? new Members(this.#raw[name]) : undefined;
+	object(name: string): Fields | undefined {
+		return this.has(name) ? new Fields(this.#raw[name]) : undefined;
 	}
 
-	objects(name: string): Members[] {
+	objects(name: string): Fields[] {
 		const value = this.#raw[name];
-		return Array.isArray(value) ? value.map((element) => new Members(element)) : [];
+		return Array.isArray(value) ? value.map((element) => new Fields(element)) : [];
 	}
 }

@@ -6,31 +6,31 @@ import errno
 import socket
 import ssl
 
-from .wire import Endpoint, Failed, TLSAnswer, WireError
+from .wire import Endpoint, TLSAlert, TransportFailure, WireError
 
 NOT_TLS = frozenset(("WRONG_VERSION_NUMBER", "UNKNOWN_PROTOCOL", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"))
 """OpenSSL's error reasons for a peer that responds in plain text."""
 
 
-def explain(endpoint: Endpoint, error: Exception, sent: bool) -> Failed:
+def describe_failure(endpoint: Endpoint, error: Exception, sent: bool) -> TransportFailure:
     """Describes a failed attempt. `sent` is true if any part of the request may have been sent."""
     if isinstance(error, (socket.timeout, TimeoutError)):
-        return Failed(f"no answer from {endpoint} in time", sent)
+        return TransportFailure(f"no answer from {endpoint} in time", sent)
     if isinstance(error, ssl.SSLCertVerificationError):
-        return Failed(f"cannot trust the certificate of {endpoint}: {error.verify_message}", False, hopeless=True)
+        return TransportFailure(f"cannot trust the certificate of {endpoint}: {error.verify_message}", False, permanent=True)
     if isinstance(error, ssl.SSLError) and error.reason in NOT_TLS:
         plain = str(endpoint).replace("https://", "http://", 1)
-        return Failed(f"the server does not speak HTTPS: write {plain}", False, hopeless=True)
-    if isinstance(error, TLSAnswer):
-        return Failed(speaks_tls(endpoint), False, hopeless=True)
+        return TransportFailure(f"the server does not speak HTTPS: write {plain}", False, permanent=True)
+    if isinstance(error, TLSAlert):
+        return TransportFailure(tls_hint(endpoint), False, permanent=True)
     if isinstance(error, WireError):
-        return Failed(f"{endpoint}: {error}", sent)
+        return TransportFailure(f"{endpoint}: {error}", sent)
     if not sent and isinstance(error, OSError) and error.errno == errno.ECONNREFUSED:
-        return Failed(f"cannot reach {endpoint}: is the server running?", False)
+        return TransportFailure(f"cannot reach {endpoint}: is the server running?", False)
     why = str(error) or type(error).__name__
-    return Failed(f"lost the connection to {endpoint}: {why}" if sent else f"cannot reach {endpoint}: {why}", sent)
+    return TransportFailure(f"lost the connection to {endpoint}: {why}" if sent else f"cannot reach {endpoint}: {why}", sent)
 
 
-def speaks_tls(endpoint: Endpoint) -> str:
+def tls_hint(endpoint: Endpoint) -> str:
     """Returns the message for an http:// address of a server that uses HTTPS."""
     return f"the server speaks HTTPS: write {str(endpoint).replace('http://', 'https://', 1)}"

@@ -42,8 +42,8 @@ class Mark:
 
 
 _open: set[Mark] = set()
-_came: list[int] = []
-_at_last: list[Callable[[], None]] = []
+_received: list[int] = []
+_exit_hooks: list[Callable[[], None]] = []
 
 
 def begin(task: asyncio.Task[Any] | None = None) -> Mark | None:
@@ -52,7 +52,7 @@ def begin(task: asyncio.Task[Any] | None = None) -> Mark | None:
         return None
     mark = Mark(task)
     _open.add(mark)
-    _watch()
+    _install()
     return mark
 
 
@@ -64,22 +64,22 @@ def end(mark: Mark | None) -> None:
     if _held():
         return
     _restore()
-    if _came:
-        _end_program()
+    if _received:
+        _terminate()
 
 
-def at_last(release: Callable[[], None]) -> None:
+def before_exit(release: Callable[[], None]) -> None:
     """Registers a function that releases leases outside `with` blocks before a signal exit."""
-    _at_last.append(release)
+    _exit_hooks.append(release)
 
 
 def _held() -> list[Mark]:
     return [mark for mark in list(_open) if mark.pid == os.getpid()]
 
 
-def _watch() -> None:
+def _install() -> None:
     """Installs the handler, while something is held, for signals that have their default action."""
-    if threading.current_thread() is threading.main_thread() and _held() and not _came:
+    if threading.current_thread() is threading.main_thread() and _held() and not _received:
         for number in _SIGNALS:
             if _get_handler(number) == _default:
                 _set_handler(number, _on_signal)
@@ -98,22 +98,22 @@ def _on_signal(number: int, _: Any) -> None:
     if not held:  # another thread released the last lease, or this is a forked child
         os.kill(os.getpid(), number)
         return
-    _came.append(number)
+    _received.append(number)
     # Not a daemon thread, so that the interpreter waits for it.
-    threading.Thread(target=_outlive_main, name="doubledutch-ending", daemon=False).start()
+    threading.Thread(target=_exit_after_main, name="doubledutch-exit", daemon=False).start()
     tasks = {mark.task for mark in held if mark.task is not None and not mark.task.done() and mark.task.get_loop().is_running()}
     if not tasks:
         raise SystemExit(128 + number)
     # Cancel the tasks rather than raise: an asynchronous exception could arrive between a task's
     # acquire and the start of its block.
     loop = next(iter(tasks)).get_loop()
-    loop.call_soon_threadsafe(lambda: _leaving.append(loop.create_task(_leave_blocks(tasks, number))))
+    loop.call_soon_threadsafe(lambda: _unwinding.append(loop.create_task(_unwind_blocks(tasks, number))))
 
 
-_leaving: list[asyncio.Task[None]] = []  # keeps the task from being garbage collected
+_unwinding: list[asyncio.Task[None]] = []  # keeps the task from being garbage collected
 
 
-async def _leave_blocks(tasks: set[asyncio.Task[Any]], number: int) -> None:
+async def _unwind_blocks(tasks: set[asyncio.Task[Any]], number: int) -> None:
     import asyncio
 
     for task in tasks:
@@ -122,23 +122,23 @@ async def _leave_blocks(tasks: set[asyncio.Task[Any]], number: int) -> None:
     raise SystemExit(128 + number)  # a lease is still held outside asyncio or outside any block
 
 
-def _outlive_main() -> None:
+def _exit_after_main() -> None:
     """Terminates the process once the main thread has finished, even if other threads still run."""
     threading.main_thread().join()
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(Exception):  # the stream may be None, closed, or a broken pipe
             stream.flush()
-    _end_program()
+    _terminate()
 
 
-def _end_program() -> None:
-    for release in _at_last:
+def _terminate() -> None:
+    for release in _exit_hooks:
         release()
-    os.kill(os.getpid(), _came[0])
-    os._exit(128 + _came[0])  # PID 1 of a container is not killed by its own signal
+    os.kill(os.getpid(), _received[0])
+    os._exit(128 + _received[0])  # PID 1 of a container is not killed by its own signal
 
 
 if hasattr(os, "register_at_fork"):
     # Python discards signals that a child receives before it has reinitialized. With the default
     # action, the child terminates as the sender expects.
-    os.register_at_fork(before=_restore, after_in_parent=_watch)
+    os.register_at_fork(before=_restore, after_in_parent=_install)

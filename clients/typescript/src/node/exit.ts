@@ -4,34 +4,34 @@ import type { WireRequest } from "../platform.js";
 import type { TLSOptions } from "./platform.js";
 
 /** One client's releases to send at exit, with its TLS settings. */
-export interface Last {
+export interface ExitReleases {
 	/** One element per release, which lists the alternative request for each server. */
 	readonly requests: readonly (readonly WireRequest[])[];
 	readonly secure: TLSOptions;
 }
 
 /** How long unresponsive servers may delay the exit. */
-const MOST = 1_000;
+const RESPONSE_TIMEOUT = 1_000;
 
 /** How long a busy machine may take to start the worker thread that sends the releases. */
-const MOST_TO_ASK = 5_000;
+const WORKER_START_TIMEOUT = 5_000;
 
 /** The signals that terminate a process that has no listener for them. */
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-const ending = new Set<() => Last>();
+const registered = new Set<() => ExitReleases>();
 
 /** Registers releases to send if the process exits abruptly. Returns a function that undoes it. */
-export function atExit(last: () => Last): () => void {
-	if (!listens) {
-		listens = true;
+export function atExit(releases: () => ExitReleases): () => void {
+	if (!installed) {
+		installed = true;
 		process.on("exit", sendAll);
 		if (isMainThread) for (const signal of SIGNALS) process.on(signal, onSignal);
 	}
-	ending.add(last);
+	registered.add(releases);
 	return () => {
-		ending.delete(last);
-		if (ending.size === 0) idle ??= setTimeout(rest, PAUSE).unref();
+		registered.delete(releases);
+		if (registered.size === 0) idle ??= setTimeout(uninstallIfIdle, UNINSTALL_DELAY).unref();
 	};
 }
 
@@ -39,17 +39,17 @@ export function atExit(last: () => Last): () => void {
  * How long the listeners stay installed after the last release. Installing them takes system calls,
  * which a process that acquires locks in a loop should not repeat.
  */
-const PAUSE = 1_000;
+const UNINSTALL_DELAY = 1_000;
 let idle: NodeJS.Timeout | undefined;
-let listens = false;
+let installed = false;
 
-function rest(): void {
+function uninstallIfIdle(): void {
 	idle = undefined;
-	if (ending.size === 0) forget();
+	if (registered.size === 0) uninstall();
 }
 
-function forget(): void {
-	listens = false;
+function uninstall(): void {
+	installed = false;
 	process.off("exit", sendAll);
 	for (const signal of SIGNALS) process.off(signal, onSignal);
 }
@@ -61,8 +61,8 @@ function forget(): void {
 function onSignal(signal: NodeJS.Signals): void {
 	if (process.listenerCount(signal) > 1 + signalExits()) return;
 	sendAll();
-	ending.clear();
-	forget();
+	registered.clear();
+	uninstall();
 	process.kill(process.pid, signal);
 }
 
@@ -85,22 +85,22 @@ function signalExits(): number {
  * thread sends them, without a proxy, while this thread blocks.
  */
 function sendAll(): void {
-	const all = [...ending].map((last) => last()).filter(({ requests }) => requests.length > 0);
+	const all = [...registered].map((releases) => releases()).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
 	const left = new Int32Array(new SharedArrayBuffer(8));
 	left[0] = all.reduce((sum, { requests }) => sum + requests.length, 0);
-	const lasts = all.map(({ requests, secure: { ca, cert, key } }) => ({
+	const clients = all.map(({ requests, secure: { ca, cert, key } }) => ({
 		secure: { ca: typeof ca === "object" ? [...ca] : ca, cert, key },
-		requests: requests.map((ways) => ways.map(({ url, method, headers, body }) => ({ url, method, headers: { ...headers }, body }))),
+		requests: requests.map((alternatives) => alternatives.map(({ url, method, headers, body }) => ({ url, method, headers: { ...headers }, body }))),
 	}));
 	try {
-		new Worker(SEND, { eval: true, workerData: { left, lasts }, env: {}, execArgv: [] }).on("error", () => undefined).unref();
+		new Worker(SEND, { eval: true, workerData: { left, clients }, env: {}, execArgv: [] }).on("error", () => undefined).unref();
 	} catch {
 		return; // the leases expire after their TTL
 	}
-	Atomics.wait(left, 1, 0, MOST_TO_ASK);
-	for (const end = performance.now() + MOST; ; ) {
+	Atomics.wait(left, 1, 0, WORKER_START_TIMEOUT);
+	for (const end = performance.now() + RESPONSE_TIMEOUT; ; ) {
 		const now = Atomics.load(left, 0);
 		const time = end - performance.now();
 		if (now <= 0 || time <= 0 || Atomics.wait(left, 0, now, time) === "timed-out") return;
@@ -112,20 +112,20 @@ function sendAll(): void {
  * string so that bundlers leave it intact.
  */
 const SEND = `
-const { workerData: { left, lasts } } = require("node:worker_threads");
+const { workerData: { left, clients } } = require("node:worker_threads");
 const done = () => { Atomics.sub(left, 0, 1); Atomics.notify(left, 0); };
-for (const { secure, requests } of lasts) {
-	for (const ways of requests) {
+for (const { secure, requests } of clients) {
+	for (const alternatives of requests) {
 		const next = () => {
-			const way = ways.shift();
-			if (!way) return done();
-			const { request } = require(way.url.startsWith("https:") ? "node:https" : "node:http");
-			const headers = way.body === undefined ? way.headers : { ...way.headers, "Content-Length": Buffer.byteLength(way.body) };
-			const req = request(way.url, { ...secure, method: way.method, headers, timeout: ways.length > 0 ? 300 : 0 });
+			const target = alternatives.shift();
+			if (!target) return done();
+			const { request } = require(target.url.startsWith("https:") ? "node:https" : "node:http");
+			const headers = target.body === undefined ? target.headers : { ...target.headers, "Content-Length": Buffer.byteLength(target.body) };
+			const req = request(target.url, { ...secure, method: target.method, headers, timeout: alternatives.length > 0 ? 300 : 0 });
 			req.on("response", (res) => res.statusCode < 500 ? done() : next());
 			req.on("timeout", () => req.destroy());
 			req.on("error", next);
-			req.end(way.body);
+			req.end(target.body);
 		};
 		next();
 	}

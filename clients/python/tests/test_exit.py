@@ -15,9 +15,9 @@ from typing import Any
 from unittest import mock
 
 from .cases import ServerCase
-from .common import HERE, SOON, FakeCase, eventually
-from .fake import HANG, Action, Heard, lock_server
-from .server import needs_program, own_address
+from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually
+from .fake import HANG, Action, Received, lock_server
+from .server import needs_server, unique_address
 
 HEAD = """
 import asyncio, multiprocessing, os, signal, sys, threading, time
@@ -29,7 +29,7 @@ def waits():
     while not dd.show("queue").queue_length:
         time.sleep(0.01)
 def work(*_):
-    "Holds a lock outside of a block, while a thread waits for another one."
+    "Holds a lock outside any block while a thread waits for another lock."
     global lease
     lease = dd.lock("held")
     threading.Thread(target=lambda: dd.lock("queue"), daemon=True).start()
@@ -55,7 +55,7 @@ async def task():
     print("works", flush=True)
 """
 
-ENDS: dict[str, tuple[str, int]] = {
+EXITS: dict[str, tuple[str, int]] = {
     "return": ("work()", 0),
     "an exception": ("work()\n1 / 0", 1),
     "sys.exit": ("work()\nsys.exit(3)", 3),
@@ -109,8 +109,8 @@ def has(module: str) -> Any:
     return unittest.skipUnless(importlib.util.find_spec(module), f"no {module}; see requirements-dev.txt")
 
 
-@needs_program
-class EndTest(ServerCase):
+@needs_server
+class ExitTest(ServerCase):
     def setUp(self) -> None:
         super().setUp()
         # Subprocesses inherit ignored signals, as under nohup.
@@ -118,7 +118,7 @@ class EndTest(ServerCase):
         self.addCleanup(signal.signal, signal.SIGHUP, before)
         queue = self.dd.lock("queue")
         self.addCleanup(queue.release)
-        self.env = {**os.environ, "PYTHONPATH": HERE, "URL": self.server.url, "PYTHONDONTWRITEBYTECODE": "1"}
+        self.env = {**os.environ, "PYTHONPATH": CLIENT_DIR, "URL": self.server.url, "PYTHONDONTWRITEBYTECODE": "1"}
 
     def start(self, *argv: str, **options: Any) -> subprocess.Popen[bytes]:
         program = subprocess.Popen(argv, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **options)
@@ -126,55 +126,55 @@ class EndTest(ServerCase):
         self.addCleanup(program.kill)
         return program
 
-    def run_to_its_end(self, text: str, number: int | None = None) -> int:
+    def run_until_exit(self, text: str, number: int | None = None) -> int:
         program = self.start(sys.executable, "-W", "ignore::DeprecationWarning", "-c", HEAD + text)
         assert program.stdout is not None
         self.assertEqual(program.stdout.readline(), b"works\n")
         if number is not None:
             program.send_signal(number)
-        return program.wait(SOON)
+        return program.wait(TIMEOUT)
 
     def left(self) -> tuple[bool, int]:
         return self.dd.show("held").held, self.dd.show("queue").queue_length
 
-    def test_all_is_given_back_before_the_process_is_gone(self) -> None:
-        for what, (text, code) in ENDS.items():
+    def test_everything_is_released_before_exit(self) -> None:
+        for what, (text, code) in EXITS.items():
             with self.subTest(what):
                 number = getattr(signal, what) if what.startswith("SIG") else None
-                self.assertEqual(self.run_to_its_end(text, number), code)
+                self.assertEqual(self.run_until_exit(text, number), code)
                 self.assertEqual(self.left(), (False, 0), what)
 
-    def test_one_that_is_killed_gives_nothing_back(self) -> None:
+    def test_killed_process_releases_nothing(self) -> None:
         """The manual documents this. Update it if this test starts to fail."""
         for what, text in KILLED.items():
             with self.subTest(what):
-                self.run_to_its_end(text)
+                self.run_until_exit(text)
                 self.assertTrue(self.dd.show("held").held)
                 urllib.request.urlopen(
                     urllib.request.Request(self.server.url + "/v1/locks/held/holders?owner=ops&reason=x", method="DELETE")
                 )
 
     @has("gunicorn")
-    def test_a_web_worker_that_is_recycled(self) -> None:
+    def test_recycled_gunicorn_worker_releases(self) -> None:
         with tempfile.TemporaryDirectory() as home:
             with open(os.path.join(home, "web.py"), "w", encoding="utf-8") as file:
                 file.write(WEB.format(url=self.server.url, head=HEAD))
-            address = f"{own_address()}:8000"
+            address = f"{unique_address()}:8000"
             argv = ("--max-requests", "1", "--bind", address, "--no-control-socket", "web:app")
             self.start(sys.executable, "-m", "gunicorn", *argv, cwd=home)
 
             def ask() -> bool:
                 try:
-                    with urllib.request.urlopen(f"http://{address}/", timeout=SOON) as answer:
-                        return bool(answer.read() == b"done")
+                    with urllib.request.urlopen(f"http://{address}/", timeout=TIMEOUT) as response:
+                        return bool(response.read() == b"done")
                 except OSError:
                     return False
 
-            eventually("the worker answers", ask)
-            eventually("all is given back", lambda: self.left() == (False, 0))
+            eventually("the worker responds", ask)
+            eventually("everything is released", lambda: self.left() == (False, 0))
 
     @has("celery")
-    def test_a_worker_of_celery_that_is_recycled(self) -> None:
+    def test_recycled_celery_worker_releases(self) -> None:
         with tempfile.TemporaryDirectory() as home:
             with open(os.path.join(home, "jobs.py"), "w", encoding="utf-8") as file:
                 file.write(CELERY.format(url=self.server.url, head=HEAD, folder=home))
@@ -184,20 +184,20 @@ class EndTest(ServerCase):
             # Enqueue the job first: the filesystem broker does not support concurrent reads and
             # writes.
             subprocess.run(
-                [sys.executable, "-c", "import jobs; jobs.job.delay()"], cwd=home, env=self.env, check=True, timeout=SOON
+                [sys.executable, "-c", "import jobs; jobs.job.delay()"], cwd=home, env=self.env, check=True, timeout=TIMEOUT
             )
             options = ("--concurrency=1", "--without-mingle", "--without-gossip", "--without-heartbeat")
             self.start(sys.executable, "-m", "celery", "-A", "jobs", "worker", *options, cwd=home)
             eventually("the task holds and waits", lambda: self.left() == (True, 1))
             os.remove(busy)
-            eventually("all is given back", lambda: self.left() == (False, 0))
+            eventually("everything is released", lambda: self.left() == (False, 0))
 
 
 class SilentServerTest(FakeCase):
-    def test_it_does_not_keep_a_program_alive(self) -> None:
+    def test_unresponsive_server_does_not_block_exit(self) -> None:
         """A release at the end of a block normally retries for the whole retry timeout."""
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             return HANG if h.method == "DELETE" else lock_server(h)
 
         for what, text in {
@@ -205,18 +205,18 @@ class SilentServerTest(FakeCase):
             "no block": "lease = dd.lock('a')\nsys.exit(4)",
             "asyncio": "async def main():\n    async with aio.Client(url, patience=600, try_timeout=600).lock('a'):\n        sys.exit(4)\nasyncio.run(main())",
         }.items():
-            with self.subTest(what), mock.patch.dict(os.environ, URL=self.serve(act).url, PYTHONPATH=HERE):
+            with self.subTest(what), mock.patch.dict(os.environ, URL=self.serve(act).url, PYTHONPATH=CLIENT_DIR):
                 head = HEAD.replace("ttl=600", "ttl=3600, patience=600, try_timeout=600")
                 began = time.monotonic()
-                self.assertEqual(subprocess.run([sys.executable, "-c", head + text], check=False, timeout=SOON).returncode, 4)
-                self.assertLess(time.monotonic() - began, SOON / 2)
+                self.assertEqual(subprocess.run([sys.executable, "-c", head + text], check=False, timeout=TIMEOUT).returncode, 4)
+                self.assertLess(time.monotonic() - began, TIMEOUT / 2)
 
-    def test_sigterm_while_it_ends(self) -> None:
+    def test_sigterm_during_exit_still_releases(self) -> None:
         """A process pool sends SIGTERM to workers that are already exiting."""
         pids: list[int] = []
         ends: list[str] = []
 
-        def act(h: Heard) -> Action:
+        def act(h: Received) -> Action:
             if h.method != "DELETE":
                 pids.append(int(h.body["owner"]))
                 return lock_server(h)
@@ -227,10 +227,10 @@ class SilentServerTest(FakeCase):
             return lock_server(h)
 
         text = "import os, doubledutch\ndd = doubledutch.Client(os.environ['URL'], owner=str(os.getpid()), ttl=600)\n"
-        env = {**os.environ, "URL": self.serve(act).url, "PYTHONPATH": HERE}
+        env = {**os.environ, "URL": self.serve(act).url, "PYTHONPATH": CLIENT_DIR}
         argv = [sys.executable, "-c", text + "a = dd.lock('a')\nb = dd.lock('b')"]
-        subprocess.run(argv, env=env, check=False, capture_output=True, timeout=SOON)
-        self.assertEqual(len(set(ends[1:])), 2, "both are given back after the signal")
+        subprocess.run(argv, env=env, check=False, capture_output=True, timeout=TIMEOUT)
+        self.assertEqual(len(set(ends[1:])), 2, "want both leases released after the signal")
 
 
 if __name__ == "__main__":

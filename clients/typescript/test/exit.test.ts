@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { before, describe, it } from "node:test";
 
-import { eventually, needsProgram, Server } from "./server.js";
+import { eventually, needsServer, Server } from "./server.js";
 
 const HOLD = `
 import { Client } from "./build/src/node.js";
@@ -28,54 +28,54 @@ process.on("SIGTERM", function listen() {
 });
 `;
 
-interface End {
+interface Exit {
 	readonly end: string;
 	readonly program: string;
 	readonly signal?: NodeJS.Signals;
 	readonly want: number | NodeJS.Signals;
 }
 
-const ENDS: readonly End[] = [
+const EXITS: readonly Exit[] = [
 	{ end: "process.exit", program: "process.exit(3);", want: 3 },
 	{ end: "an uncaught error", program: 'setTimeout(() => { throw new Error("as planned"); });', want: 1 },
-	{ end: "a rejection that nobody handles", program: 'void Promise.reject(new Error("as planned"));', want: 1 },
+	{ end: "an unhandled rejection", program: 'void Promise.reject(new Error("as planned"));', want: 1 },
 	{ end: "SIGINT", program: "setInterval(() => {}, 1e6);", signal: "SIGINT", want: "SIGINT" },
 	{ end: "SIGTERM", program: "setInterval(() => {}, 1e6);", signal: "SIGTERM", want: "SIGTERM" },
 	{ end: "SIGTERM beside signal-exit", program: `${SIGNAL_EXIT}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: "SIGTERM" },
-	{ end: "a listener of the program's own", program: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
+	{ end: "the application's own signal listener", program: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
 ];
 
-describe("a program that ends gives back what it has", { ...needsProgram, concurrency: false }, () => {
+describe("everything is released at exit", { ...needsServer, concurrency: false }, () => {
 	let server: Server;
 	before(async () => (server = await new Server().start().ready()));
 
-	for (const { end, program, signal, want } of ENDS) {
+	for (const { end, program, signal, want } of EXITS) {
 		it(end, async () => {
 			await using dd = server.client();
 			const taken = await dd.lock("taken");
 			const child = spawn(process.execPath, ["--input-type=module", "--eval", HOLD + program, server.url], { stdio: ["ignore", "pipe", "pipe"] });
-			let said = "";
-			for (const stream of [child.stdout, child.stderr]) stream.setEncoding("utf8").on("data", (text: string) => (said += text));
+			let output = "";
+			for (const stream of [child.stdout, child.stderr]) stream.setEncoding("utf8").on("data", (text: string) => (output += text));
 			const ended = once(child, "exit") as Promise<[number | null, NodeJS.Signals | null]>;
 			if (signal) {
-				await eventually("the program is ready", () => said.includes("ready") || child.exitCode !== null);
+				await eventually("the program is ready", () => output.includes("ready") || child.exitCode !== null);
 				child.kill(signal);
 			}
 			const [code, by] = await ended;
-			assert.equal(code ?? by, want, said);
+			assert.equal(code ?? by, want, output);
 
 			for (const name of ["lock", "in a session"]) {
 				const lease = await dd.tryLock(name);
-				assert.ok(lease, `${name} is held by nobody`);
+				assert.ok(lease, `${name} was not released`);
 				await lease.release();
 			}
 			assert.notEqual((await dd.task("task"))?.status, "running");
-			assert.equal((await dd.get("taken")).queueLength, 0, "its place is still there");
+			assert.equal((await dd.get("taken")).queueLength, 0, "the waiter is still queued");
 			await taken.release();
 		});
 	}
 
-	it("but for what has a key of the program's own, which comes back for it", async () => {
+	it("except a lease with the application's own lock key", async () => {
 		await using dd = server.client();
 		const key = dd.newKey();
 		const program = `import { Client } from "./build/src/node.js";
@@ -86,7 +86,7 @@ describe("a program that ends gives back what it has", { ...needsProgram, concur
 		await (await dd.lock("kept", { key })).release();
 	});
 
-	it("and is not held up for long by a server that does not answer", async () => {
+	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();
 		const program = `import { Client } from "./build/src/node.js";
 			await new Client(process.argv[1]).lock("lock");
@@ -95,10 +95,10 @@ describe("a program that ends gives back what it has", { ...needsProgram, concur
 			process.on("exit", () => console.log(performance.now() - start < 20_000 ? "in time" : "too late"));
 			process.exit();`;
 		const child = spawn(process.execPath, ["--input-type=module", "--eval", program, silent.url, String(silent.pid)]);
-		let said = "";
-		child.stdout.setEncoding("utf8").on("data", (text: string) => (said += text));
+		let output = "";
+		child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
 		await once(child, "close");
 		silent.signal("SIGCONT");
-		assert.equal(said, "in time\n");
+		assert.equal(output, "in time\n");
 	});
 });

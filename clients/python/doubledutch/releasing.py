@@ -1,0 +1,90 @@
+"""Flows that release leases, sessions and queue positions."""
+
+from __future__ import annotations
+
+from . import protocol
+from .errors import LeaseLost, Refused, Unavailable
+from .flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, call, sleep_until
+from .validity import Validity
+from .values import check_key
+from .wire import Request
+
+CLEANUP_PAUSES = (0.1, 0.4, 1.0)
+"""Pauses, in seconds, before retrying a release that found nothing. The release may have overtaken
+the acquire that it is meant to undo.
+"""
+
+
+def send_release(settings: Settings, request: Request, retry_timeout: float, timeout: float) -> Flow[CallResult]:
+    """Sends a release request.
+
+    If the server rejects the reported usage, the lock is released without it. Otherwise the lock
+    would stay held until its TTL expired.
+    """
+    result = yield from call(settings, request, retry_timeout, timeout)
+    plain = protocol.without_used(request)
+    if plain is None or result.problem is None or result.problem.status in (404, 409):
+        return result
+    return (yield from call(settings, plain, retry_timeout, timeout))
+
+
+def clean_up(settings: Settings, *requests: Request, within: float = CLEANUP_TIMEOUT) -> Flow[None]:
+    """Makes a best-effort attempt, for about `within` seconds, to release something that may exist.
+
+    The requests are alternatives: they are sent in order until one succeeds.
+    """
+    end = settings.clock() + within
+    for pause in (0.0, *CLEANUP_PAUSES):
+        yield from sleep_until(settings, min(settings.clock() + pause, end))
+        for request in requests:
+            try:
+                result = yield from send_release(settings, request, max(end - settings.clock(), MIN_ATTEMPT_TIMEOUT), within)
+            except Unavailable:
+                return  # the lease or waiter expires by itself
+            problem = result.problem
+            if problem is None:
+                return
+        if problem is None or problem.code not in ("not_held", "no_session"):
+            return
+
+
+def release_key(settings: Settings, key: str) -> Flow[bool]:
+    """Releases the lease or queue position of a lock key. Returns whether there was one."""
+    request = protocol.release(check_key(key))
+    for pause in (0.0, *CLEANUP_PAUSES):
+        yield from sleep_until(settings, settings.clock() + pause)
+        result = yield from call(settings, request, settings.retry_timeout, settings.try_timeout)
+        problem = result.problem
+        if problem is None:
+            return True
+        if problem.code != "not_held":
+            break
+    if problem is not None and problem.status not in (404, 409):
+        raise Refused(problem)
+    return False
+
+
+def release(
+    settings: Settings, request: Request, validity: Validity, what: str, own: bool = True, hurry: bool = False
+) -> Flow[None]:
+    """Releases a lease or session. Raises LeaseLost if it had already ended.
+
+    An unreachable server is not an error, because the lease then expires. `own` is false if
+    `validity` belongs to the lock's session. `hurry` shortens the retry timeout for a process that
+    is about to exit.
+    """
+    why = validity.why_lost()
+    retry_timeout = CLEANUP_TIMEOUT if hurry else min(settings.retry_timeout, max(validity.remaining(), CLEANUP_TIMEOUT))
+    try:
+        result = yield from send_release(settings, request, retry_timeout, settings.try_timeout)
+    except Unavailable:
+        result = None
+    if why:
+        raise LeaseLost(f"{what} was lost: {why}", validity.problem)
+    if result is None or result.problem is None or result.retried:
+        return  # after a retry, "not held" means that an earlier attempt succeeded
+    problem = result.problem
+    if problem.status in (404, 409):
+        if own:
+            validity.lose(str(problem), problem)
+        raise LeaseLost(f"{what} was lost before it was released: {problem}", problem)

@@ -1,0 +1,116 @@
+"""Flows that renew leases, sessions and task claims."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Callable
+
+from . import protocol
+from .errors import Problem, Refused, Unavailable
+from .flow import Flow, Settings, call, notify, sleep_until
+from .validity import Validity
+from .wire import Request
+
+RENEW_AFTER = 1 / 3
+JITTER = 0.15
+"""Renewals happen up to this fraction earlier, so that clients do not renew in lockstep."""
+
+
+@dataclass
+class Renewal:
+    """A lease, session or task claim to renew, with its callbacks."""
+
+    what: str
+    validity: Validity
+    request: Request  # the renewal request
+    on_asked: Callable[[dict[str, Any]], object] | None = None
+    asked: dict[str, Any] | None = None
+    # Runs after each renewal of a session, to find out which of its locks are still held.
+    after_renewal: Callable[[], Flow[None]] | None = None
+    # Whether a release has started. If that release is interrupted, the lease expires.
+    is_releasing: Callable[[], bool] = lambda: False
+    was_left: Callable[[], bool] = lambda: False  # whether its `with` block ended without a release
+    # A handover is in progress, so a renewal that finds no lease does not mean that it was lost.
+    handing_over: bool = False
+
+
+def renewal_due(settings: Settings, validity: Validity) -> float:
+    """Returns the time of the next renewal: after a third of the TTL, minus jitter."""
+    return min(validity.renew_at(RENEW_AFTER * (1 - JITTER * settings.random())), validity.end)
+
+
+def renew_until_lost(settings: Settings, renewal: Renewal, first: float | None = None) -> Flow[None]:
+    """Renews after each third of the TTL, starting at `first`, and returns when the lease is lost.
+
+    `renewal.validity` then has the reason.
+    """
+    due = renewal_due(settings, renewal.validity) if first is None else first
+    while not renewal.validity.why_lost():
+        yield from sleep_until(settings, due)
+        while renewal.validity.remaining() > 0:
+            if renewal.was_left():
+                return
+            try:
+                if not renewal.is_releasing():
+                    yield from renew_once(settings, renewal)
+                    if renewal.after_renewal is not None:
+                        yield from renewal.after_renewal()
+                    break
+            except (Unavailable, Refused) as error:
+                renewal.validity.record_error(str(error))
+            yield from sleep_until(settings, settings.clock() + min(0.5, renewal.validity.remaining() / 4 + 0.01))
+        due = renewal_due(settings, renewal.validity)
+
+
+@dataclass
+class SessionLock:
+    """A lock held in a session, with the callback for losing it while the session lives on."""
+
+    token: int
+    request: Request
+    lose: Callable[[Problem], object]
+
+
+def check_session_locks(settings: Settings, session: str, validity: Validity, locks: list[SessionLock]) -> Flow[None]:
+    """Detects locks of a session that an operator has broken. Session renewals do not report them."""
+    if not locks:
+        return
+    try:
+        result = yield from call(settings, protocol.show_session(session), validity.remaining() / 4, settings.try_timeout)
+        listing = result.fields.get("locks")
+        if result.problem is not None or not isinstance(listing, list) or result.fields.get("key_count", 0) > len(listing):
+            return  # the listing is incomplete, so a missing lock proves nothing
+        held = {listed.get("token") for listed in listing if listed.get("held")}
+        for lock in locks:
+            if lock.token in held:
+                continue
+            # The listing may predate the grant. Only a renewal by lock key is conclusive.
+            result = yield from call(settings, lock.request, validity.remaining() / 4, settings.try_timeout)
+            problem = result.problem
+            if problem is not None and problem.status in (404, 409):
+                lock.lose(problem)
+    except Unavailable:
+        pass  # checked again after the next renewal
+
+
+def renew_once(settings: Settings, renewal: Renewal, request: Request | None = None) -> Flow[bool]:
+    """Renews now, optionally with another request that also renews. Returns False if lost.
+
+    Raises Unavailable, Unknown, or Refused if the request is rejected for an unrelated reason, such
+    as a wrong API key.
+    """
+    left = renewal.validity.remaining()
+    if left <= 0:
+        return False
+    result = yield from call(settings, request or renewal.request, left, min(settings.try_timeout, left / 3), min(2.0, left / 10))
+    problem = result.problem
+    if problem is None:
+        asked = result.fields.get("asked")
+        if asked is not None and asked != renewal.asked and (renewal.asked or {}).get("since") != asked.get("since"):
+            notify(renewal.on_asked, asked)
+        renewal.asked = asked
+        return renewal.validity.extend(result.sent, protocol.lease_of(result.fields)[1])
+    if problem.status in (404, 409) and not renewal.handing_over:
+        renewal.validity.lose(str(problem), problem)
+        return False
+    raise Refused(problem)

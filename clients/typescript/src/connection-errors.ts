@@ -1,0 +1,40 @@
+import { TransportError } from "./platform.js";
+import { type Problem } from "./problem.js";
+
+/**
+ * Describes a failed attempt with its cause and fix. It names only the base URL, because the path
+ * may contain a secret.
+ */
+export function describeFailure(base: string, error: unknown): TransportError {
+	const text = error instanceof Error ? error.message : String(error);
+	if (!(error instanceof TransportError)) return new TransportError(`${base}: ${text}`);
+	switch (error.kind) {
+		case "late":
+			return new TransportError(`no answer from ${base} in time`, error.unsent, error.kind);
+		case "closed":
+			return new TransportError(`cannot reach ${base}: is the server running?`, true, error.kind);
+		case "certificate":
+			return new TransportError(`cannot trust the certificate of ${base}: ${text}`, true, error.kind);
+		case "plain":
+			return new TransportError(`the server does not speak HTTPS: write ${base.replace(/^https:/, "http:")}`, true, error.kind);
+		case "secure":
+			return new TransportError(tlsHint(base), true, error.kind);
+		case undefined:
+			return new TransportError(error.unsent ? `cannot reach ${base}: ${text}` : `lost the connection to ${base}: ${text}`, error.unsent);
+	}
+}
+
+/** Whether a retry at the same address would fail too. */
+export function isPermanent(error: Error): boolean {
+	return error instanceof TransportError && ["certificate", "plain", "secure"].includes(error.kind ?? "");
+}
+
+/** Explains the 400 that Go servers and nginx return for a plain HTTP request to an HTTPS port. */
+export function withHint(base: string, problem: Problem, body: string): Problem {
+	const isOurs = problem.code !== "" || problem.status !== 400 || !base.startsWith("http:") || !body.includes("HTTPS");
+	return isOurs ? problem : { ...problem, detail: tlsHint(base) };
+}
+
+function tlsHint(base: string): string {
+	return `the server speaks HTTPS: write ${base.replace(/^http:/, "https:")}`;
+}
