@@ -126,19 +126,19 @@ func TestIdentity(t *testing.T) {
 	out, _ := table.Apply(1, []*command.Command{
 		command.FromOpenSession(&command.OpenSession{Id: pad("s"), Ttl: 1e9, Owner: Verified("web", "ann")}),
 		acquire("a", "", Verified("ops", "ben"), 1e9), acquire("b", pad("s"), "", 0), acquire("c", pad("s"), Verified("ci", ""), 0),
-		acquire("d", pad("s"), Verified("ci", "cid"), 0), acquire("e", "", Verified("x", "a"+between), 1e9),
+		acquire("d", pad("s"), Verified("ci", "cid"), 0), acquire("e", "", Verified("x", "a"+identitySeparator), 1e9),
 		acquire("f", "", Verified(strings.Repeat("x", MaxIdentity+1), ""), 1e9),
 	})
 	if out[5].Code != Invalid || out[6].Code != Invalid {
 		t.Errorf("bad identities: %v, %v", out[5], out[6])
 	}
 	l, _ := table.Lock("db", 10)
-	told := []string{l.Holders[0].Owner}
+	verifiedOwner := []string{l.Holders[0].Owner}
 	for _, w := range l.Waiters {
-		told = append(told, w.Owner)
+		verifiedOwner = append(verifiedOwner, w.Owner)
 	}
-	if want := []string{Verified("ops", "ben"), Verified("web", "ann"), Verified("ci", "ann"), Verified("ci", "cid")}; !slices.Equal(told, want) {
-		t.Errorf("told %q, expected %q", told, want)
+	if want := []string{Verified("ops", "ben"), Verified("web", "ann"), Verified("ci", "ann"), Verified("ci", "cid")}; !slices.Equal(verifiedOwner, want) {
+		t.Errorf("told %q, expected %q", verifiedOwner, want)
 	}
 	out, _ = table.Apply(2, []*command.Command{command.FromHandOver(&command.HandOver{Name: "db", Key: pad("a"), To: "ben"})})
 	if out[0].Code != NoSuccessor {

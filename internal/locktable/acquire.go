@@ -31,7 +31,7 @@ func (t *Table) acquireKey(key Key, a *command.Acquire) Outcome {
 // grantKey answers for a known key, refuses a spent one, and asks for the lock for a fresh one.
 func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 	if c := t.grants.Find(key); c != nil {
-		if !t.asksFor(a, c) {
+		if !t.isRetryOf(a, c) {
 			return Outcome{Code: KeyInUse}
 		}
 		return t.again(c, a, func() Outcome {
@@ -40,20 +40,20 @@ func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 			return o
 		})
 	}
-	r := grant.Request{LockDelay: time.Duration(a.GetLockDelay()), Asked: time.Duration(a.GetAsked())}
+	r := grant.Request{LockDelay: time.Duration(a.GetLockDelay()), Polled: time.Duration(a.GetAsked())}
 	if o, refused := t.fresh(&r, key, a, numLocks(a)); refused {
 		return o
 	}
 	return t.enter(&r, a)
 }
 
-// asksFor reports whether c is what a asks for.
-func (t *Table) asksFor(a *command.Acquire, c *grant.Claim) bool {
+// isRetryOf reports whether c is what a asks for.
+func (t *Table) isRetryOf(a *command.Acquire, c *grant.Claim) bool {
 	switch {
 	case sharedID(c) != a.GetSession() || c.Lock().Manual():
 		return false
 	case c.SetSize() > 0 || len(a.GetSet()) > 0:
-		return t.asksForSet(a, c)
+		return t.isRetryOfSet(a, c)
 	}
 	return t.is(c, a)
 }
@@ -63,9 +63,9 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 	if len(a.GetSet()) > 0 {
 		return t.enterSet(r, a)
 	}
-	w := t.wish(a)
+	w := t.lockRequest(a)
 	l := w.Lock
-	if o, no := t.misfit(w); no {
+	if o, no := t.checkFit(w); no {
 		return o
 	}
 	if l != nil && r.Session != nil && w.Slots == 0 {
@@ -79,14 +79,14 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 	case !w.Free():
 		return t.queue(w, r, a)
 	}
-	if code, full := t.fullForHold(l, a); full {
+	if code, full := t.checkHoldCapacity(l, a); full {
 		return Outcome{Code: code}
 	}
-	return t.grantedOutcome(t.counted(t.grants.Grant(w, r)))
+	return t.grantedOutcome(t.track(t.grants.Grant(w, r)))
 }
 
-// fullFor is full for one more claim on l (nil: a new lock).
-func (t *Table) fullFor(l *grant.Lock, a *command.Acquire) (Code, bool) {
+// checkLockCapacity is full for one more claim on l (nil: a new lock).
+func (t *Table) checkLockCapacity(l *grant.Lock, a *command.Acquire) (Code, bool) {
 	text := permitText(a.GetTake())
 	if l == nil {
 		text += len(a.GetName())
@@ -94,12 +94,12 @@ func (t *Table) fullFor(l *grant.Lock, a *command.Acquire) (Code, bool) {
 	return t.full(a, text)
 }
 
-// fullForHold is fullFor a claim that would hold l at once.
-func (t *Table) fullForHold(l *grant.Lock, a *command.Acquire) (Code, bool) {
+// checkHoldCapacity is checkLockCapacity a claim that would hold l at once.
+func (t *Table) checkHoldCapacity(l *grant.Lock, a *command.Acquire) (Code, bool) {
 	if l != nil && l.Holders().Len() >= int(t.settings.GetMaxHoldersPerLock()) {
 		return TooManyHolders, true
 	}
-	return t.fullFor(l, a)
+	return t.checkLockCapacity(l, a)
 }
 
 // reenter counts one more hold of a session that holds the lock already.
@@ -107,24 +107,24 @@ func (t *Table) reenter(held *grant.Claim, r *grant.Request, a *command.Acquire)
 	if Mode(held.Mode()) != a.GetMode() {
 		return Outcome{Code: ModeMismatch}
 	}
-	if code, full := t.fullForHold(held.Lock(), a); full {
+	if code, full := t.checkHoldCapacity(held.Lock(), a); full {
 		return Outcome{Code: code}
 	}
-	return t.grantedOutcome(t.counted(t.grants.Reenter(held, r)))
+	return t.grantedOutcome(t.track(t.grants.Reenter(held, r)))
 }
 
 // queue refuses an acquire that does not want to wait, and gives any other a place.
-func (t *Table) queue(w grant.Wish, r *grant.Request, a *command.Acquire) Outcome {
+func (t *Table) queue(w grant.LockRequest, r *grant.Request, a *command.Acquire) Outcome {
 	l := w.Lock
 	switch {
 	case a.GetWait() == 0:
 		return Outcome{Code: Held, Holder: t.describeLock(l), Expected: t.expectedWait(l, l.Waiters().Len()+1, w.Take)}
 	case l.Waiters().Len() >= int(t.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
-	case t.overShare(a.GetOwner(), 1, true):
+	case t.exceedsQuota(a.GetOwner(), 1, true):
 		return Outcome{Code: ShareUsed}
 	}
-	if code, full := t.fullFor(l, a); full {
+	if code, full := t.checkLockCapacity(l, a); full {
 		return Outcome{Code: code}
 	}
 	if t.level >= 2 && deadlock.Possible(r.Session, l) {
@@ -132,7 +132,7 @@ func (t *Table) queue(w grant.Wish, r *grant.Request, a *command.Acquire) Outcom
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
-	c := t.counted(t.grants.Queue(w, r, t.patience(a.GetWait()), t.level >= 2))
+	c := t.track(t.grants.Queue(w, r, t.waitDeadlines(a.GetWait()), t.level >= 2))
 	t.emitClaim(c, EventQueued).Waited = t.Now().Sub(c.Since())
 	n := l.Waiters().Len()
 	if c.Next() != nil {

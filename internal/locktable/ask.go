@@ -8,8 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// makeWay is a request to the holders of a lock. It is in Table.asks, since few locks have one.
-type makeWay struct {
+// releaseRequest is a request to the holders of a lock. It is in Table.asks, since few locks have one.
+type releaseRequest struct {
 	lock          *grant.Lock
 	owner, reason string
 	at, until     Time
@@ -17,12 +17,12 @@ type makeWay struct {
 }
 
 // Due is when the request ends.
-func (a *makeWay) Due() Time { return a.until }
+func (a *releaseRequest) Due() Time { return a.until }
 
 // TieBreak is the same for all: the order in which requests end does not matter.
-func (a *makeWay) TieBreak() uint64 { return 0 }
+func (a *releaseRequest) TieBreak() uint64 { return 0 }
 
-func (a *makeWay) textBytes() uint64 { return uint64(len(a.owner) + len(a.reason)) }
+func (a *releaseRequest) textBytes() uint64 { return uint64(len(a.owner) + len(a.reason)) }
 
 // ask remembers an Ask and tells observers.
 func (t *Table) ask(c *command.Ask) Outcome {
@@ -37,12 +37,12 @@ func (t *Table) ask(c *command.Ask) Outcome {
 	if old != nil && old.says(c) {
 		return Outcome{Code: Done, Holder: t.describeLock(l)}
 	}
-	if !t.hasRoomFor(len(c.GetOwner()) + len(c.GetReason())) {
+	if !t.textFits(len(c.GetOwner()) + len(c.GetReason())) {
 		return Outcome{Code: TooMuchText}
 	}
 	t.beforeChange(l)
 	t.dropAsk(l)
-	a := &makeWay{
+	a := &releaseRequest{
 		lock: l, owner: strings.Clone(c.GetOwner()), reason: strings.Clone(c.GetReason()),
 		at: t.Now(), until: t.Now().Add(time.Duration(c.GetWithin())),
 	}
@@ -55,13 +55,13 @@ func (t *Table) ask(c *command.Ask) Outcome {
 }
 
 // says reports whether c repeats a.
-func (a *makeWay) says(c *command.Ask) bool {
+func (a *releaseRequest) says(c *command.Ask) bool {
 	return a.owner == c.GetOwner() && a.reason == c.GetReason() && a.until.Sub(a.at) == time.Duration(c.GetWithin())
 }
 
-func (t *Table) putAsk(a *makeWay) {
+func (t *Table) putAsk(a *releaseRequest) {
 	if t.asks == nil {
-		t.asks = make(map[*grant.Lock]*makeWay)
+		t.asks = make(map[*grant.Lock]*releaseRequest)
 	}
 	t.asks[a.lock] = a
 	t.text += a.textBytes()
@@ -117,6 +117,6 @@ func (r *restorer) restoreAsk(l *grant.Lock, x *command.AskRecord) error {
 	if x.GetAt() < 0 || x.GetUntil() < x.GetAt() {
 		return bad("the holders of a lock are asked at an impossible time")
 	}
-	r.table.putAsk(&makeWay{lock: l, owner: x.GetOwner(), reason: x.GetReason(), at: Time(x.GetAt()), until: Time(x.GetUntil())})
+	r.table.putAsk(&releaseRequest{lock: l, owner: x.GetOwner(), reason: x.GetReason(), at: Time(x.GetAt()), until: Time(x.GetUntil())})
 	return nil
 }

@@ -21,7 +21,7 @@ func (a reading) offset() int64 { return a.wall - int64(a.now) }
 
 const (
 	// A reading that is ahead of the calendar by no more than this is not taken over.
-	calendarTolerance = int64(time.Millisecond)
+	wallClockTolerance = int64(time.Millisecond)
 	// Most readings of the calendar that are remembered.
 	maxReadings = 1000
 	// Later readings are refused, in nanoseconds since 1970. This leaves the cluster clock 90 years.
@@ -34,7 +34,7 @@ func (t *Table) readCalendar(c *command.Calendar) Outcome {
 		return invalid(err)
 	}
 	wall, known := t.Calendar(t.Now())
-	if ahead := c.GetAt() - wall; !known || ahead > calendarTolerance || c.GetForce() && ahead != 0 {
+	if ahead := c.GetAt() - wall; !known || ahead > wallClockTolerance || c.GetForce() && ahead != 0 {
 		t.calendar.set(reading{t.Now(), c.GetAt()})
 	}
 	return Outcome{Code: Done}

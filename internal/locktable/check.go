@@ -99,7 +99,7 @@ func CheckAcquire(s *command.Settings, a *command.Acquire) error {
 	if a.GetWait() > 0 && a.GetWait() > s.GetMaxWait() {
 		return errors.New("the wait must be at most " + seconds(time.Duration(s.GetMaxWait())) + " seconds")
 	}
-	if err := checkAsked(s, a); err != nil {
+	if err := checkPolling(s, a); err != nil {
 		return err
 	}
 	if err := checkDuration("the lock delay", time.Duration(a.GetLockDelay()), 0, s.GetMaxLockDelay()); err != nil {
@@ -108,8 +108,8 @@ func CheckAcquire(s *command.Settings, a *command.Acquire) error {
 	return checkOwner(s, a.GetOwner(), a.GetMetadata())
 }
 
-// checkAsked limits acquires that say for how long their client has polled, since these can overtake others.
-func checkAsked(s *command.Settings, a *command.Acquire) error {
+// checkPolling limits acquires that say for how long their client has polled, since these can overtake others.
+func checkPolling(s *command.Settings, a *command.Acquire) error {
 	alone := a.GetSession() == "" && len(a.GetSet()) == 0 && a.GetMode() == Exclusive && a.GetTake() <= 1
 	switch {
 	case a.GetAsked() == 0:

@@ -26,7 +26,7 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 		h.Slots, h.Taken, h.Per = l.Slots(), l.Taken(), l.Per()
 	}
 	if c := l.Holders().First(); c != nil {
-		h.Owner, h.Metadata = t.ownerShown(c), c.Metadata()
+		h.Owner, h.Metadata = t.displayOwner(c), c.Metadata()
 		h.Mode, h.Token, h.Since = Mode(c.Mode()), c.Token(), c.Since()
 		_, h.Deadline = c.Lease()
 		return h
@@ -37,9 +37,11 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 
 // describeSet describes the first lock that keeps a set of s from being granted at once, or else the first of all, and says how long it may
 // take. For a pool, it is the lock with the shortest expected wait.
-func (t *Table) describeSet(s *grant.Session, ws []grant.Wish, enough int) (*Holder, time.Duration) {
+func (t *Table) describeSet(s *grant.Session, ws []grant.LockRequest, enough int) (*Holder, time.Duration) {
 	if enough > 0 {
-		slices.SortStableFunc(ws, func(a, b grant.Wish) int { return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take)) })
+		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {
+			return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take))
+		})
 	}
 	for _, w := range ws {
 		if w.Lock != nil && (!w.Free() || s != nil && enough == 0 && claimOn(s, w.Lock) != nil) {
@@ -52,14 +54,14 @@ func (t *Table) describeSet(s *grant.Session, ws []grant.Wish, enough int) (*Hol
 // describeFor describes the lock that a refused client has asked for or, for a set, one of the locks.
 func (t *Table) describeFor(a *command.Acquire) (*Holder, time.Duration) {
 	if len(a.GetSet()) > 0 {
-		return t.describeSet(t.grants.Session(a.GetSession()), t.wishes(a), int(a.GetEnough()))
+		return t.describeSet(t.grants.Session(a.GetSession()), t.lockRequests(a), int(a.GetEnough()))
 	}
 	return t.describe(a.GetName()), t.expected(a.GetName(), taking(a.GetTake()))
 }
 
 // waitingOutcome is the outcome for a key that waits.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
-	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedPlace(c, position)}
+	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedForWaiter(c, position)}
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o
 }
@@ -89,21 +91,21 @@ func (t *Table) position(c *grant.Claim) int {
 	if c.SetSize() == 0 {
 		return t.place(c)
 	}
-	return ofEnough(c, t.place)
+	return worstNeeded(c, t.place)
 }
 
-func (t *Table) place(c *grant.Claim) int { return t.grants.Place(c, CountedPositions) }
+func (t *Table) place(c *grant.Claim) int { return t.grants.Position(c, CountedPositions) }
 
 // ownerName returns the owner of c, or else that of its session.
 func ownerName(c *grant.Claim) string {
 	if c.Session() == nil {
 		return c.Owner()
 	}
-	return ownerOf(c.Owner(), c.Session().Notes().Owner)
+	return effectiveOwner(c.Owner(), c.Session().Attrs().Owner)
 }
 
-// ownerShown is the owner of c, as listings show it. Version 1 did not look at the session.
-func (t *Table) ownerShown(c *grant.Claim) string {
+// displayOwner is the owner of c, as listings show it. Version 1 did not look at the session.
+func (t *Table) displayOwner(c *grant.Claim) string {
 	if t.level < 2 {
 		return c.Owner()
 	}

@@ -11,7 +11,7 @@ import (
 // is remembered. For a rate, it follows from the permits: every place counts as wanting take of them.
 func (t *Table) expectedWait(l *grant.Lock, place int, take uint32) time.Duration {
 	if l.Fixed() && l.Per() > 0 {
-		return max(t.backIn(l, uint64(place)*uint64(take)), l.BlockedUntil().Sub(t.Now()))
+		return max(t.rateWait(l, uint64(place)*uint64(take)), l.BlockedUntil().Sub(t.Now()))
 	}
 	if t.past.n == 0 || l.Manual() {
 		return 0
@@ -29,7 +29,7 @@ func (t *Table) expectedWait(l *grant.Lock, place int, take uint32) time.Duratio
 		micros = uint64(maxDuration / time.Microsecond)
 	}
 	if l.Fixed() && l.Slots() > 0 {
-		micros = overPermits(micros, l)
+		micros = divideByConcurrency(micros, l)
 	}
 	wait := time.Duration(micros) * time.Microsecond
 	if until := l.BlockedUntil(); until != 0 {
@@ -38,8 +38,8 @@ func (t *Table) expectedWait(l *grant.Lock, place int, take uint32) time.Duratio
 	return wait
 }
 
-// backIn returns how long it takes until so many permits of the rate l can have been taken.
-func (t *Table) backIn(l *grant.Lock, need uint64) time.Duration {
+// rateWait returns how long it takes until so many permits of the rate l can have been taken.
+func (t *Table) rateWait(l *grant.Lock, need uint64) time.Duration {
 	rounds := (need - 1) / uint64(l.Slots()) // in which all are taken
 	if rounds > uint64(maxDuration/l.Per()) {
 		return maxDuration
@@ -53,8 +53,8 @@ func (t *Table) backIn(l *grant.Lock, need uint64) time.Duration {
 	return wait + time.Duration(rounds)*per
 }
 
-// overPermits divides the time that the holds would take one after the other by how many can hold l at the same time.
-func overPermits(micros uint64, l *grant.Lock) uint64 {
+// divideByConcurrency divides the time that the holds would take one after the other by how many can hold l at the same time.
+func divideByConcurrency(micros uint64, l *grant.Lock) uint64 {
 	taken, holders := min(l.Taken(), uint64(l.Slots())), uint64(l.Holders().Len())
 	if holders == 0 || taken == holders {
 		return micros / uint64(l.Slots())
@@ -64,20 +64,20 @@ func overPermits(micros uint64, l *grant.Lock) uint64 {
 	return quotient
 }
 
-// expectedPlace is expectedWait for the place c, which has that position; of a set, it is the longest of the locks that it needs.
-func (t *Table) expectedPlace(c *grant.Claim, position int) time.Duration {
+// expectedForWaiter is expectedWait for the place c, which has that position; of a set, it is the longest of the locks that it needs.
+func (t *Table) expectedForWaiter(c *grant.Claim, position int) time.Duration {
 	if c.SetSize() == 0 {
 		return t.expectedWait(c.Lock(), position, c.Take())
 	}
-	return ofEnough(c, func(m *grant.Claim) time.Duration { return t.expectedWait(m.Lock(), t.place(m), m.Take()) })
+	return worstNeeded(c, func(m *grant.Claim) time.Duration { return t.expectedWait(m.Lock(), t.place(m), m.Take()) })
 }
 
 // Expected returns how long an acquire that joined the queue of a lock now might wait, and false if nothing is known
 // because no past hold of the lock is remembered. (A known wait may be 0: the lock is free, or held for longer than usual.)
-func (t *Table) Expected(name string) (time.Duration, bool) { return t.joining(name, 1) }
+func (t *Table) Expected(name string) (time.Duration, bool) { return t.expectedForNewcomer(name, 1) }
 
-// joining is Expected for an acquire of so many permits.
-func (t *Table) joining(name string, take uint32) (time.Duration, bool) {
+// expectedForNewcomer is Expected for an acquire of so many permits.
+func (t *Table) expectedForNewcomer(name string, take uint32) (time.Duration, bool) {
 	l := t.grants.Lock(name)
 	if l != nil && l.Fixed() && l.Per() > 0 {
 		return t.expectedWait(l, l.Waiters().Len()+1, take), true
@@ -93,6 +93,6 @@ func (t *Table) joining(name string, take uint32) (time.Duration, bool) {
 
 // expected is joining for an outcome, where 0 stands for not known.
 func (t *Table) expected(name string, take uint32) time.Duration {
-	d, _ := t.joining(name, take)
+	d, _ := t.expectedForNewcomer(name, take)
 	return d
 }

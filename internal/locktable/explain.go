@@ -78,7 +78,7 @@ func (t *Table) Explain(name string, limit int) Explanation {
 	for who := l.Holders().First(); who != nil; {
 		w := who
 		if !who.Waiting() {
-			w = oldestPlace(who.Session())
+			w = oldestWaiter(who.Session())
 		}
 		switch {
 		case w == nil:
@@ -100,13 +100,13 @@ func (t *Table) Explain(name string, limit int) Explanation {
 	return e
 }
 
-// oldestPlace returns the oldest place that a session has in the queue of a lock, or nil. A private session (nil) that holds waits
+// oldestWaiter returns the oldest place that a session has in the queue of a lock, or nil. A private session (nil) that holds waits
 // for nothing.
-func oldestPlace(s *grant.Session) *grant.Claim {
+func oldestWaiter(s *grant.Session) *grant.Claim {
 	if s == nil {
 		return nil
 	}
-	return s.OldestPlace()
+	return s.OldestWaiter()
 }
 
 // blockedMember returns the first claim of the set of w that cannot be granted now. If w belongs to no set, it returns w.
@@ -152,10 +152,10 @@ func cycle(c *grant.Claim) *Chain {
 
 // cycleOfSet returns the cycle that would be closed if s waited for the set or the pool of a, or nil. own is a claim that s already has on
 // one of the locks: then it would wait for itself, unless the pool has enough other locks.
-func cycleOfSet(s *grant.Session, ws []grant.Wish, own *grant.Claim, a *command.Acquire) *Chain {
+func cycleOfSet(s *grant.Session, ws []grant.LockRequest, own *grant.Claim, a *command.Acquire) *Chain {
 	switch {
 	case own != nil && a.GetEnough() == 0:
-		return &Chain{Waits: []Wait{waitFor(grant.Draft(grant.Wish{Lock: own.Lock()}, s, a.GetOwner()), own)}}
+		return &Chain{Waits: []Wait{waitFor(grant.Draft(grant.LockRequest{Lock: own.Lock()}, s, a.GetOwner()), own)}}
 	case own != nil || deadlock.Possible(s, nil):
 		return cycle(grant.DraftSet(ws, int(a.GetEnough()), s, a.GetOwner()))
 	}

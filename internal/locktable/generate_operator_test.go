@@ -51,9 +51,9 @@ func (g *generator) handOver() *command.Command {
 	h := &command.HandOver{Name: name, Key: key, To: g.text()}
 	if g.c.Intn(4) > 0 { // aim at a lock that is held and waited for
 		for _, c := range g.m.claims {
-			if ws := g.m.waiters(c.lock); c.held && len(ws) > 0 && g.m.ownerOf(pick(g.c, ws)) != "" {
+			if ws := g.m.waiters(c.lock); c.held && len(ws) > 0 && g.m.effectiveOwner(pick(g.c, ws)) != "" {
 				h.Name, h.Key, session = c.lock, c.key, c.session
-				h.To = g.m.ownerOf(pick(g.c, ws))
+				h.To = g.m.effectiveOwner(pick(g.c, ws))
 				break
 			}
 		}

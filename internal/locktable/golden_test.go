@@ -102,7 +102,7 @@ func newTableScript(level uint32) *script {
 	var log []logEntry
 	begin := func() *Table {
 		t := New(testSettings())
-		t.reach(level)
+		t.raiseLevel(level)
 		return t
 	}
 	s := &script{subject: begin()}

@@ -47,16 +47,16 @@ func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 // nothing any more once w is granted.
 func waitsHereOnly(w *grant.Claim) bool {
 	s, l := w.Session(), w.Lock()
-	if w.SetSize() > 0 || s == nil || s.Places() == 1 {
+	if w.SetSize() > 0 || s == nil || s.NumWaiting() == 1 {
 		return w.SetSize() == 0
 	}
 	together := 0
-	for _, c := range s.PlacesOn(l) {
+	for _, c := range s.WaitersOn(l) {
 		if c.Mode() == w.Mode() && l.Slots() == 0 && c.SetSize() == 0 {
 			together++
 		}
 	}
-	return together == s.Places()
+	return together == s.NumWaiting()
 }
 
 // CheckHandOver returns the first rule that h breaks, or nil.

@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// past is a hold that has ended. It does not change, except for its place in pastHolds.
+// past is a hold that has ended. It does not change, except for its place in history.
 type past struct {
 	name, owner string
 	token       uint64
@@ -20,9 +20,9 @@ type past struct {
 	mode        uint8
 	how         uint8 // EventKind
 
-	lock    *lockPast // the list that it is in, as long as it is remembered
-	next    *past     // the lock's next younger one
-	dropped uint64    // its number among all dropped ones, from 1; 0: it is remembered
+	lock    *lockHistory // the list that it is in, as long as it is remembered
+	next    *past        // the lock's next younger one
+	dropped uint64       // its number among all dropped ones, from 1; 0: it is remembered
 }
 
 // cause is who ended a hold, and why: an operator, or a holder that handed it over. Several holds may share it.
@@ -42,36 +42,36 @@ func (p *past) textBytes() uint64 {
 // micros is how long the hold took. Sums of nanoseconds could overflow.
 func (p *past) micros() int64 { return p.ended.Sub(p.since).Microseconds() }
 
-// pastHolds remembers holds that have ended, by age and by lock. The list by age only grows at its end and shrinks at its front, so that a
+// history remembers holds that have ended, by age and by lock. The list by age only grows at its end and shrinks at its front, so that a
 // snapshot can read its part meanwhile. A hold that is dropped from the middle gets a growing number, which shows a snapshot whether that
 // happened before it began.
-type pastHolds struct {
+type history struct {
 	list   []*past // oldest first; the first is not dropped
 	n      int     // those that are not dropped
 	drops  uint64
 	text   uint64
-	byLock map[string]*lockPast
-	spare  *lockPast // an unused one, for the next lock
+	byLock map[string]*lockHistory
+	spare  *lockHistory // an unused one, for the next lock
 }
 
-// lockPast is what is remembered of one lock.
-type lockPast struct {
+// lockHistory is what is remembered of one lock.
+type lockHistory struct {
 	oldest, newest *past
 	n              int
 	micros         int64 // of all holds
 }
 
 // add remembers p, and drops the lock's oldest beyond most.
-func (h *pastHolds) add(p *past, most int) {
+func (h *history) add(p *past, most int) {
 	if h.byLock == nil {
-		h.byLock = make(map[string]*lockPast)
+		h.byLock = make(map[string]*lockHistory)
 	}
 	l := h.byLock[p.name]
 	if l == nil {
 		if l, h.spare = h.spare, nil; l == nil {
-			l = new(lockPast)
+			l = new(lockHistory)
 		}
-		*l = lockPast{oldest: p}
+		*l = lockHistory{oldest: p}
 		h.byLock[p.name] = l
 	} else {
 		l.newest.next = p
@@ -89,7 +89,7 @@ func (h *pastHolds) add(p *past, most int) {
 }
 
 // drop forgets the oldest hold of l.
-func (h *pastHolds) drop(l *lockPast) {
+func (h *history) drop(l *lockHistory) {
 	p := l.oldest
 	l.oldest = p.next
 	l.n--
@@ -105,7 +105,7 @@ func (h *pastHolds) drop(l *lockPast) {
 }
 
 // prune forgets holds that ended before retention, and the oldest ones beyond most holds or so many bytes of text.
-func (h *pastHolds) prune(now Time, retention time.Duration, most int, text uint64) {
+func (h *history) prune(now Time, retention time.Duration, most int, text uint64) {
 	for h.n > 0 {
 		p := h.list[0]
 		if h.n <= most && h.text <= text && p.ended.Add(retention) > now {
@@ -117,7 +117,7 @@ func (h *pastHolds) prune(now Time, retention time.Duration, most int, text uint
 }
 
 // trim removes dropped holds from the front of the list, and all of them when they have become the greater part of it.
-func (h *pastHolds) trim() {
+func (h *history) trim() {
 	for len(h.list) > 0 && h.list[0].dropped != 0 {
 		h.list = h.list[1:]
 	}
@@ -137,7 +137,7 @@ func (h *pastHolds) trim() {
 }
 
 // mean returns how long the remembered holds of a lock took in the mean, in microseconds, and how many they are.
-func (h *pastHolds) mean(name string) (micros int64, n int) {
+func (h *history) mean(name string) (micros int64, n int) {
 	l := h.byLock[name]
 	if l == nil {
 		return 0, 0
@@ -145,49 +145,49 @@ func (h *pastHolds) mean(name string) (micros int64, n int) {
 	return l.micros / int64(l.n), l.n
 }
 
-// remembers reports whether past holds are remembered: a server of version 1 does not, and must get the same state from the
+// keepsHistory reports whether past holds are remembered: a server of version 1 does not, and must get the same state from the
 // same log.
-func (t *Table) remembers() bool { return t.level >= 2 }
+func (t *Table) keepsHistory() bool { return t.level >= 2 }
 
-// heldSince is when a counted hold began, and how long it had waited.
-type heldSince struct {
+// leaseStart is when a counted hold began, and how long it had waited.
+type leaseStart struct {
 	since  Time
 	waited time.Duration
 }
 
 // before reports whether f counts instead of g. If g is nil, it does.
-func (f *heldSince) before(g *heldSince) bool {
+func (f *leaseStart) before(g *leaseStart) bool {
 	return g == nil || f.since < g.since || f.since == g.since && f.waited > g.waited
 }
 
-func (f *heldSince) record() *command.FirstGrant {
+func (f *leaseStart) record() *command.FirstGrant {
 	if f == nil {
 		return nil
 	}
 	return &command.FirstGrant{Since: int64(f.since), Waited: int64(f.waited)}
 }
 
-// passedOn returns when the counted hold of c began, if its first key has already ended, or nil. Each claim of a set has its own.
-func passedOn(c *grant.Claim) *heldSince {
-	f, _ := c.More().(*heldSince)
+// inheritedStart returns when the counted hold of c began, if its first key has already ended, or nil. Each claim of a set has its own.
+func inheritedStart(c *grant.Claim) *leaseStart {
+	f, _ := c.UserData().(*leaseStart)
 	return f
 }
 
-// noticed: an undelivered hold that has lasted this long is remembered, since it has kept others waiting.
-const noticed = time.Second
+// minUndeliveredInHistory: an undelivered hold that has lasted this long is remembered, since it has kept others waiting.
+const minUndeliveredInHistory = time.Second
 
 // remember records the end of the hold c, which is out of the list of its lock, but not yet forgotten. For a counted hold, only the last
 // end counts; the earlier ones pass on when it began. counts is false if the hold was taken back undelivered.
 func (t *Table) remember(c *grant.Claim, kind EventKind, counts bool) {
-	first := heldSince{c.Since(), c.Waited()}
-	if passed := passedOn(c); passed != nil && (!counts || passed.before(&first)) {
+	first := leaseStart{c.Since(), c.Waited()}
+	if passed := inheritedStart(c); passed != nil && (!counts || passed.before(&first)) {
 		first = *passed
 	} else if !counts {
 		return
 	}
 	if other := otherHold(c); other != nil {
-		if first.before(passedOn(other)) {
-			t.grants.SetMore(other, &heldSince{first.since, first.waited})
+		if first.before(inheritedStart(other)) {
+			t.grants.SetUserData(other, &leaseStart{first.since, first.waited})
 		}
 		return
 	}
@@ -197,7 +197,7 @@ func (t *Table) remember(c *grant.Claim, kind EventKind, counts bool) {
 		permits: permitsOf(c), slots: l.Slots(), mode: uint8(c.Mode()), how: uint8(kind),
 	}
 	t.past.add(p, MaxHistoryPerLock(t.settings))
-	t.prunePast()
+	t.prunePastLeases()
 }
 
 // otherHold returns another key of the counted hold of c, or nil. c is no longer in a list of its lock. It walks the shorter of two lists.
@@ -222,14 +222,14 @@ func otherHold(c *grant.Claim) *grant.Claim {
 	return nil
 }
 
-// forgetPast forgets the past holds and the readings of the calendar that are too old or too many by now.
-func (t *Table) forgetPast() {
-	if t.remembers() {
-		t.prunePast()
+// pruneHistory forgets the past holds and the readings of the calendar that are too old or too many by now.
+func (t *Table) pruneHistory() {
+	if t.keepsHistory() {
+		t.prunePastLeases()
 		t.calendar.prune(t.Now(), HistoryRetention(t.settings))
 	}
 }
 
-func (t *Table) prunePast() {
-	t.past.prune(t.Now(), HistoryRetention(t.settings), MaxHistory(t.settings), memoryText(t.settings))
+func (t *Table) prunePastLeases() {
+	t.past.prune(t.Now(), HistoryRetention(t.settings), MaxHistory(t.settings), historyTextLimit(t.settings))
 }

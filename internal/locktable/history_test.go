@@ -108,7 +108,7 @@ func TestManyReadings(t *testing.T) {
 	wall := int64(time.Hour)
 	want := map[Time]int64{}
 	for i := range 3000 {
-		wall += int64(time.Second) + 2*calendarTolerance
+		wall += int64(time.Second) + 2*wallClockTolerance
 		if i%100 == 7 {
 			wall += int64(time.Minute)
 		}
@@ -127,7 +127,7 @@ func TestManyReadings(t *testing.T) {
 	last := int64(0)
 	for at := Time(0); at <= table.Now(); at += Time(time.Second) {
 		got, ok := table.Calendar(at)
-		if off := want[at] - got; !ok || off < 0 || off > 10*calendarTolerance {
+		if off := want[at] - got; !ok || off < 0 || off > 10*wallClockTolerance {
 			t.Errorf("at %d the calendar is remembered %d ns off", at, off)
 		}
 		if got < last {

@@ -50,7 +50,7 @@ type checker struct {
 
 // share counts the claims for the token of x.
 func (c *checker) share(x *grant.Claim, claims, holds int) {
-	if name := tokenOf(x.Owner()); name != "" {
+	if name := accessTokenOf(x.Owner()); name != "" {
 		s := c.all[name]
 		c.all[name] = share{s.claims + claims, s.holds + holds}
 	}
@@ -95,7 +95,7 @@ func (c *checker) claim(x *grant.Claim) {
 	c.mustOf(c.t.level >= 4 || x.Take() == 1 && x.Numbers() == "", "its permits are newer than the level")
 	c.mustOf(!c.t.spent.has(x.Key()), "it has a claim with a spent key")
 	c.mustOf(x.Session() != nil || x.Primary().TTL() >= MinTTL, "it has a claim without a lifetime")
-	c.heldSince(x)
+	c.leaseStart(x)
 	if !x.Waiting() {
 		c.share(x, 0, 1)
 	}
@@ -120,9 +120,9 @@ func (c *checker) ask(l *grant.Lock) {
 	c.mustOf(a.at >= 0 && a.at <= c.t.Now() && a.until > c.t.Now(), "holders are asked at the wrong time")
 }
 
-// heldSince checks when a counted hold began.
-func (c *checker) heldSince(x *grant.Claim) {
-	f := passedOn(x)
+// leaseStart checks when a counted hold began.
+func (c *checker) leaseStart(x *grant.Claim) {
+	f := inheritedStart(x)
 	if f == nil {
 		return
 	}
@@ -152,7 +152,7 @@ func (c *checker) rest() {
 	c.must(c.text == t.text, "%d bytes of text, counted as %d", c.text, t.text)
 	c.must(maps.Equal(c.all, t.shares), "tokens have %v, counted as %v", c.all, t.shares)
 	c.must(t.spent.n == len(t.spent.index), "%d spent keys, %d in the index", t.spent.n, len(t.spent.index))
-	c.pastHolds()
+	c.history()
 	c.broken()
 	for i, a := range t.calendar {
 		c.must(a.now >= 0 && a.now <= t.Now() && (i == 0 || a.now > t.calendar[i-1].now), "the calendar is out of order")

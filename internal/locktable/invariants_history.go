@@ -1,9 +1,9 @@
 package locktable
 
-func (c *checker) pastHolds() {
+func (c *checker) history() {
 	h, now := &c.t.past, c.t.Now()
 	n, text, last := 0, uint64(0), Time(0)
-	of := make(map[*lockPast]*lockPast, len(h.byLock)) // as they should be
+	of := make(map[*lockHistory]*lockHistory, len(h.byLock)) // as they should be
 	for i, p := range h.list {
 		c.must(i > 0 || p.dropped == 0, "the oldest past hold was dropped")
 		if p.dropped != 0 {
@@ -19,7 +19,7 @@ func (c *checker) pastHolds() {
 		l := of[p.lock]
 		if l == nil {
 			c.mustOf(p.lock != nil && p.lock == h.byLock[p.name], "its past holds are not in the index")
-			l = &lockPast{oldest: p}
+			l = &lockHistory{oldest: p}
 			of[p.lock] = l
 		} else {
 			c.mustOf(l.newest.next == p && l.oldest.name == p.name, "its past holds are not linked")
@@ -29,7 +29,7 @@ func (c *checker) pastHolds() {
 		l.micros += p.micros()
 	}
 	c.must(n == h.n && text == h.text, "%d past holds with %d bytes of text, counted as %d with %d", n, text, h.n, h.text)
-	c.must(n <= MaxHistory(c.t.settings) && text <= memoryText(c.t.settings), "%d past holds with %d bytes of text are too many", n, text)
+	c.must(n <= MaxHistory(c.t.settings) && text <= historyTextLimit(c.t.settings), "%d past holds with %d bytes of text are too many", n, text)
 	c.must(n == 0 || h.list[0].ended.Add(HistoryRetention(c.t.settings)) > now, "a past hold is too old")
 	c.must(len(h.list) <= 2*n+1024, "%d past holds are kept for %d", len(h.list), n)
 	c.must(len(of) == len(h.byLock), "%d locks with past holds, %d in the index", len(of), len(h.byLock))
@@ -57,5 +57,5 @@ func (c *checker) broken() {
 		i++
 	}
 	c.must(len(b.index) == len(b.list) && text == b.text, "%d broken keys, %d in the index", len(b.list), len(b.index))
-	c.must(b.text <= memoryText(c.t.settings), "%d bytes of reasons are too many", b.text)
+	c.must(b.text <= historyTextLimit(c.t.settings), "%d bytes of reasons are too many", b.text)
 }

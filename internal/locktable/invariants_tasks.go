@@ -47,5 +47,5 @@ func (c *checker) taskWaiters(x *task) {
 	}
 	n := x.lock.Waiters().Len()
 	c.must(n == 0 || !x.over(), "task %q is over and %d wait", x.name(), n)
-	c.must(x.status != TaskOpen || x.at > c.t.Now() || x.firstEntitled(c.t.Now()) == nil, "task %q: the first who waits could have it", x.name())
+	c.must(x.status != TaskOpen || x.at > c.t.Now() || x.firstEligible(c.t.Now()) == nil, "task %q: the first who waits could have it", x.name())
 }

@@ -76,7 +76,7 @@ func (j *judge) begun(e Event) {
 	id := jGroupID{e.Lock, e.Token}
 	g := j.groups[id]
 	if g == nil {
-		g = &jGroup{known: j.remembers()}
+		g = &jGroup{known: j.keepsHistory()}
 		j.groups[id] = g
 	}
 	g.grants = append(g.grants, j.now)
@@ -139,7 +139,7 @@ func (j *judge) ordered(e Event, h *jHold, cmds []*command.Command) error {
 func (j *judge) over(e Event, delivered bool) {
 	id := jGroupID{e.Lock, e.Token}
 	g := j.groups[id]
-	g.counts = g.counts || delivered && j.remembers()
+	g.counts = g.counts || delivered && j.keepsHistory()
 	g.takeBack = g.takeBack || !delivered
 	left := 0
 	for _, h := range j.live {
@@ -164,7 +164,7 @@ func (j *judge) over(e Event, delivered bool) {
 	}
 	j.past = append(j.past, &jPast{
 		lock: e.Lock, token: e.Token, grants: g.grants, ended: j.now, how: e.Kind, by: e.By, reason: e.Reason,
-		sure: g.known && !g.takeBack, must: j.remembers() && g.counts, text: text,
+		sure: g.known && !g.takeBack, must: j.keepsHistory() && g.counts, text: text,
 	})
 	j.past = j.past[max(0, len(j.past)-jMemory):]
 	j.expectLess()
@@ -244,8 +244,8 @@ func (j *judge) askOf(key string) *AskInfo {
 	return j.asks[slices.Min(locks)]
 }
 
-// remembers tells whether the table remembers past holds.
-func (j *judge) remembers() bool { return j.level >= 2 }
+// keepsHistory tells whether the table remembers past holds.
+func (j *judge) keepsHistory() bool { return j.level >= 2 }
 
 // memory compares what the table remembers with what the judge saw.
 func (j *judge) memory(t *Table) error {

@@ -154,7 +154,7 @@ func (j *judge) taskClaimed(x *jTask, e Event, cmds []*command.Command) error {
 	if err := j.mayBegin(x, a, newRun); err != nil {
 		return err
 	}
-	if err := j.firstEntitled(x, e, newRun); err != nil {
+	if err := j.firstEligible(x, e, newRun); err != nil {
 		return err
 	}
 	if newRun {
@@ -196,8 +196,8 @@ func (j *judge) mayBegin(x *jTask, a *command.ClaimTask, newRun bool) error {
 	return nil
 }
 
-// firstEntitled checks that nobody was passed over who lives and may try again.
-func (j *judge) firstEntitled(x *jTask, e Event, newRun bool) error {
+// firstEligible checks that nobody was passed over who lives and may try again.
+func (j *judge) firstEligible(x *jTask, e Event, newRun bool) error {
 	q := jTaskMark + e.Lock
 	at := slices.Index(j.queues[q], e.Key)
 	before := j.queues[q]

@@ -100,7 +100,7 @@ func (m *model) deadlock(session string, wants []*mClaim) *Chain {
 			continue
 		}
 		for _, b := range end.against(c) {
-			w := Wait{Owner: end.ownerOf(c), Lock: c.lock, HeldBy: end.ownerOf(b), Queued: !held[[2]string{b.key, b.lock}]}
+			w := Wait{Owner: end.effectiveOwner(c), Lock: c.lock, HeldBy: end.effectiveOwner(b), Queued: !held[[2]string{b.key, b.lock}]}
 			if !w.Queued {
 				w.Token = b.token
 			}

@@ -30,7 +30,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 				break
 			}
 		}
-		step := Wait{Owner: m.ownerOf(w), Lock: w.lock}
+		step := Wait{Owner: m.effectiveOwner(w), Lock: w.lock}
 		hs, head := m.holders(w.lock), m.waiters(w.lock)[0]
 		conflict := w.slots > 0 && w.per == 0 && m.taken(w.lock)+uint64(w.take) > uint64(w.slots) ||
 			w.slots == 0 && slices.ContainsFunc(hs, func(h *mClaim) bool { return w.mode == Exclusive || h.mode == Exclusive })
@@ -44,7 +44,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 			e.Waits = append(e.Waits, step)
 			return e
 		}
-		step.HeldBy = m.ownerOf(who)
+		step.HeldBy = m.effectiveOwner(who)
 		if who.held {
 			step.Token = who.token
 		}

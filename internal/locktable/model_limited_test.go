@@ -108,8 +108,8 @@ func (m *model) limited(a *command.Acquire) *command.Acquire {
 	return a
 }
 
-// misfit refuses what can never be granted.
-func (m *model) misfit(lock string, w mWanted) *Outcome {
+// checkFit refuses what can never be granted.
+func (m *model) checkFit(lock string, w mWanted) *Outcome {
 	slots, per, fixed := m.kind(lock)
 	o := Outcome{}
 	switch {

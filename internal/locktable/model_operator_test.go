@@ -147,7 +147,7 @@ func (m *model) handOver(h *command.HandOver) Outcome {
 	if c == nil || !c.held || m.onTask(c) || h.GetRequest() > 0 && c.session != h.GetSession() {
 		return m.notHeld(h.GetKey())
 	}
-	i := slices.IndexFunc(m.waiters(c.lock), func(w *mClaim) bool { return m.ownerOf(w) == h.GetTo() })
+	i := slices.IndexFunc(m.waiters(c.lock), func(w *mClaim) bool { return m.effectiveOwner(w) == h.GetTo() })
 	if i < 0 || len(m.holders(c.lock)) > 1 || m.block(c.lock) != nil || m.rate(c.lock) != nil {
 		return Outcome{Code: NoSuccessor}
 	}
@@ -168,19 +168,19 @@ func (m *model) handOver(h *command.HandOver) Outcome {
 	return Outcome{Code: Released, Released: 1}
 }
 
-func (m *model) ownerOf(c *mClaim) string {
+func (m *model) effectiveOwner(c *mClaim) string {
 	if c.owner != "" {
 		return c.owner
 	}
 	return c.sessionOwner
 }
 
-// ownerTold is ownerOf, as the level has it.
+// ownerTold is effectiveOwner, as the level has it.
 func (m *model) ownerTold(c *mClaim) string {
 	if m.level < 2 {
 		return c.owner
 	}
-	return m.ownerOf(c)
+	return m.effectiveOwner(c)
 }
 
 // notHeld is the outcome for a key that does not hold.
@@ -233,7 +233,7 @@ func (m *model) rememberHold(c *mClaim, kind EventKind, delivered bool) {
 		return
 	}
 	p := mPast{c.lock, PastHold{
-		Owner: m.ownerOf(c), Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Since: first.since, Ended: m.now, Waited: first.waited, How: kind,
+		Owner: m.effectiveOwner(c), Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Since: first.since, Ended: m.now, Waited: first.waited, How: kind,
 		By: m.order.by, Reason: m.order.reason,
 	}}
 	m.ended = slices.DeleteFunc(m.ended, func(e mEnded) bool { return e.lock == c.lock && e.token == c.token })
@@ -242,10 +242,10 @@ func (m *model) rememberHold(c *mClaim, kind EventKind, delivered bool) {
 		i := slices.IndexFunc(m.past, func(p mPast) bool { return p.lock == c.lock })
 		m.past = slices.Delete(m.past, i, i+1)
 	}
-	m.forgetPast()
+	m.pruneHistory()
 }
 
-func (m *model) forgetPast() {
+func (m *model) pruneHistory() {
 	for len(m.past) > 0 {
 		text := 0
 		for _, p := range m.past {
@@ -344,11 +344,11 @@ func (m *model) Expected(lock string) (time.Duration, bool) {
 	if len(m.pastOf(lock)) == 0 && m.rate(lock) == nil {
 		return 0, false
 	}
-	return m.joining(lock, 1), true
+	return m.expectedForNewcomer(lock, 1), true
 }
 
-// joining says how long one who joins the queue may wait.
-func (m *model) joining(lock string, take uint32) time.Duration {
+// expectedForNewcomer says how long one who joins the queue may wait.
+func (m *model) expectedForNewcomer(lock string, take uint32) time.Duration {
 	if m.rate(lock) == nil && len(m.holders(lock))+len(m.waiters(lock)) == 0 && m.block(lock) == nil {
 		return 0
 	}

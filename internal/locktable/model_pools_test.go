@@ -59,7 +59,7 @@ func (m *model) gotOfPool(c *mClaim, a *command.Acquire) bool {
 func (m *model) soonest(a *command.Acquire) string {
 	set := mSorted(a.GetSet())
 	slices.SortStableFunc(set, func(x, y *command.SetMember) int {
-		return cmp.Compare(m.joining(x.GetName(), mTake(x.GetTake())), m.joining(y.GetName(), mTake(y.GetTake())))
+		return cmp.Compare(m.expectedForNewcomer(x.GetName(), mTake(x.GetTake())), m.expectedForNewcomer(y.GetName(), mTake(y.GetTake())))
 	})
 	for _, x := range set {
 		if !m.atOnce(x) {

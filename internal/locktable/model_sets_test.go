@@ -148,8 +148,8 @@ func (m *model) ofSession(session, lock string) *mClaim {
 	return nil
 }
 
-// inTheWay returns the lock that keeps a from being granted at once; of a pool, that which it may get first.
-func (m *model) inTheWay(a *command.Acquire) string {
+// forEachBlocker returns the lock that keeps a from being granted at once; of a pool, that which it may get first.
+func (m *model) forEachBlocker(a *command.Acquire) string {
 	if a.GetSet() == nil {
 		return a.GetName()
 	}
@@ -176,8 +176,8 @@ func (m *model) takeOf(a *command.Acquire, lock string) uint32 {
 
 func (m *model) refusedAsHeld(a *command.Acquire) Outcome {
 	a = m.limited(a) // a request number that comes again has not been looked at
-	lock := m.inTheWay(a)
-	return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.joining(lock, m.takeOf(a, lock))}
+	lock := m.forEachBlocker(a)
+	return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, m.takeOf(a, lock))}
 }
 
 // expectPlace says how long the place c may take: as long as on the worst of its locks.
@@ -209,7 +209,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 	if session != "" && len(m.claimsOf(session))+len(set) > int(m.settings.GetMaxKeysPerSession()) {
 		return Outcome{Code: TooManyKeys}
 	}
-	if o, refused := m.refuseSet(set); refused {
+	if o, refused := m.checkSetFits(set); refused {
 		return o
 	}
 	if !free && a.GetWait() == 0 {
@@ -226,11 +226,11 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 			c.enough = int(a.GetEnough())
 		}
 	}
-	if code, full := m.fullForSet(set, group, free); full {
+	if code, full := m.checkSetCapacity(set, group, free); full {
 		return Outcome{Code: code}
 	}
 	if own != nil {
-		w := Wait{Owner: m.ownerOf(group[0]), Lock: own.lock, HeldBy: m.ownerOf(own), Token: own.token, Queued: !own.held}
+		w := Wait{Owner: m.effectiveOwner(group[0]), Lock: own.lock, HeldBy: m.effectiveOwner(own), Token: own.token, Queued: !own.held}
 		m.graphs = append(m.graphs, nil)
 		return Outcome{Code: Deadlock, Cycle: &Chain{Waits: []Wait{w}}}
 	}
@@ -268,10 +268,10 @@ func (m *model) newGroup(a *command.Acquire, set []*command.SetMember) []*mClaim
 	return group
 }
 
-func (m *model) refuseSet(set []*command.SetMember) (Outcome, bool) {
+func (m *model) checkSetFits(set []*command.SetMember) (Outcome, bool) {
 	unknown := 0
 	for _, x := range set {
-		if o := m.misfit(x.GetName(), x); o != nil {
+		if o := m.checkFit(x.GetName(), x); o != nil {
 			return *o, true
 		}
 		if !m.known(x.GetName()) {
@@ -281,7 +281,7 @@ func (m *model) refuseSet(set []*command.SetMember) (Outcome, bool) {
 	return Outcome{Code: TooManyLocks}, unknown > 0 && m.Stats().Locks+unknown > int(m.settings.GetMaxLocks())
 }
 
-func (m *model) fullForSet(set []*command.SetMember, group []*mClaim, free bool) (Code, bool) {
+func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free bool) (Code, bool) {
 	for _, x := range set {
 		if !free && len(m.waiters(x.GetName())) >= int(m.settings.GetMaxWaitersPerLock()) {
 			return TooManyWaiters, true

@@ -100,7 +100,7 @@ func (m *model) Now() Time { return m.now }
 func (m *model) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	m.now = max(m.now, now)
 	m.events, m.graphs = nil, nil
-	m.forgetPast()
+	m.pruneHistory()
 	for _, c := range cmds {
 		if p := c.GetPoll(); p != nil {
 			m.poll(p)
@@ -109,7 +109,7 @@ func (m *model) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	for m.fireOne() {
 	}
 	m.forgetSpent()
-	m.forgetPast()
+	m.pruneHistory()
 	var out []Outcome
 	for _, c := range cmds {
 		o := m.run(c)
@@ -354,7 +354,7 @@ func (m *model) endWait(c *mClaim) {
 func (m *model) timedOut(c *mClaim) {
 	for _, x := range c.all() {
 		e := m.event(EventTimedOut, x)
-		e.Holder, e.Expected = m.holder(x.lock), m.joining(x.lock, x.take)
+		e.Holder, e.Expected = m.holder(x.lock), m.expectedForNewcomer(x.lock, x.take)
 	}
 }
 

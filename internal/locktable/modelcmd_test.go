@@ -288,14 +288,14 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	switch {
 	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):
 		return Outcome{Code: TooManyKeys}
-	case m.misfit(lock, a) != nil:
-		return *m.misfit(lock, a)
+	case m.checkFit(lock, a) != nil:
+		return *m.checkFit(lock, a)
 	case own != nil && own.mode != a.GetMode():
 		return Outcome{Code: ModeMismatch}
 	case !m.known(lock) && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
 		return Outcome{Code: TooManyLocks}
 	case !free && a.GetWait() == 0:
-		return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.joining(lock, mTake(a.GetTake()))}
+		return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(a.GetTake()))}
 	case !free && len(waiters) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
 	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()):
@@ -412,7 +412,7 @@ func (m *model) abandon(a *command.Abandon) Outcome {
 	}
 	m.drop(c)
 	if m.onTask(c) && c.held {
-		m.attemptEnds(c, EventTaskTakenBack)
+		m.endAttempt(c, EventTaskTakenBack)
 	} else if m.onTask(c) {
 		m.taskEvent(EventTaskCancelled, c)
 	} else if c.held {
@@ -480,6 +480,6 @@ func (m *model) configure(c *command.Configure) Outcome {
 	}
 	m.settings = s
 	m.forgetSpent()
-	m.forgetPast()
+	m.pruneHistory()
 	return Outcome{Code: Done}
 }

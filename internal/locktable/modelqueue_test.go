@@ -57,7 +57,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 		m.noteSpent(c)
 		if m.onTask(c) && c.held {
 			released++
-			m.attemptEnds(c, EventTaskLost)
+			m.endAttempt(c, EventTaskLost)
 		} else if m.onTask(c) {
 			m.taskEvent(EventTaskCancelled, c)
 		} else if c.held {

@@ -20,7 +20,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 		h.TTL, h.Deadline = m.lifetime(c)
 		l.Holders = append(l.Holders, h)
 	}
-	l.Ask, l.Expected = m.askInfo(name), m.joining(name, 1)
+	l.Ask, l.Expected = m.askInfo(name), m.expectedForNewcomer(name, 1)
 	for i, c := range ws {
 		l.Waiters = append(l.Waiters, WaiterInfo{
 			Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,

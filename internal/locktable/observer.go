@@ -14,9 +14,9 @@ func (t observer) ChangingSession(s *grant.Session) { t.beforeSessionChange(s) }
 
 // Granted tells of a new hold.
 func (t observer) Granted(c *grant.Claim) {
-	t.addToShare(c, 0, 1)
+	t.addUsage(c, 0, 1)
 	if c.Lock().Manual() {
-		t.attemptBegins(c)
+		t.startAttempt(c)
 		return
 	}
 	t.emitGrant(c, EventGranted)
@@ -30,11 +30,11 @@ func (t *Table) emitGrant(c *grant.Claim, kind EventKind) *Event {
 }
 
 // Ended tells of a hold that has ended, and remembers it.
-func (t observer) Ended(c *grant.Claim, h grant.How, spent bool) {
-	t.addToShare(c, 0, -1)
+func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
+	t.addUsage(c, 0, -1)
 	l := c.Lock()
 	if l.Manual() {
-		t.attemptEnds(c, h, spent)
+		t.endAttempt(c, h, spent)
 		return
 	}
 	e := t.emitClaim(c, endings[h])
@@ -42,8 +42,8 @@ func (t observer) Ended(c *grant.Claim, h grant.How, spent bool) {
 	if t.cause != nil {
 		e.By, e.Reason = t.cause.by, t.cause.reason
 	}
-	if t.remembers() {
-		t.remember(c, e.Kind, spent || t.level >= 4 && e.HeldFor >= noticed)
+	if t.keepsHistory() {
+		t.remember(c, e.Kind, spent || t.level >= 4 && e.HeldFor >= minUndeliveredInHistory)
 	}
 	if l.Holders().Len() == 0 {
 		t.dropAsk(l)
@@ -57,7 +57,7 @@ var endings = [...]EventKind{
 }
 
 // Left tells of a place that is gone. If its wait ran out, the event describes the lock before the next grant.
-func (t observer) Left(c *grant.Claim, h grant.How) {
+func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	l := c.Lock()
 	if l.Manual() {
 		t.leftTask(c, h)
@@ -71,8 +71,8 @@ func (t observer) Left(c *grant.Claim, h grant.How) {
 }
 
 // Forgotten spends the key, and gives back the room of the texts.
-func (t observer) Forgotten(c *grant.Claim, h grant.How, spent bool) {
-	t.uncounted(c)
+func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
+	t.untrack(c)
 	if h == grant.Broken && !c.Lock().Manual() {
 		t.spent.broken.add(c.Key(), t.Now(), t.cause)
 	}
@@ -85,16 +85,16 @@ func (t observer) Forgotten(c *grant.Claim, h grant.How, spent bool) {
 	t.spend(c.Key())
 }
 
-// Settles counts the place of a pool anew, as the hold that it becomes.
-func (t observer) Settles(c *grant.Claim, settle func()) {
-	t.uncounted(c)
+// Reshape counts the place of a pool anew, as the hold that it becomes.
+func (t observer) Reshape(c *grant.Claim, settle func()) {
+	t.untrack(c)
 	settle()
-	t.counted(c)
+	t.track(c)
 }
 
 // SessionEnds tells of a session that was not renewed in time.
-func (t observer) SessionEnds(s *grant.Session, h grant.How) {
-	n := s.Notes()
+func (t observer) SessionEnds(s *grant.Session, h grant.EndReason) {
+	n := s.Attrs()
 	t.text -= sessionTextBytes(s)
 	if h == grant.Expired {
 		t.emit(Event{Kind: EventSessionExpired, Key: s.Key(), Owner: n.Owner, Metadata: n.Metadata})
@@ -107,12 +107,12 @@ func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key()) }
 // Serve is for a task whose claimant or waiters have gone.
 func (t observer) Serve(l *grant.Lock) { t.serveTask(l) }
 
-// Ring is for all deadlines other than those of holds, places and sessions.
-func (t observer) Ring(a grant.Alarm) {
+// Fire is for all deadlines other than those of holds, places and sessions.
+func (t observer) Fire(a grant.Alarm) {
 	switch x := a.(type) {
 	case *task:
 		t.fireTask(x)
-	case *makeWay:
+	case *releaseRequest:
 		t.beforeChange(x.lock)
 		t.dropAsk(x.lock)
 	}
@@ -123,7 +123,7 @@ func (t *Table) emitClaim(c *grant.Claim, kind EventKind) *Event {
 	l := c.Lock()
 	t.events = append(t.events, Event{
 		Kind: kind, Lock: l.Name(), Key: c.Key(), RequestID: c.Primary().RequestID(), Mode: Mode(c.Mode()), Slots: l.Slots(),
-		Permits: permitsOf(c), Token: c.Token(), Owner: t.ownerShown(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.taskFor(c),
+		Permits: permitsOf(c), Token: c.Token(), Owner: t.displayOwner(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.taskFor(c),
 	})
 	return &t.events[len(t.events)-1]
 }

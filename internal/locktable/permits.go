@@ -134,10 +134,10 @@ func (t *Table) mismatch(l *grant.Lock) Outcome {
 	return o
 }
 
-// reach lifts the level to v.
-func (t *Table) reach(v uint32) {
+// raiseLevel lifts the level to v.
+func (t *Table) raiseLevel(v uint32) {
 	if t.level = max(t.level, v); t.level >= 4 {
-		t.grants.Number()
+		t.grants.EnableNumbering()
 	}
 }
 
@@ -150,9 +150,9 @@ type wanted interface {
 	GetPer() int64
 }
 
-// wish is what w asks for. If the lock has a limit, the limit counts, not the slots of w.
-func (t *Table) wish(w wanted) grant.Wish {
-	out := grant.Wish{
+// lockRequest is what w asks for. If the lock has a limit, the limit counts, not the slots of w.
+func (t *Table) lockRequest(w wanted) grant.LockRequest {
+	out := grant.LockRequest{
 		Name: w.GetName(), Slots: w.GetSlots(), Per: time.Duration(w.GetPer()), Mode: grant.Mode(w.GetMode()), Take: taking(w.GetTake()),
 		Lock: t.grants.Lock(w.GetName()),
 	}

@@ -203,7 +203,7 @@ func completeLog(seed int64) []*command.Entry {
 	for _, e := range ties() {
 		put(e.now, e.cmds)
 	}
-	put(1, append(accessCommands(), shareCommands()...))
+	put(1, append(accessCommands(), quotaCommands()...))
 	for len(entries) < leastReleased || len(seen.missing()) > 0 {
 		if len(entries) == mostReleased {
 			return nil

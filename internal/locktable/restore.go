@@ -139,7 +139,7 @@ func (r *restorer) restoreHeader(h *command.SnapshotHeader) error {
 		return bad("%w", err)
 	}
 	r.table = New(h.GetSettings())
-	r.table.reach(h.GetVersion())
+	r.table.raiseLevel(h.GetVersion())
 	r.grants = r.table.grants.Load(Time(h.GetNow()), h.GetLastToken(), h.GetLastSeq())
 	r.restoreCalendar(h)
 	if err := r.restoreAccess(h); err != nil {
@@ -154,14 +154,14 @@ func (r *restorer) restoreSession(x *command.SessionRecord) error {
 	if !ok {
 		return bad("a session id is malformed")
 	}
-	m := &sessionMemory{opened: Time(x.GetOpened()), replies: replies{forgotten: x.GetForgotten()}}
+	m := &sessionState{opened: Time(x.GetOpened()), replies: replies{forgotten: x.GetForgotten()}}
 	for _, p := range x.GetReplies() {
 		m.replies.list = append(m.replies.list, reply{
 			request: request{number: p.GetRequest(), op: p.GetOp(), key: p.GetKey()}, code: Code(p.GetCode()), released: int(p.GetReleased()),
 		})
 	}
-	s := r.grants.Session(key, x.GetSeq(), time.Duration(x.GetTtl()), Time(x.GetDeadline()), grant.Notes{
-		Owner: x.GetOwner(), Metadata: x.GetMetadata(), More: m,
+	s := r.grants.Session(key, x.GetSeq(), time.Duration(x.GetTtl()), Time(x.GetDeadline()), grant.Attrs{
+		Owner: x.GetOwner(), Metadata: x.GetMetadata(), UserData: m,
 	})
 	r.table.text += sessionTextBytes(s)
 	r.count.Sessions++
@@ -229,28 +229,28 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 	}
 	c := r.grants.Claim(l, grant.Mode(x.GetMode()), &grant.Request{
 		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), LockDelay: time.Duration(x.GetLockDelay()), RequestID: x.GetRequestId(),
-		Notes: grant.Notes{Owner: x.GetOwner(), Metadata: x.GetMetadata(), More: keptWith(x)},
-	}, grant.Standing{
+		Attrs: grant.Attrs{Owner: x.GetOwner(), Metadata: x.GetMetadata(), UserData: userDataOf(x)},
+	}, grant.ClaimState{
 		Token: x.GetToken(), Seq: x.GetSeq(), Since: Time(x.GetSince()), Deadline: Time(x.GetDeadline()), Until: waitUntil(x),
 		Waited: time.Duration(x.GetWaited()), InSet: len(x.GetSet()) > 0, Enough: int(x.GetEnough()), Take: p.Take, Numbers: p.Numbers, From: Time(x.GetFrom()),
 	})
 	if len(x.GetSet()) > 0 {
 		r.awaitMembers(c, x.GetSet()[1:])
 	}
-	r.table.counted(c)
+	r.table.track(c)
 	if !waiting {
-		r.table.addToShare(c, 0, 1)
+		r.table.addUsage(c, 0, 1)
 	}
 	return nil
 }
 
-// keptWith returns what the table keeps with the claim x: the terms of a place for a task, or when a counted hold began.
-func keptWith(x *command.Claim) any {
+// userDataOf returns what the table keeps with the claim x: the terms of a place for a task, or when a counted hold began.
+func userDataOf(x *command.Claim) any {
 	switch {
 	case x.GetTerms() != nil:
 		return restoreTerms(x.GetTerms())
 	case x.GetFirst() != nil:
-		return &heldSince{Time(x.GetFirst().GetSince()), time.Duration(x.GetFirst().GetWaited())}
+		return &leaseStart{Time(x.GetFirst().GetSince()), time.Duration(x.GetFirst().GetWaited())}
 	}
 	return nil
 }
@@ -289,11 +289,11 @@ func (r *restorer) restoreMember(l *grant.Lock, key Key, x *command.Claim, waiti
 	}
 	r.table.text -= textBytes(first)
 	known := lockCount(first)
-	c := r.grants.Member(first, l, grant.Mode(x.GetMode()), p.Take, p.Numbers, Time(x.GetFrom()), keptWith(x))
+	c := r.grants.Member(first, l, grant.Mode(x.GetMode()), p.Take, p.Numbers, Time(x.GetFrom()), userDataOf(x))
 	r.table.text += textBytes(first)
-	r.table.addToShare(first, lockCount(first)-known, 0)
+	r.table.addUsage(first, lockCount(first)-known, 0)
 	if !waiting {
-		r.table.addToShare(first, 0, 1)
+		r.table.addUsage(first, 0, 1)
 	}
 	if !proto.Equal(claimRecord(c), x) {
 		return bad("the claims of a set differ")

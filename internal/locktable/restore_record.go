@@ -36,18 +36,18 @@ func (r *restorer) restoreRaw(raw []byte) error {
 		return err
 	}
 	var rec command.Record
-	// A record with unknown fields has other bytes without them, which isForm notices. So other records need no search for unknown fields.
+	// A record with unknown fields has other bytes without them, which isCanonical notices. So other records need no search for unknown fields.
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, &rec); err != nil {
 		return bad("%w", err)
 	}
-	if !r.isForm(&rec, raw) {
+	if !r.isCanonical(&rec, raw) {
 		return r.refuse(raw)
 	}
 	return r.restoreRecord(&rec)
 }
 
-// isForm reports whether raw is how this server writes rec.
-func (r *restorer) isForm(rec *command.Record, raw []byte) bool {
+// isCanonical reports whether raw is how this server writes rec.
+func (r *restorer) isCanonical(rec *command.Record, raw []byte) bool {
 	again, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(r.again[:0], rec)
 	r.again = again
 	return err == nil && bytes.Equal(again, raw)
@@ -60,7 +60,7 @@ func (r *restorer) refuse(raw []byte) error {
 	if err := proto.Unmarshal(raw, &rec); err != nil {
 		return bad("%w", err)
 	}
-	if r.isForm(&rec, raw) && hasUnknown(rec.ProtoReflect()) {
+	if r.isCanonical(&rec, raw) && hasUnknown(rec.ProtoReflect()) {
 		return bad("%w: it has a field that this server does not know; run a newer server on this data", command.ErrNotUnderstood)
 	}
 	return bad("a record is not in the form in which records are written")
@@ -82,7 +82,7 @@ func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
 	return true, r.inPart(partLocks, p.Name, func() error {
 		r.grants.Claim(r.grants.Lock(p.Name, p.Slots, false, 0, 0), grant.Mode(p.Mode), &grant.Request{
 			Key: key, TTL: time.Duration(p.TTL), RequestID: p.RequestId,
-		}, grant.Standing{Token: p.Token, Seq: p.Seq, Since: Time(p.Since), Deadline: Time(p.Deadline)})
+		}, grant.ClaimState{Token: p.Token, Seq: p.Seq, Since: Time(p.Since), Deadline: Time(p.Deadline)})
 		r.count.Locks++
 		return nil
 	})

@@ -375,6 +375,6 @@ func snapshotBytes(t *Table, chunk int) ([]byte, error) {
 // newTable returns an empty table of the newest level.
 func newTable(s *command.Settings) *Table {
 	t := New(s)
-	t.reach(command.Version)
+	t.raiseLevel(command.Version)
 	return t
 }

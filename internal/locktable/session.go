@@ -7,18 +7,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// sessionMemory is what the table keeps with a shared session.
-type sessionMemory struct {
+// sessionState is what the table keeps with a shared session.
+type sessionState struct {
 	opened  Time
 	replies replies
 }
 
-func memoryOf(s *grant.Session) *sessionMemory { return s.Notes().More.(*sessionMemory) }
+func stateOf(s *grant.Session) *sessionState { return s.Attrs().UserData.(*sessionState) }
 
-func repliesOf(s *grant.Session) *replies { return &memoryOf(s).replies }
+func repliesOf(s *grant.Session) *replies { return &stateOf(s).replies }
 
 func sessionTextBytes(s *grant.Session) uint64 {
-	n := s.Notes()
+	n := s.Attrs()
 	return uint64(len(n.Owner) + len(n.Metadata))
 }
 
@@ -37,11 +37,11 @@ func (t *Table) openSession(o *command.OpenSession) Outcome {
 		return Outcome{Code: KeyInUse}
 	case t.grants.NumSessions() >= int(t.settings.GetMaxSessions()):
 		return Outcome{Code: TooManySessions}
-	case !t.hasRoomFor(len(o.GetOwner()) + len(o.GetMetadata())):
+	case !t.textFits(len(o.GetOwner()) + len(o.GetMetadata())):
 		return Outcome{Code: TooMuchText}
 	}
-	s := t.grants.Open(id, time.Duration(o.GetTtl()), grant.Notes{
-		Owner: o.GetOwner(), Metadata: o.GetMetadata(), More: &sessionMemory{opened: t.Now()},
+	s := t.grants.OpenSession(id, time.Duration(o.GetTtl()), grant.Attrs{
+		Owner: o.GetOwner(), Metadata: o.GetMetadata(), UserData: &sessionState{opened: t.Now()},
 	})
 	t.text += sessionTextBytes(s)
 	return openOutcome(s)
@@ -106,17 +106,17 @@ func (t *Table) renewShared(s *grant.Session, ttl time.Duration) Outcome {
 
 func (t *Table) endSession(e *command.EndSession) Outcome {
 	if s := t.grants.Session(e.GetId()); s != nil {
-		return Outcome{Code: Ended, Released: t.grants.Finish(s, grant.Released)}
+		return Outcome{Code: Ended, Released: t.grants.EndSession(s, grant.Released)}
 	}
 	c := t.privateClaim(e.GetId())
 	if c == nil {
 		return Outcome{Code: NoSession}
 	}
-	return Outcome{Code: Ended, Released: t.giveUp(c)}
+	return Outcome{Code: Ended, Released: t.releaseClaim(c)}
 }
 
-// giveUp ends the hold or place c because its owner wants it, and returns the number of holds that ended.
-func (t *Table) giveUp(c *grant.Claim) (released int) {
+// releaseClaim ends the hold or place c because its owner wants it, and returns the number of holds that ended.
+func (t *Table) releaseClaim(c *grant.Claim) (released int) {
 	if c.Waiting() {
 		t.grants.Remove(c, grant.Cancelled, true)
 		return 0

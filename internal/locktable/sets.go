@@ -49,8 +49,8 @@ func setTextBytes(c *grant.Claim) uint64 {
 	return uint64(n)
 }
 
-// asksForSet reports whether a names the locks of the set of c, each in its mode, or of a pool those that c got.
-func (t *Table) asksForSet(a *command.Acquire, c *grant.Claim) bool {
+// isRetryOfSet reports whether a names the locks of the set of c, each in its mode, or of a pool those that c got.
+func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	asked := ByName(a.GetSet())
 	want, enough := len(asked), int(a.GetEnough())
 	switch {
@@ -116,21 +116,21 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 	return nil
 }
 
-func (t *Table) wishes(a *command.Acquire) []grant.Wish {
-	out := make([]grant.Wish, 0, len(a.GetSet()))
+func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
+	out := make([]grant.LockRequest, 0, len(a.GetSet()))
 	for _, m := range ByName(a.GetSet()) {
-		out = append(out, t.wish(m))
+		out = append(out, t.lockRequest(m))
 	}
 	return out
 }
 
 // enterSet is enter for a set.
 func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
-	ws := t.wishes(a)
-	if o, refused := t.refuseSet(ws); refused {
+	ws := t.lockRequests(a)
+	if o, refused := t.checkSetFits(ws); refused {
 		return o
 	}
-	own, free := ownAmong(r.Session, ws), t.freeOf(a)
+	own, free := firstOwnClaim(r.Session, ws), t.freeOf(a)
 	if own != nil && a.GetEnough() == 0 {
 		free = nil
 	}
@@ -142,38 +142,38 @@ func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
 	if free != nil {
 		ws = free
 	}
-	if code, full := t.fullForSet(ws, a, free != nil); full {
+	if code, full := t.checkSetCapacity(ws, a, free != nil); full {
 		return Outcome{Code: code}
 	}
 	switch {
 	case free != nil && a.GetEnough() == 1:
-		return t.grantedOutcome(t.counted(t.grants.Grant(free[0], r)))
+		return t.grantedOutcome(t.track(t.grants.Grant(free[0], r)))
 	case free != nil:
-		return t.grantedOutcome(t.counted(t.grants.GrantSet(free, r)))
+		return t.grantedOutcome(t.track(t.grants.GrantSet(free, r)))
 	}
 	if cycle := cycleOfSet(r.Session, ws, own, a); cycle != nil {
 		return Outcome{Code: Deadlock, Cycle: cycle}
 	}
-	return t.queueSet(t.counted(t.grants.QueueSet(ws, int(a.GetEnough()), r, t.patience(a.GetWait()))))
+	return t.queueSet(t.track(t.grants.QueueSet(ws, int(a.GetEnough()), r, t.waitDeadlines(a.GetWait()))))
 }
 
 // freeOf returns the locks that a gets at once, in the order of their names: all of its set, or, of a pool, the first that are free as a
 // names them. It returns nil if they are not enough.
-func (t *Table) freeOf(a *command.Acquire) []grant.Wish {
+func (t *Table) freeOf(a *command.Acquire) []grant.LockRequest {
 	enough := int(a.GetEnough())
 	if enough == 0 {
 		enough = len(a.GetSet())
 	}
-	free := make([]grant.Wish, 0, enough)
+	free := make([]grant.LockRequest, 0, enough)
 	for _, m := range a.GetSet() {
-		if w := t.wish(m); len(free) < enough && w.Free() {
+		if w := t.lockRequest(m); len(free) < enough && w.Free() {
 			free = append(free, w)
 		}
 	}
 	if len(free) < enough {
 		return nil
 	}
-	slices.SortFunc(free, func(a, b grant.Wish) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(free, func(a, b grant.LockRequest) int { return strings.Compare(a.Name, b.Name) })
 	return free
 }
 
@@ -182,12 +182,12 @@ func (t *Table) queueSet(c *grant.Claim) Outcome {
 	for m := range c.Members() {
 		t.emitClaim(m, EventQueued)
 	}
-	return t.waitingOutcome(c, ofEnough(c, func(m *grant.Claim) int { return m.Lock().Waiters().Len() })) // all others came before
+	return t.waitingOutcome(c, worstNeeded(c, func(m *grant.Claim) int { return m.Lock().Waiters().Len() })) // all others came before
 }
 
-// ofEnough returns the greatest value of f over the locks of c. For a pool, only the locks with the lowest values count, as many as are
+// worstNeeded returns the greatest value of f over the locks of c. For a pool, only the locks with the lowest values count, as many as are
 // wanted.
-func ofEnough[T cmp.Ordered](c *grant.Claim, f func(m *grant.Claim) T) T {
+func worstNeeded[T cmp.Ordered](c *grant.Claim, f func(m *grant.Claim) T) T {
 	said := make([]T, 0, c.SetSize())
 	for m := range c.Members() {
 		said = append(said, f(m))
@@ -199,11 +199,11 @@ func ofEnough[T cmp.Ordered](c *grant.Claim, f func(m *grant.Claim) T) T {
 	return said[len(said)-1]
 }
 
-// refuseSet looks for a lock of another kind, and for room for locks that are not known yet.
-func (t *Table) refuseSet(ws []grant.Wish) (Outcome, bool) {
+// checkSetFits looks for a lock of another kind, and for room for locks that are not known yet.
+func (t *Table) checkSetFits(ws []grant.LockRequest) (Outcome, bool) {
 	unknown := 0
 	for _, w := range ws {
-		if o, no := t.misfit(w); no {
+		if o, no := t.checkFit(w); no {
 			return o, true
 		}
 		if w.Lock == nil {
@@ -213,8 +213,8 @@ func (t *Table) refuseSet(ws []grant.Wish) (Outcome, bool) {
 	return Outcome{Code: TooManyLocks}, unknown > 0 && t.grants.NumLocks()+unknown > int(t.settings.GetMaxLocks())
 }
 
-// fullForSet reports whether, and in which way, the table is too full for a set that is free, or that has to wait.
-func (t *Table) fullForSet(ws []grant.Wish, a *command.Acquire, free bool) (Code, bool) {
+// checkSetCapacity reports whether, and in which way, the table is too full for a set that is free, or that has to wait.
+func (t *Table) checkSetCapacity(ws []grant.LockRequest, a *command.Acquire, free bool) (Code, bool) {
 	text := len(a.GetOwner()) + len(a.GetMetadata())
 	if !free || a.GetEnough() != 1 {
 		text += (len(ws) - 1) * (len(ws[0].Name) + nameOverhead)
@@ -236,16 +236,16 @@ func (t *Table) fullForSet(ws []grant.Wish, a *command.Acquire, free bool) (Code
 	switch {
 	case t.grants.Claims()+len(ws) > int(t.settings.GetMaxClaims()):
 		return TooManyKeys, true
-	case !t.hasRoomFor(text):
+	case !t.textFits(text):
 		return TooMuchText, true
-	case t.overShare(a.GetOwner(), len(ws), !free):
+	case t.exceedsQuota(a.GetOwner(), len(ws), !free):
 		return ShareUsed, true
 	}
 	return 0, false
 }
 
-// ownAmong returns the first claim of s on one of the locks, in the order of their names, or nil. A nil s has none.
-func ownAmong(s *grant.Session, ws []grant.Wish) *grant.Claim {
+// firstOwnClaim returns the first claim of s on one of the locks, in the order of their names, or nil. A nil s has none.
+func firstOwnClaim(s *grant.Session, ws []grant.LockRequest) *grant.Claim {
 	if s == nil || s.Len() == 0 {
 		return nil
 	}
@@ -265,7 +265,7 @@ func claimOn(s *grant.Session, l *grant.Lock) *grant.Claim {
 	if c := s.HoldOn(l); c != nil {
 		return c
 	}
-	if cs := s.PlacesOn(l); len(cs) > 0 {
+	if cs := s.WaitersOn(l); len(cs) > 0 {
 		return cs[0]
 	}
 	return nil

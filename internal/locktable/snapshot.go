@@ -293,9 +293,9 @@ func (t *Table) beforeSessionChange(s *grant.Session) {
 	}
 }
 
-// wasThere reports whether x was among all when the snapshot began. Nobody asks for images of what has come since, so that they would pile up for as
+// existedAtStart reports whether x was among all when the snapshot began. Nobody asks for images of what has come since, so that they would pile up for as
 // long as somebody reads a backup.
-func wasThere[T comparable](all *btree.Map[string, T], name string, x T) bool {
+func existedAtStart[T comparable](all *btree.Map[string, T], name string, x T) bool {
 	found, _ := all.Get(name)
 	return found == x
 }
@@ -305,7 +305,7 @@ func (s *Snapshot) keepLock(l *grant.Lock) {
 	if s.part > partLocks || (s.part == partLocks && s.cursor != "" && l.Name() <= s.cursor) {
 		return
 	}
-	if s.lockImages[l] == nil && wasThere(s.locks, l.Name(), l) {
+	if s.lockImages[l] == nil && existedAtStart(s.locks, l.Name(), l) {
 		image := s.table.lockImage(l)
 		s.lockImages[l] = &image
 	}
@@ -316,13 +316,13 @@ func (s *Snapshot) keepSession(x *grant.Session) {
 	if s.part > partSessions || (s.part == partSessions && s.cursor != "" && x.ID() <= s.cursor) {
 		return
 	}
-	if s.sessionImages[x] == nil && wasThere(s.sessions, x.ID(), x) {
+	if s.sessionImages[x] == nil && existedAtStart(s.sessions, x.ID(), x) {
 		s.sessionImages[x] = sessionRecord(x)
 	}
 }
 
 func sessionRecord(x *grant.Session) *command.SessionRecord {
-	n, m := x.Notes(), memoryOf(x)
+	n, m := x.Attrs(), stateOf(x)
 	r := &command.SessionRecord{
 		Id: x.ID(), Seq: x.Seq(), Ttl: int64(x.TTL()), Deadline: int64(x.Deadline()), Opened: int64(m.opened),
 		Owner: n.Owner, Metadata: n.Metadata, Forgotten: m.replies.forgotten,
@@ -379,7 +379,7 @@ const waitForever = -1
 func claimRecord(c *grant.Claim) *command.Claim {
 	r := &command.Claim{
 		Key: c.Key().Reveal(), Seq: c.Seq(), Mode: Mode(c.Mode()), Token: c.Token(), Since: int64(c.Since()), Session: sharedID(c),
-		First: passedOn(c).record(),
+		First: inheritedStart(c).record(),
 	}
 	r.Take, r.Permits = permitsOf(c).record()
 	r.From = int64(c.From())

@@ -18,8 +18,8 @@ type Table struct {
 
 	spent    spentKeys
 	tasks    btree.Map[string, *task]
-	asks     map[*grant.Lock]*makeWay
-	past     pastHolds
+	asks     map[*grant.Lock]*releaseRequest
+	past     history
 	calendar readings
 	access   *AccessTokens
 	shares   map[string]share               // by the name of a token
@@ -75,7 +75,7 @@ func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	t.outcomes, t.events = t.outcomes[:0], t.events[:0]
 	t.grants.Advance(now)
 	t.pruneSpent()
-	t.forgetPast()
+	t.pruneHistory()
 	for _, c := range cmds {
 		// A client that polls is there, even if the entry is so late that the grace has ended before.
 		if p := c.GetPoll(); p != nil {
@@ -102,7 +102,7 @@ func (t *Table) execute(c *command.Command) Outcome {
 	case *command.Command_Abandon:
 		return t.abandon(op.Abandon)
 	case *command.Command_Poll:
-		return Outcome{Code: Done} // counted before
+		return Outcome{Code: Done} // track before
 	case *command.Command_OpenSession:
 		return t.openSession(op.OpenSession)
 	case *command.Command_RenewSession:
@@ -112,7 +112,7 @@ func (t *Table) execute(c *command.Command) Outcome {
 	case *command.Command_Configure:
 		return t.configure(op.Configure)
 	case *command.Command_Raise:
-		t.reach(op.Raise.GetVersion())
+		t.raiseLevel(op.Raise.GetVersion())
 		return Outcome{Code: Done}
 	}
 	return t.executeNewer(c)
@@ -158,7 +158,7 @@ func (t *Table) configure(c *command.Configure) Outcome {
 	}
 	t.settings = proto.CloneOf(c.GetSettings())
 	t.pruneSpent()
-	t.forgetPast()
+	t.pruneHistory()
 	return Outcome{Code: Done}
 }
 
@@ -167,7 +167,7 @@ func invalid(err error) Outcome { return Outcome{Code: Invalid, Detail: err.Erro
 func (t *Table) pruneSpent() {
 	t.spent.prune(t.Now(), time.Duration(t.settings.GetSpentRetention()), int(t.settings.GetMaxSpent()))
 	if len(t.spent.broken.list) > 0 {
-		t.spent.broken.shrink(memoryText(t.settings))
+		t.spent.broken.shrink(historyTextLimit(t.settings))
 	}
 }
 

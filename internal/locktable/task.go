@@ -141,20 +141,20 @@ func (t *Table) slotOver(x *task) Time {
 	return t.reaches(x.slotEnd)
 }
 
-// spaced returns from when on another run of x may begin by the spacing of its runs.
-func (x *task) spaced(atLeast time.Duration) Time {
+// earliestNextRun returns from when on another run of x may begin by the spacing of its runs.
+func (x *task) earliestNextRun(atLeast time.Duration) Time {
 	if x.lastRun == noRun {
 		return 0
 	}
 	return x.lastRun.Add(max(atLeast, x.terms.atLeast))
 }
 
-// attemptBegins records that c has got its task. The terms of c count from now on.
-func (t *Table) attemptBegins(c *grant.Claim) {
+// startAttempt records that c has got its task. The terms of c count from now on.
+func (t *Table) startAttempt(c *grant.Claim) {
 	x := t.taskOf(c.Lock())
 	if terms := termsOf(c); terms != nil {
 		x.terms = *terms
-		t.grants.SetMore(c, nil)
+		t.grants.SetUserData(c, nil)
 	}
 	t.disarmTask(x)
 	t.rewrite(x, func() { x.owner, x.metadata, x.progress = "", "", "" })
@@ -165,8 +165,8 @@ func (t *Table) attemptBegins(c *grant.Claim) {
 	t.emitGrant(c, EventTaskClaimed)
 }
 
-// attemptEnds records that c has ended: the task is done, or the attempt has failed, was lost or taken back.
-func (t *Table) attemptEnds(c *grant.Claim, h grant.How, spent bool) {
+// endAttempt records that c has ended: the task is done, or the attempt has failed, was lost or taken back.
+func (t *Table) endAttempt(c *grant.Claim, h grant.EndReason, spent bool) {
 	if h == grant.Broken {
 		return // with its record, see forgetTask
 	}
@@ -213,14 +213,14 @@ func (t *Table) setOver(x *task, status TaskStatus) {
 	if status != TaskUnknown {
 		x.lastRun = t.Now()
 		if x.terms.keep >= 0 {
-			x.at = max(t.Now().Add(x.terms.keep), t.slotOver(x), x.spaced(0))
+			x.at = max(t.Now().Add(x.terms.keep), t.slotOver(x), x.earliestNextRun(0))
 		}
 	}
 	t.armTask(x)
 }
 
 // leftTask tells of a place that is gone.
-func (t *Table) leftTask(c *grant.Claim, h grant.How) {
+func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 	kind := EventTaskCancelled
 	if h == grant.TimedOut {
 		kind = EventTaskAnswered
@@ -236,7 +236,7 @@ func (t *Table) serveTask(l *grant.Lock) {
 	case x == nil || x.status == TaskRunning:
 	case x.over():
 		for w := l.Waiters().First(); w != nil; w = l.Waiters().First() {
-			t.grants.Take(w, grant.TimedOut, false)
+			t.grants.RemoveManual(w, grant.TimedOut, false)
 		}
 		if x.at <= t.Now() {
 			t.forgetTask(x)
@@ -245,18 +245,18 @@ func (t *Table) serveTask(l *grant.Lock) {
 	default:
 		var w *grant.Claim
 		if !x.passedOver {
-			w = x.firstEntitled(t.Now())
+			w = x.firstEligible(t.Now())
 		}
 		if x.passedOver = w == nil; w != nil {
-			t.grants.Give(w)
+			t.grants.GrantManual(w)
 		} else if x.attempts == 0 && x.lastRun == noRun && !l.InUse() {
 			t.forgetTask(x) // its only attempt was taken back
 		}
 	}
 }
 
-// firstEntitled returns the first waiter whose session lives and whose terms leave another attempt.
-func (x *task) firstEntitled(now Time) *grant.Claim {
+// firstEligible returns the first waiter whose session lives and whose terms leave another attempt.
+func (x *task) firstEligible(now Time) *grant.Claim {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
 		if (w.Session() == nil || w.Session().Deadline() > now) && x.allow(termsOf(w)) {
 			return w
@@ -272,7 +272,7 @@ func (t *Table) forgetTask(x *task) {
 	t.emitForgotten(x)
 	t.disarmTask(x)
 	if c := x.lock.Holders().First(); c != nil {
-		t.grants.Take(c, grant.Broken, true)
+		t.grants.RemoveManual(c, grant.Broken, true)
 	}
 	t.text -= x.textBytes()
 	if !x.lock.InUse() {
@@ -338,7 +338,7 @@ func (t *Table) taskInfo(x *task) *TaskInfo {
 	default:
 		i.KeepUntil, i.ClaimableAt = x.at, Never
 		if x.slotEnd != 0 {
-			i.ClaimableAt = max(t.slotOver(x), x.spaced(0))
+			i.ClaimableAt = max(t.slotOver(x), x.earliestNextRun(0))
 		}
 	}
 	return i
@@ -371,7 +371,7 @@ func (t *Table) Tasks(prefix, after string, limit int) []TaskInfo {
 
 // termsOf returns what c, which waits for a task, says about it, or nil.
 func termsOf(c *grant.Claim) *taskTerms {
-	terms, _ := c.More().(*taskTerms)
+	terms, _ := c.UserData().(*taskTerms)
 	return terms
 }
 

@@ -51,30 +51,30 @@ func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcom
 	case x != nil && !t.claimable(x, a):
 		return t.waitForTask(r, x, a)
 	}
-	if code, full := t.fullOfClaims(x, a); full {
+	if code, full := t.checkTaskCapacity(x, a); full {
 		return Outcome{Code: code}
 	}
 	if x == nil {
 		x = t.newTask(a.GetName())
 	}
 	t.beforeChange(x.lock)
-	if x.otherRun(a) {
+	if x.startsNewRun(a) {
 		x.slotStart, x.slotEnd, x.attempts = a.GetSlotStart(), a.GetSlotEnd(), 0
 		t.rewrite(x, func() { x.text = "" })
 	}
 	x.terms = newTerms(a)
-	return t.grantedOutcome(t.counted(t.grants.Grant(grant.Wish{Lock: x.lock}, r)))
+	return t.grantedOutcome(t.track(t.grants.Grant(grant.LockRequest{Lock: x.lock}, r)))
 }
 
-// otherRun reports whether a names a slot that begins after that of the newest run of x, so that it asks for a new run.
-func (x *task) otherRun(a *command.ClaimTask) bool {
+// startsNewRun reports whether a names a slot that begins after that of the newest run of x, so that it asks for a new run.
+func (x *task) startsNewRun(a *command.ClaimTask) bool {
 	return x.status != TaskRunning && a.GetSlotEnd() != 0 && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
 }
 
 // claimable reports whether a may have the claim on x now.
 func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
-	if x.otherRun(a) {
-		return x.spaced(time.Duration(a.GetAtLeast())) <= t.Now()
+	if x.startsNewRun(a) {
+		return x.earliestNextRun(time.Duration(a.GetAtLeast())) <= t.Now()
 	}
 	terms := newTerms(a)
 	return x.status == TaskOpen && x.at <= t.Now() && x.allow(&terms)
@@ -83,29 +83,29 @@ func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
 // waitForTask refuses a claim that does not want to wait or has nothing to wait for, and gives any other a place.
 func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Outcome {
 	switch {
-	case x.otherRun(a):
+	case x.startsNewRun(a):
 		o := Outcome{Code: NotClaimable, Task: t.taskInfo(x)}
-		o.Task.ClaimableAt = x.spaced(time.Duration(a.GetAtLeast()))
+		o.Task.ClaimableAt = x.earliestNextRun(time.Duration(a.GetAtLeast()))
 		return o
 	case a.GetWait() == 0 || x.over():
 		return Outcome{Code: NotClaimable, Task: t.taskInfo(x)}
 	case x.lock.Waiters().Len() >= int(t.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
-	case t.overShare(a.GetOwner(), 1, true):
+	case t.exceedsQuota(a.GetOwner(), 1, true):
 		return Outcome{Code: ShareUsed}
 	}
-	if code, full := t.fullOfClaims(x, a); full {
+	if code, full := t.checkTaskCapacity(x, a); full {
 		return Outcome{Code: code}
 	}
 	terms := newTerms(a)
-	r.Notes.More = &terms
-	c := t.counted(t.grants.Queue(grant.Wish{Lock: x.lock}, r, t.patience(a.GetWait()), false))
+	r.Attrs.UserData = &terms
+	c := t.track(t.grants.Queue(grant.LockRequest{Lock: x.lock}, r, t.waitDeadlines(a.GetWait()), false))
 	t.emitClaim(c, EventTaskQueued)
 	return t.waitingOutcome(c, x.lock.Waiters().Len())
 }
 
-// fullOfClaims is full for one more claim on x (nil: a new task).
-func (t *Table) fullOfClaims(x *task, a *command.ClaimTask) (Code, bool) {
+// checkTaskCapacity is full for one more claim on x (nil: a new task).
+func (t *Table) checkTaskCapacity(x *task, a *command.ClaimTask) (Code, bool) {
 	if x == nil {
 		return t.full(a, len(a.GetName())+KeyLen)
 	}

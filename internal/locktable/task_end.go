@@ -107,14 +107,14 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 	q := request{number: f.GetRequest(), op: opFinishTask, key: f.GetKey()}
 	return t.byClaimant(f.GetName(), f.GetKey(), f.GetSession(), q, func(x *task, c *grant.Claim) Outcome {
 		if c == nil {
-			return finishedBefore(x, f)
+			return retriedFinish(x, f)
 		}
 		return t.finishAttempt(x, c, f)
 	})
 }
 
-// finishedBefore answers a FinishTask whose key has no claim.
-func finishedBefore(x *task, f *command.FinishTask) Outcome {
+// retriedFinish answers a FinishTask whose key has no claim.
+func retriedFinish(x *task, f *command.FinishTask) Outcome {
 	if key, ok := ParseKey(f.GetKey()); ok && x != nil && x.finisher == key && x.finisherFailed == f.GetFailed() {
 		return Outcome{Code: Finished}
 	}
@@ -122,7 +122,7 @@ func finishedBefore(x *task, f *command.FinishTask) Outcome {
 }
 
 func (t *Table) finishAttempt(x *task, c *grant.Claim, f *command.FinishTask) Outcome {
-	if !t.hasRoomToChange(x.text, f.GetText()) {
+	if !t.replacementFits(x.text, f.GetText()) {
 		return Outcome{Code: TooMuchText}
 	}
 	t.beforeChange(x.lock)
@@ -132,15 +132,15 @@ func (t *Table) finishAttempt(x *task, c *grant.Claim, f *command.FinishTask) Ou
 	if f.GetFailed() {
 		end = grant.Failed
 	}
-	t.grants.Take(c, end, true)
+	t.grants.RemoveManual(c, end, true)
 	o := Outcome{Code: Finished, Task: t.taskInfo(x)}
 	t.serveTask(x.lock)
 	return o
 }
 
-// hasRoomToChange reports whether a text may be replaced by another one. A shorter one always may.
-func (t *Table) hasRoomToChange(old, text string) bool {
-	return len(text) <= len(old) || t.hasRoomFor(len(text)-len(old))
+// replacementFits reports whether a text may be replaced by another one. A shorter one always may.
+func (t *Table) replacementFits(old, text string) bool {
+	return len(text) <= len(old) || t.textFits(len(text)-len(old))
 }
 
 func (t *Table) renewTask(r *command.RenewTask) Outcome {
@@ -155,7 +155,7 @@ func (t *Table) renewTask(r *command.RenewTask) Outcome {
 		switch {
 		case c == nil:
 			return Outcome{Code: NotClaimant}
-		case r.Progress != nil && !t.hasRoomToChange(x.progress, r.GetProgress()):
+		case r.Progress != nil && !t.replacementFits(x.progress, r.GetProgress()):
 			return Outcome{Code: TooMuchText}
 		}
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
@@ -207,7 +207,7 @@ func (t *Table) settleTask(s *command.SettleTask) Outcome {
 		return Outcome{Code: Done, Task: t.taskInfo(x)} // the task is already in this state
 	case x.token != s.GetToken() || x.status != TaskUnknown && x.status != TaskFailed:
 		return t.withTask(Outcome{Code: TaskChanged}, s.GetName())
-	case !t.hasRoomToChange(x.text, s.GetText()):
+	case !t.replacementFits(x.text, s.GetText()):
 		return Outcome{Code: TooMuchText}
 	}
 	return t.settleAs(x, to, s.GetText())

@@ -37,7 +37,7 @@ func (s *Snapshot) keepTask(l *grant.Lock) {
 	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && l.Name() <= s.cursor) {
 		return
 	}
-	if x := s.table.taskOf(l); x != nil && s.taskImages[l] == nil && wasThere(s.tasks, x.name(), x) {
+	if x := s.table.taskOf(l); x != nil && s.taskImages[l] == nil && existedAtStart(s.tasks, x.name(), x) {
 		s.taskImages[l] = x.record()
 	}
 }

@@ -101,7 +101,7 @@ type Stats struct {
 
 // Stats returns the present counts. It takes constant time.
 func (t *Table) Stats() Stats {
-	plain, manual := t.grants.Plain(), t.grants.Manual()
+	plain, manual := t.grants.LockCounts(), t.grants.ManualCounts()
 	return Stats{
 		Locks: t.grants.NumLocks(), Held: plain.Held, Holders: plain.Holders, Waiters: plain.Waiters,
 		Tasks: t.tasks.Len(), Running: manual.Holders, TaskWaiters: manual.Waiters,
@@ -143,7 +143,7 @@ func (t *Table) Owners(name string, limit int, f func(owner string) bool) (n int
 	}
 	for _, first := range []*grant.Claim{l.Holders().First(), l.Waiters().First()} {
 		for c, i := first, 0; c != nil && i < limit; c, i = c.Next(), i+1 {
-			if n++; !f(t.ownerShown(c)) {
+			if n++; !f(t.displayOwner(c)) {
 				return n
 			}
 		}
@@ -183,7 +183,7 @@ func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 
 func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 	h := HolderInfo{
-		Owner: t.ownerShown(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Slots: c.Lock().Slots(), Token: c.Token(), Since: c.Since(),
+		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Slots: c.Lock().Slots(), Token: c.Token(), Since: c.Since(),
 		Set: c.SetSize(), Permits: permitsOf(c),
 	}
 	h.TTL, h.Deadline = c.Lease()
@@ -192,7 +192,7 @@ func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 
 func (t *Table) waiterInfo(c *grant.Claim, position int) WaiterInfo {
 	return WaiterInfo{
-		Owner: t.ownerShown(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Position: position, Since: c.Since(), WaitUntil: c.WaitUntil(),
+		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Position: position, Since: c.Since(), WaitUntil: c.WaitUntil(),
 		Set: c.SetSize(), Enough: c.Enough(), Permits: permitsOf(c),
 	}
 }
@@ -216,7 +216,7 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	i.TTL, i.Deadline = c.Lease()
 	if c.Waiting() {
 		i.Deadline, i.Position = c.WaitUntil(), t.position(c)
-		i.Expected = t.expectedPlace(c, i.Position)
+		i.Expected = t.expectedForWaiter(c, i.Position)
 	} else {
 		i.Ask = t.askOfHold(c)
 	}
@@ -227,9 +227,9 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 // returns false.
 func (t *Table) Session(id Key, limit int) (SessionInfo, bool) {
 	if s := t.grants.Session(string(id[:])); s != nil {
-		n := s.Notes()
+		n := s.Attrs()
 		i := SessionInfo{
-			TTL: s.TTL(), Deadline: s.Deadline(), Opened: memoryOf(s).opened, Owner: n.Owner, Metadata: n.Metadata, NumKeys: s.Keys(),
+			TTL: s.TTL(), Deadline: s.Deadline(), Opened: stateOf(s).opened, Owner: n.Owner, Metadata: n.Metadata, NumKeys: s.Keys(),
 		}
 		for c := s.First(); c != nil && len(i.Keys) < limit; c = c.NextInSession() {
 			if c.Primary() == c {

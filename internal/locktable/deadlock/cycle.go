@@ -26,7 +26,7 @@ func (r *reduction) cycle(me *process) []Step {
 			if c.Enough() == 0 {
 				seen[lockAndMode{c.Lock(), c.Mode()}] = true
 			}
-			r.inTheWay(c, func(b *grant.Claim) bool {
+			r.forEachBlocker(c, func(b *grant.Claim) bool {
 				q, step := r.owner(b), Step{Waiter: c, By: b}
 				if q == me {
 					steps = p.way(step)
@@ -62,9 +62,9 @@ func (p *process) way(last Step) []Step {
 	return out
 }
 
-// inTheWay calls f for each claim that keeps c from being granted, first for holders and then for the queue, until f returns false. It
+// forEachBlocker calls f for each claim that keeps c from being granted, first for holders and then for the queue, until f returns false. It
 // leaves out claims for which an earlier call for the lock has already called f.
-func (r *reduction) inTheWay(c *grant.Claim, f func(b *grant.Claim) bool) {
+func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) {
 	l := r.locks[c.Lock()]
 	class := c.Mode()
 	if l.lock.Slots() > 0 {
@@ -92,7 +92,7 @@ func (r *reduction) inTheWay(c *grant.Claim, f func(b *grant.Claim) bool) {
 		}
 		s.waiting = s.waiting || s.next == l.head
 		s.seen[s.next] = true
-		if r.inFront(l, s.next, c, s.waiting) && !f(s.next) {
+		if r.blocksInQueue(l, s.next, c, s.waiting) && !f(s.next) {
 			return
 		}
 	}
@@ -103,9 +103,9 @@ func conflicts(a, b *grant.Claim) bool {
 	return a.Lock().Slots() > 0 || a.Mode() == grant.Exclusive || b.Mode() == grant.Exclusive
 }
 
-// inFront reports whether b, before c in the queue of l, is in the way of c. Waiting tells whether b is in what is
+// blocksInQueue reports whether b, before c in the queue of l, is in the way of c. Waiting tells whether b is in what is
 // left of the queue.
-func (r *reduction) inFront(l *lockState, b, c *grant.Claim, waiting bool) bool {
+func (r *reduction) blocksInQueue(l *lockState, b, c *grant.Claim, waiting bool) bool {
 	if p := r.existing(b); p != nil && p.granted[b] {
 		return !p.ended && b.Enough() == 0 && conflicts(b, c) && !l.compatible(c)
 	}

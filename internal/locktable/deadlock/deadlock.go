@@ -29,7 +29,7 @@ func Possible(s *grant.Session, l *grant.Lock) bool {
 	if s == nil || s.Len() == 0 {
 		return false
 	}
-	if s.Places() > 0 || s.Len() > cheapHolds {
+	if s.NumWaiting() > 0 || s.Len() > cheapHolds {
 		return true
 	}
 	for c := s.First(); c != nil; c = c.NextInSession() {

@@ -88,7 +88,7 @@ func (r *reduction) markPending(l *lockState) {
 func (r *reduction) ofSession(s *grant.Session) *process {
 	p := r.sessions[s]
 	if p == nil {
-		p = &process{session: s, waitsFor: s.Places()}
+		p = &process{session: s, waitsFor: s.NumWaiting()}
 		r.sessions[s] = p
 	}
 	return p
@@ -179,7 +179,7 @@ func (r *reduction) includeLock(l *grant.Lock) *lockState {
 
 // holder returns the process that holds h, or nil if it ends, or has ended.
 func (r *reduction) holder(h *grant.Claim) *process {
-	if h.Session() == nil || h.Session().Places() == 0 && h.Session() != r.asker {
+	if h.Session() == nil || h.Session().NumWaiting() == 0 && h.Session() != r.asker {
 		return nil
 	}
 	if r.gone[h.Session()] {
@@ -197,7 +197,7 @@ func (r *reduction) grantWaiters(l *lockState) {
 		if r.visits++; r.over() {
 			return
 		}
-		l.passPlain()
+		l.skipPlain()
 		c := l.first()
 		switch {
 		case c == nil:
@@ -212,8 +212,8 @@ func (r *reduction) grantWaiters(l *lockState) {
 	}
 }
 
-// passPlain passes over a queue of private claims on one lock, when each of them ends as soon as it is granted.
-func (l *lockState) passPlain() {
+// skipPlain passes over a queue of private claims on one lock, when each of them ends as soon as it is granted.
+func (l *lockState) skipPlain() {
 	if l.lock.Waiters().Linked() == 0 && (l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
 		l.head = nil
 	}
@@ -285,7 +285,7 @@ func (l *lockState) compatible(c *grant.Claim) bool {
 
 // grant gives l, or all locks of its set, to c. A process that has all that it waits for ends.
 func (r *reduction) grant(l *lockState, c *grant.Claim) {
-	if c.SetSize() == 0 && c.Session() != nil && c.Session().Places() == 1 && c.Session() != r.asker && r.sessions[c.Session()] == nil {
+	if c.SetSize() == 0 && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.asker && r.sessions[c.Session()] == nil {
 		if c.Session().Len() > 1 {
 			r.gone[c.Session()] = true
 		}
@@ -339,7 +339,7 @@ func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
 	if p.session == nil || l.lock.Slots() > 0 || c.Enough() > 0 {
 		return
 	}
-	places := p.session.PlacesOn(l.lock)
+	places := p.session.WaitersOn(l.lock)
 	r.visits += min(p.session.Len(), l.lock.Waiters().Len())
 	if p.draft != nil && p.draft.Lock() == l.lock {
 		places = append(places, p.draft)

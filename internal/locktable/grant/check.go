@@ -22,7 +22,7 @@ func (t *Table) Check(manual []*Lock, alarms []Alarm, visit func(l *Lock)) error
 	for _, l := range manual {
 		c.of = l.name
 		c.claims(l)
-		c.must(l.manual && l.slots == 0 && l.blocked() == nil && l.holders.n <= 1, "a manual lock is like others")
+		c.must(l.manual && l.slots == 0 && l.activeDelay() == nil && l.holders.n <= 1, "a manual lock is like others")
 		visit(l)
 	}
 	t.sessions.Scan(func(id string, s *Session) bool {
@@ -50,7 +50,7 @@ type checker struct {
 	// twice in one queue, which then had no end.
 	inSession map[*Claim]bool
 	// What was counted; of claims on locks those of a set one by one, of keys a set as one.
-	tallies               [2]Tally // plain, manual
+	counts                [2]Counts // plain, manual
 	inSets, members, keys int
 	inSessions, timers    int
 	uses                  int
@@ -68,9 +68,9 @@ func (c *checker) must(ok bool, what string) {
 
 func (c *checker) lock(l *Lock) {
 	c.nameBytes += uint64(len(l.name))
-	c.must(l.kept() && (!l.limited || l.slots > 0), "it is kept although nothing is known of it")
+	c.must(l.retained() && (!l.limited || l.slots > 0), "it is kept although nothing is known of it")
 	c.must(!l.pending && len(c.t.pending) == 0, "it is still to be looked at")
-	if d := l.blocked(); d != nil {
+	if d := l.activeDelay(); d != nil {
 		c.must(d.until > c.t.now, "it is still blocked")
 		c.timer(d)
 		c.seq(d.seq)
@@ -83,14 +83,14 @@ func (c *checker) lock(l *Lock) {
 
 // claims checks the holders and the waiters of l.
 func (c *checker) claims(l *Lock) {
-	tally := &c.tallies[0]
+	counts := &c.counts[0]
 	if l.manual {
-		tally = &c.tallies[1]
+		counts = &c.counts[1]
 	}
-	tally.Holders += c.list(l, &l.holders, c.holder)
-	tally.Waiters += c.list(l, &l.waiters, c.waiter)
+	counts.Holders += c.list(l, &l.holders, c.holder)
+	counts.Waiters += c.list(l, &l.waiters, c.waiter)
 	if l.holders.n > 0 {
-		tally.Held++
+		counts.Held++
 	}
 	if l.holders.n > 1 {
 		c.conflicts(l)
@@ -106,7 +106,7 @@ func (c *checker) list(l *Lock, q *List, check func(*Lock, *Claim)) (n int) {
 	linked := 0
 	for x := q.head; x != nil; x = x.next {
 		n++
-		c.must(q != &l.waiters || c.t.Place(x, math.MaxInt) == n, "it counts the places of its queue wrongly")
+		c.must(q != &l.waiters || c.t.Position(x, math.MaxInt) == n, "it counts the places of its queue wrongly")
 		if x.linked() {
 			linked++
 		}
@@ -129,7 +129,7 @@ func (c *checker) holder(l *Lock, h *Claim) {
 // permits checks that no more permits are taken than there are, and none twice.
 func (c *checker) permits(l *Lock) {
 	sum, n := uint64(0), 0
-	var lowest free
+	var lowest freeList
 	for h := l.holders.head; h != nil; h = h.next {
 		sum += uint64(h.Take())
 		last := uint32(0)
@@ -137,14 +137,14 @@ func (c *checker) permits(l *Lock) {
 			c.must(x > last && x <= maxNumber, "the numbers of permits are out of order")
 			last = x
 			n++
-			lowest.occupy(x)
+			lowest.reserve(x)
 		}
 		c.must(h.Numbers() == "" || h.Numbers().Len() == int(h.Take()), "a hold has numbers for some of its permits")
 	}
 	c.must(lowest.count() == n, "two holds have one permit")
 	c.must((sum <= uint64(l.slots) || l.limited) && sum == l.Taken(), "more permits are taken than there are, or they are counted wrongly")
-	if l.more != nil {
-		c.must(lowest.same(&l.more.permits.free), "it looks for free permits in the wrong place")
+	if l.extra != nil {
+		c.must(lowest.same(&l.extra.permits.free), "it looks for free permits in the wrong place")
 	}
 }
 
@@ -241,7 +241,7 @@ func (c *checker) session(s *Session) {
 	c.timer(s)
 	c.must(s.deadline > c.t.now, "it is overdue")
 	c.must(c.t.keys.get(s.key) == nil, "its id is a key too")
-	n, keys, places, last := 0, 0, 0, uint64(0)
+	n, keys, waiting, last := 0, 0, 0, uint64(0)
 	var oldest *Claim
 	for x := s.head; x != nil; x = x.extra.sessionNext {
 		n++
@@ -252,13 +252,13 @@ func (c *checker) session(s *Session) {
 			keys++
 		}
 		if x.Queued() {
-			if places++; places == 1 {
+			if waiting++; waiting == 1 {
 				oldest = x
 			}
 		}
 	}
 	c.must(oldest == s.oldest, "it takes another place for its oldest")
-	c.must(n == s.n && keys == s.keys && places == s.places, "it counts its claims wrongly")
+	c.must(n == s.n && keys == s.keys && waiting == s.waiting, "it counts its claims wrongly")
 	c.inSessions += n
 }
 
@@ -289,5 +289,5 @@ func (c *checker) indexes() {
 	c.must(c.inSets == c.members, "claims are of a set that does not have them")
 	c.must(c.timers == c.t.timers.items.n, "there is a timer for nothing")
 	c.must(c.nameBytes == c.t.nameBytes && c.uses == c.t.uses, "it counts the bytes of names or rates wrongly")
-	c.must(c.tallies[0] == c.t.plain && c.tallies[1] == c.t.manual, "it counts its claims wrongly")
+	c.must(c.counts[0] == c.t.plain && c.counts[1] == c.t.manual, "it counts its claims wrongly")
 }

@@ -27,22 +27,22 @@ type Claim struct {
 
 // extra is the part of a claim that a plain hold does without.
 type extra struct {
-	Notes
+	Attrs
 	lockDelay time.Duration
 	until     Time          // of a waiter: when its wait ends
 	waited    time.Duration // of a hold: how long it stood in the queue
 	set       *set          // nil: plain
-	permits   *taking       // nil: one, without a number
+	permits   *permitState  // nil: one, without a number
 	number    uint64        // of a place, see Table.Place
 	sameHash  *Claim        // see keyIndex
 	// Among the claims of the session.
 	sessionPrev, sessionNext *Claim
 }
 
-// Notes are what a claim or a session carries for the user of the package, who alone reads it.
-type Notes struct {
+// Attrs are what a claim or a session carries for the user of the package, who alone reads it.
+type Attrs struct {
 	Owner, Metadata string
-	More            any
+	UserData        any
 }
 
 var noExtra extra
@@ -101,12 +101,12 @@ func (c *Claim) Owner() string { return c.details().Owner }
 // Metadata returns what the request said.
 func (c *Claim) Metadata() string { return c.details().Metadata }
 
-// More returns what the user keeps with c. Each claim of a set has its own.
-func (c *Claim) More() any {
+// UserData returns what the user keeps with c. Each claim of a set has its own.
+func (c *Claim) UserData() any {
 	if c.extra == nil {
 		return nil
 	}
-	return c.extra.More
+	return c.extra.UserData
 }
 
 // RequestID returns the connection that c came by, as far as it counts yet.
@@ -235,19 +235,19 @@ type Request struct {
 	Session   *Session // nil: private
 	TTL       time.Duration
 	LockDelay time.Duration
-	Asked     time.Duration // for how long already, see Table.Queue
+	Polled    time.Duration // for how long already, see Table.Queue
 	RequestID uint64
-	Notes     Notes // Texts are copied: those in a command may be small parts of something large.
+	Attrs     Attrs // Texts are copied: those in a command may be small parts of something large.
 }
 
 // newClaim makes the claim of a fresh key, of a set its primary. It is in no list of its lock yet.
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
-		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Asked)), mode: m, ttl: r.TTL, requestID: r.RequestID,
+		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
 	}
-	if r.LockDelay != 0 || r.Notes.Owner != "" || r.Notes.Metadata != "" || r.Notes.More != nil {
-		c.extra = &extra{Notes: r.Notes, lockDelay: r.LockDelay}
-		c.extra.Owner, c.extra.Metadata = strings.Clone(r.Notes.Owner), strings.Clone(r.Notes.Metadata)
+	if r.LockDelay != 0 || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
+		c.extra = &extra{Attrs: r.Attrs, lockDelay: r.LockDelay}
+		c.extra.Owner, c.extra.Metadata = strings.Clone(r.Attrs.Owner), strings.Clone(r.Attrs.Metadata)
 	}
 	c.setTake(take, "", 0)
 	if r.Session != nil {
@@ -268,14 +268,14 @@ func (c *Claim) sibling(l *Lock, m Mode, take uint32) *Claim {
 	return s
 }
 
-// Attach makes a the attachment of c.
-func (t *Table) Attach(c *Claim, a uint64) {
+// SetRequestID makes a the attachment of c.
+func (t *Table) SetRequestID(c *Claim, a uint64) {
 	t.observer.Changing(c.lock)
 	c.requestID = a
 }
 
-// SetMore has c keep x for the user.
-func (t *Table) SetMore(c *Claim, x any) {
+// SetUserData has c keep x for the user.
+func (t *Table) SetUserData(c *Claim, x any) {
 	t.observer.Changing(c.lock)
-	c.ensureExtra().More = x
+	c.ensureExtra().UserData = x
 }

@@ -8,46 +8,46 @@ import (
 	"time"
 )
 
-// diary is an observer that writes down who gets and who loses a lock.
-type diary []string
+// recorder is an observer that writes down who gets and who loses a lock.
+type recorder []string
 
-func (d *diary) add(what string, c *Claim) {
+func (d *recorder) add(what string, c *Claim) {
 	*d = append(*d, what+" "+strings.Trim(c.Key().Reveal(), "0"))
 }
 
-func (d *diary) Granted(c *Claim) { d.add("granted", c) }
-func (d *diary) Ended(c *Claim, h How, _ bool) {
-	d.add(map[How]string{Released: "released", Expired: "expired"}[h], c)
+func (d *recorder) Granted(c *Claim) { d.add("granted", c) }
+func (d *recorder) Ended(c *Claim, h EndReason, _ bool) {
+	d.add(map[EndReason]string{Released: "released", Expired: "expired"}[h], c)
 }
-func (d *diary) Left(c *Claim, _ How)      { d.add("left", c) }
-func (*diary) Changing(*Lock)              {}
-func (*diary) ChangingSession(*Session)    {}
-func (*diary) Forgotten(*Claim, How, bool) {}
-func (*diary) Settles(_ *Claim, f func())  { f() }
-func (*diary) SessionEnds(*Session, How)   {}
-func (*diary) SessionEnded(*Session)       {}
-func (*diary) Serve(*Lock)                 {}
-func (*diary) Ring(Alarm)                  {}
+func (d *recorder) Left(c *Claim, _ EndReason)      { d.add("left", c) }
+func (*recorder) Changing(*Lock)                    {}
+func (*recorder) ChangingSession(*Session)          {}
+func (*recorder) Forgotten(*Claim, EndReason, bool) {}
+func (*recorder) Reshape(_ *Claim, f func())        { f() }
+func (*recorder) SessionEnds(*Session, EndReason)   {}
+func (*recorder) SessionEnded(*Session)             {}
+func (*recorder) Serve(*Lock)                       {}
+func (*recorder) Fire(Alarm)                        {}
 func request(key string, ttl time.Duration) *Request {
 	return &Request{Key: Key([]byte(fmt.Sprintf("%032s", key))), TTL: ttl}
 }
 
 // One holder at a time, in the order in which they came, and nobody beyond its deadline.
 func TestOneAfterTheOther(t *testing.T) {
-	var d diary
+	var d recorder
 	table := New(&d)
-	forever := Patience{Until: Never, Grace: Never}
-	a := table.Grant(Wish{Name: "db"}, request("a", 10))
+	forever := WaitDeadlines{Until: Never, Grace: Never}
+	a := table.Grant(LockRequest{Name: "db"}, request("a", 10))
 	db := table.Lock("db")
-	table.Queue(Wish{Lock: db}, request("b", 10), forever, false)
-	table.Queue(Wish{Lock: db}, request("c", 10), forever, false)
+	table.Queue(LockRequest{Lock: db}, request("b", 10), forever, false)
+	table.Queue(LockRequest{Lock: db}, request("c", 10), forever, false)
 	table.Advance(5)
 	table.Remove(a, Released, true)
 	table.Advance(14)
 	table.Expire()
 	table.Advance(15)
 	table.Expire()
-	if want := (diary{"granted a", "released a", "granted b", "expired b", "granted c"}); !slices.Equal(d, want) {
+	if want := (recorder{"granted a", "released a", "granted b", "expired b", "granted c"}); !slices.Equal(d, want) {
 		t.Errorf("%q, expected %q", d, want)
 	}
 	if c := db.Holders().First(); c.Token() != 3 || c.Deadline() != 25 {
@@ -62,44 +62,44 @@ func TestOneAfterTheOther(t *testing.T) {
 func TestNoSecondHolder(t *testing.T) {
 	for name, wrong := range map[string]func(table *Table, held, waiter *Claim){
 		"granting a lock that is held": func(table *Table, held, _ *Claim) {
-			table.Grant(Wish{Lock: held.Lock()}, request("c", 10))
+			table.Grant(LockRequest{Lock: held.Lock()}, request("c", 10))
 		},
 		"re-entering with another session": func(table *Table, held, _ *Claim) {
 			table.Reenter(held, request("c", 10))
 		},
 		"handing over what somebody else holds": func(table *Table, _, waiter *Claim) {
-			table.HandOver(table.Grant(Wish{Name: "other"}, request("c", 10)), waiter)
+			table.HandOver(table.Grant(LockRequest{Name: "other"}, request("c", 10)), waiter)
 		},
 		"taking it for one that nobody knows": func(table *Table, _, _ *Claim) {
-			table.Grant(Wish{Name: "db"}, request("c", 10))
+			table.Grant(LockRequest{Name: "db"}, request("c", 10))
 		},
 		"queueing for a permit of it": func(table *Table, held, _ *Claim) {
-			table.Queue(Wish{Lock: held.Lock(), Slots: 2}, request("c", 10), Patience{Until: Never, Grace: Never}, false)
+			table.Queue(LockRequest{Lock: held.Lock(), Slots: 2}, request("c", 10), WaitDeadlines{Until: Never, Grace: Never}, false)
 		},
 		"using a lock that is forgotten": func(table *Table, _, _ *Claim) {
-			old := table.Grant(Wish{Name: "other"}, request("c", 10))
+			old := table.Grant(LockRequest{Name: "other"}, request("c", 10))
 			table.Remove(old, Released, true)
-			table.Grant(Wish{Lock: old.Lock()}, request("d", 10))
+			table.Grant(LockRequest{Lock: old.Lock()}, request("d", 10))
 		},
 		"ending a hold twice": func(table *Table, _, _ *Claim) {
-			old := table.Grant(Wish{Name: "other"}, request("c", 10))
+			old := table.Grant(LockRequest{Name: "other"}, request("c", 10))
 			table.Remove(old, Released, true)
 			table.Remove(old, Released, true)
 		},
 		"granting it to a session that has ended": func(table *Table, _, _ *Claim) {
 			r := request("c", 0)
-			r.Session = table.Open(request("s", 0).Key, 10, Notes{})
-			table.Finish(r.Session, Released)
-			table.Grant(Wish{Name: "other"}, r)
+			r.Session = table.OpenSession(request("s", 0).Key, 10, Attrs{})
+			table.EndSession(r.Session, Released)
+			table.Grant(LockRequest{Name: "other"}, r)
 		},
 		"giving it as if it were manual": func(table *Table, _, waiter *Claim) {
-			table.Give(waiter)
+			table.GrantManual(waiter)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			table := New(new(diary))
-			held := table.Grant(Wish{Name: "db"}, request("a", 10))
-			waiter := table.Queue(Wish{Lock: held.Lock()}, request("b", 10), Patience{Until: Never, Grace: Never}, false)
+			table := New(new(recorder))
+			held := table.Grant(LockRequest{Name: "db"}, request("a", 10))
+			waiter := table.Queue(LockRequest{Lock: held.Lock()}, request("b", 10), WaitDeadlines{Until: Never, Grace: Never}, false)
 			defer func() {
 				if recover() == nil || held.Lock().Holders().Len() != 1 {
 					t.Errorf("%d holders", held.Lock().Holders().Len())

@@ -44,12 +44,12 @@ func (l *Lock) mayHold(c *Claim, token uint64) bool {
 // no numbers.
 func (t *Table) takePermits(c *Claim) {
 	if r := c.lock.rate(); r != nil {
-		part := Time(max(1, r.per/rateParts))
+		part := Time(max(1, r.per/bucketsPerWindow))
 		c.setTake(c.Take(), "", (t.now+part-1)/part*part)
-		t.count(r, c.From(), int64(c.Take()))
+		t.adjust(r, c.From(), int64(c.Take()))
 		return
 	}
-	p := &c.lock.ensureMore().permits
+	p := &c.lock.ensureExtra().permits
 	p.taken += uint64(c.Take())
 	if t.numbered && c.Take() <= MaxNumbered {
 		c.setTake(c.Take(), p.free.take(c.Take()), 0)
@@ -58,13 +58,13 @@ func (t *Table) takePermits(c *Claim) {
 
 // countHolder counts the newest holder of l.
 func (t *Table) countHolder(l *Lock) {
-	tally := t.tally(l)
-	if tally.Holders++; l.holders.n == 1 {
-		tally.Held++
+	counts := t.counts(l)
+	if counts.Holders++; l.holders.n == 1 {
+		counts.Held++
 	}
 }
 
-func (t *Table) tally(l *Lock) *Tally {
+func (t *Table) counts(l *Lock) *Counts {
 	if l.manual {
 		return &t.manual
 	}
@@ -72,7 +72,7 @@ func (t *Table) tally(l *Lock) *Tally {
 }
 
 // end ends the hold or the place c on all its locks, and forgets its key. The caller has the queues looked at.
-func (t *Table) end(c *Claim, h How, spent bool) {
+func (t *Table) end(c *Claim, h EndReason, spent bool) {
 	for m := range c.Members() {
 		t.leave(m, h, spent)
 	}
@@ -88,7 +88,7 @@ func (t *Table) end(c *Claim, h How, spent bool) {
 }
 
 // leave takes c from among the holders or waiters of its lock.
-func (t *Table) leave(c *Claim, h How, spent bool) {
+func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 	l := c.lock
 	t.observer.Changing(l)
 	if c.Waiting() {
@@ -101,30 +101,30 @@ func (t *Table) leave(c *Claim, h How, spent bool) {
 	}
 	l.holders.remove(c)
 	if l.slots > 0 && l.rate() == nil {
-		l.more.permits.taken -= uint64(c.Take())
+		l.extra.permits.taken -= uint64(c.Take())
 		for x := range c.Numbers().All() {
-			l.more.permits.free.give(x)
+			l.extra.permits.free.release(x)
 		}
 	}
-	tally := t.tally(l)
-	if tally.Holders--; l.holders.n == 0 {
-		tally.Held--
+	counts := t.counts(l)
+	if counts.Holders--; l.holders.n == 0 {
+		counts.Held--
 	}
 	if h.crashed() {
-		t.block(l, c.details().lockDelay)
+		t.startDelay(l, c.details().lockDelay)
 	}
 	t.observer.Ended(c, h, spent)
 }
 
 // Remove ends the hold or the place c, and grants what has fallen free to whoever is next. If spent, the key must never stand for
 // anything again.
-func (t *Table) Remove(c *Claim, h How, spent bool) {
+func (t *Table) Remove(c *Claim, h EndReason, spent bool) {
 	t.end(c, h, spent)
 	t.serve(c)
 }
 
 // RemoveAll is Remove for several claims whose keys are spent. Nothing is granted before all are gone.
-func (t *Table) RemoveAll(cs []*Claim, h How) {
+func (t *Table) RemoveAll(cs []*Claim, h EndReason) {
 	for _, c := range cs {
 		t.markAllPending(c)
 		t.end(c, h, true)
@@ -139,8 +139,8 @@ func (t *Table) HandOver(c, w *Claim) {
 	t.serve(c)
 }
 
-// Give grants the manual lock that w waits for.
-func (t *Table) Give(w *Claim) {
+// GrantManual grants the manual lock that w waits for.
+func (t *Table) GrantManual(w *Claim) {
 	t.mustBeManual(w.lock)
 	t.observer.Changing(w.lock)
 	t.leaveQueue(w)
@@ -148,7 +148,7 @@ func (t *Table) Give(w *Claim) {
 }
 
 // Take is Remove for a claim on a manual lock, which it does not Serve.
-func (t *Table) Take(c *Claim, h How, spent bool) {
+func (t *Table) RemoveManual(c *Claim, h EndReason, spent bool) {
 	t.mustBeManual(c.lock)
 	t.end(c, h, spent)
 }

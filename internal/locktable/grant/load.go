@@ -20,8 +20,8 @@ func (t *Table) Load(now Time, lastToken, lastSeq uint64) *Loader {
 }
 
 // Session adds a shared session. Its texts are kept as they are.
-func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n Notes) *Session {
-	s := &Session{id: id.Reveal(), key: id, seq: seq, ttl: ttl, deadline: deadline, notes: n}
+func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n Attrs) *Session {
+	s := &Session{id: id.Reveal(), key: id, seq: seq, ttl: ttl, deadline: deadline, attrs: n}
 	l.t.sessions.Set(s.id, s)
 	l.t.timers.arm(s, l.t.now)
 	return s
@@ -29,9 +29,9 @@ func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n
 
 // Rate makes x a rate, with the permits that have yet to come back.
 func (l *Loader) Rate(x *Lock, per time.Duration, uses []Use, seq uint64) {
-	x.ensureMore().rate = &rate{lock: x, per: per, seq: seq}
+	x.ensureExtra().rate = &rate{lock: x, per: per, seq: seq}
 	for _, u := range uses {
-		l.t.count(x.more.rate, u.From, int64(u.Count))
+		l.t.adjust(x.extra.rate, u.From, int64(u.Count))
 	}
 }
 
@@ -41,14 +41,14 @@ func (l *Loader) Lock(name string, slots uint32, limited bool, blockedUntil Time
 	l.t.locks.Load(name, x)
 	l.t.nameBytes += uint64(len(name))
 	if blockedUntil != 0 {
-		x.ensureMore().delay = &lockDelay{lock: x, until: blockedUntil, seq: blockedSeq}
-		l.t.timers.arm(x.more.delay, l.t.now)
+		x.ensureExtra().delay = &lockDelay{lock: x, until: blockedUntil, seq: blockedSeq}
+		l.t.timers.arm(x.extra.delay, l.t.now)
 	}
 	return x
 }
 
-// Standing is the state of a claim.
-type Standing struct {
+// ClaimState is the state of a claim.
+type ClaimState struct {
 	Token, Seq      uint64 // Token is 0 for a place in a queue.
 	Since, Deadline Time
 	Until           Time          // of a place: when its wait ends
@@ -61,13 +61,13 @@ type Standing struct {
 }
 
 // Claim adds a claim whose key is not in use, behind all others on x; of a set, its primary.
-func (l *Loader) Claim(x *Lock, m Mode, r *Request, s Standing) *Claim {
+func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 	c := &Claim{
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
 		requestID: r.RequestID, mode: m,
 	}
-	if r.Notes != (Notes{}) || r.LockDelay != 0 || s.Waited != 0 || s.Token == 0 || s.InSet {
-		c.extra = &extra{Notes: r.Notes, lockDelay: r.LockDelay, until: s.Until, waited: s.Waited}
+	if r.Attrs != (Attrs{}) || r.LockDelay != 0 || s.Waited != 0 || s.Token == 0 || s.InSet {
+		c.extra = &extra{Attrs: r.Attrs, lockDelay: r.LockDelay, until: s.Until, waited: s.Waited}
 	}
 	c.setTake(s.Take, s.Numbers, s.From)
 	if s.InSet {
@@ -85,7 +85,7 @@ func (l *Loader) Claim(x *Lock, m Mode, r *Request, s Standing) *Claim {
 func (l *Loader) Member(c *Claim, x *Lock, m Mode, take uint32, n Numbers, from Time, more any) *Claim {
 	other := c.sibling(x, m, take)
 	other.setTake(take, n, from)
-	other.extra.More = more
+	other.extra.UserData = more
 	c.set().members = append(c.set().members, other)
 	l.add(other)
 	return other
@@ -98,14 +98,14 @@ func (l *Loader) add(c *Claim) {
 	}
 	if c.Waiting() {
 		c.lock.waiters.push(c)
-		l.t.countPlace(c)
+		l.t.countWaiter(c)
 		return
 	}
 	if c.lock.slots > 0 && c.lock.rate() == nil {
-		p := &c.lock.ensureMore().permits
+		p := &c.lock.ensureExtra().permits
 		p.taken += uint64(c.Take())
 		for x := range c.Numbers().All() {
-			p.free.occupy(x)
+			p.free.reserve(x)
 		}
 	}
 	c.lock.holders.push(c)

@@ -14,11 +14,11 @@ type Lock struct {
 	limited bool // slots are what Limit has said
 	holders List
 	waiters List
-	more    *more // nil: all zero
+	extra   *lockExtra // nil: all zero
 }
 
 // more is the part of a lock that most do without.
-type more struct {
+type lockExtra struct {
 	delay   *lockDelay // nil: none
 	permits permits
 	rate    *rate // nil: permits come back with their holds
@@ -27,7 +27,7 @@ type more struct {
 // permits are those of a semaphore that its holders have, or that have yet to come back.
 type permits struct {
 	taken uint64
-	free  free // for those that have numbers
+	free  freeList // for those that have numbers
 }
 
 // NewManual returns a lock that is in no table. The user of the package grants it, by rules of its own and to one at a time.
@@ -51,8 +51,8 @@ func (l *Lock) Waiters() *List { return &l.waiters }
 // Limited reports whether Limit has said how many permits l has.
 func (l *Lock) Limited() bool { return l.limited }
 
-// kept reports whether there is anything to remember about l.
-func (l *Lock) kept() bool { return l.Fixed() || l.blocked() != nil }
+// retained reports whether there is anything to remember about l.
+func (l *Lock) retained() bool { return l.Fixed() || l.activeDelay() != nil }
 
 // Fixed reports whether the kind of l is fixed: somebody uses it, permits have yet to come back, or Limit has said it.
 func (l *Lock) Fixed() bool { return l.InUse() || l.limited || l.Taken() > 0 }
@@ -62,30 +62,30 @@ func (l *Lock) InUse() bool { return l.holders.n+l.waiters.n > 0 }
 
 // Taken returns how many permits of l are taken; 0 of a readers-writer lock.
 func (l *Lock) Taken() uint64 {
-	if l.more == nil {
+	if l.extra == nil {
 		return 0
 	}
-	return l.more.permits.taken
+	return l.extra.permits.taken
 }
 
-// blocked returns the delay that keeps l from being granted, or nil.
-func (l *Lock) blocked() *lockDelay {
-	if l.more == nil {
+// activeDelay returns the delay that keeps l from being granted, or nil.
+func (l *Lock) activeDelay() *lockDelay {
+	if l.extra == nil {
 		return nil
 	}
-	return l.more.delay
+	return l.extra.delay
 }
 
-func (l *Lock) ensureMore() *more {
-	if l.more == nil {
-		l.more = new(more)
+func (l *Lock) ensureExtra() *lockExtra {
+	if l.extra == nil {
+		l.extra = new(lockExtra)
 	}
-	return l.more
+	return l.extra
 }
 
 // BlockedUntil returns when the delay ends that keeps l from being granted, or 0 if there is none.
 func (l *Lock) BlockedUntil() Time {
-	if d := l.blocked(); d != nil {
+	if d := l.activeDelay(); d != nil {
 		return d.until
 	}
 	return 0
@@ -93,7 +93,7 @@ func (l *Lock) BlockedUntil() Time {
 
 // BlockedSeq returns the number of the delay, or 0.
 func (l *Lock) BlockedSeq() uint64 {
-	if d := l.blocked(); d != nil {
+	if d := l.activeDelay(); d != nil {
 		return d.seq
 	}
 	return 0
@@ -102,7 +102,7 @@ func (l *Lock) BlockedSeq() uint64 {
 // Grantable reports whether one more hold in that mode, or of so many permits, would conflict with none of the present ones, and no
 // delay blocks l.
 func (l *Lock) Grantable(m Mode, take uint32) bool {
-	return l.blocked() == nil && l.Compatible(m, take)
+	return l.activeDelay() == nil && l.Compatible(m, take)
 }
 
 // Compatible is Grantable without a look at delays.
@@ -132,23 +132,23 @@ func (d *lockDelay) Due() Time { return d.until }
 func (d *lockDelay) TieBreak() uint64  { return d.seq }
 func (d *lockDelay) heapIndex() *int32 { return d.timer.heapIndex() }
 
-// block keeps l from being granted for d from now, unless it is blocked for longer already.
-func (t *Table) block(l *Lock, d time.Duration) {
+// startDelay keeps l from being granted for d from now, unless it is blocked for longer already.
+func (t *Table) startDelay(l *Lock, d time.Duration) {
 	if d <= 0 {
 		return
 	}
 	until := t.now.Add(d)
-	if l.blocked() == nil {
-		l.ensureMore().delay = &lockDelay{lock: l, until: until, seq: t.NextSeq()}
-		t.timers.arm(l.more.delay, t.now)
+	if l.activeDelay() == nil {
+		l.ensureExtra().delay = &lockDelay{lock: l, until: until, seq: t.NextSeq()}
+		t.timers.arm(l.extra.delay, t.now)
 	}
-	l.more.delay.until = max(l.more.delay.until, until)
+	l.extra.delay.until = max(l.extra.delay.until, until)
 }
 
-// unblock ends the delay d.
-func (t *Table) unblock(d *lockDelay) {
+// endDelay ends the delay d.
+func (t *Table) endDelay(d *lockDelay) {
 	t.observer.Changing(d.lock)
-	d.lock.more.delay = nil
+	d.lock.extra.delay = nil
 	t.serveQueue(d.lock)
 }
 

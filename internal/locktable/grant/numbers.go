@@ -53,8 +53,8 @@ func (n Numbers) List() (list []uint32) {
 	return list
 }
 
-// taking is how many permits of a semaphore a claim takes, and which it has. It never changes.
-type taking struct {
+// permitState is how many permits of a semaphore a claim takes, and which it has. It never changes.
+type permitState struct {
 	count   uint32
 	numbers Numbers
 	from    Time // of a rate: when they begin to count
@@ -87,32 +87,32 @@ func (c *Claim) From() Time {
 // setTake sets how many permits c takes: those with these numbers or, for a rate, from that moment on. A single one needs no record.
 func (c *Claim) setTake(count uint32, n Numbers, from Time) {
 	if count > 1 || n != "" || from != 0 {
-		c.ensureExtra().permits = &taking{count, n, from}
+		c.ensureExtra().permits = &permitState{count, n, from}
 	}
 }
 
-// free finds the lowest free numbers, from 1 on. Its size is in proportion to the taken numbers.
-type free struct {
+// freeList finds the lowest free numbers, from 1 on. Its size is in proportion to the taken numbers.
+type freeList struct {
 	last uint32                     // the greatest that is taken; 0: none is
 	gaps *btree.Map[uint32, uint32] // runs of free numbers below it: by the end of each, its beginning
 }
 
 // take takes the lowest free numbers.
-func (f *free) take(count uint32) Numbers {
+func (f *freeList) take(count uint32) Numbers {
 	b := make([]byte, 0, count*numberLen)
 	for range count {
 		x := f.last + 1
 		if f.gaps != nil && f.gaps.Len() > 0 {
 			_, x, _ = f.gaps.Min()
 		}
-		f.occupy(x)
+		f.reserve(x)
 		b = binary.BigEndian.AppendUint32(b, x)
 	}
 	return Numbers(b)
 }
 
-// occupy takes x, if it is not taken already.
-func (f *free) occupy(x uint32) {
+// reserve takes x, if it is not taken already.
+func (f *freeList) reserve(x uint32) {
 	if x > f.last {
 		f.gap(f.last+1, x-1)
 		f.last = x
@@ -125,8 +125,8 @@ func (f *free) occupy(x uint32) {
 	}
 }
 
-// give makes x, which is taken, free.
-func (f *free) give(x uint32) {
+// release makes x, which is taken, free.
+func (f *freeList) release(x uint32) {
 	begin, end := x, x
 	if f.gaps != nil {
 		if before, ok := f.gaps.Delete(x - 1); ok {
@@ -145,7 +145,7 @@ func (f *free) give(x uint32) {
 }
 
 // gap notes that the numbers from begin to end are free, if there are any.
-func (f *free) gap(begin, end uint32) {
+func (f *freeList) gap(begin, end uint32) {
 	if begin > end {
 		return
 	}
@@ -156,7 +156,7 @@ func (f *free) gap(begin, end uint32) {
 }
 
 // gapFrom returns the first gap that does not end before x.
-func (f *free) gapFrom(x uint32) (end, begin uint32, ok bool) {
+func (f *freeList) gapFrom(x uint32) (end, begin uint32, ok bool) {
 	if f.gaps != nil {
 		f.gaps.Ascend(x, func(e, b uint32) bool {
 			end, begin, ok = e, b, true
@@ -167,7 +167,7 @@ func (f *free) gapFrom(x uint32) (end, begin uint32, ok bool) {
 }
 
 // count returns how many numbers are taken.
-func (f *free) count() int {
+func (f *freeList) count() int {
 	n := int(f.last)
 	if f.gaps != nil {
 		f.gaps.Scan(func(end, begin uint32) bool {
@@ -179,8 +179,8 @@ func (f *free) count() int {
 }
 
 // same reports whether f and g find the same numbers.
-func (f *free) same(g *free) bool {
-	gaps := func(f *free) (ends, begins []uint32) {
+func (f *freeList) same(g *freeList) bool {
+	gaps := func(f *freeList) (ends, begins []uint32) {
 		if f.gaps == nil {
 			return nil, nil
 		}

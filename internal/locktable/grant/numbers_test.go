@@ -11,14 +11,14 @@ import (
 // The lowest free numbers are found as somebody finds them who looks at each.
 func TestLowestFreeNumbers(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
-	var f free
+	var f freeList
 	var held []Numbers
 	taken := map[uint32]bool{}
 	for step := range 20_000 {
 		if len(held) > 0 && (rng.Intn(2) == 0 || len(taken) > 200) {
 			i := rng.Intn(len(held))
 			for x := range held[i].All() {
-				f.give(x)
+				f.release(x)
 				delete(taken, x)
 			}
 			held = slices.Delete(held, i, i+1)
@@ -43,10 +43,10 @@ func TestLowestFreeNumbers(t *testing.T) {
 			t.Fatalf("step %d: %d numbers, expected %d", step, f.count(), len(taken))
 		}
 		if step%100 == 0 {
-			var g free
+			var g freeList
 			for _, i := range rng.Perm(len(held)) {
 				for x := range held[i].All() {
-					g.occupy(x)
+					g.reserve(x)
 				}
 			}
 			if !f.same(&g) {
@@ -62,7 +62,7 @@ func BenchmarkPermit(b *testing.B) {
 	for _, slots := range []uint32{3, 1_000_000} {
 		b.Run(fmt.Sprint("slots=", slots), func(b *testing.B) {
 			table, n := New(new(silent)), 0
-			table.Number()
+			table.EnableNumbering()
 			take := func(i int) *Claim {
 				n++
 				var key Key
@@ -71,7 +71,7 @@ func BenchmarkPermit(b *testing.B) {
 				if slots == 3 {
 					name += strconv.Itoa(i / 2)
 				}
-				return table.Grant(Wish{Name: name, Slots: slots, Take: 1, Lock: table.Lock(name)}, &Request{Key: key, TTL: 1e18})
+				return table.Grant(LockRequest{Name: name, Slots: slots, Take: 1, Lock: table.Lock(name)}, &Request{Key: key, TTL: 1e18})
 			}
 			held := make([]*Claim, 100_000)
 			for i := range held {
@@ -90,7 +90,7 @@ func BenchmarkPermit(b *testing.B) {
 }
 
 // silent is an observer that is told everything and does nothing.
-type silent struct{ diary }
+type silent struct{ recorder }
 
-func (*silent) Granted(*Claim)          {}
-func (*silent) Ended(*Claim, How, bool) {}
+func (*silent) Granted(*Claim)                {}
+func (*silent) Ended(*Claim, EndReason, bool) {}

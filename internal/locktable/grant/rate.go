@@ -23,7 +23,7 @@ type Use struct {
 
 const (
 	// The time of a rate has so many moments at which permits come back. So what is remembered does not grow with their number.
-	rateParts = 1000
+	bucketsPerWindow = 1000
 	// useBytes is what a Use takes of a snapshot.
 	useBytes = 16
 )
@@ -50,36 +50,36 @@ func (l *Lock) Rate() (per time.Duration, uses []Use, seq uint64) {
 }
 
 func (l *Lock) rate() *rate {
-	if l.more == nil {
+	if l.extra == nil {
 		return nil
 	}
-	return l.more.rate
+	return l.extra.rate
 }
 
 // setPer makes l a rate, or (0) none. What is taken comes back after the new time.
 func (t *Table) setPer(l *Lock, per time.Duration) {
 	switch r := l.rate(); {
 	case r == nil && per > 0:
-		l.ensureMore().rate = &rate{lock: l, per: per, seq: t.NextSeq()}
+		l.ensureExtra().rate = &rate{lock: l, per: per, seq: t.NextSeq()}
 	case r != nil && per == 0:
-		t.takeBack(r, Never)
-		l.more.rate = nil
+		t.expireUses(r, Never)
+		l.extra.rate = nil
 	case r != nil && per != r.per:
 		r.per = per
-		t.takeBack(r, t.now.Add(-per))
-		t.count(r, 0, 0) // which sets the alarm
+		t.expireUses(r, t.now.Add(-per))
+		t.adjust(r, 0, 0) // which sets the alarm
 	}
 }
 
 // count changes how many permits count from that moment on.
-func (t *Table) count(r *rate, from Time, more int64) {
+func (t *Table) adjust(r *rate, from Time, delta int64) {
 	i, known := r.find(from)
 	if !known {
 		r.uses = slices.Insert(r.uses, i, Use{From: from})
 		t.uses++
 	}
-	r.lock.more.permits.taken += uint64(more)
-	if r.uses[i].Count += uint64(more); r.uses[i].Count == 0 {
+	r.lock.extra.permits.taken += uint64(delta)
+	if r.uses[i].Count += uint64(delta); r.uses[i].Count == 0 {
 		r.uses = slices.Delete(r.uses, i, i+1)
 		t.uses--
 	}
@@ -92,10 +92,10 @@ func (r *rate) find(from Time) (int, bool) {
 	return slices.BinarySearchFunc(r.uses, from, func(u Use, from Time) int { return cmp.Compare(u.From, from) })
 }
 
-// takeBack gives back the permits that count from that moment on, or from an earlier one.
-func (t *Table) takeBack(r *rate, last Time) {
+// expireUses gives back the permits that count from that moment on, or from an earlier one.
+func (t *Table) expireUses(r *rate, last Time) {
 	for len(r.uses) > 0 && r.uses[0].From <= last {
-		t.count(r, r.uses[0].From, -int64(r.uses[0].Count))
+		t.adjust(r, r.uses[0].From, -int64(r.uses[0].Count))
 	}
 }
 
@@ -104,7 +104,7 @@ func (t *Table) Used(c *Claim, count uint32) {
 	if r := c.lock.rate(); r != nil && !c.Waiting() {
 		if _, known := r.find(c.From()); known {
 			t.observer.Changing(c.lock)
-			t.count(r, c.From(), int64(count)-int64(c.Take()))
+			t.adjust(r, c.From(), int64(count)-int64(c.Take()))
 		}
 	}
 }

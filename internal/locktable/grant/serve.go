@@ -56,7 +56,7 @@ func (t *Table) grantWaiters(l *Lock) {
 	for w := t.firstAlive(l); w != nil && t.eligible(w); w = t.firstAlive(l) {
 		t.grantWaiter(w)
 	}
-	if !l.kept() {
+	if !l.retained() {
 		t.locks.Delete(l.name)
 		t.nameBytes -= uint64(len(l.name))
 	}
@@ -83,7 +83,7 @@ func (t *Table) eligible(w *Claim) bool {
 		spare = len(s.members) - s.enough
 	}
 	for _, m := range s.members {
-		if !t.canHave(m) {
+		if !t.memberEligible(m) {
 			if spare--; spare < 0 {
 				return false
 			}
@@ -92,8 +92,8 @@ func (t *Table) eligible(w *Claim) bool {
 	return true
 }
 
-// canHave reports whether m, of a set, is the head of its queue and conflicts with nobody.
-func (t *Table) canHave(m *Claim) bool {
+// memberEligible reports whether m, of a set, is the head of its queue and conflicts with nobody.
+func (t *Table) memberEligible(m *Claim) bool {
 	return m.lock.Grantable(m.mode, m.Take()) && t.firstAlive(m.lock) == m
 }
 
@@ -102,7 +102,7 @@ func (t *Table) canHave(m *Claim) bool {
 func (t *Table) grantWaiter(w *Claim) {
 	token := t.nextToken()
 	if w.set() == nil {
-		t.grantPlace(w, token)
+		t.grantQueued(w, token)
 		t.grantSameSession(w)
 		return
 	}
@@ -120,7 +120,7 @@ func (t *Table) grantWaiter(w *Claim) {
 		}
 	}
 	if len(got) < len(s.members) {
-		t.observer.Settles(s.members[0], func() { s.keep(got) })
+		t.observer.Reshape(s.members[0], func() { s.keep(got) })
 	}
 	for _, m := range s.members {
 		t.hold(m, token)
@@ -137,14 +137,14 @@ func (t *Table) choose(s *set) []*Claim {
 	}
 	got := make([]*Claim, 0, s.enough)
 	for _, m := range s.members {
-		if len(got) < s.enough && t.canHave(m) {
+		if len(got) < s.enough && t.memberEligible(m) {
 			got = append(got, m)
 		}
 	}
 	return got
 }
 
-func (t *Table) grantPlace(w *Claim, token uint64) {
+func (t *Table) grantQueued(w *Claim, token uint64) {
 	t.observer.Changing(w.lock)
 	t.leaveQueue(w)
 	t.hold(w, token)
@@ -153,10 +153,10 @@ func (t *Table) grantPlace(w *Claim, token uint64) {
 // grantSameSession grants the places that the session of w, which has just come to hold its lock, has in the queue in the same
 // mode.
 func (t *Table) grantSameSession(w *Claim) {
-	if w.session == nil || w.session.places == 0 || w.lock.slots > 0 {
+	if w.session == nil || w.session.waiting == 0 || w.lock.slots > 0 {
 		return
 	}
-	for _, c := range w.session.PlacesOn(w.lock) {
+	for _, c := range w.session.WaitersOn(w.lock) {
 		if c.mode == w.mode && c.set() == nil {
 			t.leaveQueue(c)
 			t.hold(c, w.token)
@@ -167,9 +167,9 @@ func (t *Table) grantSameSession(w *Claim) {
 // leaveQueue takes c out of the queue that it stands in.
 func (t *Table) leaveQueue(c *Claim) {
 	c.lock.waiters.remove(c)
-	t.closeNumber(c.lock, c.extra.number)
-	t.tally(c.lock).Waiters--
+	t.retireNumber(c.lock, c.extra.number)
+	t.counts(c.lock).Waiters--
 	if c.session != nil && !c.lock.manual {
-		c.session.losePlace(c)
+		c.session.removeWaiter(c)
 	}
 }

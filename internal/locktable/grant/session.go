@@ -12,12 +12,12 @@ type Session struct {
 	seq      uint64
 	ttl      time.Duration
 	deadline Time
-	notes    Notes
+	attrs    Attrs
 
 	head, tail *Claim // all claims, in the order of seq; the members of a set one after the other
 	n          int
 	keys       int // how many they are when a set counts as one
-	places     int // how many of the n wait for locks that are not manual
+	waiting    int // how many of the n wait for locks that are not manual
 	timer      HeapIndex
 	oldest     *Claim // of those places, or nil
 }
@@ -37,8 +37,8 @@ func (s *Session) TTL() time.Duration { return s.ttl }
 // Deadline returns when s expires unless it is renewed.
 func (s *Session) Deadline() Time { return s.deadline }
 
-// Notes returns what the user keeps with s.
-func (s *Session) Notes() Notes { return s.notes }
+// Attrs returns what the user keeps with s.
+func (s *Session) Attrs() Attrs { return s.attrs }
 
 // First returns the oldest claim, or nil. Claim.NextInSession leads to the others.
 func (s *Session) First() *Claim { return s.head }
@@ -49,8 +49,8 @@ func (s *Session) Len() int { return s.n }
 // Keys returns the number of keys that stand for the claims.
 func (s *Session) Keys() int { return s.keys }
 
-// Places returns how many claims wait for locks that are not manual.
-func (s *Session) Places() int { return s.places }
+// NumWaiting returns how many claims wait for locks that are not manual.
+func (s *Session) NumWaiting() int { return s.waiting }
 
 // Due is when s expires.
 func (s *Session) Due() Time { return s.deadline }
@@ -104,8 +104,8 @@ func (s *Session) all() []*Claim {
 	return cs
 }
 
-// PlacesOn returns the places of s in the queue of l, oldest first. It walks the shorter of the two lists.
-func (s *Session) PlacesOn(l *Lock) []*Claim {
+// WaitersOn returns the places of s in the queue of l, oldest first. It walks the shorter of the two lists.
+func (s *Session) WaitersOn(l *Lock) []*Claim {
 	var cs []*Claim
 	if l.waiters.Len() < s.n {
 		for c := l.waiters.head; c != nil; c = c.next {
@@ -141,10 +141,10 @@ func (s *Session) HoldOn(l *Lock) *Claim {
 	return nil
 }
 
-// Open begins a shared session. The id is not in use.
-func (t *Table) Open(id Key, ttl time.Duration, n Notes) *Session {
+// OpenSession begins a shared session. The id is not in use.
+func (t *Table) OpenSession(id Key, ttl time.Duration, n Attrs) *Session {
 	n.Owner, n.Metadata = strings.Clone(n.Owner), strings.Clone(n.Metadata)
-	s := &Session{id: id.Reveal(), key: id, seq: t.NextSeq(), ttl: ttl, deadline: t.now.Add(ttl), notes: n}
+	s := &Session{id: id.Reveal(), key: id, seq: t.NextSeq(), ttl: ttl, deadline: t.now.Add(ttl), attrs: n}
 	t.sessions.Set(s.id, s)
 	t.timers.arm(s, t.now)
 	return s
@@ -186,9 +186,9 @@ func (t *Table) RenewAll(l *Lock, grace Time) {
 	}
 }
 
-// Finish ends the session with all that lives in it, its holds as h, and returns the number of their keys. No queue is looked
+// EndSession ends the session with all that lives in it, its holds as h, and returns the number of their keys. No queue is looked
 // at before all claims of the session are gone: nothing is granted to a dead session.
-func (t *Table) Finish(s *Session, h How) (ended int) {
+func (t *Table) EndSession(s *Session, h EndReason) (ended int) {
 	t.observer.ChangingSession(s)
 	t.timers.disarm(s)
 	t.sessions.Delete(s.id)

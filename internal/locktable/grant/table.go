@@ -19,7 +19,7 @@ type Table struct {
 	// Derived from the above.
 	keys          keyIndex
 	timers        timers
-	plain, manual Tally
+	plain, manual Counts
 	nameBytes     uint64
 	uses          int             // moments of all rates
 	gaps          map[*Lock]*gaps // of few queues
@@ -33,11 +33,11 @@ func New(o Observer) *Table { return &Table{observer: o} }
 // MaxNumbered is how many permits a hold may take at most to be told their numbers.
 const MaxNumbered = 1000
 
-// Number gives numbers to the permits that are taken from now on.
-func (t *Table) Number() { t.numbered = true }
+// EnableNumbering gives numbers to the permits that are taken from now on.
+func (t *Table) EnableNumbering() { t.numbered = true }
 
-// Tally counts claims, those of a set one by one.
-type Tally struct {
+// Counts counts claims, those of a set one by one.
+type Counts struct {
 	Held             int // locks that somebody holds
 	Holders, Waiters int
 }
@@ -51,19 +51,19 @@ type Observer interface {
 	// Granted: c holds its lock from now on.
 	Granted(c *Claim)
 	// Ended: the hold c is no longer among the holders of its lock. Left: the same of a place in a queue.
-	Ended(c *Claim, h How, spent bool)
-	Left(c *Claim, h How)
+	Ended(c *Claim, h EndReason, spent bool)
+	Left(c *Claim, h EndReason)
 	// Forgotten: the key of c stands for nothing any more. If it is spent, it must never stand for anything again.
-	Forgotten(c *Claim, h How, spent bool)
-	// Settles: settle leaves c, which had places for a pool, with the locks that it gets, and in no queue.
-	Settles(c *Claim, settle func())
+	Forgotten(c *Claim, h EndReason, spent bool)
+	// Reshape: settle leaves c, which had places for a pool, with the locks that it gets, and in no queue.
+	Reshape(c *Claim, settle func())
 	// SessionEnds comes before the ends of its claims, SessionEnded after them and before anything is granted.
-	SessionEnds(s *Session, h How)
+	SessionEnds(s *Session, h EndReason)
 	SessionEnded(s *Session)
 	// Serve: the manual lock l may be free, or its queue shorter. The observer may Give it, and Take claims on it.
 	Serve(l *Lock)
-	// Ring: the alarm a, which is no longer armed, is due. The observer may do anything that a command may.
-	Ring(a Alarm)
+	// Fire: the alarm a, which is no longer armed, is due. The observer may do anything that a command may.
+	Fire(a Alarm)
 }
 
 // Now returns the time of the table.
@@ -76,10 +76,10 @@ func (t *Table) LastToken() uint64 { return t.lastToken }
 func (t *Table) LastSeq() uint64 { return t.lastSeq }
 
 // Plain counts the claims on all locks that are not manual, and Manual those on manual ones.
-func (t *Table) Plain() Tally { return t.plain }
+func (t *Table) LockCounts() Counts { return t.plain }
 
 // Manual is described with Plain.
-func (t *Table) Manual() Tally { return t.manual }
+func (t *Table) ManualCounts() Counts { return t.manual }
 
 // Claims returns the number of all claims.
 func (t *Table) Claims() int {
@@ -150,15 +150,15 @@ func (t *Table) Expire() {
 		case *Claim:
 			t.expireClaim(x)
 		case *Session:
-			t.Finish(x, Expired)
+			t.EndSession(x, Expired)
 		case *lockDelay:
-			t.unblock(x)
+			t.endDelay(x)
 		case *rate:
 			t.observer.Changing(x.lock)
-			t.takeBack(x, t.now.Add(-x.per))
+			t.expireUses(x, t.now.Add(-x.per))
 			t.serveQueue(x.lock)
 		default:
-			t.observer.Ring(x)
+			t.observer.Fire(x)
 		}
 	}
 }
@@ -185,4 +185,4 @@ func (t *Table) NextDeadline() (Time, bool) { return t.timers.next(math.MaxInt) 
 
 // NextCheck returns a time before which nothing expires, and false if nothing can. It puts up to most deadlines that have moved
 // in order; if there are more, the time may be too early.
-func (t *Table) NextCheck(most int) (Time, bool) { return t.timers.next(most) }
+func (t *Table) NextCheck(limit int) (Time, bool) { return t.timers.next(limit) }

@@ -64,8 +64,8 @@ func (t *timers) remove(i int) {
 
 // next returns a time before which nothing is due: the earliest deadline, unless more than most deadlines that have moved are to
 // be put in their places to find it.
-func (t *timers) next(most int) (Time, bool) {
-	for range most {
+func (t *timers) next(limit int) (Time, bool) {
+	for range limit {
 		if t.items.n == 0 || t.isExact() {
 			break
 		}

@@ -32,7 +32,7 @@ func armed(ts *timers, n int, asked *int, at func(i int) Time) []*moving {
 
 // A million renewals that are found out at once are put in order by many calls, and none of them is lost by that.
 func TestTimersPutInOrderBySteps(t *testing.T) {
-	const n, most = 10_000, 100
+	const n, limit = 10_000, 100
 	asked := 0
 	var ts timers
 	all := armed(&ts, n, &asked, func(i int) Time { return Time(i) })
@@ -42,12 +42,12 @@ func TestTimersPutInOrderBySteps(t *testing.T) {
 	calls := 0
 	for last := Time(-1); ; calls++ {
 		asked = 0
-		at, ok := ts.next(most)
+		at, ok := ts.next(limit)
 		if !ok || at < last || at > n {
 			t.Fatalf("call %d: %v %t after %v", calls, at, ok, last)
 		}
-		if asked > most {
-			t.Fatalf("call %d looked at %d deadlines, at most %d", calls, asked, most)
+		if asked > limit {
+			t.Fatalf("call %d looked at %d deadlines, at most %d", calls, asked, limit)
 		}
 		asked = 0
 		if due := ts.pop(at - 1); due != nil || asked > 0 {
@@ -57,7 +57,7 @@ func TestTimersPutInOrderBySteps(t *testing.T) {
 			break
 		}
 	}
-	if calls < n/most-1 || calls > 2*n/most {
+	if calls < n/limit-1 || calls > 2*n/limit {
 		t.Errorf("it took %d calls", calls)
 	}
 	for i := range all {

@@ -43,15 +43,15 @@ func ParseKey(s string) (Key, bool) {
 // WellFormed reports whether k consists of what keys may consist of.
 func (k *Key) WellFormed() bool {
 	for _, c := range k {
-		if !inKeys[c] {
+		if !keyAlphabet[c] {
 			return false
 		}
 	}
 	return true
 }
 
-// inKeys tells which bytes a key may consist of. Each command has a key to be checked.
-var inKeys = func() (in [256]bool) {
+// keyAlphabet tells which bytes a key may consist of. Each command has a key to be checked.
+var keyAlphabet = func() (in [256]bool) {
 	for _, c := range "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz" {
 		in[c] = true
 	}
@@ -76,12 +76,12 @@ const (
 	Shared
 )
 
-// How says how a hold or a place in a queue ended.
-type How uint8
+// EndReason says how a hold or a place in a queue ended.
+type EndReason uint8
 
 const (
 	// Released: the owner gave it up, or ended its session.
-	Released How = iota + 1
+	Released EndReason = iota + 1
 	// Expired: its session was not renewed in time.
 	Expired
 	// Broken: somebody else ordered it.
@@ -100,4 +100,4 @@ const (
 )
 
 // crashed reports whether the holder may not know that it has lost its hold, so that its lock delay counts.
-func (h How) crashed() bool { return h == Expired || h == Broken }
+func (h EndReason) crashed() bool { return h == Expired || h == Broken }

@@ -5,8 +5,8 @@ import "slices"
 // Places in a queue have numbers, so that a position can be told without a walk through the queue. After a place in the middle has left or
 // joined, the numbers no longer count the places: then the queue has gaps.
 
-// gaps are the numbers at which a queue has one place less, and those at which it has one more, in order.
-type gaps struct{ less, more []uint64 }
+// gaps are the numbers at which a queue has one place removed, and those at which it has one inserted, in order.
+type gaps struct{ removed, inserted []uint64 }
 
 // firstNumber is that of a place in an empty queue. Places that come before others have lower numbers.
 const firstNumber = 1 << 32
@@ -14,25 +14,25 @@ const firstNumber = 1 << 32
 // A queue is numbered anew when it has as many gaps as places, and these.
 const spareGaps = 32
 
-// Place returns where the place c stands in its queue, from 1 on, or most if that is less. Apart from the places that a session has right
+// Position returns where the place c stands in its queue, from 1 on, or most if that is removed. Apart from the places that a session has right
 // behind each other, it takes no longer in a long queue.
-func (t *Table) Place(c *Claim, most int) int {
+func (t *Table) Position(c *Claim, limit int) int {
 	q, n := &c.lock.waiters, 1
-	for p := c; p != q.head && p.prev.extra.number == c.extra.number && n < most; p = p.prev {
+	for p := c; p != q.head && p.prev.extra.number == c.extra.number && n < limit; p = p.prev {
 		n++
 	}
 	n += int(c.extra.number - q.head.extra.number)
 	if g := t.gaps[c.lock]; g != nil {
-		less, _ := slices.BinarySearch(g.less, c.extra.number)
-		more, _ := slices.BinarySearch(g.more, c.extra.number)
-		n += more - less
+		removed, _ := slices.BinarySearch(g.removed, c.extra.number)
+		inserted, _ := slices.BinarySearch(g.inserted, c.extra.number)
+		n += inserted - removed
 	}
-	return min(n, most)
+	return min(n, limit)
 }
 
-// numberPlace gives c, which has just joined the queue, the number before the first one or behind the last one. In the middle it shares that of
+// assignNumber gives c, which has just joined the queue, the number before the first one or behind the last one. In the middle it shares that of
 // the place before it.
-func (t *Table) numberPlace(c *Claim) {
+func (t *Table) assignNumber(c *Claim) {
 	x := c.ensureExtra()
 	switch q := &c.lock.waiters; {
 	case q.n == 1:
@@ -43,12 +43,12 @@ func (t *Table) numberPlace(c *Claim) {
 		x.number = c.prev.extra.number + 1
 	default:
 		x.number = c.prev.extra.number
-		t.shift(c.lock, func(g *gaps) { g.more, g.less = change(g.more, g.less, x.number) })
+		t.shift(c.lock, func(g *gaps) { g.inserted, g.removed = change(g.inserted, g.removed, x.number) })
 	}
 }
 
-// closeNumber comes after the place with the number n has left the queue of l.
-func (t *Table) closeNumber(l *Lock, n uint64) {
+// retireNumber comes after the place with the number n has left the queue of l.
+func (t *Table) retireNumber(l *Lock, n uint64) {
 	q := &l.waiters
 	if q.head == nil {
 		delete(t.gaps, l)
@@ -56,11 +56,11 @@ func (t *Table) closeNumber(l *Lock, n uint64) {
 	}
 	first, last := q.head.extra.number, q.head.prev.extra.number
 	if first <= n && n <= last {
-		t.shift(l, func(g *gaps) { g.less, g.more = change(g.less, g.more, n) })
+		t.shift(l, func(g *gaps) { g.removed, g.inserted = change(g.removed, g.inserted, n) })
 	}
 	if g := t.gaps[l]; g != nil {
-		g.less, g.more = between(g.less, first, last), between(g.more, first, last)
-		if len(g.less)+len(g.more) == 0 {
+		g.removed, g.inserted = inRange(g.removed, first, last), inRange(g.inserted, first, last)
+		if len(g.removed)+len(g.inserted) == 0 {
 			delete(t.gaps, l)
 		}
 	}
@@ -76,7 +76,7 @@ func (t *Table) shift(l *Lock, change func(g *gaps)) {
 		}
 		t.gaps[l] = g
 	}
-	if change(g); len(g.less)+len(g.more) <= l.waiters.Len()+spareGaps {
+	if change(g); len(g.removed)+len(g.inserted) <= l.waiters.Len()+spareGaps {
 		return
 	}
 	delete(t.gaps, l)
@@ -96,23 +96,23 @@ func change(to, from []uint64, n uint64) (newTo, newFrom []uint64) {
 	return slices.Insert(to, i, n), from
 }
 
-// between returns the numbers from first to last.
-func between(ns []uint64, first, last uint64) []uint64 {
+// inRange returns the numbers from first to last.
+func inRange(ns []uint64, first, last uint64) []uint64 {
 	low, _ := slices.BinarySearch(ns, first)
 	high, _ := slices.BinarySearch(ns, last+1)
 	return ns[low:high]
 }
 
-// OldestPlace returns the oldest claim that waits for a lock which is not manual, or nil.
-func (s *Session) OldestPlace() *Claim { return s.oldest }
+// OldestWaiter returns the oldest claim that waits for a lock which is not manual, or nil.
+func (s *Session) OldestWaiter() *Claim { return s.oldest }
 
-// losePlace no longer counts the place c. On its way to the next place, it passes each claim once in the life of s.
-func (s *Session) losePlace(c *Claim) {
-	s.places--
+// removeWaiter no longer counts the place c. On its way to the next place, it passes each claim once in the life of s.
+func (s *Session) removeWaiter(c *Claim) {
+	s.waiting--
 	if c != s.oldest {
 		return
 	}
-	for s.oldest = nil; s.places > 0 && s.oldest == nil; {
+	for s.oldest = nil; s.waiting > 0 && s.oldest == nil; {
 		if c = c.extra.sessionNext; c.Queued() {
 			s.oldest = c
 		}

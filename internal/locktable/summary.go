@@ -29,7 +29,7 @@ func (t *Table) Summary(name string) (g LockSummary) {
 	if c == nil {
 		return g
 	}
-	g.Key, g.Session, g.Owner, g.Metadata, g.Token, g.Set = c.Key(), sharedID(c), t.ownerShown(c), c.Metadata(), c.Token(), c.SetSize()
+	g.Key, g.Session, g.Owner, g.Metadata, g.Token, g.Set = c.Key(), sharedID(c), t.displayOwner(c), c.Metadata(), c.Token(), c.SetSize()
 	g.TTL, g.Deadline = c.Lease()
 	return g
 }

@@ -9,9 +9,9 @@ import (
 // share counts the claims of all clients with one token: how many locks and tasks they hold or wait for, and how many of these they hold.
 type share struct{ claims, holds int }
 
-// tokenOf returns the name of the token in an owner with an identity, or "".
-func tokenOf(told string) string {
-	identity, _ := SplitOwner(told)
+// accessTokenOf returns the name of the token in an owner with an identity, or "".
+func accessTokenOf(verifiedOwner string) string {
+	identity, _ := SplitOwner(verifiedOwner)
 	name, _, _ := strings.Cut(identity, " ")
 	return name
 }
@@ -19,9 +19,9 @@ func tokenOf(told string) string {
 // lockCount is how many locks c is on, with all of its set.
 func lockCount(c *grant.Claim) int { return max(1, c.SetSize()) }
 
-// addToShare adds to the share of the token of c.
-func (t *Table) addToShare(c *grant.Claim, claims, holds int) {
-	name := tokenOf(c.Owner())
+// addUsage adds to the share of the token of c.
+func (t *Table) addUsage(c *grant.Claim, claims, holds int) {
+	name := accessTokenOf(c.Owner())
 	if name == "" {
 		return
 	}
@@ -38,9 +38,9 @@ func (t *Table) addToShare(c *grant.Claim, claims, holds int) {
 	t.shares[name] = s
 }
 
-// overShare reports whether so many more claims are more than the token of their owner allows.
-func (t *Table) overShare(owner string, more int, wait bool) bool {
-	name := tokenOf(owner)
+// exceedsQuota reports whether so many more claims are more than the token of their owner allows.
+func (t *Table) exceedsQuota(owner string, more int, wait bool) bool {
+	name := accessTokenOf(owner)
 	if name == "" {
 		return false
 	}

@@ -48,9 +48,9 @@ func (t *Table) again(c *grant.Claim, a asker, refuse func() Outcome) Outcome {
 		return refuse()
 	case c.RequestID() != a.GetRequestId():
 		t.emitClaim(c, EventSuperseded)
-		t.grants.Attach(c, a.GetRequestId())
+		t.grants.SetRequestID(c, a.GetRequestId())
 	}
-	t.grants.Await(c, t.patience(a.GetWait()))
+	t.grants.RestartWait(c, t.waitDeadlines(a.GetWait()))
 	return t.waitingOutcome(c, t.position(c))
 }
 
@@ -58,7 +58,7 @@ func (t *Table) again(c *grant.Claim, a asker, refuse func() Outcome) Outcome {
 // nothing: it is the same request, sent twice by its gateway.
 func (t *Table) delivered(c *grant.Claim, requestID uint64) {
 	if c.RequestID() != requestID {
-		t.grants.Attach(c, 0)
+		t.grants.SetRequestID(c, 0)
 	}
 }
 
@@ -71,7 +71,7 @@ func (t *Table) fresh(r *grant.Request, key Key, a asker, claims int) (o Outcome
 		return Outcome{Code: KeyInUse}, true
 	}
 	r.Key, r.TTL, r.RequestID = key, time.Duration(a.GetTtl()), a.GetRequestId()
-	r.Notes.Owner, r.Notes.Metadata = a.GetOwner(), a.GetMetadata()
+	r.Attrs.Owner, r.Attrs.Metadata = a.GetOwner(), a.GetMetadata()
 	if a.GetSession() == "" {
 		return o, false
 	}
@@ -98,28 +98,28 @@ func (t *Table) full(a asker, text int) (Code, bool) {
 	switch {
 	case t.grants.Claims() >= int(t.settings.GetMaxClaims()):
 		return TooManyKeys, true
-	case !t.hasRoomFor(text + len(a.GetOwner()) + len(a.GetMetadata())):
+	case !t.textFits(text + len(a.GetOwner()) + len(a.GetMetadata())):
 		return TooMuchText, true
-	case t.overShare(a.GetOwner(), 1, false):
+	case t.exceedsQuota(a.GetOwner(), 1, false):
 		return ShareUsed, true
 	}
 	return 0, false
 }
 
-// counted adds the texts of the new claim c, which Forgotten subtracts.
-func (t *Table) counted(c *grant.Claim) *grant.Claim {
+// track adds the texts of the new claim c, which Forgotten subtracts.
+func (t *Table) track(c *grant.Claim) *grant.Claim {
 	t.text += textBytes(c)
-	t.addToShare(c, lockCount(c), 0)
+	t.addUsage(c, lockCount(c), 0)
 	if c.SetSize() > 0 {
 		t.sets++
 	}
 	return c
 }
 
-// uncounted is the reverse of counted.
-func (t *Table) uncounted(c *grant.Claim) {
+// untrack is the reverse of counted.
+func (t *Table) untrack(c *grant.Claim) {
 	t.text -= textBytes(c)
-	t.addToShare(c, -lockCount(c), 0)
+	t.addUsage(c, -lockCount(c), 0)
 	if c.SetSize() > 0 {
 		t.sets--
 	}
@@ -137,18 +137,18 @@ func textBytes(c *grant.Claim) uint64 {
 	return n
 }
 
-// hasRoomFor reports whether so many bytes of text may be added.
-func (t *Table) hasRoomFor(text int) bool {
+// textFits reports whether so many bytes of text may be added.
+func (t *Table) textFits(text int) bool {
 	return t.text+t.grants.NameBytes()+uint64(text) <= t.settings.GetMaxTextBytes()
 }
 
-// patience returns how long a place lasts that waits from now on.
-func (t *Table) patience(wait int64) grant.Patience {
+// waitDeadlines returns how long a place lasts that waits from now on.
+func (t *Table) waitDeadlines(wait int64) grant.WaitDeadlines {
 	until := Never
 	if wait > 0 {
 		until = t.Now().Add(time.Duration(wait))
 	}
-	return grant.Patience{Until: until, Grace: t.grace()}
+	return grant.WaitDeadlines{Until: until, Grace: t.grace()}
 }
 
 // grace returns until when a waiting client has to give a sign of life.

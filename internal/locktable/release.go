@@ -62,7 +62,7 @@ func (t *Table) release(r *command.Release) Outcome {
 				t.grants.Used(m, r.GetUsed())
 			}
 		}
-		return Outcome{Code: Released, Released: t.giveUp(c)}
+		return Outcome{Code: Released, Released: t.releaseClaim(c)}
 	})
 }
 
@@ -79,7 +79,7 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		unseen := r.GetRequestId() != 0 && c.RequestID() == r.GetRequestId()
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
 		if unseen {
-			t.grants.Attach(c, r.GetRequestId())
+			t.grants.SetRequestID(c, r.GetRequestId())
 		}
 		return o
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// shareCommands are for the golden log: chance brings no identities.
-func shareCommands() []*command.Command {
+// quotaCommands are for the golden log: chance brings no identities.
+func quotaCommands() []*command.Command {
 	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccessToken().GetAccessToken())
 	a.MaxLocks, a.MaxWaiting = 3, 1
 	cmds := []*command.Command{command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})}
@@ -39,7 +39,7 @@ func codesOf(out []Outcome) string {
 func TestShares(t *testing.T) {
 	table := New(DefaultSettings())
 	table.Apply(0, []*command.Command{command.FromRaise(&command.Raise{Version: 3})})
-	out, _ := table.Apply(1, shareCommands())
+	out, _ := table.Apply(1, quotaCommands())
 	if got := codesOf(out); got != "dggwsgww" {
 		t.Fatal(got)
 	}

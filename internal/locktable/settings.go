@@ -1,0 +1,210 @@
+package locktable
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// All limits of the lock table, as they are until a Configure changes them. The door's limits (sizes of headers and
+// bodies, connections) stand in the server's own file.
+const (
+	// A day always has 24 hours here.
+	day = 24 * time.Hour
+
+	defaultMaxTTL         = 366 * day
+	defaultMaxWait        = 366 * day
+	defaultMaxLockDelay   = time.Hour
+	defaultWaiterGrace    = 15 * time.Second
+	defaultSpentRetention = 10 * time.Minute
+	defaultMaxSpent       = 1 << 18
+	defaultMaxLocks       = 2_000_000
+	defaultMaxWaiters     = 20_000
+	defaultMaxHolders     = 20_000
+	defaultMaxClaims      = 4_000_000
+	defaultMaxTextBytes   = 512 << 20
+	defaultMaxSessions    = 1_000_000
+	defaultMaxKeys        = 10_000
+	defaultMaxReplies     = 64
+	defaultMaxName        = 512
+	defaultMaxOwner       = 256
+	defaultMaxMetadata    = 4 << 10
+	defaultMaxSlots       = 1_000_000
+
+	// MinTTL is the shortest lifetime; shorter wishes are rounded up to it by the door.
+	MinTTL = time.Millisecond
+	// MaxAskingWait is the longest wait of an acquire whose client asks again and again, and so passes others in the queue.
+	MaxAskingWait = time.Second
+
+	// Durations beyond this are refused in settings, so that a clock plus a duration cannot overflow.
+	maxDuration = 100 * 366 * day
+	// A lock with all its claims is one record of a snapshot, whose size is limited. So there must be room for all texts and for as many
+	// claims as a lock can have (at most three times 1<<16, of less than 220 bytes).
+	maxTextBytes = 1<<30 - 3<<16*200
+	// All locks of a set are looked at whenever one of them is.
+	maxMaxSet = 1024
+	// MaxRate is how many permits a rate has at most: more than other semaphores, since these permits have no numbers. They come back
+	// within a year.
+	MaxRate = 1_000_000_000
+	maxPer  = 366 * day
+	// Many strings of this length must fit into a log entry.
+	maxStringLimit = 64 << 10
+)
+
+// DefaultSettings returns the limits of a new table. The caller owns the result. The fields of version 2 are left 0, which
+// stands for their defaults: a cluster whose members know version 1 only can be given these settings.
+func DefaultSettings() *command.Settings {
+	return &command.Settings{
+		MaxTtl:               int64(defaultMaxTTL),
+		MaxWait:              int64(defaultMaxWait),
+		MaxLockDelay:         int64(defaultMaxLockDelay),
+		WaiterGrace:          int64(defaultWaiterGrace),
+		SpentRetention:       int64(defaultSpentRetention),
+		MaxSpent:             defaultMaxSpent,
+		MaxLocks:             defaultMaxLocks,
+		MaxWaitersPerLock:    defaultMaxWaiters,
+		MaxSessions:          defaultMaxSessions,
+		MaxKeysPerSession:    defaultMaxKeys,
+		MaxRepliesPerSession: defaultMaxReplies,
+		MaxName:              defaultMaxName,
+		MaxOwner:             defaultMaxOwner,
+		MaxMetadata:          defaultMaxMetadata,
+		MaxSlots:             defaultMaxSlots,
+		MaxHoldersPerLock:    defaultMaxHolders,
+		MaxClaims:            defaultMaxClaims,
+		MaxTextBytes:         defaultMaxTextBytes,
+	}
+}
+
+// CheckSettings returns what is wrong with s, or nil. Every field of version 1 must be set: settings are replaced as a whole.
+func CheckSettings(s *command.Settings) error {
+	if s == nil {
+		return errors.New("settings are missing")
+	}
+	for _, d := range []struct {
+		name  string
+		value int64
+	}{
+		{"max_ttl", s.GetMaxTtl()},
+		{"max_wait", s.GetMaxWait()},
+		{"max_lock_delay", s.GetMaxLockDelay()},
+		{"waiter_grace", s.GetWaiterGrace()},
+		{"spent_retention", s.GetSpentRetention()},
+	} {
+		if d.value < int64(MinTTL) || d.value > int64(maxDuration) {
+			return fmt.Errorf("setting %s must be between %v and %v", d.name, MinTTL, maxDuration)
+		}
+	}
+	for _, n := range []struct {
+		name  string
+		value uint64
+		most  uint64
+	}{
+		{"max_spent", uint64(s.GetMaxSpent()), 1 << 26},
+		{"max_locks", uint64(s.GetMaxLocks()), 1 << 30},
+		{"max_waiters_per_lock", uint64(s.GetMaxWaitersPerLock()), 1 << 16},
+		{"max_sessions", uint64(s.GetMaxSessions()), 1 << 30},
+		{"max_keys_per_session", uint64(s.GetMaxKeysPerSession()), 1 << 24},
+		{"max_replies_per_session", uint64(s.GetMaxRepliesPerSession()), 1 << 12},
+		{"max_name", uint64(s.GetMaxName()), maxStringLimit},
+		{"max_owner", uint64(s.GetMaxOwner()), maxStringLimit},
+		{"max_metadata", uint64(s.GetMaxMetadata()), maxStringLimit},
+		{"max_slots", uint64(s.GetMaxSlots()), 1 << 30},
+		{"max_holders_per_lock", uint64(s.GetMaxHoldersPerLock()), 1 << 16},
+		{"max_claims", uint64(s.GetMaxClaims()), 1 << 30},
+		{"max_text_bytes", s.GetMaxTextBytes(), maxTextBytes},
+	} {
+		if n.value < 1 || n.value > n.most {
+			return fmt.Errorf("setting %s must be between 1 and %d", n.name, n.most)
+		}
+	}
+	return checkOptionalSettings(s)
+}
+
+// SameSettings reports whether a and b allow the same.
+func SameSettings(a, b *command.Settings) bool { return proto.Equal(withDefaults(a), withDefaults(b)) }
+
+// The limits that came with version 2 of the settings. In settings, 0 always stands for these values, so they must never change: settings
+// of version 1 do not have the fields, and all servers must read them alike.
+const (
+	defaultMaxSet            = 64
+	defaultMaxTasks          = 1_000_000
+	defaultMaxResult         = 16 << 10
+	defaultMaxHistory        = 100_000
+	defaultMaxHistoryPerLock = 32
+	defaultHistoryRetention  = 7 * day
+)
+
+// MaxSet returns how many locks an acquire may name.
+func MaxSet(s *command.Settings) int { return orDefault(s.GetMaxSet(), defaultMaxSet) }
+
+// MaxTasks returns how many tasks may be known.
+func MaxTasks(s *command.Settings) int { return orDefault(s.GetMaxTasks(), defaultMaxTasks) }
+
+// MaxResult returns how many bytes a task's result, error or progress, or a reason, may have.
+func MaxResult(s *command.Settings) int { return orDefault(s.GetMaxResult(), defaultMaxResult) }
+
+// MaxHistory returns how many past holds are remembered in all.
+func MaxHistory(s *command.Settings) int { return orDefault(s.GetMaxHistory(), defaultMaxHistory) }
+
+// MaxHistoryPerLock returns how many past holds of one lock are remembered.
+func MaxHistoryPerLock(s *command.Settings) int {
+	return orDefault(s.GetMaxHistoryPerLock(), defaultMaxHistoryPerLock)
+}
+
+// HistoryRetention returns how long past holds are remembered.
+func HistoryRetention(s *command.Settings) time.Duration {
+	if d := s.GetHistoryRetention(); d != 0 {
+		return time.Duration(d)
+	}
+	return defaultHistoryRetention
+}
+
+func orDefault(n uint32, standard int) int {
+	if n != 0 {
+		return int(n)
+	}
+	return standard
+}
+
+// historyTextLimit is how many bytes of text past holds may take, and as many again the reasons of broken keys. This room is separate, so that
+// the memory never causes a refusal.
+func historyTextLimit(s *command.Settings) uint64 { return s.GetMaxTextBytes() / 8 }
+
+// withDefaults returns a copy of s in which no field of version 2 is 0.
+func withDefaults(s *command.Settings) *command.Settings {
+	if s == nil {
+		return nil
+	}
+	c := proto.CloneOf(s)
+	c.MaxSet, c.MaxTasks, c.MaxResult = uint32(MaxSet(s)), uint32(MaxTasks(s)), uint32(MaxResult(s))
+	c.MaxHistory, c.MaxHistoryPerLock = uint32(MaxHistory(s)), uint32(MaxHistoryPerLock(s))
+	c.HistoryRetention = int64(HistoryRetention(s))
+	return c
+}
+
+// checkOptionalSettings checks the fields of version 2, each of which may be 0.
+func checkOptionalSettings(s *command.Settings) error {
+	for _, n := range []struct {
+		name        string
+		value, most uint32
+	}{
+		{"max_set", s.GetMaxSet(), maxMaxSet},
+		{"max_tasks", s.GetMaxTasks(), 1 << 30},
+		{"max_result", s.GetMaxResult(), maxStringLimit},
+		{"max_history", s.GetMaxHistory(), 1 << 26},
+		{"max_history_per_lock", s.GetMaxHistoryPerLock(), 1 << 16},
+	} {
+		if n.value > n.most {
+			return fmt.Errorf("setting %s must be between 1 and %d, or 0 for the default", n.name, n.most)
+		}
+	}
+	if d := s.GetHistoryRetention(); d != 0 && (d < int64(MinTTL) || d > int64(maxDuration)) {
+		return fmt.Errorf("setting history_retention must be between %v and %v, or 0 for the default", MinTTL, maxDuration)
+	}
+	return nil
+}
