@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// SameProof reports whether a and b let the same callers in, whatever they may do then.
+// SameProof reports whether a and b authenticate the same callers, regardless of permissions.
 func SameProof(a, b *AccessToken) bool {
 	who := func(a *AccessToken) *AccessToken {
 		return &AccessToken{Sha256: a.GetSha256(), Issuer: a.GetIssuer(), Audience: a.GetAudience(), Claims: a.GetClaims(), Certificate: a.GetCertificate()}

@@ -54,6 +54,7 @@ func everyKind() []*Command {
 		}, Seen: 6}),
 		FromRemoveAccessToken(&RemoveAccessToken{Name: "ci", Seen: 7}),
 		FromPutLimit(&PutLimit{Name: "db", Slots: 3}), FromRemoveLimit(&RemoveLimit{Name: "db"}),
+		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
 	)
 }
 
@@ -67,7 +68,7 @@ func mustEncode(t testing.TB, cmds ...*Command) []byte {
 }
 
 func TestRoundTrip(t *testing.T) {
-	for version, cmds := range map[uint32][]*Command{1: everyCommand(), 4: everyKind()} {
+	for version, cmds := range map[uint32][]*Command{1: everyCommand(), Version: everyKind()} {
 		e, err := Decode(mustEncode(t, cmds...))
 		if err != nil {
 			t.Fatal(err)
@@ -85,7 +86,7 @@ func TestNeedsOfEveryKind(t *testing.T) {
 			t.Errorf("%T needs version %d, expected 1", c.GetOp(), got)
 		}
 	}
-	kinds := everyKind()
+	kinds := slices.DeleteFunc(everyKind(), func(c *Command) bool { return Current.Of(c) > 4 })
 	newer := append(kinds[len(everyCommand()):len(kinds)-4:len(kinds)-4], FromAcquire(&Acquire{Set: []*SetMember{{Name: "a"}}}))
 	for _, s := range []*Settings{
 		{MaxSet: 1}, {MaxTasks: 1}, {MaxResult: 1}, {MaxHistory: 1}, {MaxHistoryPerLock: 1}, {HistoryRetention: 1},

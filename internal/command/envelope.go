@@ -1,8 +1,8 @@
 package command
 
-// FromAcquire and its siblings put a command into its envelope.
+// FromAcquire wraps a in a Command.
 func FromAcquire(a *Acquire) *Command {
-	var c struct { // at once, since this and the next are what every lock takes
+	var c struct { // one allocation instead of two, on the hot path
 		command Command
 		op      Command_Acquire
 	}
@@ -93,4 +93,12 @@ func FromPutAccessToken(p *PutAccessToken) *Command {
 // FromRemoveAccessToken wraps r.
 func FromRemoveAccessToken(r *RemoveAccessToken) *Command {
 	return &Command{Op: &Command_RemoveAccessToken{RemoveAccessToken: r}}
+}
+
+// FromResetLock wraps r.
+func FromResetLock(r *ResetLock) *Command { return &Command{Op: &Command_ResetLock{ResetLock: r}} }
+
+// FromEndSessions wraps e.
+func FromEndSessions(e *EndSessions) *Command {
+	return &Command{Op: &Command_EndSessions{EndSessions: e}}
 }

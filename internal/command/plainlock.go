@@ -6,14 +6,15 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// PlainLock is the record of a lock that has one holder with a private session, and nothing else: no queue, set, owner, delay
-// or question. Nearly all of a million locks are so, and their records are written and read by hand, without an allocation
-// for each message: a snapshot costs half of what it does with protobuf, a restore a third. A test holds every byte of it
-// against protobuf, and whatever is not plain goes through that.
+// PlainLock is the snapshot record of a lock with a single holder in a private session and no
+// queue, set, owner, lock delay or release request. Nearly all locks of a large table are like
+// this, so their records are encoded by hand, without an allocation per message. That halves the
+// cost of a snapshot and cuts a restore to a third. A test compares every byte with protobuf, which
+// encodes all other records.
 type PlainLock struct {
 	Name  string
 	Slots uint32
-	// Of the holder.
+	// The holder.
 	Key                  [plainKeyLen]byte
 	Seq, Token           uint64
 	Mode                 Mode
@@ -23,7 +24,7 @@ type PlainLock struct {
 
 const plainKeyLen = 32
 
-// Fields of Record, LockRecord and Claim, in the order in which they are written.
+// Field numbers of Record, LockRecord and Claim, in encoding order.
 const (
 	recordLock = 3
 
@@ -41,7 +42,7 @@ const (
 	claimRequestID = 11
 )
 
-// AppendDelimited appends the Record of p, as protobuf would write it, to b, after its length.
+// AppendDelimited appends the length-prefixed Record of p to b, exactly as protobuf would.
 func (p *PlainLock) AppendDelimited(b []byte) []byte {
 	holder := p.holderSize()
 	lock := p.lockSize(holder)
@@ -49,7 +50,7 @@ func (p *PlainLock) AppendDelimited(b []byte) []byte {
 	return p.append(b, lock, holder)
 }
 
-// append appends the Record of p, whose parts have those sizes.
+// append appends the Record of p, given the encoded sizes of its lock and holder.
 func (p *PlainLock) append(b []byte, lock, holder int) []byte {
 	b = appendPrefix(b, recordLock, lock)
 	if p.Name != "" {
@@ -87,7 +88,7 @@ func appendPrefix(b []byte, field protowire.Number, n int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.BytesType), uint64(n))
 }
 
-// appendVarint appends a field, unless it is 0, which is not written.
+// appendVarint appends a field, omitting it if it is 0.
 func appendVarint(b []byte, field protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
@@ -109,8 +110,8 @@ func sizeBytes(field protowire.Number, n int) int {
 	return protowire.SizeTag(field) + protowire.SizeBytes(n)
 }
 
-// ParsePlainLock reads the Record of a plain lock. It returns false for everything else: other records, locks that are not
-// plain, and bytes that protobuf would not have written. Whether its texts are well-formed is not looked at.
+// ParsePlainLock parses the Record of a plain lock. It returns false for any other record, and for
+// bytes that protobuf would not have written. It does not validate strings.
 func ParsePlainLock(record []byte) (PlainLock, bool) {
 	var p PlainLock
 	in := plainReader{b: record}
@@ -124,16 +125,16 @@ func ParsePlainLock(record []byte) (PlainLock, bool) {
 	p.Seq, p.Mode, p.Token = in.varint(claimSeq), Mode(in.varint(claimMode)), in.varint(claimToken)
 	p.Since, p.TTL, p.Deadline = int64(in.varint(claimSince)), int64(in.varint(claimTTL)), int64(in.varint(claimDeadline))
 	p.RequestId = in.fixed64(claimRequestID)
-	// What was passed over, cut off or written in another way shows here.
+	// Re-encoding detects fields that were skipped, truncated or not canonical.
 	var again [512]byte
 	holder := p.holderSize()
 	return p, bytes.Equal(p.append(again[:0], p.lockSize(holder), holder), record)
 }
 
-// plainReader reads fields that stand in order. An absent one is empty or 0.
+// plainReader reads fields in order. An absent field is empty or 0.
 type plainReader struct{ b []byte }
 
-// next reports whether b begins with a field of that number and type, and skips its tag.
+// next consumes the next tag if it has the given field number and type.
 func (r *plainReader) next(field protowire.Number, typ protowire.Type) bool {
 	n, t, size := protowire.ConsumeTag(r.b)
 	if size < 0 || n != field || t != typ {
@@ -170,7 +171,7 @@ func (r *plainReader) fixed64(field protowire.Number) uint64 {
 	return v
 }
 
-// skip goes on behind a value of that size, or to the end if it was malformed (negative).
+// skip advances past a value of the given size, or to the end if the value is malformed (size < 0).
 func (r *plainReader) skip(size int) {
 	if size < 0 {
 		size = len(r.b)

@@ -6,15 +6,16 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// PeerVersion is the newest version of the protocol between nodes that this server speaks. It is raised when a request
-// gets another meaning; one of a new kind is refused anyhow by a node that does not know it.
+// PeerVersion is the newest version of the protocol between nodes that this server supports. It is
+// incremented when the meaning of a request changes. A new kind of request needs no new version,
+// because older nodes reject it.
 const PeerVersion = 1
 
-// requestVersion is the lowest version of the protocol that a receiver of any request must know. While nodes are upgraded
-// one after the other, each must understand the others, so it is not the newest.
+// requestVersion is the protocol version that requests declare. It is the oldest sufficient one, so
+// that nodes understand each other during a rolling upgrade.
 const requestVersion = 1
 
-// EncodeRequest returns the bytes of r, with the version that its receiver must know.
+// EncodeRequest sets the version of r and serializes it.
 func EncodeRequest(r *PeerRequest) ([]byte, error) {
 	r.Version = requestVersion
 	out, err := proto.Marshal(r)
@@ -24,7 +25,7 @@ func EncodeRequest(r *PeerRequest) ([]byte, error) {
 	return out, nil
 }
 
-// DecodeRequest reads a request of another node. Requests of a newer protocol are refused.
+// DecodeRequest parses a request from another node. It rejects newer protocol versions.
 func DecodeRequest(data []byte) (*PeerRequest, error) {
 	r := &PeerRequest{}
 	if err := proto.Unmarshal(data, r); err != nil {

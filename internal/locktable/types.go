@@ -13,315 +13,373 @@ type Time = grant.Time
 // Never is later than every deadline.
 const Never = grant.Never
 
-// KeyLen is the length of keys and of session ids, in characters of [0-9A-Za-z].
+// KeyLen is the length of lock keys and session IDs, which consist of [0-9A-Za-z].
 const KeyLen = grant.KeyLen
 
-// Key is the secret that proves a hold or a place in a queue.
+// Key is a lock key: the secret that proves ownership of a lease or a queue position.
 type Key = grant.Key
 
-// ParseKey returns the key that s spells, or false if s is not 32 characters of [0-9A-Za-z].
+// ParseKey converts s to a Key. It returns false unless s is 32 characters of [0-9A-Za-z].
 func ParseKey(s string) (Key, bool) { return grant.ParseKey(s) }
 
-// Mode says how a hold shares its lock with others.
+// Mode is the mode in which a read-write lock is held.
 type Mode = command.Mode
 
-// The modes of a readers-writer lock. A permit of a semaphore is Exclusive.
+// The modes of a read-write lock. Semaphore permits are Exclusive.
 const (
 	Exclusive = command.Mode_EXCLUSIVE
 	Shared    = command.Mode_SHARED
 )
 
-// Code says what became of a command. The numbers are stored in snapshots and never change their meaning.
+// Code is the result of a command. The values are stored in snapshots and never change.
 type Code uint32
 
-// The outcomes.
+// The result codes.
 const (
-	// Invalid: the command breaks a rule that a correct gateway checks first; Outcome.Detail says which.
+	// Invalid means that the command failed validation; Outcome.Detail says why.
 	Invalid Code = iota
-	// Granted: the key holds the lock. Also the answer to a repeated Acquire of a held key.
+	// Granted means that the key holds the lock. A retry of the acquire gets the same result.
 	Granted
-	// Waiting: the key has a place in the queue; a Granted, TimedOut or Cancelled event follows.
+	// Waiting means that the key is queued. A later event reports how the wait ends.
 	Waiting
-	// Held: the lock is not free and the acquire did not want to wait.
+	// Held means that the lock is not available and the request did not wait.
 	Held
-	// ModeMismatch: the lock is used in another mode or with other slots.
+	// ModeMismatch means that the lock is in use as another kind of lock, or in another mode.
 	ModeMismatch
-	// KeySpent: the key, or the session id, stood for something that has ended.
+	// KeySpent means that the key or session ID was used before and cannot be used again.
 	KeySpent
-	// KeyInUse: the key or session id stands for something else already.
+	// KeyInUse means that the key or session ID belongs to a different request.
 	KeyInUse
-	// Released: the hold ended, or the place was given up.
+	// Released means that the lease or the wait has ended.
 	Released
-	// NotHeld: the key does not hold the lock (and for Release has no place in its queue either).
+	// NotHeld means that the key does not hold the lock (nor, for Release, wait for it).
 	NotHeld
-	// Renewed: the lifetime started anew.
+	// Renewed means that the TTL was restarted.
 	Renewed
-	// Opened: the session lives. Also the answer to a repeated OpenSession.
+	// Opened means that the session is open. A retry of OpenSession gets the same result.
 	Opened
-	// Ended: the session is over; Outcome.Released counts the keys whose holds went with it.
+	// Ended means that the session has ended; Outcome.Released counts its leases.
 	Ended
-	// NoSession: there is no such session.
+	// NoSession means that the session does not exist.
 	NoSession
-	// SessionPrivate: the session belongs to one plain acquire and takes no second one.
+	// SessionPrivate means that the session ID is the key of an acquire without a session.
 	SessionPrivate
-	// TooManyLocks: Settings.MaxLocks locks are held, waited for or blocked.
+	// TooManyLocks means that Settings.MaxLocks or MaxLocksBelow was reached.
 	TooManyLocks
-	// TooManyWaiters: Settings.MaxWaitersPerLock keys wait for the lock.
+	// TooManyWaiters means that the lock's queue is full.
 	TooManyWaiters
-	// TooManySessions: Settings.MaxSessions shared sessions are open.
+	// TooManySessions means that Settings.MaxSessions was reached.
 	TooManySessions
-	// TooManyKeys: the session has Settings.MaxKeysPerSession holds and places, or the table Settings.MaxClaims.
+	// TooManyKeys means that Settings.MaxKeysPerSession or Settings.MaxClaims was reached.
 	TooManyKeys
-	// RequestTooOld: the request number is at or below the ones already forgotten.
+	// RequestTooOld means that the outcome for the sequence number has been forgotten.
 	RequestTooOld
-	// RequestMismatch: the request number came before with another operation or key.
+	// RequestMismatch means that the sequence number was used with another operation or key.
 	RequestMismatch
-	// Done: a Poll, Abandon or Configure was applied.
+	// Done means that a command without a more specific result was applied.
 	Done
-	// Cancelled: the place in the queue was lost while its client waited for it. Apply never answers so; the node does,
-	// for a client that waits and whose place goes with an EventCancelled.
+	// Cancelled means that a waiter lost its queue position. Apply never returns it; WaitOutcome
+	// derives it from EventCancelled.
 	Cancelled
-	// TooManyHolders: Settings.MaxHoldersPerLock keys hold the lock.
+	// TooManyHolders means that the lock has as many holders as allowed.
 	TooManyHolders
-	// TooMuchText: names, owners and metadata take Settings.MaxTextBytes bytes in all.
+	// TooMuchText means that Settings.MaxTextBytes was reached.
 	TooMuchText
-	// Deadlock: the acquire would wait for itself; Outcome.Cycle says how. It has no place.
+	// Deadlock means that waiting would deadlock; Outcome.Cycle says how. The key is not queued.
 	Deadlock
-	// Broken: the key's hold was ended by an operator; Outcome.Detail says by whom and why.
+	// Broken means that an operator ended the key's lease; Outcome.Detail says who and why.
 	Broken
-	// NotClaimable: the task is running, or over, or open but not for this claim; Outcome.Task says how it stands.
+	// NotClaimable means that the task is running, has ended, or is not open to this claim.
 	NotClaimable
-	// NotClaimant: the key does not have the claim on the task; Outcome.Task says how it stands.
+	// NotClaimant means that the key does not hold the claim on the task.
 	NotClaimant
-	// Finished: the attempt is over as reported; Outcome.Task says how the task stands.
+	// Finished means that the attempt has ended as reported.
 	Finished
-	// NoTask: there is no record of that task.
+	// NoTask means that the task has no record.
 	NoTask
-	// TaskChanged: the task has another token than the command names, or is in a state that the command does not apply to.
+	// TaskChanged means that the task's fencing token or status does not match the command.
 	TaskChanged
-	// TooManyTasks: Settings.MaxTasks tasks are known.
+	// TooManyTasks means that Settings.MaxTasks was reached.
 	TooManyTasks
-	// SlotPassed: the slot that the claim names is not the present one; the gateway computes it anew.
+	// SlotPassed means that the claim's scheduled run is not the current one. The caller should
+	// recompute it and retry.
 	SlotPassed
-	// NoSuccessor: nobody of that owner waits for the lock, or none who could hold it alone.
+	// NoSuccessor means that the lock cannot be handed over to the named owner.
 	NoSuccessor
-	// ShareUsed: those with the same token hold and wait for as many locks and tasks as it allows.
+	// ShareUsed means that a quota of the caller's access token is exhausted.
 	ShareUsed
-	// AccessChanged: who is let in was changed after the author of the command had looked.
+	// AccessChanged means that the access tokens changed after the proposer read them.
 	AccessChanged
-	// TooFewSlots: the acquire wants more permits than the limit of the lock allows; Outcome.Slots says how many there are.
+	// TooFewSlots means that the request takes more permits than the lock's limit, Outcome.Slots.
 	TooFewSlots
+	// Outdated means that a higher revision of the task, Outcome.Task.Revision, has started.
+	Outdated
 )
 
-// Outcome is the answer to one command. Fields that the Code does not mention are zero.
+// Outcome is the result of one command. Fields that do not apply to the Code are zero.
 type Outcome struct {
 	Code Code
-	// Granted, Waiting, and Renewed by key: how the key stands. Zero for a set, each of whose locks has its own.
+	// Mode and Slots describe the key's lock after Granted, Waiting, and Renewed by key. They are
+	// zero for a set; see Members.
 	Mode  Mode
 	Slots uint32
-	// Granted: what the hold has of a semaphore.
+	// Permits are the semaphore permits that were granted.
 	Permits Permits
-	// Granted, and Renewed by key: the fencing token.
+	// Members describes the locks of a granted set. It is nil if all are ordinary read-write locks.
+	Members *Members
+	// Token is the fencing token after Granted, and Renewed by key.
 	Token uint64
-	// Granted, Renewed, Opened: the lifetime, and the cluster time at which it ends unless renewed.
+	// TTL and Deadline describe the lease after Granted, Renewed and Opened.
 	TTL      time.Duration
 	Deadline Time
-	// Granted: how long the key stood in the queue.
+	// Waited is how long a granted key was queued.
 	Waited time.Duration
-	// Granted, of a pool, or after a wait: the names of its locks, as JoinNames has them.
+	// Locks holds the granted names (see JoinNames) for a pool or after a wait. After a rejection,
+	// it may name the lock concerned. After a batch command, it is the cursor for the next batch,
+	// or empty if there is none.
 	Locks string
-	// Waiting: 1 is the head of the queue. Of a place further back than that, a repeated acquire is told
-	// CountedPositions. Of a set it is the worst one.
+	// Position is the queue position after Waiting, starting at 1; for a set, the worst one.
+	// Positions are exact up to CountedPositions.
 	Position int
-	// Released, Ended: the number of keys whose holds ended (a place given up counts 0).
+	// HeadStart is the head start that applies to a waiter.
+	HeadStart time.Duration
+	// BlockedBy is set after Waiting and Held if a subtree lock is involved; see Blocker.
+	BlockedBy *Blocker
+	// Released counts the leases that a release, a break or the end of a session ended, or the
+	// objects that a batch command affected. After a failed release it is 1 if the usage that the
+	// release reported was recorded anyway.
 	Released int
-	// Held, and Done of an Ask: what there is to know about the lock.
+	// Holder describes the lock after Held, and after an Ask.
 	Holder *Holder
-	// Invalid: one sentence that says which rule was broken. Broken: by whom and why, if that is still remembered.
+	// Detail is a lower-case clause with the cause of a rejection. It is always set for Invalid,
+	// and from level 5 for most others. For Broken, it names the operator and the reason.
 	Detail string
-	// Deadlock: who waits for whom, from the one who asked back to it. Nil if a request number is only repeated.
+	// Cycle is the deadlock, starting and ending at the requester. It is nil for a replayed request.
 	Cycle *Chain
-	// Renewed by key or by the id of a private session: what the holder is asked, if anything.
+	// Ask is the pending request to release the lock, after a renewal by key or private session ID.
 	Ask *AskInfo
-	// Waiting, Held: how long it may take, from how long the lock was held before; 0: not known.
+	// Expected is the estimated wait after Waiting and Held; 0 if unknown.
 	Expected time.Duration
-	// Claims, and what is said about tasks: how the task stands. Its status is 0 if there is no record of it.
+	// Task is the state of the task after a task command. Its Status is 0 if it has no record.
 	Task *TaskInfo
-	// The clock after the command's entry.
+	// Now is the cluster time of the command's entry.
 	Now Time
 }
 
-// Chain is who waits for whom, each for the next.
+// Members lists the locks of a set in name order.
+type Members struct{ Locks []Member }
+
+// Member is the effective kind of one lock of a set, which an operator's limit may have set.
+type Member struct {
+	Name  string
+	Slots uint32
+	Per   time.Duration
+	Tree  bool
+}
+
+// Blocker is a lease, waiter or lock delay on another lock that blocks a request, because one of
+// the two locks is a subtree lock that covers the other.
+type Blocker struct {
+	Name  string // of the other lock
+	Owner string
+	// Token is the fencing token of a lease; Queued is true for a waiter. A lock delay has neither.
+	Token  uint64
+	Queued bool
+	// Deadline is when the lease expires or the lock delay ends.
+	Deadline Time
+}
+
+// Chain is a path in the wait-for graph.
 type Chain struct{ Waits []Wait }
 
-// Wait is one step of a chain.
+// Wait is an edge of the wait-for graph.
 type Wait struct {
-	// Who waits: the owner that its claim or session named, "" if none.
+	// Owner waits for Lock. It is empty if neither the claim nor its session named an owner.
 	Owner string
-	// The lock that it waits for.
-	Lock string
-	// The owner of who keeps it: a holder, or, if Queued, somebody before it in the queue; and the holder's token.
+	Lock  string
+	// HeldBy is the owner of the blocking lease with fencing token Token or, if Queued is true, of
+	// an earlier waiter.
 	HeldBy string
 	Token  uint64
 	Queued bool
+	// Via names the lock of the blocking claim if it is not Lock; see Blocker.
+	Via string
 }
 
-// AskInfo is what the holders of a lock are asked.
+// AskInfo is a request to the holders of a lock to release it.
 type AskInfo struct {
 	Owner, Reason string
 	At, Until     Time
 }
 
-// TaskStatus says how a task stands. The numbers are stored in snapshots.
+// TaskStatus is the status of a task. The values are stored in snapshots.
 type TaskStatus uint32
 
-// The states of a task.
+// The statuses of a task.
 const (
-	// TaskOpen: an attempt failed or was lost, and the task can be claimed (again), perhaps after a delay.
+	// TaskOpen means that the task can be claimed, possibly after a retry delay.
 	TaskOpen TaskStatus = iota + 1
-	// TaskRunning: somebody has the claim.
+	// TaskRunning means that a client holds the claim.
 	TaskRunning
-	// TaskDone: the last attempt was completed.
+	// TaskDone means that the last attempt succeeded.
 	TaskDone
-	// TaskFailed: the last attempt failed or was lost, and none is left.
+	// TaskFailed means that the last allowed attempt failed or was lost.
 	TaskFailed
-	// TaskUnknown: the claimant of an at-most-once task was lost; nobody knows how far it came.
+	// TaskUnknown means that the claimant of an at-most-once task was lost.
 	TaskUnknown
 )
 
-// TaskInfo is what there is to know about a task. There is no key in it.
+// TaskInfo is the state of a task. It contains no lock key.
 type TaskInfo struct {
 	Name   string
 	Status TaskStatus
-	// Attempts that were begun, the running one included, and how many there may be (0: any number).
+	// Attempts includes the running attempt. A MaxAttempts of 0 means unlimited.
 	Attempts, MaxAttempts uint32
-	// The fencing token of the newest attempt.
-	Token      uint64
+	// Token is the fencing token of the newest attempt.
+	Token uint64
+	// Revision is the highest revision that has started; 0 if there is none.
+	Revision   uint64
 	AtMostOnce bool
-	// Who has, or had, the newest claim.
+	// Owner and Metadata describe the newest claimant.
 	Owner, Metadata string
-	// Done: the result. Otherwise the last error of the run, "" if there was none.
+	// Text is the result of a task that is done, and otherwise the last error of the run, if any.
 	Text string
-	// The latest progress of the newest attempt.
+	// Progress is the latest progress report of the newest attempt.
 	Progress string
-	// The beginning of the newest attempt; running: its lifetime, and when it ends unless renewed.
+	// Since is when the newest attempt started. Deadline and TTL describe its lease while it runs.
 	Since, Deadline Time
 	TTL             time.Duration
-	// When the newest attempt ended; 0 while it runs.
+	// Ended is when the newest attempt ended; 0 while it runs.
 	Ended Time
-	// Over: when the record goes (Never: it stays).
+	// KeepUntil is when the record of an ended task expires, or Never.
 	KeepUntil Time
-	// Open, or over: when it can be claimed again; Never: as long as the record stays, not.
+	// ClaimableAt is when a task that is not running can be claimed again. Never means not as long
+	// as the record exists.
 	ClaimableAt Time
-	// The slot of its schedule in calendar time, 0 if it has none.
+	// SlotStart and SlotEnd are the period of the scheduled run in wall-clock time, or 0.
 	SlotStart, SlotEnd int64
 	Waiters            int
 }
 
-// Holder tells a refused client about the lock. Of several holders it is the one that came first.
+// Holder describes a lock, and its first holder, to a rejected client.
 type Holder struct {
 	Owner    string
 	Metadata string
 	Mode     Mode
 	Token    uint64
 	Since    Time
-	// When the hold ends unless renewed; for a lock that is free but blocked by a delay, when the delay ends.
+	// Deadline is when the lease expires or, if there is no holder, when the lock delay ends.
 	Deadline Time
-	// How many hold it (0: blocked by a delay, or, without a Deadline, kept free for a set that is before in the queue, or free by
-	// now) and how many wait for it.
+	// Holders can be 0: the lock may be delayed, paused, reserved for a waiting set, blocked by a
+	// subtree lock, or free by now.
 	Holders int
 	Waiters int
-	// Of a semaphore: how many permits there are, after how long they come back (0: with their hold), and how many are taken.
+	// Slots, Per and Taken are the size, the rate-limit window and the usage of a semaphore.
 	Slots uint32
 	Per   time.Duration
 	Taken uint64
+	// Paused means that an operator set the limit to 0. Slots is then the previous size.
+	Paused bool
 }
 
-// EventKind says what happened.
+// EventKind identifies the kind of an Event. The values are stored in snapshots.
 type EventKind uint8
 
 // The kinds of events.
 const (
-	// EventGranted: Key holds Lock from now on.
+	// EventGranted means that Key now holds Lock.
 	EventGranted EventKind = iota + 1
-	// EventReleased: the hold was released, ended with its session, or was taken back undelivered.
+	// EventReleased means that a lease was released, ended with its session, or was revoked because
+	// its grant was not delivered.
 	EventReleased
-	// EventExpired: the hold's session expired.
+	// EventExpired means that a lease expired.
 	EventExpired
-	// EventQueued: Key waits for Lock.
+	// EventQueued means that Key now waits for Lock.
 	EventQueued
-	// EventCancelled: the place was given up, abandoned, no longer polled, or went with its session.
+	// EventCancelled means that a waiter gave up, was abandoned, stopped polling or lost its
+	// session. If a lower limit evicted it, the event for that lock has a Reason.
 	EventCancelled
-	// EventTimedOut: the wait ran out.
+	// EventTimedOut means that a wait timed out.
 	EventTimedOut
-	// EventSuperseded: the place has a newer attachment; Event.Attachment is the older one.
+	// EventSuperseded means that a newer request took over a waiter. RequestID is the older one.
 	EventSuperseded
-	// EventSessionExpired: a shared session expired; Lock is empty.
+	// EventSessionExpired means that a shared session expired. Lock is empty.
 	EventSessionExpired
-	// EventBroken: the hold was ended by an operator; By and Reason say by whom and why.
+	// EventBroken means that the operator By ended a lease for Reason.
 	EventBroken
-	// EventHandedOver: the hold was released in favour of the owner By.
+	// EventHandedOver means that a lease was released in favour of the owner By.
 	EventHandedOver
-	// EventAsked: the holders are asked to make way; By, Reason and Deadline say by whom, why and until when.
+	// EventAsked means that By asked the holders to release the lock by Deadline, for Reason.
 	EventAsked
-	// EventTaskClaimed: Key has the claim on the task Lock.
+	// EventTaskClaimed means that Key now holds the claim on the task named Lock.
 	EventTaskClaimed
-	// EventTaskQueued: Key waits for the task Lock.
+	// EventTaskQueued means that Key now waits for the task.
 	EventTaskQueued
-	// EventTaskAnswered: Key waited for the task, which is over now, or whose wait ran out; it has no place any more.
+	// EventTaskAnswered means that a wait for the task is over: the run ended or the wait timed out.
 	EventTaskAnswered
-	// EventTaskCancelled: Key waited for the task and its place was lost.
+	// EventTaskCancelled means that a waiter for the task lost its queue position.
 	EventTaskCancelled
-	// EventTaskProgress: the claimant has reported its progress.
+	// EventTaskProgress means that the claimant reported progress.
 	EventTaskProgress
-	// EventTaskDone, EventTaskFailed: the claimant reported the end of its attempt. Event.Task says what became of the task.
+	// EventTaskDone and EventTaskFailed mean that the claimant reported the end of its attempt.
 	EventTaskDone
 	EventTaskFailed
-	// EventTaskLost: the claimant's session ended before the task did. Event.Task says what became of the task.
+	// EventTaskLost means that the claimant's session ended before the attempt did.
 	EventTaskLost
-	// EventTaskTakenBack: the claim was never delivered to its client and does not count.
+	// EventTaskTakenBack means that an undelivered claim was revoked. It is not counted as an attempt.
 	EventTaskTakenBack
-	// EventTaskSettled: an operator decided about the task.
+	// EventTaskSettled means that an operator resolved the task.
 	EventTaskSettled
-	// EventTaskForgotten: the record went, by its time, by order, or since its only claim was taken back. Key is that of the
-	// claimant who lost the claim by it, if there was one.
+	// EventTaskForgotten means that the record expired, was deleted, or lost its only claim to a
+	// revocation. Key is that of the claimant, if the task was running.
 	EventTaskForgotten
-	// EventLimitSet: the lock has a limit of so many Slots, whatever its users say. EventLimitRemoved: the limit is gone.
+	// EventLimitSet and EventLimitRemoved report changes to an operator's limit. Slots is 0 if the
+	// limit pauses the lock.
 	EventLimitSet
 	EventLimitRemoved
-	// EventWithdrawn: the place left the queue of Lock, since Key got another lock of its pool.
+	// EventWithdrawn means that a pool left the queue of Lock, because it got other locks or
+	// because the lock's limit became too low for it.
 	EventWithdrawn
+	// EventReset means that an operator emptied the lock's rate-limit window or ended its delay.
+	EventReset
+	// EventTaskOutdated means that a waiter was dismissed because a higher revision started.
+	EventTaskOutdated
 )
 
-// Event tells observers what one step did. Events come in the order in which things happened.
+// Event reports one state change to observers. Events are ordered as the changes happened.
 type Event struct {
 	Kind EventKind
+	// Tree is true if Lock is a subtree lock.
+	Tree bool
 	Lock string
-	// The key concerned; never to be shown to anybody but its owner.
+	// Key is secret and must be shown only to its owner.
 	Key Key
-	// The attachment that counted for the key: whom of several that wait with it the event concerns.
+	// RequestID says which of several requests with the same key the event concerns.
 	RequestID uint64
 	Mode      Mode
 	Slots     uint32
-	Permits   Permits // of a semaphore
+	Permits   Permits
 	Token     uint64
 	Owner     string
 	Metadata  string
-	// EventGranted, EventTaskClaimed: the session's lifetime and when it ends.
+	// TTL and Deadline describe the lease in EventGranted and EventTaskClaimed.
 	TTL      time.Duration
 	Deadline Time
-	// EventGranted, EventCancelled, EventTimedOut, and of tasks claimed, answered, cancelled: how long it waited. EventQueued: how long its client
-	// had asked again and again before.
+	// Waited is the time spent in the queue, in events that end a wait. In EventQueued it is how
+	// long the client had been polling.
 	Waited time.Duration
-	// EventReleased, EventExpired, EventBroken, EventHandedOver, and the ends of attempts: how long it held.
+	// HeadStart is the head start that applies, in EventQueued.
+	HeadStart time.Duration
+	// HeldFor is the duration of the lease or attempt, in events that end one.
 	HeldFor time.Duration
-	// EventTimedOut: what the refused client is told, as in the outcome Held.
-	Holder   *Holder
-	Expected time.Duration
-	// EventBroken, EventHandedOver, EventAsked: by whom (for whom), and why.
+	// Holder, Expected and BlockedBy are set in EventTimedOut, as in the outcome Held.
+	Holder    *Holder
+	Expected  time.Duration
+	BlockedBy *Blocker
+	// By and Reason are described with the kinds that set them.
 	By, Reason string
-	// Task events, and EventSuperseded of one who waits for a task: how the task stands now (EventTaskForgotten: stood before).
+	// Task is the state of the task after a task event; for EventTaskForgotten, before it.
 	Task *TaskInfo
-	// How many locks the hold or place is on: 0 or 1, or the number of names of a set, each of which has its own event.
+	// Set is the number of locks in the key's set, each of which has its own event; 0 without a set.
 	Set int
 }

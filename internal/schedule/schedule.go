@@ -1,5 +1,6 @@
-// Package schedule divides the calendar into slots. A task with a schedule is done once in each slot, whoever asks, and whatever
-// their own clocks say: the slot follows from the cluster's calendar alone.
+// Package schedule divides wall-clock time into slots, by a fixed interval or a cron expression. A
+// scheduled task runs once per slot. The slot depends only on the cluster's wall clock, never on
+// the clock of a client.
 package schedule
 
 import (
@@ -8,35 +9,35 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines without a time zone database; one that is installed goes first
+	_ "time/tzdata" // fallback for machines without a time zone database
 
 	"github.com/netresearch/go-cron"
 )
 
-// Bounds of a schedule.
+// Limits of a schedule.
 const (
-	// MinEvery is the shortest slot of a schedule that repeats at a fixed distance.
+	// MinEvery is the shortest interval of a fixed-interval schedule.
 	MinEvery = time.Second
-	// MaxEvery is the longest.
+	// MaxEvery is the longest interval.
 	MaxEvery = 10 * 366 * 24 * time.Hour
 	// MaxExpression is the longest cron expression, in bytes.
 	MaxExpression = 256
-	// How far back the beginning of the present slot of a cron expression is looked for (the 29th of February on a
-	// given weekday comes every 40 years at worst), and how many of its times are looked at.
+	// The search for the start of a cron slot goes back at most maxBack (February 29 falls on a
+	// given weekday at least every 40 years) and visits at most maxLook occurrences.
 	maxBack = 48 * 366 * 24 * time.Hour
 	maxLook = 100_000
 )
 
-// Schedule is one way to divide the calendar. It is immutable, and safe for concurrent use.
+// Schedule is a fixed interval or a cron expression. It is immutable and safe for concurrent use.
 type Schedule struct {
 	every time.Duration
 	cron  cron.Schedule // in UTC
 	zone  *time.Location
-	// The expression goes by the hours that really pass, not by what clocks show.
+	// hourly means that the expression follows elapsed time across daylight saving changes.
 	hourly bool
 }
 
-// Every returns the schedule whose slots last d and begin at the multiples of d since 1970, UTC.
+// Every returns a schedule whose slots last d and start at multiples of d since the Unix epoch.
 func Every(d time.Duration) (*Schedule, error) {
 	if d < MinEvery || d > MaxEvery {
 		return nil, fmt.Errorf("every must be between %d and %d seconds", int64(MinEvery/time.Second), int64(MaxEvery/time.Second))
@@ -44,17 +45,20 @@ func Every(d time.Duration) (*Schedule, error) {
 	return &Schedule{every: d}, nil
 }
 
-// The five fields of crontab(5), names like MON and JAN, and @hourly, @daily, @weekly, @monthly, @yearly.
+// parser accepts the five fields of crontab(5), names such as MON and JAN, and descriptors such as
+// @daily.
 var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DowOrDom)
 
-// Cron returns the schedule whose slots begin at the times of a cron expression with five fields, in the named time zone ("":
-// UTC). It means what it means to cronie:
+// Cron returns a schedule whose slots start at the times of a five-field cron expression in the
+// given time zone (UTC if empty). The semantics are those of cronie:
 //
-//   - If the day of the month and that of the week are both restricted, one of them has to match. A field that begins with * restricts
-//     nothing in this sense, and then both have to match: */2 with MON is every Monday with an odd date.
-//   - Of a time that a change of the clocks repeats only the first counts, and one that it leaves out counts at the moment of the change,
-//     so that a daily job is done once on each day. But if the field of the minutes or of the hours begins with *, or names every hour, the
-//     expression goes by the hours that really pass.
+//   - If both day of month and day of week are restricted, either may match. A field that starts
+//     with * does not count as restricted, and then both must match: */2 with MON means every
+//     Monday with an odd date.
+//   - A time that a daylight saving change repeats occurs only the first time, and a time that it
+//     skips occurs at the moment of the change, so a daily job runs once every day. If the minute
+//     or hour field starts with *, or the expression names every hour, it follows elapsed time
+//     instead.
 func Cron(expression, zone string) (*Schedule, error) {
 	if len(expression) > MaxExpression {
 		return nil, fmt.Errorf("the cron expression is longer than %d bytes", MaxExpression)
@@ -63,7 +67,7 @@ func Cron(expression, zone string) (*Schedule, error) {
 		return nil, errors.New("the cron expression must not name a time zone; use the field zone")
 	}
 	if strings.HasPrefix(expression, "@every") || strings.HasPrefix(expression, "@reboot") {
-		return nil, errors.New("@every and @reboot are no times of the calendar; use \"every\" instead")
+		return nil, errors.New("@every and @reboot are not supported in a cron expression; use \"every\" instead")
 	}
 	loc, err := location(zone)
 	if err != nil {
@@ -71,7 +75,7 @@ func Cron(expression, zone string) (*Schedule, error) {
 	}
 	s, err := parser.Parse(expression)
 	if err != nil {
-		return nil, fmt.Errorf("the cron expression is not understood: %s", plain(err))
+		return nil, fmt.Errorf("invalid cron expression: %s", plain(err))
 	}
 	hourly := expression == "@hourly"
 	if spec, ok := s.(*cron.SpecSchedule); ok && !strings.HasPrefix(expression, "@") {
@@ -81,21 +85,21 @@ func Cron(expression, zone string) (*Schedule, error) {
 		spec.DowOrDom = !star(2) && !star(4)
 	}
 	if s.Next(time.Unix(0, 0).UTC()).IsZero() {
-		return nil, errors.New("the cron expression never comes true")
+		return nil, errors.New("the cron expression never matches any date")
 	}
 	return &Schedule{cron: s, zone: loc, hourly: hourly}, nil
 }
 
-// plain is what is wrong with an expression, for people who do not know the library that reads it.
+// plain rewords a parser error for users who do not know the library.
 func plain(err error) string {
 	var number *strconv.NumError
 	switch text := err.Error(); {
 	case errors.As(err, &number):
-		return fmt.Sprintf("%q is no number, nor a name such as MON or JAN in its place", number.Num)
+		return fmt.Sprintf("%q is neither a number nor a valid name for its field, such as MON or JAN", number.Num)
 	case strings.Contains(text, "option"), strings.Contains(text, "hash"):
-		return "L, W, # and H are extensions of other programs; it takes numbers, names, *, lists, ranges and steps"
+		return "L, W, # and H are not supported; use numbers, names, *, lists, ranges and steps"
 	case strings.Contains(text, "descriptor"):
-		return "behind @ stands hourly, daily, midnight, weekly, monthly, yearly or annually"
+		return "@ must be followed by hourly, daily, midnight, weekly, monthly, yearly or annually"
 	default:
 		return strings.ReplaceAll(text, "spec string", "expression")
 	}
@@ -104,11 +108,11 @@ func plain(err error) string {
 // everyHour has a bit for each hour of the day.
 const everyHour = 1<<24 - 1
 
-// ErrZone means that there is no such time zone.
+// ErrZone means that the time zone does not exist.
 var ErrZone = errors.New("the zone must be a name of the time zone database, such as Europe/Zurich")
 
-// location returns a time zone by its name. Names that mean whatever a machine is set to are none: the nodes of a cluster would
-// disagree.
+// location loads a time zone. It rejects names for the machine's local zone, on which the nodes of
+// a cluster could disagree.
 func location(zone string) (*time.Location, error) {
 	switch zone {
 	case "Local", "localtime", "posixrules":
@@ -116,15 +120,15 @@ func location(zone string) (*time.Location, error) {
 	}
 	loc, err := time.LoadLocation(zone)
 	if err != nil {
-		return nil, fmt.Errorf("%w; %q is not there", ErrZone, zone)
+		return nil, fmt.Errorf("%w; %q is unknown", ErrZone, zone)
 	}
 	return loc, nil
 }
 
-// ErrNoSlot means that no slot of the schedule has begun yet, or none ends.
-var ErrNoSlot = errors.New("the schedule has no time before and after the present one")
+// ErrNoSlot means that the schedule has no occurrence before, or none after, the given time.
+var ErrNoSlot = errors.New("the schedule has no run before or no run after the current time")
 
-// Slot returns the slot that contains at: from start, inclusive, to end, exclusive.
+// Slot returns the slot [start, end) that contains at.
 func (s *Schedule) Slot(at time.Time) (start, end time.Time, err error) {
 	if s.cron == nil {
 		ns := at.UnixNano()
@@ -138,11 +142,11 @@ func (s *Schedule) Slot(at time.Time) (start, end time.Time, err error) {
 	return s.cronSlot(at)
 }
 
-// near is further than any change of the clocks goes (Samoa left out a day).
+// near exceeds any change of a zone's offset (Samoa once skipped a day).
 const near = 27 * time.Hour
 
-// cronSlot reads the expression as times that a clock on the wall shows, and asks the zone when that is. So the slots do not
-// depend on where the search for them begins.
+// cronSlot evaluates the expression in local wall-clock time and converts the results to instants,
+// so that the slots do not depend on where the search starts.
 func (s *Schedule) cronSlot(at time.Time) (start, end time.Time, err error) {
 	margin := time.Duration(0)
 	if from, to := at.In(s.zone).ZoneBounds(); !from.IsZero() && at.Sub(from) < near || !to.IsZero() && to.Sub(at) < near {
@@ -183,14 +187,15 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// wallOf returns what a clock in the zone of t shows, as if it were UTC.
+// wallOf returns the local wall-clock time of t, expressed as UTC.
 func wallOf(t time.Time) time.Time {
 	_, offset := t.Zone()
 	return t.UTC().Add(time.Duration(offset) * time.Second)
 }
 
-// instants returns when a clock on the wall shows w: usually once. A time that comes twice counts the first time only, unless the
-// expression is about every hour. One that is left out counts at the moment of the change, unless it is about every hour.
+// instants returns the instants at which the local wall clock shows w; usually there is one. Unless
+// the schedule is hourly, a repeated time yields only its first instant, and a skipped time yields
+// the moment of the change.
 func (s *Schedule) instants(w time.Time) []time.Time {
 	var out []time.Time
 	_, before := w.Add(-near).In(s.zone).Zone()
@@ -214,8 +219,8 @@ func (s *Schedule) instants(w time.Time) []time.Time {
 	return out
 }
 
-// before returns the last time of the expression at or before at. It goes back in growing steps and then forward, so that both
-// ends of a slot come from the same function.
+// before returns the last occurrence at or before at. It steps back exponentially and then forward,
+// so that both ends of a slot come from the same function, Next.
 func (s *Schedule) before(at time.Time) (time.Time, bool) {
 	for back := time.Minute; back <= 2*maxBack; back *= 2 {
 		tick := s.cron.Next(at.Add(-back))

@@ -1,7 +1,7 @@
-// Package golden finds what earlier versions have written: for each version of the log, a directory here with its schema,
-// a log, a snapshot, and the data directory of a server. Whatever comes later must read them as they were meant, so the
-// tests of internal/command, internal/locktable and internal/node replay them all. README.md says when a directory is
-// made.
+// Package golden gives tests access to the data that released versions wrote. For each format
+// version, a directory holds the schema, a log, a snapshot and a server's data directory. The tests
+// of internal/command, internal/locktable and internal/node check that the current code reads them
+// all with the same results. See README.md.
 package golden
 
 import (
@@ -14,11 +14,10 @@ import (
 
 var update = flag.Bool("update-golden", false, "write the golden files of the present version, which must not be there yet")
 
-// dir is where the versions are, as seen from a package two levels below the root.
+// dir holds the golden files, relative to a package two levels below the module root.
 var dir = filepath.Join("..", "..", "test", "golden")
 
-// Versions returns the versions that have golden files, in ascending order, beginning with 1 and with none missing. It is
-// called by tests of packages two levels below the root of the module.
+// Versions returns the versions that have golden files, in ascending order from 1, without gaps.
 func Versions(tb testing.TB) []uint32 {
 	tb.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, "v*"))
@@ -38,7 +37,7 @@ func Versions(tb testing.TB) []uint32 {
 	return versions
 }
 
-// Read returns a file of a version.
+// Read returns a golden file of a version.
 func Read(tb testing.TB, version uint32, name string) []byte {
 	tb.Helper()
 	b, err := os.ReadFile(path(version, name))
@@ -48,10 +47,10 @@ func Read(tb testing.TB, version uint32, name string) []byte {
 	return b
 }
 
-// Updating tells whether golden files shall be written.
+// Updating reports whether the test should write the golden files of the current version.
 func Updating() bool { return *update }
 
-// Write writes a file of a version. What is there already is never replaced: a release has been made with it.
+// Write creates a golden file. It never overwrites one, because a release may depend on it.
 func Write(tb testing.TB, version uint32, name string, data []byte) {
 	tb.Helper()
 	if err := os.MkdirAll(path(version, ""), 0o755); err != nil {
