@@ -263,7 +263,7 @@ func newCoverage(version uint32) coverage {
 		cmd := (&command.Command{}).ProtoReflect()
 		f := cmd.Descriptor().Fields().Get(i)
 		cmd.Set(f, cmd.NewField(f))
-		if f.Name() != "raise" && command.Current.Of(cmd.Interface().(*command.Command)) <= version {
+		if f.Name() != "raise" && command.Current.Of(cmd.Interface().(*command.Command)) <= min(version, 4) {
 			c[string(f.Name())] = true
 		}
 	}

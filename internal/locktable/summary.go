@@ -2,23 +2,23 @@ package locktable
 
 import "time"
 
-// LockSummary is the state of a lock. It is for doors whose clients do not know the key of their hold, and prove in another way that it is
-// theirs. The key must reach nobody.
+// LockSummary is the state of a lock for frontends whose clients prove ownership without knowing
+// the lock key. Key must never be sent to a client.
 type LockSummary struct {
 	Holders      int
 	Waiters      int
-	BlockedUntil Time // 0: not blocked by a delay
-	// Of the first holder:
+	BlockedUntil Time // the end of the lock delay, or 0
+	// The remaining fields describe the first holder.
 	Key             Key
-	Session         string // the id of the shared session that the hold lives in, or ""
+	Session         string // the ID of its shared session, or empty
 	Owner, Metadata string
 	Token           uint64
-	Set             int // how many locks the hold is on, if it is that of a set
+	Set             int // the number of locks in its set, or 0
 	TTL             time.Duration
 	Deadline        Time
 }
 
-// Summary returns the state of the lock with that name, or the zero Glimpse if the table does not know it. It allocates nothing.
+// Summary returns the state of a lock, which is zero for an unknown lock. It does not allocate.
 func (t *Table) Summary(name string) (g LockSummary) {
 	l := t.grants.Lock(name)
 	if l == nil {

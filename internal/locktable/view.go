@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// HolderInfo tells about one hold. There is no key in it.
+// HolderInfo describes a lease. It contains no lock key.
 type HolderInfo struct {
 	Owner, Metadata string
 	Mode            Mode
@@ -16,46 +16,58 @@ type HolderInfo struct {
 	Token           uint64
 	Since, Deadline Time
 	TTL             time.Duration
-	Set             int // how many locks the hold is on, if it is that of a set
+	Set             int // the number of locks in its set, or 0
 }
 
-// WaiterInfo tells about one place in a queue. There is no key in it.
+// WaiterInfo describes a waiter. It contains no lock key.
 type WaiterInfo struct {
 	Owner, Metadata string
 	Mode            Mode
 	Permits         Permits
 	Position        int
 	Since           Time
-	WaitUntil       Time // Never: as long as the client is there
-	Set             int  // on how many locks it waits, if it is the place of a set
-	Enough          int  // how many of these it wants, if it is the place of a pool
-	// How long it may take yet, from how long the lock was held before; 0: not known.
+	WaitUntil       Time // Never if it waits as long as its client polls
+	Set             int  // the number of locks in its set, or 0
+	Enough          int  // for a pool, how many of them it needs
+	// HeadStart is the head start that applies.
+	HeadStart time.Duration
+	// BlockedBy is what blocks the waiter on another lock, or nil.
+	BlockedBy *Blocker
+	// Expected is the estimated remaining wait; 0 if unknown.
 	Expected time.Duration
 }
 
-// LockInfo tells about one lock.
+// LockInfo describes a lock.
 type LockInfo struct {
 	Name                   string
-	Slots                  uint32        // of a semaphore: how many permits there are
-	Per                    time.Duration // after how long they come back, or 0: with their hold
-	Taken                  uint64        // how many are taken
-	Limited                bool          // its slots are those of a limit
-	BlockedUntil           Time          // 0: not blocked by a delay
+	Slots                  uint32        // the size of a semaphore
+	Per                    time.Duration // the window of a rate limit
+	Taken                  uint64        // permits in use
+	Limited                bool          // an operator's limit set Slots and Per
+	BlockedUntil           Time          // the end of the lock delay, or 0
 	Holders                []HolderInfo
 	Waiters                []WaiterInfo
 	NumHolders, NumWaiters int
-	// What the holders are asked, or nil.
+	// Paused means that an operator set the limit to 0. Slots is then the previous size.
+	Paused bool
+	// Tree is true for a subtree lock.
+	Tree bool
+	// BlockedBy is what would block a new exclusive request on another lock, or nil.
+	BlockedBy *Blocker
+	// ChargedTo is the access token whose quota this lock counts against while it is idle.
+	ChargedTo string
+	// Ask is the pending request to release the lock, or nil.
 	Ask *AskInfo
-	// How long one who joins the queue now may wait, from how long the lock was held before; 0: not known.
+	// Expected is the estimated wait of a new request; 0 if unknown.
 	Expected time.Duration
 }
 
-// KeyInfo tells the owner of a session about one of its keys. Of a set, Lock, Mode and Slots are those of the first lock, and
-// Position is the worst one.
+// KeyInfo describes a lease or waiter to its owner. For a set, Lock, Mode and Slots are those of
+// the first lock, and Position is the worst position.
 type KeyInfo struct {
 	Lock            string
-	Names           []string // of a set: its locks, in order
-	Enough          int      // how many of these it wants, if it is the place of a pool
+	Names           []string // the locks of a set, in name order
+	Enough          int      // for a waiting pool, how many of them it needs
 	Held            bool
 	Token           uint64
 	Mode            Mode
@@ -65,41 +77,49 @@ type KeyInfo struct {
 	TTL             time.Duration
 	Position        int
 	RequestID       uint64
-	// The key stands for a claim on the task Lock, or a place among those who wait for it.
+	// Members describes the locks of a set, as in Outcome.
+	Members *Members
+	// Tree is true if Lock is a subtree lock.
+	Tree bool
+	// HeadStart and BlockedBy describe a waiter, as in WaiterInfo.
+	HeadStart time.Duration
+	BlockedBy *Blocker
+	// Task is true if Lock is the name of a task.
 	Task bool
-	// Of a place: how long it may take yet; 0: not known. Of a hold: what its lock's holders are asked, or nil.
+	// Expected is a waiter's estimated wait (0 if unknown), and Ask a pending request to the
+	// holder.
 	Expected time.Duration
 	Ask      *AskInfo
 }
 
-// SessionInfo tells the owner of a session about it.
+// SessionInfo describes a session to its owner.
 type SessionInfo struct {
 	Private          bool
 	TTL              time.Duration
 	Deadline, Opened Time
 	Owner, Metadata  string
-	Keys             []KeyInfo // the oldest, up to the limit that was asked for
+	Keys             []KeyInfo // oldest first, up to the requested limit
 	NumKeys          int
 }
 
-// Stats counts what is in the table.
+// Stats counts the objects in the table.
 type Stats struct {
-	// Locks that are known: held, waited for or blocked by a delay.
+	// Locks counts all known locks, including idle limits and delayed locks.
 	Locks int
-	// Held locks, and the holds on them (shared and counted holds are several).
+	// Held counts locks with a holder. Holders counts their leases, including reentrant ones.
 	Held, Holders int
 	Waiters       int
-	// Records of tasks, the tasks that run, and who waits for a task.
+	// Task records, running tasks, and waiters for tasks.
 	Tasks, Running, TaskWaiters int
-	// Shared sessions.
+	// Sessions counts shared sessions only.
 	Sessions int
 	Spent    int
-	// Past holds that are remembered.
+	// History counts the past leases that are retained.
 	History   int
 	LastToken uint64
 }
 
-// Stats returns the present counts. It takes constant time.
+// Stats returns the current counts in constant time.
 func (t *Table) Stats() Stats {
 	plain, manual := t.grants.LockCounts(), t.grants.ManualCounts()
 	return Stats{
@@ -109,7 +129,8 @@ func (t *Table) Stats() Stats {
 	}
 }
 
-// Lock describes the lock of that name, with at most limit holders and limit waiters, or returns false if nobody knows it.
+// Lock describes a lock with at most limit holders and limit waiters. It returns false if the lock
+// is not known.
 func (t *Table) Lock(name string, limit int) (LockInfo, bool) {
 	l := t.grants.Lock(name)
 	if l == nil {
@@ -118,8 +139,8 @@ func (t *Table) Lock(name string, limit int) (LockInfo, bool) {
 	return t.lockInfo(l, limit), true
 }
 
-// Locks describes up to limit locks whose names begin with prefix and come after the name after, in the byte order of
-// names, each with at most perLock holders and waiters.
+// Locks lists up to limit locks whose names start with prefix and sort after the name after, in
+// byte order. Each has at most perLock holders and perLock waiters.
 func (t *Table) Locks(prefix, after string, limit, perLock int) []LockInfo {
 	var out []LockInfo
 	t.grants.Locks(max(prefix, after), func(name string, l *grant.Lock) bool {
@@ -134,8 +155,8 @@ func (t *Table) Locks(prefix, after string, limit, perLock int) []LockInfo {
 	return out
 }
 
-// Owners calls f with the owner of each holder and each waiting client of a lock, as LockInfo tells them, but of at most limit each, until f
-// returns false. It returns how many there were.
+// Owners calls f with the owners of up to limit holders and limit waiters of a lock, until f
+// returns false. It returns the number of calls.
 func (t *Table) Owners(name string, limit int, f func(owner string) bool) (n int) {
 	l := t.grants.Lock(name)
 	if l == nil {
@@ -151,7 +172,7 @@ func (t *Table) Owners(name string, limit int, f func(owner string) bool) (n int
 	return n
 }
 
-// Newest returns the greatest token of the holds on the lock of that name that last beyond now, or 0 if there is none.
+// Newest returns the highest fencing token among the lock's leases that last beyond now, or 0.
 func (t *Table) Newest(name string, now Time) (token uint64) {
 	l := t.grants.Lock(name)
 	if l == nil {
@@ -197,7 +218,7 @@ func (t *Table) waiterInfo(c *grant.Claim, position int) WaiterInfo {
 	}
 }
 
-// Key describes what a key stands for, or returns false if it stands for nothing.
+// Key describes the lease or waiter of k. It returns false if there is none.
 func (t *Table) Key(k Key) (KeyInfo, bool) {
 	c := t.grants.Find(k)
 	if c == nil {
@@ -223,8 +244,8 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	return i
 }
 
-// Session describes the session with that id, shared or private (then the id is the key), with up to limit of its keys, or
-// returns false.
+// Session describes a shared or private session with up to limit of its keys. The ID of a private
+// session is its key. It returns false if the session does not exist.
 func (t *Table) Session(id Key, limit int) (SessionInfo, bool) {
 	if s := t.grants.Session(string(id[:])); s != nil {
 		n := s.Attrs()

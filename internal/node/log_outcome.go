@@ -14,7 +14,7 @@ func fromWire(w *command.WireOutcome) locktable.Outcome {
 		Code: locktable.Code(w.GetCode()), Mode: w.GetMode(), Slots: w.GetSlots(), Token: w.GetToken(),
 		TTL: time.Duration(w.GetTtl()), Deadline: locktable.Time(w.GetDeadline()), Waited: time.Duration(w.GetWaited()),
 		Position: int(w.GetPosition()), Released: int(w.GetReleased()), Detail: w.GetDetail(), Now: locktable.Time(w.GetNow()),
-		Expected: time.Duration(w.GetExpected()), Locks: w.GetLocks(),
+		Expected: time.Duration(w.GetExpected()), Locks: w.GetLocks(), HeadStart: time.Duration(w.GetHeadStart()),
 		Permits: locktable.Permits{Take: w.GetTake(), Per: time.Duration(w.GetPer()), Numbers: locktable.ToNumbers(w.GetPermits())},
 	}
 	if h := w.GetHolder(); h != nil {
@@ -22,6 +22,16 @@ func fromWire(w *command.WireOutcome) locktable.Outcome {
 			Owner: h.GetOwner(), Metadata: h.GetMetadata(), Mode: h.GetMode(), Token: h.GetToken(),
 			Since: locktable.Time(h.GetSince()), Deadline: locktable.Time(h.GetDeadline()),
 			Holders: int(h.GetHolders()), Waiters: int(h.GetWaiters()), Slots: h.GetSlots(), Per: time.Duration(h.GetPer()), Taken: h.GetTaken(),
+			Paused: h.GetPaused(),
+		}
+	}
+	if b := w.GetBlockedBy(); b != nil {
+		o.BlockedBy = &locktable.Blocker{Name: b.GetName(), Owner: b.GetOwner(), Token: b.GetToken(), Queued: b.GetQueued(), Deadline: locktable.Time(b.GetDeadline())}
+	}
+	if len(w.GetMembers()) > 0 {
+		o.Members = &locktable.Members{}
+		for _, m := range w.GetMembers() {
+			o.Members.Locks = append(o.Members.Locks, locktable.Member{Name: m.GetName(), Slots: m.GetSlots(), Per: time.Duration(m.GetPer()), Tree: m.GetTree()})
 		}
 	}
 	if a := w.GetAsk(); a != nil {
@@ -33,7 +43,7 @@ func fromWire(w *command.WireOutcome) locktable.Outcome {
 		o.Cycle = &locktable.Chain{}
 		for _, x := range c {
 			o.Cycle.Waits = append(o.Cycle.Waits, locktable.Wait{
-				Owner: x.GetOwner(), Lock: x.GetWaitsFor(), HeldBy: x.GetHeldBy(), Token: x.GetToken(), Queued: x.GetQueued(),
+				Owner: x.GetOwner(), Lock: x.GetWaitsFor(), HeldBy: x.GetHeldBy(), Token: x.GetToken(), Queued: x.GetQueued(), Via: x.GetVia(),
 			})
 		}
 	}
@@ -50,7 +60,7 @@ func taskFromWire(t *command.WireTask) *locktable.TaskInfo {
 		Progress: t.GetProgress(), Since: locktable.Time(t.GetSince()), Deadline: locktable.Time(t.GetDeadline()),
 		TTL: time.Duration(t.GetTtl()), Ended: locktable.Time(t.GetEnded()), KeepUntil: locktable.Time(t.GetKeepUntil()),
 		ClaimableAt: locktable.Time(t.GetClaimableAt()), SlotStart: t.GetSlotStart(), SlotEnd: t.GetSlotEnd(),
-		Waiters: int(t.GetWaiters()),
+		Waiters: int(t.GetWaiters()), Revision: t.GetRevision(),
 	}
 }
 
@@ -59,11 +69,21 @@ func toWire(o *locktable.Outcome) *command.WireOutcome {
 		Code: uint32(o.Code), Mode: o.Mode, Slots: o.Slots, Token: o.Token, Ttl: int64(o.TTL), Deadline: int64(o.Deadline),
 		Waited: int64(o.Waited), Position: int64(o.Position), Released: int64(o.Released), Detail: o.Detail, Now: int64(o.Now),
 		Expected: int64(o.Expected), Take: o.Permits.Take, Per: int64(o.Permits.Per), Permits: o.Permits.Numbers.List(), Locks: o.Locks,
+		HeadStart: int64(o.HeadStart),
 	}
 	if h := o.Holder; h != nil {
 		w.Holder = &command.WireHolder{
 			Owner: h.Owner, Metadata: h.Metadata, Mode: h.Mode, Token: h.Token, Since: int64(h.Since),
 			Deadline: int64(h.Deadline), Holders: int64(h.Holders), Waiters: int64(h.Waiters), Slots: h.Slots, Per: int64(h.Per), Taken: h.Taken,
+			Paused: h.Paused,
+		}
+	}
+	if b := o.BlockedBy; b != nil {
+		w.BlockedBy = &command.WireBlocker{Name: b.Name, Owner: b.Owner, Token: b.Token, Queued: b.Queued, Deadline: int64(b.Deadline)}
+	}
+	if o.Members != nil {
+		for _, m := range o.Members.Locks {
+			w.Members = append(w.Members, &command.SetMember{Name: m.Name, Slots: m.Slots, Per: int64(m.Per), Tree: m.Tree})
 		}
 	}
 	if a := o.Ask; a != nil {
@@ -72,7 +92,7 @@ func toWire(o *locktable.Outcome) *command.WireOutcome {
 	if o.Cycle != nil {
 		for _, x := range o.Cycle.Waits {
 			w.Cycle = append(w.Cycle, &command.WireWait{
-				Owner: x.Owner, WaitsFor: x.Lock, HeldBy: x.HeldBy, Token: x.Token, Queued: x.Queued,
+				Owner: x.Owner, WaitsFor: x.Lock, HeldBy: x.HeldBy, Token: x.Token, Queued: x.Queued, Via: x.Via,
 			})
 		}
 	}
@@ -87,6 +107,6 @@ func taskToWire(t *locktable.TaskInfo) *command.WireTask {
 		Name: t.Name, Status: uint32(t.Status), Attempts: t.Attempts, MaxAttempts: t.MaxAttempts, Token: t.Token,
 		AtMostOnce: t.AtMostOnce, Owner: t.Owner, Metadata: t.Metadata, Text: t.Text, Progress: t.Progress, Since: int64(t.Since),
 		Deadline: int64(t.Deadline), Ttl: int64(t.TTL), Ended: int64(t.Ended), KeepUntil: int64(t.KeepUntil),
-		ClaimableAt: int64(t.ClaimableAt), SlotStart: t.SlotStart, SlotEnd: t.SlotEnd, Waiters: int64(t.Waiters),
+		ClaimableAt: int64(t.ClaimableAt), SlotStart: t.SlotStart, SlotEnd: t.SlotEnd, Waiters: int64(t.Waiters), Revision: t.Revision,
 	}
 }

@@ -129,14 +129,7 @@ func (p *waiter) isOld(o locktable.Outcome) bool {
 }
 
 // endsWait tells whether an event of that kind ends the wait of the client that it concerns.
-func endsWait(k locktable.EventKind) bool {
-	switch k {
-	case locktable.EventGranted, locktable.EventTimedOut, locktable.EventCancelled, locktable.EventSuperseded,
-		locktable.EventTaskClaimed, locktable.EventTaskAnswered, locktable.EventTaskCancelled:
-		return true
-	}
-	return false
-}
+func endsWait(k locktable.EventKind) bool { return k.EndsWait() }
 
 // recheck tells every parked client that has a place what became of it in t. It is called after the table was replaced by
 // a snapshot, which leaves no events.
@@ -277,25 +270,5 @@ func (w *waiters) lastKept(p *waiter) time.Duration {
 
 // outcome is the answer to the acquire of a client whose wait ended with the first of the events. Those of a set come one after the other.
 func outcome(now locktable.Time, events []locktable.Event) locktable.Outcome {
-	e := &events[0]
-	o := locktable.Outcome{Mode: e.Mode, Slots: e.Slots, Permits: e.Permits, Waited: e.Waited, Locks: e.Lock, Now: now, Task: e.Task}
-	if e.Set > 0 && e.Kind == locktable.EventGranted {
-		var all []locktable.Numbers
-		var names []string
-		for i := 0; i < min(e.Set, len(events)) && events[i].Key == e.Key; i++ {
-			all, names = append(all, events[i].Permits.Numbers), append(names, events[i].Lock)
-		}
-		o.Permits, o.Locks = locktable.Permits{Numbers: locktable.JoinNumbers(all)}, locktable.JoinNames(names)
-	}
-	switch e.Kind {
-	case locktable.EventTaskAnswered:
-		o.Code = locktable.NotClaimable
-	case locktable.EventGranted, locktable.EventTaskClaimed:
-		o.Code, o.Token, o.TTL, o.Deadline = locktable.Granted, e.Token, e.TTL, e.Deadline
-	case locktable.EventTimedOut:
-		o.Code, o.Holder, o.Expected = locktable.Held, e.Holder, e.Expected
-	default:
-		o.Code = locktable.Cancelled
-	}
-	return o
+	return locktable.WaitOutcome(now, events)
 }
