@@ -7,13 +7,15 @@ import (
 	"time"
 )
 
-// latchPrefix begins the names of keys in which Redisson keeps the result of an unlock for some seconds, in case it has to ask again. They are
-// no locks. Other nodes do not have them: there, a repeated unlock finds that the lock is not held.
+// latchPrefix marks the keys in which Redisson stores the result of an unlock for a few seconds, in
+// case it has to retry. They are local to a node: on another node, a retried unlock finds that the
+// lock is not held.
 const latchPrefix = "redisson_unlock_latch:"
 
-// auxKeys are keys that are no locks.
+// auxKeys stores the short-lived keys that libraries keep next to their locks. They are neither
+// locks nor replicated.
 type auxKeys struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards byName
 	byName map[string]auxKey
 }
 
@@ -33,7 +35,7 @@ func (n *auxKeys) read(name string) value {
 	return value{exists: true, text: found.text, ttl: ttl}
 }
 
-// pop takes one off a count, and returns false if there is none.
+// pop decrements the counter that a key holds. It returns false if the counter is already zero.
 func (n *auxKeys) pop(name string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -50,7 +52,8 @@ func (n *auxKeys) pop(name string) bool {
 	return true
 }
 
-// write keeps a value, or removes it if it does not exist. If there are too many notes, it removes all: clients hardly ever read them.
+// write stores v, or deletes the key if v does not exist. If the store is still full after dropping
+// expired keys, it is cleared: clients rarely read these keys.
 func (n *auxKeys) write(name string, v value) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// These commands are about the connection.
+// This file has the commands that read or change the state of the connection.
 
 func quit(t *tx, _ []string) (any, error) {
 	t.c.reply(status("OK"))
@@ -34,7 +34,7 @@ func (c *client) login(user, password string) error {
 	return nil
 }
 
-// reset makes the connection as it was when it began.
+// reset implements RESET, which returns the connection to its initial state.
 func reset(t *tx, _ []string) (any, error) {
 	c := t.c
 	for t := range c.topics {
@@ -105,13 +105,13 @@ func (c *client) rename(name string) error {
 	return nil
 }
 
-// replyMode says whether the client gets answers.
+// replyMode is the state of CLIENT REPLY.
 type replyMode int
 
 const (
 	replyOn       replyMode = iota
-	replyOff                // it wants none
-	replySkipNext           // none to the next command
+	replyOff                // suppress all replies
+	replySkipNext           // suppress the reply to the next command
 	replySkip
 )
 
@@ -147,8 +147,9 @@ func clientCommand(t *tx, args []string) (any, error) {
 	case "SETINFO", "NO-EVICT", "NO-TOUCH":
 		return status("OK"), nil
 	case "TRACKING":
-		// With OPTIN, the client hears of changes only of keys that it names by CLIENT CACHING, which is refused.
-		if setOptions := strings.ToUpper(strings.Join(args[1:], " ")); setOptions == "OFF" || setOptions == "ON OPTIN" {
+		// With OPTIN, only the keys that follow CLIENT CACHING are tracked. That command is
+		// rejected, so no invalidation is ever due.
+		if options := strings.ToUpper(strings.Join(args[1:], " ")); options == "OFF" || options == "ON OPTIN" {
 			return status("OK"), nil
 		}
 	case "REPLY":
@@ -160,7 +161,7 @@ func clientCommand(t *tx, args []string) (any, error) {
 	return nil, errUnknown("client|" + args[0])
 }
 
-// redisVersion is the version that libraries see.
+// redisVersion is the Redis version that the server reports to clients.
 const redisVersion = "7.4.0"
 
 func info(t *tx, _ []string) (any, error) {

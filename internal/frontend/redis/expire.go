@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// Whoever asks for a longer lifetime than forever means none: php-lock asks for a thousand years if its user does not say how long.
+// forever is the TTL above which a key counts as persistent. php-lock asks for a thousand years
+// when its caller sets no TTL.
 const forever = 100 * 365 * 24 * time.Hour
 
-// ttl is the rest of a lifetime for TTL, rounded as Redis does.
+// ttlReply returns the reply to TTL or PTTL, rounded as in Redis.
 func ttlReply(v value, unit time.Duration) int64 {
 	switch {
 	case !v.exists:
@@ -20,14 +21,14 @@ func ttlReply(v value, unit time.Duration) int64 {
 	return int64((v.ttl + unit/2) / unit)
 }
 
-// parseTTL reads the lifetime that a command has in one of the units of SET.
+// parseTTL parses the TTL argument of a command that sets a key. unit is EX, PX, EXAT or PXAT.
 func parseTTL(command, unit, s string) (time.Duration, error) {
 	d, err := parseDuration(command, unit, s)
 	if err == nil && d <= 0 {
 		return 0, errExpireTime(command)
 	}
 	if err == nil && strings.HasSuffix(unit, "AT") {
-		// A time in the past means that the key expires at once.
+		// A time in the past makes the key expire immediately.
 		d = max(time.Millisecond, time.Until(time.Unix(0, int64(d))))
 	}
 	return d, err
@@ -45,7 +46,7 @@ func parseDuration(command, unit, s string) (time.Duration, error) {
 	d := time.Duration(n) * each
 	if d/each != time.Duration(n) {
 		if n > 0 && n < math.MaxInt64/2/int64(each/time.Millisecond) {
-			return math.MaxInt64, nil // longer than forever
+			return math.MaxInt64, nil // valid in Redis, and longer than forever
 		}
 		return 0, errExpireTime(command)
 	}
@@ -56,7 +57,7 @@ func errExpireTime(command string) errorReply {
 	return errorReply("ERR invalid expire time in '" + command + "' command")
 }
 
-// expire is EXPIRE and its relatives. A time that is over deletes the key.
+// expire returns the handler for EXPIRE or one of its variants. A time in the past deletes the key.
 func expire(command, unit string) func(t *tx, args []string) (any, error) {
 	return func(t *tx, args []string) (any, error) {
 		ttl, err := parseDuration(command, unit, args[1])
@@ -84,7 +85,8 @@ func expire(command, unit string) func(t *tx, args []string) (any, error) {
 	}
 }
 
-// expireApplies reports whether a key whose lifetime is old gets the new one under a condition of EXPIRE. 0 is a lifetime without end.
+// expireApplies evaluates the NX, XX, GT or LT condition of EXPIRE for a key whose current TTL is
+// old. A TTL of 0 means that the key is persistent.
 func expireApplies(condition string, old, ttl time.Duration) (bool, error) {
 	switch condition {
 	case "NX":

@@ -7,31 +7,33 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Frontend serves all clients of this protocol on one node.
+// Frontend holds the state that all Redis connections of one node share.
 type Frontend struct {
 	scripts scripts
 	auxKeys auxKeys
 	asking  asking
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	watches  map[string]map[*watch]struct{}
 	prefixes map[*watch]struct{}
-	end      func() // stops listening to the desk; nil while there are no watches
+	end      func() // stops watching the service for releases; nil while there are no watches
 }
 
-// watch calls wake when a hold of the lock with that name ends or, with a prefix, of any lock whose name begins with it. wake must be fast.
+// A watch is notified when a lease on the named lock ends or, if prefix is set, on any lock whose
+// name starts with name. wake must not block.
 type watch struct {
 	name   string
 	prefix bool
 	wake   func(lock string)
 }
 
-// New returns a door.
+// New returns a frontend without connections.
 func New() *Frontend {
 	return &Frontend{watches: make(map[string]map[*watch]struct{}), prefixes: make(map[*watch]struct{})}
 }
 
-// watchReleases wakes the watch whenever a hold ends, through whatever protocol, until stop is called. The lock may not be free then.
+// watchReleases registers w until stop is called. It is notified of leases of every protocol. A
+// notification does not imply that the lock is free: a waiter may have acquired it.
 func (f *Frontend) watchReleases(svc *service.Service, w watch) (stop func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,7 +64,8 @@ func (f *Frontend) forget(w *watch) {
 	}
 }
 
-// wake wakes the watches of a lock; "": all watches.
+// wake notifies the watches of a lock. An empty name means that events were missed, and notifies
+// the watches of all named locks.
 func (f *Frontend) wake(lock string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

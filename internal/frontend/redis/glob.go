@@ -2,11 +2,11 @@ package redis
 
 import "strings"
 
-// matchGlob reports whether a name matches a pattern of KEYS: *, ?, [abc], [^a-c], and a backslash before what stands for itself. As in Redis,
-// all of these are about bytes.
+// matchGlob reports whether name matches a KEYS pattern, which supports *, ?, [abc], [^a-c] and
+// backslash escapes. As in Redis, it matches bytes rather than characters.
 func matchGlob(pattern, name string) bool {
 	p, n := 0, 0
-	star, after := -1, 0 // the newest star, and where in the name its match ends
+	star, after := -1, 0 // the position of the last star, and the end of its match in name
 	for n < len(name) {
 		if p < len(pattern) && pattern[p] == '*' {
 			star, after = p, n
@@ -27,7 +27,7 @@ func matchGlob(pattern, name string) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// matchByte compares a byte with the first element of a pattern, and returns how long that is.
+// matchByte matches c against the first element of pattern, and returns the element's length.
 func matchByte(pattern string, c byte) (size int, ok bool) {
 	switch {
 	case pattern == "":
@@ -42,7 +42,8 @@ func matchByte(pattern string, c byte) (size int, ok bool) {
 	return 1, pattern[0] == c
 }
 
-// matchClass is matchByte for [abc]. A set without its bracket ends with the pattern.
+// matchClass is matchByte for a character class. An unterminated class extends to the end of the
+// pattern.
 func matchClass(pattern string, c byte) (size int, in bool) {
 	i := 1
 	not := strings.HasPrefix(pattern[i:], "^")
@@ -64,7 +65,7 @@ func matchClass(pattern string, c byte) (size int, in bool) {
 	return min(i+1, len(pattern)), in != not
 }
 
-// literalPrefix returns the beginning that all names have that match a pattern.
+// literalPrefix returns the prefix that all names matching pattern share.
 func literalPrefix(pattern string) string {
 	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
 		return pattern[:i]

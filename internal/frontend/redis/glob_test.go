@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-func TestLike(t *testing.T) {
-	for pattern, names := range map[string][2]string{ // those that match, and those that do not
+func TestMatchGlob(t *testing.T) {
+	for pattern, names := range map[string][2]string{ // matching names, then other names
 		"*":         {"a lock:1", ""},
 		"lock:*":    {"lock: lock:1 lock:a/b", "lock alock:1"},
 		"a?c":       {"abc a-c", "ac abbc"},
@@ -25,16 +25,17 @@ func TestLike(t *testing.T) {
 	} {
 		for _, name := range strings.Fields(names[0]) {
 			if !matchGlob(pattern, name) {
-				t.Errorf("%s does not match %s", pattern, name)
+				t.Errorf("pattern %s does not match %s, want a match", pattern, name)
 			}
 		}
 		for _, name := range strings.Fields(names[1]) {
 			if matchGlob(pattern, name) {
-				t.Errorf("%s matches %s", pattern, name)
+				t.Errorf("pattern %s matches %s, want no match", pattern, name)
 			}
 		}
 	}
-	if matchGlob(strings.Repeat("a*", 1000)+"b", strings.Repeat("a", 10_000)) { // takes no time
-		t.Error("a pattern matches what does not end so")
+	// must not backtrack exponentially
+	if matchGlob(strings.Repeat("a*", 1000)+"b", strings.Repeat("a", 10_000)) {
+		t.Error("a pattern that ends in b matches a name without one")
 	}
 }

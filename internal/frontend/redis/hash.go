@@ -2,8 +2,9 @@ package redis
 
 import "strconv"
 
-// Redisson's RLock is a hash with one field: its name says who holds the lock, its value how often. To a client that asks for a field,
-// every other lock is a hash without it, so that the locks of different libraries exclude each other.
+// Redisson's RLock is a hash with one field: the field's name identifies the holder, and its value
+// is the reentrancy count. Every other lock appears as a hash without that field, so that the locks
+// of different libraries exclude each other.
 
 func hexists(t *tx, args []string) (any, error) {
 	n, err := hget(t, args)
@@ -44,7 +45,7 @@ func hincrby(t *tx, args []string) (any, error) {
 	v.count += int(n)
 	touched := k.touched
 	err = t.put(args[0], k, v)
-	k.touched = touched // counting does not renew
+	k.touched = touched // HINCRBY does not reset the TTL
 	return int64(v.count), err
 }
 

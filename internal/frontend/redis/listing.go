@@ -10,8 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// find calls f with the keys that match a pattern, as far as the client may look at them. Those that the tx knows are as its earlier commands have
-// left them.
+// eachKey calls f for every key that matches pattern and that the client may read. The listing
+// reflects the transaction's own uncommitted writes.
 func (t *tx) eachKey(pattern string, f func(name string) error) error {
 	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
 		if t.keys[name].now.exists && !isAuxKey(name) && matchGlob(pattern, name) {
@@ -48,7 +48,8 @@ func (t *tx) eachKey(pattern string, f func(name string) error) error {
 	}
 }
 
-// names returns the keys that match a pattern, unless they are too many for an answer.
+// matchingKeys returns the keys that match pattern, or an error if there are too many for one
+// reply.
 func (t *tx) matchingKeys(pattern string) ([]any, error) {
 	found := []any{}
 	err := t.eachKey(pattern, func(name string) error {
@@ -61,7 +62,8 @@ func (t *tx) matchingKeys(pattern string) ([]any, error) {
 	return found, err
 }
 
-// lockExists reports whether a lock is a key: somebody holds it, or a delay blocks it.
+// lockExists reports whether a lock appears as a key, which it does while it is held or blocked by
+// a lock delay.
 func lockExists(l *locktable.LockInfo, now locktable.Time) bool {
 	if len(l.Holders) == 0 {
 		return l.BlockedUntil > now
@@ -71,7 +73,8 @@ func lockExists(l *locktable.LockInfo, now locktable.Time) bool {
 
 func keysCommand(t *tx, args []string) (any, error) { return t.matchingKeys(args[0]) }
 
-// scan is SCAN. It returns all keys with its first answer, which is one more than it has to.
+// scan implements SCAN. It returns all keys in the first reply, which Redis clients must accept
+// because COUNT is only a hint.
 func scan(t *tx, args []string) (any, error) {
 	if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
 		return nil, errorReply("ERR invalid cursor")
@@ -112,7 +115,7 @@ func dbSize(t *tx, _ []string) (any, error) {
 	return n, err
 }
 
-// flush deletes all keys but those that clients of other protocols hold.
+// flush implements FLUSHDB and FLUSHALL. It skips locks that are held through other protocols.
 func flush(t *tx, args []string) (any, error) {
 	if len(args) > 0 && !strings.EqualFold(args[0], "SYNC") && !strings.EqualFold(args[0], "ASYNC") {
 		return nil, errSyntax

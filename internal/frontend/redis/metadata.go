@@ -6,9 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// Metadata is text, and values can be any bytes.
+// A key's value is stored in the metadata of its lease. Metadata must be printable text, so other
+// values are quoted.
 
-// isPlainText reports whether s can stand in metadata as it is.
+// isPlainText reports whether s can be stored in metadata without quoting.
 func isPlainText(s string) bool {
 	if !utf8.ValidString(s) || s != "" && (s[0] == '"' || s[0] == ' ' || s[len(s)-1] == ' ') {
 		return false

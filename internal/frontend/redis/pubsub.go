@@ -2,29 +2,34 @@ package redis
 
 import (
 	"io"
+	"strconv"
 	"strings"
 )
 
-// Some libraries wait for a message that tells of an unlock. The server has no channels: it sends these messages when a hold ends, on
-// whatever node and through whatever protocol.
+// Some libraries wait for a pub/sub message that announces an unlock. The server has no real
+// channels. It generates these messages whenever a lease ends, on any node and through any
+// protocol.
 
-// topic is what a client has subscribed to.
+// topic is a channel or pattern that a client has subscribed to.
 type topic struct {
 	pattern bool
 	name    string
 }
 
-// message is a message to a client.
+// message is a pub/sub message. pattern is empty unless the client used PSUBSCRIBE.
 type message struct{ pattern, channel, text string }
 
 const (
-	// Redisson's RLock has a channel for each lock: this and {name}, or only the name if there is a brace in it.
+	// Redisson uses one channel per lock: this prefix followed by {name}, or by the bare name if it
+	// contains a brace.
 	redissonChannel = "redisson_lock__channel:"
-	// Spring Integration's registry R subscribes to R-channel:* for its locks, whose names begin with R:.
+	// A Spring Integration registry named R subscribes to R-channel:*, and the names of its locks
+	// start with R:.
 	springPattern = "-channel:*"
 )
 
-// listen sends the client the messages of a topic, for locks at which it may look, until stop is called.
+// listen sends the topic's messages to the client until stop is called, omitting locks that the
+// client may not read.
 func (c *client) listen(t topic) (stop func(), err error) {
 	canRead := c.svc.CanRead(c.conn.Caller())
 	if registry, ok := strings.CutSuffix(t.name, springPattern); ok && t.pattern {
@@ -36,9 +41,9 @@ func (c *client) listen(t topic) (stop func(), err error) {
 	}
 	lock, ok := strings.CutPrefix(t.name, redissonChannel)
 	if !ok || t.pattern {
-		// Redisson finds the caller to inform by the name of the command.
-		return nil, errorReply("ERR " + map[bool]string{false: "SUBSCRIBE", true: "PSUBSCRIBE"}[t.pattern] + " refused: this is DoubleDutch, a lock server, and no Redis. " +
-			"It has no publish/subscribe, but for the channels of Redisson's RLock and of Spring Integration's RedisLockRegistry")
+		// Redisson looks for the command's name in the error to find the caller that it must fail.
+		return nil, errorReply("ERR " + map[bool]string{false: "SUBSCRIBE", true: "PSUBSCRIBE"}[t.pattern] + " refused: this is DoubleDutch, a lock server. " +
+			"It supports only the channels of Redisson's RLock and Spring Integration's RedisLockRegistry")
 	}
 	wake := func(lock string) {
 		if canRead(lock) {
@@ -47,9 +52,9 @@ func (c *client) listen(t topic) (stop func(), err error) {
 	}
 	stop = c.frontend.watchReleases(c.svc, watch{name: lock, wake: wake})
 	if inner := strings.TrimSuffix(strings.TrimPrefix(lock, "{"), "}"); "{"+inner+"}" == lock {
-		stopAsItIs := stop
+		stopLiteral := stop
 		stopInner := c.frontend.watchReleases(c.svc, watch{name: inner, wake: wake})
-		stop = func() { stopAsItIs(); stopInner() }
+		stop = func() { stopLiteral(); stopInner() }
 	}
 	return stop, nil
 }
@@ -62,7 +67,7 @@ func subscription(pattern bool) spec {
 			t := topic{pattern, name}
 			if c.topics[t] == nil {
 				if len(c.topics) >= maxChannels {
-					return nil, errorReply("ERR too many channels")
+					return nil, errorReply("ERR a connection can subscribe to at most " + strconv.Itoa(maxChannels) + " channels")
 				}
 				stop, err := c.listen(t)
 				if err != nil {
@@ -96,7 +101,9 @@ func unsubscription(pattern bool) spec {
 			c.reply(push{word, name, int64(len(c.topics))})
 		}
 		if c.subscribeRejected && len(c.topics) == 0 {
-			return nil, io.EOF // before Redisson tells its program of the refusal, it waits for 3 seconds, or until the connection ends
+			// Redisson reports a rejected subscription only after 3 seconds, or when the connection
+			// closes
+			return nil, io.EOF
 		}
 		return noReply, nil
 	}, standalone}
@@ -109,7 +116,8 @@ func (c *client) unsubscribe(t topic) {
 	}
 }
 
-// publish passes on news. A message that the client has not read yet is not sent twice. A client that reads nothing is cut off, as Redis does.
+// publish queues a message for the client without blocking. Duplicates of an unsent message are
+// dropped. As in Redis, a subscriber that falls too far behind is disconnected.
 func (c *client) publish(n message) {
 	c.messagesMu.Lock()
 	defer c.messagesMu.Unlock()
@@ -122,7 +130,7 @@ func (c *client) publish(n message) {
 	}
 }
 
-// writeMessages writes all messages for the client.
+// writeMessages sends queued messages until none are left.
 func (c *client) writeMessages() {
 	for {
 		c.messagesMu.Lock()

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// slowToListen is a node on a busy machine: a reader of its events begins late.
+// slowToListen simulates a busy machine, on which a subscription to events starts late.
 type slowToListen struct{ *node.Node }
 
 func (s slowToListen) Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error) {
@@ -19,7 +19,8 @@ func (s slowToListen) Events(ctx context.Context, after *node.EventID, want func
 	return s.Node.Events(ctx, after, want)
 }
 
-// Libraries subscribe, try the lock once more, and then rely on the message.
+// Libraries subscribe, try the lock once more, and then rely on the message, so a release that
+// immediately follows the subscription must not be missed.
 func TestReleaseRightAfterSubscribing(t *testing.T) {
 	for library, c := range map[string]struct{ command, topic, message string }{
 		"Redisson":           {"SUBSCRIBE", "redisson_lock__channel:{r:job}", "[message redisson_lock__channel:{r:job} 0]"},

@@ -3,6 +3,7 @@ package redis
 import (
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -10,13 +11,18 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
-// Scripts have the usual libraries, without functions that reach the outside, and without patterns, whose run time has no bound. Texts and lists
-// with gaps can grow fast: so what makes them is bounded here.
+// The Lua sandbox bounds the time and memory of a script. It omits the library functions that reach
+// outside the interpreter, and string patterns, whose running time is unbounded. Strings and sparse
+// arrays can grow much faster than the instruction count, so the operations that create them are
+// charged to the script's instruction budget.
 
-// Globals that no script can name.
+var errLongString = "string is longer than the limit of " + strconv.Itoa(maxString) + " bytes"
+
+// Names of internal globals. They are not identifiers, so a script cannot refer to them.
 const concatName, gapName = "a..b", "a[b]"
 
-// compile returns a script in which a .. b calls the function concatName, and each assignment to a[b] calls gapName.
+// compile compiles a script, rewritten so that a .. b calls the global concatName and every
+// assignment to a[b] calls gapName.
 func compile(text string) (*program, error) {
 	chunk, err := parse.Parse(strings.NewReader(text), "script")
 	if err != nil {
@@ -33,12 +39,13 @@ func compile(text string) (*program, error) {
 
 // program is a compiled script.
 type program struct {
-	proto       *lua.FunctionProto
-	constants   []string     // among them the names of all globals that it uses
-	knownScript *knownScript // nil: it has to run
+	proto *lua.FunctionProto
+	// its string constants, which include the names of the globals that it uses
+	constants   []string
+	knownScript *knownScript // nil unless the script was recognised
 }
 
-// stringConstants appends the texts that stand in a function and those within it.
+// stringConstants appends the distinct string constants of p and its nested functions.
 func stringConstants(p *lua.FunctionProto, texts []string) []string {
 	for _, v := range p.Constants {
 		if s, ok := v.(lua.LString); ok && !slices.Contains(texts, string(s)) {
@@ -51,7 +58,7 @@ func stringConstants(p *lua.FunctionProto, texts []string) []string {
 	return texts
 }
 
-// rewrite replaces what is below v.
+// rewrite applies the transformations of compile to the syntax tree below v.
 func rewrite(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Slice:
@@ -94,7 +101,8 @@ func rewrite(v reflect.Value) {
 	}
 }
 
-// chargedKey returns the key of an assignment as gapName returns it. A list that is no variable counts as empty there.
+// chargedKey wraps the key of an assignment in a call of gapName. An array that is not a plain
+// variable is charged as if it were empty.
 func chargedKey(list, key ast.Expr) ast.Expr {
 	if _, text := key.(*ast.StringExpr); text || key == nil {
 		return key
@@ -110,7 +118,7 @@ func chargedKey(list, key ast.Expr) ast.Expr {
 	return call
 }
 
-// charge counts what a script makes as instructions.
+// charge deducts an allocation from the script's instruction budget.
 func charge(l *lua.LState, bytes int) {
 	b, ok := l.Context().(*budget)
 	if !ok {
@@ -121,10 +129,10 @@ func charge(l *lua.LState, bytes int) {
 	}
 }
 
-// slotBytes is what a place in a list takes.
+// slotBytes is the size of one array element.
 const slotBytes = 16
 
-// chargeGap counts the places that a list gets if the key is set.
+// chargeGap charges the elements by which an array grows when key is set.
 func chargeGap(l *lua.LState, list, key lua.LValue) {
 	n, ok := key.(lua.LNumber)
 	if !ok || !(n > 1 && n < lua.LNumber(lua.MaxArrayIndex)) {
@@ -145,7 +153,8 @@ func openLibraries(l *lua.LState) {
 		l.SetGlobal(name, lua.LNil)
 	}
 	l.SetGlobal("getmetatable", l.NewFunction(func(l *lua.LState) int {
-		if v := l.CheckAny(1); v.Type() == lua.LTTable { // the metatable of all texts is that of all scripts
+		// the string metatable is shared by all scripts
+		if v := l.CheckAny(1); v.Type() == lua.LTTable {
 			l.Push(l.GetMetatable(v))
 			return 1
 		}
@@ -177,7 +186,7 @@ func openLibraries(l *lua.LState) {
 			s, part := l.CheckString(1), l.CheckString(2)
 			from := max(0, min(l.OptInt(3, 1)-1, len(s)))
 			if !l.OptBool(4, false) && strings.ContainsAny(part, "^$*+?.([%-") {
-				l.RaiseError("this server has no patterns; use string.find(s, text, 1, true)")
+				l.RaiseError("string patterns are not supported; use string.find(s, text, 1, true)")
 			}
 			i := strings.Index(s[from:], part)
 			if i < 0 {
@@ -191,7 +200,7 @@ func openLibraries(l *lua.LState) {
 		"rep": func(l *lua.LState) int {
 			s, n := l.CheckString(1), max(0, l.CheckInt(2))
 			if len(s) > 0 && n > maxString/len(s) {
-				l.RaiseError("the text is too long")
+				l.RaiseError("%s", errLongString)
 			}
 			return pushString(l, strings.Repeat(s, n))
 		},
@@ -199,7 +208,7 @@ func openLibraries(l *lua.LState) {
 			digits, size := 0, 0
 			for i := 1; i <= l.GetTop(); i++ {
 				if size += len(l.Get(i).String()); size > maxString {
-					l.RaiseError("the text is too long")
+					l.RaiseError("%s", errLongString)
 				}
 			}
 			charge(l, size)
@@ -221,12 +230,13 @@ func openLibraries(l *lua.LState) {
 				size += len(list.RawGetInt(i).String()) + len(l.OptString(2, ""))
 			}
 			if size > maxString {
-				l.RaiseError("the text is too long")
+				l.RaiseError("%s", errLongString)
 			}
 			charge(l, size+slotBytes*list.Len())
 		}),
 	})
-	for name, moves := range map[string]int{"insert": 3, "remove": 2, "sort": 1} { // with so many arguments, it moves what is in the list
+	// with at least this many arguments, the function moves elements
+	for name, moves := range map[string]int{"insert": 3, "remove": 2, "sort": 1} {
 		tables.RawSetString(name, l.NewFunction(bounded(tables.RawGetString(name), func(l *lua.LState) {
 			if l.GetTop() >= moves {
 				chargeGap(l, l.Get(1), l.Get(2))
@@ -236,7 +246,7 @@ func openLibraries(l *lua.LState) {
 	}
 }
 
-// bounded calls check before a function of a library.
+// bounded returns the library function f, preceded by check.
 func bounded(f lua.LValue, check func(l *lua.LState)) lua.LGFunction {
 	g := f.(*lua.LFunction).GFunction
 	return func(l *lua.LState) int {
@@ -251,7 +261,7 @@ func pushString(l *lua.LState, parts ...string) int {
 		size += len(p)
 	}
 	if size > maxString {
-		l.RaiseError("the text is too long")
+		l.RaiseError("%s", errLongString)
 	}
 	charge(l, size)
 	l.Push(lua.LString(strings.Join(parts, "")))

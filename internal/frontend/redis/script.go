@@ -13,27 +13,29 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// scripts are the scripts that this server has seen. If a client names another one by its hash, it has to send the text again.
+// scripts is the node's script cache. A client that names an unknown script gets NOSCRIPT, and
+// sends the source again.
 type scripts struct {
-	mu     sync.RWMutex        // guards what follows
-	byHash map[string]*program // each is there by its text as well, which is never a hash
+	mu     sync.RWMutex        // guards the fields below
+	byHash map[string]*program // indexed by source as well, since a valid script is never a hash
 }
 
-// hashOf is the name of a script. It protects nothing, so FIPS 140 does not apply.
+// hashOf returns the SHA-1 that names a script. It has no security purpose, so FIPS 140 does not
+// apply.
 func hashOf(text string) string {
 	var sum [sha1.Size]byte
 	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(text)) })
 	return hex.EncodeToString(sum[:])
 }
 
-// count is how many scripts there are.
+// count returns the number of cached scripts.
 func (s *scripts) count() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return len(s.byHash) / 2
 }
 
-// load compiles a script, unless it is known.
+// load compiles and caches a script, unless it is cached already.
 func (s *scripts) load(text string) (string, *program, error) {
 	hash := hashOf(text)
 	if p := s.find(hash); p != nil {
@@ -55,7 +57,7 @@ func (s *scripts) load(text string) (string, *program, error) {
 	return hash, p, nil
 }
 
-// known returns a script that was seen before, by its hash or text.
+// known returns a cached script by its hash or source, or nil.
 func (s *scripts) known(hashOrText []byte) *program {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -71,7 +73,7 @@ func (s *scripts) find(hash string) *program {
 	return s.byHash[strings.ToLower(hash)]
 }
 
-// flush forgets all scripts.
+// flush empties the cache.
 func (s *scripts) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,7 +127,7 @@ func evalSHA(t *tx, args []string) (any, error) {
 	return t.script(p, args[1:])
 }
 
-// script runs a script with its keys and arguments.
+// script runs p. args are the arguments of EVAL that follow the script.
 func (t *tx) script(p *program, args []string) (any, error) {
 	n, err := parseInt(args[0])
 	switch {
@@ -143,7 +145,8 @@ func (t *tx) script(p *program, args []string) (any, error) {
 	return vmPool.Get().(*vm).run(t, p, args[1:n+1], args[n+1:])
 }
 
-// budget ends a script after a number of instructions: gopher-lua calls Done before each.
+// budget is a context that stops a script after a number of instructions. gopher-lua calls Done
+// before every instruction.
 type budget struct {
 	context.Context
 	left int
@@ -163,9 +166,12 @@ func (b *budget) Done() <-chan struct{} {
 	return b.over
 }
 
-func (b *budget) Err() error { return errors.New("the script takes too long") }
+var errScriptBudget = errors.New("script exceeded the limit of " + strconv.Itoa(maxInstructions) + " instructions")
 
-// scriptError returns the error that a command within the script had, or what is wrong with the script.
+func (b *budget) Err() error { return errScriptBudget }
+
+// scriptError converts a Lua error into a reply. The error of a failed redis.call is passed on
+// unchanged.
 func scriptError(err error) error {
 	var e *lua.ApiError
 	if !errors.As(err, &e) {
@@ -187,7 +193,7 @@ func stringTable(l *lua.LState, args []string) *lua.LTable {
 	return t
 }
 
-// module is the table redis.
+// module returns the global table "redis".
 func (m *vm) module() *lua.LTable {
 	constructor := func(field string, form func(string) string) lua.LGFunction {
 		return func(l *lua.LState) int {
@@ -224,7 +230,7 @@ func (m *vm) module() *lua.LTable {
 	return library
 }
 
-// call is redis.call and redis.pcall. An error of the former ends the script.
+// call implements redis.call, which raises errors, and redis.pcall, which returns them.
 func (t *tx) call(l *lua.LState, raise bool) int {
 	args := make([]string, l.GetTop())
 	for i := range args {

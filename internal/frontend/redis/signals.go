@@ -10,11 +10,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// signalPrefix begins the names of lists by which python-redis-lock wakes clients that wait for lock:NAME. Other nodes do not have their
-// elements. But BLPOP also watches the lock, so that it ends when the lock becomes free, on whatever node and through whatever protocol.
+// signalPrefix marks the lists with which python-redis-lock wakes the clients that wait for
+// lock:NAME. The lists are local to a node. BLPOP therefore also watches the lock itself, and
+// returns when the lock befree free on any node and through any protocol.
 const signalPrefix = "lock-signal:"
 
-// pushOrPublish is a command by which libraries wake each other: LPUSH, and PUBLISH in a script, where the lock itself does that.
+// pushOrPublish implements LPUSH and PUBLISH, which libraries use to wake waiting clients. In a
+// script, any channel or list other than a signal is accepted and ignored, because the release
+// itself wakes the waiters.
 func pushOrPublish(t *tx, args []string) (any, error) {
 	if !strings.HasPrefix(args[0], signalPrefix) {
 		if t.scripted {
@@ -30,7 +33,7 @@ func pushOrPublish(t *tx, args []string) (any, error) {
 	return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
 }
 
-// length is how many elements a list of signals has. Their values do not matter.
+// length returns the number of elements in a signal list. The elements themselves are not stored.
 func (k *key) length() int {
 	n, _ := strconv.Atoi(k.now.text)
 	return n
@@ -47,7 +50,7 @@ func llen(t *tx, args []string) (any, error) {
 	return int64(k.length()), nil
 }
 
-// blpop is BLPOP, as python-redis-lock uses it: it waits until a lock may be free.
+// blpop implements BLPOP for python-redis-lock: it waits until the lock may be free.
 func blpop(t *tx, args []string) (any, error) {
 	name, ok := strings.CutPrefix(args[0], signalPrefix)
 	if len(args) != 2 || !ok {
@@ -66,14 +69,15 @@ func blpop(t *tx, args []string) (any, error) {
 	if err := t.c.flush(false); err != nil {
 		return nil, apierr.ErrGone
 	}
-	comes, err := t.c.awaitFree("lock:"+name, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
-	if err != nil || !comes {
+	free, err := t.c.awaitFree("lock:"+name, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
+	if err != nil || !free {
 		return nullArray{}, err
 	}
 	return []any{args[0], "1"}, nil
 }
 
-// awaitFree returns true when nobody holds the lock or woken returns true, and false when patience has passed.
+// awaitFree returns true as soon as the lock is free or woken returns true, and false after the
+// timeout.
 func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool) (bool, error) {
 	ended := make(chan struct{}, 1)
 	defer c.frontend.watchReleases(c.svc, watch{name: lock, wake: func(string) {
@@ -90,7 +94,7 @@ func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool
 		if woken() {
 			return true, nil
 		}
-		var blocked time.Duration // by a delay, whose end is no event
+		var blocked time.Duration // the remaining lock delay, whose end produces no event
 		free := false
 		err := c.svc.ReadLock(c.conn, lock, func(t *locktable.Table, now locktable.Time) {
 			k := &key{}

@@ -76,7 +76,7 @@ func exists(t *tx, args []string) (any, error) {
 	return n, nil
 }
 
-// setOptions are those of SET.
+// setOptions holds the options of SET.
 type setOptions struct {
 	nx, xx, get, keep bool
 	equal             *string
@@ -147,10 +147,10 @@ func set(t *tx, args []string) (any, error) {
 
 func getSet(t *tx, args []string) (any, error) { return set(t, []string{args[0], args[1], "GET"}) }
 
-// setNX is SETNX.
+// setNX implements SETNX.
 func setNX(t *tx, args []string) (any, error) { return msetNX(t, args) }
 
-// setEx is SET with a lifetime before the value.
+// setEx returns the handler for SETEX or PSETEX.
 func setEx(name, unit string) func(t *tx, args []string) (any, error) {
 	return func(t *tx, args []string) (any, error) {
 		ttl, err := parseTTL(name, unit, args[1])
@@ -181,7 +181,7 @@ func mset(t *tx, args []string) (any, error) {
 	return status("OK"), nil
 }
 
-// msetNX sets all keys, or none if one of them is there.
+// msetNX implements MSETNX, which sets nothing if any of the keys exists.
 func msetNX(t *tx, args []string) (any, error) {
 	if len(args)%2 != 0 {
 		return nil, errArity("msetnx")
@@ -221,7 +221,7 @@ func getDel(t *tx, args []string) (any, error) {
 	return old, err
 }
 
-// deleteIf is DEL, if the key has (or, without has, does not have) the value text.
+// deleteIf deletes the key if its value equals text or, if has is false, if it differs.
 func (t *tx) deleteIf(name, text string, has bool) (any, error) {
 	k, err := t.key(name)
 	if err != nil || !k.now.exists || k.hasValue(text) != has {

@@ -13,13 +13,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// plan has the changes to the keys of a tx, each list in the order of names.
+// plan lists the keys of a transaction by the kind of change, each list sorted by name.
 type plan struct {
-	take    []string // free before
-	count   []string // hashes that count one more
-	replace []string // has a holder with another value
+	take    []string // free keys to acquire
+	count   []string // hashes whose count goes up by one
+	replace []string // held keys that get another value
 	renew   []string
-	leave   []string // hashes that count one less
+	leave   []string // hashes whose count goes down by one
 	end     []string
 }
 
@@ -82,7 +82,8 @@ var (
 	errGroup  = errorReply("ERR this key was taken together with others; delete all of them at once")
 )
 
-// checkGroups refuses to change a part of the keys that an older version of the server has taken together.
+// checkGroups rejects changes to only some of the keys that an older server acquired as one
+// multi-lock.
 func (t *tx) checkGroups(p *plan) error {
 	for _, name := range slices.Concat(p.end, p.replace) {
 		k := t.keys[name]
@@ -102,15 +103,17 @@ func (t *tx) checkGroups(p *plan) error {
 	return nil
 }
 
-// commit makes the changes. errChanged means that nothing has changed, and that the command should run again.
+// commit applies the changes. errChanged means that nothing was changed and that the command should
+// run again.
 func (t *tx) commit() error {
 	p, err := t.plan()
 	if err != nil {
 		return err
 	}
-	// First comes what can be undone, then what can be repeated.
+	// Do what can be undone first, then what can be repeated.
 	err = t.acquireAll(&p)
-	free := len(t.grants) // what was free; a holder that makes way for another value is gone for good
+	// only keys that were free can be rolled back; a replaced lease is gone for good
+	free := len(t.grants)
 	renew := func() error { return t.each(p.renew, t.renew) }
 	if err == nil && len(p.replace) == 0 {
 		err = renew()
@@ -130,16 +133,17 @@ func (t *tx) commit() error {
 	}
 	last := slices.Concat(p.leave, p.end)
 	if err = t.each(last, t.end); err == errChanged && (len(last) > 1 || len(t.grants)+len(p.renew) > 0) {
-		err = nil // some holds have expired, which might also have happened after the command
+		err = nil // some leases had ended, which could equally have happened after the command
 	}
 	if err != nil {
-		t.undo(free) // the client will not know that it has them
+		t.undo(free) // the client is not told of these grants
 	}
 	t.writeAuxKeys(err)
 	return err
 }
 
-// partly says why a key was not set when others had lost their holders already, who cannot get them back.
+// partly returns the error for a key that could not be set after other keys had been replaced,
+// which cannot be rolled back.
 func partly(name string, err error) error {
 	switch err {
 	case apierr.ErrGone:
@@ -150,8 +154,8 @@ func partly(name string, err error) error {
 	return toErrorReply(err) + errorReply(" So the key '"+name+"' was not set, but some of the others were.")
 }
 
-// each calls do for several keys at the same time, since Redisson renews up to a hundred locks with one command. It returns errChanged only
-// if there is no other error.
+// each calls do for the keys concurrently, because Redisson renews up to a hundred locks in one
+// command. It returns errChanged only if there is no other error.
 func (t *tx) each(names []string, do func(name string, k *key) error) (err error) {
 	if len(names) == 1 {
 		return do(names[0], t.keys[names[0]])
@@ -183,8 +187,8 @@ func (t *tx) writeAuxKeys(err error) {
 	}
 }
 
-// acquireAll acquires all keys that were free, or none, in the order of their names: so if several clients want some of the same keys, one
-// of them gets all.
+// acquireAll acquires the keys that were free in the order of their names, so that one of several
+// clients with overlapping keys gets them all.
 func (t *tx) acquireAll(p *plan) error {
 	for _, name := range p.take {
 		a, err := t.newAcquire(name, t.keys[name].now)
@@ -223,7 +227,7 @@ func (t *tx) granted(a *command.Acquire, out *locktable.Outcome) {
 
 var grantPolicy = service.Policy{NewKey: true}
 
-// undo takes back the first n locks that were taken.
+// undo revokes the first n grants.
 func (t *tx) undo(n int) {
 	for _, a := range t.grants[:n] {
 		t.c.svc.Revoke(t.c.conn, a)
@@ -231,7 +235,7 @@ func (t *tx) undo(n int) {
 	t.grants = t.grants[n:]
 }
 
-// count acquires a lock once more for the session of a hash, which begins with the first hold.
+// count acquires the lock of a hash once more. The first acquire opens the hash's session.
 func (t *tx) count(name string, k *key) error {
 	a, err := t.newAcquire(name, k.now)
 	if err != nil {
@@ -251,12 +255,13 @@ func (t *tx) count(name string, k *key) error {
 	a.Ttl = 0
 	err = t.acquire(a)
 	if err != nil && !k.before.exists {
-		_, _ = t.c.svc.Do(t.c.conn, command.FromEndSession(&command.EndSession{Id: a.Session})) // or it expires
+		// on failure, the session expires
+		_, _ = t.c.svc.Do(t.c.conn, command.FromEndSession(&command.EndSession{Id: a.Session}))
 	}
 	return err
 }
 
-// renew begins a new lifetime.
+// renew resets the key's TTL.
 func (t *tx) renew(name string, k *key) error {
 	ttl, err := t.leaseTTL(k.now.ttl)
 	if err != nil {
@@ -273,7 +278,8 @@ func (t *tx) renew(name string, k *key) error {
 	return changed(&out, err, locktable.Renewed)
 }
 
-// order returns the order for the audit log if another client holds the key, or nil.
+// order returns the audit event for changing a key that another client holds, and nil for any other
+// key.
 func (t *tx) order(name string, k *key, action, reason string) *service.AuditEvent {
 	if !t.heldByOther(k) {
 		return nil
@@ -281,9 +287,12 @@ func (t *tx) order(name string, k *key, action, reason string) *service.AuditEve
 	return &service.AuditEvent{Action: action, Name: name, Detail: "tokens up to " + strconv.FormatUint(k.token, 10), Owner: t.c.owner(), Reason: reason}
 }
 
-// replace makes this client the holder of a key, in one step: no waiting client gets the key in between, and if the server refuses the new
-// value, the old one stays. The new value has a token of its own, so that a fence refuses the old holder. first does what else has to succeed
-// before the holder loses the key. It is called when the client has a place in the queue, since the server refuses that if a limit is reached.
+// replace makes this client the holder of a key in one step: no waiter acquires the key in between,
+// and if the new value is rejected, the old one stays. The new value gets its own fencing token, so
+// that the old holder is fenced off.
+//
+// The client first joins the queue, which fails if a limit is reached. Then first performs whatever
+// else must succeed before the holder loses the key, and the lock is handed over.
 func (t *tx) replace(name string, k *key, first func() error) error {
 	a, err := t.newAcquire(name, k.now)
 	if err != nil {
@@ -291,7 +300,7 @@ func (t *tx) replace(name string, k *key, first func() error) error {
 	}
 	successor := t.c.successor()
 	a.Wait, a.Owner = int64(replaceWait), successor
-	handed := errChanged // until a holder was replaced
+	handed := errChanged // until the holder has been replaced
 	out, err := t.c.svc.Acquire(t.c.conn, a, service.Policy{NewKey: true, Placed: func() {
 		if handed = first(); handed == nil {
 			h := &command.HandOver{Name: name, Key: k.lock, To: successor}
@@ -299,12 +308,13 @@ func (t *tx) replace(name string, k *key, first func() error) error {
 			handed = changed(&out, err, locktable.Released)
 		}
 		if handed != nil {
-			_, _ = t.c.svc.Do(t.c.conn, command.FromRelease(&command.Release{Name: name, Key: a.Key})) // so that it does not wait
+			// leave the queue
+			_, _ = t.c.svc.Do(t.c.conn, command.FromRelease(&command.Release{Name: name, Key: a.Key}))
 		}
 	}})
 	err = changed(&out, err, locktable.Granted)
 	switch {
-	case handed != nil && err == nil: // it was free by now, so it was not replaced
+	case handed != nil && err == nil: // the key had become free, so nothing was replaced
 		t.c.svc.Revoke(t.c.conn, a)
 		return handed
 	case handed != nil && handed != errChanged:
@@ -314,12 +324,13 @@ func (t *tx) replace(name string, k *key, first func() error) error {
 	}
 	t.granted(a, &out)
 	if k.session != "" {
-		_, _ = t.c.svc.Do(t.c.conn, command.FromEndSession(&command.EndSession{Id: k.session})) // or it expires
+		// on failure, the session expires
+		_, _ = t.c.svc.Do(t.c.conn, command.FromEndSession(&command.EndSession{Id: k.session}))
 	}
 	return nil
 }
 
-// end gives up a hold of a key, or one of several of a hash.
+// end releases a key, or decrements the count of a hash.
 func (t *tx) end(name string, k *key) error {
 	cmd, want := command.FromRelease(&command.Release{Name: name, Key: k.lock}), locktable.Released
 	switch {
@@ -332,7 +343,7 @@ func (t *tx) end(name string, k *key) error {
 	return changed(&out, err, want)
 }
 
-// changed turns an outcome into an error unless it is the wanted one.
+// changed converts any outcome other than want into an error.
 func changed(out *locktable.Outcome, err error, want locktable.Code) error {
 	switch out.Code {
 	case want:

@@ -6,12 +6,13 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// vm runs scripts, one after the other. It serves all clients, because making a machine costs more than running most scripts. Each run
-// gets new globals and tables, so that nothing of a script stays.
+// vm is a Lua interpreter that runs one script at a time. Interpreters are pooled across clients,
+// because creating one costs more than running most scripts. Each run gets fresh globals and
+// library tables, so that a script leaves nothing behind.
 type vm struct {
 	lua  *lua.LState
-	base *lua.LTable // what scripts get copies of
-	tx   *tx         // whose script runs
+	base *lua.LTable // the globals, of which scripts get copies
+	tx   *tx         // the transaction of the running script
 }
 
 var vmPool = sync.Pool{New: func() any { return newVM() }}
@@ -24,7 +25,7 @@ func newVM() *vm {
 	return m
 }
 
-// run runs a script of t. A machine whose script has failed is not used again.
+// run runs a script within t, and returns the interpreter to the pool unless the script failed.
 func (m *vm) run(t *tx, p *program, keys, arguments []string) (any, error) {
 	l := m.lua
 	m.tx = t
@@ -45,7 +46,7 @@ func (m *vm) run(t *tx, p *program, keys, arguments []string) (any, error) {
 	return reply, err
 }
 
-// globals returns copies of the functions and libraries of these names.
+// globals returns a table with copies of the named functions and libraries.
 func (m *vm) globals(names []string) *lua.LTable {
 	all := m.lua.NewTable()
 	for _, name := range names {
