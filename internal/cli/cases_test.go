@@ -28,11 +28,11 @@ func TestSharedCases(t *testing.T) {
 			return key.Reveal(), err
 		},
 		"names.json": func(text string) (any, error) {
-			_, err := (&locks.Options{OneName: true}).Names(text)
+			_, err := (&locks.Options{OneName: true}).SplitNames(text)
 			return text, err
 		},
 		"lists.json": func(text string) (any, error) {
-			return (&locks.Options{}).Names(text)
+			return (&locks.Options{}).SplitNames(text)
 		},
 		"durations.json": func(text string) (any, error) {
 			_, err := parser.Parse([]string{"serve", "--hang-timeout", text})

@@ -53,6 +53,11 @@ func readConfig(path string, app *kong.Application) (*config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--config: %w", err)
 	}
+	return parseConfig(path, text, app)
+}
+
+// parseConfig is readConfig for the text of the file at path.
+func parseConfig(path, text string, app *kong.Application) (*config, error) {
 	if values.Trim(text) == "" {
 		return nil, fmt.Errorf("--config: %s is empty; without any values, write {}", path)
 	}
@@ -99,7 +104,7 @@ func flagsBelow(node *kong.Node, name string) []*kong.Flag {
 	var flags []*kong.Flag
 	if node.Parent != nil { // the file cannot set --config
 		for _, f := range node.Flags {
-			if f.Name == name {
+			if f.Name == name || slices.Contains(f.Aliases, name) {
 				flags = append(flags, f)
 			}
 		}
@@ -139,8 +144,10 @@ func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (a
 		return nil, nil
 	}
 	for node := parent.Command; node != nil; node = node.Parent {
-		if raw, ok := c.values[node][flag.Name]; ok {
-			return flagText(flag, raw)
+		for _, name := range append([]string{flag.Name}, flag.Aliases...) {
+			if raw, ok := c.values[node][name]; ok {
+				return flagText(flag, raw)
+			}
 		}
 	}
 	return nil, nil

@@ -127,7 +127,7 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 	err := kong.Visit(parser.Model, func(node kong.Visitable, next kong.Next) error {
 		if f, ok := node.(*kong.Flag); ok && f.Name != "help" && f.Name != "command" { // a line to run is no setting
 			flags++
-			if len(f.Envs) != 1 || !strings.HasPrefix(f.Envs[0], cmdutil.EnvPrefix+"_") {
+			if len(f.Envs) == 0 && f.Tag.Get("env") != "-" || len(f.Envs) > 0 && !strings.HasPrefix(f.Envs[0], cmdutil.EnvPrefix+"_") {
 				t.Errorf("--%s has the variables %q", f.Name, f.Envs)
 			}
 			if f.Help == "" {
@@ -170,12 +170,14 @@ func TestConfigFileSetsEveryFlag(t *testing.T) {
 			} {
 				taken := false
 				for _, value := range values {
-					c, err := readConfig(configFileOf(t, wrap(object(value))), app)
+					c, err := parseConfig("config.json", wrap(object(value)), app)
 					if err != nil {
 						continue
 					}
 					got, err := c.Resolve(nil, &kong.Path{Command: command}, flag)
-					taken = taken || err == nil && got != nil
+					if taken = err == nil && got != nil; taken {
+						break
+					}
 				}
 				if !taken && !(i == 0 && slices.Contains(differ, flag.Name)) {
 					t.Errorf("%s --%s cannot be set by %s", strings.Join(path, " "), flag.Name, wrap(object("…")))
@@ -208,5 +210,41 @@ func TestConfigFileClusterFlag(t *testing.T) {
 	g, err := parse(t, "serve", "--config", file, "--cluster-listen", "10.0.0.1:7334")
 	if err != nil || g.Serve.Cluster != "n1=host1:7334" || g.Serve.Name != "n1" {
 		t.Errorf("got --cluster %q and --name %q, error %v", g.Serve.Cluster, g.Serve.Name, err)
+	}
+}
+
+func TestOldFlagSpellings(t *testing.T) {
+	claim := []string{"task", "claim", "x", "--cron", "0 3 * * *"}
+	check := func(source string, args ...string) {
+		if g, err := parse(t, append(claim, args...)...); err != nil || g.Task.Claim.Timezone != "Asia/Tokyo" {
+			t.Errorf("%s: got %q, %v; want Asia/Tokyo", source, g.Task.Claim.Timezone, err)
+		}
+	}
+	check("--timezone", "--timezone", "Asia/Tokyo")
+	check("--zone", "--zone", "Asia/Tokyo")
+	check("configuration file", "--config", configFileOf(t, `{"zone": "Asia/Tokyo"}`))
+	t.Setenv("DOUBLEDUTCH_ZONE", "Asia/Tokyo")
+	check("environment")
+	for _, flag := range []string{"--insecure-skip-verify", "--any-certificate"} {
+		if g, err := parse(t, "ping", flag); err != nil || !g.Ping.InsecureSkipVerify {
+			t.Errorf("ping %s: not set (%v)", flag, err)
+		}
+	}
+}
+
+// Flags, the environment and the configuration file read the same decimal integers.
+func TestIntegersAreDecimal(t *testing.T) {
+	for text, want := range map[string]uint32{"010": 10, "0731": 731, "08": 8, "0x10": 0, "0b1": 0, "0o7": 0, "1_000": 0, "+1": 0, "1e3": 0, "1.0": 0} {
+		check := func(source string, args ...string) {
+			g, err := parse(t, append([]string{"ls"}, args...)...)
+			if (err == nil) != (want > 0) || err == nil && g.Ls.Limit != want {
+				t.Errorf("%s from %s: got %d, %v; want %d (0: an error)", text, source, g.Ls.Limit, err, want)
+			}
+		}
+		check("a flag", "--limit", text)
+		check("the file", "--config", configFileOf(t, `{"limit": "`+text+`"}`))
+		t.Setenv("DOUBLEDUTCH_LIMIT", text)
+		check("the environment")
+		_ = os.Unsetenv("DOUBLEDUTCH_LIMIT")
 	}
 }

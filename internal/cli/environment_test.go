@@ -2,28 +2,30 @@ package cli
 
 import (
 	"io"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/serve"
 )
 
-func TestStrayVariables(t *testing.T) {
+func TestUnknownVariables(t *testing.T) {
 	app := newParser(&grammar{}, &cmdutil.Console{Out: io.Discard, Err: io.Discard}).Model
+	const known, warning, fatal = "", "warning", "error"
 	for name, want := range map[string]string{
-		"API_KEY": "", "APIKEY": "API_KEY", "API_KEYS": "API_KEY", "API_KYE_FILE": "stray", "LISTN": "LISTEN", "LISTEM": "LISTEN", "DATADIR": "DATA_DIR",
-		"KEY": "", "LOCK": "", "TOKEN": "", "SERVER": "", "TTL": "", "COLOUR": "stray", "SERVICE_HOST": "", "SERVICE_PORT_HTTP": "", "PORT": "stray",
-		"PORT_7333_TCP_ADDR": "", "PORT_7333_TCP": "", "PEERS_SERVICE_HOST": "",
+		"API_KEY": known, "KEY": known, "LOCK": known, "TOKEN": known, "FENCING_TOKEN": known, "SERVER": known, "TTL": known, "ZONE": known,
+		"SERVICE_HOST": known, "SERVICE_PORT_HTTP": known, "PORT_7333_TCP_ADDR": known, "PORT_7333_TCP": known, "PEERS_SERVICE_HOST": known,
+		"APIKEY": fatal, "API_KEYS": fatal, "TLSCERT": fatal, "AUDIT_LOGS": fatal,
+		"CLUSTERS": warning, "LISTN": warning, "DATADIR": warning, "API_KYE_FILE": warning, "COLOUR": warning, "PORT": warning,
 	} {
-		strays, err := serve.UnknownVariables(app, []string{"HOME=/", "DOUBLEDUTCH_PORT=tcp://10.0.0.1:7333", "DOUBLEDUTCH_" + name + "=x"})
-		switch {
-		case want == "" && err == nil && strays == nil:
-		case want == "stray" && err == nil && slices.Equal(strays, []string{"DOUBLEDUTCH_" + name}):
-		case want != "" && err != nil && strings.HasSuffix(err.Error(), "it is written DOUBLEDUTCH_"+want):
-		default:
-			t.Errorf("%s: %v, %v", name, strays, err)
+		unknown, err := serve.UnknownVariables(app, []string{"HOME=/", "DOUBLEDUTCH_PORT=tcp://10.0.0.1:7333", "DOUBLEDUTCH_" + name + "=x"})
+		got := known
+		if err != nil {
+			got = fatal
+		} else if len(unknown) > 0 {
+			got = warning
+		}
+		if got != want {
+			t.Errorf("%s: got %q (%v, %v), want %q", name, got, unknown, err, want)
 		}
 	}
 }

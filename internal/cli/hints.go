@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -29,11 +30,18 @@ If the key is lost:   doubledutch break db --reason "..."`,
 	"status": `All locks:   doubledutch ls
 One lock:    doubledutch show db
 The server:  doubledutch ping, and of a cluster: doubledutch cluster status`,
-	"list":   "To list all locks: doubledutch ls",
-	"get":    "To see who has a lock: doubledutch show db",
-	"start":  "To start a server: doubledutch serve",
-	"server": "To start a server: doubledutch serve",
-	"exec":   "To run a command under a lock: doubledutch run db -- ./migrate",
+	"force-release": `To force-release a lock: doubledutch break db --reason "..."`,
+	"force-unlock":  `To force-release a lock: doubledutch break db --reason "..."`,
+	"task resolve":  "To resolve a task: doubledutch task settle NAME done|failed|retry --token N",
+	"task delete":   "To delete the record of a task: doubledutch task forget NAME",
+	"token update":  "To update an access token: doubledutch token change NAME",
+	"token delete":  "To delete an access token: doubledutch token revoke NAME",
+	"limit delete":  "To delete a limit: doubledutch limit rm NAME",
+	"list":          "To list all locks: doubledutch ls",
+	"get":           "To see who has a lock: doubledutch show db",
+	"start":         "To start a server: doubledutch serve",
+	"server":        "To start a server: doubledutch serve",
+	"exec":          "To run a command under a lock: doubledutch run db -- ./migrate",
 }
 
 // flagHints are for flags of flock, consul lock and etcdctl lock that run does not have.
@@ -73,13 +81,17 @@ func withHint(args []string, err error) error {
 		return err
 	}
 	verb, text := cmdutil.VerbOf(args), ""
-	if parse.Context == nil || parse.Context.Selected() == nil {
+	subcommand := verb + " " + cmdutil.VerbOf(args[slices.Index(args, verb)+1:])
+	switch {
+	case verbHints[subcommand] != "":
+		text = verbHints[subcommand]
+	case parse.Context == nil || parse.Context.Selected() == nil:
 		text = verbHints[verb]
-	} else if verb == "run" {
+	case verb == "run":
 		text = runHint(args, err.Error())
-	} else if verb == "serve" {
+	case verb == "serve":
 		text = serveHint(args)
-	} else if verb == "token" {
+	case verb == "token":
 		text = tokenHint(args)
 	}
 	if text == "" {

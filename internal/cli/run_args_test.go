@@ -40,6 +40,7 @@ func TestCutCommand(t *testing.T) {
 		"run|--any=a|--any=b|-n|echo|-n":  "run|--any=a|--any=b|-n => echo|-n",
 		"run|--any|a,b|--|echo":           "run|--any|a,b => echo",
 		"run|db|--any|a,b|echo":           "run|db|--any|a,b => echo",
+		"run|--lock=-x|echo|-n":           "run|--lock=-x => echo|-n",
 		"run|db":                          "run|db => ",
 		"run|--once|k|echo|hi":            "run|--once|k|echo|hi => ",
 		"run|-|echo":                      "run|- => echo",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -148,25 +149,40 @@ func TestOtherWaysToLose(t *testing.T) {
 	}
 }
 
-// newLitter makes a directory with a key in it.
-func newLitter(t *testing.T) (dir string, isRemoved func() bool) {
-	t.Helper()
-	dir = t.TempDir()
-	touch(t, dir+"/key")
-	return dir, func() bool {
-		_, err := os.Stat(dir)
-		return os.IsNotExist(err)
+// hasKeyFile reports whether the directory with the command's files exists.
+func (w *wrapped) hasKeyFile() bool {
+	dirs, _ := filepath.Glob(w.file("doubledutch-run-*"))
+	return len(dirs) > 0
+}
+
+// The wrapper is killed as soon as the key file appears, which is before the command has started.
+func TestWrapperKilledAtStartupLeavesNoKeyFile(t *testing.T) {
+	t.Parallel()
+	w := wrap(t, "exec sleep 300").start()
+	for end := time.Now().Add(patience); !w.hasKeyFile(); {
+		if time.Now().After(end) {
+			t.Fatal("the key file was never created")
+		}
+	}
+	_ = w.cmd.Process.Kill()
+	eventually(t, "the key file is removed", func() bool { return !w.hasKeyFile() })
+}
+
+func TestKeyFileExistsOnlyWhileTheCommandRuns(t *testing.T) {
+	t.Parallel()
+	w := wrap(t, `cat "$KEY_FILE"; stat -c ' %a' "$KEY_FILE" "${KEY_FILE%/*}"`).start()
+	if code := w.code(); code != 0 || w.out.String() != "secret 600\n 700\n" || w.hasKeyFile() {
+		t.Errorf("got exit code %d, output %q and key file %t", code, w.out.String(), w.hasKeyFile())
 	}
 }
 
 // The wrapper is killed: nothing stays behind.
 func TestKilledWrapper(t *testing.T) {
 	t.Parallel()
-	litter, isRemoved := newLitter(t)
-	w := wrap(t, stubborn, "-grace", "200ms", "-litter", litter).start()
+	w := wrap(t, stubborn, "-grace", "200ms").start()
 	pids := w.pids()
 	_ = w.cmd.Process.Kill()
-	eventually(t, "the litter is removed", isRemoved)
+	eventually(t, "the key file is removed", func() bool { return !w.hasKeyFile() })
 	eventually(t, "nothing is left", func() bool {
 		for _, pid := range pids {
 			if isThere(pid) {
@@ -180,16 +196,15 @@ func TestKilledWrapper(t *testing.T) {
 // The wrapper is killed before it has read the last report of the guardian.
 func TestKilledBeforeItHearsOfTheEnd(t *testing.T) {
 	t.Parallel()
-	litter, isRemoved := newLitter(t)
-	w := wrap(t, "echo $$ > leader; exec sleep 300", "-litter", litter).start()
+	w := wrap(t, "echo $$ > leader; exec sleep 300").start()
 	leader := number(t, w.await("leader"))
 	guardian := w.guardian(leader)
 	_ = w.cmd.Process.Signal(unix.SIGSTOP)
 	_ = unix.Kill(leader, unix.SIGKILL)
 	eventually(t, "the guardian has ended", func() bool { return !isThere(guardian) })
 	_ = w.cmd.Process.Kill()
-	if !isRemoved() {
-		t.Error("the litter is left")
+	if w.hasKeyFile() {
+		t.Error("the key file was not removed")
 	}
 }
 
@@ -232,6 +247,9 @@ func TestKilledGuardian(t *testing.T) {
 	_ = unix.Kill(w.guardian(pids["leader"]), unix.SIGKILL)
 	if code := w.code(); code != 125 || !strings.Contains(w.stderr.String(), "the guardian") {
 		t.Errorf("ended with %d", code)
+	}
+	if w.hasKeyFile() {
+		t.Error("the key file was not removed")
 	}
 	w.nothingIsLeft(pids)
 }

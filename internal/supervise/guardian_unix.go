@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -89,9 +90,6 @@ func guardOver(w wire, argv []string) (*Outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	if g.order.Litter != "" {
-		_ = os.RemoveAll(g.order.Litter) // also while the wrapper lives: it may be killed before it reads the report
-	}
 	_ = w.send(&report{Gone: out})
 	return out, nil
 }
@@ -106,7 +104,10 @@ func (g *guard) run(argv []string) (*Outcome, error) {
 		g.print.flush() // the wrapper may kill this process at any moment
 		return &Outcome{Lost: true}, nil
 	}
-	if err := g.start(argv); err != nil {
+	// The files are removed before the final report, because the wrapper may never read it.
+	files := createFiles(g.order.Files, candidateDirs(g.order.DirName), g.print)
+	defer files.remove()
+	if err := g.start(argv, files.env); err != nil {
 		g.print.say(err.Error())
 		return &Outcome{Code: codeOf(err)}, nil
 	}
@@ -124,6 +125,7 @@ func (g *guard) run(argv []string) (*Outcome, error) {
 		g.await()
 	}
 	g.out.Code, g.out.Begun, g.out.Lost = shellCode(g.status), true, g.lost && g.order.OnLost != Warn
+	g.out.Collected = files.collected()
 	return &g.out, nil
 }
 
@@ -146,7 +148,7 @@ func (g *guard) prepare() (err error) {
 }
 
 // start starts the command, in a process group of its own.
-func (g *guard) start(argv []string) error {
+func (g *guard) start(argv, env []string) error {
 	path, err := find(argv[0])
 	if err != nil {
 		return err
@@ -155,7 +157,7 @@ func (g *guard) start(argv []string) error {
 		return err
 	}
 	p, err := execute(path, argv, &os.ProcAttr{
-		Env:   append(os.Environ(), g.notice.variables()...),
+		Env:   slices.Concat(os.Environ(), env, g.notice.variables()),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 		Sys:   bound(),
 	})

@@ -52,7 +52,6 @@ func wrapMain(args []string) int {
 	lost := flags.String("lost", "", "")
 	onLost := flags.String("on-lost", string(Kill), "")
 	leftover := flags.String("leftover", string(Wait), "")
-	litter := flags.String("litter", "", "")
 	_ = flags.Parse(args)
 	lease := &fileLease{ttl: *ttl, renewed: *renewed, gone: make(chan struct{})}
 	lease.until = now().add(*ttl)
@@ -76,7 +75,8 @@ func wrapMain(args []string) int {
 	signals := Listen()
 	out, err := Run(&Options{
 		Argv: flags.Args(), Env: env, Lease: lease, Grace: *grace, Reserve: *reserve, Poll: 10 * time.Millisecond,
-		OnLost: OnLost(*onLost), Leftover: Leftover(*leftover), Litter: *litter, Say: func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
+		OnLost: OnLost(*onLost), Leftover: Leftover(*leftover), Files: []File{{Variable: "KEY_FILE", Name: "key", Content: "secret"}},
+		Say: func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
 	}, signals)
 	fmt.Fprintf(os.Stderr, "gone by %v\n", now())
 	switch {

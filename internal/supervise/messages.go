@@ -25,8 +25,9 @@ type start struct {
 	Grace    time.Duration `json:"grace"`
 	OnLost   OnLost        `json:"on_lost"`
 	Leftover Leftover      `json:"leftover"`
-	// Litter is removed in the end.
-	Litter string `json:"litter"`
+	// Files are created in a directory called DirName.
+	Files   []File `json:"files"`
+	DirName string `json:"dir_name"`
 	// Group is the process group of the wrapper, whose terminal the command may have. 0: there is no terminal.
 	Group int `json:"group"`
 	// Foreground: the command has the terminal from the beginning.

@@ -55,11 +55,25 @@ type Options struct {
 	// OnLost and Leftover must be one of the constants.
 	OnLost   OnLost
 	Leftover Leftover
-	// Litter is a directory that the guardian removes in the end with all that is in it, since the caller may be killed before it can. "": none.
-	Litter string
+	// Files are created for the command, and removed after it has exited, even if the caller is
+	// killed.
+	Files []File
 	// Say prints a line for a person. It is called from one goroutine, and its being slow delays nothing but other lines.
 	Say func(line string)
 }
+
+// File is a temporary file for the command, which only the current user can access.
+type File struct {
+	// Variable is the environment variable that receives the path of the file.
+	Variable string
+	// Name is the base name of the file, and Content its initial content.
+	Name, Content string
+	// Collect asks for the final content in Outcome.Collected. At most one file may set it.
+	Collect bool
+}
+
+// MaxCollected is the most that a command may write to a collected file, in bytes.
+const MaxCollected = 8 << 10
 
 // Outcome is how a run has ended. When Run returns, nothing of the command is left, except what Leave leaves and what Signal
 // and Warn let go on.
@@ -74,6 +88,9 @@ type Outcome struct {
 	// Interrupted: SIGINT has ended the command, or what it had left behind. With Alone, the command had the terminal, so that Ctrl-C has
 	// reached no other part of the job.
 	Interrupted, Alone bool
+	// Collected is the final content of the file with Collect set. If it is longer than
+	// MaxCollected, it has been truncated.
+	Collected []byte
 }
 
 // ErrUnsupported is returned by Run where the system has nothing to build on.

@@ -37,7 +37,7 @@ func wrap(t *testing.T, script string, flags ...string) *wrapped {
 	w := &wrapped{t: t, dir: t.TempDir(), done: make(chan struct{})}
 	args := append(flags, "--", "/bin/bash", "-c", script)
 	w.cmd = exec.Command("/proc/self/exe", args...)
-	w.cmd.Env = append(os.Environ(), modeVariable+"=wrap", "GORACE=atexit_sleep_ms=0", fmt.Sprintf("SEEN=%f", 20*glance.Seconds()))
+	w.cmd.Env = append(os.Environ(), modeVariable+"=wrap", "XDG_RUNTIME_DIR="+w.dir, "GORACE=atexit_sleep_ms=0", fmt.Sprintf("SEEN=%f", 20*glance.Seconds()))
 	w.cmd.Dir = w.dir
 	w.cmd.Stdout, w.cmd.Stderr = &w.out, &w.stderr
 	w.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

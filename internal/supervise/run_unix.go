@@ -23,7 +23,8 @@ type wrapper struct {
 	print   *printer
 	group   int // this process's group, if there is a terminal
 
-	unattended bool // no shell could continue this process
+	dirName    string // of the command's files
+	unattended bool   // no shell could continue this process
 
 	reports chan report   // closed when the guardian is gone
 	alarm   *alarm        // for a guardian that does not do its work
@@ -54,7 +55,7 @@ func Run(o *Options, s *Signals) (Outcome, error) {
 	}
 	w := &wrapper{
 		options: o, signals: s, reports: make(chan report), ended: make(chan struct{}), term: openTerminal(), print: newPrinter(o.Say),
-		begun: time.Now(), suspension: suspension{slept: uncounted()},
+		dirName: newDirName(), begun: time.Now(), suspension: suspension{slept: uncounted()},
 	}
 	defer w.term.close()
 	defer w.print.close()
@@ -86,7 +87,7 @@ func (w *wrapper) begin() error {
 		mine.close()
 		return fmt.Errorf("starting the guardian: %w", err)
 	}
-	first := &start{Grace: w.options.Grace, OnLost: w.options.OnLost, Leftover: w.options.Leftover, Litter: w.options.Litter}
+	first := &start{Grace: w.options.Grace, OnLost: w.options.OnLost, Leftover: w.options.Leftover, Files: w.options.Files, DirName: w.dirName}
 	if w.term != nil {
 		w.group = unix.Getpgrp()
 		first.Group = w.group
@@ -291,6 +292,9 @@ func (w *wrapper) conclude() (Outcome, error) {
 		}
 		w.term.give(w.leader, w.group)
 		time.Sleep(sweepPause)
+	}
+	for _, dir := range candidateDirs(w.dirName) {
+		_ = os.RemoveAll(dir)
 	}
 	killed := Outcome{Code: 128 + int(unix.SIGKILL), Begun: true, Lost: w.lost}
 	if w.lost {

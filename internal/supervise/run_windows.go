@@ -3,6 +3,7 @@ package supervise
 import (
 	"os"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -67,9 +68,11 @@ func Run(o *Options, s *Signals) (Outcome, error) {
 		g.print.say("the lock was about to be lost before the command could begin")
 		return Outcome{Lost: true}, nil
 	}
+	files := createFiles(o.Files, candidateDirs(newDirName()), g.print)
+	defer files.remove()
 	path, err := find(o.Argv[0])
 	if err == nil {
-		g.leader, err = g.job.start(path, o.Argv, o.Env)
+		g.leader, err = g.job.start(path, o.Argv, slices.Concat(o.Env, files.env))
 	}
 	if err != nil {
 		g.print.say(err.Error())
@@ -79,7 +82,7 @@ func Run(o *Options, s *Signals) (Outcome, error) {
 	if o.Leftover == Leave {
 		_ = g.job.endsWithHandle(false)
 	}
-	return Outcome{Code: code, Begun: true, Lost: g.lost && o.OnLost != Warn}, nil
+	return Outcome{Code: code, Begun: true, Lost: g.lost && o.OnLost != Warn, Collected: files.collected()}, nil
 }
 
 // stay returns the exit code of the command when all that has to end has ended.

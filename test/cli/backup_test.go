@@ -241,8 +241,8 @@ func TestBackupFiles(t *testing.T) {
 	url, _ = fakeServer(t, respondWith(503, problemType, `{"status":503,"code":"unavailable","detail":"No majority."}`))
 	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(exitcode.Unavailable, "No majority.")
 	url, _ = fakeServer(t, respondWith(401, problemType, `{"status":401,"code":"unauthorized","detail":"This server wants an API key."}`))
-	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(exitcode.Failure, "wants an API key")
-	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", "127.0.0.1:1").check(exitcode.Unavailable, "cannot reach")
+	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(exitcode.Failure, "requires an API key")
+	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", closedAddress[0]).check(exitcode.Unavailable, "cannot reach")
 	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--data-dir", filepath.Join(dir, "none")).check(exitcode.Failure, "does not exist")
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
 		t.Errorf("left behind: %v, %v", left, err)
@@ -254,7 +254,7 @@ func TestRestoreFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"--name a/b":         "--name: ",
 		"--token-epoch 8192": "the last epoch is 8191",
-		"--token-epoch -1":   "must be positive",
+		"--token-epoch -1":   "must not be negative",
 		"--data-dir=":        "--data-dir is empty",
 	} {
 		doubledutch(t, append([]string{"restore", "x"}, strings.Fields(args)...)...).check(exitcode.Usage, want)

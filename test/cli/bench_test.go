@@ -100,8 +100,8 @@ func TestBenchRefuses(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"pairs", "--server", "127.0.0.1:1"}, exitcode.Unavailable, "cannot reach http://127.0.0.1:1: is the server running?"},
-		{[]string{"pairs", "--server", a.url + ",127.0.0.1:1"}, exitcode.Unavailable, "cannot reach http://127.0.0.1:1"},
+		{[]string{"pairs", "--server", closedAddress[0]}, exitcode.Unavailable, "cannot reach http://" + closedAddress[0] + ": is the server running?"},
+		{[]string{"pairs", "--server", a.url + "," + closedAddress[0]}, exitcode.Unavailable, "cannot reach http://" + closedAddress[0]},
 		{[]string{"pairs", "--server", b.url}, exitcode.Failure, "API key"},
 		{[]string{"pairs", "--api-key", "open", "--server", a.url + ", " + b.url}, exitcode.Usage, "no node of the cluster"},
 		{[]string{"pairs", "--server", ","}, exitcode.Usage, "no address of a server"},

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"net/http"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
@@ -8,12 +9,18 @@ import (
 
 // Every command that talks to a server takes the addresses of several, and goes on to one that answers.
 func TestSeveralServers(t *testing.T) {
-	url, _ := fakeServer(t, respondWith(200, jsonType, `{"name":"db","key":"`+aKey+`","token":7,"ttl":30,"expires_in":30,"locks":[]}`))
+	url, _ := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
+		body := `{"name":"db","key":"` + aKey + `","token":7,"ttl":30,"expires_in":30,"locks":[],"released":true,"valid":true}`
+		if r.URL.Path == "/readyz" {
+			body = "ok"
+		}
+		respondWith(200, jsonType, body)(w, r)
+	})
 	closed, _ := fakeServer(t, respondWith(503, problemType, `{"code":"unavailable","detail":"It is not ready."}`))
-	servers := "127.0.0.1:1, " + closed + "," + url + "\r\n"
+	servers := closedAddress[0] + ", " + closed + "," + url + "\r\n"
 	for _, args := range [][]string{{"ls"}, {"show", "db"}, {"ping"}, {"acquire", "db"}, {"release", "db", aKey}, {"renew", "db", aKey}, {"verify", "db", "7", "--json"}} {
 		r := doubledutch(t, args...).withEnv(`DOUBLEDUTCH_SERVER="` + servers + `"`).run()
-		if r.code != exitcode.OK && args[0] != "verify" || r.code == exitcode.Unavailable {
+		if r.code != exitcode.OK {
 			t.Errorf("%v ended with %d: %s", args, r.code, r.stderr)
 		}
 	}
@@ -23,7 +30,7 @@ func TestSeveralServers(t *testing.T) {
 	if len(requests) != 1 {
 		t.Errorf("it was asked %d times", len(requests))
 	}
-	doubledutch(t, "ls", "--server", "127.0.0.1:1,127.0.0.1:2").check(exitcode.Unavailable, "cannot reach http://127.0.0.1:2")
+	doubledutch(t, "ls", "--server", closedAddress[0]+","+closedAddress[1]).check(exitcode.Unavailable, "cannot reach http://"+closedAddress[1])
 }
 
 // The command of run has several names in DOUBLEDUTCH_LOCK, and passes them on.

@@ -59,7 +59,7 @@ func TestClusterStatus(t *testing.T) {
 // Until a node that joins votes, the next one must not be stopped.
 func TestClusterWaitsForVotes(t *testing.T) {
 	t.Parallel()
-	const members = `{"name":"n1","members":[{"name":"n1","voter":true,"reachable":true},{"name":"n2","voter":%v,"reachable":true}]}`
+	const members = `{"cluster_id":"c","name":"n1","members":[{"name":"n1","voter":true,"reachable":true},{"name":"n2","voter":%v,"reachable":true}]}`
 	var votes atomic.Bool
 	url, requests := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
 		respondWith(200, jsonType, fmt.Sprintf(members, votes.Swap(true)))(w, r)
@@ -73,7 +73,7 @@ func TestClusterWaitsForVotes(t *testing.T) {
 }
 
 func TestClusterChanges(t *testing.T) {
-	url, requests := fakeServer(t, respondWith(200, jsonType, `{"done":true}`))
+	url, requests := fakeServer(t, respondWith(200, jsonType, `{"added":true,"removed":true,"transferred":true}`))
 	for args, want := range map[string]struct{ method, uri, body, said string }{
 		"remove n3":   {"DELETE", "/v1/cluster/members/n3", "", "n3 is no longer a member"},
 		"add n4 h4:1": {"POST", "/v1/cluster/members", `{"add":"n4","address":"h4:1"}`, "n4 is a member"},
@@ -86,13 +86,13 @@ func TestClusterChanges(t *testing.T) {
 		if r := <-requests; r.method != want.method || r.uri != want.uri || r.body != want.body {
 			t.Errorf("%v sent %s %s %s", args, r.method, r.uri, r.body)
 		}
-		doubledutch(t, append(args, "--json", "--server", url)...).check(exitcode.OK, `"done": true`)
+		doubledutch(t, append(args, "--json", "--server", url)...).check(exitcode.OK, `"added": true`)
 		<-requests
 	}
 	doubledutch(t, "cluster", "remove", "a/b", "--server", url).check(exitcode.Usage, "the name of a node")
 	doubledutch(t, "cluster", "add", "a/b", "h4:1", "--server", url).check(exitcode.Usage, "the name of a node")
 	doubledutch(t, "cluster", "add", "n4", "h4", "--server", url).check(exitcode.Usage, "is not the address of a node")
-	doubledutch(t, "cluster", "add", "n4", "169.254.169.254:80", "--server", url).check(exitcode.Usage, "cannot have the address")
+	doubledutch(t, "cluster", "add", "n4", "0.0.0.0:7334", "--server", url).check(exitcode.Usage, "cannot have the address")
 	url, _ = fakeServer(t, respondWith(409, problemType, `{"status":409,"code":"refused","detail":"There is no node n9 in this cluster."}`))
 	doubledutch(t, "cluster", "remove", "n9", "--server", url).check(exitcode.Failure, "There is no node n9")
 }
@@ -100,7 +100,7 @@ func TestClusterChanges(t *testing.T) {
 func TestClusterCerts(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "certs")
-	doubledutch(t, "cluster", "certs", dir, "n1", "n2").check(exitcode.OK, "made a certificate authority")
+	doubledutch(t, "cluster", "certs", dir, "n1", "n2").check(exitcode.OK, "created a certificate authority")
 	ca, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
 	if err != nil {
 		t.Fatal(err)
@@ -230,4 +230,16 @@ func endsWithASignal(t *testing.T, at string, others ...string) {
 	if code := cmd.ProcessState.ExitCode(); code != exitcode.OK {
 		t.Errorf("%v: exit code %d after SIGTERM; it logged\n%s", others, code, log.String())
 	}
+}
+
+func TestClusterCertsWorkOnTheClientPort(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	const hosts = "10.0.0.1,127.0.0.1,::1,localhost,locks.example,n1\n"
+	doubledutch(t, "cluster", "certs", dir, "n1", "n2", "--host", "locks.example", "--host", "n1=10.0.0.1").check(exitcode.OK, hosts)
+	doubledutch(t, "cluster", "certs", dir, "n1").check(exitcode.OK, hosts) // a renewal keeps them
+	doubledutch(t, "cluster", "certs", dir, "n1", "--host", "n2=a").check(exitcode.Usage, `"n2" is not one of the nodes`)
+	doubledutch(t, "cluster", "certs", dir, "n1", "--host", "a:7333").check(exitcode.Usage, "omit any scheme and port")
+	s := startServer(t, doubledutch(t, "--volatile", "--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem")))
+	s.client("acquire", "db", "--ca-cert", filepath.Join(dir, "ca.pem")).check(exitcode.OK, "acquired")
 }

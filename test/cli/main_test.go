@@ -13,6 +13,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +22,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // runMainVariable makes this test binary behave as the program itself, so that tests see real exit codes and signals.
@@ -29,6 +32,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(runMainVariable) != "" {
 		cli.Main("")
 	}
+	closedAddress = harness.FreeAddresses(2)
 	os.Exit(m.Run())
 }
 
@@ -72,6 +76,9 @@ func (p *program) command(ctx context.Context) *exec.Cmd {
 	}
 	// Under the race detector, a process would otherwise linger for a second.
 	cmd.Env = append(cmd.Env, runMainVariable+"=1", "GORACE=atexit_sleep_ms=0")
+	if len(p.args) > 0 && !slices.Contains(p.args, "serve") { // never contact a developer's own server
+		cmd.Env = append(cmd.Env, "DOUBLEDUTCH_SERVER="+closedAddress[0])
+	}
 	cmd.Env = append(cmd.Env, p.env...)
 	cmd.Stdin = strings.NewReader(p.stdin)
 	return cmd
@@ -167,7 +174,7 @@ func TestUsageErrors(t *testing.T) {
 		{[]string{"serve", "--data-dir", ""}, "--data-dir is empty"},
 		{[]string{"serve", "--max-locks", "0"}, "--max-locks must be greater than 0"},
 		{[]string{"serve", "--max-ttl", "soon"}, `"soon" is not a duration`},
-		{[]string{"serve", "--max-ttl=-3s"}, "--max-ttl must be positive"},
+		{[]string{"serve", "--max-ttl=-3s"}, "--max-ttl must not be negative"},
 		{[]string{"serve", "--min-free-space", "12XB"}, `"12XB" is not a size`},
 		{[]string{"serve", "--log-level", "loud"}, "--log-level must be one of"},
 		{[]string{"serve", "--volatile", "--api-key", "a", "--api-key-file", "b"}, "--api-key and --api-key-file contradict each other"},
@@ -189,7 +196,7 @@ func TestUsageErrors(t *testing.T) {
 		{[]string{"elect", "--ttl", "0s", "a"}, `"0s" is no time at all`},
 		{[]string{"task", "claim", "--every", "0s", "a"}, `"0s" is no time at all`},
 		{[]string{"task", "claim", "--cron", "", "a"}, "--cron: it is empty"},
-		{[]string{"task", "claim", "--cron", "0 3 * * *", "--zone", "", "a"}, "--zone: it is empty"},
+		{[]string{"task", "claim", "--cron", "0 3 * * *", "--zone", "", "a"}, "--timezone: it is empty"},
 	} {
 		t.Run(strings.Join(tt.args, " "), func(t *testing.T) {
 			doubledutch(t, tt.args...).check(exitcode.Usage, tt.want)
@@ -247,3 +254,8 @@ func tempFile(t *testing.T, text string) string {
 	}
 	return path
 }
+
+// closedAddress has addresses at which nothing listens. TestMain sets it.
+var closedAddress []string
+
+var keyInBody = regexp.MustCompile(`"key": ?"(\w{32})"`)

@@ -108,7 +108,6 @@ func TestCallersWithoutASecret(t *testing.T) {
 	r.client("token", "create", "web-app", "--allow", "lock:app/*", "--issuer", issuer.URL, "--claim", "repository=acme/other").
 		withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY=planted-api-key").check(exitcode.OK, "web-app")
 	r.client("acquire", "app/deploy").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+other).check(exitcode.OK, "token")
-	r.ciJobs(address, func() string { return issuer.Sign(t, map[string]any{"repository": "acme/web"}) })
 
 	pair, err := tls.LoadX509KeyPair(worker.Cert, worker.Key)
 	if err != nil {

@@ -33,9 +33,9 @@ func TestAcquireAnyOfSeveral(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"contradict":                 {"c", "--any", "a,b"},
-		"holds it alone":             {"--any", "a,b", "-s"},
+		"exclusive mode":             {"--any", "a,b", "-s"},
 		"needs --any":                {"c", "--count", "1"},
-		"which are 2":                {"--any", "a,b", "--count", "3"},
+		"from 1 to 2":                {"--any", "a,b", "--count", "3"},
 		"twice":                      {"--any", "a,b", "--any", "a"},
 		"with --one-name":            {"--any", "Smith, John"},
 		`expected "<name>" or --any`: {},

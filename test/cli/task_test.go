@@ -49,12 +49,15 @@ func TestTaskVerbs(t *testing.T) {
 	s.client("task", "claim", "slot", "--every", "1h", "--at-least", "1m").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "slot", "--cron", "x").check(exitcode.Failure, "cron")
 	s.client("task", "claim", "new", "--cron", "0 0 1 1 *").check(exitcode.TaskDone, "not run: the run of ")
-	s.client("run", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, "not run: the run of ")
-	if r = s.client("run", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, ""); r.out+r.stderr != "" {
-		t.Errorf("the second machine says %q", r.out+r.stderr) // and cron sends one more mail
+	for range 2 {
+		if r = s.client("run", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, ""); r.out+r.stderr != "" {
+			t.Errorf("a skipped run printed %q, which cron would send by mail", r.out+r.stderr)
+		}
 	}
+	s.client("task", "ls", "yearly-job").check(exitcode.OK, "yearly-job  skipped")
+	s.client("run", "--verbose", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, "not run: the run of ")
 	s.client("task", "claim", "yearly", "--cron", "0 0 1 1 *", "--start-within", "366d").check(exitcode.OK, "claimed")
-	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "and may be ")
+	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "not run: the run of ")
 	s.client("task", "claim", "job", "--start-within", "1h").check(exitcode.Usage, "--start-within needs a schedule")
 	s.client("task", "claim", "..").check(exitcode.Usage, `".." cannot be a name`)
 }
@@ -68,7 +71,7 @@ func TestVerify(t *testing.T) {
 }
 
 func TestAcquireOfASet(t *testing.T) {
-	url, requests := fakeServer(t, respondWith(200, jsonType, `{"key":"`+aKey+`","token":7,"ttl":30,"expires_in":29,"names":[],"waited":0}`))
+	url, requests := fakeServer(t, respondWith(200, jsonType, `{"key":"`+aKey+`","token":7,"ttl":30,"expires_in":29,"names":[{"name":"a"},{"name":"b"}],"waited":0}`))
 	doubledutch(t, "acquire", "a,b", "-s", "--key", aKey, "--owner", "o", "--server", url).check(exitcode.OK, `acquired "a,b": token 7`)
 	if req := <-requests; req.uri != "/v1/locks" || req.body != `{"names":[{"name":"a","mode":"shared"},{"name":"b","mode":"shared"}],"key":"`+aKey+`","owner":"o"}` {
 		t.Errorf("sent %s to %s", req.body, req.uri)
@@ -103,6 +106,9 @@ func TestElection(t *testing.T) {
 	}
 	waitFor(t, func() bool { return strings.Contains(out.String(), "\tone\there\n") })
 	s.client("leader", "office").check(exitcode.OK, "\tone\there\n")
+	if got := s.client("leader", "office", "--json").check(exitcode.OK, `"owner": "one"`); strings.Contains(got.out, "take") || strings.Contains(got.out, "permits") {
+		t.Errorf("leader --json has fields of a semaphore: %s", got.out)
+	}
 	if err := campaign.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
@@ -44,7 +45,7 @@ func TestTokensOverRestart(t *testing.T) {
 	s.client("token", "revoke", "revoked").as(ann).check(exitcode.OK, `revoked "revoked"`)
 	fresh := s.client("token", "rotate", "replaced").as(ann).check(exitcode.OK, "its secret is shown only now").printed()
 	for range 2 {
-		s.client("ls").as("").check(exitcode.Failure, "give it with --api-key-file")
+		s.client("ls").as("").check(exitcode.Failure, "pass it with --api-key-file")
 		for _, secret := range []string{revoked, replaced} {
 			s.client("ls").as(secret).check(exitcode.Failure, "neither the server's API key nor a token that it knows.\n")
 		}
@@ -189,7 +190,7 @@ func TestTokenFilesThatAreRefused(t *testing.T) {
 		"tokens:\n- name: a\n  rights: [admin]\n  claims: {repository: {a: b}}":                "must be a text, or a list of texts",
 		"tokens:\n- name: M\xfcller":                                                           "line 2 is not UTF-8",
 	} {
-		r := doubledutch(t, "token", "apply", "-", "--server", "127.0.0.1:1").withStdin(text).check(exitcode.Usage, want)
+		r := doubledutch(t, "token", "apply", "-", "--server", closedAddress[0]).withStdin(text).check(exitcode.Usage, want)
 		if strings.Contains(r.stderr, "main.") {
 			t.Errorf("%q: %s", text, r.stderr)
 		}
@@ -261,4 +262,10 @@ func TestSecretWithoutAnOutput(t *testing.T) {
 		secret := regexp.MustCompile(`ddt_\w+`).FindString(said.String())
 		s.client("token", "ls").as(secret).check(exitcode.OK, "ann")
 	}
+}
+
+// Truncated input would look like a shorter list, and --prune would revoke the rest.
+func TestTokenApplyRejectsOversizedInput(t *testing.T) {
+	text := "tokens: []\n#" + strings.Repeat("x", values.MaxFile)
+	doubledutch(t, "token", "apply", "-", "--prune").withStdin(text).check(exitcode.Usage, "standard input is larger than 8 MiB")
 }

@@ -105,13 +105,13 @@ func TestRefusals(t *testing.T) {
 		{409, problemType, `{"code":"mode_mismatch","detail":"Other mode."}`, exitcode.Failure, "Other mode."},
 		{404, problemType, notHeld, exitcode.NotHeld, "This key does not hold this lock."},
 		{404, problemType, `{"code":"no_session","detail":"No such session."}`, exitcode.Failure, "No such session."},
-		{401, problemType, `{"code":"unauthorized","title":"An API key is needed"}`, exitcode.Failure, "An API key is needed"},
+		{401, problemType, `{"code":"unauthorized","title":"requires an API key"}`, exitcode.Failure, "requires an API key"},
 		{429, problemType, `{"code":"too_many_locks","detail":"Full."}`, exitcode.Unavailable, "Full."},
 		{503, problemType, unavailable, exitcode.Unavailable, "The server is stopping."},
 		{507, problemType, `{"code":"disk_full","detail":"Disk full."}`, exitcode.Unavailable, "Disk full."},
 		{502, "text/html", "<html>", exitcode.Unavailable, "the server answered 502 Bad Gateway"},
 		{301, "text/html", "", exitcode.Failure, "the server answered 301 Moved Permanently"},
-		{200, "text/html", "<html>", exitcode.Unavailable, "cannot read the answer of http://"},
+		{200, "text/html", "<html>", exitcode.Unavailable, "not a DoubleDutch response"},
 		{409, problemType, `{"code":"held","holder":{"owner":"\u001b[31mred\u001b[0m"},"holder_count":1}`, exitcode.Held, "\uFFFD[31mred\uFFFD[0m"},
 		{409, problemType, `{"code":"held","holder":{"owner":"\ud83d\udc69\u200d\ud83d\udcbb"},"holder_count":1}`, exitcode.Held, "\U0001F469\u200d\U0001F4BB"},
 	} {
@@ -183,7 +183,7 @@ func TestMessagesInTheUsersTerms(t *testing.T) {
 		if strings.HasPrefix(args, "run") {
 			code = exitcode.RunFailed
 		}
-		doubledutch(t, strings.Fields(args)...).withEnv("DOUBLEDUTCH_SERVER="+url).check(code, "This server wants an API key; give it with --api-key-file or in DOUBLEDUTCH_API_KEY\n")
+		doubledutch(t, strings.Fields(args)...).withEnv("DOUBLEDUTCH_SERVER="+url).check(code, "requires an API key or access token; pass it with --api-key-file or in DOUBLEDUTCH_API_KEY\n")
 	}
 	const wrongBranch = `This token is refused: its claim ref is "refs/heads/dev", which is not let in.`
 	url, _ = fakeServer(t, respondWith(401, problemType, fmt.Sprintf(`{"code":"unauthorized","detail":%q}`, wrongBranch)))
@@ -200,9 +200,9 @@ func TestNotHeld(t *testing.T) {
 
 func TestNoServer(t *testing.T) {
 	t.Parallel()
-	doubledutch(t, "ls", "--server", "127.0.0.1:1").check(exitcode.Unavailable, "cannot reach http://127.0.0.1:1: is the server running?")
-	doubledutch(t, "acquire", "db", "--wait", "1h").withEnv("DOUBLEDUTCH_SERVER=http://127.0.0.1:1").
-		check(exitcode.Unavailable, "cannot reach http://127.0.0.1:1: is the server running?")
+	doubledutch(t, "ls", "--server", closedAddress[0]).check(exitcode.Unavailable, "cannot reach http://"+closedAddress[0]+": is the server running?")
+	doubledutch(t, "acquire", "db", "--wait", "1h").withEnv("DOUBLEDUTCH_SERVER=http://"+closedAddress[0]).
+		check(exitcode.Unavailable, "cannot reach http://"+closedAddress[0]+": is the server running?")
 }
 
 func TestSilentServer(t *testing.T) {
@@ -216,6 +216,8 @@ func TestPing(t *testing.T) {
 	if req := <-requests; req.uri != "/readyz" {
 		t.Errorf("ping asked for %s", req.uri)
 	}
+	url, _ = fakeServer(t, respondWith(200, "text/html", "<title>Back soon</title>"))
+	doubledutch(t, "ping", "--timeout", "0.2", "--server", url).check(exitcode.Unavailable, "Back soon")
 	url, _ = fakeServer(t, respondWith(503, "text/plain; charset=utf-8", "The server is not ready yet."))
 	doubledutch(t, "ping", "--server", url).check(exitcode.Unavailable, "doubledutch: The server is not ready yet.\n")
 }

@@ -12,7 +12,8 @@ var (
 	commandLine  = regexp.MustCompile(`(?m)^  ([a-z]+(?: [a-z-]+)?)  +\S`)
 	exitCodeLine = regexp.MustCompile(`(?m)^ +(\d+)  \S`)
 	flagStart    = regexp.MustCompile(`(?m)^ {2,6}(?:(-\w), )?--(?:\[no-\])?([a-z0-9-]+)(?:="([^"]*)")?`)
-	flagVariable = regexp.MustCompile(`\(\$(DOUBLEDUTCH_\w+)\)`)
+	flagVariable = regexp.MustCompile(`\((\$DOUBLEDUTCH_\w+(?:, \$\w+)*)\)`)
+	flagAlias    = regexp.MustCompile(`Alias: --([a-z0-9-]+)`)
 	// A literal default is written "(default 30s)", a described one "(default: user@host)".
 	flagDefault = regexp.MustCompile(`\(default (\S+?)\)`)
 )
@@ -47,20 +48,31 @@ func addFlags(s surface, command, help string) {
 		}
 		entry := help[start[0]:end]
 		m := flagStart.FindStringSubmatch(entry)
-		flag := command + " --" + m[2]
-		s[flag] = true
-		if m[1] != "" {
-			s.add("%s has the short form %s", flag, m[1])
-		}
-		if m[3] != "" {
-			s.add("%s defaults to %s", flag, m[3])
-		}
 		text := strings.Join(strings.Fields(entry), " ")
-		if m := flagVariable.FindStringSubmatch(text); m != nil {
-			s.add("%s reads %s", flag, m[1])
+		names := []string{m[2]}
+		if alias := flagAlias.FindStringSubmatch(text); alias != nil {
+			names = append(names, alias[1])
 		}
-		if m := flagDefault.FindStringSubmatch(text); m != nil {
-			s.add("%s defaults to %s", flag, m[1])
+		for _, name := range names {
+			addFlag(s, command+" --"+name, m[1], m[3], text)
 		}
+	}
+}
+
+func addFlag(s surface, flag, short, defaultValue, help string) {
+	s[flag] = true
+	if short != "" {
+		s.add("%s has the short form %s", flag, short)
+	}
+	if defaultValue != "" {
+		s.add("%s defaults to %s", flag, defaultValue)
+	}
+	if m := flagVariable.FindStringSubmatch(help); m != nil {
+		for variable := range strings.SplitSeq(m[1], ", ") {
+			s.add("%s reads %s", flag, strings.TrimPrefix(variable, "$"))
+		}
+	}
+	if m := flagDefault.FindStringSubmatch(help); m != nil {
+		s.add("%s defaults to %s", flag, m[1])
 	}
 }

@@ -199,3 +199,6 @@ func rival(t *testing.T, address, name string) <-chan time.Duration {
 	})
 	return granted
 }
+
+// closedAddress has addresses at which nothing listens.
+var closedAddress = harness.FreeAddresses(2)

@@ -56,8 +56,8 @@ func TestVerb(t *testing.T) {
 		begin(t, nil, nil, "run", "codes", "--server", address, "--").ends(2, "no command")
 	})
 	t.Run("unreachable", func(t *testing.T) {
-		verb(t, "127.0.0.1:1", "--timeout=0.2 x", "echo began").ends(124, "reach")
-		verb(t, "127.0.0.1:1,http://"+address, "x", "echo began").ends(0, "began") // the other one answers
+		verb(t, closedAddress[0], "--timeout=0.2 x", "echo began").ends(124, "reach")
+		verb(t, closedAddress[0]+",http://"+address, "x", "echo began").ends(0, "began") // the other one answers
 	})
 	t.Run("refused", func(t *testing.T) {
 		release := hold(t, address, "refused")
@@ -134,13 +134,13 @@ func TestVerb(t *testing.T) {
 func TestEnvironment(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
-	p := verb(t, address, "a,b", `echo "<$DOUBLEDUTCH_LOCK> <$DOUBLEDUTCH_TOKEN> <$DOUBLEDUTCH_KEY> <$DOUBLEDUTCH_TASK> <$DOUBLEDUTCH_SERVER>"
+	p := verb(t, address, "a,b", `echo "<$DOUBLEDUTCH_LOCK> <$DOUBLEDUTCH_FENCING_TOKEN> <$DOUBLEDUTCH_TOKEN> <$DOUBLEDUTCH_KEY> <$DOUBLEDUTCH_TASK> <$DOUBLEDUTCH_SERVER>"
 stat -c "<%a>" $DOUBLEDUTCH_KEY_FILE; echo $DOUBLEDUTCH_KEY_FILE
 env | grep -q "$(cat $DOUBLEDUTCH_KEY_FILE)" && echo "the key is in the environment"
 `+program+` show a | grep "You hold it"`, "DOUBLEDUTCH_KEY=of-an-outer-lock", "DOUBLEDUTCH_TASK=outer", "XDG_RUNTIME_DIR="+t.TempDir())
 	p.ends(0, "You hold it")
 	out := p.out.String()
-	if !strings.Contains(out, "<a,b> <1> <> <> <http://"+address+">\n<600>\n") || strings.Contains(out, "the key is") {
+	if !strings.Contains(out, "<a,b> <1> <1> <> <> <http://"+address+">\n<600>\n") || strings.Contains(out, "the key is") {
 		t.Errorf("the environment is\n%s", out)
 	}
 	path := strings.Split(out, "\n")[2]
@@ -196,13 +196,13 @@ func TestMissedRun(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	missed := "yearly --every 8784h --start-within 1ms"
-	verb(t, address, missed, "echo began").ends(0, "not run: the run of ")
 	for range 2 {
 		p := verb(t, address, missed, "echo began")
 		if p.ends(0, ""); p.out.String()+p.stderr.String() != "" {
 			t.Errorf("it printed %s%s", p.out, p.stderr)
 		}
 	}
+	verb(t, address, missed+" --verbose", "echo began").ends(0, "not run: the run of ")
 	verb(t, address, "minutely --every 1m --start-within 1m", "echo began").ends(0, "began")
 }
 

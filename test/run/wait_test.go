@@ -50,10 +50,10 @@ func TestWaitAtATerminal(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	for _, tt := range []struct{ name, args, want string }{
-		{"ran", "run ran -- true", `waiting for "ran", place 1 of 1: held by somebody for `},
-		{"set", "run free,set -- true", `waiting for "set", place 1 of 1: held by somebody for `},
-		{"acquired", "acquire --wait 1h acquired", `waiting for "acquired", place 1 of 1: held by somebody for `},
-		{"elected", "elect --ttl 2s elected", `waiting for "elected", place 1 of 1: held by somebody for `},
+		{"ran", "run ran -- true", `waiting for "ran", position 1 of 1: held by somebody for `},
+		{"set", "run free,set -- true", `waiting for "set", position 1 of 1: held by somebody for `},
+		{"acquired", "acquire --wait 1h acquired", `waiting for "acquired", position 1 of 1: held by somebody for `},
+		{"elected", "elect --ttl 2s elected", `waiting for "elected", position 1 of 1: held by somebody for `},
 	} {
 		release := hold(t, address, tt.name)
 		p, screen := atTerminal(t, address, strings.Fields(tt.args)...)
@@ -75,7 +75,7 @@ func TestWaitAtATerminal(t *testing.T) {
 // A server that is not there is told at once, and not twice; one that will never answer is not waited for.
 func TestNoServerToWaitFor(t *testing.T) {
 	t.Parallel()
-	p := verb(t, "127.0.0.1:1", "--timeout=3 x", "echo began")
+	p := verb(t, closedAddress[0], "--timeout=3 x", "echo began")
 	eventually(t, "the trouble is told", func() bool { return strings.Contains(p.stderr.String(), "is the server running?") })
 	if p.IsGone() {
 		t.Error("it was told at the end only")
@@ -110,6 +110,8 @@ func TestNestedRuns(t *testing.T) {
 		{"a", "acquire --wait 1500ms a", 3, itself},
 		{"-s a", "run -s a -- echo began", 0, "began"},
 		{"--slots 2 slots", "run --slots 2 slots -- echo began", 0, "began"},
+		{"--slots 3 --take 2 heavy", "run --slots 3 --take 2 heavy -- echo began", 1, itself},
+		{"--slots 1 --per 0.1 rate", "run --slots 1 --per 0.1 rate -- echo began", 0, "began"},
 		{"a", "run --once a -- echo began", 0, "began"},
 		{"a", "run b -- echo began", 0, "began"},
 	} {

@@ -17,7 +17,7 @@ const ReadyPath = "/readyz"
 // PingCmd asks whether the server is ready. The Docker image uses it as its health check.
 type PingCmd struct {
 	cmdutil.ClientFlags
-	AnyCertificate bool `help:"Trust every certificate, and speak TLS at an http:// address too if the server wants it: for a health check beside the server."`
+	InsecureSkipVerify bool `aliases:"any-certificate" env:"DOUBLEDUTCH_INSECURE_SKIP_VERIFY,DOUBLEDUTCH_ANY_CERTIFICATE" help:"Do not verify the server's certificate, and switch to TLS at an http:// address if the server requires it. No API key is sent. Intended for local health checks. Alias: --any-certificate."`
 }
 
 // Help shows an example.
@@ -31,7 +31,7 @@ Example:
 
 // Run asks once.
 func (p *PingCmd) Run(c *cmdutil.Console) error {
-	if p.AnyCertificate {
+	if p.InsecureSkipVerify {
 		p.Transport = insecureTransport{&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // as asked
 	}
 	return p.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {

@@ -40,7 +40,9 @@ func readTokens(path string, in io.Reader) ([]fileToken, error) {
 	if path == "-" {
 		path = "standard input"
 		var data []byte
-		if data, err = io.ReadAll(io.LimitReader(in, values.MaxFile)); err == nil {
+		if data, err = io.ReadAll(io.LimitReader(in, values.MaxFile+1)); len(data) > values.MaxFile {
+			err = fmt.Errorf("standard input is larger than %d MiB", values.MaxFile>>20)
+		} else if err == nil {
 			text, err = values.Text(data)
 		}
 	} else {

@@ -3,7 +3,7 @@ package admin
 import (
 	"errors"
 	"fmt"
-	"strconv"
+	"math"
 	"strings"
 	"time"
 
@@ -71,12 +71,9 @@ type quota uint32
 
 // UnmarshalText reads a whole number, also one that a file has in quotes.
 func (b *quota) UnmarshalText(text []byte) error {
-	n, err := strconv.ParseUint(values.Unquote(string(text)), 10, 32)
-	if err != nil {
-		return fmt.Errorf("%.100q is not a limit; write a whole number, and 0 for none", text)
-	}
+	n, err := cmdutil.ParseNumber(values.Unquote(string(text)), math.MaxUint32)
 	*b = quota(n)
-	return nil
+	return err
 }
 
 // claims are the claims that the token of an issuer must have.

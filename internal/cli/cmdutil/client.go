@@ -108,7 +108,10 @@ type Request = dd.Request
 // Do makes a request of the HTTP interface, and returns the answer in JSON.
 func (c *Client) Do(ctx context.Context, r Request) (json.RawMessage, error) {
 	got, err := c.Call(ctx, r)
-	return got, Explain(err)
+	if err != nil {
+		return nil, Explain(err)
+	}
+	return got, checkResponse(r, got)
 }
 
 // Get reads what is at a path.
@@ -135,7 +138,16 @@ func (f *ClientFlags) Connect(c *Console, do func(ctx context.Context, server *C
 	if f.JSON && errors.As(err, &p) && len(p.Document) > 0 {
 		_ = PrintRawJSON(c.Out, p.Document)
 	}
-	return err
+	return f.AddCredentialHint(err)
+}
+
+// AddCredentialHint explains how to pass an API key if err asks for one and none was configured.
+func (f *ServerFlags) AddCredentialHint(err error) error {
+	var p *dd.Problem
+	if !errors.As(err, &p) || p.Code != "unauthorized" || f.APIKey != "" || f.APIKeyFile != "" || f.TLSClientCert != "" {
+		return err
+	}
+	return Reword(err, "the server requires an API key or access token; pass it with --api-key-file or in DOUBLEDUTCH_API_KEY")
 }
 
 // Show makes a request, and prints the answer as it came if JSON is wanted. Otherwise it decodes the answer into into, and calls print.

@@ -38,3 +38,10 @@ type Console struct {
 
 // ErrSilent is for exit codes that need no message, because there was one already.
 var ErrSilent = errors.New("the exit code says it")
+
+// LeaseVariables are the environment variables, without EnvPrefix, that describe the leases of the
+// innermost "run". A nested run does not pass them on.
+var LeaseVariables = []string{
+	"LOCK", "FENCING_TOKEN", "TOKEN", "PERMIT", "PERMITS", "KEY", "KEY_FILE", "USAGE_FILE", "EXPIRES_FD", "LOST_FD",
+	"TASK", "TASK_ATTEMPT", "TASK_KEY_FILE", "TASK_TOKEN",
+}

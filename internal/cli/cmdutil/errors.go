@@ -74,7 +74,7 @@ func Message(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown), errors.Is(err, context.DeadlineExceeded):
-		return cmp.Or(strings.Join(causes(err), "; "), "no answer in time")
+		return cmp.Or(strings.Join(causes(err), "; "), "no response in time") + UnknownOutcomeNote(err)
 	case errors.As(err, &p):
 		return problemText(p)
 	}
@@ -83,6 +83,15 @@ func Message(err error) string {
 		return why
 	}
 	return strings.Replace(text, dd.ErrHeld.Error()+": the task", "the task", 1) // the rest says what is held
+}
+
+// UnknownOutcomeNote returns a clause to append to the message of err if a request may have taken
+// effect although it failed.
+func UnknownOutcomeNote(err error) string {
+	if errors.Is(err, dd.ErrUnknown) {
+		return "; the request may have taken effect"
+	}
+	return ""
 }
 
 // TrimProgramName is the text of an error without "doubledutch: ", which this program prints before every message.
@@ -133,8 +142,6 @@ func problemText(p *dd.Problem) string {
 		return heldText(p)
 	case len(p.Cycle) > 0:
 		return deadlockText(p.Cycle)
-	case p.Code == "unauthorized" && strings.HasPrefix(said, "This server wants"): // otherwise the key that was given is wrong
-		return strings.TrimSuffix(said, ".") + "; give it with --api-key-file or in DOUBLEDUTCH_API_KEY"
 	case p.Code == "forbidden":
 		return strings.TrimSuffix(said, ".") + "; \"doubledutch token show\" says what it allows"
 	case p.Code == "":

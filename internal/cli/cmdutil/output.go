@@ -114,3 +114,11 @@ func Printable(text string) string {
 		return '\uFFFD'
 	}, text)
 }
+
+// Plural returns n followed by noun, with an s unless n is 1.
+func Plural[N ~int | ~uint32 | ~uint64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}

@@ -12,7 +12,7 @@ import (
 type source int
 
 const (
-	fromDefault source = iota
+	FromDefault source = iota
 	FromFile
 	FromEnv
 	FromCommandLine

@@ -7,7 +7,6 @@ import (
 	"math"
 	"net/url"
 	"reflect"
-	"strconv"
 	"strings"
 	"time"
 
@@ -140,11 +139,11 @@ type ByteSize int64
 func (b *ByteSize) UnmarshalText(text []byte) error {
 	digits := strings.TrimRight(string(text), "kKMGTiB")
 	unit, known := byteUnits[string(text[len(digits):])]
-	n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64)
-	if err != nil || !known || n < 0 || n > math.MaxInt64/unit {
+	n, err := ParseNumber(digits, math.MaxInt64)
+	if err != nil || !known || int64(n) > math.MaxInt64/unit {
 		return fmt.Errorf("%q is not a size; write for example 64MiB, 1GB or a number of bytes", text)
 	}
-	*b = ByteSize(n * unit)
+	*b = ByteSize(int64(n) * unit)
 	return nil
 }
 
@@ -192,11 +191,16 @@ func decodePath(ctx *kong.DecodeContext, target reflect.Value) error {
 func notInHeader(r rune) bool { return r <= ' ' || r > '~' }
 
 // ParserOptions returns the parser options that all commands rely on: an environment variable for
-// each flag, and the decoders for strings and file names.
+// each flag, and the decoders for strings, numbers and file names.
 func ParserOptions() []kong.Option {
-	return []kong.Option{
+	options := []kong.Option{
 		kong.DefaultEnvars(EnvPrefix),
 		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
 		kong.NamedMapper("file-name", kong.MapperFunc(decodePath)),
+		kong.KindMapper(reflect.Float64, kong.MapperFunc(decodeFloat)),
 	}
+	for kind := reflect.Int; kind <= reflect.Uint64; kind++ {
+		options = append(options, kong.KindMapper(kind, kong.MapperFunc(decodeInteger)))
+	}
+	return options
 }

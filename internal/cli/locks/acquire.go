@@ -48,22 +48,15 @@ func (a *AcquireCmd) AfterApply(ctx *kong.Context) error {
 	if err := s.PickOne("mode", "shared", "exclusive"); err != nil {
 		return err
 	}
-	if err := errors.Join(a.APIKeyFlags.AfterApply(ctx), a.ResolvePool(a.Name, s)); err != nil { // the first is hidden from the parser by this method
+	a.Shared = a.Shared || a.Mode == "shared"
+	if err := a.Resolve(a.Name, s); err != nil || a.HasLock() {
 		return err
 	}
-	if a.Name == "" && len(a.Any.Given) == 0 {
-		return errors.New(`expected "<name>" or --any`)
-	}
-	a.Shared = a.Shared || a.Mode == "shared"
-	return a.Check()
+	return errors.New(`expected "<name>" or --any`)
 }
 
 // Run acquires the lock and prints its key.
 func (a *AcquireCmd) Run(c *cmdutil.Console) error {
-	names, err := a.Names(a.Name)
-	if err != nil {
-		return err
-	}
 	key, err := cmdutil.ParseLockKey(a.Key.Reveal())
 	if err != nil {
 		return err
@@ -74,8 +67,8 @@ func (a *AcquireCmd) Run(c *cmdutil.Console) error {
 		options := []dd.LockOption{
 			dd.TTL(a.TTL.Value()), dd.Key(key), dd.InSessionOf(a.Session.Reveal()), dd.Metadata(a.Metadata), dd.Answer(&answer),
 		}
-		w := &Request{Console: c, Server: server, Names: names, PoolCount: a.PoolCount(), Shared: a.Shared, Timeout: a.Wait.Value()}
-		lease, err := a.Acquire(ctx, w, options...)
+		request := &Request{Options: &a.Options, Console: c, Server: server, Timeout: a.Wait.Value()}
+		lease, err := request.Acquire(ctx, options...)
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -40,7 +41,7 @@ func (a *AskCmd) Run(c *cmdutil.Console) error {
 		Holder      *holderResponse `json:"holder"`
 		HolderCount int             `json:"holder_count"`
 	}
-	return a.Report(c, cmdutil.Request{Method: "POST", Path: a.Name.Path("locks") + "/ask", Body: body}, &asked, func() string {
+	err := a.Report(c, cmdutil.Request{Method: "POST", Path: a.Name.Path("locks") + "/ask", Body: body}, &asked, func() string {
 		who := "the holder"
 		if asked.Holder != nil {
 			who = cmdutil.Printable(cmdutil.OwnerName(asked.Holder.Label()))
@@ -50,4 +51,8 @@ func (a *AskCmd) Run(c *cmdutil.Console) error {
 		}
 		return fmt.Sprintf("asked %s to make way within %s", who, cmdutil.FormatSeconds(a.Within.Seconds()))
 	})
+	if exitcode.Of(err) == exitcode.NotHeld {
+		warnIfList(c, a.Name)
+	}
+	return err
 }

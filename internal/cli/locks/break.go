@@ -72,6 +72,7 @@ func (b *BreakCmd) showAndConfirm(ctx context.Context, c *cmdutil.Console, serve
 		return err
 	}
 	if len(lock.Holders) == 0 {
+		warnIfList(c, b.Name)
 		return exitcode.With(exitcode.NotHeld, errors.New("nobody holds this lock"))
 	}
 	if b.Token == 0 {

@@ -37,8 +37,8 @@ Examples:
 func (e *ElectCmd) Run(c *cmdutil.Console) error {
 	return e.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		var answer json.RawMessage
-		w := &Request{Console: c, Server: server, Names: []string{string(e.Name)}, Timeout: -1}
-		office, err := (&Options{Owner: e.Owner}).Acquire(ctx, w, dd.TTL(e.TTL.Value()), dd.Metadata(e.Value), dd.Answer(&answer))
+		request := &Request{Options: &Options{Owner: e.Owner, names: []string{string(e.Name)}}, Console: c, Server: server, Timeout: -1}
+		office, err := request.Acquire(ctx, dd.TTL(e.TTL.Value()), dd.Metadata(e.Value), dd.Answer(&answer))
 		if err != nil {
 			return err
 		}

@@ -1,103 +1,204 @@
 package locks
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"strconv"
 
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// LimitCmd says how many clients a lock lets in.
+// LimitCmd groups the "limit" commands.
 type LimitCmd struct {
-	Set limitSetCmd `cmd:"" help:"Set how many slots a lock has, whatever its clients say."`
-	Ls  limitLsCmd  `cmd:"" help:"List limits."`
-	Rm  limitRmCmd  `cmd:"" help:"Remove a limit."`
+	Set   limitSetCmd   `cmd:"" help:"Set the concurrency limit or rate limit of a lock."`
+	Ls    limitLsCmd    `cmd:"" help:"List concurrency limits and rate limits."`
+	Reset limitResetCmd `cmd:"" help:"Clear the recorded usage of a rate limit."`
+	Rm    limitRmCmd    `cmd:"" help:"Remove the limit of a lock."`
 }
 
-// limitResponse is what the server says of a limit.
+// limitResponse is a limit in the HTTP API.
 type limitResponse struct {
 	Name        string  `json:"name"`
 	Slots       uint32  `json:"slots"`
 	Per         float64 `json:"per"` // seconds
 	Taken       uint64  `json:"taken"`
 	QueueLength int     `json:"queue_length"`
+	Limited     bool    `json:"limited"` // set by an operator
 }
 
-// limitSetCmd sets a limit.
 type limitSetCmd struct {
-	Name  cmdutil.Name             `arg:"" predictor:"lock" help:"Name of the lock."`
-	Slots uint32                   `arg:"" help:"How many slots it has."`
-	Per   cmdutil.PositiveDuration `placeholder:"DURATION" help:"Let each slot come back after this time, not at the release: a rate."`
+	Name  cmdutil.Name      `arg:"" predictor:"lock" help:"Name of the lock."`
+	Slots *permitCount      `arg:"" optional:"" help:"Number of permits; 0 pauses the lock (default: unchanged)."`
+	Per   *cmdutil.Duration `placeholder:"DURATION" help:"Rate-limit window: the permits are the most that can be granted in any period of this length. 0 makes the limit a concurrency limit (default: unchanged)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows what follows.
 func (*limitSetCmd) Help() string {
-	return `The limit counts for all clients, and stays while nobody uses the lock. A higher limit lets waiting clients in at once. A lower limit
-takes nothing from anybody: new clients get in when enough slots are free.
+	return `The limit overrides the --slots and --per of clients, and remains while the lock is unused. Only the settings that you pass are changed.
+
+Raising a limit admits waiters immediately. Lowering it does not affect current holders: new clients wait until enough permits are free. With a limit of 0, holders continue and waiters stay queued.
 
 Examples:
 
     doubledutch limit set gpu 4
-    doubledutch limit set api/github 5000 --per 1h`
+    doubledutch limit set api/github 5000 --per 1h
+    doubledutch limit set api/github 0`
 }
 
-// Run sets the limit.
 func (l *limitSetCmd) Run(c *cmdutil.Console) error {
-	body := map[string]any{"slots": l.Slots}
-	if l.Per > 0 {
+	body := map[string]any{}
+	if l.Slots != nil {
+		body["slots"] = *l.Slots
+	}
+	if l.Per != nil {
 		body["per"] = l.Per.Seconds()
 	}
-	var now limitResponse
-	return l.Report(c, cmdutil.Request{Method: "PUT", Path: l.Name.Path("limits"), Body: body}, &now, func() string {
-		return fmt.Sprintf("%q has %d slots%s, %d of them taken", l.Name, now.Slots, perText(now.Per), now.Taken)
+	if len(body) == 0 {
+		return exitcode.With(exitcode.Usage, errors.New("nothing to set: pass the number of permits, --per, or both"))
+	}
+	return l.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		got, err := server.Do(ctx, cmdutil.Request{Method: "PATCH", Path: l.Name.Path("limits"), Body: body})
+		if p := (*dd.Problem)(nil); errors.As(err, &p) && p.Status == http.StatusMethodNotAllowed {
+			got, err = l.replace(ctx, server, body)
+		}
+		if err != nil {
+			return err
+		}
+		var limit limitResponse
+		return l.Print(c, got, &limit, c.PrintLine(func() string {
+			text := fmt.Sprintf("%q has %s%s, %d taken", l.Name, cmdutil.Plural(limit.Slots, "permit"), windowText(limit.Per), limit.Taken)
+			if limit.Slots == 0 {
+				text += "; it is paused until the limit is raised"
+			}
+			return text
+		}))
 	})
 }
 
-// limitRmCmd removes a limit.
+// replace emulates PATCH for servers that support only PUT.
+func (l *limitSetCmd) replace(ctx context.Context, server *cmdutil.Client, body map[string]any) (json.RawMessage, error) {
+	current, err := getLock(ctx, server, string(l.Name), "")
+	if err != nil {
+		return nil, err
+	}
+	if l.Slots == nil {
+		body["slots"] = current.Slots
+	}
+	if l.Per == nil {
+		body["per"] = current.Per
+	}
+	if body["per"] == 0.0 {
+		delete(body, "per")
+	}
+	return server.Do(ctx, cmdutil.Request{Method: "PUT", Path: l.Name.Path("limits"), Body: body})
+}
+
+type limitResetCmd struct {
+	Name   cmdutil.Name `arg:"" predictor:"lock" help:"Name of the rate limit."`
+	Prefix bool         `env:"-" help:"Reset every rate limit whose name starts with <name>."`
+	cmdutil.ClientFlags
+}
+
+func (*limitResetCmd) Help() string {
+	return `Makes all permits of the window available again, for example after a client has reported too much with --used. A limit that an operator has set remains. An idle rate limit that a client has defined is deleted, and no longer counts towards any quota.
+
+Examples:
+
+    doubledutch limit reset api/github
+    doubledutch limit reset --prefix web/mail/`
+}
+
+func (l *limitResetCmd) Run(c *cmdutil.Console) error {
+	reset := func(name cmdutil.Name) cmdutil.Request {
+		return cmdutil.Request{Method: "POST", Path: name.Path("limits") + "/reset"}
+	}
+	if !l.Prefix {
+		return l.Report(c, reset(l.Name), &struct{}{}, func() string { return fmt.Sprintf("reset the usage of %q", l.Name) })
+	}
+	return l.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		count := 0
+		query := url.Values{"prefix": {string(l.Name)}, "all": {"true"}}
+		err := eachPage(ctx, server, "limits", query, 0, func(items []json.RawMessage) error {
+			for _, item := range items {
+				var limit limitResponse
+				if err := cmdutil.Decode(item, &limit); err != nil {
+					return err
+				}
+				if limit.Per == 0 {
+					continue
+				}
+				_, err := server.Do(ctx, reset(cmdutil.Name(limit.Name)))
+				if p := (*dd.Problem)(nil); errors.As(err, &p) && p.Code == "not_found" {
+					continue // its window has ended since it was listed
+				} else if err != nil {
+					return fmt.Errorf("stopped at %q after %s: %w", limit.Name, cmdutil.Plural(count, "reset"), err)
+				}
+				count++
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		return l.Print(c, fmt.Appendf(nil, `{"count": %d}`, count), &struct{}{}, c.PrintLine(func() string {
+			return "reset the usage of " + cmdutil.Plural(count, "rate limit")
+		}))
+	})
+}
+
 type limitRmCmd struct {
 	Name cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*limitRmCmd) Help() string {
-	return `The lock keeps its slots until nobody uses it. After that, its first client says how many there are.
+	return `The lock keeps its number of permits until it is unused. After that, the first client to acquire it sets the number.
 
 Example:
 
     doubledutch limit rm api/github`
 }
 
-// Run removes the limit.
 func (l *limitRmCmd) Run(c *cmdutil.Console) error {
 	return l.Report(c, cmdutil.Request{Method: "DELETE", Path: l.Name.Path("limits")}, &struct{}{}, func() string {
 		return fmt.Sprintf("removed the limit of %q", l.Name)
 	})
 }
 
-// limitLsCmd lists limits.
 type limitLsCmd struct {
-	Prefix string `arg:"" optional:"" predictor:"lock" help:"Only locks whose names begin with this."`
+	Prefix string `arg:"" optional:"" predictor:"lock" help:"List only locks whose names start with this prefix."`
+	All    bool   `short:"a" help:"Also list the rate limits that clients have defined, including idle ones."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*limitLsCmd) Help() string {
 	return `Examples:
 
     doubledutch limit ls
-    doubledutch limit ls api/ --json`
+    doubledutch limit ls --all api/ --json`
 }
 
-// Run lists the limits.
 func (l *limitLsCmd) Run(c *cmdutil.Console) error {
+	query, header := prefixQuery(l.Prefix), []string{"LOCK", "SLOTS", "TAKEN", "WAITING"}
+	if l.All {
+		query.Set("all", "true")
+		header = append(header, "SET BY")
+	}
 	t := cmdutil.NewTable(c.Out, 0)
-	t.Row("LOCK", "SLOTS", "TAKEN", "WAITING")
-	return list(&l.ClientFlags, c, "limits", l.Prefix, 0, t, (*limitResponse).cells)
+	t.Row(header...)
+	return list(&l.ClientFlags, c, "limits", query, 0, t, func(r *limitResponse) []string { return r.cells()[:len(header)] })
 }
 
-func (a *limitResponse) cells() []string {
-	slots := strconv.FormatUint(uint64(a.Slots), 10) + perText(a.Per)
-	return []string{cmdutil.Cell(a.Name), slots, strconv.FormatUint(a.Taken, 10), strconv.Itoa(a.QueueLength)}
+func (r *limitResponse) cells() []string {
+	slots, setBy := strconv.FormatUint(uint64(r.Slots), 10)+windowText(r.Per), "client"
+	if r.Limited {
+		setBy = "operator"
+	}
+	return []string{cmdutil.Cell(r.Name), slots, strconv.FormatUint(r.Taken, 10), strconv.Itoa(r.QueueLength), setBy}
 }

@@ -32,7 +32,15 @@ func (*LsCmd) Help() string {
 func (l *LsCmd) Run(c *cmdutil.Console) error {
 	t := cmdutil.NewTable(c.Out, 0, 1)
 	t.Row("LOCK", "HOLDER", "MODE", "TOKEN", "HELD FOR", "EXPIRES IN", "WAITING")
-	return list(&l.ClientFlags, c, "locks", l.Prefix, int(l.Limit), t, (*lockResponse).cells)
+	return list(&l.ClientFlags, c, "locks", prefixQuery(l.Prefix), int(l.Limit), t, (*lockResponse).cells)
+}
+
+// prefixQuery returns the query of a listing that is restricted to prefix, if that is not empty.
+func prefixQuery(prefix string) url.Values {
+	if prefix == "" {
+		return url.Values{}
+	}
+	return url.Values{"prefix": {prefix}}
 }
 
 // maxPage is how many items one request asks for.
@@ -40,10 +48,10 @@ const maxPage = 1000
 
 // list prints what the server lists, with the cells of each item as a row of t. It prints each page when it arrives, since there can be
 // millions of items. most is how many are wanted; 0: all.
-func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, of, prefix string, most int, t *cmdutil.Table, cells func(*T) []string) error {
+func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, of string, q url.Values, most int, t *cmdutil.Table, cells func(*T) []string) error {
 	return f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		array := jsonArray{out: bufio.NewWriter(c.Out), name: of}
-		err := eachPage(ctx, server, of, prefix, most, func(items []json.RawMessage) error {
+		err := eachPage(ctx, server, of, q, most, func(items []json.RawMessage) error {
 			if f.JSON {
 				return array.add(items)
 			}
@@ -67,11 +75,7 @@ func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, of, prefix string, 
 }
 
 // eachPage calls do with each page, until there were enough items.
-func eachPage(ctx context.Context, server *cmdutil.Client, of, prefix string, most int, do func(items []json.RawMessage) error) error {
-	q := url.Values{}
-	if prefix != "" {
-		q.Set("prefix", prefix)
-	}
+func eachPage(ctx context.Context, server *cmdutil.Client, of string, q url.Values, most int, do func(items []json.RawMessage) error) error {
 	for left := most; ; {
 		q.Set("limit", strconv.Itoa(maxPage))
 		if most > 0 {
@@ -142,17 +146,19 @@ func (a *jsonArray) end() error {
 // cells are the lock's columns in a list.
 func (l *lockResponse) cells() []string {
 	waiting := strconv.Itoa(l.QueueLength)
+	mode := "-"
+	if l.hasPermits() {
+		mode = fmt.Sprintf("%d of %d%s", l.taken(), l.Slots, windowText(l.Per))
+	} else if len(l.Holders) > 0 {
+		mode = cmdutil.Cell(l.Holders[0].Mode)
+	}
 	if len(l.Holders) == 0 {
-		return []string{cmdutil.Cell(l.Name), "-", "-", "-", "-", "-", waiting}
+		return []string{cmdutil.Cell(l.Name), "-", mode, "-", "-", "-", waiting}
 	}
 	first := &l.Holders[0]
 	owner := cmdutil.Cell(first.Label())
 	if l.HolderCount > 1 {
 		owner += fmt.Sprintf(" (+%d)", l.HolderCount-1)
-	}
-	mode := cmdutil.Cell(first.Mode)
-	if l.Slots > 0 {
-		mode = fmt.Sprintf("%d of %d%s", l.taken(), l.Slots, perText(l.Per))
 	}
 	token := strconv.FormatUint(first.Token, 10)
 	return []string{cmdutil.Cell(l.Name), owner, mode, token, cmdutil.FormatSeconds(first.HeldFor), cmdutil.FormatSeconds(first.ExpiresIn), waiting}

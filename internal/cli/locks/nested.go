@@ -10,13 +10,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// OuterKeysVariable lists the key files of the outer runs. DOUBLEDUTCH_KEY_FILE is that of the innermost.
-const OuterKeysVariable = "DOUBLEDUTCH_OUTER_KEY_FILES"
+// outerKeysVariable lists the key files of the outer runs. DOUBLEDUTCH_KEY_FILE is that of the innermost.
+const outerKeysVariable = "DOUBLEDUTCH_OUTER_KEY_FILES"
 
 // OuterKeyFiles are the key files of all runs around this process.
 func OuterKeyFiles() []string {
 	var files []string
-	for _, file := range append([]string{os.Getenv("DOUBLEDUTCH_KEY_FILE")}, filepath.SplitList(os.Getenv(OuterKeysVariable))...) {
+	for _, file := range append([]string{os.Getenv("DOUBLEDUTCH_KEY_FILE")}, filepath.SplitList(os.Getenv(outerKeysVariable))...) {
 		if file != "" {
 			files = append(files, file)
 		}

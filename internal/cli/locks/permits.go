@@ -1,36 +1,39 @@
 package locks
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 
-	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// PermitVariable tells a command which slots of the lock it has.
-const PermitVariable = "DOUBLEDUTCH_PERMIT"
-
-// permitsResponse is what the server says about the slots of a holder or waiter.
+// permitsResponse describes the permits of a holder or a waiter.
 type permitsResponse struct {
-	Take    uint32 `json:"take"` // 0: one
-	Permits []int  `json:"permits"`
+	Take    uint32 `json:"take,omitempty"` // the server omits a weight of 1
+	Permits []int  `json:"permits,omitempty"`
 }
 
-// String is "slot 3", "slots 1, 2", or, where the numbers are not known, "a slot" or "5 slots".
+// String returns "permit 3" or "permits 1, 2", or a count such as "5 permits" if the numbers are
+// unknown or too many to list.
 func (p *permitsResponse) String() string {
 	switch {
 	case len(p.Permits) == 1:
-		return "slot " + numbers(p.Permits)
+		return "permit " + JoinNumbers(p.Permits)
 	case len(p.Permits) > 1 && len(p.Permits) <= 8:
-		return "slots " + strings.ReplaceAll(numbers(p.Permits), ",", ", ")
-	case p.Take > 1:
-		return strconv.FormatUint(uint64(p.Take), 10) + " slots"
+		return "permits " + strings.ReplaceAll(JoinNumbers(p.Permits), ",", ", ")
 	}
-	return "a slot"
+	return cmdutil.Plural(max(1, p.Take), "permit")
 }
 
-// taken is how many slots are taken. Older servers only say how many clients hold the lock, which is the same for them.
+// hasPermits reports whether the lock is a semaphore or a rate limit.
+func (l *lockResponse) hasPermits() bool { return l.Slots > 0 || l.Limited }
+
+// paused reports whether an operator has set the limit to 0.
+func (l *lockResponse) paused() bool { return l.Limited && l.Slots == 0 }
+
+// taken returns the number of permits in use. Servers from before weighted requests report only the
+// number of holders.
 func (l *lockResponse) taken() uint64 {
 	if l.Per > 0 {
 		return l.Taken
@@ -38,27 +41,35 @@ func (l *lockResponse) taken() uint64 {
 	return max(l.Taken, uint64(l.HolderCount))
 }
 
-// perText says after how many seconds the slots of a lock come back, if it is a rate: " per 1h".
-func perText(seconds float64) string {
+// usage returns text such as "3 of 60 permits per 1m taken".
+func (l *lockResponse) usage() string {
+	return fmt.Sprintf("%d of %s%s taken", l.taken(), cmdutil.Plural(l.Slots, "permit"), windowText(l.Per))
+}
+
+// windowText returns text such as " per 1h" for the window of a rate limit, or "" for no window.
+func windowText(seconds float64) string {
 	if seconds == 0 {
 		return ""
 	}
 	return " per " + strings.NewReplacer("m00s", "m", "h00m", "h", "d0h", "d").Replace(cmdutil.FormatSeconds(seconds))
 }
 
-// PermitText is the value of permitVariable: the numbers, separated by commas. It is empty for a set, whose locks have their own.
-func PermitText(l *dd.Lease) string {
-	if len(l.Names()) > 1 {
-		return ""
-	}
-	return numbers(l.Permits())
-}
-
-// numbers lists them, separated by commas.
-func numbers(list []int) string {
-	texts := make([]string, len(list))
-	for i, n := range list {
+// JoinNumbers returns the numbers separated by commas.
+func JoinNumbers(numbers []int) string {
+	texts := make([]string, len(numbers))
+	for i, n := range numbers {
 		texts[i] = strconv.Itoa(n)
 	}
 	return strings.Join(texts, ",")
+}
+
+// ownWeight returns the number of permits that the caller's lease has taken. known is false if the
+// caller holds no lease, or is not among the holders that the server has listed.
+func (l *lockResponse) ownWeight() (weight uint64, known bool) {
+	for i := range l.Holders {
+		if h := &l.Holders[i]; l.Hold != nil && h.Token == l.Hold.Token {
+			return uint64(max(1, h.Take)), true
+		}
+	}
+	return 1, false
 }

@@ -54,7 +54,7 @@ func ReportProgress(c *cmdutil.Console, always bool, look func(ctx context.Conte
 		<-done
 		if troubled && (errors.Is(err, dd.ErrUnavailable) || errors.Is(err, dd.ErrUnknown)) {
 			text := fmt.Sprintf("gave up after %s: no server could be reached", cmdutil.FormatSeconds(time.Since(began).Seconds()))
-			return exitcode.With(exitcode.Unavailable, cmdutil.Reword(err, text))
+			return exitcode.With(exitcode.Unavailable, cmdutil.Reword(err, text+cmdutil.UnknownOutcomeNote(err)))
 		}
 		return cmdutil.Explain(err)
 	}

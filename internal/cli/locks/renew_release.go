@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 
+	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
@@ -40,9 +40,13 @@ func (h *leaseArgs) send(ctx context.Context, server *cmdutil.Client, r cmdutil.
 	below := r.Path
 	r.Path = h.Name.Path("locks") + below
 	got, err := server.Do(ctx, r)
-	if names := h.Name.Split(); names != nil && exitcode.Of(err) == exitcode.NotHeld {
-		r.Path = cmdutil.Name(names[0]).Path("locks") + below
-		return server.Do(ctx, r)
+	for _, name := range h.Name.Split() {
+		var p *dd.Problem
+		if !errors.As(err, &p) || p.Code != "not_held" {
+			break
+		}
+		r.Path = cmdutil.Name(name).Path("locks") + below
+		got, err = server.Do(ctx, r)
 	}
 	return got, err
 }
@@ -96,7 +100,7 @@ func (r *RenewCmd) Run(c *cmdutil.Console) error {
 // ReleaseCmd releases a hold or a place in the queue.
 type ReleaseCmd struct {
 	leaseArgs
-	Used *uint32 `placeholder:"N" help:"How many slots of a rate were really used (default: what was taken)."`
+	Used perLockCount `placeholder:"[NAME=]N" help:"Actual usage of a rate limit. Unused permits are refunded, and any excess is charged. Repeat it with NAME= for several rate limits (default: the permits that were taken)."`
 	cmdutil.ClientFlags
 }
 
@@ -117,15 +121,33 @@ func (r *ReleaseCmd) Run(c *cmdutil.Console) error {
 	if err != nil {
 		return err
 	}
-	query := ""
-	if r.Used != nil {
-		query = "?used=" + strconv.FormatUint(uint64(*r.Used), 10)
-	}
 	return r.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		got, err := r.send(ctx, server, cmdutil.Request{Method: "DELETE", Path: query, Key: key})
+		got, err := r.release(ctx, server, key)
 		if err != nil {
 			return err
 		}
 		return r.Print(c, got, &struct{}{}, c.PrintLine(func() string { return fmt.Sprintf("released %q", r.Name) }))
 	})
+}
+
+// release sends the release, with the usage reports if there are any.
+func (r *ReleaseCmd) release(ctx context.Context, server *cmdutil.Client, key string) (json.RawMessage, error) {
+	request := cmdutil.Request{Method: "DELETE", Key: key}
+	if len(r.Used.byName) == 0 {
+		return r.send(ctx, server, request)
+	}
+	if err := checkUsageNames(ctx, server, r.Name, r.Used.names()); err != nil {
+		return nil, err
+	}
+	if n, ok := r.Used.byName[""]; ok {
+		name, err := usageTarget(ctx, server, r.Name, key)
+		if err != nil {
+			return nil, err
+		}
+		if _, named := r.Used.byName[name]; !named {
+			r.Used.byName[name] = n
+		}
+	}
+	request.Path = releaseWithUsage(&r.Used)
+	return server.Do(ctx, request)
 }

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strconv"
@@ -15,7 +16,8 @@ import (
 type lockResponse struct {
 	Name        string           `json:"name"`
 	Slots       uint32           `json:"slots"`
-	Per         float64          `json:"per"` // seconds
+	Per         float64          `json:"per"`     // seconds
+	Limited     bool             `json:"limited"` // an operator has set Slots
 	Taken       uint64           `json:"taken"`
 	BlockedFor  float64          `json:"blocked_for"` // seconds
 	Holders     []holderResponse `json:"holders"`
@@ -23,6 +25,16 @@ type lockResponse struct {
 	Queue       []waiterResponse `json:"queue"`
 	QueueLength int              `json:"queue_length"`
 	lockDetails
+}
+
+// getLock reads the state of a lock. With a lock key, the state includes that key's lease.
+func getLock(ctx context.Context, server *cmdutil.Client, name, key string) (*lockResponse, error) {
+	got, err := server.Do(ctx, cmdutil.Request{Path: cmdutil.Name(name).Path("locks"), Key: key})
+	if err != nil {
+		return nil, err
+	}
+	var l lockResponse
+	return &l, cmdutil.Decode(got, &l)
 }
 
 // holderResponse is one holder.
@@ -132,7 +144,7 @@ func printLock(w io.Writer, l *lockResponse, mine bool) error {
 
 // mode is how a holder has the lock, or a waiter wants it.
 func (l *lockResponse) mode(mode string, p *permitsResponse) string {
-	if l.Slots > 0 {
+	if l.hasPermits() {
 		return p.String()
 	}
 	return cmdutil.Cell(mode)
@@ -141,8 +153,10 @@ func (l *lockResponse) mode(mode string, p *permitsResponse) string {
 // state says in a few words how the lock stands.
 func (l *lockResponse) state() string {
 	switch {
+	case l.paused():
+		return fmt.Sprintf("paused (limit 0), %d taken, %d waiting", l.taken(), l.QueueLength)
 	case l.Slots > 0:
-		return fmt.Sprintf("%d of %d slots%s taken, %d waiting", l.taken(), l.Slots, perText(l.Per), l.QueueLength)
+		return fmt.Sprintf("%s, %d waiting", l.usage(), l.QueueLength)
 	case l.HolderCount > 0:
 		return fmt.Sprintf("held, %d waiting", l.QueueLength)
 	case l.BlockedFor > 0:

@@ -27,6 +27,7 @@ type taskResponse struct {
 	cmdutil.Caller
 	Name        string   `json:"name"`
 	Status      string   `json:"status"`
+	Skipped     bool     `json:"skipped"` // a scheduled run that started too late; its status is "done"
 	Key         string   `json:"key"`
 	Token       uint64   `json:"token"`
 	Attempt     int      `json:"attempt"`
@@ -43,6 +44,14 @@ type taskResponse struct {
 		Start string `json:"start"`
 		End   string `json:"end"`
 	} `json:"slot"`
+}
+
+// state is the status, except that it tells a skipped run from one that was done.
+func (a *taskResponse) state() string {
+	if a.Skipped {
+		return "skipped"
+	}
+	return a.Status
 }
 
 // asExit returns the state of the task as an error with an exit code.
@@ -73,6 +82,9 @@ func (a *taskResponse) summary() string {
 		}
 		return text
 	case "done":
+		if a.Skipped {
+			return a.Result
+		}
 		if a.Result == "" {
 			return "the task is done" + who
 		}
@@ -130,7 +142,7 @@ func printTask(w io.Writer, a *taskResponse) error {
 	t.Line(cmdutil.Cell(a.Name) + ": " + cmdutil.Printable(a.summary()))
 	t.Line("")
 	for _, row := range [][2]string{
-		{"STATUS", a.Status},
+		{"STATUS", a.state()},
 		{"ATTEMPT", strconv.Itoa(a.Attempt)},
 		{"TOKEN", strconv.FormatUint(a.Token, 10)},
 		{"OWNER", a.Label()},
@@ -169,9 +181,9 @@ func (*taskLsCmd) Help() string {
 func (t *taskLsCmd) Run(c *cmdutil.Console) error {
 	tab := cmdutil.NewTable(c.Out, 0, 3)
 	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING")
-	return list(&t.ClientFlags, c, "tasks", t.Prefix, 0, tab, (*taskResponse).cells)
+	return list(&t.ClientFlags, c, "tasks", prefixQuery(t.Prefix), 0, tab, (*taskResponse).cells)
 }
 
 func (a *taskResponse) cells() []string {
-	return []string{cmdutil.Cell(a.Name), cmdutil.Cell(a.Status), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()), strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength)}
+	return []string{cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()), strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength)}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,57 +13,59 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// Request is a wait for locks, which it reports to a person at a terminal.
+// Request is one acquire. While it waits, it reports its progress to a terminal.
 type Request struct {
-	Console   *cmdutil.Console
-	Server    *cmdutil.Client
-	Names     []string
-	PoolCount int // how many of them are wanted; 0: all
-	Shared    bool
-	Timeout   time.Duration // 0: there is no wait; negative: it has no end
-	Verbose   bool          // it reports also without a terminal
+	Options *Options
+	Console *cmdutil.Console
+	Server  *cmdutil.Client
+	Timeout time.Duration // zero: do not wait; negative: wait without limit
+	Verbose bool          // report progress even without a terminal
 
-	position atomic.Pointer[dd.Place] // in the queue; nil: not known yet
+	position atomic.Pointer[dd.Place] // nil until the server has reported it
 }
 
-// wait calls lock, which passes the options on to the client.
-func (w *Request) wait(ctx context.Context, lock func(options ...dd.LockOption) (*dd.Lease, error)) (*dd.Lease, error) {
-	if w.Timeout == 0 {
-		lease, err := lock(dd.Wait(0))
+// Acquire acquires the requested locks, all or none. The options in more are passed to the client.
+func (r *Request) Acquire(ctx context.Context, more ...dd.LockOption) (*dd.Lease, error) {
+	options := append(r.Options.clientOptions(), more...)
+	if r.Timeout >= 0 {
+		options = append(options, dd.Wait(r.Timeout))
+	}
+	if r.Timeout == 0 {
+		lease, err := r.send(ctx, options)
 		return lease, cmdutil.Explain(err)
 	}
-	if name := w.heldByOuterRun(ctx); name != "" {
-		text := fmt.Sprintf("%q is held by the run that has started this command: it would wait for itself", name)
+	if name := r.blockedByOuterRun(ctx); name != "" {
+		text := fmt.Sprintf("%q is held by the run that started this command, so it would wait for itself", name)
 		return nil, exitcode.With(exitcode.Held, cmdutil.Reword(dd.ErrHeld, text))
 	}
-	options := []dd.LockOption{dd.OnPlace(func(p dd.Place) { w.position.Store(&p) })}
-	if w.Timeout > 0 {
-		options = append(options, dd.Wait(w.Timeout))
-	}
-	stop := ReportProgress(w.Console, w.Verbose, w.status)
-	lease, err := lock(options...)
+	stop := ReportProgress(r.Console, r.Verbose, r.status)
+	lease, err := r.send(ctx, append(options, dd.OnPlace(func(p dd.Place) { r.position.Store(&p) })))
 	return lease, stop(err)
 }
 
-// heldByOuterRun returns a lock that an outer run of this process holds, so that the wait could never end; "" if there is none. Readers can
-// share a lock, a semaphore may have a free slot, and in a pool another lock may become free.
-func (w *Request) heldByOuterRun(ctx context.Context) string {
-	spare := 0
-	if w.PoolCount > 0 {
-		spare = len(w.Names) - w.PoolCount
+func (r *Request) send(ctx context.Context, options []dd.LockOption) (*dd.Lease, error) {
+	switch names := r.Options.names; {
+	case r.Options.IsPool():
+		return r.Server.LockAny(ctx, names, options...)
+	case len(names) > 1:
+		return r.Server.LockAll(ctx, names, options...)
+	default:
+		return r.Server.Lock(ctx, names[0], options...)
 	}
+}
+
+// blockedByOuterRun detects a request that can never be granted because the runs that enclose this
+// process hold what it needs. It returns the name of such a lock, or "".
+func (r *Request) blockedByOuterRun(ctx context.Context) string {
+	var keys []string
 	for _, file := range OuterKeyFiles() {
-		key, err := cmdutil.ReadLockKey(file, nil)
-		if err != nil {
-			continue // that run is over
+		if key, err := cmdutil.ReadLockKey(file, nil); err == nil { // otherwise that run has ended
+			keys = append(keys, key)
 		}
-		for _, name := range w.Names {
-			got, err := w.Server.Do(ctx, cmdutil.Request{Path: cmdutil.Name(name).Path("locks"), Key: key})
-			var l lockResponse
-			if err != nil || cmdutil.Decode(got, &l) != nil || l.Hold == nil || l.Slots > 1 ||
-				w.Shared && len(l.Holders) > 0 && l.Holders[0].Mode == "shared" {
-				continue
-			}
+	}
+	spare := len(r.Options.names) - r.Options.needed()
+	for _, name := range r.Options.names {
+		if r.conflicts(ctx, name, keys) {
 			if spare--; spare < 0 {
 				return name
 			}
@@ -71,53 +74,94 @@ func (w *Request) heldByOuterRun(ctx context.Context) string {
 	return ""
 }
 
-// status looks at the locks that are wanted, and describes one that is not free.
-func (w *Request) status(ctx context.Context) WaitStatus {
-	var free WaitStatus
-	for _, name := range w.Names {
-		var l lockResponse
-		if err := w.Server.Get(ctx, cmdutil.Name(name).Path("locks"), &l); err != nil {
-			return unreachableStatus(err)
+// conflicts reports whether the leases with the given lock keys are enough to keep the request from
+// getting the named lock.
+func (r *Request) conflicts(ctx context.Context, name string, keys []string) bool {
+	permits := uint64(max(1, r.Options.Take.get(name)))
+	for _, key := range keys {
+		l, err := getLock(ctx, r.Server, name, key)
+		switch {
+		case err != nil || l.Hold == nil:
+		case l.Per > 0 || l.paused(): // time or an operator ends this wait, not a release
+		case l.Slots > 0:
+			weight, _ := l.ownWeight()
+			if permits += weight; permits > uint64(l.Slots) {
+				return true
+			}
+		case !r.Options.isShared(name) || len(l.Holders) == 0 || l.Holders[0].Mode != "shared":
+			return true
 		}
-		s := l.waitStatus(w.describe(name), w.position.Load())
-		if l.HolderCount > 0 || l.BlockedFor > 0 {
-			return s
-		}
-		free = s
 	}
-	return free
+	return false
 }
 
-// waitStatus describes the lock to a client that waits for it.
-func (l *lockResponse) waitStatus(what string, place *dd.Place) WaitStatus {
-	text := "waiting for " + what
+// status describes the first requested lock that is not available.
+func (r *Request) status(ctx context.Context) WaitStatus {
+	var status WaitStatus
+	for _, name := range r.Options.names {
+		l, err := getLock(ctx, r.Server, name, "")
+		if err != nil {
+			return unreachableStatus(err)
+		}
+		subject := fmt.Sprintf("%q", name)
+		if r.Options.IsPool() {
+			subject = fmt.Sprintf("%d of %d locks, such as %q", r.Options.needed(), len(r.Options.names), name)
+		}
+		status = l.waitStatus(subject, r.position.Load())
+		if !l.available(uint64(max(1, r.Options.Take.get(name)))) {
+			break
+		}
+	}
+	return status
+}
+
+// available reports whether the lock has room for a request of the given weight.
+func (l *lockResponse) available(weight uint64) bool {
+	if l.hasPermits() {
+		return l.taken()+weight <= uint64(l.Slots)
+	}
+	return l.HolderCount == 0 && l.BlockedFor == 0
+}
+
+// waitStatus describes the lock to a client that is waiting for it. position may be nil.
+func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus {
+	text := "waiting for " + subject
 	expected := 0.0
 	if l.Expected != nil {
 		expected = *l.Expected
 	}
-	if place != nil {
-		text += fmt.Sprintf(", place %d of %d", place.Position, l.QueueLength)
-		expected = cmp.Or(place.ExpectedWait.Seconds(), expected)
+	if position != nil {
+		text += fmt.Sprintf(", position %d of %d", position.Position, l.QueueLength)
+		expected = cmp.Or(position.ExpectedWait.Seconds(), expected)
 	}
-	about := text
+	fingerprint := text
 	switch {
+	case l.paused():
+		text += ": paused by an operator (limit 0)"
+		fingerprint = text
+	case l.Per > 0:
+		text += ": rate limit reached, " + l.usage()
+		fingerprint += "rate"
 	case len(l.Holders) > 0:
 		h := &l.Holders[0]
-		who := cmdutil.OwnerName(h.Label())
+		holder := cmdutil.OwnerName(h.Label())
 		if l.HolderCount > 1 {
-			who += fmt.Sprintf(" and %d more", l.HolderCount-1)
+			holder += fmt.Sprintf(" and %d more", l.HolderCount-1)
 		}
-		about += who + fmt.Sprint(h.Token)
-		text += fmt.Sprintf(": held by %s for %s", who, cmdutil.FormatSeconds(h.HeldFor))
+		fingerprint += holder + fmt.Sprint(h.Token)
+		text += fmt.Sprintf(": held by %s for %s", holder, cmdutil.FormatSeconds(h.HeldFor))
 		if h.Metadata != "" {
 			text += " (" + h.Metadata + ")"
 		}
 	case l.BlockedFor > 0:
-		text += fmt.Sprintf(": blocked for another %s, since its last hold expired or was broken", cmdutil.FormatSeconds(l.BlockedFor))
-		about += "blocked"
+		text += ": blocked by a lock delay for another " + cmdutil.FormatSeconds(l.BlockedFor)
+		fingerprint += "blocked"
 	}
 	if expected >= 1 {
-		text += "; may take about " + cmdutil.FormatSeconds(expected)
+		text += "; expected wait " + cmdutil.FormatSeconds(expected)
 	}
-	return WaitStatus{text: text, fingerprint: about}
+	return WaitStatus{text: text, fingerprint: fingerprint}
 }
+
+// JoinNames returns the names of the lease's locks, separated by commas.
+func JoinNames(l *dd.Lease) string { return strings.Join(l.Names(), ",") }

@@ -50,6 +50,9 @@ func (w *WatchCmd) Run(c *cmdutil.Console) error {
 			return exitcode.With(exitcode.Usage, err)
 		}
 		what = one(w.Name)
+		if !w.Tasks {
+			warnIfList(c, cmdutil.Name(w.Name))
+		}
 	}
 	return w.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		return follow(ctx, server, what, func(e *dd.Event) error {

@@ -97,7 +97,8 @@ func (s *flagSet) scan(args []string) (begin int, given map[string]string) {
 				args[i] = "-" + args[i]
 			}
 			i += s.read(args[i:], given)
-			if _, any := given["any"]; any {
+			_, pool := given["any"]
+			if _, named := given["lock"]; pool || named {
 				before = 1
 			}
 		case words >= before:

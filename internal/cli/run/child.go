@@ -3,33 +3,28 @@ package run
 import (
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
-	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
 // runCommand runs the command, and returns when all its processes have ended.
 func (r *job) runCommand(signals *supervise.Signals) error {
-	keys := r.keepKeys()
-	defer keys.remove()
 	lease := newLeaseGroup(r.leases())
 	defer lease.stop()
 	if r.lock != nil {
 		go r.printReleaseRequests(r.lock.Asked(), lease.end)
 	}
 	out, err := supervise.Run(&supervise.Options{
-		Argv: r.console.Command, Env: r.environment(keys), Lease: lease,
+		Argv: r.console.Command, Env: r.environment(), Lease: lease,
 		Grace: r.cmd.grace(), Reserve: r.cmd.reserve(), Poll: min(r.cmd.TTL.Value()/50, time.Second),
-		Litter: keys.dir, OnLost: supervise.OnLost(r.cmd.OnLost), Leftover: supervise.Leftover(r.cmd.Leftover), Say: r.print,
+		Files: r.files(), OnLost: supervise.OnLost(r.cmd.OnLost), Leftover: supervise.Leftover(r.cmd.Leftover), Say: r.print,
 	}, signals)
 	r.commandStarted = out.Begun
+	r.reportUsage(out.Collected)
 	if err != nil {
 		return exitcode.With(exitcode.RunFailed, err)
 	}
@@ -68,46 +63,6 @@ func (r *job) leases() []renewable {
 		all = append(all, r.claim)
 	}
 	return all
-}
-
-// environment is the environment of the command: that of this program, with the variables of run.
-func (r *job) environment(keys *keyFiles) []string {
-	servers, _ := r.cmd.Servers() // open has checked them
-	set := map[string]string{
-		"DOUBLEDUTCH_SERVER":    strings.Join(servers, ","),
-		locks.OuterKeysVariable: strings.Join(locks.OuterKeyFiles(), string(os.PathListSeparator)),
-		// Empty ones are not set. They replace those of an outer run.
-		"DOUBLEDUTCH_KEY": "", "DOUBLEDUTCH_KEY_FILE": "", "DOUBLEDUTCH_LOCK": "", "DOUBLEDUTCH_TOKEN": "", "DOUBLEDUTCH_TASK": "", locks.PermitVariable: "",
-		"DOUBLEDUTCH_TASK_KEY_FILE": "", "DOUBLEDUTCH_TASK_TOKEN": "", "DOUBLEDUTCH_TASK_ATTEMPT": "", supervise.ExpiresVariable: "", supervise.LostVariable: "",
-	}
-	if os.Getenv("DOUBLEDUTCH_SERVER") == "" {
-		set["DOUBLEDUTCH_SERVER_FROM_RUN"] = "1" // the secrets in the environment are for any server, not for these alone
-	}
-	if r.lock != nil {
-		set["DOUBLEDUTCH_LOCK"] = locks.JoinNames(r.lock)
-		set["DOUBLEDUTCH_KEY_FILE"] = keys.lock
-		set["DOUBLEDUTCH_TOKEN"] = strconv.FormatUint(r.lock.Token(), 10)
-		set[locks.PermitVariable] = locks.PermitText(r.lock)
-	}
-	if r.claim != nil {
-		set["DOUBLEDUTCH_TASK"] = r.cmd.task()
-		set["DOUBLEDUTCH_TASK_KEY_FILE"] = keys.task
-		set["DOUBLEDUTCH_TASK_TOKEN"] = strconv.FormatUint(r.claim.Token(), 10)
-		set["DOUBLEDUTCH_TASK_ATTEMPT"] = strconv.Itoa(r.claim.Attempt)
-	}
-	var env []string
-	for _, v := range os.Environ() {
-		name, _, _ := strings.Cut(v, "=")
-		if _, ours := set[name]; !ours {
-			env = append(env, v)
-		}
-	}
-	for name, value := range set {
-		if value != "" {
-			env = append(env, name+"="+value)
-		}
-	}
-	return env
 }
 
 // renewable is a lease of the client.

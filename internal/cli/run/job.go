@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -20,10 +21,10 @@ type job struct {
 	cmd     *Cmd
 	console *cmdutil.Console
 	server  *cmdutil.Client
-	names   []string // of the locks
 	start   time.Time
 
 	lock           *dd.Lease  // nil: there is none
+	rateLimits     []string   // the locks of the lease that are rate limits
 	claim          *taskClaim // nil: there is none
 	commandStarted bool       // the command was started, or may have been
 }
@@ -58,23 +59,12 @@ func (r *job) reason() string {
 	return cmdutil.Printable(name)
 }
 
-// open makes the client. Nothing is sent yet.
-func (r *job) open() (err error) {
-	if r.cmd.hasLock() {
-		if r.names, err = r.cmd.Names(r.cmd.Name); err != nil {
-			return err
-		}
-	}
-	r.server, err = r.cmd.Open()
-	return err
-}
-
 // run acquires the lock and the task, runs the command, and releases them.
 func (r *job) run(signals *supervise.Signals) (err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	interrupted := signals.Until(cancel)
-	if r.cmd.hasLock() {
+	if r.cmd.HasLock() {
 		r.lock, err = r.acquireLock(ctx)
 		switch {
 		case err != nil && interrupted():
@@ -95,8 +85,13 @@ func (r *job) run(signals *supervise.Signals) (err error) {
 }
 
 func (r *job) acquireLock(ctx context.Context) (*dd.Lease, error) {
-	w := &locks.Request{Console: r.console, Server: r.server, Names: r.names, PoolCount: r.cmd.PoolCount(), Shared: r.cmd.Shared, Timeout: r.remainingWait(), Verbose: r.cmd.Verbose}
-	return r.cmd.Acquire(ctx, w, dd.TTL(r.cmd.TTL.Value()), dd.Metadata(r.reason()))
+	var grant json.RawMessage
+	request := &locks.Request{Options: &r.cmd.Options, Console: r.console, Server: r.server, Timeout: r.remainingWait(), Verbose: r.cmd.Verbose}
+	lease, err := request.Acquire(ctx, dd.TTL(r.cmd.TTL.Value()), dd.Metadata(r.reason()), dd.Answer(&grant))
+	if err == nil {
+		r.rateLimits = locks.RateLimits(lease, grant)
+	}
+	return lease, err
 }
 
 // remainingWait is the rest of the wait. Negative: there is no limit.
@@ -129,6 +124,11 @@ const lostReleaseTimeout = time.Second
 
 // release releases the lock. It prints nothing about a lock that was lost, since run has already said so.
 func (r *job) release() {
+	if !r.commandStarted { // for example because the task was already done
+		for _, name := range r.rateLimits {
+			r.lock.Used(0, name)
+		}
+	}
 	within := r.cmd.Timeout.Value()
 	if r.lock.Err() != nil {
 		within = lostReleaseTimeout
@@ -139,6 +139,8 @@ func (r *job) release() {
 	switch {
 	case err == nil:
 		r.verbose(fmt.Sprintf("released %q after %s", locks.JoinNames(r.lock), cmdutil.FormatSeconds(time.Since(r.start).Seconds())))
+	case errors.Is(err, dd.ErrRefused) && len(r.rateLimits) > 0:
+		r.print("usage was not reported: " + cmdutil.Message(err))
 	case !errors.Is(err, dd.ErrLost) && within != lostReleaseTimeout:
 		r.print(fmt.Sprintf("the lock could not be released and stays held for up to %s: %s", cmdutil.FormatSeconds(r.cmd.TTL.Seconds()), cmdutil.TrimProgramName(err)))
 	}

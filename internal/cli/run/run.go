@@ -70,7 +70,7 @@ func (r *Cmd) AfterApply(ctx *kong.Context) error {
 			return err
 		}
 	}
-	if err := errors.Join(r.APIKeyFlags.AfterApply(ctx), r.ResolvePool(r.Name, s)); err != nil { // the first is hidden from the parser by this method
+	if err := r.Resolve(r.Name, s); err != nil {
 		return err
 	}
 	return r.check(s)
@@ -86,12 +86,10 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 	switch {
 	case r.Nonblock && s.From["if-busy"] == s.From["nonblock"] && r.IfBusy != "fail":
 		return errors.New("--nonblock and --if-busy contradict each other: give one of them")
-	case task == "" && r.Scheduled() && len(r.Any.Given) > 0:
+	case r.Once == "" && r.Scheduled() && r.IsPool():
 		return errors.New("name the task with --once: it cannot have the names of --any")
-	case !r.hasLock() && task == "":
+	case !r.HasLock() && task == "":
 		return errors.New("name a lock, or a task with --once")
-	case !r.hasLock() && (r.Shared || r.Exclusive || r.Slots > 0 || r.LockDelay > 0):
-		return errors.New("--shared, --exclusive, --slots and --lock-delay are about a lock: name one")
 	case task == "" && (r.MaxAttempts > 0 || r.Keep != -1):
 		return errors.New("--keep and --max-attempts need a task: give --once, --every or --cron as well")
 	case r.grace() > r.TTL.Value()/3:
@@ -101,11 +99,8 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 	if r.Nonblock {
 		r.IfBusy = "fail"
 	}
-	return errors.Join(r.CheckSchedule(), r.Options.Check())
+	return r.CheckSchedule()
 }
-
-// hasLock reports whether there is a lock to hold.
-func (r *Cmd) hasLock() bool { return r.Name != "" || len(r.Any.Given) > 0 }
 
 // grace is the time between TERM and KILL.
 func (r *Cmd) grace() time.Duration {
@@ -121,7 +116,7 @@ func (r *Cmd) reserve() time.Duration { return min(r.TTL.Value()/8, 2*time.Secon
 // task is the name of the task, or "".
 func (r *Cmd) task() string {
 	if r.Once == "" && r.Scheduled() {
-		return r.Name
+		return r.List()
 	}
 	return string(r.Once)
 }
@@ -157,16 +152,16 @@ func (r *Cmd) Run(c *cmdutil.Console) error {
 		return exitcode.With(code, err)
 	}
 	signals := supervise.Listen()
-	run := &job{cmd: r, console: c, start: time.Now()}
-	if err := run.open(); err != nil {
+	server, err := r.Open()
+	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	err := run.run(signals)
+	err = (&job{cmd: r, console: c, server: server, start: time.Now()}).run(signals)
 	if exitcode.Of(err) != exitcode.RunLost { // after a loss, no request is worth waiting for
-		_ = run.server.Close()
+		_ = server.Close()
 	}
 	if err == nil || errors.Is(err, cmdutil.ErrSilent) || errors.Is(err, cmdutil.ErrInterrupted) { // other errors have to be told
 		signals.Follow()
 	}
-	return err
+	return r.AddCredentialHint(err)
 }

@@ -42,8 +42,8 @@ func (r *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 		return cmdutil.ErrInterrupted
 	case !begun && err != nil:
 		return r.acquireError(err)
-	case !begun && done.LeftOut && done.Ended.IsZero(): // one machine says it, not all that ask
-		r.print(done.Result)
+	case !begun && done.LeftOut:
+		r.printSkipped(done.Result)
 		return nil
 	case !begun:
 		text := "the task is done by " + done.Owner

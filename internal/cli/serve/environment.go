@@ -11,19 +11,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// setByRun are the variables that run sets for its command, which may be a server.
-var setByRun = []string{"LOCK", "TOKEN", "PERMIT", "KEY", "EXPIRES_FD", "LOST_FD", "MAIN", "OUTER_KEY_FILES", "TASK", "TASK_ATTEMPT", "TASK_KEY", "TASK_KEY_FILE", "TASK_TOKEN", "SERVER_FROM_RUN"}
+// otherVariables are the variables, besides cmdutil.LeaseVariables, that belong to no flag but that
+// a server may inherit from "run" or a CI job.
+var otherVariables = []string{"MAIN", "OUTER_KEY_FILES", "SERVER_FROM_RUN"}
 
-// serviceLink matches the variables that Kubernetes sets in every container for services with names like doubledutch: DOUBLEDUTCH_PORT=tcp://…,
-// but not DOUBLEDUTCH_PORT=8080, which people hope to be that of the server.
+// securityFlags are the flags whose absence silently weakens the server.
+var securityFlags = []string{
+	"api-key", "api-key-file", "tls-cert", "tls-key", "tls-client-ca", "cluster-cert", "cluster-key", "cluster-ca", "audit-log",
+}
+
+// serviceLink matches the variables that Kubernetes sets in every container for a service named
+// doubledutch, such as DOUBLEDUTCH_PORT=tcp://…. It does not match DOUBLEDUTCH_PORT=8080, which is
+// an attempt to set the server's port.
 var serviceLink = regexp.MustCompile(`^[^=]*(_SERVICE_(HOST|PORT)|_PORT=[a-z]+://|_PORT_[0-9]+_)`)
 
-// UnknownVariables returns the variables with the prefix of this program that belong to no flag, for a warning. If a name is nearly that of a
-// flag of the server, it is an error: a server whose key has a misspelt variable would be open to all.
-func UnknownVariables(app *kong.Application, environ []string) (strays []string, err error) {
+// UnknownVariables returns the DOUBLEDUTCH_ variables in environ that belong to no flag, each with
+// a suggestion if it resembles the variable of a serve flag.
+//
+// It fails if a variable resembles that of a security flag that is not set: a server whose API key
+// is in a misspelled variable would accept every client.
+func UnknownVariables(app *kong.Application, environ []string) (unknown []string, err error) {
 	known := map[string]bool{}
-	var mine []string
-	for _, name := range setByRun {
+	for _, name := range slices.Concat(cmdutil.LeaseVariables, otherVariables) {
 		known[cmdutil.EnvPrefix+"_"+name] = true
 	}
 	_ = kong.Visit(app, func(node kong.Visitable, next kong.Next) error {
@@ -34,24 +43,29 @@ func UnknownVariables(app *kong.Application, environ []string) (strays []string,
 		}
 		return next(nil)
 	})
-	for _, f := range cmdutil.FindCommand(app.Node, "serve").Flags {
-		mine = append(mine, f.Envs...)
-	}
-	for _, v := range environ {
-		name, _, _ := strings.Cut(v, "=")
-		if !strings.HasPrefix(name, cmdutil.EnvPrefix+"_") || known[name] || serviceLink.MatchString(v) {
+	flags := cmdutil.FindCommand(app.Node, "serve").Flags
+	for _, variable := range environ {
+		name, _, _ := strings.Cut(variable, "=")
+		if !strings.HasPrefix(name, cmdutil.EnvPrefix+"_") || known[name] || serviceLink.MatchString(variable) {
 			continue
 		}
-		if i := slices.IndexFunc(mine, func(other string) bool { return nearMiss(name, other) }); i >= 0 {
-			return nil, fmt.Errorf("there is no environment variable %s; it is written %s", name, mine[i])
+		hint := ""
+		for _, f := range flags {
+			if len(f.Envs) == 0 || !nearMiss(name, f.Envs[0]) {
+				continue
+			}
+			if slices.Contains(securityFlags, f.Name) && f.Target.IsZero() {
+				return nil, fmt.Errorf("unknown environment variable %s resembles a security setting; unset it, or rename it to %s", name, f.Envs[0])
+			}
+			hint = " (did you mean " + f.Envs[0] + "?)"
 		}
-		strays = append(strays, name)
+		unknown = append(unknown, name+hint)
 	}
-	slices.Sort(strays)
-	return strays, nil
+	slices.Sort(unknown)
+	return unknown, nil
 }
 
-// nearMiss reports whether two names differ in nothing but underscores, or in one letter.
+// nearMiss reports whether two names differ only in underscores and at most one letter.
 func nearMiss(a, b string) bool {
 	a, b = strings.ReplaceAll(a, "_", ""), strings.ReplaceAll(b, "_", "")
 	if len(a) > len(b) {

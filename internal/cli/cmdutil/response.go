@@ -1,0 +1,76 @@
+package cmdutil
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+// requiredFields maps each route that the commands call to a field of its success response. A proxy
+// may respond with 200 and JSON of its own, which must not pass for a release or an empty list.
+var requiredFields = map[string]string{
+	"GET /v1/locks":                     "locks",
+	"GET /v1/locks/{name}":              "name",
+	"DELETE /v1/locks/{name}":           "released",
+	"POST /v1/locks/{name}/renew":       "expires_in",
+	"GET /v1/locks/{name}/history":      "holds",
+	"POST /v1/locks/{name}/ask":         "asked",
+	"POST /v1/locks/{name}/handover":    "released",
+	"DELETE /v1/locks/{name}/holders":   "broken",
+	"GET /v1/limits":                    "limits",
+	"PUT /v1/limits/{name}":             "slots",
+	"PATCH /v1/limits/{name}":           "slots",
+	"DELETE /v1/limits/{name}":          "removed",
+	"POST /v1/limits/{name}/reset":      "reset",
+	"GET /v1/tasks":                     "tasks",
+	"GET /v1/tasks/{name}":              "attempt",
+	"DELETE /v1/tasks/{name}":           "forgotten",
+	"POST /v1/tasks/{name}/complete":    "status",
+	"POST /v1/tasks/{name}/fail":        "status",
+	"POST /v1/tasks/{name}/renew":       "expires_in",
+	"POST /v1/tasks/{name}/settle":      "status",
+	"POST /v1/verify":                   "valid",
+	"GET /v1/cluster":                   "cluster_id",
+	"POST /v1/cluster/members":          "added|promoted",
+	"DELETE /v1/cluster/members/{name}": "removed",
+	"POST /v1/cluster/transfer":         "transferred",
+	"GET /v1/tokens":                    "tokens",
+	"GET /v1/tokens/{name}":             "rights",
+	"POST /v1/tokens/{name}":            "rights",
+	"DELETE /v1/tokens/{name}":          "revoked",
+	"POST /v1/tokens/{name}/change":     "rights",
+	"POST /v1/tokens/{name}/rotate":     "rights",
+}
+
+// routeOf returns the key of r in requiredFields.
+func routeOf(r Request) string {
+	path, _, _ := strings.Cut(r.Path, "?")
+	segments, name := strings.Split(path, "/"), 3
+	if strings.HasPrefix(path, "/v1/cluster/") {
+		name = 4
+	}
+	if name < len(segments) {
+		segments[name] = "{name}"
+	}
+	return cmp.Or(r.Method, "GET") + " " + strings.Join(segments, "/")
+}
+
+// checkResponse rejects a success response that did not come from a DoubleDutch server.
+func checkResponse(r Request, body []byte) error {
+	required, ok := requiredFields[routeOf(r)]
+	if !ok {
+		return nil
+	}
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(body, &fields) // anything but an object lacks the field
+	for name := range strings.SplitSeq(required, "|") {
+		if fields[name] != nil {
+			return nil
+		}
+	}
+	return exitcode.With(exitcode.Unavailable, fmt.Errorf(
+		"the response is JSON without the field %q, so it is not from a DoubleDutch server; check --server and any proxy in between", required))
+}

@@ -1,0 +1,95 @@
+package run
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
+	"github.com/doubledutch-lock/doubledutch/internal/supervise"
+)
+
+// maxVariable is the size of the largest value that run puts into the environment. Linux refuses to
+// execute a program with a variable of 128 KiB.
+const maxVariable = 120 << 10
+
+// environment returns this process's environment, with the variables of an outer run replaced by
+// those of this run.
+func (j *job) environment() []string {
+	servers, _ := j.cmd.Servers() // validated by Open
+	set := map[string]string{
+		"SERVER":          strings.Join(servers, ","),
+		"OUTER_KEY_FILES": strings.Join(locks.OuterKeyFiles(), string(os.PathListSeparator)),
+	}
+	if os.Getenv("DOUBLEDUTCH_SERVER") == "" {
+		// Tells clients that the credentials in the environment are not restricted to these servers.
+		set["SERVER_FROM_RUN"] = "1"
+	}
+	if j.lock != nil {
+		token := strconv.FormatUint(j.lock.Token(), 10)
+		set["LOCK"], set["FENCING_TOKEN"], set["TOKEN"] = locks.JoinNames(j.lock), token, token
+		set["PERMIT"], set["PERMITS"] = j.permits()
+	}
+	if j.claim != nil {
+		set["TASK"] = j.cmd.task()
+		set["TASK_TOKEN"] = strconv.FormatUint(j.claim.Token(), 10)
+		set["TASK_ATTEMPT"] = strconv.Itoa(j.claim.Attempt)
+	}
+	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		name, ours := strings.CutPrefix(name, cmdutil.EnvPrefix+"_")
+		_, replaced := set[name]
+		return ours && (replaced || slices.Contains(cmdutil.LeaseVariables, name))
+	})
+	for name, value := range set {
+		if len(value) > maxVariable {
+			j.print(fmt.Sprintf("%s_%s is not set, because its %d bytes do not fit in the environment", cmdutil.EnvPrefix, name, len(value)))
+		} else if value != "" {
+			env = append(env, cmdutil.EnvPrefix+"_"+name+"="+value)
+		}
+	}
+	return env
+}
+
+// permits returns the permit numbers of all semaphores in the lease, both as one comma-separated
+// list and as one NAME=NUMBERS line for each semaphore.
+func (j *job) permits() (all, byLock string) {
+	var lists, lines []string
+	for _, name := range j.lock.Names() {
+		if numbers := locks.JoinNumbers(j.lock.PermitsOf(name)); numbers != "" {
+			lists, lines = append(lists, numbers), append(lines, name+"="+numbers)
+		}
+	}
+	return strings.Join(lists, ","), strings.Join(lines, "\n")
+}
+
+// files returns the files that the command gets. Lock keys are passed in files, because environments
+// tend to end up in logs.
+func (j *job) files() []supervise.File {
+	var files []supervise.File
+	if j.lock != nil {
+		files = append(files, supervise.File{Variable: "DOUBLEDUTCH_KEY_FILE", Name: "key", Content: j.lock.Key() + "\n"})
+	}
+	if len(j.rateLimits) > 0 {
+		files = append(files, supervise.File{Variable: usageVariable, Name: "usage", Collect: true})
+	}
+	if j.claim != nil {
+		files = append(files, supervise.File{Variable: "DOUBLEDUTCH_TASK_KEY_FILE", Name: "task-key", Content: j.claim.Key() + "\n"})
+	}
+	return files
+}
+
+// usageVariable names the file in which the command can report its actual usage of rate limits.
+const usageVariable = "DOUBLEDUTCH_USAGE_FILE"
+
+// reportUsage adds the content of the usage file to the release.
+func (j *job) reportUsage(file []byte) {
+	if len(file) > supervise.MaxCollected {
+		j.print(fmt.Sprintf("usage was not reported: $%s is larger than %d bytes", usageVariable, supervise.MaxCollected))
+	} else if err := locks.ReportUsage(j.lock, file); err != nil {
+		j.print(fmt.Sprintf("usage was not reported: $%s: %v", usageVariable, err))
+	}
+}

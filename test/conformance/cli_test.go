@@ -1,0 +1,271 @@
+package conformance
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+func init() {
+	register(driver{
+		name: "cli",
+		start: func(_ *testing.T, env []string) transport {
+			return inProcess((&cliDriver{env: env}).handle)
+		},
+		exempt: map[string]string{
+			"close/":                           "a command has no client to close",
+			"network/dead pooled":              "connections do not outlive a command",
+			"environment/API key is withheld":  "the variable is the default of --api-key, so it applies to any --server",
+			"outages/try honours an explicit ": "--timeout bounds one request; --wait waits for a server",
+		},
+	})
+}
+
+// cliDriver runs one doubledutch command for each request, as a shell script would.
+type cliDriver struct {
+	env     []string
+	handles sync.Map // → cliClient, cliLease or cliSession
+}
+
+type cliClient struct {
+	server string
+	flags  []string
+}
+
+type cliLease struct {
+	client cliClient
+	key    string
+	names  []string
+}
+
+type cliSession struct{ url, id string }
+
+// commandResult is the exit code and the output of a command.
+type commandResult struct {
+	code   int
+	stdout reply
+	stderr string
+}
+
+func cliHandle[T any](d *cliDriver, handle any) T {
+	v, _ := d.handles.Load(handle)
+	return v.(T)
+}
+
+func (d *cliDriver) handle(r request) reply {
+	switch r["op"] {
+	case "connect":
+		servers := convert[[]string](r["servers"])
+		c := cliClient{server: servers[0], flags: []string{"--json", "--server", strings.Join(servers, ",")}}
+		if timeout := cmp.Or(r["try_timeout"], r["retry_timeout"]); timeout != nil {
+			c.flags = append(c.flags, "--timeout="+flagValue(timeout))
+		}
+		d.handles.Store(r["client"], c)
+		return reply{}
+	case "close":
+		return reply{}
+	case "acquire":
+		return d.acquire(r)
+	case "check":
+		// A script must treat a lease that it cannot renew as lost.
+		l := cliHandle[cliLease](d, r["lease"])
+		if got := d.run(l.client, "renew", "--", l.names[0], l.key); got.code != exitcode.OK {
+			return reply{"error": "lost", "message": got.stderr}
+		}
+		return reply{}
+	case "release":
+		return d.release(r)
+	case "inspect":
+		got, _ := d.runWithRetry(cliHandle[cliClient](d, r["client"]), "show", "--", r["name"].(string))
+		return got.reply(reply{"held": got.stdout["held"]})
+	case "once":
+		return d.once(r)
+	case "open_session", "end_session":
+		return d.session(r)
+	}
+	return reply{"error": "unsupported"}
+}
+
+// run runs a command. args start with the command's name, and contain "--".
+func (d *cliDriver) run(c cliClient, args ...string) commandResult {
+	cmd := exec.Command(serverBinary, slices.Insert(slices.Clone(args), slices.Index(args, "--"), c.flags...)...)
+	var stdout, stderr bytes.Buffer
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), d.env...), &stdout, &stderr
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		panic(err)
+	}
+	got := commandResult{code: cmd.ProcessState.ExitCode(), stderr: stderr.String()}
+	_ = json.Unmarshal(stdout.Bytes(), &got.stdout) // most failures print nothing there
+	return got
+}
+
+// runWithRetry follows the manual's advice for exit code 5, and runs the command a second time.
+func (d *cliDriver) runWithRetry(c cliClient, args ...string) (got commandResult, retried bool) {
+	if got = d.run(c, args...); got.code != exitcode.Unavailable {
+		return got, false
+	}
+	return d.run(c, args...), true
+}
+
+// reply returns success, or the error that the exit code stands for.
+func (c commandResult) reply(success reply) reply {
+	kind := map[int]string{
+		exitcode.Failure: "rejected", exitcode.Usage: "rejected", exitcode.Held: "held", exitcode.NotHeld: "lost", exitcode.Unavailable: "unavailable",
+	}[c.code]
+	switch {
+	case c.code == exitcode.OK:
+		return success
+	case c.stdout["code"] == "deadlock":
+		kind = "deadlock"
+	case strings.Contains(c.stderr, "may have taken effect"):
+		kind = "unknown"
+	}
+	return reply{"error": cmp.Or(kind, "other"), "message": c.stderr}
+}
+
+func flagValue(v any) string {
+	if number, ok := v.(float64); ok {
+		return strconv.FormatFloat(number, 'f', -1, 64)
+	}
+	return v.(string)
+}
+
+// cliLockFlags returns the flags for the options that each lock of a request can have for itself.
+func cliLockFlags(name string, options request) (flags []string) {
+	for _, option := range []string{"slots", "take", "per"} {
+		if v := options[option]; v != nil {
+			flags = append(flags, fmt.Sprintf("--%s=%s=%s", option, name, flagValue(v)))
+		}
+	}
+	if options["mode"] == "shared" {
+		flags = append(flags, "--shared-on="+name)
+	}
+	return flags
+}
+
+func (d *cliDriver) acquire(r request) reply {
+	args := []string{"acquire", "--one-name"}
+	elements, listFlag := r["names"], "--lock="
+	if r["any"] != nil {
+		elements, listFlag = r["any"], "--any="
+	}
+	ownOptions := slices.ContainsFunc(convert[[]any](elements), func(e any) bool { _, ok := e.(request); return ok })
+	for _, element := range convert[[]any](elements) {
+		options := r
+		if own, ok := element.(request); ok {
+			element, options = own["name"], own
+		}
+		args = append(args, listFlag+element.(string))
+		if ownOptions {
+			args = append(args, cliLockFlags(element.(string), options)...)
+		}
+	}
+	for field, v := range r {
+		switch field {
+		case "op", "client", "lease", "lock", "names", "any":
+		case "session":
+			args = append(args, "--session="+cliHandle[cliSession](d, v).id)
+		case "wait":
+			args = append(args, "--wait="+strings.Replace(flagValue(v), "-1", "forever", 1))
+		case "mode", "slots", "take", "per":
+			if !ownOptions {
+				args = append(args, "--"+field+"="+flagValue(v))
+			}
+		case "count", "ttl", "key", "owner", "metadata", "lock_delay":
+			args = append(args, "--"+strings.ReplaceAll(field, "_", "-")+"="+flagValue(v))
+		default:
+			return reply{"error": "unsupported"}
+		}
+	}
+	args = append(args, "--")
+	if name, ok := r["lock"].(string); ok {
+		args = append(args, name)
+	}
+	l := cliLease{client: cliHandle[cliClient](d, r["client"])}
+	got := d.run(l.client, args...)
+	if got.code != exitcode.OK {
+		return got.reply(nil)
+	}
+	granted, locks := convert[[]reply](got.stdout["names"]), []reply{}
+	if granted == nil {
+		granted = []reply{got.stdout}
+	}
+	for _, lock := range granted {
+		l.names = append(l.names, lock["name"].(string))
+		locks = append(locks, reply{"name": lock["name"], "permits": append([]int{}, convert[[]int](lock["permits"])...)})
+	}
+	l.key = got.stdout["key"].(string)
+	d.handles.Store(r["lease"], l)
+	return reply{"token": got.stdout["token"], "locks": locks}
+}
+
+func (d *cliDriver) release(r request) reply {
+	l := cliHandle[cliLease](d, r["lease"])
+	args, list := []string{"release"}, l.names[0]
+	for _, used := range convert[[]request](r["used"]) {
+		value := flagValue(used["amount"])
+		if name, ok := used["name"].(string); ok {
+			value = name + "=" + value
+		}
+		args, list = append(args, "--used="+value), strings.Join(l.names, ",")
+	}
+	got, retried := d.runWithRetry(l.client, append(args, "--", list, l.key)...)
+	switch {
+	case retried && got.code == exitcode.NotHeld: // the first attempt has released it
+		return reply{}
+	case len(args) > 1 && (got.code == exitcode.Usage || got.code == exitcode.Failure):
+		d.run(l.client, "release", "--", l.names[0], l.key)
+	}
+	return got.reply(reply{})
+}
+
+func (d *cliDriver) once(r request) reply {
+	c, name := cliHandle[cliClient](d, r["client"]), r["name"].(string)
+	got := d.run(c, "task", "claim", "--", name)
+	switch got.code {
+	case exitcode.OK:
+		got = d.run(c, "task", "complete", "--result="+r["result"].(string), "--", name, got.stdout["key"].(string))
+		return got.reply(reply{"result": r["result"]})
+	case exitcode.TaskDone:
+		return reply{"result": got.stdout["result"]}
+	}
+	return got.reply(nil)
+}
+
+// session uses the HTTP API, because the command line can only join a session that exists.
+func (d *cliDriver) session(r request) reply {
+	method, url, body := http.MethodPost, "", `{"ttl": 600}`
+	if r["op"] == "open_session" {
+		url = cliHandle[cliClient](d, r["client"]).server + "/v1/sessions"
+	} else {
+		s := cliHandle[cliSession](d, r["session"])
+		method, url, body = http.MethodDelete, s.url+"/"+s.id, ""
+	}
+	req, err := http.NewRequest(method, url, strings.NewReader(body))
+	if err != nil {
+		panic(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return reply{"error": "unknown", "message": err.Error()}
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var opened struct{ ID string }
+	if err := json.NewDecoder(resp.Body).Decode(&opened); err != nil || resp.StatusCode != http.StatusOK {
+		return reply{"error": "other", "message": resp.Status}
+	}
+	d.handles.Store(r["session"], cliSession{url, opened.ID})
+	return reply{}
+}
