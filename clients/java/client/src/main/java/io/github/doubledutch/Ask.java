@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 import java.time.Instant;
 
@@ -11,7 +11,7 @@ import java.time.Instant;
  * @param within how much time is given, counted from {@code since}
  */
 public record Ask(String owner, String reason, Instant since, Duration within) {
-	static Ask of(Members m) {
+	static Ask of(JsonObject m) {
 		return new Ask(m.text("owner"), m.text("reason"), m.time("since"), Seconds.duration(m, "within"));
 	}
 }

@@ -58,28 +58,28 @@ final class Background {
 	 * Does something in a thread of its own. Whoever cancels the result, or completes it otherwise, such as with {@code orTimeout}, interrupts it; what
 	 * comes of it all the same goes to {@code unwanted}.
 	 */
-	static <T> CompletableFuture<T> start(Callable<T> work, Consumer<? super T> unwanted) {
+	static <T> CompletableFuture<T> start(Callable<T> work, Consumer<? super T> onDiscarded) {
 		CompletableFuture<T> result = new CompletableFuture<>();
-		AtomicBoolean isOver = new AtomicBoolean();
+		AtomicBoolean isFinished = new AtomicBoolean();
 		FutureTask<Void> task = new FutureTask<>(() -> {
 			try {
 				T value = work.call();
-				isOver.set(true);
-				if (!result.complete(value)) unwanted.accept(value);
+				isFinished.set(true);
+				if (!result.complete(value)) onDiscarded.accept(value);
 			} catch (Throwable e) {
-				isOver.set(true);
+				isFinished.set(true);
 				result.completeExceptionally(e);
 			}
 		}, null);
 		result.whenComplete((value, error) -> {
-			if (!isOver.get()) task.cancel(true);
+			if (!isFinished.get()) task.cancel(true);
 		});
 		run(task);
 		return result;
 	}
 
 	/** Does something to its end, whether or not the calling thread is interrupted. */
-	static <T> T finish(Callable<T> work) {
+	static <T> T runUninterruptibly(Callable<T> work) {
 		try {
 			return start(work, value -> {}).join();
 		} catch (CompletionException e) {

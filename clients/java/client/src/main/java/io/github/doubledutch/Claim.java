@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Names;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
 import java.time.Instant;
 import java.util.HashMap;
@@ -11,13 +11,13 @@ import java.util.Map;
 public final class Claim extends Kept {
 	private final String name;
 	private final String key;
-	private final Members grant;
+	private final JsonObject grant;
 
-	Claim(Core core, Target target, Acquire.Got got) {
-		super(core, "the claim on the task " + Names.quote(target.names().get(0)), got.validity(), null, target.renewal(), Map.of("key", got.key()));
+	Claim(ClientContext context, Target target, Acquisition.Grant granted) {
+		super(context, "the claim on the task " + Names.quote(target.names().get(0)), granted.validity(), null, target.renewal(), Map.of("key", granted.key()));
 		name = target.names().get(0);
-		key = got.key();
-		grant = got.members();
+		key = granted.key();
+		grant = granted.body();
 	}
 
 	/** Returns the name of the task. */
@@ -27,12 +27,12 @@ public final class Claim extends Kept {
 
 	/** Returns the fencing token of this attempt, greater than that of all before. */
 	public long token() {
-		return grant.whole("token");
+		return grant.integer("token");
 	}
 
 	/** Returns which attempt it is, from 1 on. */
 	public int attempt() {
-		return (int) grant.whole("attempt");
+		return (int) grant.integer("attempt");
 	}
 
 	/** Returns when the slot of the schedule began, or null if there is no schedule. */
@@ -47,21 +47,21 @@ public final class Claim extends Kept {
 	 */
 	public void progress(String text) {
 		check();
-		Core.interruptibly(() -> keeper.renewNow(new HashMap<>(Map.of("key", key, "progress", Task.clip(text)))));
+		ClientContext.interruptibly(() -> renewer.renewNow(new HashMap<>(Map.of("key", key, "progress", TaskRunner.clip(text)))));
 		check();
 	}
 
 	/** Reports how the attempt ended, while the claim is still renewed. */
-	Answer report(String verb, String member, String text) {
-		return send(Request.post("/v1/tasks/" + Names.segment(name) + "/" + verb, Map.of("key", key, member, text)));
+	Response report(String action, String field, String text) {
+		return send(Request.post("/v1/tasks/" + Names.segment(name) + "/" + action, Map.of("key", key, field, text)));
 	}
 
 	/** Gives the claim back as one that was lost. */
 	void abandon() {
-		send(Acquire.release(key));
+		send(Acquisition.release(key));
 	}
 
-	private Answer send(Request request) {
-		return Background.finish(() -> core.caller().call(request, core.caller().usual()));
+	private Response send(Request request) {
+		return Background.runUninterruptibly(() -> context.api().call(request, context.api().defaultPolicy()));
 	}
 }

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.wire.SystemClock;
 import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
@@ -14,62 +14,62 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 public final class ClusterLock implements Lock {
 	/** What the threads of a client share that use a lock. It is there while one of them uses it. */
-	static final class Local {
+	static final class LocalState {
 		final ReentrantLock mutex = new ReentrantLock(true);
 		int users; // guarded by the map that it is in
 		Lease lease; // guarded by the mutex
 	}
 
 	private final DoubleDutch dd;
-	private final Map<String, Local> locals;
+	private final Map<String, LocalState> locals;
 	private final String name;
 	private final Duration ttl;
 
-	ClusterLock(DoubleDutch dd, Map<String, Local> locals, String name, Duration ttl) {
+	ClusterLock(DoubleDutch dd, Map<String, LocalState> locals, String name, Duration ttl) {
 		this.dd = dd;
 		this.locals = locals;
 		this.name = name;
 		this.ttl = ttl;
 	}
 
-	private Local enter() {
-		return locals.compute(name, (key, there) -> {
-			Local local = there == null ? new Local() : there;
+	private LocalState retain() {
+		return locals.compute(name, (key, existing) -> {
+			LocalState local = existing == null ? new LocalState() : existing;
 			local.users++;
 			return local;
 		});
 	}
 
-	private void leave() {
+	private void unretain() {
 		locals.computeIfPresent(name, (key, local) -> --local.users == 0 ? null : local);
 	}
 
-	private interface Taking {
-		Lease take() throws InterruptedException;
+	private interface Acquirer {
+		Lease acquireRemote() throws InterruptedException;
 	}
 
 	/** Takes the lock for a thread that has the mutex, unless it has it already. Returns whether it has it then. */
-	private boolean take(Local local, Taking taking) throws InterruptedException {
-		boolean isTaken = false;
+	private boolean acquireRemote(LocalState local, Acquirer acquirer) throws InterruptedException {
+		boolean isAcquired = false;
 		try {
-			if (local.mutex.getHoldCount() == 1) local.lease = taking.take();
+			if (local.mutex.getHoldCount() == 1) local.lease = acquirer.acquireRemote();
 			else local.lease.check();
-			isTaken = local.lease != null;
+			isAcquired = local.lease != null;
 		} finally {
-			if (!isTaken) {
+			if (!isAcquired) {
 				local.mutex.unlock();
-				leave();
+				unretain();
 			}
 		}
-		return isTaken;
+		return isAcquired;
 	}
 
 	/** Waits for the lock as long as it takes, also if the thread is interrupted. */
 	@Override
 	public void lock() {
-		Local local = enter();
+		LocalState local = retain();
 		local.mutex.lock();
-		Core.interruptibly(() -> take(local, () -> Background.finish(request().plan(Double.POSITIVE_INFINITY)::acquire)));
+		ClientContext.interruptibly(() -> acquireRemote(local, () -> Background.runUninterruptibly(request().plan(Double.POSITIVE_INFINITY)::acquire)));
 	}
 
 	@Override
@@ -79,9 +79,9 @@ public final class ClusterLock implements Lock {
 
 	@Override
 	public boolean tryLock() {
-		Local local = enter();
-		if (local.mutex.tryLock()) return Core.interruptibly(() -> take(local, () -> request().plan(0).attempt().orElse(null)));
-		leave();
+		LocalState local = retain();
+		if (local.mutex.tryLock()) return ClientContext.interruptibly(() -> acquireRemote(local, () -> request().plan(0).attempt().orElse(null)));
+		unretain();
 		return false;
 	}
 
@@ -91,15 +91,15 @@ public final class ClusterLock implements Lock {
 	}
 
 	private boolean tryLock(double seconds) throws InterruptedException {
-		double end = Clock.now() + seconds;
-		Local local = enter();
-		boolean isMine = false;
+		double deadline = SystemClock.now() + seconds;
+		LocalState local = retain();
+		boolean hasMutex = false;
 		try {
-			isMine = local.mutex.tryLock((long) (Math.min(seconds, 9e9) * 1e9), TimeUnit.NANOSECONDS);
+			hasMutex = local.mutex.tryLock((long) (Math.min(seconds, 9e9) * 1e9), TimeUnit.NANOSECONDS);
 		} finally {
-			if (!isMine) leave();
+			if (!hasMutex) unretain();
 		}
-		return isMine && take(local, () -> request().plan(Math.max(end - Clock.now(), 0)).attempt().orElse(null));
+		return hasMutex && acquireRemote(local, () -> request().plan(Math.max(deadline - SystemClock.now(), 0)).attempt().orElse(null));
 	}
 
 	private LockRequest request() {
@@ -114,7 +114,7 @@ public final class ClusterLock implements Lock {
 	 */
 	@Override
 	public void unlock() {
-		Local local = held();
+		LocalState local = heldState();
 		Lease lease = local.lease;
 		boolean isLast = local.mutex.getHoldCount() == 1;
 		try {
@@ -122,7 +122,7 @@ public final class ClusterLock implements Lock {
 		} finally {
 			if (isLast) local.lease = null;
 			local.mutex.unlock();
-			leave();
+			unretain();
 		}
 	}
 
@@ -132,18 +132,18 @@ public final class ClusterLock implements Lock {
 	 * @throws IllegalMonitorStateException if this thread does not hold it
 	 */
 	public Lease lease() {
-		return held().lease;
+		return heldState().lease;
 	}
 
-	private Local held() {
-		Local local = locals.get(name);
+	private LocalState heldState() {
+		LocalState local = locals.get(name);
 		if (local == null || !local.mutex.isHeldByCurrentThread()) throw new IllegalMonitorStateException("this thread does not hold the lock " + name);
 		return local;
 	}
 
 	/** Returns whether this thread holds the lock. */
 	public boolean isHeldByCurrentThread() {
-		Local local = locals.get(name);
+		LocalState local = locals.get(name);
 		return local != null && local.mutex.isHeldByCurrentThread();
 	}
 

@@ -3,10 +3,10 @@ package io.github.doubledutch;
 import io.github.doubledutch.values.Addresses;
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.values.Names;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Proxies;
 import io.github.doubledutch.wire.Request;
-import io.github.doubledutch.wire.Transport;
+import io.github.doubledutch.wire.HttpTransport;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -37,11 +37,11 @@ import javax.net.ssl.SSLContext;
  * three seconds later at the latest. Earlier would be wrong, since Java lets threads go on until the very end. After a crash, they last for their ttl.
  */
 public final class DoubleDutch implements AutoCloseable {
-	private final Core core;
-	private final Map<String, ClusterLock.Local> locals = new ConcurrentHashMap<>();
+	private final ClientContext context;
+	private final Map<String, ClusterLock.LocalState> locals = new ConcurrentHashMap<>();
 
-	private DoubleDutch(Core core) {
-		this.core = core;
+	private DoubleDutch(ClientContext context) {
+		this.context = context;
 	}
 
 	/**
@@ -90,7 +90,7 @@ public final class DoubleDutch implements AutoCloseable {
 
 	/** Begins to say what is wanted: shared, one of many permits, with another ttl, and so on. */
 	public LockRequest request(String name, String... others) {
-		return new LockRequest(core, null, name, others);
+		return new LockRequest(context, null, name, others);
 	}
 
 	/**
@@ -98,7 +98,7 @@ public final class DoubleDutch implements AutoCloseable {
 	 * name.
 	 */
 	public ClusterLock asLock(String name) {
-		return asLock(name, Seconds.duration(core.settings().ttl()));
+		return asLock(name, Seconds.duration(context.settings().ttl()));
 	}
 
 	/** The same with a {@code ttl} of its own, which counts when it is taken through this object. */
@@ -108,12 +108,12 @@ public final class DoubleDutch implements AutoCloseable {
 
 	/** Opens a session: one lease for many locks. */
 	public Session session() {
-		return Session.open(core, null);
+		return Session.open(context, null);
 	}
 
 	/** The same with a lifetime of its own. */
 	public Session session(Duration ttl) {
-		return Session.open(core, ttl);
+		return Session.open(context, ttl);
 	}
 
 	/** Has something done once by all who call this with the same name, on however many machines: see {@link TaskRequest#once(Work)}. */
@@ -128,7 +128,7 @@ public final class DoubleDutch implements AutoCloseable {
 
 	/** Begins to say how often and when something is done. */
 	public TaskRequest task(String name) {
-		return new TaskRequest(core, name);
+		return new TaskRequest(context, name);
 	}
 
 	/**
@@ -148,36 +148,36 @@ public final class DoubleDutch implements AutoCloseable {
 
 	/** Tells who holds a lock, and who waits for it. A lock that nobody uses is free, and no error. */
 	public LockState show(String name) {
-		return LockState.of(ask(Request.get("/v1/locks/" + Names.segment(name))));
+		return LockState.of(query(Request.get("/v1/locks/" + Names.segment(name))));
 	}
 
 	/** Follows what happens from now on in all locks and tasks whose names begin with the prefix. */
 	public Events events(String prefix) {
-		return new Events(core, "/v1/events" + (prefix.isEmpty() ? "" : "?prefix=" + Names.segment(prefix)));
+		return new Events(context, "/v1/events" + (prefix.isEmpty() ? "" : "?prefix=" + Names.segment(prefix)));
 	}
 
 	/** Returns whether a token is that of the newest grant of a lock, and the lock still held under it. */
 	public boolean verify(String name, long token) {
-		return ask(Request.post("/v1/verify", Map.of("name", Names.check(name), "token", token))).flag("valid");
+		return query(Request.post("/v1/verify", Map.of("name", Names.check(name), "token", token))).flag("valid");
 	}
 
 	/** Gives back what a key stands for, whoever has acquired it: a lock, or a place in a queue. Returns whether there was something. */
 	public boolean release(String key) {
-		Answer answer = Background.finish(() -> core.caller().call(Acquire.release(Names.checkKey(key)), core.caller().usual()));
-		if (answer.problem() != null && !answer.problem().saysLost()) throw RefusedException.of(answer.problem());
-		return answer.problem() == null || answer.repeated();
+		Response response = Background.runUninterruptibly(() -> context.api().call(Acquisition.release(Names.checkKey(key)), context.api().defaultPolicy()));
+		if (response.problem() != null && !response.problem().meansLost()) throw RefusedException.of(response.problem());
+		return response.problem() == null || response.retried();
 	}
 
-	private Members ask(Request request) {
-		Answer answer = Core.interruptibly(() -> core.caller().call(request, core.caller().usual()));
-		if (answer.problem() != null) throw RefusedException.of(answer.problem());
-		return answer.members();
+	private JsonObject query(Request request) {
+		Response response = ClientContext.interruptibly(() -> context.api().call(request, context.api().defaultPolicy()));
+		if (response.problem() != null) throw RefusedException.of(response.problem());
+		return response.body();
 	}
 
 	/** Gives back all that was acquired by this client and not released yet. Spring calls it when the context ends. */
 	@Override
 	public void close() {
-		Stream<CompletableFuture<Object>> all = List.copyOf(core.held()).stream().map(kept -> Background.start(() -> {
+		Stream<CompletableFuture<Object>> all = List.copyOf(context.held()).stream().map(kept -> Background.start(() -> {
 			if (kept instanceof AutoCloseable closeable) closeable.close();
 			return null;
 		}, nothing -> {}));
@@ -186,12 +186,12 @@ public final class DoubleDutch implements AutoCloseable {
 
 	@Override
 	public String toString() {
-		return "DoubleDutch at " + String.join(", ", core.settings().servers().stream().map(Endpoint::toString).toList());
+		return "DoubleDutch at " + String.join(", ", context.settings().servers().stream().map(Endpoint::toString).toList());
 	}
 
 	/** The settings of a client. What is left out comes from the environment, as with the command line. */
 	public static final class Builder {
-		private final String[] named;
+		private final String[] addresses;
 		private Map<String, String> environment = System.getenv();
 		private String apiKey;
 		private String owner;
@@ -199,10 +199,10 @@ public final class DoubleDutch implements AutoCloseable {
 		private double patience = 15;
 		private double tryTimeout = 3;
 		private double margin = Double.NaN;
-		private SSLContext trust;
+		private SSLContext sslContext;
 
 		private Builder(String... servers) {
-			named = servers;
+			addresses = servers;
 		}
 
 		/** Sets the key of the server. */
@@ -218,8 +218,8 @@ public final class DoubleDutch implements AutoCloseable {
 		}
 
 		/** Sets how long a hold lasts without renewal; otherwise 30 seconds. If your program dies, others wait so long. */
-		public Builder ttl(Duration lifetime) {
-			ttl = Seconds.positive("ttl", lifetime);
+		public Builder ttl(Duration duration) {
+			ttl = Seconds.positive("ttl", duration);
 			return this;
 		}
 
@@ -243,7 +243,7 @@ public final class DoubleDutch implements AutoCloseable {
 
 		/** Sets the certificates to trust, and your own. */
 		public Builder sslContext(SSLContext context) {
-			trust = context;
+			sslContext = context;
 			return this;
 		}
 
@@ -258,16 +258,16 @@ public final class DoubleDutch implements AutoCloseable {
 		 * @throws IllegalArgumentException if an address, or something in the environment, cannot be read
 		 */
 		public DoubleDutch build() {
-			return new DoubleDutch(core());
+			return new DoubleDutch(context());
 		}
 
-		Core core() {
-			List<Endpoint> servers = Stream.of(named).flatMap(text -> Addresses.read(text).stream()).distinct().toList();
-			Environment from = new Environment(environment, servers);
-			Supplier<String> key = apiKey == null ? from.apiKey() : () -> apiKey;
-			Settings settings = new Settings(from.servers, key, owner == null ? from.owner() : owner, ttl, patience, tryTimeout, margin);
-			Transport transport = new Transport(tryTimeout, trust == null ? from.trust() : trust, new Proxies(environment));
-			return new Core(settings, new Caller(settings, transport));
+		ClientContext context() {
+			List<Endpoint> servers = Stream.of(addresses).flatMap(text -> Addresses.read(text).stream()).distinct().toList();
+			Environment env = new Environment(environment, servers);
+			Supplier<String> key = apiKey == null ? env.apiKey() : () -> apiKey;
+			Settings settings = new Settings(env.servers, key, owner == null ? env.owner() : owner, ttl, patience, tryTimeout, margin);
+			HttpTransport transport = new HttpTransport(tryTimeout, sslContext == null ? env.sslContext() : sslContext, new Proxies(environment));
+			return new ClientContext(settings, new ApiClient(settings, transport));
 		}
 	}
 }

@@ -6,7 +6,7 @@ import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.values.Files;
 import io.github.doubledutch.values.Names;
 import io.github.doubledutch.values.Texts;
-import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.wire.SystemClock;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
@@ -37,22 +37,22 @@ final class Environment {
 	private final Map<String, String> variables;
 	/** Those that the client uses. */
 	final List<Endpoint> servers;
-	private final boolean counts;
+	private final boolean appliesToServers;
 	private final boolean isLenient;
 
 	/** @param named the servers that the program names; empty: none */
 	Environment(Map<String, String> variables, List<Endpoint> named) {
 		this.variables = variables;
-		String meant = value(SERVER);
-		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(meant.isEmpty() ? Addresses.DEFAULT : meant)) : named;
-		boolean isForAny = meant.isEmpty() || !value(FROM_RUN).isEmpty();
-		isLenient = !named.isEmpty() && isForAny;
-		counts = named.isEmpty() || isForAny || isAmong(named, meant);
+		String envServers = value(SERVER);
+		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers)) : named;
+		boolean appliesToAnyServer = envServers.isEmpty() || !value(FROM_RUN).isEmpty();
+		isLenient = !named.isEmpty() && appliesToAnyServer;
+		appliesToServers = named.isEmpty() || appliesToAnyServer || isSubset(named, envServers);
 	}
 
-	private static boolean isAmong(List<Endpoint> named, String meant) {
+	private static boolean isSubset(List<Endpoint> named, String envServers) {
 		try {
-			return new HashSet<>(Addresses.read(meant)).containsAll(named);
+			return new HashSet<>(Addresses.read(envServers)).containsAll(named);
 		} catch (IllegalArgumentException e) {
 			return false;
 		}
@@ -62,14 +62,14 @@ final class Environment {
 		return variables.getOrDefault(name, "");
 	}
 
-	private interface Reading<T> {
+	private interface Reader<T> {
 		T read() throws IOException, GeneralSecurityException;
 	}
 
 	/** Reads a variable, or the file that it names. Errors name it. */
-	private static <T> T read(String what, Reading<T> reading) {
+	private static <T> T read(String what, Reader<T> reader) {
 		try {
-			return reading.read();
+			return reader.read();
 		} catch (NoSuchFileException e) {
 			throw new IllegalArgumentException(what + ": there is no such file", e);
 		} catch (IOException | GeneralSecurityException | IllegalArgumentException e) {
@@ -77,20 +77,20 @@ final class Environment {
 		}
 	}
 
-	private <T> T secret(Supplier<T> reading, T without) {
-		if (!counts) return without;
+	private <T> T credential(Supplier<T> reader, T fallback) {
+		if (!appliesToServers) return fallback;
 		try {
-			return reading.get();
+			return reader.get();
 		} catch (IllegalArgumentException e) {
 			if (!isLenient) throw e;
-			Caller.LOG.log(System.Logger.Level.WARNING, "the environment is left aside: " + e.getMessage());
-			return without;
+			ApiClient.LOG.log(System.Logger.Level.WARNING, "the environment is left aside: " + e.getMessage());
+			return fallback;
 		}
 	}
 
 	/** Returns what tells the API key for the next request; empty if there is none. */
 	Supplier<String> apiKey() {
-		return secret(() -> {
+		return credential(() -> {
 			String key = value(API_KEY);
 			String file = value(API_KEY_FILE);
 			if (!key.isEmpty() && !file.isEmpty()) throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " contradict each other: set one of them");
@@ -101,20 +101,20 @@ final class Environment {
 	}
 
 	/** Returns the certificates to trust, or null for those of Java. */
-	SSLContext trust() {
+	SSLContext sslContext() {
 		String file = value(CA_CERT);
 		if (file.isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return null;
-		return secret(() -> read(CA_CERT + ": " + file, () -> context(Certificates.read(Files.read(file, variables)))), null);
+		return credential(() -> read(CA_CERT + ": " + file, () -> context(Certificates.read(Files.read(file, variables)))), null);
 	}
 
 	private static SSLContext context(List<X509Certificate> certificates) throws IOException, GeneralSecurityException {
 		KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
 		store.load(null, null);
 		for (X509Certificate certificate : certificates) store.setCertificateEntry("ca" + store.size(), certificate);
-		TrustManagerFactory trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-		trust.init(store);
+		TrustManagerFactory sslContext = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+		sslContext.init(store);
 		SSLContext context = SSLContext.getInstance("TLS");
-		context.init(null, trust.getTrustManagers(), null);
+		context.init(null, sslContext.getTrustManagers(), null);
 		return context;
 	}
 
@@ -132,19 +132,19 @@ final class Environment {
 	/** A file with an API key that others may replace while the program runs, as Kubernetes does with the tokens of service accounts. */
 	private final class KeyFile implements Supplier<String> {
 		/** For so many seconds it is not read again. */
-		private static final double FRESH = 1;
+		private static final double RELOAD_INTERVAL = 1;
 
 		private final String file;
 		private String key = "";
-		private double when;
+		private double loadedAt;
 
 		KeyFile(String file) {
 			this.file = file;
-			look();
+			load();
 		}
 
-		private void look() {
-			when = Clock.now();
+		private void load() {
+			loadedAt = SystemClock.now();
 			String found = Environment.read(API_KEY_FILE + ": " + file, () -> Names.apiKey(Texts.decode(Files.read(file, variables))));
 			if (found.isEmpty()) throw new IllegalArgumentException(API_KEY_FILE + ": " + file + ": it holds no key");
 			key = found;
@@ -154,9 +154,9 @@ final class Environment {
 		@Override
 		public synchronized String get() {
 			try {
-				if (Clock.now() - when >= FRESH) look();
+				if (SystemClock.now() - loadedAt >= RELOAD_INTERVAL) load();
 			} catch (IllegalArgumentException e) {
-				Caller.LOG.log(System.Logger.Level.DEBUG, "the API key stays as it was: " + e.getMessage());
+				ApiClient.LOG.log(System.Logger.Level.DEBUG, "the API key stays as it was: " + e.getMessage());
 			}
 			return key;
 		}

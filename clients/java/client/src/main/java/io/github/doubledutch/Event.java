@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.util.Map;
 
 /**
@@ -16,7 +16,7 @@ public record Event(String kind, String name, long token, Map<String, Object> mo
 	/** The kind that says that events were lost. */
 	public static final String MISSED = "missed";
 
-	static Event of(String kind, Members data) {
-		return new Event(kind, data.text("name"), data.whole("token"), data.all());
+	static Event of(String kind, JsonObject data) {
+		return new Event(kind, data.text("name"), data.integer("token"), data.all());
 	}
 }

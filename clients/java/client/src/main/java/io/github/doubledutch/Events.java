@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -19,32 +19,32 @@ import java.util.concurrent.ThreadLocalRandom;
  */
 public final class Events implements Iterable<Event>, Iterator<Event>, AutoCloseable {
 	/** Seconds after which a stream is taken for dead. A living one has a comment every 15. */
-	private static final double SILENCE = 40;
+	private static final double IDLE_TIMEOUT = 40;
 	/** Seconds, at most, before a stream that broke is opened again. */
-	private static final double PAUSE = 0.3;
+	private static final double MAX_RECONNECT_DELAY = 0.3;
 
-	private final Core core;
+	private final ClientContext context;
 	private final String path;
 	private volatile BufferedReader stream;
 	private volatile boolean closed;
 	private Endpoint server;
-	private String last = "";
+	private String lastEventId = "";
 	private Event next;
 
 	/** Returns when the stream has begun: what happens from then on is in it. */
-	Events(Core core, String path) {
-		this.core = core;
+	Events(ClientContext context, String path) {
+		this.context = context;
 		this.path = path;
 		open();
 	}
 
 	private void open() {
 		Request request = Request.get(path).with("Accept", "text/event-stream");
-		Request behind = last.isEmpty() ? request : request.with("Last-Event-ID", last);
-		Answer answer = Core.interruptibly(() -> core.caller().call(behind, core.caller().usual()));
-		if (answer.problem() != null) throw RefusedException.of(answer.problem());
-		server = answer.from();
-		stream = new BufferedReader(new InputStreamReader(answer.stream(), StandardCharsets.UTF_8));
+		Request resumed = lastEventId.isEmpty() ? request : request.with("Last-Event-ID", lastEventId);
+		Response response = ClientContext.interruptibly(() -> context.api().call(resumed, context.api().defaultPolicy()));
+		if (response.problem() != null) throw RefusedException.of(response.problem());
+		server = response.from();
+		stream = new BufferedReader(new InputStreamReader(response.stream(), StandardCharsets.UTF_8));
 		if (closed) close();
 	}
 
@@ -68,14 +68,14 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 
 	private void reopen() {
 		if (Thread.currentThread().isInterrupted()) throw new InterruptedCallException(new InterruptedException());
-		core.caller().leave(server);
-		Core.interruptibly(() -> {
-			Caller.sleep(PAUSE * ThreadLocalRandom.current().nextDouble());
+		context.api().failOverFrom(server);
+		ClientContext.interruptibly(() -> {
+			ApiClient.sleep(MAX_RECONNECT_DELAY * ThreadLocalRandom.current().nextDouble());
 			return null;
 		});
-		boolean isLost = last.isEmpty(); // the stream broke before its first event, so there is no place to go on from
+		boolean mayHaveMissed = lastEventId.isEmpty(); // the stream broke before its first event, so there is no place to go on from
 		open();
-		if (isLost) next = Event.of(Event.MISSED, new Members(Map.of("detail", "The connection was lost, and events may have been.")));
+		if (mayHaveMissed) next = Event.of(Event.MISSED, new JsonObject(Map.of("detail", "The connection was lost, and events may have been.")));
 	}
 
 	@Override
@@ -94,8 +94,8 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 		while (true) {
 			String line = line();
 			if (line.isEmpty() && !kind.isEmpty()) {
-				if (!id.isEmpty()) last = id;
-				return Event.of(kind, Members.read(data));
+				if (!id.isEmpty()) lastEventId = id;
+				return Event.of(kind, JsonObject.read(data));
 			}
 			String value = line.substring(line.indexOf(':') + 1).stripLeading();
 			if (line.startsWith("event:")) kind = value;
@@ -105,27 +105,27 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 	}
 
 	private String line() throws IOException {
-		Future<?> silence = Background.after(SILENCE, () -> Background.run(this::end));
+		Future<?> idleTimer = Background.after(IDLE_TIMEOUT, () -> Background.run(this::closeStream));
 		try {
 			String line = stream.readLine();
 			if (line == null) throw new IOException("the stream ended");
 			return line;
 		} finally {
-			silence.cancel(false);
+			idleTimer.cancel(false);
 		}
 	}
 
-	private void end() {
+	private void closeStream() {
 		try {
 			stream.close();
 		} catch (IOException e) {
-			Caller.LOG.log(System.Logger.Level.DEBUG, "a stream of events could not be closed", e);
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "a stream of events could not be closed", e);
 		}
 	}
 
 	@Override
 	public void close() {
 		closed = true;
-		end();
+		closeStream();
 	}
 }

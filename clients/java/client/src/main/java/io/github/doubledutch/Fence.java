@@ -21,7 +21,7 @@ import java.sql.Statement;
  * clients for Go, Python and TypeScript use the same tables.
  */
 public final class Fence {
-	private static final long GREATEST = (1L << 53) - 1;
+	private static final long MAX_TOKEN = (1L << 53) - 1;
 
 	/** For PostgreSQL. */
 	public static final Fence POSTGRESQL = new Fence("CREATE TABLE IF NOT EXISTS {table} (resource text COLLATE \"C\" PRIMARY KEY, token bigint NOT NULL)",
@@ -82,7 +82,7 @@ public final class Fence {
 	 * @throws StaleTokenException if the resource has seen a newer token; then {@code writing} was not called
 	 */
 	public <E extends Exception> void write(Connection db, String resource, long token, Writing<E> writing) throws SQLException, E {
-		boolean before = db.getAutoCommit();
+		boolean wasAutoCommit = db.getAutoCommit();
 		db.setAutoCommit(false);
 		try {
 			take(db, resource, token);
@@ -91,13 +91,13 @@ public final class Fence {
 		} catch (Throwable e) {
 			try {
 				db.rollback();
-				db.setAutoCommit(before);
-			} catch (SQLException lost) { // what a lost connection has begun, the database rolls back
-				e.addSuppressed(lost);
+				db.setAutoCommit(wasAutoCommit);
+			} catch (SQLException rollbackError) { // what a lost connection has begun, the database rolls back
+				e.addSuppressed(rollbackError);
 			}
 			throw e;
 		}
-		db.setAutoCommit(before);
+		db.setAutoCommit(wasAutoCommit);
 	}
 
 	/**
@@ -106,7 +106,7 @@ public final class Fence {
 	 * @throws StaleTokenException if the resource has seen a newer token; then the transaction must be rolled back
 	 */
 	public void take(Connection db, String resource, long token) throws SQLException {
-		if (token < 1 || token > GREATEST) throw new IllegalArgumentException(token + " is no fencing token");
+		if (token < 1 || token > MAX_TOKEN) throw new IllegalArgumentException(token + " is no fencing token");
 		if (db.getAutoCommit()) throw new IllegalStateException("the connection commits each statement by itself: set autoCommit to false");
 		try (PreparedStatement statement = prepare(db, raise, resource)) {
 			statement.setLong(2, token);

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
@@ -15,12 +15,12 @@ import java.util.List;
  * @param expiresIn what was left when the server answered
  */
 public record Holder(String owner, String metadata, boolean shared, long token, List<Integer> permits, Instant since, Duration expiresIn) {
-	static Holder of(Members m) {
-		return new Holder(m.text("owner"), m.text("metadata"), m.text("mode").equals("shared"), m.whole("token"), permits(m), m.time("since"),
+	static Holder of(JsonObject m) {
+		return new Holder(m.text("owner"), m.text("metadata"), m.text("mode").equals("shared"), m.integer("token"), permits(m), m.time("since"),
 				Seconds.duration(m, "expires_in"));
 	}
 
-	static List<Integer> permits(Members m) {
+	static List<Integer> permits(JsonObject m) {
 		return m.list("permits").stream().map(permit -> ((Number) permit).intValue()).toList();
 	}
 }

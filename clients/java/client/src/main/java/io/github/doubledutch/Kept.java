@@ -16,47 +16,47 @@ import java.util.function.Consumer;
  * back.
  */
 public abstract sealed class Kept permits Lease, Session, Claim {
-	final Core core;
-	final Keeper keeper;
-	private final String what;
+	final ClientContext context;
+	final Renewer renewer;
+	private final String description;
 	private final Validity validity;
 	/** What it lives by, or null. */
 	private final Kept parent;
-	private final AtomicBoolean ended = new AtomicBoolean();
+	private final AtomicBoolean released = new AtomicBoolean();
 
 	/** @param renewal where it is renewed, with the body */
-	Kept(Core core, String what, Validity validity, Kept parent, String renewal, Map<String, ?> body) {
-		this.core = core;
-		this.what = what;
+	Kept(ClientContext context, String description, Validity validity, Kept parent, String renewal, Map<String, ?> body) {
+		this.context = context;
+		this.description = description;
 		this.validity = validity;
 		this.parent = parent;
-		keeper = new Keeper(core.caller(), validity, renewal, body, this::renewed);
+		renewer = new Renewer(context.api(), validity, renewal, body, this::afterRenewal);
 	}
 
 	/** Counts on it from now on. */
-	final void begin(boolean renews, boolean staysAtEnd) {
-		core.held().add(this);
-		keeper.onLost(why -> core.held().remove(this));
+	final void start(boolean renews, boolean outlivesProcess) {
+		context.held().add(this);
+		renewer.onLost(reason -> context.held().remove(this));
 		if (parent != null) return; // which renews for both
-		keeper.begin(renews);
-		if (!staysAtEnd) Shutdown.note(keeper);
+		renewer.start(renews);
+		if (!outlivesProcess) ShutdownHook.register(renewer);
 	}
 
 	/** Is called after each renewal. */
-	void renewed() {}
+	void afterRenewal() {}
 
-	final LeaseLostException whyLost() {
-		LeaseLostException why = parent == null ? null : parent.whyLost();
-		return why == null ? validity.lost() : why;
+	final LeaseLostException lossReason() {
+		LeaseLostException reason = parent == null ? null : parent.lossReason();
+		return reason == null ? validity.lost() : reason;
 	}
 
-	private boolean isOver() {
-		return ended.get() || parent != null && parent.isOver();
+	private boolean isReleased() {
+		return released.get() || parent != null && parent.isReleased();
 	}
 
 	/** Returns whether you can rely on it at this moment. It asks nobody. */
 	public final boolean isHeld() {
-		return whyLost() == null && !isOver();
+		return lossReason() == null && !isReleased();
 	}
 
 	/** Returns for how long you can rely on it even if no further renewal succeeds. It is zero if it is lost or released. */
@@ -71,9 +71,9 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	 * @throws LeaseLostException if it is lost or released
 	 */
 	public final void check() {
-		LeaseLostException why = whyLost();
-		if (why != null) throw why.again();
-		if (isOver()) throw new LeaseLostException(what + " was released", null);
+		LeaseLostException reason = lossReason();
+		if (reason != null) throw reason.copy();
+		if (isReleased()) throw new LeaseLostException(description + " was released", null);
 	}
 
 	/**
@@ -81,38 +81,38 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	 * works under a lock: {@code lease.onLost(why -> worker.interrupt())}.
 	 */
 	public final void onLost(Consumer<LeaseLostException> listener) {
-		keeper.onLost(listener);
+		renewer.onLost(listener);
 	}
 
 	final void lose(Problem problem) {
-		keeper.lose(validity.lostBy(problem));
+		renewer.lose(validity.lostBy(problem));
 	}
 
 	/**
 	 * Ends it, once, by the first of the requests that the server does not refuse. Returns why it refuses the last one, or null. A server that cannot be
 	 * reached is no error: then it ends by itself.
 	 */
-	final Problem end(List<Request> requests) {
-		if (!ended.compareAndSet(false, true)) return null;
-		LeaseLostException before = whyLost();
-		double patience = Math.min(core.settings().patience(), Math.max(remainingSeconds(), 1));
-		settle();
-		Problem problem = Background.finish(() -> {
-			Problem refused = null;
+	final Problem release(List<Request> requests) {
+		if (!released.compareAndSet(false, true)) return null;
+		LeaseLostException lostEarlier = lossReason();
+		double patience = Math.min(context.settings().patience(), Math.max(remainingSeconds(), 1));
+		markReleased();
+		Problem problem = Background.runUninterruptibly(() -> {
+			Problem rejection = null;
 			try {
 				for (Request request : requests) {
-					Answer answer = core.caller().call(request, new Effort(patience, core.settings().tryTimeout()));
-					refused = answer.problem();
-					if (refused == null || refused.saysLost()) return answer.repeated() ? null : refused; // after a repetition, "not held" means that it is done
-					Caller.LOG.log(System.Logger.Level.WARNING, "a release of " + what + " was refused: " + refused);
+					Response response = context.api().call(request, new RetryPolicy(patience, context.settings().tryTimeout()));
+					rejection = response.problem();
+					if (rejection == null || rejection.meansLost()) return response.retried() ? null : rejection; // after a repetition, "not held" means that it is done
+					ApiClient.LOG.log(System.Logger.Level.WARNING, "a release of " + description + " was refused: " + rejection);
 				}
 			} catch (UnavailableException e) {
 				return null;
 			}
-			return refused;
+			return rejection;
 		});
-		if (before != null) throw before.again();
-		if (problem != null && problem.saysLost()) throw new LeaseLostException(what + " was lost before it was released: " + problem, problem);
+		if (lostEarlier != null) throw lostEarlier.copy();
+		if (problem != null && problem.meansLost()) throw new LeaseLostException(description + " was lost before it was released: " + problem, problem);
 		return problem;
 	}
 
@@ -121,16 +121,16 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	}
 
 	/** Notes that it has ended. */
-	final void settle() {
-		ended.set(true);
-		keeper.end();
-		core.held().remove(this);
-		Shutdown.forget(keeper);
+	final void markReleased() {
+		released.set(true);
+		renewer.stop();
+		context.held().remove(this);
+		ShutdownHook.unregister(renewer);
 	}
 
 	/** Names it, without its secret. */
 	@Override
 	public String toString() {
-		return what;
+		return description;
 	}
 }

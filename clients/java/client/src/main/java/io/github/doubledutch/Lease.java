@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Names;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
 import java.time.Duration;
 import java.util.HashMap;
@@ -14,23 +14,23 @@ import java.util.stream.Collectors;
 /** A lock, or a set of locks, that is held. */
 public final class Lease extends Kept implements AutoCloseable {
 	/** So many permits a rate has at most. */
-	private static final int MOST_USED = 1_000_000_000;
+	private static final int MAX_USED = 1_000_000_000;
 
 	private final List<String> names;
 	private final String key;
-	private final Members grant;
+	private final JsonObject grant;
 	private final String renewal;
 	/** What releases it. The last one says nothing of what was used: others must not wait for the lock because that is refused. */
 	private volatile List<Request> releases;
 
-	Lease(Core core, Target target, Acquire.Got got, Session session) {
-		super(core, describe(target.names()), got.validity() == null ? Validity.endless(describe(target.names())) : got.validity(), session, target.renewal(),
-				Map.of("key", got.key()));
+	Lease(ClientContext context, Target target, Acquisition.Grant granted, Session session) {
+		super(context, describe(target.names()), granted.validity() == null ? Validity.unlimited(describe(target.names())) : granted.validity(), session, target.renewal(),
+				Map.of("key", granted.key()));
 		// Of a pool, the answer tells which locks it is about.
-		names = got.members().has("names") ? got.members().objects("names").stream().map(lock -> lock.text("name")).toList() : target.names();
-		releases = List.of(Acquire.release(got.key()));
-		key = got.key();
-		grant = got.members();
+		names = granted.body().has("names") ? granted.body().objects("names").stream().map(lock -> lock.text("name")).toList() : target.names();
+		releases = List.of(Acquisition.release(granted.key()));
+		key = granted.key();
+		grant = granted.body();
 		renewal = target.renewal();
 	}
 
@@ -53,7 +53,7 @@ public final class Lease extends Kept implements AutoCloseable {
 	 * have that refuse tokens older than the newest it has seen: nothing else helps against a program that was paused. It is no secret.
 	 */
 	public long token() {
-		return grant.whole("token");
+		return grant.integer("token");
 	}
 
 	/** Returns the secret that proves the hold. Whoever has it can renew and release the lock. */
@@ -82,14 +82,14 @@ public final class Lease extends Kept implements AutoCloseable {
 	 * @throws IllegalArgumentException if no rate has so many
 	 */
 	public void used(int permits) {
-		if (permits < 0 || permits > MOST_USED) throw new IllegalArgumentException("used takes a number from 0 to " + MOST_USED + ", and not " + permits);
-		Request telling = Request.delete("/v1/locks/" + Names.segment(name()) + "?used=" + permits).with("Lock-Key", key);
-		releases = List.of(telling, Acquire.release(key));
+		if (permits < 0 || permits > MAX_USED) throw new IllegalArgumentException("used takes a number from 0 to " + MAX_USED + ", and not " + permits);
+		Request withUsage = Request.delete("/v1/locks/" + Names.segment(name()) + "?used=" + permits).with("Lock-Key", key);
+		releases = List.of(withUsage, Acquisition.release(key));
 	}
 
 	/** Has {@code listener} called, in another thread, when somebody asks the holder to make way. */
 	public void onAsked(Consumer<Ask> listener) {
-		keeper.onAsked(listener);
+		renewer.onAsked(listener);
 	}
 
 	/**
@@ -100,7 +100,7 @@ public final class Lease extends Kept implements AutoCloseable {
 	public void renew(Duration ttl) {
 		check();
 		Map<String, Object> body = new HashMap<>(Map.of("key", key, "ttl", Seconds.positive("ttl", ttl)));
-		Core.interruptibly(() -> keeper.renewNow(body));
+		ClientContext.interruptibly(() -> renewer.renewNow(body));
 		check();
 	}
 
@@ -113,13 +113,13 @@ public final class Lease extends Kept implements AutoCloseable {
 	public void handOver(String owner) {
 		check();
 		Request request = Request.post("/v1/locks/" + Names.segment(name()) + "/handover", Map.of("key", key, "to", owner));
-		keeper.leaves = true;
+		renewer.handingOver = true;
 		try {
-			Answer answer = Core.interruptibly(() -> core.caller().call(request, core.caller().usual()));
-			if (answer.problem() != null && !(answer.repeated() && answer.problem().saysLost())) throw RefusedException.of(answer.problem());
-			settle();
+			Response response = ClientContext.interruptibly(() -> context.api().call(request, context.api().defaultPolicy()));
+			if (response.problem() != null && !(response.retried() && response.problem().meansLost())) throw RefusedException.of(response.problem());
+			markReleased();
 		} finally {
-			keeper.leaves = false; // if it goes on, the next renewal shows whether it was handed over all the same
+			renewer.handingOver = false; // if it goes on, the next renewal shows whether it was handed over all the same
 		}
 	}
 
@@ -130,7 +130,7 @@ public final class Lease extends Kept implements AutoCloseable {
 	 */
 	@Override
 	public void close() {
-		end(releases);
+		release(releases);
 	}
 
 	/** Does what {@link #close} does, in the background. */
@@ -143,8 +143,8 @@ public final class Lease extends Kept implements AutoCloseable {
 
 	/** Asks a server whether the lock is still held. */
 	void probe() throws InterruptedException {
-		Problem problem = core.caller().call(Request.post(renewal, Map.of("key", key)), core.caller().usual()).problem();
-		if (problem != null && problem.saysLost()) lose(problem);
+		Problem problem = context.api().call(Request.post(renewal, Map.of("key", key)), context.api().defaultPolicy()).problem();
+		if (problem != null && problem.meansLost()) lose(problem);
 	}
 
 	/**
@@ -154,7 +154,7 @@ public final class Lease extends Kept implements AutoCloseable {
 	 * @throws RefusedException if the delay is longer than the server allows; then the lock ends with its present lifetime
 	 */
 	public void closeLater(Duration delay) {
-		Problem refused = end(List.of(Request.post(renewal, Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
-		if (refused != null) throw RefusedException.of(refused);
+		Problem rejection = release(List.of(Request.post(renewal, Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
+		if (rejection != null) throw RefusedException.of(rejection);
 	}
 }

@@ -9,7 +9,7 @@ public final class LeaseLostException extends DoubleDutchException {
 	}
 
 	/** Returns the same for another caller, who has a stack of its own. */
-	LeaseLostException again() {
+	LeaseLostException copy() {
 		return new LeaseLostException(getMessage(), problem().orElse(null));
 	}
 }

@@ -23,10 +23,10 @@ import java.util.function.Consumer;
  * <p>It can be used again. It is for one thread at a time.
  */
 public final class LockRequest {
-	private final Core core;
+	private final ClientContext context;
 	private final Session session;
 	private final Map<String, Map<String, Object>> locks = new LinkedHashMap<>();
-	private Map<String, Object> newest = Map.of();
+	private Map<String, Object> lastLock = Map.of();
 	private Integer count;
 	private final Map<String, Object> common = new HashMap<>();
 	private double ttl;
@@ -36,12 +36,12 @@ public final class LockRequest {
 	private Consumer<Place> onPlace;
 	private boolean renews = true;
 
-	LockRequest(Core core, Session session, String name, String... others) {
-		this.core = core;
+	LockRequest(ClientContext context, Session session, String name, String... others) {
+		this.context = context;
 		this.session = session;
-		ttl = session == null ? core.settings().ttl() : session.ttl();
-		patience = core.settings().patience();
-		if (session == null) owner(core.settings().owner());
+		ttl = session == null ? context.settings().ttl() : session.ttl();
+		patience = context.settings().patience();
+		if (session == null) owner(context.settings().owner());
 		and(name);
 		for (String other : others) and(other);
 	}
@@ -51,26 +51,26 @@ public final class LockRequest {
 	 * What is said next is about this lock.
 	 */
 	public LockRequest and(String name) {
-		newest = new LinkedHashMap<>();
-		if (locks.putIfAbsent(name, newest) != null) throw new IllegalArgumentException("the lock " + name + " is wanted twice");
+		lastLock = new LinkedHashMap<>();
+		if (locks.putIfAbsent(name, lastLock) != null) throw new IllegalArgumentException("the lock " + name + " is wanted twice");
 		return this;
 	}
 
 	/** Wants the lock together with others that want it shared. Who wants it alone waits for all of them. */
 	public LockRequest shared() {
-		newest.put("mode", "shared");
+		lastLock.put("mode", "shared");
 		return this;
 	}
 
 	/** Wants one of so many permits. All users of the lock must name the same number, unless an operator has set a limit. */
 	public LockRequest slots(int number) {
-		newest.put("slots", number);
+		lastLock.put("slots", number);
 		return this;
 	}
 
 	/** Wants so many permits at once. Who wants many is not overtaken by those who want few. */
 	public LockRequest take(int permits) {
-		newest.put("take", permits);
+		lastLock.put("take", permits);
 		return this;
 	}
 
@@ -79,7 +79,7 @@ public final class LockRequest {
 	 * name the same {@code slots} and time, unless an operator has set a limit.
 	 */
 	public LockRequest per(Duration time) {
-		newest.put("per", Seconds.positive("per", time));
+		lastLock.put("per", Seconds.positive("per", time));
 		return this;
 	}
 
@@ -93,9 +93,9 @@ public final class LockRequest {
 	}
 
 	/** Says how long others wait if this program dies, and for about how long the lock is kept if no server answers. */
-	public LockRequest ttl(Duration lifetime) {
+	public LockRequest ttl(Duration duration) {
 		if (session != null) throw new IllegalStateException("a lock of a session lives as long as the session");
-		ttl = Seconds.positive("ttl", lifetime);
+		ttl = Seconds.positive("ttl", duration);
 		return this;
 	}
 
@@ -158,7 +158,7 @@ public final class LockRequest {
 	 * @throws RefusedException if it cannot be
 	 */
 	public Lease lock() {
-		return Core.interruptibly(plan(wait)::acquire);
+		return ClientContext.interruptibly(plan(wait)::acquire);
 	}
 
 	/** Acquires it if that is possible at once. It waits neither for others nor for a server that is not there. */
@@ -168,7 +168,7 @@ public final class LockRequest {
 
 	/** Waits for so long at most. The result is empty if others have it then. */
 	public Optional<Lease> tryLock(Duration time) {
-		return Core.interruptibly(plan(Seconds.of("wait", time))::attempt);
+		return ClientContext.interruptibly(plan(Seconds.of("wait", time))::attempt);
 	}
 
 	/** Does what {@link #lock} does, in the background. Whoever cancels the result, or lets it time out, gives up the place. */
@@ -182,12 +182,12 @@ public final class LockRequest {
 	}
 
 	/** What was said so far, which later words do not change. */
-	record Plan(Core core, Acquire one, Session session, boolean renews, boolean staysAtEnd) {
+	record Plan(ClientContext context, Acquisition acquisition, Session session, boolean renews, boolean outlivesProcess) {
 		Lease acquire() throws InterruptedException {
-			return one.run(got -> {
-				Lease lease = new Lease(core, one.target, got, session);
+			return acquisition.run(grant -> {
+				Lease lease = new Lease(context, acquisition.target, grant, session);
 				if (session != null) session.add(lease);
-				lease.begin(renews, staysAtEnd);
+				lease.start(renews, outlivesProcess);
 				return lease;
 			});
 		}
@@ -202,22 +202,22 @@ public final class LockRequest {
 	}
 
 	Plan plan(double seconds) {
-		Map<String, Object> said = new HashMap<>(common);
-		if (session == null) said.put("ttl", ttl);
-		else said.put("session", session.id());
-		Acquire acquire = new Acquire(core, target(), said, ttl, seconds, patience, onPlace, session, key, renews);
-		return new Plan(core, acquire, session, renews, key != null || !renews);
+		Map<String, Object> fields = new HashMap<>(common);
+		if (session == null) fields.put("ttl", ttl);
+		else fields.put("session", session.id());
+		Acquisition acquisition = new Acquisition(context, target(), fields, ttl, seconds, patience, onPlace, session, key, renews);
+		return new Plan(context, acquisition, session, renews, key != null || !renews);
 	}
 
 	private Target target() {
 		List<String> names = List.copyOf(locks.keySet());
-		if (names.size() == 1 && count == null) return Target.lock(names.get(0), Map.copyOf(newest));
-		List<Map<String, Object>> wants = new ArrayList<>();
-		locks.forEach((name, members) -> {
-			Map<String, Object> want = new HashMap<>(members);
-			want.put("name", name);
-			wants.add(want);
+		if (names.size() == 1 && count == null) return Target.lock(names.get(0), Map.copyOf(lastLock));
+		List<Map<String, Object>> entries = new ArrayList<>();
+		locks.forEach((name, options) -> {
+			Map<String, Object> entry = new HashMap<>(options);
+			entry.put("name", name);
+			entries.add(entry);
 		});
-		return Target.set(names, count == null ? Map.of("names", wants) : Map.of("any", wants, "count", count));
+		return Target.set(names, count == null ? Map.of("names", entries) : Map.of("any", entries, "count", count));
 	}
 }

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.util.List;
 import java.util.Map;
 
@@ -17,9 +17,9 @@ public record LockState(String name, boolean held, List<Holder> holders, long ho
 	 */
 	public record Waiter(String owner, String metadata, long position) {}
 
-	static LockState of(Members m) {
-		List<Waiter> queue = m.objects("queue").stream().map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.whole("position"))).toList();
-		return new LockState(m.text("name"), m.flag("held"), m.objects("holders").stream().map(Holder::of).toList(), m.whole("holder_count"), queue,
-				m.whole("queue_length"), m.all());
+	static LockState of(JsonObject m) {
+		List<Waiter> queue = m.objects("queue").stream().map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.integer("position"))).toList();
+		return new LockState(m.text("name"), m.flag("held"), m.objects("holders").stream().map(Holder::of).toList(), m.integer("holder_count"), queue,
+				m.integer("queue_length"), m.all());
 	}
 }

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 
 /**
@@ -10,7 +10,7 @@ import java.time.Duration;
  * @param expectedWait a guess from earlier holds; zero if there is none
  */
 public record Place(long position, long queueLength, Duration waited, Duration expectedWait) {
-	static Place of(Members m) {
-		return new Place(m.whole("position"), m.whole("queue_length"), Seconds.duration(m, "waited"), Seconds.duration(m, "expected_wait"));
+	static Place of(JsonObject m) {
+		return new Place(m.integer("position"), m.integer("queue_length"), Seconds.duration(m, "waited"), Seconds.duration(m, "expected_wait"));
 	}
 }

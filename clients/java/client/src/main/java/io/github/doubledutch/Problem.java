@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Reply;
 import java.util.Map;
 
@@ -14,19 +14,19 @@ import java.util.Map;
  * @param more the whole document, with the members that only some codes have, such as {@code holder} or {@code cycle}
  */
 public record Problem(int status, String code, String title, String detail, Map<String, Object> more) {
-	static Problem of(Reply.Answer answer) {
-		Members m = answer.members();
-		String title = m.text("title").isEmpty() ? "HTTP status " + answer.status() : m.text("title");
-		String detail = m.all().isEmpty() ? answer.body().substring(0, Math.min(answer.body().length(), 200)).strip() : m.text("detail");
-		return new Problem(answer.status(), m.text("code"), title, detail, m.all());
+	static Problem of(Reply.Received received) {
+		JsonObject m = received.body();
+		String title = m.text("title").isEmpty() ? "HTTP status " + received.status() : m.text("title");
+		String detail = m.all().isEmpty() ? received.text().substring(0, Math.min(received.text().length(), 200)).strip() : m.text("detail");
+		return new Problem(received.status(), m.text("code"), title, detail, m.all());
 	}
 
-	Members members() {
-		return new Members(more);
+	JsonObject body() {
+		return new JsonObject(more);
 	}
 
 	/** Whether it says that what was held is held no more. */
-	boolean saysLost() {
+	boolean meansLost() {
 		return status == 404 || status == 409;
 	}
 

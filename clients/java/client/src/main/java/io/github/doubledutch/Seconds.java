@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 
 /** Durations, as the API writes them. */
@@ -23,7 +23,7 @@ final class Seconds {
 		return Duration.ofNanos((long) (Math.min(seconds, 9e9) * 1e9));
 	}
 
-	static Duration duration(Members m, String name) {
+	static Duration duration(JsonObject m, String name) {
 		return duration(m.number(name));
 	}
 }

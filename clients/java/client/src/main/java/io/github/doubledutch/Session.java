@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Names;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
 import java.time.Duration;
 import java.util.List;
@@ -20,32 +20,32 @@ public final class Session extends Kept implements AutoCloseable {
 	private final double ttl;
 	private final Set<Lease> leases = ConcurrentHashMap.newKeySet();
 
-	private Session(Core core, String id, double ttl, Validity validity) {
-		super(core, "the session", validity, null, path(id) + "/renew", Map.of());
+	private Session(ClientContext context, String id, double ttl, Validity validity) {
+		super(context, "the session", validity, null, path(id) + "/renew", Map.of());
 		this.id = id;
 		this.ttl = ttl;
 	}
 
-	static Session open(Core core, Duration lifetime) {
+	static Session open(ClientContext context, Duration requestedTtl) {
 		String id = Names.newKey();
-		double ttl = lifetime == null ? core.settings().ttl() : Seconds.positive("ttl", lifetime);
-		Request request = Request.post("/v1/sessions", Map.of("id", id, "ttl", ttl, "owner", core.settings().owner()));
+		double ttl = requestedTtl == null ? context.settings().ttl() : Seconds.positive("ttl", requestedTtl);
+		Request request = Request.post("/v1/sessions", Map.of("id", id, "ttl", ttl, "owner", context.settings().owner()));
 		boolean isOpen = false;
 		try {
-			Session session = Core.interruptibly(() -> {
-				Answer answer = core.caller().call(request, core.caller().usual());
-				if (answer.problem() != null) throw RefusedException.of(answer.problem());
-				core.meeting().check(answer.from());
-				Validity validity = new Validity("the session", core.settings().marginOf(ttl), answer.sent(), Acquire.expiresIn(answer.members()));
+			Session session = ClientContext.interruptibly(() -> {
+				Response response = context.api().call(request, context.api().defaultPolicy());
+				if (response.problem() != null) throw RefusedException.of(response.problem());
+				context.clusterIdCheck().check(response.from());
+				Validity validity = new Validity("the session", context.settings().marginOf(ttl), response.sent(), Acquisition.expiresIn(response.body()));
 				if (validity.lost() != null) throw new UnavailableException("the servers take too long to answer for a ttl of " + ttl + " s", null);
-				return new Session(core, id, ttl, validity);
+				return new Session(context, id, ttl, validity);
 			});
-			session.keeper.onLost(why -> session.leases.forEach(lease -> lease.keeper.lose(why)));
-			session.begin(true, false);
+			session.renewer.onLost(reason -> session.leases.forEach(lease -> lease.renewer.lose(reason)));
+			session.start(true, false);
 			isOpen = true;
 			return session;
 		} finally {
-			if (!isOpen) Background.start(() -> core.caller().call(Request.delete(path(id)), new Effort(1, 1)), answer -> {});
+			if (!isOpen) Background.start(() -> context.api().call(Request.delete(path(id)), new RetryPolicy(1, 1)), response -> {});
 		}
 	}
 
@@ -73,32 +73,32 @@ public final class Session extends Kept implements AutoCloseable {
 
 	/** Begins to say what the session wants: see {@link DoubleDutch#request}. */
 	public LockRequest request(String name, String... others) {
-		return new LockRequest(core, this, name, others);
+		return new LockRequest(context, this, name, others);
 	}
 
 	void add(Lease lease) {
 		leases.add(lease);
-		if (whyLost() != null) lease.keeper.lose(whyLost());
+		if (lossReason() != null) lease.renewer.lose(lossReason());
 	}
 
 	/** Finds out which leases were broken by an operator, which renewals of the session do not tell, and which are asked for. */
 	@Override
-	void renewed() {
+	void afterRenewal() {
 		leases.removeIf(lease -> !lease.isHeld());
 		if (leases.isEmpty()) return;
 		try {
-			Effort effort = new Effort(remaining().toMillis() / 4000d, core.settings().tryTimeout());
-			Answer answer = core.caller().call(Request.get(path(id)), effort);
-			List<Members> locks = answer.members().objects("locks");
-			Map<Long, Members> shown = locks.stream().filter(lock -> lock.flag("held")).collect(Collectors.toMap(lock -> lock.whole("token"), lock -> lock, (a, b) -> a));
-			boolean isWhole = answer.problem() == null && answer.members().whole("key_count") <= locks.size();
+			RetryPolicy policy = new RetryPolicy(remaining().toMillis() / 4000d, context.settings().tryTimeout());
+			Response response = context.api().call(Request.get(path(id)), policy);
+			List<JsonObject> locks = response.body().objects("locks");
+			Map<Long, JsonObject> heldByToken = locks.stream().filter(lock -> lock.flag("held")).collect(Collectors.toMap(lock -> lock.integer("token"), lock -> lock, (a, b) -> a));
+			boolean isComplete = response.problem() == null && response.body().integer("key_count") <= locks.size();
 			for (Lease lease : leases) {
-				Members lock = shown.get(lease.token());
-				if (lock != null) lease.keeper.noteAsked(lock.object("asked"));
-				else if (isWhole) lease.probe(); // which tells the truth: the list may be older
+				JsonObject lock = heldByToken.get(lease.token());
+				if (lock != null) lease.renewer.updateAsk(lock.object("asked"));
+				else if (isComplete) lease.probe(); // which tells the truth: the list may be older
 			}
 		} catch (DoubleDutchException | InterruptedException e) {
-			Caller.LOG.log(System.Logger.Level.DEBUG, "after the next renewal of the session it is looked again", e);
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "after the next renewal of the session it is looked again", e);
 		}
 	}
 
@@ -109,6 +109,6 @@ public final class Session extends Kept implements AutoCloseable {
 	 */
 	@Override
 	public void close() {
-		end(List.of(Request.delete(path(id))));
+		release(List.of(Request.delete(path(id))));
 	}
 }

@@ -11,7 +11,7 @@ import java.util.function.Supplier;
  * @param margin not a number: it depends on the ttl
  */
 record Settings(List<Endpoint> servers, Supplier<String> apiKey, String owner, double ttl, double patience, double tryTimeout, double margin) {
-	double marginOf(double lifetime) {
-		return Double.isNaN(margin) ? Math.min(0.5, lifetime / 20) : margin;
+	double marginOf(double leaseTtl) {
+		return Double.isNaN(margin) ? Math.min(0.5, leaseTtl / 20) : margin;
 	}
 }

@@ -9,21 +9,21 @@ import java.util.Map;
  *
  * @param path where it is asked for
  * @param renewal where it is renewed
- * @param members what says more about it
+ * @param options what says more about it
  */
-record Target(String path, String renewal, Map<String, ?> members, List<String> names, boolean isTask) {
-	static Target lock(String name, Map<String, ?> members) {
+record Target(String path, String renewal, Map<String, ?> options, List<String> names, boolean isTask) {
+	static Target lock(String name, Map<String, ?> options) {
 		String path = "/v1/locks/" + Names.segment(name);
-		return new Target(path, path + "/renew", members, List.of(name), false);
+		return new Target(path, path + "/renew", options, List.of(name), false);
 	}
 
-	static Target set(List<String> names, Map<String, ?> members) {
+	static Target set(List<String> names, Map<String, ?> options) {
 		names.forEach(Names::check);
-		return new Target("/v1/locks", "/v1/holds/renew", members, names, false);
+		return new Target("/v1/locks", "/v1/holds/renew", options, names, false);
 	}
 
-	static Target task(String name, Map<String, ?> members) {
+	static Target task(String name, Map<String, ?> options) {
 		String path = "/v1/tasks/" + Names.segment(name);
-		return new Target(path, path + "/renew", members, List.of(name), true);
+		return new Target(path, path + "/renew", options, List.of(name), true);
 	}
 }

@@ -16,32 +16,32 @@ import java.util.concurrent.CompletableFuture;
  * <p>It can be used again. It is for one thread at a time.
  */
 public final class TaskRequest {
-	private final Core core;
+	private final ClientContext context;
 	private final String name;
-	private final Map<String, Object> plan = new HashMap<>();
+	private final Map<String, Object> options = new HashMap<>();
 	private double ttl;
 	private double wait = Double.POSITIVE_INFINITY;
 	private double startWithin = Double.POSITIVE_INFINITY;
 
-	TaskRequest(Core core, String name) {
-		this.core = core;
+	TaskRequest(ClientContext context, String name) {
+		this.context = context;
 		this.name = name;
-		ttl = core.settings().ttl();
+		ttl = context.settings().ttl();
 	}
 
 	/** Keeps the record for so long when the task is over. As long as it is there, the task is not done again. Otherwise it stays for good. */
 	public TaskRequest keep(Duration time) {
-		return say("keep", Seconds.of("keep", time));
+		return option("keep", Seconds.of("keep", time));
 	}
 
 	/** Says how often it is tried, over all machines. Attempts whose machine was lost count. Otherwise it is tried until it is done. */
 	public TaskRequest maxAttempts(int number) {
-		return say("max_attempts", number);
+		return option("max_attempts", number);
 	}
 
 	/** Lets so much time pass between a failed attempt and the next. */
 	public TaskRequest retryDelay(Duration time) {
-		return say("retry_delay", Seconds.of("retryDelay", time));
+		return option("retry_delay", Seconds.of("retryDelay", time));
 	}
 
 	/**
@@ -49,22 +49,22 @@ public final class TaskRequest {
 	 * task, unless the work throws a {@link NotDoneException}.
 	 */
 	public TaskRequest atMostOnce() {
-		return say("at_most_once", true);
+		return option("at_most_once", true);
 	}
 
 	/** Has it done once in each slot of this length, counted from the beginning of 1970, UTC. */
-	public TaskRequest every(Duration slot) {
-		return say("every", Seconds.positive("every", slot));
+	public TaskRequest every(Duration interval) {
+		return option("every", Seconds.positive("every", interval));
 	}
 
 	/** Has it done once after each time of a cron expression with five fields. */
 	public TaskRequest cron(String expression, ZoneId zone) {
-		return say("cron", expression).say("zone", zone.getId().equals("Z") ? "UTC" : zone.getId());
+		return option("cron", expression).option("zone", zone.getId().equals("Z") ? "UTC" : zone.getId());
 	}
 
 	/** Lets so much time pass between the end of a run and the beginning of the next. */
 	public TaskRequest atLeast(Duration time) {
-		return say("at_least", Seconds.of("atLeast", time));
+		return option("at_least", Seconds.of("atLeast", time));
 	}
 
 	/**
@@ -77,14 +77,14 @@ public final class TaskRequest {
 	}
 
 	/** Says how long the claim of a machine lasts that fell silent. */
-	public TaskRequest ttl(Duration lifetime) {
-		ttl = Seconds.positive("ttl", lifetime);
+	public TaskRequest ttl(Duration duration) {
+		ttl = Seconds.positive("ttl", duration);
 		return this;
 	}
 
 	/** Says why, for people who look. */
 	public TaskRequest metadata(String text) {
-		return say("metadata", text);
+		return option("metadata", text);
 	}
 
 	/** Waits for so long at most while somebody else does it. Then there is a {@link TaskBusyException}. */
@@ -93,8 +93,8 @@ public final class TaskRequest {
 		return this;
 	}
 
-	private TaskRequest say(String member, Object value) {
-		plan.put(member, value);
+	private TaskRequest option(String field, Object value) {
+		options.put(field, value);
 		return this;
 	}
 
@@ -122,14 +122,14 @@ public final class TaskRequest {
 
 	/** Does what {@link #once(Work)} does, in the background. */
 	public CompletableFuture<Done> onceAsync(Work<?> work) {
-		Task task = task();
+		TaskRunner task = task();
 		return Background.start(() -> task.once(work), done -> {});
 	}
 
-	private Task task() {
-		if (startWithin < Double.POSITIVE_INFINITY && !plan.containsKey("every") && !plan.containsKey("cron")) {
+	private TaskRunner task() {
+		if (startWithin < Double.POSITIVE_INFINITY && !options.containsKey("every") && !options.containsKey("cron")) {
 			throw new IllegalArgumentException("startWithin needs a schedule: every or cron");
 		}
-		return new Task(core, Target.task(name, Map.copyOf(plan)), Map.of("ttl", ttl, "owner", core.settings().owner()), ttl, wait, startWithin);
+		return new TaskRunner(context, Target.task(name, Map.copyOf(options)), Map.of("ttl", ttl, "owner", context.settings().owner()), ttl, wait, startWithin);
 	}
 }

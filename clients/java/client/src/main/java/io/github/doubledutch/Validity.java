@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.wire.SystemClock;
 
 /**
  * Until when something that expires may be believed in: when the last request that was acknowledged was <em>sent</em>, plus the lifetime that it
@@ -9,68 +9,68 @@ import io.github.doubledutch.wire.Clock;
 final class Validity {
 	private static final double DRIFT = 0.01;
 
-	private final String what;
+	private final String description;
 	private final double margin;
 	// Guarded by this.
 	private double sent;
-	private double lifetime;
+	private double ttl;
 	private LeaseLostException lost;
-	private String trouble = "";
+	private String lastError = "";
 
-	Validity(String what, double margin, double sent, double lifetime) {
-		this.what = what;
+	Validity(String description, double margin, double sent, double ttl) {
+		this.description = description;
 		this.margin = margin;
 		this.sent = sent;
-		this.lifetime = lifetime;
+		this.ttl = ttl;
 	}
 
 	/** Of something that lives as long as another one. */
-	static Validity endless(String what) {
-		return new Validity(what, 0, Clock.now(), Double.POSITIVE_INFINITY);
+	static Validity unlimited(String description) {
+		return new Validity(description, 0, SystemClock.now(), Double.POSITIVE_INFINITY);
 	}
 
-	private double end() {
-		return sent + lifetime * (1 - DRIFT) - margin;
+	private double deadline() {
+		return sent + ttl * (1 - DRIFT) - margin;
 	}
 
 	/** Returns the seconds that are left; 0 when it is lost. */
 	synchronized double remaining() {
-		return lost() == null ? Math.max(end() - Clock.now(), 0) : 0;
+		return lost() == null ? Math.max(deadline() - SystemClock.now(), 0) : 0;
 	}
 
 	/** Returns why it is lost, or null. */
 	synchronized LeaseLostException lost() {
-		if (lost == null && Clock.now() >= end()) {
-			lost = new LeaseLostException(what + " is lost: it was not renewed in time" + (trouble.isEmpty() ? "" : " (" + trouble + ")"), null);
+		if (lost == null && SystemClock.now() >= deadline()) {
+			lost = new LeaseLostException(description + " is lost: it was not renewed in time" + (lastError.isEmpty() ? "" : " (" + lastError + ")"), null);
 		}
 		return lost;
 	}
 
 	/** Returns when so great a part of the lifetime will have passed. */
-	synchronized double after(double part) {
-		return sent + lifetime * part;
+	synchronized double after(double fraction) {
+		return sent + ttl * fraction;
 	}
 
 	/** Notes a renewal. One that comes after the end does not bring it back, since somebody may have been told already. */
-	synchronized void extend(double when, double seconds) {
-		if (lost() != null || when <= sent) return;
-		sent = when;
-		lifetime = seconds;
-		trouble = "";
+	synchronized void extend(double sentAt, double seconds) {
+		if (lost() != null || sentAt <= sent) return;
+		sent = sentAt;
+		ttl = seconds;
+		lastError = "";
 	}
 
 	/** Notes why a renewal failed. */
-	synchronized void note(String why) {
-		trouble = why;
+	synchronized void recordError(String reason) {
+		lastError = reason;
 	}
 
 	/** Ends it at once. The first reason stays. */
-	synchronized void lose(LeaseLostException why) {
-		if (lost == null) lost = why;
+	synchronized void lose(LeaseLostException reason) {
+		if (lost == null) lost = reason;
 	}
 
 	/** Returns the exception for what a server said about it. */
 	LeaseLostException lostBy(Problem problem) {
-		return new LeaseLostException(what + " is lost: " + problem, problem);
+		return new LeaseLostException(description + " is lost: " + problem, problem);
 	}
 }

@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.charset.Charset;
@@ -27,9 +27,9 @@ public final class Cases {
 	private static final Map<String, Charset> ENCODINGS = Map.of("", StandardCharsets.UTF_8, "utf-16le", StandardCharsets.UTF_16LE, "utf-16be",
 			StandardCharsets.UTF_16BE, "utf-32le", Charset.forName("UTF-32LE"), "latin-1", StandardCharsets.ISO_8859_1);
 
-	public static Members table(String name) {
+	public static JsonObject table(String name) {
 		try {
-			Members table = Members.read(Files.readString(TABLES.resolve(name)));
+			JsonObject table = JsonObject.read(Files.readString(TABLES.resolve(name)));
 			assertTrue(table.objects("cases").size() >= 4, name);
 			return table;
 		} catch (IOException e) {
@@ -38,19 +38,19 @@ public final class Cases {
 	}
 
 	/** Returns what a case has in its file. */
-	public static byte[] encoded(Members one) {
+	public static byte[] encoded(JsonObject one) {
 		return one.text("file").getBytes(ENCODINGS.get(one.text("encoding")));
 	}
 
 	/** Makes a test of each case: {@code read} returns what it wants, or refuses it. */
-	public static Stream<DynamicTest> check(List<Members> cases, Function<Members, Object> read) {
+	public static Stream<DynamicTest> check(List<JsonObject> cases, Function<JsonObject, Object> read) {
 		return cases.stream().filter(one -> !one.has("hex")).map(one -> DynamicTest.dynamicTest(one.all().toString(), () -> {
 			if (!one.has("refused")) {
 				assertEquals(one.all().get("want"), read.apply(one));
 				return;
 			}
-			String why = assertThrows(IllegalArgumentException.class, () -> read.apply(one)).getMessage();
-			assertFalse(why.matches("(?s).*[\r\n].*"), why);
+			String reason = assertThrows(IllegalArgumentException.class, () -> read.apply(one)).getMessage();
+			assertFalse(reason.matches("(?s).*[\r\n].*"), reason);
 		}));
 	}
 }

@@ -18,7 +18,7 @@ import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.Test;
 
 /** What users do with locks, against a real server. */
-class ClientTest extends Served {
+class ClientTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test
@@ -109,7 +109,7 @@ class ClientTest extends Served {
 		assertThrows(LeaseLostException.class, lease::check);
 		assertThrows(LeaseLostException.class, lease::close);
 		CountDownLatch late = new CountDownLatch(1);
-		lease.onLost(why -> late.countDown());
+		lease.onLost(reason -> late.countDown());
 		await(late);
 		assertTrue(rival.isHeld() && rival.token() > lease.token());
 		rival.close();
@@ -141,8 +141,8 @@ class ClientTest extends Served {
 	void aKeyOfOnesOwn() {
 		String key = DoubleDutch.newKey();
 		Lease first = dd.request("deploy").key(key).lock();
-		Lease again = connect().request("deploy").key(key).lock();
-		assertEquals(first.token(), again.token());
+		Lease copy = connect().request("deploy").key(key).lock();
+		assertEquals(first.token(), copy.token());
 		assertTrue(dd.release(key));
 		assertFalse(dd.show("deploy").held());
 		assertFalse(dd.release(key));
@@ -156,7 +156,7 @@ class ClientTest extends Served {
 		assertEquals("no_successor", assertThrows(RefusedException.class, () -> lease.handOver("nobody")).code());
 		CompletableFuture<Lease> next = dd.request("stage").owner("next").lockAsync();
 		server.awaitWaiters("stage", 1);
-		Answers.post(server.url() + "/v1/locks/stage/ask", "{\"owner\": \"next\", \"reason\": \"it is urgent\"}");
+		RawHttp.post(server.url() + "/v1/locks/stage/ask", "{\"owner\": \"next\", \"reason\": \"it is urgent\"}");
 		assertEquals("it is urgent", asked.join().reason());
 		lease.handOver("next");
 		next.join().close();

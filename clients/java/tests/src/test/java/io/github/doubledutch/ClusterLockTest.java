@@ -12,7 +12,7 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
 /** {@code asLock} does what Java's locks do. */
-class ClusterLockTest extends Served {
+class ClusterLockTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test

@@ -22,7 +22,7 @@ class EnvironmentTest {
 	Path home;
 
 	private static String key(Map<String, String> variables, String... named) {
-		return DoubleDutch.builder(named).environment(variables).core().settings().apiKey().get();
+		return DoubleDutch.builder(named).environment(variables).context().settings().apiKey().get();
 	}
 
 	@Test
@@ -32,7 +32,7 @@ class EnvironmentTest {
 		assertEquals("DoubleDutch at http://c:1, http://e:7333", DoubleDutch.builder("c:1", "e").environment(variables).build().toString());
 		assertEquals("DoubleDutch at http://127.0.0.1:7333", DoubleDutch.builder().environment(Map.of()).build().toString());
 		assertEquals("k", key(variables));
-		assertEquals("", DoubleDutch.builder().environment(variables).apiKey("").core().settings().apiKey().get());
+		assertEquals("", DoubleDutch.builder().environment(variables).apiKey("").context().settings().apiKey().get());
 	}
 
 	@Test
@@ -44,8 +44,8 @@ class EnvironmentTest {
 		assertEquals("s3cret", key(run, HERE));
 		Map<String, String> missing = Map.of("DOUBLEDUTCH_API_KEY_FILE", "/no/such/file");
 		assertEquals("", key(missing, HERE));
-		String why = assertThrows(IllegalArgumentException.class, () -> key(missing)).getMessage();
-		assertEquals("DOUBLEDUTCH_API_KEY_FILE: /no/such/file: there is no such file", why);
+		String reason = assertThrows(IllegalArgumentException.class, () -> key(missing)).getMessage();
+		assertEquals("DOUBLEDUTCH_API_KEY_FILE: /no/such/file: there is no such file", reason);
 		Map<String, String> both = Map.of("DOUBLEDUTCH_API_KEY", "a", "DOUBLEDUTCH_API_KEY_FILE", "b");
 		assertTrue(assertThrows(IllegalArgumentException.class, () -> key(both)).getMessage().contains("contradict"));
 	}
@@ -53,21 +53,21 @@ class EnvironmentTest {
 	@Test
 	void aKeyFileThatIsReplaced() throws Exception {
 		Path file = Files.writeString(home.resolve("key"), "\"one\"\r\n");
-		var key = DoubleDutch.builder().environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).core().settings().apiKey();
+		var key = DoubleDutch.builder().environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).context().settings().apiKey();
 		assertEquals("one", key.get());
 		Files.delete(file);
-		Caller.sleep(1.1); // so long it is not looked at again
+		ApiClient.sleep(1.1); // so long it is not looked at again
 		assertEquals("one", key.get(), "it is not there for a moment");
 		Files.writeString(file, "two");
-		Served.await("it is read again", () -> key.get().equals("two"));
+		SharedServer.await("it is read again", () -> key.get().equals("two"));
 	}
 
 	@Test
 	void certificates() throws Exception {
 		Path file = Files.writeString(home.resolve("ca.pem"), "\ufeff" + Cases.table("certificates.json").text("one"));
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_CA_CERT", file.toString());
-		assertNotNull(new Environment(variables, Addresses.read("https://a")).trust());
-		assertNull(new Environment(variables, Addresses.read("http://a")).trust());
+		assertNotNull(new Environment(variables, Addresses.read("https://a")).sslContext());
+		assertNull(new Environment(variables, Addresses.read("http://a")).sslContext());
 		Map<String, String> wrong = Map.of("DOUBLEDUTCH_SERVER", "https://a", "DOUBLEDUTCH_CA_CERT", "/dev/null");
 		assertTrue(assertThrows(IllegalArgumentException.class, () -> DoubleDutch.builder().environment(wrong).build()).getMessage().contains("/dev/null"));
 	}

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-class EventsTest extends Served {
+class EventsTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	private static List<String> until(Events events, String kind) {

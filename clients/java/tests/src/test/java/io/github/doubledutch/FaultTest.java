@@ -43,7 +43,7 @@ class FaultTest {
 		echo.await();
 		server.next(Call.ACQUIRE).late(Duration.ofMillis(1500)); // the client has given it up by then, and comes back
 		dd.lock("late").close();
-		Served.await("nothing is left behind", () -> !dd.show("late").held() && !dd.show("echo").held());
+		SharedServer.await("nothing is left behind", () -> !dd.show("late").held() && !dd.show("echo").held());
 	}
 
 	@Test
@@ -52,7 +52,7 @@ class FaultTest {
 		Fault fault = server.every(Call.ACQUIRE).swallowAnswer();
 		assertThrows(UnknownOutcomeException.class, () -> dd.lock("unknown"));
 		fault.stop();
-		Served.await("the lock is free", () -> server.holders("unknown").isEmpty());
+		SharedServer.await("the lock is free", () -> server.holders("unknown").isEmpty());
 	}
 
 	@Test
@@ -97,7 +97,7 @@ class FaultTest {
 	void noServerAnswers(TestServer server) throws Exception {
 		Lease lease = connect(server).request("silence").ttl(Duration.ofSeconds(2)).lock();
 		CompletableFuture<Boolean> isStillHeld = new CompletableFuture<>();
-		lease.onLost(why -> isStillHeld.complete(server.holders("silence").stream().anyMatch(holder -> holder.token() == lease.token())));
+		lease.onLost(reason -> isStillHeld.complete(server.holders("silence").stream().anyMatch(holder -> holder.token() == lease.token())));
 		server.hang();
 		assertTrue(isStillHeld.join(), "the client stops before the server lets others in");
 		assertFalse(lease.isHeld());

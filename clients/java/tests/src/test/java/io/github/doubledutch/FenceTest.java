@@ -4,7 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Connection;
@@ -24,11 +24,11 @@ class FenceTest {
 	/** All clients use the same tables. */
 	@Test
 	void statements() throws Exception {
-		Members dialects = Members.read(Files.readString(Path.of("../../../test/cases/fencing.json"))).object("dialects");
+		JsonObject dialects = JsonObject.read(Files.readString(Path.of("../../../test/cases/fencing.json"))).object("dialects");
 		Map<String, Fence> fences = Map.of("postgresql", Fence.POSTGRESQL, "mysql", Fence.MYSQL, "sqlite", Fence.SQLITE);
 		assertEquals(dialects.all().keySet(), fences.keySet());
 		fences.forEach((name, fence) -> {
-			Members wanted = dialects.object(name);
+			JsonObject wanted = dialects.object(name);
 			List<String> shared = List.of(wanted.text("schema"), wanted.text("raise").replaceAll("\\$\\d", "?"), wanted.text("read").replaceAll("\\$\\d", "?"));
 			assertEquals(shared, List.of(fence.schema, fence.raise, fence.read));
 		});

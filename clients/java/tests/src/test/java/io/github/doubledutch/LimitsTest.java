@@ -3,7 +3,7 @@ package io.github.doubledutch;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.github.doubledutch.wire.Json;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -14,17 +14,17 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
 /** Slots, rates and pools. */
-class LimitsTest extends Served {
+class LimitsTest extends SharedServer {
 	private final DoubleDutch dd = builder().ttl(Duration.ofMinutes(10)).build();
 
 	@TestFactory
 	Stream<DynamicTest> table() {
 		return Cases.table("limits.json").objects("cases").stream().map(one -> DynamicTest.dynamicTest(one.text("about"), () -> {
 			Map<String, Lease> leases = new HashMap<>();
-			for (Members step : one.objects("steps")) {
+			for (JsonObject step : one.objects("steps")) {
 				if (step.has("release")) {
 					Lease lease = leases.get(step.text("release"));
-					if (step.has("used")) lease.used((int) step.whole("used"));
+					if (step.has("used")) lease.used((int) step.integer("used"));
 					lease.close();
 				} else {
 					assertEquals(step.all().get("want"), attempt(step, leases), step.toString());
@@ -33,7 +33,7 @@ class LimitsTest extends Served {
 		}));
 	}
 
-	private Object attempt(Members step, Map<String, Lease> leases) {
+	private Object attempt(JsonObject step, Map<String, Lease> leases) {
 		try {
 			Lease lease = request(step).waitAtMost(Duration.ZERO).lock();
 			leases.put(step.text("as"), lease);
@@ -47,18 +47,18 @@ class LimitsTest extends Served {
 		}
 	}
 
-	private LockRequest request(Members step) {
+	private LockRequest request(JsonObject step) {
 		List<Object> wants = new ArrayList<>(step.list(step.has("any") ? "any" : "all"));
 		if (wants.isEmpty()) wants.add(step.text("lock"));
 		LockRequest request = null;
 		for (Object want : wants) {
-			Members one = want instanceof Map<?, ?> ? Members.read(Json.write(want)) : step;
+			JsonObject one = want instanceof Map<?, ?> ? JsonObject.read(Json.write(want)) : step;
 			String name = want instanceof String text ? text : one.text("name");
 			request = request == null ? dd.request(name) : request.and(name);
-			if (one.has("slots")) request.slots((int) one.whole("slots"));
-			if (one.has("take")) request.take((int) one.whole("take"));
+			if (one.has("slots")) request.slots((int) one.integer("slots"));
+			if (one.has("take")) request.take((int) one.integer("take"));
 			if (one.has("per")) request.per(Duration.ofMillis((long) (one.number("per") * 1000)));
 		}
-		return step.has("any") ? request.any(step.has("count") ? (int) step.whole("count") : 1) : request;
+		return step.has("any") ? request.any(step.has("count") ? (int) step.integer("count") : 1) : request;
 	}
 }

@@ -9,7 +9,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-class SessionTest extends Served {
+class SessionTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test

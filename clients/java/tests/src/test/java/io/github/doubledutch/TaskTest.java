@@ -18,7 +18,7 @@ import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Test;
 
 /** What is to be done once. */
-class TaskTest extends Served {
+class TaskTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test
@@ -31,7 +31,7 @@ class TaskTest extends Served {
 			claim.check();
 			return result;
 		});
-		await("it runs", () -> Answers.get(server.url() + "/v1/tasks/migrate").contains("1 of 2"));
+		await("it runs", () -> RawHttp.get(server.url() + "/v1/tasks/migrate").contains("1 of 2"));
 		assertThrows(TaskBusyException.class, () -> dd.task("migrate").waitAtMost(Duration.ZERO).once(() -> {}));
 		CompletableFuture<Done> second = CompletableFuture.supplyAsync(() -> connect().once("migrate", claim -> "never"));
 		going.countDown();

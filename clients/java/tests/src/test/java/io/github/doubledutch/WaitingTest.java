@@ -3,7 +3,7 @@ package io.github.doubledutch;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.InetAddress;
@@ -48,14 +48,14 @@ class WaitingTest {
 	}
 
 	/** Begins a server that gives everybody the same answer, or none. */
-	private String serve(String answer) throws IOException {
+	private String serve(String response) throws IOException {
 		ServerSocket server = new ServerSocket(0, 50, InetAddress.getLoopbackAddress());
 		servers.add(server);
 		Background.run(() -> {
 			while (true) {
 				try {
 					Socket socket = server.accept();
-					Background.run(() -> answer(socket, answer));
+					Background.run(() -> response(socket, response));
 				} catch (IOException e) {
 					return; // the end of the test
 				}
@@ -64,7 +64,7 @@ class WaitingTest {
 		return "127.0.0.1:" + server.getLocalPort();
 	}
 
-	private static void answer(Socket socket, String answer) {
+	private static void response(Socket socket, String response) {
 		try (socket) {
 			InputStream in = socket.getInputStream();
 			StringBuilder heard = new StringBuilder();
@@ -72,9 +72,9 @@ class WaitingTest {
 			for (int n = in.read(piece); n >= 0; n = in.read(piece)) {
 				heard.append(new String(piece, 0, n, StandardCharsets.ISO_8859_1));
 				boolean isWhole = heard.charAt(0) == 0x16 || heard.toString().startsWith("GET") && heard.indexOf("\r\n\r\n") > 0 || heard.toString().endsWith("}");
-				if (answer.isEmpty() || !isWhole) continue;
+				if (response.isEmpty() || !isWhole) continue;
 				Matcher key = KEY.matcher(heard);
-				socket.getOutputStream().write(answer.replace("{key}", key.find() ? key.group(1) : "").getBytes(StandardCharsets.UTF_8));
+				socket.getOutputStream().write(response.replace("{key}", key.find() ? key.group(1) : "").getBytes(StandardCharsets.UTF_8));
 				return;
 			}
 		} catch (IOException e) {
@@ -94,7 +94,7 @@ class WaitingTest {
 
 	@TestFactory
 	Stream<DynamicTest> table() {
-		Members table = Cases.table("waiting.json");
+		JsonObject table = Cases.table("waiting.json");
 		Map<String, Object> answers = table.object("answers").all();
 		return table.objects("cases").stream().map(one -> DynamicTest.dynamicTest(one.all().toString(), () -> {
 			List<String> hosts = new ArrayList<>();
@@ -105,10 +105,10 @@ class WaitingTest {
 				urls.add((kind.equals(name) ? "http://" : "https://") + hosts.get(hosts.size() - 1));
 			}
 			DoubleDutch.Builder builder = DoubleDutch.builder(urls.toArray(String[]::new)).environment(Map.of());
-			if (one.has("client")) builder.tryTimeout(Duration.ofSeconds(one.whole("client")));
+			if (one.has("client")) builder.tryTimeout(Duration.ofSeconds(one.integer("client")));
 			StringBuilder said = new StringBuilder();
 			long began = System.nanoTime();
-			assertEquals(one.text("want"), outcome(builder.build(), Duration.ofSeconds(one.whole("wait")), said), said.toString());
+			assertEquals(one.text("want"), outcome(builder.build(), Duration.ofSeconds(one.integer("wait")), said), said.toString());
 			double took = (System.nanoTime() - began) / 1e9;
 			for (Object text : one.list("says")) assertTrue(said.toString().contains(text.toString().replace("{1}", hosts.get(0))), said.toString());
 			assertTrue(took <= one.number("within") + SLOW, "it took " + took + " s");

@@ -22,12 +22,12 @@ public final class Addresses {
 
 	/** Reads the address of a server, or those of all nodes of a cluster with commas between them. */
 	public static List<Endpoint> read(String text) {
-		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty()).map(Addresses::one).toList();
+		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty()).map(Addresses::parse).toList();
 		if (found.isEmpty()) throw new IllegalArgumentException("no address of a server is given; write for example " + DEFAULT);
 		return found;
 	}
 
-	private static Endpoint one(String text) {
+	private static Endpoint parse(String text) {
 		try {
 			return endpoint(text);
 		} catch (IllegalArgumentException e) {
@@ -54,8 +54,8 @@ public final class Addresses {
 		String host = host(port < 0 ? authority : port == 0 ? "127.0.0.1" : authority.substring(0, port));
 		check(colon >= 0 || !host.matches("https?"), "write " + host + ":// before the host");
 		boolean secure = scheme.equals("https");
-		int standard = colon < 0 ? DEFAULT_PORT : secure ? 443 : 80;
-		return new Endpoint(secure, host, port < 0 ? standard : port(authority.substring(port + 1)), path);
+		int defaultPort = colon < 0 ? DEFAULT_PORT : secure ? 443 : 80;
+		return new Endpoint(secure, host, port < 0 ? defaultPort : port(authority.substring(port + 1)), path);
 	}
 
 	private static int port(String text) {
@@ -80,13 +80,13 @@ public final class Addresses {
 
 	/** Writes an address in brackets in its shortest form. */
 	private static String ipv6(String text) {
-		String wrong = "what stands in the brackets is not an IPv6 address";
-		check(text.matches("\\[[0-9a-f:.]*:[0-9a-f:.]*]"), wrong);
+		String invalid = "what stands in the brackets is not an IPv6 address";
+		check(text.matches("\\[[0-9a-f:.]*:[0-9a-f:.]*]"), invalid);
 		String full;
 		try {
 			full = InetAddress.getByName(text).getHostAddress(); // in brackets it is never looked up
 		} catch (UnknownHostException e) {
-			throw new IllegalArgumentException(wrong, e);
+			throw new IllegalArgumentException(invalid, e);
 		}
 		if (!full.contains(":")) return full;
 		int from = 0;
@@ -100,7 +100,7 @@ public final class Addresses {
 		return "[" + full.substring(0, from) + (from == 0 ? ":" : "") + (to == full.length() ? ":" : "") + full.substring(to) + "]";
 	}
 
-	private static void check(boolean holds, String otherwise) {
-		if (!holds) throw new IllegalArgumentException(otherwise);
+	private static void check(boolean condition, String message) {
+		if (!condition) throw new IllegalArgumentException(message);
 	}
 }

@@ -28,13 +28,13 @@ public final class Certificates {
 			if (kind.equals("TRUSTED CERTIFICATE")) {
 				throw new IllegalArgumentException("it has a certificate in OpenSSL's own form; convert it with: openssl x509 -in FILE -out FILE.pem");
 			}
-			if (kind.equals("CERTIFICATE") || kind.equals("X509 CERTIFICATE")) found.add(one(block.group(2), found.size() + 1));
+			if (kind.equals("CERTIFICATE") || kind.equals("X509 CERTIFICATE")) found.add(parse(block.group(2), found.size() + 1));
 		}
 		if (found.isEmpty()) throw new IllegalArgumentException("it holds no certificate in PEM form");
 		return found;
 	}
 
-	private static X509Certificate one(String base64, int number) {
+	private static X509Certificate parse(String base64, int number) {
 		try {
 			byte[] der = Base64.getDecoder().decode(base64.replaceAll("\\s", ""));
 			return (X509Certificate) CertificateFactory.getInstance("X.509").generateCertificate(new ByteArrayInputStream(der));

@@ -13,18 +13,18 @@ import java.util.regex.Pattern;
 public final class Files {
 	private Files() {}
 
-	private static final int LARGEST = 8 << 20;
+	private static final int MAX_BYTES = 8 << 20;
 	private static final Pattern VARIABLE = Pattern.compile("\\$(?:\\{([A-Za-z_]\\w*)}|([A-Za-z_]\\w*))");
 
 	/** Returns the name of a file, with {@code ~} and variables replaced. A file that exists under the very name is meant by it. */
 	public static String path(String given, Map<String, String> environment) {
 		if (given.isEmpty() || java.nio.file.Files.exists(Path.of(given), LinkOption.NOFOLLOW_LINKS)) return given;
 		String name = Texts.unquote(given);
-		boolean isAtHome = name.equals("~") || name.startsWith("~/") || name.startsWith("~" + File.separator);
-		if (isAtHome) name = "${HOME}" + name.substring(1);
+		boolean startsWithHome = name.equals("~") || name.startsWith("~/") || name.startsWith("~" + File.separator);
+		if (startsWithHome) name = "${HOME}" + name.substring(1);
 		name = VARIABLE.matcher(name).replaceAll(match -> {
 			String variable = match.group(1) != null ? match.group(1) : match.group(2);
-			String value = environment.getOrDefault(variable, isAtHome && variable.equals("HOME") ? System.getProperty("user.home") : "");
+			String value = environment.getOrDefault(variable, startsWithHome && variable.equals("HOME") ? System.getProperty("user.home") : "");
 			if (value.isEmpty()) throw new IllegalArgumentException(given + ": the variable " + variable + " is not set");
 			return Matcher.quoteReplacement(value);
 		});
@@ -38,8 +38,8 @@ public final class Files {
 	/** Returns the content of a file. */
 	public static byte[] read(String given, Map<String, String> environment) throws IOException {
 		try (InputStream file = java.nio.file.Files.newInputStream(Path.of(path(given, environment)))) {
-			byte[] content = file.readNBytes(LARGEST + 1);
-			if (content.length > LARGEST) throw new IllegalArgumentException("it is larger than 8 MiB");
+			byte[] content = file.readNBytes(MAX_BYTES + 1);
+			if (content.length > MAX_BYTES) throw new IllegalArgumentException("it is larger than 8 MiB");
 			return content;
 		}
 	}

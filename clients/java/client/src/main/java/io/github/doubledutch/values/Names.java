@@ -7,22 +7,22 @@ import java.security.SecureRandom;
 public final class Names {
 	private Names() {}
 
-	private static final int LONGEST = 512;
+	private static final int MAX_NAME_BYTES = 512;
 	private static final int KEY_LENGTH = 32;
 	private static final String ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 	private static final SecureRandom RANDOM = new SecureRandom();
 
 	/** Returns the name of a lock or task, which counts as it is: 1 to 512 bytes of UTF-8 without control characters. */
 	public static String check(String name) {
-		String why = null;
-		if (name.isEmpty()) why = "it must not be empty";
-		else if (name.equals(".") || name.equals("..")) why = "in a path it means a directory";
-		else if (!StandardCharsets.UTF_8.newEncoder().canEncode(name)) why = "it has half of a character, which UTF-8 cannot hold";
-		else if (name.getBytes(StandardCharsets.UTF_8).length > LONGEST) why = "it has more than " + LONGEST + " bytes";
-		else if (name.charAt(0) == '\ufeff') why = "it begins with a byte-order mark, which comes from the file that it was read from";
-		else if (name.chars().anyMatch(Character::isISOControl)) why = "it has a control character, such as a line end";
-		if (why == null) return name;
-		throw new IllegalArgumentException(quote(name) + " cannot be a name: " + why);
+		String reason = null;
+		if (name.isEmpty()) reason = "it must not be empty";
+		else if (name.equals(".") || name.equals("..")) reason = "in a path it means a directory";
+		else if (!StandardCharsets.UTF_8.newEncoder().canEncode(name)) reason = "it has half of a character, which UTF-8 cannot hold";
+		else if (name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) reason = "it has more than " + MAX_NAME_BYTES + " bytes";
+		else if (name.charAt(0) == '\ufeff') reason = "it begins with a byte-order mark, which comes from the file that it was read from";
+		else if (name.chars().anyMatch(Character::isISOControl)) reason = "it has a control character, such as a line end";
+		if (reason == null) return name;
+		throw new IllegalArgumentException(quote(name) + " cannot be a name: " + reason);
 	}
 
 	/** Returns a name as people read it in messages. */

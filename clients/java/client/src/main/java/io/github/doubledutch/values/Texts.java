@@ -10,12 +10,12 @@ import java.util.stream.IntStream;
 public final class Texts {
 	private Texts() {}
 
-	private static final String MARK = "\ufeff";
+	private static final String BOM = "\ufeff";
 
 	/** Takes blanks, line ends and a byte-order mark from the ends of a text. Only these: each language has its own idea of what else is blank. */
 	static String trim(String text) {
 		String inner = text.replaceAll("^[ \t\r\n]+|[ \t\r\n]+$", "");
-		return inner.startsWith(MARK) ? trim(inner.substring(1)) : inner;
+		return inner.startsWith(BOM) ? trim(inner.substring(1)) : inner;
 	}
 
 	/** Trims, and takes away one pair of quotes around the whole text, as files with variables have them. */
@@ -28,10 +28,10 @@ public final class Texts {
 
 	/** Decodes a file: UTF-8 or UTF-16, with or without a byte-order mark. Line ends stay as they are. */
 	public static String decode(byte[] file) {
-		if (begins(file, 0xff, 0xfe, 0, 0) || begins(file, 0, 0, 0xfe, 0xff)) throw new IllegalArgumentException("it is UTF-32; save it as UTF-8");
+		if (hasPrefix(file, 0xff, 0xfe, 0, 0) || hasPrefix(file, 0, 0, 0xfe, 0xff)) throw new IllegalArgumentException("it is UTF-32; save it as UTF-8");
 		Charset charset = StandardCharsets.UTF_8;
-		if (file.length > 1 && (begins(file, 0xff, 0xfe) || file[0] != 0 && file[1] == 0)) charset = StandardCharsets.UTF_16LE;
-		else if (file.length > 1 && (begins(file, 0xfe, 0xff) || file[0] == 0 && file[1] != 0)) charset = StandardCharsets.UTF_16BE;
+		if (file.length > 1 && (hasPrefix(file, 0xff, 0xfe) || file[0] != 0 && file[1] == 0)) charset = StandardCharsets.UTF_16LE;
+		else if (file.length > 1 && (hasPrefix(file, 0xfe, 0xff) || file[0] == 0 && file[1] != 0)) charset = StandardCharsets.UTF_16BE;
 		String text;
 		try {
 			text = charset.newDecoder().decode(ByteBuffer.wrap(file)).toString();
@@ -39,10 +39,10 @@ public final class Texts {
 			throw new IllegalArgumentException("it is not " + charset + "; save it as UTF-8", e);
 		}
 		if (text.indexOf('\0') >= 0) throw new IllegalArgumentException("it is not a text: it has zero bytes");
-		return text.startsWith(MARK) ? text.substring(1) : text;
+		return text.startsWith(BOM) ? text.substring(1) : text;
 	}
 
-	private static boolean begins(byte[] file, int... bytes) {
+	private static boolean hasPrefix(byte[] file, int... bytes) {
 		return file.length >= bytes.length && IntStream.range(0, bytes.length).allMatch(i -> (file[i] & 0xff) == bytes[i]);
 	}
 }

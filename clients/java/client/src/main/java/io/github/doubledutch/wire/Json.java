@@ -10,10 +10,10 @@ import java.util.Map;
  * else a {@link Double}.
  */
 public final class Json {
-	private static final int DEEPEST = 500;
+	private static final int MAX_DEPTH = 500;
 
 	private final String text;
-	private int at;
+	private int position;
 	private int depth;
 
 	private Json(String text) {
@@ -24,7 +24,7 @@ public final class Json {
 	public static Object read(String text) {
 		Json json = new Json(text);
 		Object value = json.value();
-		if (json.peek() != END) throw json.wrong();
+		if (json.peek() != END) throw json.syntaxError();
 		return value;
 	}
 
@@ -36,35 +36,35 @@ public final class Json {
 	}
 
 	private static void write(Object value, StringBuilder out, int depth) {
-		if (depth > DEEPEST) throw new IllegalArgumentException("it is nested too deeply, or within itself");
+		if (depth > MAX_DEPTH) throw new IllegalArgumentException("it is nested too deeply, or within itself");
 		if (value == null || value instanceof Boolean || value instanceof Long || value instanceof Integer || value instanceof Short
 				|| value instanceof Byte || value instanceof java.math.BigInteger || value instanceof java.math.BigDecimal) {
 			out.append(value);
 		} else if (value instanceof Number number && Double.isFinite(number.doubleValue())) {
 			out.append(number.doubleValue());
 		} else if (value instanceof CharSequence characters) {
-			writeText(characters, out);
+			writeString(characters, out);
 		} else if (value instanceof Map<?, ?> object) {
-			String before = "{";
-			for (Map.Entry<?, ?> member : object.entrySet()) {
-				writeText(String.valueOf(member.getKey()), out.append(before));
-				write(member.getValue(), out.append(':'), depth + 1);
-				before = ",";
+			String separator = "{";
+			for (Map.Entry<?, ?> field : object.entrySet()) {
+				writeString(String.valueOf(field.getKey()), out.append(separator));
+				write(field.getValue(), out.append(':'), depth + 1);
+				separator = ",";
 			}
 			out.append(object.isEmpty() ? "{}" : "}");
 		} else if (value instanceof Iterable<?> array) {
-			String before = "[";
+			String separator = "[";
 			for (Object element : array) {
-				write(element, out.append(before), depth + 1);
-				before = ",";
+				write(element, out.append(separator), depth + 1);
+				separator = ",";
 			}
-			out.append(before.equals("[") ? "[]" : "]");
+			out.append(separator.equals("[") ? "[]" : "]");
 		} else {
 			throw new IllegalArgumentException("JSON has no form for " + (value instanceof Number ? value : "a " + value.getClass().getName()));
 		}
 	}
 
-	private static void writeText(CharSequence text, StringBuilder out) {
+	private static void writeString(CharSequence text, StringBuilder out) {
 		out.append('"');
 		text.chars().forEach(c -> {
 			if (c == '"' || c == '\\') out.append('\\').append((char) c);
@@ -78,35 +78,35 @@ public final class Json {
 
 	/** Returns the next character that is not blank, and stays before it. */
 	private char peek() {
-		while (at < text.length() && " \t\r\n".indexOf(text.charAt(at)) >= 0) at++;
-		return at < text.length() ? text.charAt(at) : END;
+		while (position < text.length() && " \t\r\n".indexOf(text.charAt(position)) >= 0) position++;
+		return position < text.length() ? text.charAt(position) : END;
 	}
 
-	private IllegalArgumentException wrong() {
-		return new IllegalArgumentException("this is not JSON, from character " + at + " on");
+	private IllegalArgumentException syntaxError() {
+		return new IllegalArgumentException("this is not JSON, from character " + position + " on");
 	}
 
 	/** Steps over a character if it comes next. */
-	private boolean skip(char wanted) {
-		if (peek() != wanted) return false;
-		at++;
+	private boolean skip(char expected) {
+		if (peek() != expected) return false;
+		position++;
 		return true;
 	}
 
-	private void expect(char wanted) {
-		if (!skip(wanted)) throw wrong();
+	private void expect(char expected) {
+		if (!skip(expected)) throw syntaxError();
 	}
 
 	private Object value() {
-		if (++depth > DEEPEST) throw wrong();
+		if (++depth > MAX_DEPTH) throw syntaxError();
 		try {
 			return switch (peek()) {
 				case '{' -> object();
 				case '[' -> array();
 				case '"' -> string();
-				case 't' -> word("true", true);
-				case 'f' -> word("false", false);
-				case 'n' -> word("null", null);
+				case 't' -> literal("true", true);
+				case 'f' -> literal("false", false);
+				case 'n' -> literal("null", null);
 				default -> number();
 			};
 		} finally {
@@ -115,17 +115,17 @@ public final class Json {
 	}
 
 	private Map<String, Object> object() {
-		Map<String, Object> members = new LinkedHashMap<>();
+		Map<String, Object> fields = new LinkedHashMap<>();
 		expect('{');
-		if (skip('}')) return members;
+		if (skip('}')) return fields;
 		do {
-			if (peek() != '"') throw wrong();
+			if (peek() != '"') throw syntaxError();
 			String name = string();
 			expect(':');
-			members.put(name, value());
+			fields.put(name, value());
 		} while (skip(','));
 		expect('}');
-		return members;
+		return fields;
 	}
 
 	private List<Object> array() {
@@ -138,42 +138,42 @@ public final class Json {
 		return elements;
 	}
 
-	private Object word(String word, Object meaning) {
-		if (!text.startsWith(word, at)) throw wrong();
-		at += word.length();
-		return meaning;
+	private Object literal(String literal, Object value) {
+		if (!text.startsWith(literal, position)) throw syntaxError();
+		position += literal.length();
+		return value;
 	}
 
 	private Object number() {
-		int from = at;
-		while (at < text.length() && "+-.0123456789Ee".indexOf(text.charAt(at)) >= 0) at++;
-		String number = text.substring(from, at);
-		if (!number.matches("-?(0|[1-9]\\d*)(\\.\\d+)?([eE][+-]?\\d+)?")) throw wrong();
+		int from = position;
+		while (position < text.length() && "+-.0123456789Ee".indexOf(text.charAt(position)) >= 0) position++;
+		String number = text.substring(from, position);
+		if (!number.matches("-?(0|[1-9]\\d*)(\\.\\d+)?([eE][+-]?\\d+)?")) throw syntaxError();
 		if (number.matches("-?\\d{1,18}")) return Long.valueOf(number);
 		return Double.valueOf(number);
 	}
 
 	private String string() {
 		StringBuilder value = new StringBuilder();
-		for (at++; at < text.length(); at++) {
-			char c = text.charAt(at);
+		for (position++; position < text.length(); position++) {
+			char c = text.charAt(position);
 			if (c == '"') {
-				at++;
+				position++;
 				return value.toString();
 			}
-			if (c < ' ') throw wrong();
+			if (c < ' ') throw syntaxError();
 			value.append(c == '\\' ? escaped() : c);
 		}
-		throw wrong();
+		throw syntaxError();
 	}
 
 	/** Reads what a backslash begins, and stays on its last character. */
 	private char escaped() {
-		at++;
-		int plain = at < text.length() ? "\"\\/bfnrt".indexOf(text.charAt(at)) : -1;
+		position++;
+		int plain = position < text.length() ? "\"\\/bfnrt".indexOf(text.charAt(position)) : -1;
 		if (plain >= 0) return "\"\\/\b\f\n\r\t".charAt(plain);
-		if (at + 5 > text.length() || !text.substring(at, at + 5).matches("u[0-9A-Fa-f]{4}")) throw wrong();
-		at += 4;
-		return (char) Integer.parseInt(text, at - 3, at + 1, 16);
+		if (position + 5 > text.length() || !text.substring(position, position + 5).matches("u[0-9A-Fa-f]{4}")) throw syntaxError();
+		position += 4;
+		return (char) Integer.parseInt(text, position - 3, position + 1, 16);
 	}
 }

@@ -26,8 +26,8 @@ public final class Proxies extends ProxySelector {
 	public List<Proxy> select(URI uri) {
 		Endpoint proxy = proxyFor(uri);
 		if (proxy != null) return List.of(new Proxy(Proxy.Type.HTTP, InetSocketAddress.createUnresolved(proxy.host(), proxy.port())));
-		boolean isOurs = !value(variable(uri)).isEmpty() || getDefault() == null;
-		return isOurs ? List.of(Proxy.NO_PROXY) : getDefault().select(uri);
+		boolean usesEnvironment = !value(variable(uri)).isEmpty() || getDefault() == null;
+		return usesEnvironment ? List.of(Proxy.NO_PROXY) : getDefault().select(uri);
 	}
 
 	@Override
@@ -64,20 +64,20 @@ public final class Proxies extends ProxySelector {
 		if (host.equals("localhost") || address != null && isLoopback(address)) return true;
 		int port = server.getPort() > 0 ? server.getPort() : server.getScheme().equals("https") ? 443 : 80;
 		for (String part : value("NO_PROXY").toLowerCase(Locale.ROOT).split("[\\s,]+")) {
-			String exception = part.endsWith(":" + port) && address(part) == null ? part.substring(0, part.length() - (":" + port).length()) : part;
-			if (exception.equals("*") || (address == null ? isWithin(host, exception) : isWithin(address, exception))) return true;
+			String entry = part.endsWith(":" + port) && address(part) == null ? part.substring(0, part.length() - (":" + port).length()) : part;
+			if (entry.equals("*") || (address == null ? matchesNoProxy(host, entry) : matchesNoProxy(address, entry))) return true;
 		}
 		return false;
 	}
 
 	/** Whether a host is the one that is named, or below it. */
-	private static boolean isWithin(String host, String domain) {
+	private static boolean matchesNoProxy(String host, String domain) {
 		String name = domain.replaceFirst("^\\*?\\.", "");
 		return !name.isEmpty() && (host.endsWith("." + name) || host.equals(domain));
 	}
 
 	/** Whether an address is the one that is named, or in a network such as 10.0.0.0/8. */
-	private static boolean isWithin(byte[] address, String network) {
+	private static boolean matchesNoProxy(byte[] address, String network) {
 		String[] parts = network.split("/", 2);
 		byte[] base = address(parts[0]);
 		if (base == null || base.length != address.length || parts.length > 1 && !parts[1].matches("\\d{1,3}")) return false;

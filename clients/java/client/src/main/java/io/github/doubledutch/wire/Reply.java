@@ -8,12 +8,12 @@ public sealed interface Reply {
 	 * A server has answered.
 	 *
 	 * @param retryAfter the seconds for which the server wants to be left alone; 0 if it does not say
-	 * @param repeated the request was sent before over a connection that broke, and may have taken effect then
+	 * @param retried the request was sent before over a connection that broke, and may have taken effect then
 	 * @param stream the body, if it goes on and on; the caller closes it. Else null
 	 */
-	record Answer(int status, double retryAfter, String body, boolean repeated, InputStream stream) implements Reply {
-		public Members members() {
-			return Members.read(body);
+	record Received(int status, double retryAfter, String text, boolean retried, InputStream stream) implements Reply {
+		public JsonObject body() {
+			return JsonObject.read(text);
 		}
 	}
 
@@ -21,7 +21,7 @@ public sealed interface Reply {
 	 * There is no answer.
 	 *
 	 * @param sent the request may have reached the server all the same
-	 * @param hopeless the address or the certificate is wrong, and the next try will not be better
+	 * @param permanent the address or the certificate is wrong, and the next try will not be better
 	 */
-	record None(String why, boolean sent, boolean hopeless) implements Reply {}
+	record Failed(String reason, boolean sent, boolean permanent) implements Reply {}
 }

@@ -15,9 +15,9 @@ public record Request(String method, String path, Map<String, ?> body, Map<Strin
 	}
 
 	public static Request post(String path, Map<String, ?> body) {
-		Map<String, Object> said = new LinkedHashMap<>(body);
-		said.values().removeIf(value -> value == null);
-		return new Request("POST", path, said, Map.of());
+		Map<String, Object> fields = new LinkedHashMap<>(body);
+		fields.values().removeIf(value -> value == null);
+		return new Request("POST", path, fields, Map.of());
 	}
 
 	public static Request delete(String path) {

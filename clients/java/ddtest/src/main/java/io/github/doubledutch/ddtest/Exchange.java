@@ -19,7 +19,7 @@ import java.util.Set;
 /** A request of a client, on its way to the server. */
 final class Exchange {
 	/** Headers that belong to one connection. */
-	private static final Set<String> HOP = Set.of("connection", "content-length", "host", "transfer-encoding", "upgrade", "http2-settings", "date");
+	private static final Set<String> HOP_BY_HOP_HEADERS = Set.of("connection", "content-length", "host", "transfer-encoding", "upgrade", "http2-settings", "date");
 
 	private final HttpClient http;
 	private final URI server;
@@ -57,19 +57,19 @@ final class Exchange {
 		HttpRequest.Builder request = HttpRequest.newBuilder(server.resolve(client.getRequestURI()));
 		request.method(method(), body.length == 0 ? BodyPublishers.noBody() : BodyPublishers.ofByteArray(body));
 		client.getRequestHeaders().forEach((name, values) -> {
-			if (!HOP.contains(name.toLowerCase(Locale.ROOT))) values.forEach(value -> request.header(name, value));
+			if (!HOP_BY_HOP_HEADERS.contains(name.toLowerCase(Locale.ROOT))) values.forEach(value -> request.header(name, value));
 		});
 		return http.send(request.build(), BodyHandlers.ofInputStream());
 	}
 
-	void answer(HttpResponse<InputStream> response) throws IOException {
+	void respond(HttpResponse<InputStream> response) throws IOException {
 		response.headers().map().forEach((name, values) -> {
-			if (!HOP.contains(name)) client.getResponseHeaders().put(name, values);
+			if (!HOP_BY_HOP_HEADERS.contains(name)) client.getResponseHeaders().put(name, values);
 		});
 		send(response.statusCode(), response.headers().firstValueAsLong("content-length").orElse(0), response.body());
 	}
 
-	void answer(int status, String problem) throws IOException {
+	void respond(int status, String problem) throws IOException {
 		client.getResponseHeaders().set("Content-Type", "application/problem+json");
 		if (status == 429 || status == 503) client.getResponseHeaders().set("Retry-After", "1");
 		byte[] text = problem.getBytes(StandardCharsets.UTF_8);
@@ -80,16 +80,16 @@ final class Exchange {
 	private void send(int status, long length, InputStream content) throws IOException {
 		client.sendResponseHeaders(status, length);
 		try (content; OutputStream out = client.getResponseBody()) {
-			byte[] piece = new byte[8192];
-			for (int n = content.read(piece); n >= 0; n = content.read(piece)) {
-				out.write(piece, 0, n);
+			byte[] buffer = new byte[8192];
+			for (int n = content.read(buffer); n >= 0; n = content.read(buffer)) {
+				out.write(buffer, 0, n);
 				out.flush();
 			}
 		}
 	}
 
 	/** Ends the connection, if the request was not answered. */
-	void cut() {
+	void close() {
 		client.close();
 	}
 }

@@ -10,41 +10,41 @@ import java.util.concurrent.atomic.AtomicInteger;
 /** Something that goes wrong with requests: it waits for them, or has met them. */
 public final class Fault {
 	/** What is done to a request. */
-	interface Act {
-		void on(Exchange exchange, Runnable struck) throws IOException, InterruptedException;
+	interface Action {
+		void on(Exchange exchange, Runnable triggered) throws IOException, InterruptedException;
 	}
 
-	private final List<Fault> all;
+	private final List<Fault> active;
 	private final Call call;
 	private final String name;
 	private final boolean once;
-	private final Act act;
+	private final Action action;
 	private final AtomicInteger count = new AtomicInteger();
-	private final CountDownLatch met = new CountDownLatch(1);
+	private final CountDownLatch firstTrigger = new CountDownLatch(1);
 
-	Fault(List<Fault> all, Call call, String name, boolean once, Act act) {
-		this.all = all;
+	Fault(List<Fault> active, Call call, String name, boolean once, Action action) {
+		this.active = active;
 		this.call = call;
 		this.name = name;
 		this.once = once;
-		this.act = act;
+		this.action = action;
 	}
 
 	/** Meets the request if it is one of those that are meant, and returns whether it has. */
-	boolean meets(Exchange exchange) throws IOException, InterruptedException {
-		boolean isMeant = call.matches(exchange) && (name == null || name.equals(exchange.name()));
-		if (!isMeant || once && !all.remove(this)) return false;
-		act.on(exchange, () -> {
+	boolean apply(Exchange exchange) throws IOException, InterruptedException {
+		boolean matches = call.matches(exchange) && (name == null || name.equals(exchange.name()));
+		if (!matches || once && !active.remove(this)) return false;
+		action.on(exchange, () -> {
 			count.incrementAndGet();
-			met.countDown();
+			firstTrigger.countDown();
 		});
 		return true;
 	}
 
 	/** Waits until it has met a request. If the server executes the request, it has done so by then. */
 	public void await() throws InterruptedException {
-		Duration patience = TestServer.PATIENCE;
-		if (!met.await(patience.toSeconds(), TimeUnit.SECONDS)) throw new AssertionError("no such request came within " + patience.toSeconds() + " s");
+		Duration timeout = TestServer.TIMEOUT;
+		if (!firstTrigger.await(timeout.toSeconds(), TimeUnit.SECONDS)) throw new AssertionError("no such request came within " + timeout.toSeconds() + " s");
 	}
 
 	/** Returns how many requests it has met. */
@@ -54,6 +54,6 @@ public final class Fault {
 
 	/** Ends it: it meets no further request. */
 	public void stop() {
-		all.remove(this);
+		active.remove(this);
 	}
 }

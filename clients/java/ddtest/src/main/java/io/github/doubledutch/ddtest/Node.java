@@ -23,20 +23,20 @@ import java.util.regex.Pattern;
 
 /** A server process, and before it a door with an address that stays. */
 final class Node {
-	private static final Pattern SERVES = Pattern.compile("serves on (http://\\S+)");
+	private static final Pattern SERVES_ON = Pattern.compile("serves on (http://\\S+)");
 
 	static {
 		System.setProperty("sun.net.httpserver.nodelay", "true"); // otherwise answers wait for 40 ms
 	}
 
 	/** What the door does with a request. */
-	interface Door {
-		void pass(Exchange exchange) throws IOException, InterruptedException;
+	interface Handler {
+		void handle(Exchange exchange) throws IOException, InterruptedException;
 	}
 
 	private final List<String> command;
 	private final Path log;
-	private final Door door;
+	private final Handler handler;
 	private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 	private InetSocketAddress address = new InetSocketAddress(InetAddress.getLoopbackAddress(), 0);
 	private HttpServer listener;
@@ -44,10 +44,10 @@ final class Node {
 	private Process process;
 	private volatile URI server;
 
-	Node(List<String> command, Path log, Door door) {
+	Node(List<String> command, Path log, Handler handler) {
 		this.command = command;
 		this.log = log;
-		this.door = door;
+		this.handler = handler;
 	}
 
 	/** Starts the process, which serves when {@link #open} returns. */
@@ -56,9 +56,9 @@ final class Node {
 	}
 
 	void open() throws IOException {
-		BufferedReader said = new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
-		Matcher serves = SERVES.matcher("");
-		for (String line = ""; !serves.reset(line).find(); line = said.readLine()) {
+		BufferedReader stdout = new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
+		Matcher serves = SERVES_ON.matcher("");
+		for (String line = ""; !serves.reset(line).find(); line = stdout.readLine()) {
 			if (line == null) throw new IOException("the server did not start: " + Files.readString(log));
 		}
 		server = URI.create(serves.group(1));
@@ -77,15 +77,15 @@ final class Node {
 	private void serve(HttpExchange request) throws IOException {
 		Exchange exchange = new Exchange(http, server, request);
 		try {
-			door.pass(exchange);
+			handler.handle(exchange);
 		} catch (InterruptedException e) {
 			Thread.currentThread().interrupt(); // the node has ended
 		} finally {
-			exchange.cut();
+			exchange.close();
 		}
 	}
 
-	boolean runs() {
+	boolean isRunning() {
 		return process != null && process.isAlive();
 	}
 

@@ -9,90 +9,90 @@ import java.util.concurrent.TimeUnit;
 
 /** Says which requests something shall happen to. Choose what by one of the methods. */
 public final class Plan {
-	private final List<Fault> all;
+	private final List<Fault> active;
 	private final Call call;
 	private final String name;
 	private final boolean once;
 
-	Plan(List<Fault> all, Call call, String name, boolean once) {
-		this.all = all;
+	Plan(List<Fault> active, Call call, String name, boolean once) {
+		this.active = active;
 		this.call = call;
 		this.name = name;
 		this.once = once;
 	}
 
-	private Fault does(Fault.Act act) {
-		Fault fault = new Fault(all, call, name, once, act);
-		all.add(fault);
+	private Fault inject(Fault.Action action) {
+		Fault fault = new Fault(active, call, name, once, action);
+		active.add(fault);
 		return fault;
 	}
 
 	/** Cuts the connection before the server has seen the request. The client cannot know whether it was executed; it was not. */
 	public Fault lose() {
-		return does((exchange, struck) -> struck.run());
+		return inject((exchange, triggered) -> triggered.run());
 	}
 
 	/** Lets the server execute the request, and cuts the connection instead of answering. The client cannot know whether it was executed; it was. */
 	public Fault loseAnswer() {
-		return does((exchange, struck) -> {
+		return inject((exchange, triggered) -> {
 			exchange.execute();
-			struck.run();
+			triggered.run();
 		});
 	}
 
 	/** Loses the request without a sign: the connection stays, and nothing comes until the client gives up. */
 	public Fault swallow() {
-		return does((exchange, struck) -> {
-			struck.run();
+		return inject((exchange, triggered) -> {
+			triggered.run();
 			new CountDownLatch(1).await();
 		});
 	}
 
 	/** Loses the answer without a sign: the connection stays, and nothing comes until the client gives up. */
 	public Fault swallowAnswer() {
-		return does((exchange, struck) -> {
+		return inject((exchange, triggered) -> {
 			exchange.execute();
-			struck.run();
+			triggered.run();
 			new CountDownLatch(1).await();
 		});
 	}
 
 	/** Lets the server execute the request, and holds the answer back for a while. */
 	public Fault delay(Duration time) {
-		return does((exchange, struck) -> {
-			var answer = exchange.execute();
-			struck.run();
+		return inject((exchange, triggered) -> {
+			var response = exchange.execute();
+			triggered.run();
 			Thread.sleep(time.toMillis());
-			exchange.answer(answer);
+			exchange.respond(response);
 		});
 	}
 
 	/** Lets the request arrive later. */
 	public Fault late(Duration time) {
-		return does((exchange, struck) -> {
+		return inject((exchange, triggered) -> {
 			Thread.sleep(time.toMillis());
-			var answer = exchange.execute();
-			struck.run();
-			exchange.answer(answer);
+			var response = exchange.execute();
+			triggered.run();
+			exchange.respond(response);
 		});
 	}
 
 	/** Lets the request arrive twice, as from a proxy that tries again. The client gets the second answer. */
 	public Fault twice() {
-		return does((exchange, struck) -> {
+		return inject((exchange, triggered) -> {
 			exchange.execute();
-			var answer = exchange.execute();
-			struck.run();
-			exchange.answer(answer);
+			var response = exchange.execute();
+			triggered.run();
+			exchange.respond(response);
 		});
 	}
 
 	/** Answers the request as usual, and lets a copy of it arrive later. Nobody gets the answer to the copy. */
 	public Fault echo(Duration time) {
-		return does((exchange, struck) -> {
-			var answer = exchange.execute();
-			struck.run();
-			exchange.answer(answer);
+		return inject((exchange, triggered) -> {
+			var response = exchange.execute();
+			triggered.run();
+			exchange.respond(response);
 			CompletableFuture.delayedExecutor(time.toMillis(), TimeUnit.MILLISECONDS).execute(() -> {
 				try {
 					exchange.execute();
@@ -106,9 +106,9 @@ public final class Plan {
 	/** Answers with a problem of this status and code, such as 503 and {@code unavailable}, without asking the server. */
 	public Fault refuse(int status, String code) {
 		String problem = "{\"type\":\"urn:doubledutch:problem:%s\",\"title\":\"%s\",\"status\":%d,\"code\":\"%s\",\"detail\":\"ddtest refuses it.\"}";
-		return does((exchange, struck) -> {
-			struck.run();
-			exchange.answer(status, String.format(problem, code, code, status, code));
+		return inject((exchange, triggered) -> {
+			triggered.run();
+			exchange.respond(status, String.format(problem, code, code, status, code));
 		});
 	}
 }

@@ -54,12 +54,12 @@ import java.util.stream.Stream;
  */
 public final class TestServer implements AutoCloseable {
 	/** Only something that hangs takes so long. */
-	static final Duration PATIENCE = Duration.ofSeconds(30);
+	static final Duration TIMEOUT = Duration.ofSeconds(30);
 
 	private static final Pattern KEY = Pattern.compile("\"(?:key|session)\"\\s*:\\s*\"(\\w+)\"");
 	private static final Pattern LEADER = Pattern.compile("\"leader\"\\s*:\\s*\"n(\\d+)\"");
 
-	private final Path home;
+	private final Path directory;
 	private final List<Node> nodes = new ArrayList<>();
 	private final List<Fault> faults = new CopyOnWriteArrayList<>();
 	/** The keys and sessions by which somebody has asked for something, which no interface tells, by the name of the lock or task; of sets, "". */
@@ -69,14 +69,14 @@ public final class TestServer implements AutoCloseable {
 	private final DoubleDutch dd;
 
 	private TestServer(int count) throws IOException {
-		home = Files.createTempDirectory("ddtest");
+		directory = Files.createTempDirectory("ddtest");
 		Runtime.getRuntime().addShutdownHook(new Thread(this::end));
 		List<String> peers = IntStream.range(0, count).mapToObj(i -> "127.0.0.1:" + Node.freePort()).toList();
 		String members = String.join(",", IntStream.range(0, count).mapToObj(i -> "n" + i + "=" + peers.get(i)).toList());
 		for (int i = 0; i < count; i++) {
-			List<String> command = new ArrayList<>(List.of(Node.program(), "serve", "--listen", "127.0.0.1:0", "--data-dir", home.resolve("n" + i).toString()));
+			List<String> command = new ArrayList<>(List.of(Node.program(), "serve", "--listen", "127.0.0.1:0", "--data-dir", directory.resolve("n" + i).toString()));
 			if (count > 1) command.addAll(List.of("--name", "n" + i, "--cluster-listen", peers.get(i), "--cluster", members));
-			nodes.add(new Node(command, home.resolve("n" + i + ".log"), this::pass));
+			nodes.add(new Node(command, directory.resolve("n" + i + ".log"), this::intercept));
 		}
 		for (Node node : nodes) node.start();
 		for (Node node : nodes) node.open();
@@ -104,18 +104,18 @@ public final class TestServer implements AutoCloseable {
 	}
 
 	/** Takes each request through the gate, past the faults, to the server and back. */
-	private void pass(Exchange exchange) throws IOException, InterruptedException {
+	private void intercept(Exchange exchange) throws IOException, InterruptedException {
 		gate.await();
-		note(exchange);
+		recordKeys(exchange);
 		if (!exchange.path().endsWith("/events")) {
-			for (Fault fault : faults) if (fault.meets(exchange)) return;
+			for (Fault fault : faults) if (fault.apply(exchange)) return;
 		}
-		var answer = exchange.execute();
+		var response = exchange.execute();
 		gate.await();
-		exchange.answer(answer);
+		exchange.respond(response);
 	}
 
-	private void note(Exchange exchange) {
+	private void recordKeys(Exchange exchange) {
 		if (!Call.ACQUIRE.matches(exchange) && !Call.CLAIM.matches(exchange)) return;
 		for (Matcher key = KEY.matcher(exchange.body()); key.find();) {
 			keys.computeIfAbsent(exchange.name(), name -> ConcurrentHashMap.newKeySet()).add(key.group(1));
@@ -156,7 +156,7 @@ public final class TestServer implements AutoCloseable {
 		if (!before.held()) throw new AssertionError("expire " + name + ": nobody has it");
 		long newest = before.holders().stream().mapToLong(Holder::token).max().orElseThrow();
 		await(name + " expires", () -> {
-			shorten("/v1/locks/", name);
+			setMinimumTtl("/v1/locks/", name);
 			return dd.show(name).holders().stream().noneMatch(holder -> holder.token() <= newest);
 		});
 	}
@@ -164,16 +164,16 @@ public final class TestServer implements AutoCloseable {
 	/** Lets the claim on the task expire, at once. */
 	public void expireTask(String name) {
 		await("the claim on " + name + " expires", () -> {
-			shorten("/v1/tasks/", name);
+			setMinimumTtl("/v1/tasks/", name);
 			return !request("GET", "/v1/tasks/" + encode(name), "").contains("\"running\"");
 		});
 	}
 
 	/** Gives what there is of this name the shortest possible lifetime. */
-	private void shorten(String kind, String name) {
-		for (String asked : List.of(name, "")) {
-			for (String key : keys.getOrDefault(asked, Set.of())) {
-				request("POST", kind + encode(name) + "/renew", "{\"key\":\"" + key + "\",\"ttl\":0.001}");
+	private void setMinimumTtl(String collection, String name) {
+		for (String pathName : List.of(name, "")) {
+			for (String key : keys.getOrDefault(pathName, Set.of())) {
+				request("POST", collection + encode(name) + "/renew", "{\"key\":\"" + key + "\",\"ttl\":0.001}");
 				request("POST", "/v1/sessions/" + key + "/renew", "{\"ttl\":0.001}");
 			}
 		}
@@ -206,7 +206,7 @@ public final class TestServer implements AutoCloseable {
 
 	/** Starts the node again after {@link #kill}, and returns when it serves. */
 	public void revive(int node) {
-		if (nodes.get(node).runs()) return;
+		if (nodes.get(node).isRunning()) return;
 		try {
 			nodes.get(node).start();
 			nodes.get(node).open();
@@ -250,11 +250,11 @@ public final class TestServer implements AutoCloseable {
 
 	/** Sends a request to a node that runs, behind the door where things go wrong. */
 	private String request(String method, String path, String body) {
-		URI uri = URI.create(nodes.stream().filter(Node::runs).findFirst().orElseThrow().direct() + path);
+		URI uri = URI.create(nodes.stream().filter(Node::isRunning).findFirst().orElseThrow().direct() + path);
 		try {
-			HttpRequest.Builder request = HttpRequest.newBuilder(uri).timeout(PATIENCE).header("Content-Type", "application/json");
-			HttpResponse<String> answer = http.send(request.method(method, BodyPublishers.ofString(body)).build(), BodyHandlers.ofString());
-			return answer.body();
+			HttpRequest.Builder request = HttpRequest.newBuilder(uri).timeout(TIMEOUT).header("Content-Type", "application/json");
+			HttpResponse<String> response = http.send(request.method(method, BodyPublishers.ofString(body)).build(), BodyHandlers.ofString());
+			return response.body();
 		} catch (IOException e) {
 			return ""; // it is asked again
 		} catch (InterruptedException e) {
@@ -268,8 +268,8 @@ public final class TestServer implements AutoCloseable {
 	}
 
 	/** Returns when something has come true, and ends the test if it does not. */
-	private static void await(String what, BooleanSupplier isTrue) {
-		for (long end = System.nanoTime() + PATIENCE.toNanos(); !isTrue.getAsBoolean(); LockSupport.parkNanos(2_000_000)) {
+	private static void await(String what, BooleanSupplier condition) {
+		for (long end = System.nanoTime() + TIMEOUT.toNanos(); !condition.getAsBoolean(); LockSupport.parkNanos(2_000_000)) {
 			if (System.nanoTime() > end) throw new AssertionError("it did not happen: " + what);
 		}
 	}
@@ -284,7 +284,7 @@ public final class TestServer implements AutoCloseable {
 	public void close() {
 		dd.close();
 		end();
-		try (Stream<Path> files = Files.walk(home)) {
+		try (Stream<Path> files = Files.walk(directory)) {
 			for (Path file : files.sorted(Comparator.reverseOrder()).toList()) Files.delete(file);
 		} catch (IOException e) {
 			throw new UncheckedIOException(e);

@@ -8,7 +8,7 @@ import org.junit.jupiter.api.extension.ParameterResolver;
 
 /** Gives a test of JUnit a {@link TestServer} of its own if it has a parameter for it. */
 public final class WithServer implements ParameterResolver, AfterEachCallback {
-	private static final Namespace PLACE = Namespace.create(WithServer.class);
+	private static final Namespace NAMESPACE = Namespace.create(WithServer.class);
 
 	@Override
 	public boolean supportsParameter(ParameterContext parameter, ExtensionContext test) {
@@ -18,13 +18,13 @@ public final class WithServer implements ParameterResolver, AfterEachCallback {
 	@Override
 	public TestServer resolveParameter(ParameterContext parameter, ExtensionContext test) {
 		TestServer server = TestServer.start();
-		test.getStore(PLACE).put(TestServer.class, server);
+		test.getStore(NAMESPACE).put(TestServer.class, server);
 		return server;
 	}
 
 	@Override
 	public void afterEach(ExtensionContext test) {
-		TestServer server = test.getStore(PLACE).remove(TestServer.class, TestServer.class);
+		TestServer server = test.getStore(NAMESPACE).remove(TestServer.class, TestServer.class);
 		if (server != null) server.close();
 	}
 }

@@ -25,7 +25,7 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 	private static final System.Logger LOG = System.getLogger(DoubleDutchLockProvider.class.getName());
 	private static final ThreadLocal<Lease> CURRENT = new ThreadLocal<>();
-	private static final Duration LEAST = Duration.ofMillis(1);
+	private static final Duration MIN_TTL = Duration.ofMillis(1);
 
 	private final DoubleDutch dd;
 
@@ -45,41 +45,41 @@ public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 	}
 
 	@Override
-	public Optional<SimpleLock> lock(LockConfiguration wanted) {
-		Optional<Lease> lease = dd.request(wanted.getName()).ttl(atMost(wanted)).withoutRenewal().tryLock();
+	public Optional<SimpleLock> lock(LockConfiguration config) {
+		Optional<Lease> lease = dd.request(config.getName()).ttl(ttlOf(config)).withoutRenewal().tryLock();
 		lease.ifPresent(CURRENT::set);
-		return lease.map(taken -> new Lock(wanted, taken));
+		return lease.map(acquired -> new Lock(config, acquired));
 	}
 
-	private static Duration atMost(LockConfiguration wanted) {
-		return wanted.getLockAtMostFor().compareTo(LEAST) < 0 ? LEAST : wanted.getLockAtMostFor();
+	private static Duration ttlOf(LockConfiguration config) {
+		return config.getLockAtMostFor().compareTo(MIN_TTL) < 0 ? MIN_TTL : config.getLockAtMostFor();
 	}
 
 	private static final class Lock extends AbstractSimpleLock {
 		private final Lease lease;
 
-		Lock(LockConfiguration wanted, Lease lease) {
-			super(wanted);
+		Lock(LockConfiguration config, Lease lease) {
+			super(config);
 			this.lease = lease;
 		}
 
 		@Override
 		protected void doUnlock() {
 			CURRENT.remove();
-			Duration left = Duration.between(ClockProvider.now(), lockConfiguration.getLockAtLeastUntil());
+			Duration remaining = Duration.between(ClockProvider.now(), lockConfiguration.getLockAtLeastUntil());
 			try {
-				if (left.compareTo(LEAST) < 0) lease.close();
-				else lease.closeLater(left);
+				if (remaining.compareTo(MIN_TTL) < 0) lease.close();
+				else lease.closeLater(remaining);
 			} catch (LeaseLostException e) {
 				LOG.log(System.Logger.Level.WARNING, "it took longer than lockAtMostFor, so that another machine may have run it as well: " + e.getMessage());
 			}
 		}
 
 		@Override
-		protected Optional<SimpleLock> doExtend(LockConfiguration wanted) {
+		protected Optional<SimpleLock> doExtend(LockConfiguration config) {
 			try {
-				lease.renew(atMost(wanted));
-				return Optional.of(new Lock(wanted, lease));
+				lease.renew(ttlOf(config));
+				return Optional.of(new Lock(config, lease));
 			} catch (LeaseLostException e) {
 				return Optional.empty();
 			}

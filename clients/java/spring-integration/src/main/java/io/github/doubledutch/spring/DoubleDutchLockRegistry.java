@@ -43,49 +43,49 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 
 	/** Gives a lock that this thread holds another lifetime, for which others wait if this program dies. */
 	@Override
-	public void renewLock(Object lockKey, Duration lifetime) {
-		dd.asLock(prefix + lockKey).lease().renew(lifetime);
+	public void renewLock(Object lockKey, Duration lockTtl) {
+		dd.asLock(prefix + lockKey).lease().renew(lockTtl);
 	}
 
-	private record Adapter(DoubleDutch dd, String name, ClusterLock own) implements DistributedLock {
+	private record Adapter(DoubleDutch dd, String name, ClusterLock delegate) implements DistributedLock {
 		@Override
 		public void lock() {
-			own.lock();
+			delegate.lock();
 		}
 
 		@Override
-		public void lock(Duration lifetime) {
-			dd.asLock(name, lifetime).lock();
+		public void lock(Duration lockTtl) {
+			dd.asLock(name, lockTtl).lock();
 		}
 
 		@Override
 		public void lockInterruptibly() throws InterruptedException {
-			own.lockInterruptibly();
+			delegate.lockInterruptibly();
 		}
 
 		@Override
 		public boolean tryLock() {
-			return own.tryLock();
+			return delegate.tryLock();
 		}
 
 		@Override
 		public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
-			return own.tryLock(time, unit);
+			return delegate.tryLock(time, unit);
 		}
 
 		@Override
-		public boolean tryLock(Duration time, Duration lifetime) throws InterruptedException {
-			return dd.asLock(name, lifetime).tryLock(time.toMillis(), TimeUnit.MILLISECONDS);
+		public boolean tryLock(Duration time, Duration lockTtl) throws InterruptedException {
+			return dd.asLock(name, lockTtl).tryLock(time.toMillis(), TimeUnit.MILLISECONDS);
 		}
 
 		@Override
 		public void unlock() {
-			own.unlock();
+			delegate.unlock();
 		}
 
 		@Override
 		public Condition newCondition() {
-			return own.newCondition();
+			return delegate.newCondition();
 		}
 	}
 }

@@ -6,7 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.DoubleDutch;
-import io.github.doubledutch.Served;
+import io.github.doubledutch.SharedServer;
 import java.time.Duration;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeoutException;
@@ -16,7 +16,7 @@ import org.springframework.integration.leader.DefaultCandidate;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
 /** What the interfaces of Spring Integration promise. */
-class LockRegistryTest extends Served {
+class LockRegistryTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	private static DoubleDutchLockRegistry registry(DoubleDutch dd) {

@@ -11,7 +11,7 @@ import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 
 /** What is left when a program ends that holds a lock and waits for another one. */
-class EndTest extends Served {
+class ShutdownTest extends SharedServer {
 	/** The program. Its threads do not keep it alive. */
 	static final class Program {
 		private Program() {}
@@ -20,7 +20,7 @@ class EndTest extends Served {
 			DoubleDutch dd = DoubleDutch.connect(arguments[0]);
 			dd.request("held " + arguments[1]).ttl(Duration.ofMinutes(10)).lock();
 			dd.lockAsync("wanted");
-			Served.await("it waits", () -> dd.show("wanted").queueLength() > 0);
+			SharedServer.await("it waits", () -> dd.show("wanted").queueLength() > 0);
 			// As Spring, which lets methods come to their end.
 			if (arguments[1].equals("signal")) Runtime.getRuntime().addShutdownHook(new Thread(() -> LockSupport.parkNanos(6_000_000_000L)));
 			System.out.println("ready");

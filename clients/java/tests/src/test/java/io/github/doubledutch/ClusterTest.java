@@ -9,7 +9,7 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 /** A client with several addresses. */
-class NodesTest {
+class ClusterTest {
 	@Test
 	void theLeaderDies() {
 		try (TestServer cluster = TestServer.cluster(3)) {
@@ -29,7 +29,7 @@ class NodesTest {
 	void serversOfDifferentClusters() {
 		try (TestServer one = TestServer.start(); TestServer two = TestServer.start()) {
 			DoubleDutch dd = DoubleDutch.connect(one.url(), two.url());
-			assertEquals(Meeting.DIFFERENT, assertThrows(RefusedException.class, () -> dd.lock("both")).code());
+			assertEquals(ClusterIdCheck.DIFFERENT_CLUSTERS, assertThrows(RefusedException.class, () -> dd.lock("both")).code());
 			assertThrows(RefusedException.class, dd::session);
 			assertThrows(RefusedException.class, () -> dd.once("both", () -> {}));
 		}

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 
 /** Tests that share a server. */
-public abstract class Served {
+public abstract class SharedServer {
 	protected static TestServer server;
 
 	@BeforeAll

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The examples of the manual print what they promise. */
-class DocumentTest extends Served {
+class ManualTest extends SharedServer {
 	private static final Pattern BLOCK = Pattern.compile("<!-- run -->\n```java\n(.*?)\n```", Pattern.DOTALL);
 	private static final Pattern PROMISE = Pattern.compile("// → (.*)");
 	/** The program in which a block runs that is none itself. */

@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.io.InputStream;
 
 /**
@@ -9,7 +9,7 @@ import java.io.InputStream;
  *
  * @param problem why the server refuses; null if it does not
  * @param sent when the request was sent that was answered, by the clock
- * @param repeated an earlier try may have taken effect, too
+ * @param retried an earlier try may have taken effect, too
  * @param stream the body, if it goes on and on; else null
  */
-record Answer(Members members, Problem problem, double sent, boolean repeated, Endpoint from, InputStream stream) {}
+record Response(JsonObject body, Problem problem, double sent, boolean retried, Endpoint from, InputStream stream) {}

@@ -7,8 +7,8 @@ import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
 
 /** Requests that do not go through the client under test. */
-final class Answers {
-	private Answers() {}
+final class RawHttp {
+	private RawHttp() {}
 
 	static String get(String url) {
 		return send(HttpRequest.newBuilder(URI.create(url)));

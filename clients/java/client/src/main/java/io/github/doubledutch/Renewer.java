@@ -1,7 +1,7 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.SystemClock;
+import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -12,22 +12,22 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Consumer;
 
 /** Renews something that expires, and tells when it is lost. */
-final class Keeper implements Shutdown.Possession {
+final class Renewer implements ShutdownHook.Resource {
 	private static final double RENEW_AFTER = 1 / 3d;
 	/** Renewals come up to so much earlier, so that clients do not march in step. */
 	private static final double JITTER = 0.15;
 	/** Timers stand still while the machine is suspended, and leases do not. So the clock is looked at so often. */
-	private static final double NAP = 1;
+	private static final double CHECK_INTERVAL = 1;
 	/** The first renewal comes after so many seconds at the latest: a server that is not sure that its answer arrived takes a grant back after 15. */
-	private static final double FIRST = 10;
+	private static final double MAX_FIRST_RENEWAL_DELAY = 10;
 
-	private final Caller caller;
+	private final ApiClient api;
 	private final Validity validity;
 	private final String path;
 	private final Map<String, ?> body;
-	private final Runnable renewed;
+	private final Runnable onRenewed;
 	/** It is being handed over: if a renewal finds it gone, that is no loss. */
-	volatile boolean leaves;
+	volatile boolean handingOver;
 
 	// Guarded by this.
 	private final List<Consumer<LeaseLostException>> listeners = new ArrayList<>();
@@ -37,91 +37,91 @@ final class Keeper implements Shutdown.Possession {
 	private Future<?> timer;
 	private double due = Double.POSITIVE_INFINITY;
 	private boolean renewing;
-	private boolean ended;
+	private boolean stopped;
 
 	/**
 	 * @param path where it is renewed
 	 * @param body what is sent there
-	 * @param renewed is called after each renewal
+	 * @param onRenewed is called after each renewal
 	 */
-	Keeper(Caller caller, Validity validity, String path, Map<String, ?> body, Runnable renewed) {
-		this.caller = caller;
+	Renewer(ApiClient api, Validity validity, String path, Map<String, ?> body, Runnable onRenewed) {
+		this.api = api;
 		this.validity = validity;
 		this.path = path;
 		this.body = body;
-		this.renewed = renewed;
+		this.onRenewed = onRenewed;
 	}
 
 	/** Begins to look at the clock, and to renew if that is wanted. */
-	synchronized void begin(boolean renews) {
+	synchronized void start(boolean renews) {
 		if (renews) {
-			planRenewal();
-			due = Math.min(due, Clock.now() + FIRST);
+			scheduleRenewal();
+			due = Math.min(due, SystemClock.now() + MAX_FIRST_RENEWAL_DELAY);
 		}
-		timer = Background.after(0, this::look);
+		timer = Background.after(0, this::tick);
 	}
 
 	/** Ends it all. A renewal that is on its way can do no harm. */
-	synchronized void end() {
-		ended = true;
+	synchronized void stop() {
+		stopped = true;
 		if (timer != null) timer.cancel(false);
 	}
 
 	/** Has somebody told when it is lost, or now if it is. */
 	synchronized void onLost(Consumer<LeaseLostException> listener) {
-		if (!ended) listeners.add(listener);
-		else if (lost != null) tell(listener, lost);
+		if (!stopped) listeners.add(listener);
+		else if (lost != null) notifyListener(listener, lost);
 	}
 
 	/** Has somebody told what others ask of the holder, each request once. */
 	synchronized void onAsked(Consumer<Ask> listener) {
 		askListener = listener;
-		if (asked != null) tell(listener, asked);
+		if (asked != null) notifyListener(listener, asked);
 	}
 
 	/** Ends the belief in it, and tells those who want to know. */
-	void lose(LeaseLostException why) {
-		validity.lose(why);
+	void lose(LeaseLostException reason) {
+		validity.lose(reason);
 		synchronized (this) {
-			if (ended) return;
-			end();
-			lost = why;
-			listeners.forEach(listener -> tell(listener, why));
+			if (stopped) return;
+			stop();
+			lost = reason;
+			listeners.forEach(listener -> notifyListener(listener, reason));
 		}
-		Shutdown.forget(this);
-		Caller.LOG.log(System.Logger.Level.WARNING, why.getMessage());
+		ShutdownHook.unregister(this);
+		ApiClient.LOG.log(System.Logger.Level.WARNING, reason.getMessage());
 	}
 
 	/** Calls what a user gave to be called. Nobody else could catch what it throws. */
-	static <T> void tell(Consumer<T> listener, T what) {
+	static <T> void notifyListener(Consumer<T> listener, T value) {
 		Background.run(() -> {
 			try {
-				listener.accept(what);
+				listener.accept(value);
 			} catch (RuntimeException e) {
-				Caller.LOG.log(System.Logger.Level.WARNING, "a listener has thrown an exception", e);
+				ApiClient.LOG.log(System.Logger.Level.WARNING, "a listener has thrown an exception", e);
 			}
 		});
 	}
 
-	private synchronized void planRenewal() {
+	private synchronized void scheduleRenewal() {
 		due = validity.after(RENEW_AFTER * (1 - JITTER * ThreadLocalRandom.current().nextDouble()));
 	}
 
-	private void look() {
-		LeaseLostException why = validity.lost();
-		if (why != null) {
-			lose(why);
+	private void tick() {
+		LeaseLostException reason = validity.lost();
+		if (reason != null) {
+			lose(reason);
 			return;
 		}
 		synchronized (this) {
-			if (ended) return;
-			double now = Clock.now();
+			if (stopped) return;
+			double now = SystemClock.now();
 			if (now >= due && !renewing) {
 				renewing = true;
 				Background.run(this::renew);
 			}
-			double next = Math.min(validity.remaining(), renewing ? NAP : due - now);
-			timer = Background.after(Math.max(Math.min(next, NAP), 0.001), this::look);
+			double next = Math.min(validity.remaining(), renewing ? CHECK_INTERVAL : due - now);
+			timer = Background.after(Math.max(Math.min(next, CHECK_INTERVAL), 0.001), this::tick);
 		}
 	}
 
@@ -129,16 +129,16 @@ final class Keeper implements Shutdown.Possession {
 		boolean succeeded = false;
 		try {
 			succeeded = renewNow(body);
-			if (succeeded) renewed.run();
+			if (succeeded) onRenewed.run();
 		} catch (RuntimeException e) {
-			validity.note(String.valueOf(e.getMessage()));
+			validity.recordError(String.valueOf(e.getMessage()));
 		} catch (InterruptedException e) {
-			validity.note("the thread that renews was interrupted");
+			validity.recordError("the thread that renews was interrupted");
 		}
 		synchronized (this) {
 			renewing = false;
-			if (succeeded) planRenewal();
-			else due = Clock.now() + Math.min(0.5, validity.remaining() / 4 + 0.01);
+			if (succeeded) scheduleRenewal();
+			else due = SystemClock.now() + Math.min(0.5, validity.remaining() / 4 + 0.01);
 		}
 	}
 
@@ -147,34 +147,34 @@ final class Keeper implements Shutdown.Possession {
 	 *
 	 * @throws RefusedException if the server refuses for another reason, such as a wrong API key
 	 */
-	boolean renewNow(Map<String, ?> said) throws InterruptedException {
+	boolean renewNow(Map<String, ?> fields) throws InterruptedException {
 		double left = validity.remaining();
 		if (left <= 0) return false;
-		Effort effort = new Effort(left, Math.min(caller.settings.tryTimeout(), left / 3), Math.min(2, left / 10), 0, null);
-		Answer answer = caller.call(Request.post(path, said), effort);
-		if (answer.problem() != null) {
-			if (!answer.problem().saysLost() || leaves) throw RefusedException.of(answer.problem());
-			lose(validity.lostBy(answer.problem()));
+		RetryPolicy policy = new RetryPolicy(left, Math.min(api.settings.tryTimeout(), left / 3), Math.min(2, left / 10), 0, null);
+		Response response = api.call(Request.post(path, fields), policy);
+		if (response.problem() != null) {
+			if (!response.problem().meansLost() || handingOver) throw RefusedException.of(response.problem());
+			lose(validity.lostBy(response.problem()));
 			return false;
 		}
-		validity.extend(answer.sent(), Acquire.expiresIn(answer.members()));
-		noteAsked(answer.members().object("asked"));
+		validity.extend(response.sent(), Acquisition.expiresIn(response.body()));
+		updateAsk(response.body().object("asked"));
 		return validity.lost() == null;
 	}
 
 	/** Notes what others ask of the holder at present, if anything. */
-	synchronized void noteAsked(Members said) {
-		Ask ask = said.all().isEmpty() ? null : Ask.of(said);
+	synchronized void updateAsk(JsonObject fields) {
+		Ask ask = fields.all().isEmpty() ? null : Ask.of(fields);
 		boolean isNew = ask != null && (asked == null || !ask.since().equals(asked.since()));
 		asked = ask;
-		if (isNew && askListener != null) tell(askListener, ask);
+		if (isNew && askListener != null) notifyListener(askListener, ask);
 	}
 
 	/** At the end of the program, threads may work under the lock to the very last. So it is not released, but gets a lifetime of seconds. */
 	@Override
-	public void leaveBehind() throws InterruptedException {
+	public void onShutdown() throws InterruptedException {
 		Map<String, Object> shorter = new HashMap<>(body);
-		shorter.put("ttl", body.get("ttl") instanceof Double ttl ? Math.min(ttl, Shutdown.LAST_TTL) : Shutdown.LAST_TTL);
-		if (renewNow(shorter)) planRenewal();
+		shorter.put("ttl", body.get("ttl") instanceof Double ttl ? Math.min(ttl, ShutdownHook.SHUTDOWN_TTL) : ShutdownHook.SHUTDOWN_TTL);
+		if (renewNow(shorter)) scheduleRenewal();
 	}
 }

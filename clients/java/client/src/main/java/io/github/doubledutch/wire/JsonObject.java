@@ -6,11 +6,11 @@ import java.util.List;
 import java.util.Map;
 
 /** The members of a JSON object. One that is missing, or of another kind than expected, is empty or 0: a newer server may have changed it. */
-public record Members(Map<String, Object> all) {
-	public static final Members NONE = new Members(Map.of());
+public record JsonObject(Map<String, Object> all) {
+	public static final JsonObject NONE = new JsonObject(Map.of());
 
 	/** Reads an object, and returns {@link #NONE} if the text is none. */
-	public static Members read(String text) {
+	public static JsonObject read(String text) {
 		try {
 			return of(Json.read(text));
 		} catch (IllegalArgumentException e) {
@@ -19,8 +19,8 @@ public record Members(Map<String, Object> all) {
 	}
 
 	@SuppressWarnings("unchecked") // Json makes no other maps
-	private static Members of(Object value) {
-		return value instanceof Map<?, ?> map ? new Members((Map<String, Object>) map) : NONE;
+	private static JsonObject of(Object value) {
+		return value instanceof Map<?, ?> map ? new JsonObject((Map<String, Object>) map) : NONE;
 	}
 
 	public boolean has(String name) {
@@ -35,7 +35,7 @@ public record Members(Map<String, Object> all) {
 		return all.get(name) instanceof Number number ? number.doubleValue() : 0;
 	}
 
-	public long whole(String name) {
+	public long integer(String name) {
 		return (long) number(name);
 	}
 
@@ -43,13 +43,13 @@ public record Members(Map<String, Object> all) {
 		return Boolean.TRUE.equals(all.get(name));
 	}
 
-	public Members object(String name) {
+	public JsonObject object(String name) {
 		return of(all.get(name));
 	}
 
 	/** Returns the elements of an array; those that are no objects have no members. */
-	public List<Members> objects(String name) {
-		return list(name).stream().map(Members::of).toList();
+	public List<JsonObject> objects(String name) {
+		return list(name).stream().map(JsonObject::of).toList();
 	}
 
 	public List<?> list(String name) {

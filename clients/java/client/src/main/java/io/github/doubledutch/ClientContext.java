@@ -9,9 +9,9 @@ import java.util.concurrent.ConcurrentHashMap;
  *
  * @param held what was not released yet
  */
-record Core(Settings settings, Caller caller, Meeting meeting, Set<Kept> held) {
-	Core(Settings settings, Caller caller) {
-		this(settings, caller, new Meeting(caller), ConcurrentHashMap.newKeySet());
+record ClientContext(Settings settings, ApiClient api, ClusterIdCheck clusterIdCheck, Set<Kept> held) {
+	ClientContext(Settings settings, ApiClient api) {
+		this(settings, api, new ClusterIdCheck(api), ConcurrentHashMap.newKeySet());
 	}
 
 	/** Does something for the user, whose interrupt ends it. */

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A server with a certificate and an API key. */
-class SecureTest {
+class TlsTest {
 	@TempDir
 	Path home;
 

@@ -8,18 +8,18 @@ import java.nio.charset.StandardCharsets;
  * The clock that leases are counted by, in seconds. It never goes back. {@link System#nanoTime} stands still while the machine is suspended, and
  * leases do not; so the clock adds what Linux' uptime says beside it. Elsewhere a suspend is not noticed.
  */
-public final class Clock {
-	private static final Clock SHARED = new Clock();
+public final class SystemClock {
+	private static final SystemClock SHARED = new SystemClock();
 
 	/** Uptime comes in hundredths of a second. What differs by less than this was no suspend. */
-	private static final double GRAIN = 0.05;
+	private static final double SUSPEND_THRESHOLD = 0.05;
 
 	private final RandomAccessFile uptime = open();
 	private final byte[] line = new byte[32];
 	private double suspended;
-	private double awakeLess = uptime == null ? 0 : uptime() - awake(); // by how much uptime is ahead, without suspends
+	private double uptimeOffset = uptime == null ? 0 : uptime() - monotonic(); // by how much uptime is ahead, without suspends
 
-	private Clock() {}
+	private SystemClock() {}
 
 	public static double now() {
 		return SHARED.read();
@@ -33,14 +33,14 @@ public final class Clock {
 		}
 	}
 
-	private static double awake() {
+	private static double monotonic() {
 		return System.nanoTime() / 1e9;
 	}
 
 	private synchronized double read() {
-		double ahead = uptime == null ? 0 : uptime() - awake() - awakeLess - suspended;
-		if (ahead > GRAIN) suspended += ahead;
-		return awake() + suspended;
+		double ahead = uptime == null ? 0 : uptime() - monotonic() - uptimeOffset - suspended;
+		if (ahead > SUSPEND_THRESHOLD) suspended += ahead;
+		return monotonic() + suspended;
 	}
 
 	private double uptime() {

@@ -3,7 +3,7 @@ package io.github.doubledutch.values;
 import static java.util.stream.Collectors.toMap;
 
 import io.github.doubledutch.Cases;
-import io.github.doubledutch.wire.Members;
+import io.github.doubledutch.wire.JsonObject;
 import java.security.GeneralSecurityException;
 import java.security.MessageDigest;
 import java.util.HashMap;
@@ -15,8 +15,8 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
 /** What people type and save is read as the tables say that all clients share. */
-class TablesTest {
-	private static Stream<DynamicTest> check(String table, java.util.function.Function<Members, Object> read) {
+class SharedCasesTest {
+	private static Stream<DynamicTest> check(String table, java.util.function.Function<JsonObject, Object> read) {
 		return Cases.check(Cases.table(table).objects("cases"), read);
 	}
 
@@ -47,12 +47,12 @@ class TablesTest {
 
 	@TestFactory
 	Stream<DynamicTest> certificates() {
-		Members table = Cases.table("certificates.json");
+		JsonObject table = Cases.table("certificates.json");
 		Map<String, String> digests = table.object("sha256").all().entrySet().stream().collect(toMap(e -> (String) e.getValue(), Map.Entry::getKey));
-		List<Members> cases = table.objects("cases").stream().map(one -> {
+		List<JsonObject> cases = table.objects("cases").stream().map(one -> {
 			Map<String, Object> filled = new HashMap<>(one.all());
 			filled.put("file", filled(one.text("file"), table));
-			return new Members(filled);
+			return new JsonObject(filled);
 		}).toList();
 		return Cases.check(cases, one -> Certificates.read(Cases.encoded(one)).stream().map(certificate -> {
 			try {
@@ -63,7 +63,7 @@ class TablesTest {
 		}).toList());
 	}
 
-	private static String filled(String file, Members table) {
+	private static String filled(String file, JsonObject table) {
 		String text = file;
 		for (String name : List.of("one", "two")) {
 			String pem = table.text(name);

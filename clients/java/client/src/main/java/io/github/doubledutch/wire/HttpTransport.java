@@ -26,50 +26,50 @@ import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLContext;
 
 /** Sends requests, over connections that are kept. Safe for concurrent use. */
-public final class Transport {
+public final class HttpTransport {
 	private final HttpClient http;
 
 	/**
-	 * @param connectWithin the seconds that a connection may take
-	 * @param trust the certificates that count, or null for those of Java
+	 * @param connectTimeout the seconds that a connection may take
+	 * @param sslContext the certificates that count, or null for those of Java
 	 */
-	public Transport(double connectWithin, SSLContext trust, ProxySelector proxies) {
-		HttpClient.Builder builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(duration(connectWithin)).proxy(proxies);
-		http = (trust == null ? builder : builder.sslContext(trust)).build();
+	public HttpTransport(double connectTimeout, SSLContext sslContext, ProxySelector proxies) {
+		HttpClient.Builder builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(duration(connectTimeout)).proxy(proxies);
+		http = (sslContext == null ? builder : builder.sslContext(sslContext)).build();
 	}
 
 	/** Sends a request, and returns what came of it within so many seconds. An interrupt ends the request. */
-	public Reply send(Endpoint to, Request request, double within) throws InterruptedException {
-		double end = Clock.now() + within;
-		boolean repeated = false;
+	public Reply send(Endpoint to, Request request, double timeout) throws InterruptedException {
+		double deadline = SystemClock.now() + timeout;
+		boolean retried = false;
 		while (true) {
 			Body body = new Body(request);
 			try {
 				if (request.isStream()) {
-					HttpResponse<InputStream> response = exchange(to, request, body, BodyHandlers.ofInputStream(), end - Clock.now());
-					boolean goesOn = response.statusCode() == 200;
-					String text = goesOn ? "" : new String(response.body().readAllBytes(), StandardCharsets.UTF_8);
-					return new Reply.Answer(response.statusCode(), retryAfter(response), text, repeated, goesOn ? response.body() : null);
+					HttpResponse<InputStream> response = exchange(to, request, body, BodyHandlers.ofInputStream(), deadline - SystemClock.now());
+					boolean isOpen = response.statusCode() == 200;
+					String text = isOpen ? "" : new String(response.body().readAllBytes(), StandardCharsets.UTF_8);
+					return new Reply.Received(response.statusCode(), retryAfter(response), text, retried, isOpen ? response.body() : null);
 				}
-				HttpResponse<String> response = exchange(to, request, body, BodyHandlers.ofString(), end - Clock.now());
-				return new Reply.Answer(response.statusCode(), retryAfter(response), response.body(), repeated, null);
+				HttpResponse<String> response = exchange(to, request, body, BodyHandlers.ofString(), deadline - SystemClock.now());
+				return new Reply.Received(response.statusCode(), retryAfter(response), response.body(), retried, null);
 			} catch (IOException e) {
-				Reply.None none = Trouble.explain(to, e, body.left);
+				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
 				// The server may have closed a connection that was kept in this very moment.
-				if (repeated || !none.sent() || Trouble.isLate(e) || Clock.now() >= end) return none;
-				repeated = true;
+				if (retried || !failed.sent() || NetworkErrors.isTimeout(e) || SystemClock.now() >= deadline) return failed;
+				retried = true;
 			}
 		}
 	}
 
-	private <T> HttpResponse<T> exchange(Endpoint to, Request request, Body body, BodyHandler<T> handler, double within)
+	private <T> HttpResponse<T> exchange(Endpoint to, Request request, Body body, BodyHandler<T> handler, double timeout)
 			throws IOException, InterruptedException {
-		HttpRequest.Builder builder = HttpRequest.newBuilder(locate(to, request.path())).method(request.method(), body);
+		HttpRequest.Builder builder = HttpRequest.newBuilder(uri(to, request.path())).method(request.method(), body);
 		if (request.body() != null) builder.header("Content-Type", "application/json");
 		request.headers().forEach(builder::header);
 		CompletableFuture<HttpResponse<T>> response = http.sendAsync(builder.build(), handler);
 		try {
-			return response.get((long) (Math.max(within, 0) * 1e9), TimeUnit.NANOSECONDS);
+			return response.get((long) (Math.max(timeout, 0) * 1e9), TimeUnit.NANOSECONDS);
 		} catch (TimeoutException e) {
 			throw new HttpTimeoutException("no answer in time");
 		} catch (ExecutionException e) {
@@ -80,7 +80,7 @@ public final class Transport {
 	}
 
 	/** Returns the URL of a path. Java's URLs take no host with an underscore, as Docker Compose makes them: its address stands for it. */
-	private static URI locate(Endpoint to, String path) throws UnknownHostException {
+	private static URI uri(Endpoint to, String path) throws UnknownHostException {
 		URI uri = URI.create(to + path);
 		if (uri.getHost() != null) return uri;
 		String address = InetAddress.getByName(to.host()).getHostAddress();
@@ -99,11 +99,11 @@ public final class Transport {
 	/** The body of a request, which notes when it begins to leave. Before that, nothing can have come of the request. */
 	private static final class Body implements BodyPublisher {
 		private final BodyPublisher content;
-		volatile boolean left;
+		volatile boolean started;
 
 		Body(Request request) {
 			content = request.body() == null ? BodyPublishers.noBody() : BodyPublishers.ofString(Json.write(request.body()));
-			left = request.body() == null; // nobody is told when a request without a body leaves
+			started = request.body() == null; // nobody is told when a request without a body leaves
 		}
 
 		@Override
@@ -113,7 +113,7 @@ public final class Transport {
 
 		@Override
 		public void subscribe(Subscriber<? super ByteBuffer> subscriber) {
-			left = true;
+			started = true;
 			content.subscribe(subscriber);
 		}
 	}
