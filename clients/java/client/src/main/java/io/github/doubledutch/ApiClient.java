@@ -1,87 +1,113 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.wire.SystemClock;
+import io.github.doubledutch.wire.Clock;
 import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.NetworkErrors;
 import io.github.doubledutch.wire.Reply;
 import io.github.doubledutch.wire.Request;
-import io.github.doubledutch.wire.HttpTransport;
+import io.github.doubledutch.wire.Transport;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Collectors;
 
-/** Asks one server after the other until one gives an answer that can be relied on. Safe for concurrent use. */
+/**
+ * Sends requests with retries and failover. Safe for concurrent use.
+ *
+ * <p>A call tries each server in turn without delay, starting with the one that responded last.
+ * After a full round it backs off exponentially, or for as long as Retry-After asks. It fails when
+ * its {@link RetryPolicy} runs out, and then reports whether the request may have taken effect.
+ */
 final class ApiClient {
 	static final System.Logger LOG = System.getLogger("io.github.doubledutch");
 
+	// Times are in seconds.
 	private static final double FIRST_BACKOFF = 0.1;
-	/** How long an answer that is under way may take when the caller's wait is over. */
+	/** Extra time for a response that is in flight when the caller's wait ends. */
 	private static final double FINAL_RESPONSE_GRACE = 1;
 	private static final double MIN_TRY_TIMEOUT = 0.02;
+	/** How long a closed client keeps the connections that later calls open. */
+	private static final double LINGER_AFTER_CLOSE = 10;
 
-	/** Statuses after which the same request should be sent again. */
 	private static final Set<Integer> RETRYABLE_STATUSES = Set.of(408, 429, 500, 502, 503, 504, 507);
-	/** Codes that say that nothing happened; so do all that begin with too_many. */
+	/** Error codes that mean the request had no effect, as do too_many_* and too_much_*. */
 	private static final Set<String> NO_EFFECT_CODES = Set.of("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout");
 
 	final Settings settings;
-	final HttpTransport transport;
-	/** The server that answered last. */
+	private final Transport transport;
+	private final Clock clock;
+	/** The index of the server to try first. */
 	private volatile int preferred;
-	/** Those that answered once. */
+	/** The servers that have responded at least once, so their addresses are known to be right. */
 	private final Set<Endpoint> confirmed = ConcurrentHashMap.newKeySet();
+	private volatile boolean isClosed;
+	private final AtomicBoolean isCleanupScheduled = new AtomicBoolean();
 
-	ApiClient(Settings settings, HttpTransport transport) {
+	ApiClient(Settings settings, Transport transport, Clock clock) {
 		this.settings = settings;
 		this.transport = transport;
-	}
-
-	/** What came back is no answer to go by: {@code pause} is how long the server wants to be left alone, {@code everywhere} with all others. */
-	private record Failure(String reason, Problem problem, boolean mayHaveApplied, double retryAfter, boolean clusterWide, boolean reachable, boolean permanent) {}
-
-	/** As patient as the settings say. */
-	RetryPolicy defaultPolicy() {
-		return new RetryPolicy(settings.patience(), settings.tryTimeout());
+		this.clock = clock;
 	}
 
 	/**
-	 * Sends a request until there is an answer: to one server after the other, at once, and then again after a pause.
+	 * A failed attempt.
 	 *
-	 * @throws UnavailableException if no server answers, or can do it
+	 * @param problem the error response, or null
+	 * @param clusterWide whether {@code retryAfter} applies to all servers and not only to this one
+	 * @param reachable whether the server accepted the connection
+	 */
+	private record Failure(String reason, Problem problem, boolean mayHaveApplied, double retryAfter, boolean clusterWide,
+			boolean reachable, boolean permanent) {}
+
+	RetryPolicy defaultPolicy() {
+		return new RetryPolicy(settings.retryTimeout(), settings.tryTimeout());
+	}
+
+	/** Sends a request with the client's default retry policy. */
+	Response call(Request request) throws InterruptedException {
+		return call(request, defaultPolicy());
+	}
+
+	/**
+	 * Sends a request until a server accepts it or rejects it for good.
+	 *
+	 * @throws UnavailableException if no server does so before the policy runs out
 	 */
 	Response call(Request request, RetryPolicy policy) throws InterruptedException {
 		RetryPolicy.WaitWindow window = policy.window();
 		List<Endpoint> servers = settings.servers();
 		Map<Endpoint, Failure> failures = new LinkedHashMap<>();
-		double deadline = SystemClock.now() + policy.patience();
+		double deadline = clock.now() + policy.retryTimeout();
 		if (window != null) {
-			deadline = Math.min(deadline, Math.max(Math.max(window.deadline(), SystemClock.now()) + FINAL_RESPONSE_GRACE, window.start() + policy.tryTimeout()));
+			double afterWait = Math.max(window.deadline(), clock.now()) + FINAL_RESPONSE_GRACE;
+			deadline = Math.min(deadline, Math.max(afterWait, window.start() + policy.tryTimeout()));
 		}
 		boolean mayHaveApplied = false;
-		double retryAfter = 0; // pause, by servers of this round
+		double retryAfter = 0; // the longest Retry-After of this round
 		double backoff = FIRST_BACKOFF;
 		for (int tries = 1;; tries++) {
 			int index = preferred;
 			Endpoint server = servers.get(index);
-			double sent = SystemClock.now();
+			double sent = clock.now();
 			double remaining = deadline - sent;
-			if (window != null) remaining = (remaining - policy.poll()) / Math.max(servers.size() - tries + 1, 1); // the others have to get their turn
-			Reply reply = transport.send(server, authorized(request), Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT)) + policy.poll());
-			if (window == null) deadline += Math.min(SystemClock.now() - sent, policy.poll());
+			// Share the time among the servers that have not been tried yet.
+			if (window != null) remaining = (remaining - policy.poll()) / Math.max(servers.size() - tries + 1, 1);
+			Reply reply = sendOnce(server, request, Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT)) + policy.poll());
+			if (window == null) deadline += Math.min(clock.now() - sent, policy.poll());
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
-			Failure failure = classify(server, reply);
+			Failure failure = classify(server, request, reply);
 			if (failure == null) {
 				confirmed.add(server);
 				return toResponse((Reply.Received) reply, sent, mayHaveApplied, server);
 			}
 			LOG.log(System.Logger.Level.DEBUG, failure.reason);
-			// What went wrong before says more than that the time is over.
-			boolean hitDeadline = reply instanceof Reply.Failed && SystemClock.now() >= deadline;
+			// An earlier error is more useful than the timeout of a try that the deadline cut short.
+			boolean hitDeadline = reply instanceof Reply.Failed && clock.now() >= deadline;
 			if (!hitDeadline || !failures.containsKey(server)) failures.put(server, failure);
 			mayHaveApplied |= failure.mayHaveApplied;
 			if (preferred == index) preferred = (index + 1) % servers.size();
@@ -96,61 +122,68 @@ final class ApiClient {
 			}
 			if (policy.maxBackoff() < RetryPolicy.MAX_BACKOFF) delay = Math.min(delay, policy.maxBackoff());
 			if (tries >= servers.size() || failure.clusterWide) {
-				double timeLeft = Math.min(deadline, retryDeadline(failures, policy)) - SystemClock.now();
-				// The last try comes when the wait is nearly over.
+				double timeLeft = Math.min(deadline, retryDeadline(failures, policy)) - clock.now();
+				// Make one last try shortly before the wait ends.
 				if (window != null && !serverSetDelay && timeLeft > 2 * MIN_TRY_TIMEOUT) delay = Math.min(delay, timeLeft - MIN_TRY_TIMEOUT);
 				if (delay >= timeLeft || allPermanent(failures)) throw unavailable(failures, mayHaveApplied);
 			}
-			sleep(delay);
+			clock.sleep(delay);
 		}
 	}
 
-	/** Sends what tells the truth about one server, and does not try again. */
+	/** Sends a request to one server, without retries or failover. */
 	Reply sendOnce(Endpoint server, Request request, double timeout) throws InterruptedException {
-		return transport.send(server, authorized(request), timeout);
+		String key = settings.apiKey().get();
+		try {
+			return transport.send(server, key.isEmpty() ? request : request.with("Authorization", "Bearer " + key), timeout);
+		} finally {
+			if (isClosed && isCleanupScheduled.compareAndSet(false, true)) Background.after(LINGER_AFTER_CLOSE, this::close);
+		}
 	}
 
-	/** Lets another server be asked first. */
+	/** Discards idle connections, now and after each later use, so that no thread stays behind. */
+	void close() {
+		isClosed = true;
+		isCleanupScheduled.set(false);
+		transport.closeIdleConnections();
+	}
+
+	/** Makes the next call start with the server after this one. */
 	void failOverFrom(Endpoint server) {
 		preferred = (settings.servers().indexOf(server) + 1) % settings.servers().size();
 	}
 
-	Request authorized(Request request) {
-		String key = settings.apiKey().get();
-		return key.isEmpty() ? request : request.with("Authorization", "Bearer " + key);
-	}
-
-	/** Sleeps by the clock of leases. */
-	static void sleep(double seconds) throws InterruptedException {
-		double end = SystemClock.now() + seconds;
-		for (double remaining = seconds; remaining > 0; remaining = end - SystemClock.now()) Thread.sleep((long) Math.ceil(Math.min(remaining, 2) * 1000));
-	}
-
-	private static Response toResponse(Reply.Received reply, double sent, boolean retried, Endpoint from) {
+	private Response toResponse(Reply.Received reply, double sent, boolean retried, Endpoint from) {
 		JsonObject body = reply.body();
 		if (reply.status() < 300) return new Response(body, null, sent, retried, from, reply.stream());
-		Problem problem = Problem.of(reply);
-		// What servers written in Go, and nginx, answer to HTTP where they speak HTTPS.
+		Problem problem = Problem.of(from, reply);
+		// Go servers and nginx respond like this to plain HTTP on an HTTPS port.
 		boolean wantsHttps = reply.status() == 400 && body.all().isEmpty() && !from.secure() && reply.text().contains("HTTPS");
-		if (wantsHttps) problem = new Problem(400, "", problem.title(), NetworkErrors.speaksHttps(from), Map.of());
+		if (wantsHttps) problem = problem.withDetail(NetworkErrors.speaksHttps(from));
+		if (reply.status() == 401) problem = problem.withDetail(problem.detail() + " " + settings.apiKeyAdvice());
 		return new Response(body, problem, sent, retried, from, null);
 	}
 
-	/** Returns null for an answer, and else why there is doubt. */
-	private static Failure classify(Endpoint server, Reply reply) {
-		if (reply instanceof Reply.Failed failed) return new Failure(failed.reason(), null, failed.sent(), 0, false, failed.sent(), failed.permanent());
+	/** Returns why the request should be retried, or null if the reply is final. */
+	private static Failure classify(Endpoint server, Request request, Reply reply) {
+		if (reply instanceof Reply.Failed failed) {
+			return new Failure(failed.reason(), null, failed.sent(), 0, false, failed.sent(), failed.permanent());
+		}
 		Reply.Received received = (Reply.Received) reply;
 		if (RETRYABLE_STATUSES.contains(received.status())) {
-			Problem problem = Problem.of(received);
+			Problem problem = Problem.of(server, received);
 			boolean hadNoEffect = NO_EFFECT_CODES.contains(problem.code()) || problem.code().startsWith("too_m");
 			boolean clusterWide = received.status() == 429 || received.status() == 507;
 			return new Failure(problem.toString(), problem, !hadNoEffect, received.retryAfter(), clusterWide, true, false);
 		}
-		if (received.status() >= 300 || received.stream() != null || !received.body().all().isEmpty()) return null;
-		return new Failure("the answer of " + server + " is not one of DoubleDutch", null, true, 0, false, true, false);
+		if (received.status() >= 300 || request.isProvenBy(received)) return null;
+		return new Failure(NetworkErrors.notDoubleDutch(server, received), null, true, 0, false, true, false);
 	}
 
-	/** Who does not want to wait does not wait for a server that is not there. One that is there and cannot do it now has the time for an answer. */
+	/**
+	 * Returns when a caller with a limited wait stops retrying. Unreachable servers get no time
+	 * beyond the wait. A reachable one that is not ready gets at least one try timeout.
+	 */
 	private static double retryDeadline(Map<Endpoint, Failure> failures, RetryPolicy policy) {
 		RetryPolicy.WaitWindow window = policy.window();
 		if (window == null) return Double.POSITIVE_INFINITY;
@@ -158,14 +191,16 @@ final class ApiClient {
 		return reachable ? Math.max(window.deadline(), window.start() + policy.tryTimeout()) : window.deadline();
 	}
 
-	/** Whether all addresses are wrong, and none was right before. */
+	/** Returns whether every address failed permanently and none of them has ever worked. */
 	private boolean allPermanent(Map<Endpoint, Failure> failures) {
-		return settings.servers().stream().allMatch(server -> failures.containsKey(server) && failures.get(server).permanent && !confirmed.contains(server));
+		return settings.servers().stream()
+				.allMatch(server -> failures.containsKey(server) && failures.get(server).permanent && !confirmed.contains(server));
 	}
 
-	private static UnavailableException unavailable(Map<Endpoint, Failure> failures, boolean mayHaveApplied) {
+	private UnavailableException unavailable(Map<Endpoint, Failure> failures, boolean mayHaveApplied) {
 		String reason = failures.values().stream().map(Failure::reason).distinct().collect(Collectors.joining("; "));
-		Problem problem = failures.values().stream().map(Failure::problem).filter(p -> p != null).reduce((one, next) -> next).orElse(null);
-		return mayHaveApplied ? new UnknownOutcomeException(reason, problem) : new UnavailableException(reason, problem);
+		if (allPermanent(failures) && !settings.certificateAdvice().isEmpty()) reason += ". " + settings.certificateAdvice();
+		Problem last = failures.values().stream().map(Failure::problem).filter(p -> p != null).reduce((a, b) -> b).orElse(null);
+		return mayHaveApplied ? new UnknownOutcomeException(reason, last) : new UnavailableException(reason, last);
 	}
 }

@@ -8,24 +8,26 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Finds out whether the servers of a client belong to one cluster. Two that know nothing of each other would both grant the same lock. A client
- * with one address asks for nothing.
+ * Checks that all servers of a client belong to one cluster. Two independent clusters would both
+ * grant the same lock. A client with a single address skips the check.
  */
 final class ClusterIdCheck {
-	/** The seconds that the first grant may wait for answers. */
+	/** How many seconds the check may delay the first grant. */
 	private static final double TIMEOUT = 1;
-	/** The code of the refusal, which no server makes. */
+	/** An error code that only the client produces. */
 	static final String DIFFERENT_CLUSTERS = "different_clusters";
 
 	private final ApiClient api;
-	/** The id of the cluster of each server that has answered; empty if it has none to tell. Guarded by itself. */
+	/**
+	 * The cluster ID of each server that has responded, or "" if it has none. Guarded by itself.
+	 */
 	private final Map<Endpoint, String> clusterIds = new LinkedHashMap<>();
 
 	ClusterIdCheck(ApiClient api) {
 		this.api = api;
 	}
 
-	/** Throws a {@link RefusedException} if what a server has granted is worth nothing, since others of the servers would grant it as well. */
+	/** Throws a {@link RefusedException} if a grant is unsafe because the servers' IDs differ. */
 	void check(Endpoint grantedBy) throws InterruptedException {
 		List<Endpoint> servers = api.settings.servers();
 		if (servers.size() == 1) return;
@@ -38,24 +40,28 @@ final class ClusterIdCheck {
 		if (isFirst) fetchIds(servers);
 		else if (!isKnown) fetchIds(List.of(grantedBy));
 		if (onePerCluster().size() < 2) return;
-		fetchIds(servers); // a cluster may have been made anew since
+		fetchIds(servers); // the cluster may have been re-created since the last check
 		List<Endpoint> onePerCluster = onePerCluster();
 		if (onePerCluster.size() < 2) return;
-		String reason = onePerCluster.get(0) + " and " + onePerCluster.get(1) + " do not belong to one cluster, so that both would grant the same lock";
+		String reason = onePerCluster.get(0) + " and " + onePerCluster.get(1) + " belong to different clusters and would both grant the same lock;"
+				+ " configure only the nodes of one cluster";
 		throw RefusedException.of(new Problem(0, DIFFERENT_CLUSTERS, "different clusters", reason, Map.of()));
 	}
 
 	private void fetchIds(List<Endpoint> servers) throws InterruptedException {
 		for (Endpoint server : servers) {
-			Reply reply = api.sendOnce(server, Request.get("/v1/cluster/id"), TIMEOUT / servers.size());
-			if (!(reply instanceof Reply.Received response) || response.status() >= 500) continue; // asked again when it grants something
+			Request request = Request.get("/v1/cluster/id", Request.hasField("cluster_id"));
+			Reply reply = api.sendOnce(server, request, TIMEOUT / servers.size());
+			// A server without a usable response is asked again when it grants something.
+			if (!(reply instanceof Reply.Received response) || response.status() >= 500) continue;
+			if (response.status() < 400 && !request.isProvenBy(response)) continue;
 			synchronized (clusterIds) {
 				clusterIds.put(server, response.body().text("cluster_id"));
 			}
 		}
 	}
 
-	/** Returns one server of each cluster. */
+	/** Returns one server of each distinct cluster. */
 	private List<Endpoint> onePerCluster() {
 		synchronized (clusterIds) {
 			Map<String, Endpoint> byCluster = new LinkedHashMap<>();

@@ -1,6 +1,5 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.SystemClock;
 import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
@@ -9,24 +8,32 @@ import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A lock of the cluster as Java's own: see {@link DoubleDutch#asLock}. The threads of this client agree among themselves first, so that one of them
- * stands in the queue at a time.
+ * A distributed lock behind the {@link Lock} interface. See {@link DoubleDutch#asLock}.
+ *
+ * <p>It is reentrant and fair, like a fair {@link ReentrantLock}. The threads of one client queue
+ * locally first, so only one of them waits on the server at a time.
+ *
+ * <p>Unlike a local lock, it can fail. An acquire throws an {@link UnavailableException} if no
+ * server responds, and a reentrant acquire throws a {@link LeaseLostException} if the lease was
+ * lost. A failed acquire leaves the hold count unchanged.
  */
 public final class ClusterLock implements Lock {
-	/** What the threads of a client share that use a lock. It is there while one of them uses it. */
+	/**
+	 * The state that a client's threads share for one lock. It exists while any of them uses it.
+	 */
 	static final class LocalState {
 		final ReentrantLock mutex = new ReentrantLock(true);
-		int users; // guarded by the map that it is in
+		int users; // guarded by the enclosing map
 		Lease lease; // guarded by the mutex
 	}
 
-	private final DoubleDutch dd;
+	private final ClientContext context;
 	private final Map<String, LocalState> locals;
 	private final String name;
 	private final Duration ttl;
 
-	ClusterLock(DoubleDutch dd, Map<String, LocalState> locals, String name, Duration ttl) {
-		this.dd = dd;
+	ClusterLock(ClientContext context, Map<String, LocalState> locals, String name, Duration ttl) {
+		this.context = context;
 		this.locals = locals;
 		this.name = name;
 		this.ttl = ttl;
@@ -48,7 +55,10 @@ public final class ClusterLock implements Lock {
 		Lease acquireRemote() throws InterruptedException;
 	}
 
-	/** Takes the lock for a thread that has the mutex, unless it has it already. Returns whether it has it then. */
+	/**
+	 * Acquires the lease for a thread that has just locked the mutex, unless the call is reentrant.
+	 * Returns whether the thread holds the lock; if not, the mutex is unlocked again.
+	 */
 	private boolean acquireRemote(LocalState local, Acquirer acquirer) throws InterruptedException {
 		boolean isAcquired = false;
 		try {
@@ -64,12 +74,17 @@ public final class ClusterLock implements Lock {
 		return isAcquired;
 	}
 
-	/** Waits for the lock as long as it takes, also if the thread is interrupted. */
+	/** Waits for the lock without a time limit. An interrupt does not end the wait. */
 	@Override
 	public void lock() {
 		LocalState local = retain();
 		local.mutex.lock();
-		ClientContext.interruptibly(() -> acquireRemote(local, () -> Background.runUninterruptibly(request().plan(Double.POSITIVE_INFINITY)::acquire)));
+		acquireUninterruptibly(local, Double.POSITIVE_INFINITY);
+	}
+
+	/** Ignores and preserves the interrupt status, as {@link #lock} and {@link #tryLock()} must. */
+	private boolean acquireUninterruptibly(LocalState local, double wait) {
+		return ClientContext.interruptibly(() -> acquireRemote(local, () -> Background.runUninterruptibly(() -> tryAcquire(wait))));
 	}
 
 	@Override
@@ -80,7 +95,7 @@ public final class ClusterLock implements Lock {
 	@Override
 	public boolean tryLock() {
 		LocalState local = retain();
-		if (local.mutex.tryLock()) return ClientContext.interruptibly(() -> acquireRemote(local, () -> request().plan(0).attempt().orElse(null)));
+		if (local.mutex.tryLock()) return acquireUninterruptibly(local, 0);
 		unretain();
 		return false;
 	}
@@ -91,7 +106,7 @@ public final class ClusterLock implements Lock {
 	}
 
 	private boolean tryLock(double seconds) throws InterruptedException {
-		double deadline = SystemClock.now() + seconds;
+		double deadline = context.clock().now() + seconds;
 		LocalState local = retain();
 		boolean hasMutex = false;
 		try {
@@ -99,18 +114,20 @@ public final class ClusterLock implements Lock {
 		} finally {
 			if (!hasMutex) unretain();
 		}
-		return hasMutex && acquireRemote(local, () -> request().plan(Math.max(deadline - SystemClock.now(), 0)).attempt().orElse(null));
+		return hasMutex && acquireRemote(local, () -> tryAcquire(Math.max(deadline - context.clock().now(), 0)));
 	}
 
-	private LockRequest request() {
-		return dd.request(name).ttl(ttl);
+	/** Returns the lease, or null if the lock is still held after {@code wait} seconds. */
+	private Lease tryAcquire(double wait) throws InterruptedException {
+		return new LockRequest(context, null, name).ttl(ttl).prepare(wait).tryAcquire().orElse(null);
 	}
 
 	/**
-	 * Releases the lock if this thread has released it as often as it took it.
+	 * Decrements the hold count, and releases the lock when the count reaches zero.
 	 *
-	 * @throws IllegalMonitorStateException if this thread does not hold it
-	 * @throws LeaseLostException if it was lost before: then what was done under the lock may have been done beside somebody else
+	 * @throws IllegalMonitorStateException if this thread does not hold the lock
+	 * @throws LeaseLostException if the lease was lost, so the work may have overlapped with
+	 *     another holder's
 	 */
 	@Override
 	public void unlock() {
@@ -127,9 +144,9 @@ public final class ClusterLock implements Lock {
 	}
 
 	/**
-	 * Returns the lease by which this thread holds the lock, for its fencing token.
+	 * Returns the lease under which this thread holds the lock, which has the fencing token.
 	 *
-	 * @throws IllegalMonitorStateException if this thread does not hold it
+	 * @throws IllegalMonitorStateException if this thread does not hold the lock
 	 */
 	public Lease lease() {
 		return heldState().lease;
@@ -137,7 +154,7 @@ public final class ClusterLock implements Lock {
 
 	private LocalState heldState() {
 		LocalState local = locals.get(name);
-		if (local == null || !local.mutex.isHeldByCurrentThread()) throw new IllegalMonitorStateException("this thread does not hold the lock " + name);
+		if (local == null || !local.mutex.isHeldByCurrentThread()) throw new IllegalMonitorStateException("this thread does not hold " + this);
 		return local;
 	}
 
@@ -147,10 +164,10 @@ public final class ClusterLock implements Lock {
 		return local != null && local.mutex.isHeldByCurrentThread();
 	}
 
-	/** Throws an {@link UnsupportedOperationException}: conditions do not reach other machines. */
+	/** Always throws {@link UnsupportedOperationException}: conditions cannot span machines. */
 	@Override
 	public Condition newCondition() {
-		throw new UnsupportedOperationException("a lock of a cluster has no conditions");
+		throw new UnsupportedOperationException("a distributed lock does not support conditions");
 	}
 
 	@Override

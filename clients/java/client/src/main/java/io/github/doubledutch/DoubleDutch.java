@@ -3,10 +3,12 @@ package io.github.doubledutch;
 import io.github.doubledutch.values.Addresses;
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.values.Names;
+import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.wire.HttpTransport;
 import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Proxies;
 import io.github.doubledutch.wire.Request;
-import io.github.doubledutch.wire.HttpTransport;
+import io.github.doubledutch.wire.Transport;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -18,7 +20,8 @@ import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 
 /**
- * The client of DoubleDutch, the lock service. Make one and keep it: it is safe for concurrent use.
+ * A client for the DoubleDutch lock service. It is safe for concurrent use, so create one and share
+ * it.
  *
  * <pre>{@code
  * DoubleDutch dd = DoubleDutch.connect("http://127.0.0.1:7333");
@@ -27,14 +30,17 @@ import javax.net.ssl.SSLContext;
  * }
  * }</pre>
  *
- * <p>No method throws a checked exception; {@link DoubleDutchException} is the base of all others. An interrupt ends whatever a method waits for, with an
- * {@link InterruptedCallException}, and the interrupt status stays set. What gives something back comes to its end all the same.
+ * <p>All exceptions are unchecked and extend {@link DoubleDutchException}, except for the standard
+ * ones for invalid arguments. An interrupt aborts a blocking call with an
+ * {@link InterruptedCallException} and leaves the interrupt status set. Releases ignore interrupts.
  *
- * <p>A request whose answer was lost is repeated, at another server if need be, and has the effect of one. A wait survives lost connections and restarts
- * of servers with its place in the queue.
+ * <p>Requests are idempotent, and are retried on another server if their response is lost. A waiter
+ * keeps its queue position across lost connections and server restarts.
  *
- * <p>When the program ends, by the end of {@code main}, {@link System#exit} or a signal, its places in queues are given up, and others can have its locks
- * three seconds later at the latest. Earlier would be wrong, since Java lets threads go on until the very end. After a crash, they last for their ttl.
+ * <p>When the JVM shuts down (at the end of {@code main}, on {@link System#exit} or on a signal),
+ * its waiters leave their queues and its leases expire within three seconds of the exit. They are
+ * not released earlier, because threads keep running during shutdown. After a crash, leases last
+ * for their TTL.
  */
 public final class DoubleDutch implements AutoCloseable {
 	private final ClientContext context;
@@ -45,143 +51,158 @@ public final class DoubleDutch implements AutoCloseable {
 	}
 
 	/**
-	 * Returns a client for the servers of one cluster; an address may also be a list with commas. Without any, the variable {@code DOUBLEDUTCH_SERVER}
-	 * counts, and else a server on this machine. Nothing is sent yet.
+	 * Creates a client for the nodes of one cluster, without contacting them yet. An address may
+	 * also be a comma-separated list. With no address, the client uses {@code DOUBLEDUTCH_SERVER},
+	 * or else a server on this machine.
 	 *
-	 * @throws IllegalArgumentException if an address, or something in the environment, cannot be read
+	 * @throws IllegalArgumentException if an address or an environment variable is invalid
 	 */
 	public static DoubleDutch connect(String... servers) {
 		return builder(servers).build();
 	}
 
-	/** Begins to say how the client shall behave. */
+	/** Starts building a client with custom settings. Addresses work as in {@link #connect}. */
 	public static Builder builder(String... servers) {
 		return new Builder(servers);
 	}
 
-	/** Makes a key for {@link LockRequest#key}: a secret. Keep it where the next program finds it. */
+	/**
+	 * Generates a secret lock key for {@link LockRequest#key}. Store it where it survives a
+	 * restart.
+	 */
 	public static String newKey() {
 		return Names.newKey();
 	}
 
 	/**
-	 * Acquires a lock, or all of several at once, and waits for it as long as it takes. The lease is renewed until it is closed.
+	 * Acquires a lock, or several locks atomically, waiting without a time limit. The lease is
+	 * renewed in the background until it is closed.
 	 *
-	 * @throws UnavailableException if no server answers
+	 * @throws UnavailableException if no server responds within the retry timeout
 	 */
 	public Lease lock(String name, String... others) {
 		return request(name, others).lock();
 	}
 
-	/** Acquires a lock if that is possible at once. It waits neither for others nor for a server that is not there. */
+	/**
+	 * Acquires a lock if it is free now. The call also fails fast if no server is reachable, unless
+	 * {@link Builder#retryTimeout} was set.
+	 */
 	public Optional<Lease> tryLock(String name) {
 		return request(name).tryLock();
 	}
 
-	/** Waits for a lock for so long at most. The result is empty if others have it then. */
+	/**
+	 * Waits for at most {@code time}. Returns an empty result if the lock is still held by then.
+	 */
 	public Optional<Lease> tryLock(String name, Duration time) {
 		return request(name).tryLock(time);
 	}
 
-	/** Acquires a lock in the background. Whoever cancels the result gives up the place in the queue. */
+	/** Acquires a lock in the background. Cancelling the future leaves the queue. */
 	public CompletableFuture<Lease> lockAsync(String name) {
 		return request(name).lockAsync();
 	}
 
-	/** Begins to say what is wanted: shared, one of many permits, with another ttl, and so on. */
+	/** Starts a request with options, such as a shared lock, a semaphore, a rate limit or a TTL. */
 	public LockRequest request(String name, String... others) {
 		return new LockRequest(context, null, name, others);
 	}
 
 	/**
-	 * Returns a lock of the cluster as one of Java's. The thread that holds it can take it again. It is the same lock for all who ask this client for the
-	 * name.
+	 * Returns a reentrant {@link java.util.concurrent.locks.Lock} for a distributed lock. All
+	 * objects that this client returns for one name share their state.
 	 */
 	public ClusterLock asLock(String name) {
 		return asLock(name, Seconds.duration(context.settings().ttl()));
 	}
 
-	/** The same with a {@code ttl} of its own, which counts when it is taken through this object. */
+	/** Like {@link #asLock(String)}, with the TTL to use when this object acquires the lock. */
 	public ClusterLock asLock(String name, Duration ttl) {
-		return new ClusterLock(this, locals, Names.check(name), ttl);
+		return new ClusterLock(context, locals, Names.check(name), ttl);
 	}
 
-	/** Opens a session: one lease for many locks. */
+	/** Opens a session, whose locks share one TTL and are renewed together. */
 	public Session session() {
 		return Session.open(context, null);
 	}
 
-	/** The same with a lifetime of its own. */
+	/** Like {@link #session()}, with the given TTL. */
 	public Session session(Duration ttl) {
 		return Session.open(context, ttl);
 	}
 
-	/** Has something done once by all who call this with the same name, on however many machines: see {@link TaskRequest#once(Work)}. */
+	/**
+	 * Runs the work once across all clients that use this name. See {@link TaskRequest#once(Work)}.
+	 */
 	public <E extends Exception> Done once(String name, Work<E> work) throws E {
 		return task(name).once(work);
 	}
 
-	/** The same for work without a result. */
+	/** Like {@link #once(String, Work)}, for work without a result. */
 	public <E extends Exception> Done once(String name, Work.Plain<E> work) throws E {
 		return task(name).once(work);
 	}
 
-	/** Begins to say how often and when something is done. */
+	/** Starts a task with options, such as a schedule or a maximum number of attempts. */
 	public TaskRequest task(String name) {
 		return new TaskRequest(context, name);
 	}
 
 	/**
-	 * Waits, however long it takes and whatever fails meanwhile, until it leads, and returns the lease of the office. Close it to resign. A leader that falls
-	 * silent is replaced after ten seconds.
+	 * Waits until this client is elected leader, retrying through any outage. Close the returned
+	 * lease to resign. A leader that stops renewing is replaced after ten seconds.
 	 *
-	 * @param value what others want to know of a leader, such as its address
+	 * @param value the information that the leader publishes, such as its address
 	 */
 	public Lease campaign(String election, String value) {
-		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).patience(Double.POSITIVE_INFINITY).lock();
+		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).retryForever().lock();
 	}
 
-	/** Returns who leads; its metadata is the value that it campaigned with. */
+	/** Returns the current leader. Its metadata is the value that it campaigned with. */
 	public Optional<Holder> leader(String election) {
 		return show(election).holders().stream().findFirst();
 	}
 
-	/** Tells who holds a lock, and who waits for it. A lock that nobody uses is free, and no error. */
+	/** Returns the holders and waiters of a lock. An unused lock is reported as free. */
 	public LockState show(String name) {
-		return LockState.of(query(Request.get("/v1/locks/" + Names.segment(name))));
+		return LockState.of(query(Request.get("/v1/locks/" + Names.segment(name), Request.hasField("held"))));
 	}
 
-	/** Follows what happens from now on in all locks and tasks whose names begin with the prefix. */
+	/** Streams future events of all locks and tasks whose names start with {@code prefix}. */
 	public Events events(String prefix) {
-		return new Events(context, "/v1/events" + (prefix.isEmpty() ? "" : "?prefix=" + Names.segment(prefix)));
+		return new Events(context, "/v1/events" + (prefix.isEmpty() ? "" : "?prefix=" + Names.encode(prefix)));
 	}
 
-	/** Returns whether a token is that of the newest grant of a lock, and the lock still held under it. */
+	/** Returns whether the fencing token belongs to the lock's newest grant and is still held. */
 	public boolean verify(String name, long token) {
-		return query(Request.post("/v1/verify", Map.of("name", Names.check(name), "token", token))).flag("valid");
+		return query(Request.post("/v1/verify", Map.of("name", Names.check(name), "token", token), Request.hasField("valid"))).flag("valid");
 	}
 
-	/** Gives back what a key stands for, whoever has acquired it: a lock, or a place in a queue. Returns whether there was something. */
+	/**
+	 * Releases the lease or queue position that a lock key identifies, whichever client created it.
+	 * Returns whether there was one.
+	 */
 	public boolean release(String key) {
-		Response response = Background.runUninterruptibly(() -> context.api().call(Acquisition.release(Names.checkKey(key)), context.api().defaultPolicy()));
+		Response response = Background.runUninterruptibly(() -> context.api().call(Routes.release(Names.checkKey(key))));
 		if (response.problem() != null && !response.problem().meansLost()) throw RefusedException.of(response.problem());
 		return response.problem() == null || response.retried();
 	}
 
 	private JsonObject query(Request request) {
-		Response response = ClientContext.interruptibly(() -> context.api().call(request, context.api().defaultPolicy()));
-		if (response.problem() != null) throw RefusedException.of(response.problem());
-		return response.body();
+		return ClientContext.interruptibly(() -> context.api().call(request)).orThrow().body();
 	}
 
-	/** Gives back all that was acquired by this client and not released yet. Spring calls it when the context ends. */
+	/**
+	 * Closes idle connections. Spring calls this when the application context shuts down.
+	 *
+	 * <p>It does not release any lock, because the code that a lock protects may still be running.
+	 * Leases are renewed until their holders close them or the JVM exits, waiters keep waiting, and
+	 * later calls open new connections.
+	 */
 	@Override
 	public void close() {
-		Stream<CompletableFuture<Object>> all = List.copyOf(context.held()).stream().map(kept -> Background.start(() -> {
-			if (kept instanceof AutoCloseable closeable) closeable.close();
-			return null;
-		}, nothing -> {}));
-		CompletableFuture.allOf(all.toArray(CompletableFuture[]::new)).exceptionally(lost -> null).join();
+		context.api().close();
 	}
 
 	@Override
@@ -189,61 +210,95 @@ public final class DoubleDutch implements AutoCloseable {
 		return "DoubleDutch at " + String.join(", ", context.settings().servers().stream().map(Endpoint::toString).toList());
 	}
 
-	/** The settings of a client. What is left out comes from the environment, as with the command line. */
+	/** Configures a client. Settings that are left out come from the environment, as in the CLI. */
 	public static final class Builder {
 		private final String[] addresses;
 		private Map<String, String> environment = System.getenv();
 		private String apiKey;
 		private String owner;
 		private double ttl = 30;
-		private double patience = 15;
+		private double retryTimeout = 15;
+		private boolean hasRetryTimeout;
 		private double tryTimeout = 3;
 		private double margin = Double.NaN;
 		private SSLContext sslContext;
+		private Clock clock = Clock.SYSTEM;
+		private Transport transport;
 
 		private Builder(String... servers) {
 			addresses = servers;
 		}
 
-		/** Sets the key of the server. */
+		/** Sets the API key or access token. */
 		public Builder apiKey(String key) {
 			apiKey = Names.apiKey(key);
 			return this;
 		}
 
-		/** Says who you are, for people who look; otherwise machine and process. */
+		/**
+		 * Sets the owner name shown for this client's locks. The default is the host and process
+		 * ID.
+		 */
 		public Builder owner(String name) {
 			owner = name;
 			return this;
 		}
 
-		/** Sets how long a hold lasts without renewal; otherwise 30 seconds. If your program dies, others wait so long. */
+		/**
+		 * Sets the default TTL: how long other clients wait if this process dies. The default is 30
+		 * seconds.
+		 */
 		public Builder ttl(Duration duration) {
 			ttl = Seconds.positive("ttl", duration);
 			return this;
 		}
 
-		/** Sets how long a call goes on without a useful answer from any server; otherwise 15 seconds. */
-		public Builder patience(Duration time) {
-			patience = Seconds.positive("patience", time);
+		/**
+		 * Sets how long a call keeps retrying while no server completes it. The default is 15
+		 * seconds. If you set it, it also applies to {@code tryLock} without a wait, which
+		 * otherwise fails fast.
+		 */
+		public Builder retryTimeout(Duration time) {
+			retryTimeout = Seconds.positive("the retry timeout", time);
+			hasRetryTimeout = true;
 			return this;
 		}
 
-		/** Sets how long a server may take for an answer before the next is asked; otherwise 3 seconds. */
+		/** The older name of {@link #retryTimeout}. */
+		public Builder patience(Duration time) {
+			return retryTimeout(time);
+		}
+
+		/** Sets how long one server may take before the next is tried. The default is 3 seconds. */
 		public Builder tryTimeout(Duration time) {
 			tryTimeout = Seconds.positive("tryTimeout", time);
 			return this;
 		}
 
-		/** Sets how much earlier than on the server a lease ends here: the time to stop in. Otherwise a twentieth of the ttl, at most half a second. */
+		/**
+		 * Sets the safety margin: how much earlier than on the server the client treats a lease as
+		 * lost, to leave time for stopping. The default is 5% of the TTL, at most half a second.
+		 */
 		public Builder margin(Duration time) {
 			margin = Seconds.of("margin", time);
 			return this;
 		}
 
-		/** Sets the certificates to trust, and your own. */
+		/** Sets the TLS context: the trusted CAs and, for mutual TLS, the client certificate. */
 		public Builder sslContext(SSLContext context) {
 			sslContext = context;
+			return this;
+		}
+
+		/** Replaces the clock, for tests. */
+		Builder clock(Clock replacement) {
+			clock = replacement;
+			return this;
+		}
+
+		/** Replaces the network, for tests. */
+		Builder transport(Transport replacement) {
+			transport = replacement;
 			return this;
 		}
 
@@ -253,9 +308,9 @@ public final class DoubleDutch implements AutoCloseable {
 		}
 
 		/**
-		 * Returns the client.
+		 * Creates the client.
 		 *
-		 * @throws IllegalArgumentException if an address, or something in the environment, cannot be read
+		 * @throws IllegalArgumentException if an address or an environment variable is invalid
 		 */
 		public DoubleDutch build() {
 			return new DoubleDutch(context());
@@ -263,11 +318,15 @@ public final class DoubleDutch implements AutoCloseable {
 
 		ClientContext context() {
 			List<Endpoint> servers = Stream.of(addresses).flatMap(text -> Addresses.read(text).stream()).distinct().toList();
-			Environment env = new Environment(environment, servers);
+			Environment env = new Environment(environment, servers, clock);
 			Supplier<String> key = apiKey == null ? env.apiKey() : () -> apiKey;
-			Settings settings = new Settings(env.servers, key, owner == null ? env.owner() : owner, ttl, patience, tryTimeout, margin);
-			HttpTransport transport = new HttpTransport(tryTimeout, sslContext == null ? env.sslContext() : sslContext, new Proxies(environment));
-			return new ClientContext(settings, new ApiClient(settings, transport));
+			String keyAdvice = apiKey == null ? env.apiKeyAdvice() : "Check the key that was passed to Builder.apiKey.";
+			Settings settings = new Settings(env.servers, key, keyAdvice, sslContext == null ? env.certificateAdvice() : "",
+					owner == null ? env.owner() : owner, ttl, retryTimeout, hasRetryTimeout, tryTimeout, margin);
+			SSLContext tls = sslContext == null ? env.sslContext() : sslContext;
+			Transport network = transport == null ? new HttpTransport(tryTimeout, tls, new Proxies(environment)) : transport;
+			ApiClient api = new ApiClient(settings, network, clock);
+			return new ClientContext(settings, api, new ClusterIdCheck(api), clock);
 		}
 	}
 }

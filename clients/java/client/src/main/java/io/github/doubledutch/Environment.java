@@ -6,7 +6,7 @@ import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.values.Files;
 import io.github.doubledutch.values.Names;
 import io.github.doubledutch.values.Texts;
-import io.github.doubledutch.wire.SystemClock;
+import io.github.doubledutch.wire.Clock;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
@@ -14,7 +14,6 @@ import java.nio.file.NoSuchFileException;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.X509Certificate;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
@@ -22,27 +21,34 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
 /**
- * The variables that all clients read. A key and certificates in the environment are for the servers in the environment: a program that names others
- * does not get them. If no server is in the environment, they are for whatever server it is; but then what is wrong with them is no error if the program
- * has named the server, which may need none.
+ * Reads the environment variables that all DoubleDutch clients share.
+ *
+ * <p>The API key and CA certificates in the environment belong to the servers in
+ * {@code DOUBLEDUTCH_SERVER}, and are not used for other servers that the application names. If
+ * that variable is not set, they apply to any server. In that case invalid credentials are only a
+ * warning if the application named the server, because that server may not need any.
  */
 final class Environment {
 	private static final String SERVER = "DOUBLEDUTCH_SERVER";
 	private static final String API_KEY = "DOUBLEDUTCH_API_KEY";
 	private static final String API_KEY_FILE = "DOUBLEDUTCH_API_KEY_FILE";
 	private static final String CA_CERT = "DOUBLEDUTCH_CA_CERT";
-	/** doubledutch run has set DOUBLEDUTCH_SERVER for its command, and the environment had none. */
+	/** Set if {@code doubledutch run}, and not the user, set DOUBLEDUTCH_SERVER. */
 	private static final String FROM_RUN = "DOUBLEDUTCH_SERVER_FROM_RUN";
 
 	private final Map<String, String> variables;
-	/** Those that the client uses. */
+	private final Clock clock;
+	/** The servers that the client uses. */
 	final List<Endpoint> servers;
 	private final boolean appliesToServers;
 	private final boolean isLenient;
 
-	/** @param named the servers that the program names; empty: none */
-	Environment(Map<String, String> variables, List<Endpoint> named) {
+	/**
+	 * @param named the servers that the application names; may be empty
+	 */
+	Environment(Map<String, String> variables, List<Endpoint> named, Clock clock) {
 		this.variables = variables;
+		this.clock = clock;
 		String envServers = value(SERVER);
 		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers)) : named;
 		boolean appliesToAnyServer = envServers.isEmpty() || !value(FROM_RUN).isEmpty();
@@ -52,7 +58,8 @@ final class Environment {
 
 	private static boolean isSubset(List<Endpoint> named, String envServers) {
 		try {
-			return new HashSet<>(Addresses.read(envServers)).containsAll(named);
+			List<Endpoint> allowed = Addresses.read(envServers).stream().map(Endpoint::canonical).toList();
+			return named.stream().map(Endpoint::canonical).allMatch(allowed::contains);
 		} catch (IllegalArgumentException e) {
 			return false;
 		}
@@ -66,12 +73,12 @@ final class Environment {
 		T read() throws IOException, GeneralSecurityException;
 	}
 
-	/** Reads a variable, or the file that it names. Errors name it. */
+	/** Runs a reader, and prefixes its errors with the variable or file that it reads. */
 	private static <T> T read(String what, Reader<T> reader) {
 		try {
 			return reader.read();
 		} catch (NoSuchFileException e) {
-			throw new IllegalArgumentException(what + ": there is no such file", e);
+			throw new IllegalArgumentException(what + ": no such file", e);
 		} catch (IOException | GeneralSecurityException | IllegalArgumentException e) {
 			throw new IllegalArgumentException(what + ": " + e.getMessage(), e);
 		}
@@ -83,42 +90,56 @@ final class Environment {
 			return reader.get();
 		} catch (IllegalArgumentException e) {
 			if (!isLenient) throw e;
-			ApiClient.LOG.log(System.Logger.Level.WARNING, "the environment is left aside: " + e.getMessage());
+			ApiClient.LOG.log(System.Logger.Level.WARNING, "ignoring invalid credentials in the environment: " + e.getMessage());
 			return fallback;
 		}
 	}
 
-	/** Returns what tells the API key for the next request; empty if there is none. */
+	/** Returns a supplier of the current API key, which is "" if there is none. */
 	Supplier<String> apiKey() {
 		return credential(() -> {
 			String key = value(API_KEY);
 			String file = value(API_KEY_FILE);
-			if (!key.isEmpty() && !file.isEmpty()) throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " contradict each other: set one of them");
+			if (!key.isEmpty() && !file.isEmpty()) throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
 			if (!file.isEmpty()) return new KeyFile(file);
 			String read = read(API_KEY, () -> Names.apiKey(key));
 			return () -> read;
 		}, () -> "");
 	}
 
-	/** Returns the certificates to trust, or null for those of Java. */
+	/** Returns a TLS context that trusts the configured CA, or null for the JVM's default. */
 	SSLContext sslContext() {
 		String file = value(CA_CERT);
 		if (file.isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return null;
 		return credential(() -> read(CA_CERT + ": " + file, () -> context(Certificates.read(Files.read(file, variables)))), null);
 	}
 
+	/** Returns advice for a 401 response to a client whose API key comes from the environment. */
+	String apiKeyAdvice() {
+		String variable = value(API_KEY_FILE).isEmpty() ? API_KEY : API_KEY_FILE;
+		if (value(variable).isEmpty()) return "Pass an API key to Builder.apiKey, or set " + API_KEY + ".";
+		if (appliesToServers) return "Check the API key in " + variable + ".";
+		return variable + " was not sent, because " + SERVER + " names other servers. To send the key, pass it to Builder.apiKey.";
+	}
+
+	/** Returns advice for a TLS failure if the configured CA was not used, and otherwise "". */
+	String certificateAdvice() {
+		if (appliesToServers || value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return "";
+		return CA_CERT + " was not used, because " + SERVER + " names other servers. To trust that CA, use Builder.sslContext.";
+	}
+
 	private static SSLContext context(List<X509Certificate> certificates) throws IOException, GeneralSecurityException {
 		KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
 		store.load(null, null);
 		for (X509Certificate certificate : certificates) store.setCertificateEntry("ca" + store.size(), certificate);
-		TrustManagerFactory sslContext = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-		sslContext.init(store);
+		TrustManagerFactory factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+		factory.init(store);
 		SSLContext context = SSLContext.getInstance("TLS");
-		context.init(null, sslContext.getTrustManagers(), null);
+		context.init(null, factory.getTrustManagers(), null);
 		return context;
 	}
 
-	/** Returns who the client is if it does not say so: machine and process. */
+	/** Returns the default owner name: the host name and the process ID. */
 	String owner() {
 		String host = value("HOSTNAME");
 		try {
@@ -129,9 +150,9 @@ final class Environment {
 		return host + "-" + ProcessHandle.current().pid();
 	}
 
-	/** A file with an API key that others may replace while the program runs, as Kubernetes does with the tokens of service accounts. */
+	/** An API key file that may be rotated at run time, like a Kubernetes service account token. */
 	private final class KeyFile implements Supplier<String> {
-		/** For so many seconds it is not read again. */
+		/** In seconds. */
 		private static final double RELOAD_INTERVAL = 1;
 
 		private final String file;
@@ -144,19 +165,19 @@ final class Environment {
 		}
 
 		private void load() {
-			loadedAt = SystemClock.now();
+			loadedAt = clock.now();
 			String found = Environment.read(API_KEY_FILE + ": " + file, () -> Names.apiKey(Texts.decode(Files.read(file, variables))));
-			if (found.isEmpty()) throw new IllegalArgumentException(API_KEY_FILE + ": " + file + ": it holds no key");
+			if (found.isEmpty()) throw new IllegalArgumentException(API_KEY_FILE + ": " + file + ": the file is empty");
 			key = found;
 		}
 
-		/** Returns what is in the file, or was when it could be read last. */
+		/** Returns the key in the file, or the last good key if the file is unreadable. */
 		@Override
 		public synchronized String get() {
 			try {
-				if (SystemClock.now() - loadedAt >= RELOAD_INTERVAL) load();
+				if (clock.now() - loadedAt >= RELOAD_INTERVAL) load();
 			} catch (IllegalArgumentException e) {
-				ApiClient.LOG.log(System.Logger.Level.DEBUG, "the API key stays as it was: " + e.getMessage());
+				ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to reload the API key; keeping the previous one: " + e.getMessage());
 			}
 			return key;
 		}

@@ -2,36 +2,33 @@ package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.wire.JsonObject;
+import io.github.doubledutch.wire.LineStream;
 import io.github.doubledutch.wire.Request;
-import java.io.BufferedReader;
 import java.io.IOException;
-import java.io.InputStreamReader;
-import java.nio.charset.StandardCharsets;
 import java.util.Iterator;
 import java.util.Map;
 import java.util.NoSuchElementException;
-import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * What happens, event by event, for one thread. When a server fails, it goes on at another one. {@link #close} may be called by any thread, and ends the
- * iteration.
+ * A blocking iterator over lock and task events. If the server fails, it resumes on another one.
+ * Only one thread may iterate. Any thread may call {@link #close}, which ends the iteration.
  */
 public final class Events implements Iterable<Event>, Iterator<Event>, AutoCloseable {
-	/** Seconds after which a stream is taken for dead. A living one has a comment every 15. */
+	/** Seconds of silence after which a stream counts as dead. Heartbeats arrive every 15. */
 	private static final double IDLE_TIMEOUT = 40;
-	/** Seconds, at most, before a stream that broke is opened again. */
+	/** In seconds. */
 	private static final double MAX_RECONNECT_DELAY = 0.3;
 
 	private final ClientContext context;
 	private final String path;
-	private volatile BufferedReader stream;
+	private volatile LineStream stream;
 	private volatile boolean closed;
 	private Endpoint server;
 	private String lastEventId = "";
 	private Event next;
 
-	/** Returns when the stream has begun: what happens from then on is in it. */
+	/** Returns once the stream is open, so that it includes every later event. */
 	Events(ClientContext context, String path) {
 		this.context = context;
 		this.path = path;
@@ -39,12 +36,10 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 	}
 
 	private void open() {
-		Request request = Request.get(path).with("Accept", "text/event-stream");
-		Request resumed = lastEventId.isEmpty() ? request : request.with("Last-Event-ID", lastEventId);
-		Response response = ClientContext.interruptibly(() -> context.api().call(resumed, context.api().defaultPolicy()));
-		if (response.problem() != null) throw RefusedException.of(response.problem());
+		Request request = lastEventId.isEmpty() ? Request.stream(path) : Request.stream(path).with("Last-Event-ID", lastEventId);
+		Response response = ClientContext.interruptibly(() -> context.api().call(request)).orThrow();
 		server = response.from();
-		stream = new BufferedReader(new InputStreamReader(response.stream(), StandardCharsets.UTF_8));
+		stream = response.stream();
 		if (closed) close();
 	}
 
@@ -53,46 +48,48 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 		return this;
 	}
 
-	/** Waits for the next event. It is false only after {@link #close}. */
+	/**
+	 * Waits for the next event. Returns false only after {@link #close}.
+	 *
+	 * @throws InterruptedCallException if the thread is interrupted
+	 */
 	@Override
 	public boolean hasNext() {
-		while (next == null && !closed) {
-			try {
-				next = read();
-			} catch (IOException e) {
-				if (!closed) reopen();
-			}
-		}
-		return next != null && !closed;
-	}
-
-	private void reopen() {
-		if (Thread.currentThread().isInterrupted()) throw new InterruptedCallException(new InterruptedException());
-		context.api().failOverFrom(server);
-		ClientContext.interruptibly(() -> {
-			ApiClient.sleep(MAX_RECONNECT_DELAY * ThreadLocalRandom.current().nextDouble());
-			return null;
-		});
-		boolean mayHaveMissed = lastEventId.isEmpty(); // the stream broke before its first event, so there is no place to go on from
-		open();
-		if (mayHaveMissed) next = Event.of(Event.MISSED, new JsonObject(Map.of("detail", "The connection was lost, and events may have been.")));
+		while (next == null && !closed) next = ClientContext.interruptibly(this::readOrReconnect);
+		return !closed;
 	}
 
 	@Override
 	public Event next() {
-		if (!hasNext()) throw new NoSuchElementException("the events were closed");
+		if (!hasNext()) throw new NoSuchElementException("the event stream is closed");
 		Event event = next;
 		next = null;
 		return event;
 	}
 
-	/** Reads an event, as browsers do (server-sent events). */
-	private Event read() throws IOException {
+	/** Returns the next event, or null after a reconnect that lost no events. */
+	private Event readOrReconnect() throws InterruptedException {
+		try {
+			return read();
+		} catch (IOException e) {
+			stream.close();
+			if (closed) return null;
+		}
+		context.api().failOverFrom(server);
+		context.clock().sleep(MAX_RECONNECT_DELAY * ThreadLocalRandom.current().nextDouble());
+		open();
+		if (!lastEventId.isEmpty()) return null;
+		// The stream broke before its first event, so there was no position to resume from.
+		return Event.of(Event.MISSED, new JsonObject(Map.of("detail", "The connection was lost, so events may have been missed.")));
+	}
+
+	/** Parses one server-sent event. */
+	private Event read() throws IOException, InterruptedException {
 		String kind = "";
 		String data = "";
 		String id = "";
 		while (true) {
-			String line = line();
+			String line = stream.readLine(IDLE_TIMEOUT);
 			if (line.isEmpty() && !kind.isEmpty()) {
 				if (!id.isEmpty()) lastEventId = id;
 				return Event.of(kind, JsonObject.read(data));
@@ -104,28 +101,9 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 		}
 	}
 
-	private String line() throws IOException {
-		Future<?> idleTimer = Background.after(IDLE_TIMEOUT, () -> Background.run(this::closeStream));
-		try {
-			String line = stream.readLine();
-			if (line == null) throw new IOException("the stream ended");
-			return line;
-		} finally {
-			idleTimer.cancel(false);
-		}
-	}
-
-	private void closeStream() {
-		try {
-			stream.close();
-		} catch (IOException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "a stream of events could not be closed", e);
-		}
-	}
-
 	@Override
 	public void close() {
 		closed = true;
-		closeStream();
+		stream.close();
 	}
 }

@@ -8,41 +8,37 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
- * Something that is yours until you release it or lose it: a {@link Lease}, a {@link Session} or a {@link Claim}. The client renews it in the
- * background. Safe for concurrent use.
+ * A resource that the client renews in the background until it is released or lost: a
+ * {@link Lease}, a {@link Session} or a {@link Claim}. Safe for concurrent use.
  *
- * <p>You lose it if no renewal succeeds in time, if an operator breaks it, or if the machine is suspended for too long. The client knows it before
- * anybody else can have the lock, provided that the clocks of client and server run at rates that differ by less than 1 %. What was lost never comes
- * back.
+ * <p>It is lost if no renewal succeeds within the TTL, for example during a network partition or
+ * while the machine is suspended, or if an operator breaks it. The client detects an expiry before
+ * the server can grant the lock to another client, provided that the rates of their clocks differ
+ * by less than 1%. It detects a break at the next renewal. A loss is permanent.
  */
 public abstract sealed class Kept permits Lease, Session, Claim {
 	final ClientContext context;
 	final Renewer renewer;
-	private final String description;
+	/** The session that this lease expires with, or null. */
+	final Kept parent;
 	private final Validity validity;
-	/** What it lives by, or null. */
-	private final Kept parent;
 	private final AtomicBoolean released = new AtomicBoolean();
 
-	/** @param renewal where it is renewed, with the body */
-	Kept(ClientContext context, String description, Validity validity, Kept parent, String renewal, Map<String, ?> body) {
+	Kept(ClientContext context, Validity validity, Kept parent, String renewalPath, Map<String, ?> renewalBody) {
 		this.context = context;
-		this.description = description;
 		this.validity = validity;
 		this.parent = parent;
-		renewer = new Renewer(context.api(), validity, renewal, body, this::afterRenewal);
+		renewer = new Renewer(context, validity, renewalPath, renewalBody, this::afterRenewal);
 	}
 
-	/** Counts on it from now on. */
+	/** @param outlivesProcess whether it keeps its full TTL when the JVM shuts down */
 	final void start(boolean renews, boolean outlivesProcess) {
-		context.held().add(this);
-		renewer.onLost(reason -> context.held().remove(this));
-		if (parent != null) return; // which renews for both
-		renewer.start(renews);
+		if (parent != null) return; // the session's renewals cover the lease
 		if (!outlivesProcess) ShutdownHook.register(renewer);
+		renewer.start(renews);
 	}
 
-	/** Is called after each renewal. */
+	/** Runs after each background renewal. */
 	void afterRenewal() {}
 
 	final LeaseLostException lossReason() {
@@ -54,31 +50,31 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		return released.get() || parent != null && parent.isReleased();
 	}
 
-	/** Returns whether you can rely on it at this moment. It asks nobody. */
+	/** Returns whether it is valid at this moment. This is a local check that sends no request. */
 	public final boolean isHeld() {
 		return lossReason() == null && !isReleased();
 	}
 
-	/** Returns for how long you can rely on it even if no further renewal succeeds. It is zero if it is lost or released. */
+	/** Returns how long it stays valid without another renewal; zero if it is lost or released. */
 	public final Duration remaining() {
-		if (!isHeld()) return Duration.ZERO;
-		return parent == null ? Seconds.duration(validity.remaining()) : parent.remaining();
+		return isHeld() ? Seconds.duration(remainingSeconds()) : Duration.ZERO;
 	}
 
 	/**
-	 * Does nothing if you can rely on it at this moment. It asks nobody: call it before each step that needs the lock.
+	 * Checks locally that it is still valid. Call this before each step that needs the lock.
 	 *
 	 * @throws LeaseLostException if it is lost or released
 	 */
 	public final void check() {
 		LeaseLostException reason = lossReason();
 		if (reason != null) throw reason.copy();
-		if (isReleased()) throw new LeaseLostException(description + " was released", null);
+		if (isReleased()) throw new LeaseLostException(this + " was released", null);
 	}
 
 	/**
-	 * Has {@code listener} called, in another thread, when it is lost, or at once if it is lost already. A release is no loss. To stop a thread that
-	 * works under a lock: {@code lease.onLost(why -> worker.interrupt())}.
+	 * Calls {@code listener} in a background thread when it is lost, or at once if it already is. A
+	 * release does not call the listener. For example, {@code lease.onLost(e -> worker.interrupt())}
+	 * stops a worker thread.
 	 */
 	public final void onLost(Consumer<LeaseLostException> listener) {
 		renewer.onLost(listener);
@@ -89,48 +85,51 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	}
 
 	/**
-	 * Ends it, once, by the first of the requests that the server does not refuse. Returns why it refuses the last one, or null. A server that cannot be
-	 * reached is no error: then it ends by itself.
+	 * Releases it, at most once, by sending the requests in order until one is accepted. Returns the
+	 * last rejection, or null. Unreachable servers are not an error, because the TTL ends the lease.
 	 */
 	final Problem release(List<Request> requests) {
 		if (!released.compareAndSet(false, true)) return null;
 		LeaseLostException lostEarlier = lossReason();
-		double patience = Math.min(context.settings().patience(), Math.max(remainingSeconds(), 1));
+		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingSeconds(), 1));
 		markReleased();
-		Problem problem = Background.runUninterruptibly(() -> {
-			Problem rejection = null;
-			try {
-				for (Request request : requests) {
-					Response response = context.api().call(request, new RetryPolicy(patience, context.settings().tryTimeout()));
-					rejection = response.problem();
-					if (rejection == null || rejection.meansLost()) return response.retried() ? null : rejection; // after a repetition, "not held" means that it is done
-					ApiClient.LOG.log(System.Logger.Level.WARNING, "a release of " + description + " was refused: " + rejection);
-				}
-			} catch (UnavailableException e) {
-				return null;
-			}
-			return rejection;
-		});
+		Problem problem = Background.runUninterruptibly(() -> send(requests, new RetryPolicy(retryTimeout, context.settings().tryTimeout())));
 		if (lostEarlier != null) throw lostEarlier.copy();
-		if (problem != null && problem.meansLost()) throw new LeaseLostException(description + " was lost before it was released: " + problem, problem);
+		if (problem != null && problem.meansLost()) throw new LeaseLostException(this + " was lost before it was released: " + problem, problem);
 		return problem;
+	}
+
+	private Problem send(List<Request> requests, RetryPolicy policy) throws InterruptedException {
+		Problem rejection = null;
+		try {
+			for (Request request : requests) {
+				Response response = context.api().call(request, policy);
+				rejection = response.problem();
+				// After a retry, "not held" means that the earlier attempt succeeded.
+				if (rejection == null || rejection.meansLost()) return response.retried() ? null : rejection;
+				ApiClient.LOG.log(System.Logger.Level.WARNING, "release of " + this + " was rejected: " + rejection);
+			}
+		} catch (UnavailableException e) {
+			ApiClient.LOG.log(System.Logger.Level.WARNING, "failed to release " + this + "; it will expire with its TTL: " + e.getMessage());
+			return null;
+		}
+		return rejection;
 	}
 
 	private double remainingSeconds() {
 		return parent == null ? validity.remaining() : parent.remainingSeconds();
 	}
 
-	/** Notes that it has ended. */
+	/** Marks it as released locally and stops renewing it. */
 	final void markReleased() {
 		released.set(true);
 		renewer.stop();
-		context.held().remove(this);
 		ShutdownHook.unregister(renewer);
 	}
 
-	/** Names it, without its secret. */
+	/** Returns a description that does not reveal the lock key. */
 	@Override
 	public String toString() {
-		return description;
+		return validity.toString();
 	}
 }

@@ -4,157 +4,178 @@ import io.github.doubledutch.values.Names;
 import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
-import java.util.stream.Collectors;
 
-/** A lock, or a set of locks, that is held. */
+/** A held lock, or several locks that were acquired together. Close the lease to release them. */
 public final class Lease extends Kept implements AutoCloseable {
-	/** So many permits a rate has at most. */
-	private static final int MAX_USED = 1_000_000_000;
-
-	private final List<String> names;
+	private final Target target;
 	private final String key;
-	private final JsonObject grant;
-	private final String renewal;
-	/** What releases it. The last one says nothing of what was used: others must not wait for the lock because that is refused. */
-	private volatile List<Request> releases;
+	private final long token;
+	/** The server's description of each lock, in the order of {@link #names}. */
+	private final List<JsonObject> locks;
+	private final UsageReports usage;
 
-	Lease(ClientContext context, Target target, Acquisition.Grant granted, Session session) {
-		super(context, describe(target.names()), granted.validity() == null ? Validity.unlimited(describe(target.names())) : granted.validity(), session, target.renewal(),
-				Map.of("key", granted.key()));
-		// Of a pool, the answer tells which locks it is about.
-		names = granted.body().has("names") ? granted.body().objects("names").stream().map(lock -> lock.text("name")).toList() : target.names();
-		releases = List.of(Acquisition.release(granted.key()));
-		key = granted.key();
-		grant = granted.body();
-		renewal = target.renewal();
+	Lease(ClientContext context, Target requested, Acquisition.Grant grant, Session session) {
+		super(context, session == null ? grant.validity() : new Validity(context, requested.granted(grant.body()).toString()),
+				session, requested.renewal(), Map.of("key", grant.key()));
+		target = requested.granted(grant.body());
+		key = grant.key();
+		token = grant.body().integer("token");
+		locks = grant.body().has("names") ? grant.body().objects("names") : List.of(grant.body());
+		usage = new UsageReports(locks);
 	}
 
-	private static String describe(List<String> names) {
-		return "the lock " + names.stream().map(Names::quote).collect(Collectors.joining(", "));
-	}
-
-	/** Returns the name of the lock; of a set, the first. */
+	/** Returns the name of the lock, or the first name if the lease covers several. */
 	public String name() {
-		return names.get(0);
+		return names().get(0);
 	}
 
-	/** Returns the names of all locks of the lease. */
+	/** Returns the names of all locks that the lease covers. */
 	public List<String> names() {
-		return names;
+		return target.names();
 	}
 
 	/**
-	 * Returns the fencing token. It is greater than that of every grant before, over all locks. Send it with every write to what the lock protects, and
-	 * have that refuse tokens older than the newest it has seen: nothing else helps against a program that was paused. It is no secret.
+	 * Returns the fencing token, which is greater than the token of every earlier grant of any lock.
+	 * Send it with each write to the protected resource, and have the resource reject tokens older
+	 * than the newest it has seen. Nothing else stops a paused client from writing after its lease
+	 * has expired. The fencing token is not secret.
 	 */
 	public long token() {
-		return grant.integer("token");
+		return token;
 	}
 
-	/** Returns the secret that proves the hold. Whoever has it can renew and release the lock. */
+	/** Returns the lock key: the secret that allows any client to renew or release this lease. */
 	public String key() {
 		return key;
 	}
 
 	/**
-	 * Returns the numbers of the permits that the lease has of a semaphore, from 1 on. No other holder has them, so that they can choose a GPU or a
-	 * port. The list is empty if the lock is no semaphore, or if the lease has more than 1,000 permits. Of a set, see {@link #permits(String)}.
+	 * Returns the numbers of the lease's semaphore permits, starting at 1. No other holder has the
+	 * same numbers, so they can select a GPU or a port. The list is empty if the lock is not a
+	 * semaphore or if the lease has more than 1,000 permits.
 	 */
 	public List<Integer> permits() {
 		return permits(name());
 	}
 
-	/** The same for one lock of a set. */
+	/** Like {@link #permits()}, for one of several locks. */
 	public List<Integer> permits(String name) {
-		if (!grant.has("names")) return Holder.permits(grant);
-		return grant.objects("names").stream().filter(lock -> lock.text("name").equals(name)).findFirst().map(Holder::permits).orElse(List.of());
+		return locks.stream().filter(lock -> lock.text("name").equals(name)).findFirst().map(Holder::permits).orElse(List.of());
 	}
 
 	/**
-	 * Says how many permits of a rate were really used (see {@link LockRequest#per}), which counts from {@link #close} on. What is left comes back at once,
-	 * and what is more is taken, too.
+	 * Reports the actual usage of a rate limit (see {@link LockRequest#per}). {@link #close} sends
+	 * the report, even if the lease was lost. The server then refunds unused permits or charges the
+	 * excess.
 	 *
-	 * @throws IllegalArgumentException if no rate has so many
+	 * <p>If the lease covers several locks, the report applies to the only rate limit with a weight
+	 * ({@link LockRequest#take}) above 1, or else to the only rate limit.
+	 *
+	 * @throws IllegalArgumentException if that does not identify one rate limit, or if
+	 *     {@code permits} is not between 0 and 1,000,000,000
 	 */
 	public void used(int permits) {
-		if (permits < 0 || permits > MAX_USED) throw new IllegalArgumentException("used takes a number from 0 to " + MAX_USED + ", and not " + permits);
-		Request withUsage = Request.delete("/v1/locks/" + Names.segment(name()) + "?used=" + permits).with("Lock-Key", key);
-		releases = List.of(withUsage, Acquisition.release(key));
+		usage.put(usage.defaultName(), permits);
 	}
 
-	/** Has {@code listener} called, in another thread, when somebody asks the holder to make way. */
+	/**
+	 * Like {@link #used(int)}, for the named lock. A later report for the same lock replaces it.
+	 *
+	 * @throws IllegalArgumentException if the lease does not cover that lock, if the lock is a
+	 *     semaphore, or if {@code permits} is out of range
+	 */
+	public void used(int permits, String name) {
+		usage.put(name, permits);
+	}
+
+	/** Calls {@code listener} in a background thread when another client asks for a release. */
 	public void onAsked(Consumer<Ask> listener) {
 		renewer.onAsked(listener);
 	}
 
 	/**
-	 * Gives the lease another lifetime, which begins now.
+	 * Renews the lease now with a new TTL, which later renewals keep. In a session, this changes the
+	 * TTL of the whole session.
 	 *
-	 * @throws LeaseLostException if it was lost
+	 * @throws LeaseLostException if the lease was lost
 	 */
 	public void renew(Duration ttl) {
 		check();
-		Map<String, Object> body = new HashMap<>(Map.of("key", key, "ttl", Seconds.positive("ttl", ttl)));
-		ClientContext.interruptibly(() -> renewer.renewNow(body));
+		double seconds = Seconds.positive("ttl", ttl);
+		ClientContext.interruptibly(() -> {
+			(parent == null ? renewer : parent.renewer).changeTtl(seconds);
+			return null;
+		});
 		check();
 	}
 
 	/**
-	 * Gives the lock to the first waiter of the given owner, before all others. What the lock protects must have come to rest before: the successor may
-	 * be at work when this returns.
+	 * Hands the lock to the first waiter with the given owner, ahead of the queue. Finish all work on
+	 * the protected resource first: the successor may be running before this method returns.
 	 *
-	 * @throws RefusedException with the code {@code no_successor} if nobody of that owner waits; then the lease goes on
+	 * @throws RefusedException with the code {@code no_successor} if no waiter has that owner; the
+	 *     lease then remains valid
 	 */
 	public void handOver(String owner) {
 		check();
-		Request request = Request.post("/v1/locks/" + Names.segment(name()) + "/handover", Map.of("key", key, "to", owner));
+		Request request = Request.post("/v1/locks/" + Names.segment(name()) + "/handover", Map.of("key", key, "to", owner), Routes.RELEASED);
 		renewer.handingOver = true;
 		try {
-			Response response = ClientContext.interruptibly(() -> context.api().call(request, context.api().defaultPolicy()));
-			if (response.problem() != null && !(response.retried() && response.problem().meansLost())) throw RefusedException.of(response.problem());
+			Response response = ClientContext.interruptibly(() -> context.api().call(request));
+			Problem problem = response.problem();
+			// After a retry, "not held" means that the earlier attempt succeeded.
+			boolean isRejected = problem != null && !(response.retried() && problem.meansLost() && !problem.code().equals("no_successor"));
+			if (isRejected) throw RefusedException.of(problem);
 			markReleased();
 		} finally {
-			renewer.handingOver = false; // if it goes on, the next renewal shows whether it was handed over all the same
+			renewer.handingOver = false; // if the outcome is unknown, the next renewal reveals it
 		}
 	}
 
 	/**
-	 * Releases the lock, so that others can have it. It is done also if the thread is interrupted. The second time it does nothing.
+	 * Releases the lease, even if the calling thread is interrupted. Further calls do nothing. If no
+	 * server can be reached, a warning is logged and the lease expires with its TTL.
 	 *
-	 * @throws LeaseLostException if it was lost before: then what was done under the lock may have been done beside somebody else
+	 * @throws LeaseLostException if the lease was lost, so the work may have overlapped with
+	 *     another holder's
 	 */
 	@Override
 	public void close() {
-		release(releases);
+		// A rejected usage report must not keep the lock from the next waiter.
+		Request plain = Routes.release(key);
+		release(usage.releasePath().map(path -> List.of(Routes.release(path, key), plain)).orElse(List.of(plain)));
 	}
 
-	/** Does what {@link #close} does, in the background. */
+	/** Like {@link #close}, in the background. */
 	public CompletableFuture<Void> closeAsync() {
 		return Background.start(() -> {
 			close();
 			return null;
-		}, nothing -> {});
+		}, ignored -> {});
 	}
 
-	/** Asks a server whether the lock is still held. */
+	/** Asks the server whether the lease is still held, and marks it as lost if not. */
 	void probe() throws InterruptedException {
-		Problem problem = context.api().call(Request.post(renewal, Map.of("key", key)), context.api().defaultPolicy()).problem();
+		Problem problem = context.api().call(Routes.renew(target.renewal(), Map.of("key", key))).problem();
 		if (problem != null && problem.meansLost()) lose(problem);
 	}
 
 	/**
-	 * Releases the lock when so much time has passed, also if this program has ended by then. The second time it does nothing.
+	 * Stops renewing and lets the server release the lock after {@code delay}, even if the
+	 * application has exited by then. Further calls do nothing.
 	 *
-	 * @throws LeaseLostException if it was lost before
-	 * @throws RefusedException if the delay is longer than the server allows; then the lock ends with its present lifetime
+	 * @throws LeaseLostException if the lease was lost
+	 * @throws RefusedException if the delay exceeds the server's maximum TTL; the lease then expires
+	 *     with its current TTL
+	 * @throws IllegalStateException if the lease belongs to a session
 	 */
 	public void closeLater(Duration delay) {
-		Problem rejection = release(List.of(Request.post(renewal, Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
+		if (parent != null) throw new IllegalStateException("cannot delay the release of " + this + ": it has no TTL apart from its session's");
+		Problem rejection = release(List.of(Routes.renew(target.renewal(), Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
 		if (rejection != null) throw RefusedException.of(rejection);
 	}
 }

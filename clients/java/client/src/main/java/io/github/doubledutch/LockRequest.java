@@ -12,7 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * Says what is wanted, and how, until {@link #lock} or {@link #tryLock()} acquires it:
+ * Builds an acquire with options. {@link #lock} or {@link #tryLock()} sends it:
  *
  * <pre>{@code
  * try (Lease lease = dd.request("gpu").slots(4).take(2).ttl(Duration.ofMinutes(1)).lock()) {
@@ -20,179 +20,196 @@ import java.util.function.Consumer;
  * }
  * }</pre>
  *
- * <p>It can be used again. It is for one thread at a time.
+ * <p>{@link #shared}, {@link #slots}, {@link #take} and {@link #per} apply to the locks named by the
+ * preceding {@code request} or {@link #and} call. All other options apply to the whole request.
+ *
+ * <p>A request can be sent more than once. It is not safe for concurrent use.
  */
 public final class LockRequest {
 	private final ClientContext context;
-	private final Session session;
+	private final AcquireOptions options;
+	/** The options of each lock. Locks that were named in one call share one map. */
 	private final Map<String, Map<String, Object>> locks = new LinkedHashMap<>();
-	private Map<String, Object> lastLock = Map.of();
+	/** The options of the locks that were named last. */
+	private Map<String, Object> current = new HashMap<>();
+	/** How many locks of a pool to acquire, or null for all locks. */
 	private Integer count;
-	private final Map<String, Object> common = new HashMap<>();
-	private double ttl;
-	private double wait = Double.POSITIVE_INFINITY;
-	private double patience;
-	private String key;
-	private Consumer<Place> onPlace;
-	private boolean renews = true;
 
 	LockRequest(ClientContext context, Session session, String name, String... others) {
 		this.context = context;
-		this.session = session;
-		ttl = session == null ? context.settings().ttl() : session.ttl();
-		patience = context.settings().patience();
-		if (session == null) owner(context.settings().owner());
-		and(name);
-		for (String other : others) and(other);
+		options = new AcquireOptions(context.settings(), session);
+		add(name);
+		for (String other : others) add(other);
+	}
+
+	private LockRequest add(String name) {
+		if (locks.putIfAbsent(name, current) == null) return this;
+		throw new IllegalArgumentException("lock " + Names.quote(name) + " is named twice in one request");
+	}
+
+	private LockRequest lockOption(String field, Object value) {
+		current.put(field, value);
+		return this;
+	}
+
+	private LockRequest option(String field, Object value) {
+		options.fields.put(field, value);
+		return this;
 	}
 
 	/**
-	 * Wants another lock, too: all or none. While it waits it holds none of them, so that sets never deadlock, in whatever order they name their locks.
-	 * What is said next is about this lock.
+	 * Adds a lock with its own options. The locks are acquired atomically: a waiting request holds
+	 * none of them, so multi-lock requests cannot deadlock, whatever the order of their names.
 	 */
 	public LockRequest and(String name) {
-		lastLock = new LinkedHashMap<>();
-		if (locks.putIfAbsent(name, lastLock) != null) throw new IllegalArgumentException("the lock " + name + " is wanted twice");
-		return this;
+		current = new HashMap<>();
+		return add(name);
 	}
 
-	/** Wants the lock together with others that want it shared. Who wants it alone waits for all of them. */
+	/** Requests a shared (read) lock. An exclusive (write) request waits for all shared holders. */
 	public LockRequest shared() {
-		lastLock.put("mode", "shared");
-		return this;
-	}
-
-	/** Wants one of so many permits. All users of the lock must name the same number, unless an operator has set a limit. */
-	public LockRequest slots(int number) {
-		lastLock.put("slots", number);
-		return this;
-	}
-
-	/** Wants so many permits at once. Who wants many is not overtaken by those who want few. */
-	public LockRequest take(int permits) {
-		lastLock.put("take", permits);
-		return this;
+		return lockOption("mode", "shared");
 	}
 
 	/**
-	 * Makes a rate of it: a permit comes back when so much time has passed since it was granted, and not when it is released. All users of the lock must
-	 * name the same {@code slots} and time, unless an operator has set a limit.
+	 * Makes the lock a semaphore with this many permits. All clients must pass the same number,
+	 * unless an operator has set a limit on the lock.
 	 */
-	public LockRequest per(Duration time) {
-		lastLock.put("per", Seconds.positive("per", time));
-		return this;
+	public LockRequest slots(int number) {
+		return lockOption("slots", number);
+	}
+
+	/** Sets the weight: how many permits to take at once. Lighter requests do not overtake it. */
+	public LockRequest take(int permits) {
+		return lockOption("take", permits);
 	}
 
 	/**
-	 * Wants so many of the locks instead of all: the first that are free, in the order in which they are named. {@link Lease#names} tells which it
-	 * got.
+	 * Makes the lock a sliding-window rate limit: a permit returns when {@code window} has passed
+	 * since its grant, not when it is released. All clients must pass the same {@link #slots} and
+	 * window, unless an operator has set a limit on the lock.
+	 */
+	public LockRequest per(Duration window) {
+		return lockOption("per", Seconds.positive("per", window));
+	}
+
+	/**
+	 * Treats the locks as a pool and acquires only this many: the first that are free, in the order
+	 * given. {@link Lease#names} returns the ones that were granted.
 	 */
 	public LockRequest any(int number) {
 		count = number;
 		return this;
 	}
 
-	/** Says how long others wait if this program dies, and for about how long the lock is kept if no server answers. */
-	public LockRequest ttl(Duration duration) {
-		if (session != null) throw new IllegalStateException("a lock of a session lives as long as the session");
-		ttl = Seconds.positive("ttl", duration);
+	/**
+	 * Sets the TTL: how long other clients wait if this process dies, and roughly how long the lease
+	 * survives an outage.
+	 *
+	 * @throws IllegalStateException in a session, whose TTL applies to all its locks
+	 */
+	public LockRequest ttl(Duration ttl) {
+		if (options.session != null) throw new IllegalStateException("a lock in a session has no TTL of its own; pass the TTL to session(ttl)");
+		options.ttl = Seconds.positive("ttl", ttl);
 		return this;
 	}
 
-	/** Says who wants it, for people who look. */
+	/** Sets the owner name that {@code doubledutch show} and the console display. */
 	public LockRequest owner(String name) {
-		common.put("owner", name);
-		return this;
+		return option("owner", name);
 	}
 
-	/** Says why, for people who look. */
+	/** Attaches a description, such as a job ID, that is displayed with the owner. */
 	public LockRequest metadata(String text) {
-		common.put("metadata", text);
-		return this;
+		return option("metadata", text);
 	}
 
-	/** Blocks the lock for so long if this hold expires, for work that may go on for a while without its lock. */
+	/** Keeps the lock blocked for this long after the lease expires, so that stray work can finish. */
 	public LockRequest lockDelay(Duration delay) {
-		common.put("lock_delay", Seconds.of("lockDelay", delay));
-		return this;
+		return option("lock_delay", Seconds.of("lockDelay", delay));
 	}
 
 	/**
-	 * Uses a key of your own, made by {@link DoubleDutch#newKey}: the same request with the same key comes back to what it had, also after a restart of
-	 * the program. What such an acquire may have left behind when it failed, or when the program ends, is yours to give back.
+	 * Uses your own lock key, from {@link DoubleDutch#newKey}. Repeating the request with the same key
+	 * resumes the same lease or queue position, even after the application restarts. For that reason
+	 * the client does not clean up after a failed acquire or at shutdown; call
+	 * {@link DoubleDutch#release} instead.
 	 */
 	public LockRequest key(String secret) {
-		key = Names.checkKey(secret);
+		options.key = Names.checkKey(secret);
 		return this;
 	}
 
-	/** Has {@code listener} called with the place in the queue, now and then while it waits, in another thread. */
+	/** Calls {@code listener} periodically with the queue position, in a background thread. */
 	public LockRequest onPlace(Consumer<Place> listener) {
-		onPlace = listener;
-		return this;
-	}
-
-	/** Bounds the wait, an outage of the servers included. Then {@link #lock} throws a {@link HeldException}. */
-	public LockRequest waitAtMost(Duration time) {
-		wait = Seconds.of("wait", time);
-		return this;
-	}
-
-	/** Lets the lease end when its {@code ttl} has passed, whatever its holder does, unless {@link Lease#renew} gives it another one. */
-	public LockRequest withoutRenewal() {
-		renews = false;
-		return this;
-	}
-
-	LockRequest patience(double seconds) {
-		patience = seconds;
+		options.onPlace = listener;
 		return this;
 	}
 
 	/**
-	 * Waits in the queue until it is granted.
-	 *
-	 * @throws HeldException if the wait is over
-	 * @throws UnavailableException if no server answers
-	 * @throws InterruptedCallException if the thread is interrupted; then the place is given up
-	 * @throws RefusedException if it cannot be
+	 * Limits how long {@link #lock} waits, including any time for which the servers are down. If the
+	 * lock is still held by then, it throws a {@link HeldException}.
 	 */
-	public Lease lock() {
-		return ClientContext.interruptibly(plan(wait)::acquire);
+	public LockRequest waitAtMost(Duration time) {
+		options.wait = Seconds.of("wait", time);
+		return this;
 	}
 
-	/** Acquires it if that is possible at once. It waits neither for others nor for a server that is not there. */
+	/** Disables background renewal: the lease expires after its TTL unless you call {@link Lease#renew}. */
+	public LockRequest withoutRenewal() {
+		options.renews = false;
+		return this;
+	}
+
+	LockRequest retryForever() {
+		options.retryTimeout = Double.POSITIVE_INFINITY;
+		return this;
+	}
+
+	/**
+	 * Waits in the queue until the request is granted.
+	 *
+	 * @throws HeldException if the time set by {@link #waitAtMost} runs out
+	 * @throws UnavailableException if no server responds within the retry timeout
+	 * @throws InterruptedCallException if the thread is interrupted; the request leaves the queue
+	 * @throws RefusedException if the server rejects the request
+	 */
+	public Lease lock() {
+		return ClientContext.interruptibly(prepare(options.wait)::acquire);
+	}
+
+	/** Acquires the lock if it is free now. See {@link DoubleDutch#tryLock(String)}. */
 	public Optional<Lease> tryLock() {
 		return tryLock(Duration.ZERO);
 	}
 
-	/** Waits for so long at most. The result is empty if others have it then. */
+	/** Waits for at most {@code time}. Returns an empty result if the lock is still held by then. */
 	public Optional<Lease> tryLock(Duration time) {
-		return ClientContext.interruptibly(plan(Seconds.of("wait", time))::attempt);
+		return ClientContext.interruptibly(prepare(Seconds.of("wait", time))::tryAcquire);
 	}
 
-	/** Does what {@link #lock} does, in the background. Whoever cancels the result, or lets it time out, gives up the place. */
+	/** Like {@link #lock}, in the background. Cancelling the future or timing it out leaves the queue. */
 	public CompletableFuture<Lease> lockAsync() {
-		return Background.start(plan(wait)::acquire, Lease::closeAsync);
+		return Background.start(prepare(options.wait)::acquire, Lease::closeAsync);
 	}
 
-	/** Does what {@link #tryLock(Duration)} does, in the background. */
+	/** Like {@link #tryLock(Duration)}, in the background. */
 	public CompletableFuture<Optional<Lease>> tryLockAsync(Duration time) {
-		return Background.start(plan(Seconds.of("wait", time))::attempt, lease -> lease.ifPresent(Lease::closeAsync));
+		return Background.start(prepare(Seconds.of("wait", time))::tryAcquire, lease -> lease.ifPresent(Lease::closeAsync));
 	}
 
-	/** What was said so far, which later words do not change. */
-	record Plan(ClientContext context, Acquisition acquisition, Session session, boolean renews, boolean outlivesProcess) {
+	/** A snapshot of the request, which later changes to the builder do not affect. */
+	record Prepared(ClientContext context, Target target, AcquireOptions options) {
 		Lease acquire() throws InterruptedException {
-			return acquisition.run(grant -> {
-				Lease lease = new Lease(context, acquisition.target, grant, session);
-				if (session != null) session.add(lease);
-				lease.start(renews, outlivesProcess);
+			return new Acquisition(context, target, options).run(grant -> {
+				Lease lease = new Lease(context, target, grant, options.session);
+				if (options.session != null) options.session.add(lease);
+				lease.start(options.renews, options.key != null || !options.renews);
 				return lease;
 			});
 		}
 
-		Optional<Lease> attempt() throws InterruptedException {
+		Optional<Lease> tryAcquire() throws InterruptedException {
 			try {
 				return Optional.of(acquire());
 			} catch (HeldException e) {
@@ -201,20 +218,18 @@ public final class LockRequest {
 		}
 	}
 
-	Plan plan(double seconds) {
-		Map<String, Object> fields = new HashMap<>(common);
-		if (session == null) fields.put("ttl", ttl);
-		else fields.put("session", session.id());
-		Acquisition acquisition = new Acquisition(context, target(), fields, ttl, seconds, patience, onPlace, session, key, renews);
-		return new Plan(context, acquisition, session, renews, key != null || !renews);
+	Prepared prepare(double wait) {
+		AcquireOptions snapshot = options.copy();
+		snapshot.wait = wait;
+		return new Prepared(context, target(), snapshot);
 	}
 
 	private Target target() {
 		List<String> names = List.copyOf(locks.keySet());
-		if (names.size() == 1 && count == null) return Target.lock(names.get(0), Map.copyOf(lastLock));
+		if (names.size() == 1 && count == null) return Target.lock(names.get(0), Map.copyOf(current));
 		List<Map<String, Object>> entries = new ArrayList<>();
-		locks.forEach((name, options) -> {
-			Map<String, Object> entry = new HashMap<>(options);
+		locks.forEach((name, lockOptions) -> {
+			Map<String, Object> entry = new HashMap<>(lockOptions);
 			entry.put("name", name);
 			entries.add(entry);
 		});

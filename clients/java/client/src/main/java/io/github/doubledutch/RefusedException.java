@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-/** The server refused the request, and repeating it would not help. See {@link #code}. */
+/** The server rejected the request, and retrying would not help. See {@link #code}. */
 public class RefusedException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 
@@ -11,7 +11,7 @@ public class RefusedException extends DoubleDutchException {
 		code = problem.code();
 	}
 
-	/** Returns the exception for what a server said about some locks. */
+	/** Returns the most specific exception for a rejected acquire of these locks. */
 	static RefusedException of(Problem problem, java.util.List<String> names) {
 		if (problem.code().equals("held")) return new HeldException(problem, names);
 		if (problem.code().equals("deadlock")) return new DeadlockException(problem);
@@ -19,11 +19,10 @@ public class RefusedException extends DoubleDutchException {
 	}
 
 	static RefusedException of(Problem problem) {
-		String advice = problem.status() == 401 ? ". Pass the right API key to the client, or set DOUBLEDUTCH_API_KEY" : "";
-		return new RefusedException(problem + advice, problem);
+		return new RefusedException(problem.toString(), problem);
 	}
 
-	/** Returns why, for programs: one of the codes of the manual. */
+	/** Returns the machine-readable error code. The HTTP API reference lists all codes. */
 	public final String code() {
 		return code;
 	}

@@ -1,8 +1,6 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.SystemClock;
 import io.github.doubledutch.wire.JsonObject;
-import io.github.doubledutch.wire.Request;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -11,75 +9,81 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Consumer;
 
-/** Renews something that expires, and tells when it is lost. */
+/**
+ * Renews a lease, session or task claim in the background and reports its loss.
+ *
+ * <p>A timer tick checks the {@link Validity} and starts a renewal when one is due. At most one
+ * background renewal is in flight. A failed one is retried until the validity ends.
+ */
 final class Renewer implements ShutdownHook.Resource {
+	/** The fraction of the TTL after which a renewal is due. */
 	private static final double RENEW_AFTER = 1 / 3d;
-	/** Renewals come up to so much earlier, so that clients do not march in step. */
+	/** Renewals are up to this fraction early, so that clients do not renew in lockstep. */
 	private static final double JITTER = 0.15;
-	/** Timers stand still while the machine is suspended, and leases do not. So the clock is looked at so often. */
+	/** The most seconds between ticks. Timers stop while the machine is suspended; leases do not. */
 	private static final double CHECK_INTERVAL = 1;
-	/** The first renewal comes after so many seconds at the latest: a server that is not sure that its answer arrived takes a grant back after 15. */
+	/** In seconds. A server that is unsure whether its grant arrived revokes it after 15. */
 	private static final double MAX_FIRST_RENEWAL_DELAY = 10;
 
-	private final ApiClient api;
+	private final ClientContext context;
 	private final Validity validity;
 	private final String path;
 	private final Map<String, ?> body;
 	private final Runnable onRenewed;
-	/** It is being handed over: if a renewal finds it gone, that is no loss. */
+	/** Set during a handover, when a renewal that finds the lease gone does not mean a loss. */
 	volatile boolean handingOver;
+	/** The server may have applied a TTL this short, whatever an overlapping renewal returns. */
+	private volatile double maxTtl = Double.POSITIVE_INFINITY;
 
 	// Guarded by this.
 	private final List<Consumer<LeaseLostException>> listeners = new ArrayList<>();
-	private LeaseLostException lost; // once it was noticed
+	private LeaseLostException lost; // set when the listeners are notified
 	private Consumer<Ask> askListener;
 	private Ask asked;
 	private Future<?> timer;
+	private boolean renews;
 	private double due = Double.POSITIVE_INFINITY;
 	private boolean renewing;
 	private boolean stopped;
 
 	/**
-	 * @param path where it is renewed
-	 * @param body what is sent there
-	 * @param onRenewed is called after each renewal
+	 * @param path the renewal route
+	 * @param body the fields of a renewal request
+	 * @param onRenewed runs after each background renewal
 	 */
-	Renewer(ApiClient api, Validity validity, String path, Map<String, ?> body, Runnable onRenewed) {
-		this.api = api;
+	Renewer(ClientContext context, Validity validity, String path, Map<String, ?> body, Runnable onRenewed) {
+		this.context = context;
 		this.validity = validity;
 		this.path = path;
 		this.body = body;
 		this.onRenewed = onRenewed;
 	}
 
-	/** Begins to look at the clock, and to renew if that is wanted. */
-	synchronized void start(boolean renews) {
-		if (renews) {
-			scheduleRenewal();
-			due = Math.min(due, SystemClock.now() + MAX_FIRST_RENEWAL_DELAY);
-		}
-		timer = Background.after(0, this::tick);
+	/** Starts watching the deadline and, if {@code autoRenew} is set, renewing. */
+	synchronized void start(boolean autoRenew) {
+		renews = autoRenew;
+		scheduleRenewal(context.clock().now() + MAX_FIRST_RENEWAL_DELAY);
 	}
 
-	/** Ends it all. A renewal that is on its way can do no harm. */
+	/** Stops the timer. A renewal that is still in flight is harmless. */
 	synchronized void stop() {
 		stopped = true;
 		if (timer != null) timer.cancel(false);
 	}
 
-	/** Has somebody told when it is lost, or now if it is. */
+	/** Registers a loss listener, and calls it at once if the lease is already lost. */
 	synchronized void onLost(Consumer<LeaseLostException> listener) {
 		if (!stopped) listeners.add(listener);
 		else if (lost != null) notifyListener(listener, lost);
 	}
 
-	/** Has somebody told what others ask of the holder, each request once. */
+	/** Sets the listener for release requests. It receives each request once. */
 	synchronized void onAsked(Consumer<Ask> listener) {
 		askListener = listener;
 		if (asked != null) notifyListener(listener, asked);
 	}
 
-	/** Ends the belief in it, and tells those who want to know. */
+	/** Marks the lease as lost and notifies the listeners. */
 	void lose(LeaseLostException reason) {
 		validity.lose(reason);
 		synchronized (this) {
@@ -92,19 +96,28 @@ final class Renewer implements ShutdownHook.Resource {
 		ApiClient.LOG.log(System.Logger.Level.WARNING, reason.getMessage());
 	}
 
-	/** Calls what a user gave to be called. Nobody else could catch what it throws. */
+	/** Calls an application's listener in the background, and logs what it throws. */
 	static <T> void notifyListener(Consumer<T> listener, T value) {
 		Background.run(() -> {
 			try {
 				listener.accept(value);
 			} catch (RuntimeException e) {
-				ApiClient.LOG.log(System.Logger.Level.WARNING, "a listener has thrown an exception", e);
+				ApiClient.LOG.log(System.Logger.Level.WARNING, "lease listener threw an exception", e);
 			}
 		});
 	}
 
-	private synchronized void scheduleRenewal() {
-		due = validity.after(RENEW_AFTER * (1 - JITTER * ThreadLocalRandom.current().nextDouble()));
+	/** Schedules the next renewal after a third of the TTL, or at {@code latest} if that is sooner. */
+	private synchronized void scheduleRenewal(double latest) {
+		if (renews) due = Math.min(latest, validity.after(RENEW_AFTER * (1 - JITTER * ThreadLocalRandom.current().nextDouble())));
+		scheduleTick();
+	}
+
+	private synchronized void scheduleTick() {
+		if (stopped) return;
+		if (timer != null) timer.cancel(false);
+		double delay = Math.min(validity.remaining(), renewing ? CHECK_INTERVAL : due - context.clock().now());
+		timer = Background.after(Math.max(Math.min(delay, CHECK_INTERVAL), 0.001), this::tick);
 	}
 
 	private void tick() {
@@ -114,55 +127,83 @@ final class Renewer implements ShutdownHook.Resource {
 			return;
 		}
 		synchronized (this) {
-			if (stopped) return;
-			double now = SystemClock.now();
-			if (now >= due && !renewing) {
+			if (!stopped && !renewing && context.clock().now() >= due) {
 				renewing = true;
-				Background.run(this::renew);
+				Background.run(this::renewInBackground);
 			}
-			double next = Math.min(validity.remaining(), renewing ? CHECK_INTERVAL : due - now);
-			timer = Background.after(Math.max(Math.min(next, CHECK_INTERVAL), 0.001), this::tick);
+			scheduleTick();
 		}
 	}
 
-	private void renew() {
+	private void renewInBackground() {
 		boolean succeeded = false;
 		try {
-			succeeded = renewNow(body);
-			if (succeeded) onRenewed.run();
+			succeeded = renewNow(Map.of());
 		} catch (RuntimeException e) {
 			validity.recordError(String.valueOf(e.getMessage()));
 		} catch (InterruptedException e) {
-			validity.recordError("the thread that renews was interrupted");
+			validity.recordError("the renewal thread was interrupted");
 		}
 		synchronized (this) {
 			renewing = false;
-			if (succeeded) scheduleRenewal();
-			else due = SystemClock.now() + Math.min(0.5, validity.remaining() / 4 + 0.01);
+			if (succeeded) {
+				scheduleRenewal(Double.POSITIVE_INFINITY);
+			} else {
+				due = context.clock().now() + Math.min(0.5, validity.remaining() / 4 + 0.01);
+				scheduleTick();
+			}
 		}
+		if (succeeded) onRenewed.run(); // last, so that it cannot delay the next renewal
 	}
 
 	/**
-	 * Renews now, or sends more with the renewal. Returns whether it is still held.
+	 * Renews with additional request fields, and returns whether the lease is still valid.
 	 *
-	 * @throws RefusedException if the server refuses for another reason, such as a wrong API key
+	 * @throws RefusedException if the server rejects the request for a reason other than a lost
+	 *     lease, such as a wrong API key
 	 */
-	boolean renewNow(Map<String, ?> fields) throws InterruptedException {
-		double left = validity.remaining();
-		if (left <= 0) return false;
-		RetryPolicy policy = new RetryPolicy(left, Math.min(api.settings.tryTimeout(), left / 3), Math.min(2, left / 10), 0, null);
-		Response response = api.call(Request.post(path, fields), policy);
-		if (response.problem() != null) {
-			if (!response.problem().meansLost() || handingOver) throw RefusedException.of(response.problem());
-			lose(validity.lostBy(response.problem()));
-			return false;
+	boolean renewNow(Map<String, ?> extraFields) throws InterruptedException {
+		Response response = send(extraFields, validity.remaining());
+		return response != null && record(response);
+	}
+
+	/**
+	 * Renews with a new TTL. A shorter TTL takes effect here before the request is sent, because the
+	 * server may apply it even if no response arrives.
+	 */
+	void changeTtl(double ttl) throws InterruptedException {
+		double remaining = validity.remaining();
+		maxTtl = Math.min(maxTtl, ttl);
+		validity.shorten(ttl);
+		synchronized (this) {
+			scheduleRenewal(due);
 		}
-		validity.extend(response.sent(), Acquisition.expiresIn(response.body()));
-		updateAsk(response.body().object("asked"));
+		Response response = send(Map.of("ttl", ttl), remaining);
+		if (response == null) return;
+		maxTtl = ttl;
+		record(response);
+	}
+
+	/** Sends a renewal, retrying for {@code timeout} seconds. Returns null if the lease is lost. */
+	private Response send(Map<String, ?> extraFields, double timeout) throws InterruptedException {
+		if (timeout <= 0) return null;
+		Map<String, Object> fields = new HashMap<>(body);
+		fields.putAll(extraFields);
+		double tryTimeout = Math.min(context.settings().tryTimeout(), timeout / 3);
+		RetryPolicy policy = new RetryPolicy(timeout, tryTimeout, Math.min(RetryPolicy.MAX_BACKOFF, timeout / 10), 0, null);
+		Response response = context.api().call(Routes.renew(path, fields), policy);
+		if (response.problem() == null || !response.problem().meansLost() || handingOver) return response.orThrow();
+		lose(validity.lostBy(response.problem()));
+		return null;
+	}
+
+	private boolean record(Response renewal) {
+		validity.extend(renewal.sent(), Math.min(renewal.body().number("expires_in"), maxTtl));
+		updateAsk(renewal.body().object("asked"));
 		return validity.lost() == null;
 	}
 
-	/** Notes what others ask of the holder at present, if anything. */
+	/** Records the pending release request; {@code fields} is empty if there is none. */
 	synchronized void updateAsk(JsonObject fields) {
 		Ask ask = fields.all().isEmpty() ? null : Ask.of(fields);
 		boolean isNew = ask != null && (asked == null || !ask.since().equals(asked.since()));
@@ -170,11 +211,10 @@ final class Renewer implements ShutdownHook.Resource {
 		if (isNew && askListener != null) notifyListener(askListener, ask);
 	}
 
-	/** At the end of the program, threads may work under the lock to the very last. So it is not released, but gets a lifetime of seconds. */
+	/** Shortens the TTL instead of releasing, because threads may use the lock until the JVM halts. */
 	@Override
 	public void onShutdown() throws InterruptedException {
-		Map<String, Object> shorter = new HashMap<>(body);
-		shorter.put("ttl", body.get("ttl") instanceof Double ttl ? Math.min(ttl, ShutdownHook.SHUTDOWN_TTL) : ShutdownHook.SHUTDOWN_TTL);
-		if (renewNow(shorter)) scheduleRenewal();
+		// With a large safety margin, a TTL of three seconds would end the lease at once.
+		changeTtl(Math.max(ShutdownHook.SHUTDOWN_TTL, 2 * context.settings().marginOf(ShutdownHook.SHUTDOWN_TTL)));
 	}
 }

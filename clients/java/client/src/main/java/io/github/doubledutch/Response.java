@@ -2,14 +2,20 @@ package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.wire.JsonObject;
-import java.io.InputStream;
+import io.github.doubledutch.wire.LineStream;
 
 /**
- * An answer about which there is no doubt.
+ * The final response to a request: a success, or an error that a retry would not fix.
  *
- * @param problem why the server refuses; null if it does not
- * @param sent when the request was sent that was answered, by the clock
- * @param retried an earlier try may have taken effect, too
- * @param stream the body, if it goes on and on; else null
+ * @param problem the error, or null on success
+ * @param sent the clock time at which the successful attempt was sent
+ * @param retried whether an earlier attempt may also have taken effect
+ * @param stream the body of an event stream; otherwise null
  */
-record Response(JsonObject body, Problem problem, double sent, boolean retried, Endpoint from, InputStream stream) {}
+record Response(JsonObject body, Problem problem, double sent, boolean retried, Endpoint from, LineStream stream) {
+	/** Returns this response if it is a success, and otherwise throws its error. */
+	Response orThrow() {
+		if (problem != null) throw RefusedException.of(problem);
+		return this;
+	}
+}

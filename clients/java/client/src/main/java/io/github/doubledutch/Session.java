@@ -12,8 +12,11 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Collectors;
 
 /**
- * One lease for many locks: renewed as one, ended as one, and lost as one. A session can acquire a lock again that it holds; the lock is free when each
- * of these leases was closed. If it would wait for itself, directly or through others, it gets a {@link DeadlockException}.
+ * A group of locks with one TTL. They are renewed, released and lost together.
+ *
+ * <p>Locks in a session are reentrant: a lock that the session acquires again is released when all
+ * of its leases are closed. An acquire that would wait for the session itself, directly or through
+ * other sessions, fails with a {@link DeadlockException}.
  */
 public final class Session extends Kept implements AutoCloseable {
 	private final String id;
@@ -21,7 +24,7 @@ public final class Session extends Kept implements AutoCloseable {
 	private final Set<Lease> leases = ConcurrentHashMap.newKeySet();
 
 	private Session(ClientContext context, String id, double ttl, Validity validity) {
-		super(context, "the session", validity, null, path(id) + "/renew", Map.of());
+		super(context, validity, null, path(id) + "/renew", Map.of());
 		this.id = id;
 		this.ttl = ttl;
 	}
@@ -29,15 +32,15 @@ public final class Session extends Kept implements AutoCloseable {
 	static Session open(ClientContext context, Duration requestedTtl) {
 		String id = Names.newKey();
 		double ttl = requestedTtl == null ? context.settings().ttl() : Seconds.positive("ttl", requestedTtl);
-		Request request = Request.post("/v1/sessions", Map.of("id", id, "ttl", ttl, "owner", context.settings().owner()));
+		Map<String, ?> fields = Map.of("id", id, "ttl", ttl, "owner", context.settings().owner());
+		Request request = Request.post("/v1/sessions", fields, body -> body.text("id").equals(id) && body.has("expires_in"));
 		boolean isOpen = false;
 		try {
 			Session session = ClientContext.interruptibly(() -> {
-				Response response = context.api().call(request, context.api().defaultPolicy());
-				if (response.problem() != null) throw RefusedException.of(response.problem());
+				Response response = context.api().call(request).orThrow();
 				context.clusterIdCheck().check(response.from());
-				Validity validity = new Validity("the session", context.settings().marginOf(ttl), response.sent(), Acquisition.expiresIn(response.body()));
-				if (validity.lost() != null) throw new UnavailableException("the servers take too long to answer for a ttl of " + ttl + " s", null);
+				Validity validity = new Validity(context, "the session", response);
+				if (validity.lost() != null) throw UnavailableException.tooSlow(ttl);
 				return new Session(context, id, ttl, validity);
 			});
 			session.renewer.onLost(reason -> session.leases.forEach(lease -> lease.renewer.lose(reason)));
@@ -45,12 +48,16 @@ public final class Session extends Kept implements AutoCloseable {
 			isOpen = true;
 			return session;
 		} finally {
-			if (!isOpen) Background.start(() -> context.api().call(Request.delete(path(id)), new RetryPolicy(1, 1)), response -> {});
+			if (!isOpen) Background.start(() -> context.api().call(endRequest(id), new RetryPolicy(1, 1)), response -> {});
 		}
 	}
 
 	private static String path(String id) {
 		return "/v1/sessions/" + id;
+	}
+
+	private static Request endRequest(String id) {
+		return Request.delete(path(id), Request.hasField("released"));
 	}
 
 	String id() {
@@ -61,17 +68,17 @@ public final class Session extends Kept implements AutoCloseable {
 		return ttl;
 	}
 
-	/** Acquires locks for the session, all or none: see {@link DoubleDutch#lock}. */
+	/** Acquires locks in this session. See {@link DoubleDutch#lock}. */
 	public Lease lock(String name, String... others) {
 		return request(name, others).lock();
 	}
 
-	/** Acquires a lock if that is possible at once: see {@link DoubleDutch#tryLock(String)}. */
+	/** Acquires a lock if it is free now. See {@link DoubleDutch#tryLock(String)}. */
 	public Optional<Lease> tryLock(String name) {
 		return request(name).tryLock();
 	}
 
-	/** Begins to say what the session wants: see {@link DoubleDutch#request}. */
+	/** Starts a request with options in this session. See {@link DoubleDutch#request}. */
 	public LockRequest request(String name, String... others) {
 		return new LockRequest(context, this, name, others);
 	}
@@ -81,34 +88,37 @@ public final class Session extends Kept implements AutoCloseable {
 		if (lossReason() != null) lease.renewer.lose(lossReason());
 	}
 
-	/** Finds out which leases were broken by an operator, which renewals of the session do not tell, and which are asked for. */
+	/** Detects broken leases and release requests, which a session renewal does not report. */
 	@Override
 	void afterRenewal() {
-		leases.removeIf(lease -> !lease.isHeld());
+		// If the whole session is lost, its leases stay until their listeners have been notified.
+		leases.removeIf(lease -> !lease.isHeld() && isHeld());
 		if (leases.isEmpty()) return;
 		try {
 			RetryPolicy policy = new RetryPolicy(remaining().toMillis() / 4000d, context.settings().tryTimeout());
-			Response response = context.api().call(Request.get(path(id)), policy);
+			Response response = context.api().call(Request.get(path(id), Request.hasField("key_count")), policy);
 			List<JsonObject> locks = response.body().objects("locks");
-			Map<Long, JsonObject> heldByToken = locks.stream().filter(lock -> lock.flag("held")).collect(Collectors.toMap(lock -> lock.integer("token"), lock -> lock, (a, b) -> a));
+			Map<Long, JsonObject> heldByToken = locks.stream().filter(lock -> lock.flag("held"))
+					.collect(Collectors.toMap(lock -> lock.integer("token"), lock -> lock, (a, b) -> a));
 			boolean isComplete = response.problem() == null && response.body().integer("key_count") <= locks.size();
 			for (Lease lease : leases) {
 				JsonObject lock = heldByToken.get(lease.token());
 				if (lock != null) lease.renewer.updateAsk(lock.object("asked"));
-				else if (isComplete) lease.probe(); // which tells the truth: the list may be older
+				else if (isComplete) lease.probe(); // the listing may be older than the lease
 			}
 		} catch (DoubleDutchException | InterruptedException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "after the next renewal of the session it is looked again", e);
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to list the session's locks; will retry after the next renewal", e);
 		}
 	}
 
 	/**
-	 * Ends the session: all its locks are released at one moment. It is done also if the thread is interrupted. The second time it does nothing.
+	 * Ends the session and releases all its locks atomically, even if the calling thread is
+	 * interrupted. Further calls do nothing.
 	 *
-	 * @throws LeaseLostException if it was lost before
+	 * @throws LeaseLostException if the session was lost
 	 */
 	@Override
 	public void close() {
-		release(List.of(Request.delete(path(id))));
+		release(List.of(endRequest(id)));
 	}
 }

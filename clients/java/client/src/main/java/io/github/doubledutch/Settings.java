@@ -5,12 +5,16 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * How a client behaves. Times are seconds.
+ * The configuration of a client. Times are in seconds.
  *
- * @param apiKey returns the key for the next request; empty: none
- * @param margin not a number: it depends on the ttl
+ * @param apiKey supplies the API key for the next request, or "" for none
+ * @param apiKeyAdvice what to tell the user after a 401 response
+ * @param certificateAdvice what to tell the user after a TLS failure, or ""
+ * @param hasRetryTimeout whether the application set the retry timeout, which then applies to tries
+ * @param margin how much earlier than on the server a lease ends; NaN derives it from the TTL
  */
-record Settings(List<Endpoint> servers, Supplier<String> apiKey, String owner, double ttl, double patience, double tryTimeout, double margin) {
+record Settings(List<Endpoint> servers, Supplier<String> apiKey, String apiKeyAdvice, String certificateAdvice, String owner,
+		double ttl, double retryTimeout, boolean hasRetryTimeout, double tryTimeout, double margin) {
 	double marginOf(double leaseTtl) {
 		return Double.isNaN(margin) ? Math.min(0.5, leaseTtl / 20) : margin;
 	}

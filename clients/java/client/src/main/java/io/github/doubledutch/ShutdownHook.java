@@ -1,57 +1,70 @@
 package io.github.doubledutch;
 
+import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 
 /**
- * Gives back what a program still has when it ends, by the end of {@code main}, {@link System#exit} or a signal.
+ * Frees the locks and queue positions of a JVM that is shutting down.
  *
- * <p>Java lets all threads go on while it shuts down. If their locks were released then, they would work beside the next holder. So each lock gets a
- * lifetime of {@link #SHUTDOWN_TTL}, is renewed for as long as the process lives, and is free soon after its end.
+ * <p>Application threads keep running during shutdown, so releasing their locks would let them work
+ * alongside the next holder. Instead, each lease gets a TTL of {@link #SHUTDOWN_TTL}. It is renewed
+ * for as long as the process lives and expires soon afterwards.
+ *
+ * <p>The hook is installed only while there is something to free. A permanent hook would keep the
+ * class loader of an undeployed application alive.
  */
 final class ShutdownHook {
 	private ShutdownHook() {}
 
-	/** Seconds after which others can have what a program held that has ended. */
+	/** The TTL of leases during shutdown, in seconds. */
 	static final double SHUTDOWN_TTL = 3;
-	/** Seconds by which the end of a program is held up at most. */
+	/** How many seconds the hook may delay the shutdown. */
 	private static final long TIMEOUT = 1;
 
-	/** Something that would outlive the program. */
+	/** State on the server that would outlive the process. */
 	interface Resource {
 		void onShutdown() throws InterruptedException;
 	}
 
-	private static final Set<Resource> RESOURCES = ConcurrentHashMap.newKeySet();
+	private static final Thread THREAD = new Thread(ShutdownHook::run, "doubledutch-shutdown");
+	private static final Set<Resource> RESOURCES = new HashSet<>(); // guarded by the class
 
-	static {
+	static synchronized void register(Resource resource) {
+		if (!RESOURCES.add(resource) || RESOURCES.size() > 1) return;
 		try {
-			Runtime.getRuntime().addShutdownHook(new Thread(ShutdownHook::run, "doubledutch-shutdown"));
+			Runtime.getRuntime().addShutdownHook(THREAD);
 		} catch (IllegalStateException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "the program ends already: what it acquires lasts for its ttl");
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "JVM is shutting down; new leases will last for their full TTL");
 		}
 	}
 
-	static void register(Resource resource) {
-		RESOURCES.add(resource);
+	static synchronized void unregister(Resource resource) {
+		if (!RESOURCES.remove(resource) || !RESOURCES.isEmpty()) return;
+		try {
+			Runtime.getRuntime().removeShutdownHook(THREAD);
+		} catch (IllegalStateException e) {
+			// The shutdown has started, so the hook no longer needs to be removed.
+		}
 	}
 
-	static void unregister(Resource resource) {
-		RESOURCES.remove(resource);
+	private static synchronized List<Resource> snapshot() {
+		return List.copyOf(RESOURCES);
 	}
 
 	private static void run() {
-		List<CompletableFuture<Object>> all = RESOURCES.stream().map(resource -> Background.start(() -> {
+		CompletableFuture<?>[] results = snapshot().stream().map(resource -> Background.start(() -> {
 			resource.onShutdown();
 			return null;
-		}, nothing -> {})).toList();
+		}, ignored -> {})).toArray(CompletableFuture<?>[]::new);
 		try {
-			CompletableFuture.allOf(all.toArray(CompletableFuture[]::new)).get(TIMEOUT, TimeUnit.SECONDS);
-		} catch (Exception e) { // then it lasts for its ttl
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "not everything was given back", e);
+			CompletableFuture.allOf(results).get(TIMEOUT, TimeUnit.SECONDS);
+		} catch (ExecutionException | TimeoutException | InterruptedException e) {
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "shutdown cleanup is incomplete; some leases may last for their full TTL", e);
 		}
 	}
 }

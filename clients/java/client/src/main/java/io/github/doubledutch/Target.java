@@ -1,15 +1,17 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.values.Names;
+import io.github.doubledutch.wire.JsonObject;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Collectors;
 
 /**
- * What an acquire is about: a lock, a set of locks, or a task.
+ * What an acquire asks for: a lock, several locks, or a task.
  *
- * @param path where it is asked for
- * @param renewal where it is renewed
- * @param options what says more about it
+ * @param path the route that acquires it
+ * @param renewal the route that renews it
+ * @param options the request fields that describe it
  */
 record Target(String path, String renewal, Map<String, ?> options, List<String> names, boolean isTask) {
 	static Target lock(String name, Map<String, ?> options) {
@@ -25,5 +27,17 @@ record Target(String path, String renewal, Map<String, ?> options, List<String> 
 	static Target task(String name, Map<String, ?> options) {
 		String path = "/v1/tasks/" + Names.segment(name);
 		return new Target(path, path + "/renew", options, List.of(name), true);
+	}
+
+	/** Returns the target with only the locks that were granted, which differs for a pool. */
+	Target granted(JsonObject grant) {
+		if (!grant.has("names")) return this;
+		return new Target(path, renewal, options, grant.objects("names").stream().map(lock -> lock.text("name")).toList(), false);
+	}
+
+	/** Describes the target for messages. */
+	@Override
+	public String toString() {
+		return (isTask ? "the claim on task " : "the lease on ") + names.stream().map(Names::quote).collect(Collectors.joining(", "));
 	}
 }

@@ -7,89 +7,97 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Says how often and when a task is done, until {@link #once} does it, or waits for somebody else who does:
+ * Builds a task with options. {@link #once} runs it, or waits for the client that does:
  *
  * <pre>{@code
  * dd.task("nightly report").cron("30 2 * * *", ZoneId.of("Europe/Zurich")).maxAttempts(3).once(this::report);
  * }</pre>
  *
- * <p>It can be used again. It is for one thread at a time.
+ * <p>A request can be run more than once. It is not safe for concurrent use.
  */
 public final class TaskRequest {
 	private final ClientContext context;
 	private final String name;
+	/** The request fields that define the task. */
 	private final Map<String, Object> options = new HashMap<>();
-	private double ttl;
-	private double wait = Double.POSITIVE_INFINITY;
+	private final AcquireOptions claimOptions;
 	private double startWithin = Double.POSITIVE_INFINITY;
 
 	TaskRequest(ClientContext context, String name) {
 		this.context = context;
 		this.name = name;
-		ttl = context.settings().ttl();
+		claimOptions = new AcquireOptions(context.settings(), null);
 	}
 
-	/** Keeps the record for so long when the task is over. As long as it is there, the task is not done again. Otherwise it stays for good. */
+	/**
+	 * Sets how long the server keeps the record of a finished task. The task does not run again
+	 * while the record exists. By default the record is kept forever.
+	 */
 	public TaskRequest keep(Duration time) {
 		return option("keep", Seconds.of("keep", time));
 	}
 
-	/** Says how often it is tried, over all machines. Attempts whose machine was lost count. Otherwise it is tried until it is done. */
+	/**
+	 * Limits the number of attempts across all clients, including attempts whose claim was lost. By
+	 * default the task is retried until it succeeds.
+	 */
 	public TaskRequest maxAttempts(int number) {
 		return option("max_attempts", number);
 	}
 
-	/** Lets so much time pass between a failed attempt and the next. */
+	/** Sets the delay between a failed attempt and the next. */
 	public TaskRequest retryDelay(Duration time) {
 		return option("retry_delay", Seconds.of("retryDelay", time));
 	}
 
 	/**
-	 * For what must rather not be done than be done twice. If its machine is lost, or the work throws, nobody tries again until a person has settled the
-	 * task, unless the work throws a {@link NotDoneException}.
+	 * Marks a task that must never run twice, even if that means it does not run at all. If the
+	 * claim is lost or the work throws, no client retries until an operator has settled the task.
+	 * Only a {@link NotDoneException} allows a retry.
 	 */
 	public TaskRequest atMostOnce() {
 		return option("at_most_once", true);
 	}
 
-	/** Has it done once in each slot of this length, counted from the beginning of 1970, UTC. */
+	/** Runs the task once per interval. Intervals are aligned to the Unix epoch. */
 	public TaskRequest every(Duration interval) {
 		return option("every", Seconds.positive("every", interval));
 	}
 
-	/** Has it done once after each time of a cron expression with five fields. */
+	/** Runs the task once for each scheduled time of a five-field cron expression. */
 	public TaskRequest cron(String expression, ZoneId zone) {
 		return option("cron", expression).option("zone", zone.getId().equals("Z") ? "UTC" : zone.getId());
 	}
 
-	/** Lets so much time pass between the end of a run and the beginning of the next. */
+	/** Sets the minimum interval between the end of one run and the start of the next. */
 	public TaskRequest atLeast(Duration time) {
 		return option("at_least", Seconds.of("atLeast", time));
 	}
 
 	/**
-	 * Leaves out a run that would begin later than this after its slot. Otherwise a run that was missed is made up for until the next slot begins; but the
-	 * first run of a {@code cron} task is left out after a minute.
+	 * Skips a run that would start more than this long after its scheduled time. By default a
+	 * missed run is made up until the next one is due, except that the first run of a {@link #cron}
+	 * task may be at most 15 minutes late.
 	 */
 	public TaskRequest startWithin(Duration time) {
 		startWithin = Seconds.of("startWithin", time);
 		return this;
 	}
 
-	/** Says how long the claim of a machine lasts that fell silent. */
+	/** Sets the TTL of the claim: how long other clients wait if this process dies. */
 	public TaskRequest ttl(Duration duration) {
-		ttl = Seconds.positive("ttl", duration);
+		claimOptions.ttl = Seconds.positive("ttl", duration);
 		return this;
 	}
 
-	/** Says why, for people who look. */
+	/** Attaches a description that the CLI and the console display. */
 	public TaskRequest metadata(String text) {
 		return option("metadata", text);
 	}
 
-	/** Waits for so long at most while somebody else does it. Then there is a {@link TaskBusyException}. */
+	/** Limits the wait for another client's attempt. See {@link TaskBusyException}. */
 	public TaskRequest waitAtMost(Duration time) {
-		wait = Seconds.of("wait", time);
+		claimOptions.wait = Seconds.of("wait", time);
 		return this;
 	}
 
@@ -99,20 +107,21 @@ public final class TaskRequest {
 	}
 
 	/**
-	 * Does the work, or waits until somebody else has done it, and returns what came of it in either case.
+	 * Runs the work, or waits until another client has run it, and returns the outcome either way.
 	 *
-	 * @throws E if the work does; then the attempt has failed, and the next who waits may try
-	 * @throws TaskBusyException if the wait is over
-	 * @throws TaskFailedException if there is no attempt left
-	 * @throws TaskUnknownException if it may be done only once, and its machine was lost
-	 * @throws LeaseLostException if the claim was lost meanwhile: somebody else may do it again
-	 * @throws ResultNotKeptException if the work is done, and its result is not JSON, or too long
+	 * @throws E if the work throws it; the attempt has then failed, and the next waiter may try
+	 * @throws TaskBusyException if the time set by {@link #waitAtMost} runs out
+	 * @throws TaskFailedException if no attempts are left
+	 * @throws TaskUnknownException if the task may run at most once and an earlier claim was lost
+	 * @throws LeaseLostException if the claim was lost during the work, so another client may
+	 *     repeat it
+	 * @throws ResultNotKeptException if the work succeeded but its result cannot be stored
 	 */
 	public <E extends Exception> Done once(Work<E> work) throws E {
 		return task().once(work);
 	}
 
-	/** The same for work without a result. */
+	/** Like {@link #once(Work)}, for work without a result. */
 	public <E extends Exception> Done once(Work.Plain<E> work) throws E {
 		return once(claim -> {
 			work.run();
@@ -120,7 +129,7 @@ public final class TaskRequest {
 		});
 	}
 
-	/** Does what {@link #once(Work)} does, in the background. */
+	/** once(Work)} # Like {@link #once(Work)}, in the background. */
 	public CompletableFuture<Done> onceAsync(Work<?> work) {
 		TaskRunner task = task();
 		return Background.start(() -> task.once(work), done -> {});
@@ -128,8 +137,8 @@ public final class TaskRequest {
 
 	private TaskRunner task() {
 		if (startWithin < Double.POSITIVE_INFINITY && !options.containsKey("every") && !options.containsKey("cron")) {
-			throw new IllegalArgumentException("startWithin needs a schedule: every or cron");
+			throw new IllegalArgumentException("startWithin requires a schedule; call every or cron");
 		}
-		return new TaskRunner(context, Target.task(name, Map.copyOf(options)), Map.of("ttl", ttl, "owner", context.settings().owner()), ttl, wait, startWithin);
+		return new TaskRunner(context, Target.task(name, Map.copyOf(options)), claimOptions.copy(), startWithin);
 	}
 }

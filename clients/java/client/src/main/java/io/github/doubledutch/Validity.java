@@ -1,76 +1,90 @@
 package io.github.doubledutch;
 
-import io.github.doubledutch.wire.SystemClock;
-
 /**
- * Until when something that expires may be believed in: when the last request that was acknowledged was <em>sent</em>, plus the lifetime that it
- * brought, less 1 % for clocks that run at different rates, less the margin. Once lost, it stays lost. Safe for concurrent use.
+ * Tracks how long the client may treat a lease as valid. Safe for concurrent use.
+ *
+ * <p>The deadline is the time at which the last acknowledged request was <em>sent</em>, plus the TTL
+ * that it returned, minus 1% for clock drift, minus the safety margin. It therefore never lies after
+ * the server's deadline. Once the lease is lost, it stays lost.
  */
 final class Validity {
 	private static final double DRIFT = 0.01;
 
+	private final ClientContext context;
 	private final String description;
-	private final double margin;
 	// Guarded by this.
 	private double sent;
-	private double ttl;
+	private double ttl = Double.POSITIVE_INFINITY;
 	private LeaseLostException lost;
 	private String lastError = "";
 
-	Validity(String description, double margin, double sent, double ttl) {
+	/** Creates a validity without a deadline, for a lease that expires with its session. */
+	Validity(ClientContext context, String description) {
+		this.context = context;
 		this.description = description;
-		this.margin = margin;
-		this.sent = sent;
-		this.ttl = ttl;
 	}
 
-	/** Of something that lives as long as another one. */
-	static Validity unlimited(String description) {
-		return new Validity(description, 0, SystemClock.now(), Double.POSITIVE_INFINITY);
+	/** Creates the validity that a grant or a renewal guarantees. */
+	Validity(ClientContext context, String description, Response response) {
+		this(context, description);
+		sent = response.sent();
+		ttl = response.body().number("expires_in");
 	}
 
-	private double deadline() {
-		return sent + ttl * (1 - DRIFT) - margin;
+	private double deadline(double start, double seconds) {
+		return start + seconds * (1 - DRIFT) - context.settings().marginOf(seconds);
 	}
 
-	/** Returns the seconds that are left; 0 when it is lost. */
+	/** Returns the remaining seconds, or 0 if the lease is lost. */
 	synchronized double remaining() {
-		return lost() == null ? Math.max(deadline() - SystemClock.now(), 0) : 0;
+		return lost() == null ? Math.max(deadline(sent, ttl) - context.clock().now(), 0) : 0;
 	}
 
-	/** Returns why it is lost, or null. */
+	/** Returns why the lease is lost, or null if it is valid. */
 	synchronized LeaseLostException lost() {
-		if (lost == null && SystemClock.now() >= deadline()) {
-			lost = new LeaseLostException(description + " is lost: it was not renewed in time" + (lastError.isEmpty() ? "" : " (" + lastError + ")"), null);
+		if (lost == null && context.clock().now() >= deadline(sent, ttl)) {
+			String cause = lastError.isEmpty() ? "" : " (" + lastError + ")";
+			lost = new LeaseLostException(description + " is lost: it was not renewed in time" + cause, null);
 		}
 		return lost;
 	}
 
-	/** Returns when so great a part of the lifetime will have passed. */
+	/** Returns the clock time at which the given fraction of the TTL will have passed. */
 	synchronized double after(double fraction) {
 		return sent + ttl * fraction;
 	}
 
-	/** Notes a renewal. One that comes after the end does not bring it back, since somebody may have been told already. */
+	/** Records a renewal. It cannot revive a lost lease, whose loss may already have been reported. */
 	synchronized void extend(double sentAt, double seconds) {
-		if (lost() != null || sentAt <= sent) return;
+		if (lost() != null || sentAt < sent) return;
 		sent = sentAt;
 		ttl = seconds;
 		lastError = "";
 	}
 
-	/** Notes why a renewal failed. */
+	/** Moves the deadline forward, if necessary, for a request that sets this TTL from now on. */
+	synchronized void shorten(double seconds) {
+		double now = context.clock().now();
+		if (deadline(now, seconds) < deadline(sent, ttl)) extend(now, seconds);
+	}
+
+	/** Records why a renewal failed, for the message of a later loss. */
 	synchronized void recordError(String reason) {
 		lastError = reason;
 	}
 
-	/** Ends it at once. The first reason stays. */
+	/** Marks the lease as lost. The first reason wins. */
 	synchronized void lose(LeaseLostException reason) {
 		if (lost == null) lost = reason;
 	}
 
-	/** Returns the exception for what a server said about it. */
+	/** Returns the exception for a loss that the server reported. */
 	LeaseLostException lostBy(Problem problem) {
 		return new LeaseLostException(description + " is lost: " + problem, problem);
+	}
+
+	@Override
+	public String toString() {
+		return description;
 	}
 }

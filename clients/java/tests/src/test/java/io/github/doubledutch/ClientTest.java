@@ -2,7 +2,6 @@ package io.github.doubledutch;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -75,26 +74,6 @@ class ClientTest extends SharedServer {
 			await("its place is given up", () -> dd.show("hurry").queueLength() == 0);
 			lease.check();
 		}
-	}
-
-	@Test
-	void readersPermitsAndSets() {
-		try (Lease one = dd.request("file").shared().lock(); Lease two = dd.request("file").shared().lock()) {
-			assertNotEquals(one.token(), two.token());
-			assertTrue(dd.tryLock("file").isEmpty());
-		}
-		try (Lease gpus = dd.request("gpu").slots(4).take(3).lock(); Lease other = dd.request("gpu").slots(4).lock()) {
-			assertEquals(List.of(List.of(1, 2, 3), List.of(4)), List.of(gpus.permits(), other.permits()));
-			assertTrue(dd.request("gpu").slots(4).tryLock().isEmpty());
-		}
-		try (Lease set = dd.request("alice").and("rates").shared().and("gpu").slots(4).take(2).lock()) {
-			assertEquals(List.of("alice", "rates", "gpu"), set.names());
-			assertEquals(List.of(List.of(), List.of(1, 2)), List.of(set.permits(), set.permits("gpu")));
-			dd.request("rates").shared().tryLock().orElseThrow().close();
-			assertTrue(dd.tryLock("alice").isEmpty());
-		}
-		dd.lock("alice", "bob").close();
-		assertThrows(IllegalArgumentException.class, () -> dd.lock("alice", "alice"));
 	}
 
 	@Test
@@ -201,16 +180,6 @@ class ClientTest extends SharedServer {
 		server.awaitWaiters("scheduler", 1);
 		office.close();
 		next.join().close();
-	}
-
-	@Test
-	void aClientThatIsClosedGivesBackWhatItHolds() {
-		DoubleDutch other = connect();
-		Lease lease = other.lock("left");
-		Session session = other.session();
-		session.lock("right");
-		other.close();
-		assertFalse(dd.show("left").held() || dd.show("right").held() || lease.isHeld() || session.isHeld());
 	}
 
 	@Test

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
@@ -84,5 +85,25 @@ class ClusterLockTest extends SharedServer {
 		assertThrows(LeaseLostException.class, lock::unlock);
 		lock.lock();
 		lock.unlock();
+	}
+
+	@Test
+	void tryLockIgnoresAndKeepsTheInterruptStatus() {
+		Lock lock = dd.asLock("interrupted");
+		Thread.currentThread().interrupt();
+		assertTrue(lock.tryLock());
+		lock.unlock();
+		assertThrows(InterruptedException.class, () -> lock.tryLock(1, TimeUnit.SECONDS));
+		assertFalse(Thread.interrupted(), "an InterruptedException clears the status");
+	}
+
+	@Test
+	void tryLockAcceptsExtremeTimeouts() throws Exception {
+		Lock lock = dd.asLock("extreme");
+		for (long time : new long[] {Long.MAX_VALUE, 0, Long.MIN_VALUE}) {
+			assertTrue(lock.tryLock(time, TimeUnit.DAYS));
+			lock.unlock();
+		}
+		dd.tryLock("extreme", Duration.ofSeconds(Long.MAX_VALUE)).orElseThrow().close();
 	}
 }

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.values.Addresses;
+import io.github.doubledutch.wire.Clock;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -40,34 +41,39 @@ class EnvironmentTest {
 		Map<String, String> secret = Map.of("DOUBLEDUTCH_API_KEY", "s3cret");
 		Map<String, String> here = Map.of("DOUBLEDUTCH_SERVER", HERE + ",http://127.0.0.1:24012", "DOUBLEDUTCH_API_KEY", "s3cret");
 		assertEquals(List.of("s3cret", "s3cret", "s3cret", ""), List.of(key(secret), key(secret, HERE), key(here, HERE), key(here, "http://locks.example")));
+		assertEquals("s3cret", key(here, "localhost:24011", "[::1]:24012"));
+		assertEquals(List.of("", ""), List.of(key(here, "localhost:24013"), key(here, "https://localhost:24011")));
 		Map<String, String> run = Map.of("DOUBLEDUTCH_SERVER", "http://a", "DOUBLEDUTCH_SERVER_FROM_RUN", "1", "DOUBLEDUTCH_API_KEY", "s3cret");
 		assertEquals("s3cret", key(run, HERE));
 		Map<String, String> missing = Map.of("DOUBLEDUTCH_API_KEY_FILE", "/no/such/file");
 		assertEquals("", key(missing, HERE));
 		String reason = assertThrows(IllegalArgumentException.class, () -> key(missing)).getMessage();
-		assertEquals("DOUBLEDUTCH_API_KEY_FILE: /no/such/file: there is no such file", reason);
+		assertEquals("DOUBLEDUTCH_API_KEY_FILE: /no/such/file: no such file", reason);
 		Map<String, String> both = Map.of("DOUBLEDUTCH_API_KEY", "a", "DOUBLEDUTCH_API_KEY_FILE", "b");
-		assertTrue(assertThrows(IllegalArgumentException.class, () -> key(both)).getMessage().contains("contradict"));
+		assertTrue(assertThrows(IllegalArgumentException.class, () -> key(both)).getMessage().contains("both set"));
 	}
 
 	@Test
 	void aKeyFileThatIsReplaced() throws Exception {
 		Path file = Files.writeString(home.resolve("key"), "\"one\"\r\n");
-		var key = DoubleDutch.builder().environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).context().settings().apiKey();
+		FakeNetwork clock = new FakeNetwork();
+		var key = DoubleDutch.builder().clock(clock).environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).context().settings().apiKey();
 		assertEquals("one", key.get());
 		Files.delete(file);
-		ApiClient.sleep(1.1); // so long it is not looked at again
-		assertEquals("one", key.get(), "it is not there for a moment");
+		clock.sleep(1);
+		assertEquals("one", key.get(), "the last key is kept while the file is missing");
 		Files.writeString(file, "two");
-		SharedServer.await("it is read again", () -> key.get().equals("two"));
+		assertEquals("one", key.get(), "the file is read at most once a second");
+		clock.sleep(1);
+		assertEquals("two", key.get());
 	}
 
 	@Test
 	void certificates() throws Exception {
 		Path file = Files.writeString(home.resolve("ca.pem"), "\ufeff" + Cases.table("certificates.json").text("one"));
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_CA_CERT", file.toString());
-		assertNotNull(new Environment(variables, Addresses.read("https://a")).sslContext());
-		assertNull(new Environment(variables, Addresses.read("http://a")).sslContext());
+		assertNotNull(new Environment(variables, Addresses.read("https://a"), Clock.SYSTEM).sslContext());
+		assertNull(new Environment(variables, Addresses.read("http://a"), Clock.SYSTEM).sslContext());
 		Map<String, String> wrong = Map.of("DOUBLEDUTCH_SERVER", "https://a", "DOUBLEDUTCH_CA_CERT", "/dev/null");
 		assertTrue(assertThrows(IllegalArgumentException.class, () -> DoubleDutch.builder().environment(wrong).build()).getMessage().contains("/dev/null"));
 	}

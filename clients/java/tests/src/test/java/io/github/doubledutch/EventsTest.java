@@ -2,11 +2,12 @@ package io.github.doubledutch;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Test;
 
 class EventsTest extends SharedServer {
@@ -35,10 +36,35 @@ class EventsTest extends SharedServer {
 	}
 
 	@Test
-	void closingEndsTheIteration() {
+	void closeWakesABlockedReader() throws Exception {
 		Events events = dd.events("nothing");
-		CompletableFuture<Boolean> waits = CompletableFuture.supplyAsync(events::hasNext, Background::run);
+		FutureTask<Boolean> hasNext = new FutureTask<>(events::hasNext);
+		startBlocked(hasNext);
 		events.close();
-		assertFalse(waits.join());
+		assertFalse(hasNext.get());
+	}
+
+	@Test
+	void interruptWakesABlockedReader() throws Exception {
+		try (Events events = dd.events("nothing")) {
+			FutureTask<?> reader = new FutureTask<>(() -> assertThrows(InterruptedCallException.class, events::hasNext));
+			startBlocked(reader).interrupt();
+			reader.get();
+		}
+	}
+
+	private static Thread startBlocked(Runnable reader) throws InterruptedException {
+		Thread thread = new Thread(reader);
+		thread.start();
+		await("the reader blocks", () -> thread.getState() == Thread.State.TIMED_WAITING);
+		return thread;
+	}
+
+	@Test
+	void prefixNeedNotBeAValidName() {
+		try (Events events = dd.events(".")) {
+			dd.lock(".hidden").close();
+			assertEquals(".hidden", events.next().name());
+		}
 	}
 }

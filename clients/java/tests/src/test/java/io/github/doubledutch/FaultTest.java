@@ -3,7 +3,6 @@ package io.github.doubledutch;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.ddtest.Call;
@@ -11,11 +10,9 @@ import io.github.doubledutch.ddtest.Fault;
 import io.github.doubledutch.ddtest.TestServer;
 import io.github.doubledutch.ddtest.WithServer;
 import java.time.Duration;
-import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
-import org.junit.jupiter.api.function.Executable;
 
 /** What the client makes of servers and networks that fail. */
 @ExtendWith(WithServer.class)
@@ -56,33 +53,6 @@ class FaultTest {
 	}
 
 	@Test
-	void aLastTryThatIsCutOffDoesNotHideTheCause(TestServer server) {
-		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(60)).patience(Duration.ofSeconds(8)).build();
-		server.next(Call.ACQUIRE).refuse(507, "disk_full");
-		Fault silence = server.every(Call.ACQUIRE).swallow();
-		UnavailableException e = assertThrows(UnavailableException.class, () -> dd.request("full").tryLock());
-		silence.stop();
-		assertTrue(e.getMessage().contains("disk_full"), e.getMessage());
-	}
-
-	@Test
-	void answersThatTakeLongerThanTheTtl(TestServer server) {
-		DoubleDutch dd = connect(server);
-		Fault slow = server.every(Call.ACQUIRE).delay(Duration.ofMillis(30));
-		LockRequest request = dd.request("short").ttl(Duration.ofMillis(10));
-		List<Executable> calls = List.of(request::tryLock, () -> request.tryLock(Duration.ofSeconds(60)), request::lock);
-		for (Executable call : calls) {
-			UnavailableException e = assertTimeoutPreemptively(Duration.ofSeconds(30), () -> assertThrows(UnavailableException.class, call));
-			assertTrue(e.getMessage().contains("too long to answer for a ttl of 0.01 s"), e.getMessage());
-		}
-		assertEquals(1 + 3 + 3, slow.count());
-		slow.stop();
-		server.next(Call.ACQUIRE).delay(Duration.ofMillis(700));
-		server.every(Call.RENEW).swallow();
-		assertTimeoutPreemptively(Duration.ofSeconds(10), () -> assertThrows(UnavailableException.class, request.ttl(Duration.ofSeconds(1))::tryLock));
-	}
-
-	@Test
 	void whatIsSaidAtTheReleaseIsRefused(TestServer server) {
 		DoubleDutch dd = connect(server);
 		Lease lease = dd.request("rate").slots(10).per(Duration.ofHours(1)).lock();
@@ -95,7 +65,8 @@ class FaultTest {
 
 	@Test
 	void noServerAnswers(TestServer server) throws Exception {
-		Lease lease = connect(server).request("silence").ttl(Duration.ofSeconds(2)).lock();
+		// The margin is the time that this test has for reading the holders.
+		Lease lease = DoubleDutch.builder(server.url()).margin(Duration.ofSeconds(4)).build().request("silence").ttl(Duration.ofSeconds(9)).lock();
 		CompletableFuture<Boolean> isStillHeld = new CompletableFuture<>();
 		lease.onLost(reason -> isStillHeld.complete(server.holders("silence").stream().anyMatch(holder -> holder.token() == lease.token())));
 		server.hang();
@@ -103,18 +74,6 @@ class FaultTest {
 		assertFalse(lease.isHeld());
 		server.resume();
 		assertThrows(LeaseLostException.class, lease::close);
-	}
-
-	@Test
-	void aRenewalWhileALockIsHandedOver(TestServer server) {
-		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(10)).build();
-		try (Lease lease = dd.request("stage").ttl(Duration.ofSeconds(9)).lock()) {
-			Fault gone = server.next(Call.RENEW).refuse(404, "not_held");
-			server.next(Call.ANY, "stage").delay(Duration.ofSeconds(4)); // the renewal comes meanwhile
-			assertEquals("no_successor", assertThrows(RefusedException.class, () -> lease.handOver("nobody")).code());
-			assertEquals(1, gone.count());
-			lease.check(); // what a renewal finds gone may have been handed over
-		}
 	}
 
 	@Test
@@ -131,5 +90,15 @@ class FaultTest {
 		assertFalse(second.isDone());
 		next.close();
 		second.join().close();
+	}
+
+	@Test
+	void faultsMatchLocksThatAreNamedLikeRoutes(TestServer server) {
+		DoubleDutch dd = connect(server);
+		Fault renewal = server.next(Call.RENEW).refuse(400, "invalid_request");
+		dd.lock("renew").close();
+		assertEquals(0, renewal.count());
+		server.next(Call.ACQUIRE).refuse(400, "invalid_request");
+		assertThrows(RefusedException.class, () -> dd.lock("events"));
 	}
 }

@@ -70,4 +70,15 @@ class SessionTest extends SharedServer {
 		assertThrows(LeaseLostException.class, () -> session.tryLock("another"));
 		assertThrows(LeaseLostException.class, session::close);
 	}
+
+	@Test
+	void renewingALeaseChangesTheTtlOfItsSession() {
+		try (Session session = dd.session(Duration.ofHours(1))) {
+			Lease lease = session.lock("ttl");
+			lease.renew(Duration.ofMinutes(5));
+			assertTrue(session.remaining().toMinutes() < 5, "remaining: " + session.remaining());
+			assertThrows(IllegalStateException.class, () -> lease.closeLater(Duration.ofSeconds(1)));
+			lease.check();
+		}
+	}
 }

@@ -2,9 +2,13 @@ package io.github.doubledutch;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.lang.reflect.Field;
+import java.net.URL;
+import java.net.URLClassLoader;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.locks.LockSupport;
@@ -56,5 +60,23 @@ class ShutdownTest extends SharedServer {
 		String java = ProcessHandle.current().info().command().orElseThrow();
 		return new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), Program.class.getName(), server.url(), end)
 				.redirectError(ProcessBuilder.Redirect.INHERIT).start();
+	}
+
+	/** Uses a class loader of its own, because other tests leave leases behind. */
+	@Test
+	void hookIsInstalledOnlyWhileALeaseIsHeld() throws Exception {
+		URL[] classes = {DoubleDutch.class.getProtectionDomain().getCodeSource().getLocation()};
+		try (URLClassLoader loader = new URLClassLoader(classes, ClassLoader.getPlatformClassLoader())) {
+			Field field = loader.loadClass(ShutdownHook.class.getName()).getDeclaredField("THREAD");
+			field.setAccessible(true);
+			Thread hook = (Thread) field.get(null);
+			Class<?> type = loader.loadClass(DoubleDutch.class.getName());
+			try (var dd = (AutoCloseable) type.getMethod("connect", String[].class).invoke(null, (Object) new String[] {server.url()})) {
+				var lease = (AutoCloseable) type.getMethod("lock", String.class, String[].class).invoke(dd, "hook", new String[0]);
+				assertThrows(IllegalArgumentException.class, () -> Runtime.getRuntime().addShutdownHook(hook), "already installed");
+				lease.close();
+				assertFalse(Runtime.getRuntime().removeShutdownHook(hook));
+			}
+		}
 	}
 }

@@ -11,6 +11,7 @@ import io.github.doubledutch.ddtest.Fault;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.ZoneId;
+import java.time.ZoneOffset;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -113,5 +114,19 @@ class TaskTest extends SharedServer {
 		Done forgotten = dd.task("forgotten").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1)).once(claim -> "nobody knows whether it is new");
 		assertTrue(forgotten.mine());
 		assertThrows(IllegalArgumentException.class, () -> dd.task("x").startWithin(Duration.ZERO).once(() -> {}));
+	}
+
+	@Test
+	void firstCronRunMayStartFifteenMinutesLate() {
+		assertTrue(firstCronRun("2030-01-01T02:15:00Z").mine());
+		assertTrue(firstCronRun("2030-01-01T02:15:01Z").leftOut().startsWith("not run: the run of "));
+	}
+
+	private static Done firstCronRun(String claimedAt) {
+		FakeNetwork network = new FakeNetwork();
+		network.server = (server, sent) -> network.requests.size() == 1 ? FakeNetwork.problem(404, "no_task", 0)
+				: FakeNetwork.json(200, 0, Map.of("status", "claimed", "key", sent.body() == null ? "" : sent.body().get("key"), "attempt", 1,
+						"ttl", 30, "expires_in", 30, "since", claimedAt, "slot", Map.of("start", "2030-01-01T02:00:00Z")));
+		return network.client("a").build().task("backup").cron("0 2 * * *", ZoneOffset.UTC).once(() -> {});
 	}
 }

@@ -46,11 +46,14 @@ class TlsTest {
 			Map<String, String> variables = new HashMap<>(Map.of("DOUBLEDUTCH_SERVER", url));
 			assertTrue(refusal(variables, UnavailableException.class).contains("cannot trust the certificate of " + url));
 			variables.put("DOUBLEDUTCH_CA_CERT", certificate.toString());
-			assertTrue(refusal(variables, RefusedException.class).contains("Pass the right API key"));
+			assertTrue(refusal(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
+			variables.put("DOUBLEDUTCH_SERVER", url + "/other");
+			DoubleDutch named = DoubleDutch.builder(url).environment(variables).build();
+			assertTrue(assertThrows(UnavailableException.class, () -> named.lock("secure")).getMessage().contains("DOUBLEDUTCH_CA_CERT was not used"));
 			variables.put("DOUBLEDUTCH_SERVER", url.replace("https", "http"));
-			assertTrue(refusal(variables, RefusedException.class).contains("write " + url));
+			assertTrue(refusal(variables, RefusedException.class).contains("use " + url));
 		} finally {
 			server.destroyForcibly().waitFor();
 		}

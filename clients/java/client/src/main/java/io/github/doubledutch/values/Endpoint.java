@@ -1,14 +1,20 @@
 package io.github.doubledutch.values;
 
 /**
- * Where a server is.
+ * The address of a server.
  *
- * @param secure whether it speaks HTTPS
- * @param host a name or an address; one of IPv6 stands in brackets
- * @param path what stands before {@code /v1}, for servers behind a proxy; empty, or with a slash in front
+ * @param secure whether to use HTTPS
+ * @param host a host name or an IP address; an IPv6 address is in brackets
+ * @param path the prefix before {@code /v1} for a server behind a proxy: empty, or starting with a
+ *     slash
  */
 public record Endpoint(boolean secure, String host, int port, String path) {
-	/** Returns the address as a URL, to which the path of a request is added. */
+	/** Returns the endpoint with one spelling for the loopback host, for comparisons. */
+	public Endpoint canonical() {
+		return host.equals("localhost") || host.equals("[::1]") ? new Endpoint(secure, "127.0.0.1", port, path) : this;
+	}
+
+	/** Returns the base URL, to which a request's path is appended. */
 	@Override
 	public String toString() {
 		boolean isStandard = port == (secure ? 443 : 80);

@@ -8,26 +8,35 @@ import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpTimeoutException;
 import java.nio.channels.UnresolvedAddressException;
 import java.security.cert.CertificateException;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLException;
 
-/** Says what is wrong with a server that has not answered, and what to do about it, in the words of the command line. */
+/** Turns network errors into messages that name the cause and the fix, as the CLI does. */
 public final class NetworkErrors {
 	private NetworkErrors() {}
 
-	/** @param sent something of the request may have left before */
+	/** The first frame of an HTTP/2 server, which the JDK quotes when it expected a status line. */
+	private static final Pattern HTTP2_SETTINGS_FRAME = Pattern.compile("(?s)\\x04\\x00{5}");
+
+	/**
+	 * @param sent whether any part of the request may have been sent
+	 */
 	static Reply.Failed explain(Endpoint server, IOException error, boolean sent) {
-		if (error instanceof HttpConnectTimeoutException) return new Reply.Failed("no answer from " + server + " in time", false, false);
-		if (isTimeout(error)) return new Reply.Failed("no answer from " + server + " in time", sent, false);
+		if (error instanceof HttpConnectTimeoutException) return new Reply.Failed("no response from " + server + " in time", false, false);
+		if (isTimeout(error)) return new Reply.Failed("no response from " + server + " in time", sent, false);
 		Throwable certificate = cause(error, CertificateException.class);
 		if (certificate != null) return permanent("cannot trust the certificate of " + server + ": " + certificate.getMessage());
 		String reason = String.valueOf(error.getMessage());
 		if (error instanceof SSLException && reason.contains("nrecognized SSL message")) {
-			return permanent("the server does not speak HTTPS: write " + server.toString().replaceFirst("https", "http"));
+			return permanent("the server does not speak HTTPS; use " + server.toString().replaceFirst("https", "http"));
 		}
-		if (!server.secure() && reason.contains("\u0015\u0003")) return permanent(speaksHttps(server)); // an alert of TLS
+		if (!server.secure() && reason.contains("\u0015\u0003")) return permanent(speaksHttps(server)); // a TLS alert
+		if (HTTP2_SETTINGS_FRAME.matcher(reason).find()) {
+			return permanent(server + " speaks only HTTP/2, but DoubleDutch needs HTTP/1.1; check the address and the proxy's configuration");
+		}
 		if (cause(error, UnresolvedAddressException.class) != null || error instanceof UnknownHostException) {
-			return new Reply.Failed("cannot reach " + server + ": nobody knows a host of this name", false, false);
+			return new Reply.Failed("cannot reach " + server + ": unknown host", false, false);
 		}
 		if (error instanceof ConnectException) return new Reply.Failed("cannot reach " + server + ": is the server running?", false, false);
 		return new Reply.Failed((sent ? "lost the connection to " : "cannot reach ") + server + ": " + reason, sent, false);
@@ -37,9 +46,14 @@ public final class NetworkErrors {
 		return error instanceof HttpTimeoutException;
 	}
 
-	/** Says what is wrong with an http address of a server that speaks HTTPS. */
+	/** Returns the message for an {@code http} address of a server that expects HTTPS. */
 	public static String speaksHttps(Endpoint server) {
-		return "the server speaks HTTPS: write " + server.toString().replaceFirst("http", "https");
+		return "the server expects HTTPS; use " + server.toString().replaceFirst("http", "https");
+	}
+
+	/** Returns the message for a response that came from something else, such as a proxy. */
+	public static String notDoubleDutch(Endpoint server, Reply.Received response) {
+		return "the response from " + server + " is not from DoubleDutch: " + response.summary();
 	}
 
 	private static Reply.Failed permanent(String reason) {

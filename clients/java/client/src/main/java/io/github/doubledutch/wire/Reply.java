@@ -1,27 +1,48 @@
 package io.github.doubledutch.wire;
 
-import java.io.InputStream;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
-/** What came of sending a request to one server. */
+/** The result of sending a request to one server. */
 public sealed interface Reply {
 	/**
-	 * A server has answered.
+	 * An HTTP response, which may come from a proxy and not from DoubleDutch.
 	 *
-	 * @param retryAfter the seconds for which the server wants to be left alone; 0 if it does not say
-	 * @param retried the request was sent before over a connection that broke, and may have taken effect then
-	 * @param stream the body, if it goes on and on; the caller closes it. Else null
+	 * @param retryAfter the Retry-After header in seconds, or 0
+	 * @param text the body; empty for an event stream
+	 * @param retried whether an earlier copy of the request was sent on a connection that broke,
+	 *     and may have taken effect
+	 * @param stream the body of an event stream, which the caller must close; otherwise null
 	 */
-	record Received(int status, double retryAfter, String text, boolean retried, InputStream stream) implements Reply {
+	record Received(int status, String contentType, double retryAfter, String text, boolean retried, LineStream stream)
+			implements Reply {
+		private static final Pattern TITLE = Pattern.compile("(?i)<title[^<>]{0,100}>([^<]{1,200})");
+
+		/** Parses the body. It has no fields if it is not a JSON object. */
 		public JsonObject body() {
 			return JsonObject.read(text);
+		}
+
+		/** Describes the response by its status and its page title or content type. */
+		public String summary() {
+			Matcher title = TITLE.matcher(text);
+			String content = title.find()
+					? "a page titled \"" + oneLine(title.group(1)) + "\""
+					: contentType.isEmpty() ? "no content type" : "content type " + contentType;
+			boolean isShortText = contentType.startsWith("text/plain") && text.length() <= 200;
+			return "HTTP status " + status + " with " + content + (isShortText ? ": " + oneLine(text) : "");
+		}
+
+		private static String oneLine(String text) {
+			return text.replaceAll("[\\s\\p{Cc}]+", " ").strip();
 		}
 	}
 
 	/**
-	 * There is no answer.
+	 * No response arrived.
 	 *
-	 * @param sent the request may have reached the server all the same
-	 * @param permanent the address or the certificate is wrong, and the next try will not be better
+	 * @param sent whether the request may have reached the server
+	 * @param permanent whether the address or the certificate is wrong, so a retry would fail too
 	 */
 	record Failed(String reason, boolean sent, boolean permanent) implements Reply {}
 }

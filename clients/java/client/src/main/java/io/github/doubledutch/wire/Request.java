@@ -2,41 +2,61 @@ package io.github.doubledutch.wire;
 
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.function.Predicate;
 
 /**
- * A request, to whichever server. It must be harmless to repeat.
+ * An idempotent API request that can be sent to any server.
  *
- * @param body what is sent as JSON, or null. Members that are null are left out
- * @param headers they may hold secrets
+ * @param body the fields of the JSON body, or null for no body
+ * @param headers request headers, which may contain secrets
+ * @param proof recognizes this route's 2xx body, to tell it from a proxy's page; null if the route
+ *     returns an event stream
  */
-public record Request(String method, String path, Map<String, ?> body, Map<String, String> headers) {
-	public static Request get(String path) {
-		return new Request("GET", path, null, Map.of());
+public record Request(String method, String path, Map<String, ?> body, Map<String, String> headers, Predicate<JsonObject> proof) {
+	static final String EVENT_STREAM = "text/event-stream";
+
+	public static Request get(String path, Predicate<JsonObject> proof) {
+		return new Request("GET", path, null, Map.of(), proof);
 	}
 
-	public static Request post(String path, Map<String, ?> body) {
+	/** Returns a POST request. Fields whose value is null are omitted. */
+	public static Request post(String path, Map<String, ?> body, Predicate<JsonObject> proof) {
 		Map<String, Object> fields = new LinkedHashMap<>(body);
 		fields.values().removeIf(value -> value == null);
-		return new Request("POST", path, fields, Map.of());
+		return new Request("POST", path, fields, Map.of(), proof);
 	}
 
-	public static Request delete(String path) {
-		return new Request("DELETE", path, null, Map.of());
+	public static Request delete(String path, Predicate<JsonObject> proof) {
+		return new Request("DELETE", path, null, Map.of(), proof);
 	}
 
-	/** Returns the request with another header. */
+	/** Returns a request for server-sent events. */
+	public static Request stream(String path) {
+		return get(path, null).with("Accept", EVENT_STREAM);
+	}
+
+	/** Returns a proof that requires the body to have the given field. */
+	public static Predicate<JsonObject> hasField(String name) {
+		return body -> body.has(name);
+	}
+
+	/** Returns a copy of the request with an additional header. */
 	public Request with(String header, String value) {
 		Map<String, String> more = new LinkedHashMap<>(headers);
 		more.put(header, value);
-		return new Request(method, path, body, more);
+		return new Request(method, path, body, more, proof);
 	}
 
-	/** Whether a successful answer goes on and on. */
+	/** Returns whether a 2xx response is the one that DoubleDutch sends for this request. */
+	public boolean isProvenBy(Reply.Received response) {
+		return isStream() ? response.stream() != null : proof.test(response.body());
+	}
+
 	boolean isStream() {
-		return path.contains("/events");
+		return proof == null;
 	}
 
-	/** Does not tell secrets. */
+	/** Omits the headers and the body, which may contain secrets. */
 	@Override
 	public String toString() {
 		return method + " " + path;

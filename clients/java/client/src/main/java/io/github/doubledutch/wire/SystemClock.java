@@ -5,24 +5,24 @@ import java.io.RandomAccessFile;
 import java.nio.charset.StandardCharsets;
 
 /**
- * The clock that leases are counted by, in seconds. It never goes back. {@link System#nanoTime} stands still while the machine is suspended, and
- * leases do not; so the clock adds what Linux' uptime says beside it. Elsewhere a suspend is not noticed.
+ * A monotonic clock that keeps running while the machine is suspended. {@link System#nanoTime}
+ * stops during a suspend but leases do not, so on Linux the clock adds the difference to
+ * {@code /proc/uptime}. Other systems do not detect a suspend.
  */
-public final class SystemClock {
-	private static final SystemClock SHARED = new SystemClock();
-
-	/** Uptime comes in hundredths of a second. What differs by less than this was no suspend. */
+final class SystemClock implements Clock {
+	/** Uptime has a resolution of 0.01 s. A smaller difference than this is not a suspend. */
 	private static final double SUSPEND_THRESHOLD = 0.05;
 
 	private final RandomAccessFile uptime = open();
 	private final byte[] line = new byte[32];
 	private double suspended;
-	private double uptimeOffset = uptime == null ? 0 : uptime() - monotonic(); // by how much uptime is ahead, without suspends
+	private double uptimeOffset = uptime == null ? 0 : uptime() - monotonic(); // at start-up
 
-	private SystemClock() {}
-
-	public static double now() {
-		return SHARED.read();
+	@Override
+	public void sleep(double seconds) throws InterruptedException {
+		// Sleep in steps, to notice a suspend.
+		double deadline = now() + seconds;
+		for (double left = seconds; left > 0; left = deadline - now()) Thread.sleep((long) Math.ceil(Math.min(left, 2) * 1000));
 	}
 
 	private static RandomAccessFile open() {
@@ -37,7 +37,8 @@ public final class SystemClock {
 		return System.nanoTime() / 1e9;
 	}
 
-	private synchronized double read() {
+	@Override
+	public synchronized double now() {
 		double ahead = uptime == null ? 0 : uptime() - monotonic() - uptimeOffset - suspended;
 		if (ahead > SUSPEND_THRESHOLD) suspended += ahead;
 		return monotonic() + suspended;
@@ -49,7 +50,7 @@ public final class SystemClock {
 			int length = Math.max(uptime.read(line), 0);
 			return Double.parseDouble(new String(line, 0, length, StandardCharsets.US_ASCII).split(" ")[0]);
 		} catch (IOException | NumberFormatException e) {
-			return 0; // then nothing is added
+			return 0; // no suspend is detected
 		}
 	}
 }

@@ -2,19 +2,19 @@ package io.github.doubledutch.ddtest;
 
 import java.util.regex.Pattern;
 
-/** What a client asks for, by which a {@link Plan} chooses requests. */
+/** A kind of request, by which a {@link Plan} selects the requests to disturb. */
 public enum Call {
 	/** Every request. */
 	ANY(".*"),
-	/** A request for a lock, or for a set of locks. */
+	/** An acquire of one or several locks. */
 	ACQUIRE("POST /v1/locks(/[^/]+)?"),
-	/** A request that keeps a lock, a session or a claim on a task alive. */
-	RENEW("POST /v1/(locks|sessions|tasks|holds)(/[^/]+)?/renew"),
-	/** A request that gives up a lock, a place in a queue, or a session. */
+	/** A renewal of a lease, a session or a task claim. */
+	RENEW("POST /v1/((locks|sessions|tasks)/[^/]+|holds)/renew"),
+	/** A release of a lease, a queue position or a session. */
 	RELEASE("DELETE /v1/(holds|(locks|sessions)/[^/]+)"),
-	/** A request for a task. */
+	/** A request to claim a task. */
 	CLAIM("POST /v1/tasks/[^/]+"),
-	/** A request that tells the end of an attempt at a task. */
+	/** A report that an attempt at a task has completed or failed. */
 	REPORT("POST /v1/tasks/[^/]+/(complete|fail)");
 
 	private final Pattern pattern;

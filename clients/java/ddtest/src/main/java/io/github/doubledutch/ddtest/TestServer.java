@@ -22,6 +22,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
@@ -33,8 +34,9 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * A real DoubleDutch server for a test, which lets the test decide what goes wrong: a lease that expires while its holder works, an answer that is lost
- * after the request was executed, a server that hangs, a leader that dies.
+ * A real DoubleDutch server for tests, behind a fault-injecting proxy. A test can expire a lease
+ * while its holder works, lose a response after the request took effect, stall the network or kill
+ * the leader.
  *
  * <pre>{@code
  * @ExtendWith(WithServer.class)
@@ -49,28 +51,37 @@ import java.util.stream.Stream;
  * }
  * }</pre>
  *
- * <p>It runs the program {@code doubledutch}, or the one that the variable {@code DOUBLEDUTCH_PROGRAM} names. Any client can use it, also one in another
- * process. For one thread of a test.
+ * <p>It runs {@code doubledutch} from the {@code PATH}, or the binary that the environment variable
+ * {@code DOUBLEDUTCH_PROGRAM} names. Any client can connect, even from another process. Only one
+ * thread should control the server.
  */
 public final class TestServer implements AutoCloseable {
-	/** Only something that hangs takes so long. */
+	/** A generous timeout that only a hang exceeds. */
 	static final Duration TIMEOUT = Duration.ofSeconds(30);
 
 	private static final Pattern KEY = Pattern.compile("\"(?:key|session)\"\\s*:\\s*\"(\\w+)\"");
+	private static final Pattern EVENT_STREAM = Pattern.compile("/v1(/(locks|tasks)/[^/]+)?/events");
+	private static final Pattern RUNNING = Pattern.compile("\"status\"\\s*:\\s*\"running\"");
 	private static final Pattern LEADER = Pattern.compile("\"leader\"\\s*:\\s*\"n(\\d+)\"");
 
 	private final Path directory;
 	private final List<Node> nodes = new ArrayList<>();
 	private final List<Fault> faults = new CopyOnWriteArrayList<>();
-	/** The keys and sessions by which somebody has asked for something, which no interface tells, by the name of the lock or task; of sets, "". */
+	/**
+	 * The lock keys and session IDs seen in acquires, which the API never reveals, by lock or task
+	 * name. Those of multi-lock requests are under "".
+	 */
 	private final Map<String, Set<String>> keys = new ConcurrentHashMap<>();
 	private volatile CountDownLatch gate = new CountDownLatch(0);
 	private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 	private final DoubleDutch dd;
+	/** The leases from {@link #take}. */
+	private final List<Lease> rivals = new ArrayList<>();
+	private final Thread shutdownHook = new Thread(this::killAll);
 
 	private TestServer(int count) throws IOException {
 		directory = Files.createTempDirectory("ddtest");
-		Runtime.getRuntime().addShutdownHook(new Thread(this::end));
+		Runtime.getRuntime().addShutdownHook(shutdownHook);
 		List<String> peers = IntStream.range(0, count).mapToObj(i -> "127.0.0.1:" + Node.freePort()).toList();
 		String members = String.join(",", IntStream.range(0, count).mapToObj(i -> "n" + i + "=" + peers.get(i)).toList());
 		for (int i = 0; i < count; i++) {
@@ -81,33 +92,33 @@ public final class TestServer implements AutoCloseable {
 		for (Node node : nodes) node.start();
 		for (Node node : nodes) node.open();
 		dd = DoubleDutch.builder(nodes.stream().map(Node::direct).toArray(String[]::new)).owner("ddtest").build();
-		dd.show("ddtest"); // when it answers, it serves
+		dd.show("ddtest"); // waits until the cluster is ready
 	}
 
-	/** Starts a server, which {@link #close} ends. */
+	/** Starts a single server. {@link #close} stops it. */
 	public static TestServer start() {
 		return cluster(1);
 	}
 
-	/** Starts a cluster of so many nodes, each with its own address. One of three survives the loss of one. */
+	/** Starts a cluster whose nodes each have an address. Three nodes tolerate the loss of one. */
 	public static TestServer cluster(int nodes) {
 		try {
 			return new TestServer(nodes);
 		} catch (IOException e) {
-			throw new UncheckedIOException("ddtest needs the program doubledutch: put it into the PATH, or name it in DOUBLEDUTCH_PROGRAM", e);
+			throw new UncheckedIOException("cannot start doubledutch; put it on the PATH, or set DOUBLEDUTCH_PROGRAM to its location", e);
 		}
 	}
 
-	/** Returns the address for clients; of a cluster, all with commas between them. It stays the same when a node is killed and started again. */
+	/** Returns the nodes' addresses, separated by commas. They stay the same across restarts. */
 	public String url() {
 		return String.join(",", nodes.stream().map(Node::url).toList());
 	}
 
-	/** Takes each request through the gate, past the faults, to the server and back. */
+	/** Proxies a request to the server, unless a fault handles it. Blocks during {@link #hang}. */
 	private void intercept(Exchange exchange) throws IOException, InterruptedException {
 		gate.await();
 		recordKeys(exchange);
-		if (!exchange.path().endsWith("/events")) {
+		if (!EVENT_STREAM.matcher(exchange.path()).matches()) {
 			for (Fault fault : faults) if (fault.apply(exchange)) return;
 		}
 		var response = exchange.execute();
@@ -122,38 +133,39 @@ public final class TestServer implements AutoCloseable {
 		}
 	}
 
-	/** Plans something for the next request of this kind. */
+	/** Plans a fault for the next request of this kind. */
 	public Plan next(Call call) {
 		return new Plan(faults, call, null, true);
 	}
 
-	/** Plans something for the next request of this kind whose path names this lock or task. */
+	/** Plans a fault for the next request of this kind whose path names this lock or task. */
 	public Plan next(Call call, String name) {
 		return new Plan(faults, call, name, true);
 	}
 
-	/** Plans something for all requests of this kind, until it is stopped. */
+	/** Plans a fault for every request of this kind, until the fault is stopped. */
 	public Plan every(Call call) {
 		return new Plan(faults, call, null, false);
 	}
 
-	/** Returns who holds the lock now; nobody if it is free. */
+	/** Returns the current holders of the lock. */
 	public List<Holder> holders(String name) {
 		return dd.show(name).holders();
 	}
 
-	/** Returns when at least so many wait for the lock. */
+	/** Blocks until the lock has at least this many waiters. */
 	public void awaitWaiters(String name, int number) {
-		await(number + " wait for " + name, () -> dd.show(name).queueLength() >= number);
+		await(name + " has " + number + " waiters", () -> dd.show(name).queueLength() >= number);
 	}
 
 	/**
-	 * Lets the leases of all present holders of the lock expire, at once: as if they had not been renewed in time. Nobody is told: a holder finds out when
-	 * it asks. A holder that took the lock in a session loses the session.
+	 * Expires the leases of all current holders immediately, as if their renewals had failed. A
+	 * holder finds out with its next request. A holder that acquired the lock in a session loses
+	 * the session.
 	 */
 	public void expire(String name) {
 		LockState before = dd.show(name);
-		if (!before.held()) throw new AssertionError("expire " + name + ": nobody has it");
+		if (!before.held()) throw new AssertionError("cannot expire " + name + ": the lock is not held");
 		long newest = before.holders().stream().mapToLong(Holder::token).max().orElseThrow();
 		await(name + " expires", () -> {
 			setMinimumTtl("/v1/locks/", name);
@@ -161,15 +173,15 @@ public final class TestServer implements AutoCloseable {
 		});
 	}
 
-	/** Lets the claim on the task expire, at once. */
+	/** Expires the claim on the task immediately. */
 	public void expireTask(String name) {
 		await("the claim on " + name + " expires", () -> {
 			setMinimumTtl("/v1/tasks/", name);
-			return !request("GET", "/v1/tasks/" + encode(name), "").contains("\"running\"");
+			return !RUNNING.matcher(request("GET", "/v1/tasks/" + encode(name), "")).find();
 		});
 	}
 
-	/** Gives what there is of this name the shortest possible lifetime. */
+	/** Gives every lease, claim and session that has used this name the shortest possible TTL. */
 	private void setMinimumTtl(String collection, String name) {
 		for (String pathName : List.of(name, "")) {
 			for (String key : keys.getOrDefault(pathName, Set.of())) {
@@ -179,32 +191,40 @@ public final class TestServer implements AutoCloseable {
 		}
 	}
 
-	/** Ends all present holds of the lock by order of an operator, as {@code doubledutch break} does. */
+	/** Force-releases the lock, as {@code doubledutch break} does. */
 	public void breakHold(String name, String reason) {
 		request("DELETE", "/v1/locks/" + encode(name) + "/holders?owner=ddtest&reason=" + encode(reason), "");
 	}
 
-	/** Acquires the lock for somebody else, who holds it until the lease is closed. If others hold it, {@link #expire} them first. */
+	/**
+	 * Acquires the lock as a competing client, until the returned lease is closed. If the lock is
+	 * held, call {@link #expire} first.
+	 */
 	public Lease take(String name) {
-		return dd.request(name).owner("rival").metadata("taken by ddtest").tryLock().orElseThrow(() -> new AssertionError("take " + name + ": it is not free"));
+		Lease lease = dd.request(name).owner("rival").metadata("taken by ddtest").tryLock()
+				.orElseThrow(() -> new AssertionError("cannot take " + name + ": the lock is held"));
+		rivals.add(lease);
+		return lease;
 	}
 
-	/** Lets everything between clients and servers stand still, in both directions, until {@link #resume}. Behind it, time goes on and leases expire. */
+	/** Stalls all traffic in both directions until {@link #resume}. Leases keep expiring. */
 	public void hang() {
 		gate = new CountDownLatch(1);
 	}
 
-	/** Ends {@link #hang}. What was held back arrives. */
+	/** hang} # Ends {@link #hang} and delivers the stalled traffic. */
 	public void resume() {
 		gate.countDown();
 	}
 
-	/** Ends the process of a node (the first is 0) at once, as {@code kill -9} does. What was acknowledged is on its disk. */
+	/**
+	 * Kills a node, numbered from 0, like {@code kill -9}. Acknowledged changes are on its disk.
+	 */
 	public void kill(int node) {
 		nodes.get(node).kill();
 	}
 
-	/** Starts the node again after {@link #kill}, and returns when it serves. */
+	/** Restarts a node after {@link #kill}, and returns when it accepts requests. */
 	public void revive(int node) {
 		if (nodes.get(node).isRunning()) return;
 		try {
@@ -215,24 +235,24 @@ public final class TestServer implements AutoCloseable {
 		}
 	}
 
-	/** Kills all nodes and starts them again. Nothing that was acknowledged is lost; connections are. */
+	/** Kills and restarts all nodes. Connections break, but no acknowledged change is lost. */
 	public void restart() {
 		for (int i = 0; i < nodes.size(); i++) kill(i);
 		for (int i = 0; i < nodes.size(); i++) revive(i);
 	}
 
-	/** Kills the leader of a cluster, waits until another node leads, and starts the killed one again. */
+	/** Kills the leader, waits for a new leader, and restarts the killed node. */
 	public void failOver() {
 		int old = leader();
 		kill(old);
-		await("another node leads", () -> leader() != old);
+		await("another node is the leader", () -> leader() != old);
 		revive(old);
 	}
 
-	/** Lets another node lead, without loss of connections, as an orderly restart of the leader begins. */
+	/** Transfers leadership without breaking connections, as a graceful restart does. */
 	public void handOver() {
 		int old = leader();
-		await("another node leads", () -> {
+		await("another node is the leader", () -> {
 			request("POST", "/v1/cluster/transfer", "{}");
 			return leader() != old;
 		});
@@ -240,7 +260,7 @@ public final class TestServer implements AutoCloseable {
 
 	private int leader() {
 		int[] found = {-1};
-		await("a node leads", () -> {
+		await("the cluster has a leader", () -> {
 			Matcher leader = LEADER.matcher(request("GET", "/v1/cluster", ""));
 			if (leader.find()) found[0] = Integer.parseInt(leader.group(1));
 			return found[0] >= 0;
@@ -248,7 +268,7 @@ public final class TestServer implements AutoCloseable {
 		return found[0];
 	}
 
-	/** Sends a request to a node that runs, behind the door where things go wrong. */
+	/** Sends a request directly to a running node, bypassing the proxy. */
 	private String request(String method, String path, String body) {
 		URI uri = URI.create(nodes.stream().filter(Node::isRunning).findFirst().orElseThrow().direct() + path);
 		try {
@@ -256,7 +276,7 @@ public final class TestServer implements AutoCloseable {
 			HttpResponse<String> response = http.send(request.method(method, BodyPublishers.ofString(body)).build(), BodyHandlers.ofString());
 			return response.body();
 		} catch (IOException e) {
-			return ""; // it is asked again
+			return ""; // the caller polls again
 		} catch (InterruptedException e) {
 			Thread.currentThread().interrupt();
 			throw new AssertionError("the test was interrupted", e);
@@ -267,23 +287,30 @@ public final class TestServer implements AutoCloseable {
 		return URLEncoder.encode(text, StandardCharsets.UTF_8).replace("+", "%20");
 	}
 
-	/** Returns when something has come true, and ends the test if it does not. */
+	/** Polls until the condition holds, and fails the test after {@link #TIMEOUT}. */
 	private static void await(String what, BooleanSupplier condition) {
 		for (long end = System.nanoTime() + TIMEOUT.toNanos(); !condition.getAsBoolean(); LockSupport.parkNanos(2_000_000)) {
-			if (System.nanoTime() > end) throw new AssertionError("it did not happen: " + what);
+			if (System.nanoTime() > end) throw new AssertionError("timed out waiting until " + what);
 		}
 	}
 
-	private void end() {
+	private void killAll() {
 		resume();
 		nodes.forEach(Node::kill);
 	}
 
-	/** Ends the server, and removes what it has kept. */
+	/** Stops the server and deletes its data. */
 	@Override
 	public void close() {
+		CompletableFuture<?>[] releases = rivals.stream().map(Lease::closeAsync).toArray(CompletableFuture<?>[]::new);
+		CompletableFuture.allOf(releases).exceptionally(lost -> null).join();
 		dd.close();
-		end();
+		killAll();
+		try {
+			Runtime.getRuntime().removeShutdownHook(shutdownHook);
+		} catch (IllegalStateException e) {
+			// The JVM is already shutting down.
+		}
 		try (Stream<Path> files = Files.walk(directory)) {
 			for (Path file : files.sorted(Comparator.reverseOrder()).toList()) Files.delete(file);
 		} catch (IOException e) {

@@ -4,7 +4,9 @@ import io.github.doubledutch.DoubleDutch;
 import io.github.doubledutch.Lease;
 import io.github.doubledutch.LeaseLostException;
 import java.time.Duration;
+import java.util.Deque;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentLinkedDeque;
 import net.javacrumbs.shedlock.core.AbstractSimpleLock;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
@@ -12,8 +14,9 @@ import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 
 /**
- * Lets ShedLock lock at DoubleDutch. A lock has the name that ShedLock gives it, lasts for {@code lockAtMostFor}, and is not renewed, unless you use
- * ShedLock's {@code KeepAliveLockProvider}. No clock of your machines matters.
+ * A ShedLock {@code LockProvider} backed by DoubleDutch. Each lock has the name that ShedLock gives
+ * it and a TTL of {@code lockAtMostFor}. It is not renewed unless you wrap this provider in
+ * ShedLock's {@code KeepAliveLockProvider}. Expiry does not depend on the clocks of your machines.
  *
  * <pre>{@code
  * @Bean
@@ -24,7 +27,10 @@ import net.javacrumbs.shedlock.core.SimpleLock;
  */
 public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 	private static final System.Logger LOG = System.getLogger(DoubleDutchLockProvider.class.getName());
-	private static final ThreadLocal<Lease> CURRENT = new ThreadLocal<>();
+	/** Each thread's leases, innermost first. Another thread may remove one by unlocking it. */
+	private static final ThreadLocal<Deque<Lease>> LEASES = ThreadLocal.withInitial(ConcurrentLinkedDeque::new);
+	/** Bounds the memory of a thread that lets its locks expire instead of unlocking them. */
+	private static final int MAX_NESTING = 100;
 	private static final Duration MIN_TTL = Duration.ofMillis(1);
 
 	private final DoubleDutch dd;
@@ -34,21 +40,25 @@ public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 	}
 
 	/**
-	 * Returns the lease under which the method of this thread runs, for its fencing token. ShedLock has no word for it.
+	 * Returns the lease of the innermost locked method that this thread is running. ShedLock has no
+	 * API for fencing tokens, so this is the way to get one.
 	 *
-	 * @throws IllegalStateException if the thread runs under no lock of this provider
+	 * @throws IllegalStateException if the thread holds no lock of this provider
 	 */
 	public static Lease lease() {
-		Lease lease = CURRENT.get();
-		if (lease == null) throw new IllegalStateException("this thread runs under no lock of DoubleDutchLockProvider");
+		Lease lease = LEASES.get().peekFirst();
+		if (lease == null) throw new IllegalStateException("this thread is not running a method that DoubleDutchLockProvider has locked");
 		return lease;
 	}
 
 	@Override
 	public Optional<SimpleLock> lock(LockConfiguration config) {
 		Optional<Lease> lease = dd.request(config.getName()).ttl(ttlOf(config)).withoutRenewal().tryLock();
-		lease.ifPresent(CURRENT::set);
-		return lease.map(acquired -> new Lock(config, acquired));
+		if (lease.isEmpty()) return Optional.empty();
+		Deque<Lease> stack = LEASES.get();
+		stack.addFirst(lease.get());
+		if (stack.size() > MAX_NESTING) stack.pollLast();
+		return Optional.of(new Lock(config, lease.get(), stack));
 	}
 
 	private static Duration ttlOf(LockConfiguration config) {
@@ -57,21 +67,24 @@ public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 
 	private static final class Lock extends AbstractSimpleLock {
 		private final Lease lease;
+		/** The leases of the thread that acquired this lock. */
+		private final Deque<Lease> stack;
 
-		Lock(LockConfiguration config, Lease lease) {
+		Lock(LockConfiguration config, Lease lease, Deque<Lease> stack) {
 			super(config);
 			this.lease = lease;
+			this.stack = stack;
 		}
 
 		@Override
 		protected void doUnlock() {
-			CURRENT.remove();
+			stack.remove(lease);
 			Duration remaining = Duration.between(ClockProvider.now(), lockConfiguration.getLockAtLeastUntil());
 			try {
 				if (remaining.compareTo(MIN_TTL) < 0) lease.close();
 				else lease.closeLater(remaining);
 			} catch (LeaseLostException e) {
-				LOG.log(System.Logger.Level.WARNING, "it took longer than lockAtMostFor, so that another machine may have run it as well: " + e.getMessage());
+				LOG.log(System.Logger.Level.WARNING, "job outlived its lock, so another machine may have run it too; check lockAtMostFor: " + e.getMessage());
 			}
 		}
 
@@ -79,7 +92,7 @@ public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 		protected Optional<SimpleLock> doExtend(LockConfiguration config) {
 			try {
 				lease.renew(ttlOf(config));
-				return Optional.of(new Lock(config, lease));
+				return Optional.of(new Lock(config, lease, stack));
 			} catch (LeaseLostException e) {
 				return Optional.empty();
 			}

@@ -9,10 +9,11 @@ import org.springframework.integration.support.locks.DistributedLock;
 import org.springframework.integration.support.locks.RenewableLockRegistry;
 
 /**
- * Has the components of Spring Integration lock at DoubleDutch: aggregators, leader initiators, and whatever else takes a {@code LockRegistry}. A thread
- * that holds a lock can take it again. Locks are renewed for as long as they are held, without a {@code TaskScheduler}.
+ * A Spring Integration {@code LockRegistry} backed by DoubleDutch, for aggregators, leader
+ * initiators and other components. Locks are reentrant. They are renewed for as long as they are
+ * held, without a {@code TaskScheduler}.
  *
- * <p>If a lock was lost before {@code unlock}, that throws a {@link io.github.doubledutch.LeaseLostException}.
+ * <p>{@code unlock} throws a {@link io.github.doubledutch.LeaseLostException} if the lock was lost.
  */
 public final class DoubleDutchLockRegistry implements RenewableLockRegistry<DistributedLock> {
 	private final DoubleDutch dd;
@@ -20,8 +21,10 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 	private final Duration ttl;
 
 	/**
-	 * @param prefix stands before the key in the name of each lock, such as {@code orders/}
-	 * @param ttl how long others wait if this program dies
+	 * Creates a registry.
+	 *
+	 * @param prefix prepended to each key to form the lock's name, such as {@code orders/}
+	 * @param ttl how long other clients wait if this process dies
 	 */
 	public DoubleDutchLockRegistry(DoubleDutch dd, String prefix, Duration ttl) {
 		this.dd = dd;
@@ -29,22 +32,28 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 		this.ttl = ttl;
 	}
 
-	/** Returns the lock whose name is the prefix and the key as a text. */
+	/** Returns the lock whose name is the prefix followed by {@code lockKey.toString()}. */
 	@Override
 	public DistributedLock obtain(Object lockKey) {
-		return new Adapter(dd, prefix + lockKey, dd.asLock(prefix + lockKey, ttl));
+		String name = name(lockKey);
+		return new Adapter(dd, name, dd.asLock(name, ttl));
 	}
 
-	/** Lets the lifetime of a lock begin anew that this thread holds. There is no need for it. */
+	private String name(Object lockKey) {
+		if (lockKey == null) throw new IllegalArgumentException("lockKey must not be null");
+		return prefix + lockKey;
+	}
+
+	/** Renews a lock that this thread holds with the registry's TTL. Renewal is also automatic. */
 	@Override
 	public void renewLock(Object lockKey) {
 		renewLock(lockKey, ttl);
 	}
 
-	/** Gives a lock that this thread holds another lifetime, for which others wait if this program dies. */
+	/** Renews a lock that this thread holds with a new TTL. */
 	@Override
 	public void renewLock(Object lockKey, Duration lockTtl) {
-		dd.asLock(prefix + lockKey).lease().renew(lockTtl);
+		dd.asLock(name(lockKey)).lease().renew(lockTtl);
 	}
 
 	private record Adapter(DoubleDutch dd, String name, ClusterLock delegate) implements DistributedLock {
@@ -75,7 +84,7 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 
 		@Override
 		public boolean tryLock(Duration time, Duration lockTtl) throws InterruptedException {
-			return dd.asLock(name, lockTtl).tryLock(time.toMillis(), TimeUnit.MILLISECONDS);
+			return dd.asLock(name, lockTtl).tryLock(TimeUnit.NANOSECONDS.convert(time), TimeUnit.NANOSECONDS);
 		}
 
 		@Override

@@ -2,6 +2,7 @@ package io.github.doubledutch.shedlock;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 
 import io.github.doubledutch.DoubleDutch;
 import io.github.doubledutch.ddtest.TestServer;
@@ -49,9 +50,33 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 
 	@Test
 	void theMethodKnowsItsFencingToken() {
-		LockConfiguration job = new LockConfiguration(Instant.now(), "job", Duration.ofMinutes(1), Duration.ZERO);
-		new DefaultLockingTaskExecutor(getLockProvider()).executeWithLock(
-				(Runnable) () -> assertEquals(server.holders("job").get(0).token(), DoubleDutchLockProvider.lease().token()), job);
-		assertThrows(IllegalStateException.class, DoubleDutchLockProvider::lease);
+		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").get(0).token(), DoubleDutchLockProvider.lease().token()));
+	}
+
+	@Test
+	void outerLeaseIsRestoredAfterANestedJob() {
+		// This runs in a new thread, because the inherited tests never unlock some of their locks.
+		assertTimeoutPreemptively(Duration.ofMinutes(1), () -> {
+			run(dd, "outer", Duration.ZERO, () -> {
+				run(dd, "inner", Duration.ZERO, () -> assertEquals("inner", DoubleDutchLockProvider.lease().name()));
+				assertEquals("outer", DoubleDutchLockProvider.lease().name());
+			});
+			assertThrows(IllegalStateException.class, DoubleDutchLockProvider::lease);
+		});
+	}
+
+	@Test
+	void closingTheClientKeepsARunningJobLocked() {
+		DoubleDutch bean = DoubleDutch.connect(server.url());
+		run(bean, "running", Duration.ofMinutes(5), () -> {
+			bean.close();
+			assertLocked("running");
+		});
+		assertEquals(4, server.holders("running").get(0).expiresIn().toMinutes(), "lockAtLeastFor applies");
+	}
+
+	private static void run(DoubleDutch client, String name, Duration atLeast, Runnable job) {
+		LockConfiguration config = new LockConfiguration(Instant.now(), name, Duration.ofMinutes(10), atLeast);
+		new DefaultLockingTaskExecutor(new DoubleDutchLockProvider(client)).executeWithLock(job, config);
 	}
 }

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.github.doubledutch.DoubleDutch;
 import io.github.doubledutch.SharedServer;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.Test;
@@ -65,5 +66,13 @@ class LockRegistryTest extends SharedServer {
 		assertEquals(1, server.holders("spring/leader").size());
 		initiator.destroy();
 		await("the office is free", () -> server.holders("spring/leader").isEmpty());
+	}
+
+	@Test
+	void acceptsAnUnlimitedWaitAndRejectsANullKey() throws Exception {
+		var lock = registry(dd).obtain("forever");
+		assertTrue(lock.tryLock(ChronoUnit.FOREVER.getDuration(), Duration.ofMinutes(1)));
+		lock.unlock();
+		assertThrows(IllegalArgumentException.class, () -> registry(dd).obtain(null));
 	}
 }

@@ -1,0 +1,46 @@
+package io.github.doubledutch;
+
+import java.util.HashMap;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/**
+ * The options of an acquire that apply to the whole request. Times are in seconds.
+ *
+ * <p>An option that only the server interprets needs no field here: its setter in
+ * {@link LockRequest} or {@link TaskRequest} puts it into {@link #fields}.
+ */
+final class AcquireOptions implements Cloneable {
+	/** Fields that are copied into the request body. */
+	Map<String, Object> fields = new HashMap<>();
+	double ttl;
+	/** How long to wait in the queue. */
+	double wait = Double.POSITIVE_INFINITY;
+	double retryTimeout;
+	/** The session that owns the lease, or null. */
+	Session session;
+	/** A lock key that the application chose, or null. It is never replaced or cancelled. */
+	String key;
+	/** Receives queue positions; may be null. */
+	Consumer<Place> onPlace;
+	/** Whether the lease is renewed in the background. */
+	boolean renews = true;
+
+	AcquireOptions(Settings settings, Session session) {
+		this.session = session;
+		ttl = session == null ? settings.ttl() : session.ttl();
+		retryTimeout = settings.retryTimeout();
+		if (session == null) fields.put("owner", settings.owner());
+	}
+
+	/** Returns a snapshot that later changes to these options do not affect. */
+	AcquireOptions copy() {
+		try {
+			AcquireOptions copy = (AcquireOptions) clone();
+			copy.fields = new HashMap<>(fields);
+			return copy;
+		} catch (CloneNotSupportedException e) {
+			throw new AssertionError(e);
+		}
+	}
+}

@@ -1,0 +1,12 @@
+package io.github.doubledutch.wire;
+
+import io.github.doubledutch.values.Endpoint;
+
+/** Sends one request to one server. Safe for concurrent use. */
+public interface Transport {
+	/** Returns the result within {@code timeout} seconds. An interrupt aborts the request. */
+	Reply send(Endpoint to, Request request, double timeout) throws InterruptedException;
+
+	/** Discards all idle connections. Requests in flight complete, and later ones reconnect. */
+	default void closeIdleConnections() {}
+}

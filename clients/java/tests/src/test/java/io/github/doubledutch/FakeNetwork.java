@@ -1,0 +1,70 @@
+package io.github.doubledutch;
+
+import io.github.doubledutch.values.Endpoint;
+import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.wire.Json;
+import io.github.doubledutch.wire.Reply;
+import io.github.doubledutch.wire.Request;
+import io.github.doubledutch.wire.Transport;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
+
+/**
+ * Scripted servers in virtual time. Time passes only when the test's own thread sleeps or waits for
+ * a timeout, so durations are exact on any machine.
+ */
+final class FakeNetwork implements Clock, Transport {
+	interface Server {
+		/** Returns the reply, or null to stay silent until the request times out. */
+		Reply handle(Endpoint server, Request request) throws InterruptedException;
+	}
+
+	final List<Request> requests = new CopyOnWriteArrayList<>();
+	volatile Server server = (to, request) -> success(request);
+	private final Thread owner = Thread.currentThread();
+	private volatile double now;
+
+	DoubleDutch.Builder client(String... addresses) {
+		return DoubleDutch.builder(addresses).environment(Map.of()).owner("test").clock(this).transport(this);
+	}
+
+	@Override
+	public double now() {
+		return now;
+	}
+
+	@Override
+	public void sleep(double seconds) throws InterruptedException {
+		if (Thread.currentThread() != owner) throw new InterruptedException("background work must not advance the clock");
+		now += Math.max(seconds, 0);
+	}
+
+	@Override
+	public Reply send(Endpoint to, Request request, double timeout) throws InterruptedException {
+		requests.add(request);
+		Reply reply = server.handle(to, request);
+		if (reply != null) return reply;
+		sleep(timeout);
+		return new Reply.Failed("no response from " + to + " in time", true, false);
+	}
+
+	/** Returns a response that passes as a grant, a renewal and a release. */
+	static Reply success(Request request) {
+		Map<String, Object> sent = request.body() == null ? Map.of() : Map.copyOf(request.body());
+		Object ttl = sent.getOrDefault("ttl", 30);
+		return json(200, 0, Map.of("name", "x", "key", sent.getOrDefault("key", ""), "token", 7, "ttl", ttl, "expires_in", ttl, "released", true));
+	}
+
+	static Reply problem(int status, String code, double retryAfter) {
+		return json(status, retryAfter, Map.of("type", "urn:doubledutch:problem:" + code, "code", code, "title", code));
+	}
+
+	static Reply json(int status, double retryAfter, Map<String, ?> body) {
+		return new Reply.Received(status, "application/json", retryAfter, Json.write(body), false, null);
+	}
+
+	static Reply page(int status) {
+		return new Reply.Received(status, "text/html", 0, "<html><title>Back soon</title>", false, null);
+	}
+}

@@ -1,0 +1,107 @@
+package io.github.doubledutch;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+
+/** When the client renews a lease and for how long it trusts it, in virtual time. */
+class RenewalTest {
+	private final FakeNetwork network = new FakeNetwork();
+	private final LockRequest request = network.client("a").build().request("x").ttl(Duration.ofSeconds(100));
+
+	@Test
+	void leaseEndsBeforeTheServersDeadline() throws Exception {
+		network.server = (server, sent) -> {
+			network.sleep(2); // the TTL counts from the request, not from the response
+			return FakeNetwork.success(sent);
+		};
+		Lease lease = request.withoutRenewal().lock();
+		network.sleep(96.4);
+		lease.check();
+		network.sleep(0.2);
+		assertThrows(LeaseLostException.class, lease::check);
+	}
+
+	@Test
+	void shorterTtlMovesTheNextRenewalForward() throws Exception {
+		try (Lease lease = request.lock()) {
+			lease.renew(Duration.ofSeconds(3));
+			network.sleep(1.5);
+			SharedServer.await("the lease is renewed", () -> network.requests.size() == 3);
+		}
+	}
+
+	@Test
+	void shorterTtlAppliesEvenIfTheResponseIsLost() {
+		Lease lease = request.withoutRenewal().lock();
+		network.server = (server, sent) -> {
+			throw new InterruptedException();
+		};
+		assertThrows(InterruptedCallException.class, () -> lease.renew(Duration.ofSeconds(3)));
+		assertTrue(Thread.interrupted());
+		assertTrue(lease.remaining().toMillis() < 3000, "remaining: " + lease.remaining());
+	}
+
+	@Test
+	void longerTtlAppliesAfterAShorterOne() {
+		Lease lease = request.withoutRenewal().lock();
+		lease.renew(Duration.ofSeconds(3));
+		lease.renew(Duration.ofSeconds(200));
+		assertEquals(197, lease.remaining().toSeconds());
+	}
+
+	@Test
+	void notFoundFromAProxyIsNotALoss() {
+		Lease lease = request.withoutRenewal().lock();
+		network.server = (server, sent) -> FakeNetwork.page(404);
+		String message = assertThrows(RefusedException.class, () -> lease.renew(Duration.ofSeconds(100))).getMessage();
+		assertTrue(message.contains("404") && message.contains("Back soon"), message);
+		network.server = (server, sent) -> FakeNetwork.json(404, 0, Map.of("code", "NoSuchRoute"));
+		assertThrows(RefusedException.class, () -> lease.renew(Duration.ofSeconds(100)));
+		lease.check();
+		network.server = (server, sent) -> FakeNetwork.problem(404, "not_held", 0);
+		assertThrows(LeaseLostException.class, () -> lease.renew(Duration.ofSeconds(100)));
+	}
+
+	@Test
+	void renewalThatOverlapsAHandoverIsNotALoss() {
+		Lease lease = request.withoutRenewal().lock();
+		network.server = (server, sent) -> {
+			if (sent.path().endsWith("/renew")) return FakeNetwork.problem(404, "not_held", 0);
+			assertThrows(RefusedException.class, () -> lease.renewer.renewNow(Map.of()));
+			return FakeNetwork.problem(409, "no_successor", 0);
+		};
+		assertEquals("no_successor", assertThrows(RefusedException.class, () -> lease.handOver("next")).code());
+		lease.check();
+	}
+
+	@Test
+	void retriedHandoverWithoutASuccessorKeepsTheLease() {
+		Lease lease = request.withoutRenewal().lock();
+		network.server = (server, sent) -> network.requests.size() == 2 ? null : FakeNetwork.problem(409, "no_successor", 0);
+		assertThrows(RefusedException.class, () -> lease.handOver("next"));
+		lease.check();
+		network.server = (server, sent) -> network.requests.size() == 4 ? null : FakeNetwork.problem(404, "not_held", 0);
+		lease.handOver("next");
+		assertFalse(lease.isHeld());
+	}
+
+	@Test
+	void usageIsReportedForEachLockEvenAfterALoss() throws Exception {
+		network.server = (server, sent) -> sent.body() == null ? FakeNetwork.problem(404, "not_held", 0)
+				: FakeNetwork.json(200, 0, Map.of("key", sent.body().get("key"), "ttl", 100, "expires_in", 100,
+						"names", List.of(Map.of("name", "x"), Map.of("name", "a&b"))));
+		Lease lease = request.and("a&b").withoutRenewal().lock();
+		network.sleep(101);
+		lease.used(3, "x");
+		lease.used(731, "a&b");
+		assertThrows(LeaseLostException.class, lease::close);
+		assertEquals("/v1/locks/x?used=3&usage=731:a%26b", network.requests.get(1).path());
+	}
+}
