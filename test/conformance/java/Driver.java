@@ -1,0 +1,196 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.github.doubledutch.DeadlockException;
+import io.github.doubledutch.DoubleDutch;
+import io.github.doubledutch.HeldException;
+import io.github.doubledutch.Lease;
+import io.github.doubledutch.LeaseLostException;
+import io.github.doubledutch.LockRequest;
+import io.github.doubledutch.RefusedException;
+import io.github.doubledutch.Session;
+import io.github.doubledutch.UnavailableException;
+import io.github.doubledutch.UnknownOutcomeException;
+import io.github.doubledutch.wire.Json;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BiConsumer;
+
+/**
+ * The conformance driver of the Java client. ../README.md defines the protocol. Each operation
+ * removes the fields that it understands, and any field that is left over is unsupported.
+ */
+public final class Driver {
+	/** The acquire options that apply to individual locks. */
+	private static final Map<String, BiConsumer<LockRequest, Object>> LOCK_OPTIONS = Map.of(
+			"mode", (request, value) -> request.shared(),
+			"slots", (request, value) -> request.slots(integer(value)),
+			"take", (request, value) -> request.take(integer(value)),
+			"per", (request, value) -> request.per(duration(value)));
+
+	/** The acquire options that apply to the whole request. */
+	private static final Map<String, BiConsumer<LockRequest, Object>> REQUEST_OPTIONS = Map.of(
+			"count", (request, value) -> request.any(integer(value)),
+			"ttl", (request, value) -> request.ttl(duration(value)),
+			"key", (request, value) -> request.key((String) value),
+			"owner", (request, value) -> request.owner((String) value),
+			"metadata", (request, value) -> request.metadata((String) value),
+			"lock_delay", (request, value) -> request.lockDelay(duration(value)));
+
+	private static final Map<Object, Object> HANDLES = new ConcurrentHashMap<>();
+	private static final PrintStream OUT = new PrintStream(System.out, true, UTF_8);
+
+	public static void main(String[] args) {
+		new BufferedReader(new InputStreamReader(System.in, UTF_8)).lines().forEach(line -> {
+			Thread thread = new Thread(() -> OUT.println(Json.write(reply(object(Json.read(line))))));
+			thread.setDaemon(true);
+			thread.start();
+		});
+	}
+
+	private static Map<String, Object> reply(Map<String, Object> request) {
+		Map<String, Object> reply = new HashMap<>(Map.of("id", request.remove("id")));
+		try {
+			handle(request, reply);
+			requireEmpty(request);
+		} catch (RuntimeException | Error e) {
+			reply.put("error", errorKind(e));
+			reply.put("message", e.toString());
+		}
+		return reply;
+	}
+
+	private static String errorKind(Throwable e) {
+		if (e instanceof UnsupportedOperationException) return "unsupported";
+		if (e instanceof HeldException) return "held";
+		if (e instanceof DeadlockException) return "deadlock";
+		if (e instanceof RefusedException || e instanceof IllegalArgumentException) return "rejected";
+		if (e instanceof LeaseLostException) return "lost";
+		if (e instanceof UnknownOutcomeException) return "unknown";
+		return e instanceof UnavailableException ? "unavailable" : "other";
+	}
+
+	private static void handle(Map<String, Object> request, Map<String, Object> reply) {
+		String op = (String) request.remove("op");
+		switch (op) {
+			case "connect" -> connect(request);
+			case "close" -> client(request).close();
+			case "acquire" -> acquire(request, reply);
+			case "check" -> ((Lease) HANDLES.get(request.remove("lease"))).check();
+			case "release" -> release(request);
+			case "open_session" -> HANDLES.put(request.remove("session"), client(request).session());
+			case "end_session" -> ((Session) HANDLES.get(request.remove("session"))).close();
+			case "inspect" -> reply.put("held", client(request).show((String) request.remove("name")).held());
+			case "once" -> {
+				Object result = request.remove("result");
+				reply.put("result", client(request).once((String) request.remove("name"), claim -> result).result());
+			}
+			default -> throw new UnsupportedOperationException(op);
+		}
+	}
+
+	private static void connect(Map<String, Object> request) {
+		DoubleDutch.Builder builder = DoubleDutch.builder(list(request.remove("servers")).toArray(String[]::new));
+		if (request.containsKey("try_timeout")) builder.tryTimeout(duration(request.remove("try_timeout")));
+		if (request.containsKey("retry_timeout")) builder.retryTimeout(duration(request.remove("retry_timeout")));
+		HANDLES.put(request.remove("client"), builder.build());
+	}
+
+	private static void acquire(Map<String, Object> request, Map<String, Object> reply) {
+		Object handle = request.remove("lease");
+		Object wait = request.remove("wait");
+		LockRequest built = build(request);
+		requireEmpty(request);
+		Optional<Lease> result = wait == null ? built.tryLock()
+				: Optional.of((duration(wait).isNegative() ? built : built.waitAtMost(duration(wait))).lock());
+		if (result.isEmpty()) {
+			reply.put("error", "held");
+			return;
+		}
+		Lease lease = result.get();
+		HANDLES.put(handle, lease);
+		reply.put("token", lease.token());
+		reply.put("locks", lease.names().stream().map(name -> Map.of("name", name, "permits", lease.permits(name))).toList());
+	}
+
+	/** Passes the leading plain names to one request(...) call, and the other locks to and(...). */
+	private static LockRequest build(Map<String, Object> request) {
+		DoubleDutch client = client(request);
+		Session session = request.containsKey("session") ? (Session) HANDLES.get(request.remove("session")) : null;
+		boolean isPool = request.containsKey("any");
+		List<?> locks = request.containsKey("lock") ? List.of(request.remove("lock")) : list(request.remove(isPool ? "any" : "names"));
+		if (locks.isEmpty()) throw new IllegalArgumentException("the API cannot express a request without a name");
+		Map<String, Object> defaults = new HashMap<>(request);
+		defaults.keySet().retainAll(LOCK_OPTIONS.keySet());
+		request.keySet().removeAll(defaults.keySet());
+
+		LockRequest built = null;
+		for (int i = 0; i < locks.size();) {
+			Object lock = locks.get(i++);
+			Map<String, Object> options = lock instanceof String ? new HashMap<>(defaults) : object(lock);
+			String name = lock instanceof String text ? text : (String) options.remove("name");
+			if (built == null) {
+				List<String> others = new ArrayList<>();
+				while (lock instanceof String && i < locks.size() && locks.get(i) instanceof String) others.add((String) locks.get(i++));
+				String[] rest = others.toArray(String[]::new);
+				built = session == null ? client.request(name, rest) : session.request(name, rest);
+			} else {
+				built.and(name);
+			}
+			apply(LOCK_OPTIONS, options, built);
+			requireEmpty(options);
+		}
+		if (isPool) built.any(1);
+		apply(REQUEST_OPTIONS, request, built);
+		return built;
+	}
+
+	private static void apply(Map<String, BiConsumer<LockRequest, Object>> setters, Map<String, Object> fields, LockRequest built) {
+		setters.forEach((field, setter) -> {
+			if (fields.containsKey(field)) setter.accept(built, fields.remove(field));
+		});
+	}
+
+	private static void release(Map<String, Object> request) {
+		try (Lease lease = (Lease) HANDLES.get(request.remove("lease"))) {
+			for (Object element : list(request.remove("used"))) {
+				Map<String, Object> report = object(element);
+				int amount = integer(report.get("amount"));
+				if (report.get("name") instanceof String name) lease.used(amount, name);
+				else lease.used(amount);
+			}
+		}
+	}
+
+	private static DoubleDutch client(Map<String, Object> request) {
+		return (DoubleDutch) HANDLES.get(request.remove("client"));
+	}
+
+	private static void requireEmpty(Map<String, Object> fields) {
+		if (!fields.isEmpty()) throw new UnsupportedOperationException(fields.keySet().toString());
+	}
+
+	@SuppressWarnings("unchecked") // JSON objects have string keys
+	private static Map<String, Object> object(Object value) {
+		return (Map<String, Object>) value;
+	}
+
+	private static List<?> list(Object value) {
+		return value == null ? List.of() : (List<?>) value;
+	}
+
+	private static int integer(Object value) {
+		return Math.toIntExact(((Number) value).longValue());
+	}
+
+	private static Duration duration(Object seconds) {
+		return Duration.ofMillis(Math.round(((Number) seconds).doubleValue() * 1000));
+	}
+}

@@ -1,0 +1,37 @@
+//go:build clients
+
+package conformance
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
+)
+
+// buildJavaDriver compiles the driver together with the client, and returns the class path.
+var buildJavaDriver = sync.OnceValues(func() (string, error) {
+	classes := filepath.Join(filepath.Dir(serverBinary), "java")
+	const client = "../../clients/java/client/src/main/java/io/github/doubledutch"
+	args := []string{"-J-XX:TieredStopAtLevel=1", "-encoding", "UTF-8", "-d", classes, "java/Driver.java"}
+	for _, pattern := range []string{client + "/*.java", client + "/*/*.java"} {
+		sources, _ := filepath.Glob(pattern) // the patterns are well-formed
+		args = append(args, sources...)
+	}
+	if out, err := exec.Command("javac", args...).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("javac: %w\n%s", err, out)
+	}
+	return classes, nil
+})
+
+func init() {
+	register(driver{name: "java", reusableAfterClose: true, start: func(t *testing.T, env []string) transport {
+		prereq.Tool(t, "javac")
+		classes, err := buildJavaDriver()
+		check(t, err)
+		return startProcess(t, exec.Command(prereq.Tool(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", classes, "Driver"), env)
+	}})
+}
