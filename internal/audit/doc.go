@@ -1,10 +1,12 @@
-// Package audit keeps a file that tells who gave which order: one line of JSON for each.
+// Package audit writes the audit log: one line of JSON for each administrative operation.
 //
-// A line is in the file, and synced, when Write returns: it outlives the process and a power cut, as the change does that it tells of. The
-// price is one sync for orders that are rare, and orders that come together share it. A process that dies between a change and its line leaves
-// none; its client has got no answer then, and the history of the lock tells of the break.
+// A line has been written and fsynced when Write returns, so it is as durable as the change that it
+// records. Administrative operations are rare, and concurrent ones share an fsync. If the process
+// dies between a change and its line, the line is missing. In that case the client has received no
+// response, and the lock's history still shows a force-release.
 //
-// Lines of orders that were carried out are never left out. They can't fill the disk of the data directory by themselves: each broken hold had
-// to be acquired first, and the server grants nothing when its disk is nearly full. Refused attempts cost their callers nothing, so a Pace
-// bounds them.
+// Lines for successful operations are never dropped. They cannot fill the data directory's disk by
+// themselves, because a lease must be granted before it can be force-released, and the server
+// grants nothing when its disk is nearly full. Denied attempts cost the caller nothing, so a
+// [Throttle] limits their lines.
 package audit

@@ -11,35 +11,37 @@ import (
 	"syscall"
 )
 
-// maxWaiting is how many bytes of lines a File keeps that it could not write.
-const maxWaiting = 1 << 20
+// maxPending is how many bytes a File buffers while writes are failing.
+const maxPending = 1 << 20
 
-var errTooMany = errors.New("too many lines wait for the file already")
+var errBufferFull = errors.New("too many lines wait for the file already")
 
-// File is a file that lines are appended to. Its methods may be called from any goroutine.
+// File is an append-only file of lines. It is safe for concurrent use.
 type File struct {
-	path string
-	safe atomic.Uint64 // how many of the lines that were ever added are in the file
+	path   string
+	synced atomic.Uint64 // number of lines that have been written and synced
 
-	mu      sync.Mutex // guards what follows
-	waiting []byte     // lines that are not in the file yet
+	mu      sync.Mutex // guards waiting and added
+	pending []byte     // lines that have not been written yet
 	added   uint64
 
-	disk    sync.Mutex // guards what follows, and is held while the disk works
+	disk    sync.Mutex // guards the fields below, and is held during I/O
 	file    *os.File
 	regular bool
-	torn    bool // it ends within a line
+	torn    bool // the file ends in the middle of a line
 }
 
-// Open opens a file, and makes it with the mode 0600 if there is none. It can also be a device, or a pipe that somebody reads.
+// Open opens a file for appending, and creates it with mode 0600 if necessary. The path may also be
+// a device, or a named pipe that has a reader.
 func Open(path string) (*File, error) {
 	f := &File{path: path}
 	return f, f.open()
 }
 
-// open replaces the file that is open, unless it fails.
+// open opens the path. It replaces the current file only on success.
 func (f *File) open() error {
-	file, err := os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600) // which does not wait for the reader of a pipe
+	// O_NONBLOCK makes opening a pipe without a reader fail instead of block.
+	file, err := os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600)
 	if errors.Is(err, syscall.ENXIO) {
 		return fmt.Errorf("nobody reads the pipe: %w", err)
 	}
@@ -51,7 +53,7 @@ func (f *File) open() error {
 		return errors.Join(err, file.Close())
 	}
 	if f.file != nil {
-		_ = f.file.Close() // everything in it is synced
+		_ = f.file.Close() // its contents are already synced
 	}
 	f.file, f.regular, f.torn = file, info.Mode().IsRegular(), false
 	if !f.regular {
@@ -60,12 +62,12 @@ func (f *File) open() error {
 	if info.Size() == 0 {
 		syncDir(filepath.Dir(f.path))
 	} else {
-		f.torn = endsWithin(f.path, info.Size())
+		f.torn = hasPartialLine(f.path, info.Size())
 	}
 	return nil
 }
 
-// syncDir has a new file survive a power cut, where the system can do that.
+// syncDir makes a new directory entry durable, on platforms that support it.
 func syncDir(path string) {
 	if d, err := os.Open(path); err == nil {
 		_ = d.Sync()
@@ -73,66 +75,67 @@ func syncDir(path string) {
 	}
 }
 
-// endsWithin tells whether the last line of a file has no end, as a power cut may leave it.
-func endsWithin(path string, size int64) bool {
+// hasPartialLine reports whether the file's last line is incomplete, as after a power loss.
+func hasPartialLine(path string, size int64) bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return false
 	}
-	defer func() { _ = file.Close() }() // it was only read
+	defer func() { _ = file.Close() }() // read-only
 	last := make([]byte, 1)
 	_, err = file.ReadAt(last, size-1)
 	return err == nil && last[0] != '\n'
 }
 
-// Reopen opens the path anew, since somebody may have moved the file away. After an error, the old file stays in use.
+// Reopen opens the path again, to support log rotation. On error, the old file stays in use.
 func (f *File) Reopen() error {
 	f.disk.Lock()
 	defer f.disk.Unlock()
 	return f.open()
 }
 
-// Write appends a line, which ends in a line end. After an error the line waits, and is written before the next one.
+// Write appends a line, which must end in a newline, and syncs it. On error the line stays
+// buffered, and is written before the next one.
 func (f *File) Write(line []byte) error {
 	f.mu.Lock()
-	if len(f.waiting) > maxWaiting {
+	if len(f.pending) > maxPending {
 		f.mu.Unlock()
-		return errTooMany
+		return errBufferFull
 	}
-	f.waiting = append(f.waiting, line...)
+	f.pending = append(f.pending, line...)
 	f.added++
 	f.mu.Unlock()
 	return f.Ready()
 }
 
-// Ready returns nil when all lines so far are in the file, or why they cannot be.
+// Ready flushes buffered lines. It returns nil if all lines so far are on disk.
 func (f *File) Ready() error {
 	f.mu.Lock()
-	mine := f.added
+	target := f.added
 	f.mu.Unlock()
-	if f.safe.Load() >= mine {
+	if f.synced.Load() >= target {
 		return nil
 	}
 	f.disk.Lock()
 	defer f.disk.Unlock()
-	if f.safe.Load() >= mine { // somebody else has written it with theirs
+	if f.synced.Load() >= target { // a concurrent call has flushed them
 		return nil
 	}
 	f.mu.Lock()
-	lines, upTo := f.waiting, f.added
-	f.waiting = nil
+	lines, upTo := f.pending, f.added
+	f.pending = nil
 	f.mu.Unlock()
 	if err := f.append(lines); err != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.waiting = append(lines, f.waiting...)
+		f.pending = append(lines, f.pending...)
 		return err
 	}
-	f.safe.Store(upTo)
+	f.synced.Store(upTo)
 	return nil
 }
 
-// append writes and syncs lines, or leaves the file as it was.
+// append writes and syncs lines. On error it tries to leave the file unchanged.
 func (f *File) append(lines []byte) error {
 	if f.torn {
 		if _, err := f.file.Write([]byte{'\n'}); err != nil {
@@ -145,13 +148,13 @@ func (f *File) append(lines []byte) error {
 		err = f.file.Sync()
 	}
 	if err != nil && n > 0 && f.regular {
-		f.torn = !f.takeBack(int64(n))
+		f.torn = !f.truncateLast(int64(n))
 	}
 	return err
 }
 
-// takeBack removes the last n bytes, which were just written.
-func (f *File) takeBack(n int64) bool {
+// truncateLast truncates the n bytes that were just written, and reports whether it succeeded.
+func (f *File) truncateLast(n int64) bool {
 	end, err := f.file.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return false

@@ -47,7 +47,7 @@ func TestFileIsAppendedTo(t *testing.T) {
 	}
 }
 
-func TestFileThatWasMoved(t *testing.T) {
+func TestReopenAfterRotation(t *testing.T) {
 	dir := t.TempDir()
 	path, old := filepath.Join(dir, "audit"), filepath.Join(dir, "audit.1")
 	f := open(t, path)
@@ -63,7 +63,7 @@ func TestFileThatWasMoved(t *testing.T) {
 	want(t, old, "one\ntwo\n")
 	want(t, path, "three\n")
 
-	// What cannot be opened leaves the old file in use.
+	// If the path cannot be opened, the old file stays in use.
 	if err := os.Rename(path, old); err != nil {
 		t.Fatal(err)
 	}
@@ -77,8 +77,8 @@ func TestFileThatWasMoved(t *testing.T) {
 	want(t, old, "three\nfour\n")
 }
 
-// TestLineThatWasCutOff: a power cut may leave a part of a line, which the next one must not continue.
-func TestLineThatWasCutOff(t *testing.T) {
+// A power loss may leave a partial line. The next line must not continue it.
+func TestPartialLastLineIsTerminated(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	if err := os.WriteFile(path, []byte("one\ntw"), 0o600); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestLineThatWasCutOff(t *testing.T) {
 	want(t, path, "one\ntw\nthree\n")
 }
 
-// TestFullDisk writes to a device that is always full, until another file is in its place.
+// Lines that could not be written are flushed once the file is replaced by a working one.
 func TestFullDisk(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip("there is no /dev/full")
@@ -120,7 +120,7 @@ func TestFullDisk(t *testing.T) {
 	want(t, path, "one\ntwo\n")
 }
 
-func TestManyWriteAtOnce(t *testing.T) {
+func TestConcurrentWrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	f := open(t, path)
 	const writers, lines = 20, 20
@@ -156,14 +156,14 @@ func TestLineIsBounded(t *testing.T) {
 	}
 }
 
-func TestLineIsForPeople(t *testing.T) {
+func TestLineIsNotHTMLEscaped(t *testing.T) {
 	if line := string(audit.Line{Detail: "rights lock:a/* -> lock:b/*", Owner: "<ann & bob>"}.JSON()); !strings.Contains(line, "lock:a/* -> lock:b/*") || !strings.Contains(line, "<ann & bob>") {
 		t.Error(line)
 	}
 }
 
-func TestPace(t *testing.T) {
-	p, now := audit.NewPace(2, 3), time.Unix(1000, 0)
+func TestThrottle(t *testing.T) {
+	p, now := audit.NewThrottle(2, 3), time.Unix(1000, 0)
 	for i, who := range []string{"a", "a", "a", "b", "b", "c"} {
 		if got, want := p.Allows(who, now), i < 2 || i == 3; got != want {
 			t.Errorf("attempt %d by %s: %v, want %v", i, who, got, want)

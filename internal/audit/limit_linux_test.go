@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/audit"
 )
 
-// TestPipe: orders would wait for somebody to read it.
+// A pipe without a reader must fail, or administrative operations would block on it.
 func TestPipe(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -38,8 +38,8 @@ func TestPipe(t *testing.T) {
 	}
 }
 
-// TestHalfALine lets the disk take the beginning of a line only. The file must not keep it, or the line would be there once and a half.
-func TestHalfALine(t *testing.T) {
+// A partially written line must be removed, because the whole line is written again later.
+func TestPartialWriteIsRolledBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	f := open(t, path)
 	write(t, f, "one")

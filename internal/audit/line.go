@@ -7,24 +7,25 @@ import (
 	"time"
 )
 
-// Outcomes of an order.
+// Outcomes of an operation.
 const (
 	Done    = "done"
-	Refused = "refused" // nothing was changed; Line.Code says why
-	Unknown = "unknown" // it may have taken effect
+	Refused = "refused" // nothing changed; Line.Code says why
+	Unknown = "unknown" // the operation may have taken effect
 )
 
-// Line is what the file says of one order. It has no room for a secret.
+// Line records one operation. It has no field for a secret.
 type Line struct {
 	Time string `json:"time"` // UTC, RFC 3339 with milliseconds
-	// Node is the name of the node that was asked.
+	// Node is the name of the node that received the request.
 	Node   string `json:"node,omitempty"`
 	Action string `json:"action"`
-	// Name is that of the lock, token or member.
+	// Name is the name of the lock, access token or member concerned.
 	Name string `json:"name,omitempty"`
-	// Detail is what else belongs to the action, such as the rights of a token.
+	// Detail has further arguments, such as an access token's permissions.
 	Detail string `json:"detail,omitempty"`
-	// Who is as whom the server knows the caller. Owner and Reason are what the caller says.
+	// Who is the authenticated caller. Owner and Reason are supplied by the caller and not
+	// verified.
 	Who      string `json:"who"`
 	Owner    string `json:"owner,omitempty"`
 	Reason   string `json:"reason,omitempty"`
@@ -32,19 +33,20 @@ type Line struct {
 	Remote   string `json:"remote"`
 	Outcome  string `json:"outcome"`
 	Code     string `json:"code,omitempty"`
-	// Holds is how many holds have ended.
+	// Holds is the number of leases that the operation ended.
 	Holds int `json:"holds,omitempty"`
-	// LeftOut is how many refused attempts have no line of their own since the last line that was written.
+	// LeftOut is the number of denied attempts that were not logged since the previous line.
 	LeftOut int `json:"left_out,omitempty"`
 }
 
-// Stamp is a time as lines have it.
+// Stamp formats a time for Line.Time.
 func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
 
-// maxText bounds each text of a line, in bytes. What a refused client sends may be longer than anything that the server accepts.
+// maxText limits each text field, in bytes. A rejected request can contain text that exceeds the
+// server's limits.
 const maxText = 1024
 
-// JSON returns the line with its end.
+// JSON encodes the line, including the final newline.
 func (l Line) JSON() []byte {
 	for _, s := range []*string{&l.Name, &l.Detail, &l.Owner, &l.Reason} {
 		if len(*s) > maxText {
@@ -53,7 +55,7 @@ func (l Line) JSON() []byte {
 	}
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false) // people read and search the file: -> stays as it is
-	_ = e.Encode(l)        // texts and numbers can always be written
+	e.SetEscapeHTML(false) // keep "->" readable and searchable
+	_ = e.Encode(l)        // strings and numbers cannot fail to encode
 	return b.Bytes()
 }

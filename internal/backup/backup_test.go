@@ -18,7 +18,7 @@ func header() Header {
 	}
 }
 
-// written is a backup of a state, which is written in parts of the given size.
+// written returns a backup of state, written in calls of part bytes each.
 func written(tb testing.TB, h Header, state []byte, part int) []byte {
 	tb.Helper()
 	var b bytes.Buffer
@@ -49,7 +49,7 @@ func stateOf(n int) []byte {
 }
 
 func TestRoundTrip(t *testing.T) {
-	for _, n := range []int{0, 1, 1000, maxPiece, maxPiece + 1, 3*maxPiece + 17} {
+	for _, n := range []int{0, 1, 1000, maxChunk, maxChunk + 1, 3*maxChunk + 17} {
 		state := stateOf(n)
 		file := written(t, header(), state, max(1, n/2+1))
 		for _, in := range []io.Reader{bytes.NewReader(file), iotest.DataErrReader(iotest.HalfReader(bytes.NewReader(file)))} {
@@ -68,15 +68,14 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-func TestTheBeginningIsForPeople(t *testing.T) {
+func TestHeaderIsHumanReadable(t *testing.T) {
 	lines := strings.SplitN(string(written(t, header(), stateOf(10), 10)), "\n", 3)
 	if lines[0] != "doubledutch-backup 1" || !strings.Contains(lines[1], `"index":12,"term":3,`) || !strings.Contains(lines[1], `"made":"2026-03-04T05:06:07Z"`) {
 		t.Errorf("%q", lines[:2])
 	}
 }
 
-// TestEveryCutIsRefused: a backup that ends early, wherever, is none.
-func TestEveryCutIsRefused(t *testing.T) {
+func TestEveryTruncationIsRejected(t *testing.T) {
 	file := written(t, header(), stateOf(300), 100)
 	for n := range file {
 		if _, _, err := Verify(bytes.NewReader(file[:n])); !errors.Is(err, ErrDamaged) {
@@ -91,8 +90,7 @@ func TestEveryCutIsRefused(t *testing.T) {
 	}
 }
 
-// TestEveryFlippedBitIsRefused: the checksum covers everything.
-func TestEveryFlippedBitIsRefused(t *testing.T) {
+func TestEveryFlippedBitIsRejected(t *testing.T) {
 	file := written(t, header(), stateOf(300), 100)
 	for i := range file {
 		for bit := range 8 {
@@ -118,8 +116,8 @@ func TestNewerVersion(t *testing.T) {
 	}
 }
 
-func TestHeadersThatCannotBe(t *testing.T) {
-	for _, spoil := range []func(*Header){
+func TestInvalidHeaders(t *testing.T) {
+	for _, corrupt := range []func(*Header){
 		func(h *Header) { h.ClusterID = "x" },
 		func(h *Header) { h.ClusterID = strings.Repeat("Z", 32) },
 		func(h *Header) { h.Node = strings.Repeat("n", maxText+1) },
@@ -132,7 +130,7 @@ func TestHeadersThatCannotBe(t *testing.T) {
 		func(h *Header) { h.Made = "2026-03-04T05:06:07+01:00" },
 	} {
 		h := header()
-		spoil(&h)
+		corrupt(&h)
 		if _, err := NewWriter(io.Discard, h); err == nil {
 			t.Errorf("%+v was written", h)
 		}
@@ -142,7 +140,7 @@ func TestHeadersThatCannotBe(t *testing.T) {
 			t.Errorf("%.20s: %v", line, err)
 		}
 	}
-	// What a newer program adds to the header means something.
+	// An unknown header field may be significant, so it is rejected.
 	file := string(written(t, header(), nil, 1))
 	if _, err := NewReader(strings.NewReader(strings.Replace(file, `{"cluster_id"`, `{"extra":1,"cluster_id"`, 1))); !errors.Is(err, ErrDamaged) {
 		t.Errorf("%v", err)
@@ -151,7 +149,7 @@ func TestHeadersThatCannotBe(t *testing.T) {
 
 var errBroken = errors.New("broken")
 
-func TestErrorsOfOthersComeThrough(t *testing.T) {
+func TestIOErrorsArePropagated(t *testing.T) {
 	file := written(t, header(), stateOf(300), 100)
 	for n := range file {
 		in := io.MultiReader(bytes.NewReader(file[:n]), iotest.ErrReader(errBroken))
@@ -172,7 +170,7 @@ func TestErrorsOfOthersComeThrough(t *testing.T) {
 	}
 }
 
-// full is a disk with little room.
+// full is a writer that fails after room bytes.
 type full struct {
 	w    io.Writer
 	room int
@@ -187,7 +185,7 @@ func (f *full) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// FuzzVerify: whatever the bytes, no panic and no more memory than a piece; and what is accepted is exactly what a Writer writes.
+// FuzzVerify checks that no input causes a panic, and that any accepted file round-trips.
 func FuzzVerify(f *testing.F) {
 	for _, n := range []int{0, 1, 100} {
 		f.Add(written(f, header(), stateOf(n), 50))
@@ -207,7 +205,7 @@ func FuzzVerify(f *testing.F) {
 			return
 		}
 		h, n, err := Verify(bytes.NewReader(written(t, r.Header(), state, len(state)+1)))
-		if err != nil || h != r.Header() || r.Size() != uint64(len(file)) || len(state) <= maxPiece && n > uint64(len(file)) {
+		if err != nil || h != r.Header() || r.Size() != uint64(len(file)) || len(state) <= maxChunk && n > uint64(len(file)) {
 			t.Fatalf("written again: %v, header %+v, %d bytes for %d", err, h, n, len(file))
 		}
 	})

@@ -1,18 +1,18 @@
-// Package backup is the form of a backup file: who it is of and from when, the state of the lock table as opaque bytes, and
-// a checksum over everything.
+// Package backup implements the backup file format: a header, the lock table's snapshot as opaque
+// bytes, and a SHA-256 checksum of everything.
 //
-// What a caller may rely on: a file of which Reader.Read has returned io.EOF is what a Writer has written, from its first
-// byte to its last (SHA-256), and nothing follows. Before that, nothing that was read may be believed.
+// When Reader.Read returns io.EOF, the file is exactly what a Writer wrote, with nothing appended.
+// Until then, no data that was read may be trusted.
 //
-// # Form
+// # Format
 //
-//	doubledutch-backup 1          version of this form
-//	{"cluster_id":…}              the Header, JSON on one line
-//	length, bytes; length, bytes  the state in pieces; length is 4 bytes, big-endian, 1 to 1 MiB
-//	0                             a length of 0: no more pieces
-//	length                        8 bytes, big-endian: how long the file is up to here, itself not counted
+//	doubledutch-backup 1          format version
+//	{"cluster_id":…}              the Header, as one line of JSON
+//	length, bytes; length, bytes  the state in chunks of 1 B to 1 MiB; length is a big-endian uint32
+//	0                             a zero length ends the chunks
+//	length                        big-endian uint64: the size of the file before this field
 //	checksum                      32 bytes: SHA-256 of everything before
 //
-// So `head -2 FILE` tells what a file is. A reader refuses a version and a header that it does not know, rather than to
-// understand half of it.
+// "head -2 FILE" therefore identifies a file. A Reader rejects unknown versions and header fields
+// rather than restoring a backup that it understands only in part.
 package backup

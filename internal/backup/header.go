@@ -8,49 +8,49 @@ import (
 	"time"
 )
 
-// Version is the newest form that this program reads, and the one that it writes.
+// Version is the format version that this package writes, and the newest that it reads.
 const Version = 1
 
-// Limits.
+// Limits and constants of the format.
 const (
-	maxHeader   = 4 << 10 // the JSON line, in bytes
-	maxPiece    = 1 << 20 // of the state, in bytes
-	maxText     = 256     // of a text in the header, in bytes
-	maxIndex    = 1 << 62 // of the log; a log that goes on from it has room
-	firstLine   = "doubledutch-backup "
-	sumLen      = 32
-	idLen       = 32 // hexadecimal digits of a cluster's id
-	madeLayout  = time.RFC3339
-	oldestMade  = 2000 // years between which a backup can have been made
-	youngestEnd = 10000
+	maxHeader  = 4 << 10 // bytes in the header line
+	maxChunk   = 1 << 20 // bytes in a chunk
+	maxText    = 256     // bytes in a header string
+	maxIndex   = 1 << 62 // leaves room for the Raft log to continue
+	firstLine  = "doubledutch-backup "
+	sumLen     = 32
+	idLen      = 32 // hexadecimal digits in a cluster ID
+	madeLayout = time.RFC3339
+	minYear    = 2000 // range of valid years in Header.Made
+	endYear    = 10000
 )
 
-// Errors. All that is wrong with a file wraps ErrDamaged or ErrNewer.
+// Every error about a file's contents wraps one of these.
 var (
-	// ErrDamaged: the file is no backup, was cut short, or is not what was written.
+	// ErrDamaged means that the file is not a backup, is truncated, or is corrupt.
 	ErrDamaged = errors.New("damaged backup")
-	// ErrNewer: a newer version of this program has written the file.
+	// ErrNewer means that the file has a newer format version.
 	ErrNewer = errors.New("the backup was written by a newer version")
 )
 
-// Header says what a backup is of. Times of the lock table are its own clock; Made is the time of day, for people.
+// Header describes a backup. Time is the lock table's own clock; Made is the wall-clock time.
 type Header struct {
-	ClusterID string `json:"cluster_id"` // of the cluster that was backed up
-	Node      string `json:"node"`       // name of the node that wrote it
-	Index     uint64 `json:"index"`      // of the newest log entry in it
-	Term      uint64 `json:"term"`       // of that entry; 0: not known
+	ClusterID string `json:"cluster_id"` // the cluster that was backed up
+	Node      string `json:"node"`       // the node that wrote the backup
+	Index     uint64 `json:"index"`      // the last Raft log entry included
+	Term      uint64 `json:"term"`       // the term of that entry, or 0 if unknown
 	Time      int64  `json:"time"`       // cluster time in nanoseconds
-	Epoch     uint64 `json:"epoch"`      // of the newest token
+	Epoch     uint64 `json:"epoch"`      // the current fencing token epoch
 	LastToken uint64 `json:"last_token"`
-	Locks     int    `json:"locks"`    // held, waited for or blocked
-	Holds     int    `json:"holds"`    // on these locks
-	Waiters   int    `json:"waiters"`  // in queues
-	Sessions  int    `json:"sessions"` // shared ones
+	Locks     int    `json:"locks"`    // locks that are held, waited for or delayed
+	Holds     int    `json:"holds"`    // leases on these locks
+	Waiters   int    `json:"waiters"`  // queue positions
+	Sessions  int    `json:"sessions"` // shared sessions
 	Made      string `json:"made"`     // RFC 3339, UTC, whole seconds
-	Server    string `json:"server"`   // version of the program that wrote it
+	Server    string `json:"server"`   // version of the server that wrote the backup
 }
 
-// encode gives the first two lines of a file.
+// encode returns the first two lines of a file.
 func (h *Header) encode() ([]byte, error) {
 	if err := h.check(); err != nil {
 		return nil, err
@@ -65,7 +65,8 @@ func (h *Header) encode() ([]byte, error) {
 	return fmt.Appendf(nil, "%s%d\n%s\n", firstLine, Version, line), nil
 }
 
-// parseHeader reads the JSON line. What Header does not know is refused, and any form in which encode would not write it.
+// parseHeader parses the header line. It accepts only the canonical encoding, and so rejects
+// unknown fields.
 func parseHeader(line []byte) (Header, error) {
 	var h Header
 	if err := json.Unmarshal(line, &h); err != nil {
@@ -93,13 +94,13 @@ func (h *Header) check() error {
 		return errors.New("its clock is negative")
 	case h.Locks < 0 || h.Holds < 0 || h.Waiters < 0 || h.Sessions < 0:
 		return errors.New("a count is negative")
-	case err != nil || made.Year() < oldestMade || made.Year() >= youngestEnd || made.UTC().Format(madeLayout) != h.Made:
+	case err != nil || made.Year() < minYear || made.Year() >= endYear || made.UTC().Format(madeLayout) != h.Made:
 		return errors.New("the time when it was made is malformed")
 	}
 	return nil
 }
 
-// MadeAt is the form of Made.
+// MadeAt formats a time for Header.Made.
 func MadeAt(t time.Time) string { return t.UTC().Format(madeLayout) }
 
 func isID(s string) bool {

@@ -13,17 +13,17 @@ import (
 	"strings"
 )
 
-// Reader reads the state out of a backup. It belongs to one goroutine.
+// Reader reads the state from a backup. It is not safe for concurrent use.
 type Reader struct {
 	in     *bufio.Reader
 	sum    hash.Hash
 	n      uint64 // bytes read
 	header Header
-	left   int   // of the present piece
-	err    error // the last one
+	left   int   // bytes left in the current chunk
+	err    error // sticky
 }
 
-// NewReader reads the header. The error wraps ErrDamaged or ErrNewer, or is what r said.
+// NewReader reads the header. An error wraps ErrDamaged, ErrNewer, or an error from r.
 func NewReader(r io.Reader) (*Reader, error) {
 	b := &Reader{in: bufio.NewReaderSize(r, 64<<10), sum: sha256.New()}
 	if err := b.readVersion(); err != nil {
@@ -37,10 +37,10 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return b, err
 }
 
-// Header returns the header. It is not to be believed before Read has returned io.EOF.
+// Header returns the header. It is unverified until Read has returned io.EOF.
 func (r *Reader) Header() Header { return r.header }
 
-// Size returns how many bytes of the file were read.
+// Size returns the number of bytes read from the file so far.
 func (r *Reader) Size() uint64 { return r.n }
 
 // readVersion reads the first line.
@@ -60,39 +60,39 @@ func (r *Reader) readVersion() error {
 	return nil
 }
 
-// line reads a line of at most most bytes, without its end.
-func (r *Reader) line(most int) ([]byte, error) {
+// line reads a line of at most maxLen bytes, and returns it without the newline.
+func (r *Reader) line(maxLen int) ([]byte, error) {
 	var line []byte
 	for {
 		c, err := r.in.ReadByte()
 		switch {
 		case err != nil:
-			return line, cut(err)
+			return line, readError(err)
 		case c == '\n':
 			r.count(append(line, c))
 			return line, nil
-		case len(line) == most:
+		case len(line) == maxLen:
 			return line, damaged("a line is too long")
 		}
 		line = append(line, c)
 	}
 }
 
-// count notes that p was read.
+// count adds p to the checksum and the size.
 func (r *Reader) count(p []byte) {
 	r.sum.Write(p)
 	r.n += uint64(len(p))
 }
 
-// cut is what it means that err came before the end.
-func cut(err error) error {
+// readError converts an error that occurred before the end of the backup.
+func readError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged("it is cut short")
 	}
 	return fmt.Errorf("read the backup: %w", err)
 }
 
-// Read reads the state. It returns io.EOF when all of it was read, the checksum is right and nothing follows.
+// Read reads the state. It returns io.EOF only if the checksum matches and no data follows it.
 func (r *Reader) Read(p []byte) (int, error) {
 	if r.err == nil && r.left == 0 {
 		r.err = r.next()
@@ -104,19 +104,19 @@ func (r *Reader) Read(p []byte) (int, error) {
 	r.count(p[:n])
 	r.left -= n
 	if err != nil {
-		r.err = cut(err)
+		r.err = readError(err)
 	}
 	return n, r.err
 }
 
-// next finds the next piece, or the end.
+// next reads the length of the next chunk, or the trailer.
 func (r *Reader) next() error {
 	var length [4]byte
 	if err := r.full(length[:]); err != nil {
 		return err
 	}
 	n := binary.BigEndian.Uint32(length[:])
-	if n > maxPiece {
+	if n > maxChunk {
 		return damaged("a piece of %d bytes", n)
 	}
 	if n == 0 {
@@ -129,13 +129,13 @@ func (r *Reader) next() error {
 // full reads exactly len(p) bytes.
 func (r *Reader) full(p []byte) error {
 	if _, err := io.ReadFull(r.in, p); err != nil {
-		return cut(err)
+		return readError(err)
 	}
 	r.count(p)
 	return nil
 }
 
-// end reads the length and the checksum. The result is io.EOF if they are right.
+// end verifies the trailer, and returns io.EOF if it is valid.
 func (r *Reader) end() error {
 	at := r.n
 	var length [8]byte
@@ -153,7 +153,7 @@ func (r *Reader) end() error {
 	if _, err := r.in.ReadByte(); err == nil {
 		return damaged("something follows its end")
 	} else if !errors.Is(err, io.EOF) {
-		return cut(err)
+		return readError(err)
 	}
 	return io.EOF
 }

@@ -7,15 +7,15 @@ import (
 	"io"
 )
 
-// Writer writes a backup. It belongs to one goroutine.
+// Writer writes a backup. It is not safe for concurrent use.
 type Writer struct {
 	out io.Writer
 	sum hash.Hash
 	n   uint64
-	err error // the first one
+	err error // sticky
 }
 
-// NewWriter writes h to w and returns a Writer of the state that follows.
+// NewWriter writes the header to w, and returns a Writer for the state.
 func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	b := &Writer{out: w, sum: sha256.New()}
 	lines, err := h.encode()
@@ -25,7 +25,7 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	return b, b.put(lines)
 }
 
-// put writes p, counted and summed.
+// put writes p and adds it to the checksum and the size.
 func (w *Writer) put(p []byte) error {
 	if w.err != nil {
 		return w.err
@@ -37,22 +37,23 @@ func (w *Writer) put(p []byte) error {
 	return err
 }
 
-// Write writes a part of the state.
+// Write writes part of the state.
 func (w *Writer) Write(p []byte) (n int, err error) {
 	for len(p) > 0 {
-		piece := p[:min(len(p), maxPiece)]
-		if err := w.put(binary.BigEndian.AppendUint32(nil, uint32(len(piece)))); err != nil {
+		chunk := p[:min(len(p), maxChunk)]
+		if err := w.put(binary.BigEndian.AppendUint32(nil, uint32(len(chunk)))); err != nil {
 			return n, err
 		}
-		if err := w.put(piece); err != nil {
+		if err := w.put(chunk); err != nil {
 			return n, err
 		}
-		n, p = n+len(piece), p[len(piece):]
+		n, p = n+len(chunk), p[len(chunk):]
 	}
 	return n, nil
 }
 
-// Close writes the end, without which the backup is worth nothing. It does not close what is written to.
+// Close writes the trailer, without which the backup is invalid. It does not close the underlying
+// writer.
 func (w *Writer) Close() error {
 	if err := w.put(make([]byte, 4)); err != nil {
 		return err

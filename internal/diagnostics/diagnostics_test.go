@@ -13,7 +13,7 @@ import (
 
 const now = locktable.Time(100 * time.Hour)
 
-// held is a lock that somebody has had for so long, with so much of its lifetime left.
+// held returns a lock that has been held for since, and whose lease expires after left.
 func held(name string, since, left, ttl time.Duration, waiters int) *locktable.LockInfo {
 	return &locktable.LockInfo{
 		Name: name, NumHolders: 1, NumWaiters: waiters,
@@ -21,19 +21,19 @@ func held(name string, since, left, ttl time.Duration, waiters int) *locktable.L
 	}
 }
 
-// past are n holds that took d each.
+// past returns n past leases that each lasted d.
 func past(n int, d time.Duration) []locktable.PastHold {
 	return slices.Repeat([]locktable.PastHold{{Since: now.Add(-time.Hour), Ended: now.Add(-time.Hour + d)}}, n)
 }
 
-func TestJudge(t *testing.T) {
+func TestAnalyze(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		lock    *locktable.LockInfo
-		past    []locktable.PastHold
-		trouble Trouble
-		want    string // kinds, in order
-		says    string
+		name     string
+		lock     *locktable.LockInfo
+		past     []locktable.PastHold
+		trouble  Trouble
+		want     string // expected kinds, in order
+		wantText string
 	}{
 		{"a renewed hold", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
 		{"nobody knows what is usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(4, time.Second), Trouble{}, "", ""},
@@ -76,7 +76,7 @@ func TestJudge(t *testing.T) {
 		},
 		{"few polls", &locktable.LockInfo{Name: "a"}, nil, Trouble{Polls: 19}, "", ""},
 	} {
-		found := Judge(c.lock, c.past, &c.trouble, now)
+		found := Analyze(c.lock, c.past, &c.trouble, now)
 		var kinds, texts []string
 		for _, f := range found {
 			kinds = append(kinds, string(f.Kind))
@@ -85,8 +85,8 @@ func TestJudge(t *testing.T) {
 				t.Errorf("%s: %+v", c.name, f)
 			}
 		}
-		if got := strings.Join(kinds, " "); got != c.want || !strings.Contains(strings.Join(texts, "\n"), c.says) {
-			t.Errorf("%s: %q, want %q and %q in\n%s", c.name, got, c.want, c.says, strings.Join(texts, "\n"))
+		if got := strings.Join(kinds, " "); got != c.want || !strings.Contains(strings.Join(texts, "\n"), c.wantText) {
+			t.Errorf("%s: %q, want %q and %q in\n%s", c.name, got, c.want, c.wantText, strings.Join(texts, "\n"))
 		}
 	}
 }
@@ -115,11 +115,11 @@ func TestRecorder(t *testing.T) {
 	}
 	r.Each(func(name string, _ Trouble) { t.Errorf("%s is still told", name) })
 
-	// A flood of names neither grows the memory nor drives out what happens now.
-	for i := range 3 * maxTroubled {
+	// A flood of names neither grows memory nor evicts current records.
+	for i := range 3 * maxLocks {
 		poll(fmt.Sprint("flood", i))
 	}
-	if len(r.locks) != maxTroubled || r.Trouble("flood0").Polls != 1 {
+	if len(r.locks) != maxLocks || r.Trouble("flood0").Polls != 1 {
 		t.Errorf("%d locks are remembered, and %+v of the first", len(r.locks), r.Trouble("flood0"))
 	}
 	clock = clock.Add(period)
@@ -144,12 +144,12 @@ func TestSurvey(t *testing.T) {
 	}
 }
 
-func TestSpoken(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		-time.Second: "0s", 120 * time.Millisecond: "120ms", 12340 * time.Millisecond: "12.3s", 250 * time.Second: "4m10s",
 		125 * time.Minute: "2h05m", 76 * time.Hour: "3d4h",
 	} {
-		if got := Spoken(d); got != want {
+		if got := FormatDuration(d); got != want {
 			t.Errorf("%v: %s, want %s", d, got, want)
 		}
 	}

@@ -1,6 +1,8 @@
-// Package diagnostics finds the locks that need attention, and says why and what to change: long queues, holds that last longer than
-// usual, leases that are about to expire or were lost, refused deadlocks, clients that ask again and again instead of waiting.
+// Package diagnostics finds locks that need an operator's attention, explains why, and suggests a
+// fix. It detects long queues, unusually long leases, leases that are about to expire or have
+// expired, deadlocks, and clients that poll instead of waiting.
 //
-// It changes nothing. A Recorder sees each log entry and remembers, within bounds, what went wrong during the last hour. Judge combines
-// that with the present state of one lock. A Survey keeps the findings that matter most.
+// The package only observes. A [Recorder] sees each log entry and keeps bounded statistics of the
+// last hour. [Analyze] combines them with the current state of one lock. A [Survey] keeps the most
+// important findings across all locks.
 package diagnostics

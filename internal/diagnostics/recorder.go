@@ -8,36 +8,36 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// maxTroubled is how many locks a Recorder remembers.
-const maxTroubled = 4096
+// maxLocks is the number of locks that a Recorder tracks.
+const maxLocks = 4096
 
-// Recorder remembers what went wrong with which lock during the last hour, for at most 4,096 locks. Its methods may be called
-// from any goroutine.
+// Recorder keeps statistics of the last hour's problems, for a bounded number of locks. It is safe
+// for concurrent use.
 type Recorder struct {
 	now func() time.Time
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	locks map[string]*record
-	full  int64 // the period in which there was nothing to forget for another lock
+	full  int64 // the period in which eviction last found nothing to evict
 }
 
-// record is what is remembered of one lock.
+// record holds the statistics of one lock.
 type record struct {
 	lost, deadlocks, polls window
-	newest                 int64 // the period of the last trouble
+	newest                 int64 // the period of the most recent problem
 	trouble                Trouble
 }
 
-// Trouble is what went wrong with one lock during the last hour.
+// Trouble summarizes one lock's problems in the last hour.
 type Trouble struct {
-	// Leases that expired, deadlocks that were refused, and acquires that were refused because their client did not want to wait.
+	// The numbers of expired leases, rejected deadlocks, and failed try-locks.
 	Lost, Deadlocks, Polls int
-	// The newest lost lease: its owner, its lifetime, and how long the lock was held.
+	// The most recent expired lease: its owner, its TTL, and how long it lasted.
 	LostOwner        string
 	LostTTL, LostFor time.Duration
-	// The newest deadlock: who waits for whom, from the refused client back to itself.
+	// The most recent deadlock cycle, starting at the rejected client.
 	Cycle []locktable.Wait
-	// Who asked last without waiting.
+	// The owner of the most recent failed try-lock.
 	PollOwner string
 }
 
@@ -46,7 +46,7 @@ func NewRecorder(now func() time.Time) *Recorder {
 	return &Recorder{now: now, locks: make(map[string]*record)}
 }
 
-// Applied records what went wrong in one log entry. It is fast if nothing did.
+// Applied records the problems in one log entry. It is cheap if there are none.
 func (r *Recorder) Applied(cmds []*command.Command, out []locktable.Outcome, events []locktable.Event) {
 	for i := range out {
 		if code := out[i].Code; i < len(cmds) && (code == locktable.Held || code == locktable.Deadlock) {
@@ -93,7 +93,7 @@ func (r *Recorder) update(name string, what func(rec *record, period int64)) {
 	defer r.mu.Unlock()
 	rec := r.locks[name]
 	if rec == nil {
-		if len(r.locks) >= maxTroubled && !r.makeRoomLocked(period) {
+		if len(r.locks) >= maxLocks && !r.evictLocked(period) {
 			return
 		}
 		rec = &record{}
@@ -103,9 +103,10 @@ func (r *Recorder) update(name string, what func(rec *record, period int64)) {
 	what(rec, period)
 }
 
-// makeRoomLocked forgets the locks whose last trouble is the longest ago, and tells whether there were any. If all had trouble in the
-// present period, it does not search again until the next one, so that a flood of names costs little.
-func (r *Recorder) makeRoomLocked(period int64) bool {
+// evictLocked evicts the locks whose last problem is oldest, and reports whether it evicted any.
+// If all locks had a problem in the current period, it does not scan again until the next period,
+// so a flood of names is cheap.
+func (r *Recorder) evictLocked(period int64) bool {
 	if r.full == period {
 		return false
 	}
@@ -125,7 +126,7 @@ func (r *Recorder) makeRoomLocked(period int64) bool {
 	return true
 }
 
-// Trouble returns what went wrong with a lock during the last hour.
+// Trouble returns a lock's problems in the last hour.
 func (r *Recorder) Trouble(name string) Trouble {
 	period := periodOf(r.now())
 	r.mu.Lock()
@@ -136,7 +137,7 @@ func (r *Recorder) Trouble(name string) Trouble {
 	return Trouble{}
 }
 
-// Each calls f for every lock with trouble during the last hour, in no order.
+// Each calls f for every lock that had a problem in the last hour, in no particular order.
 func (r *Recorder) Each(f func(name string, t Trouble)) {
 	period := periodOf(r.now())
 	r.mu.Lock()
@@ -160,7 +161,7 @@ func (rec *record) at(period int64) Trouble {
 	return t
 }
 
-// periods is how many pieces the last hour has.
+// The last hour is divided into periods.
 const (
 	periods = 12
 	period  = time.Hour / periods
@@ -168,10 +169,10 @@ const (
 
 func periodOf(t time.Time) int64 { return t.UnixNano() / int64(period) }
 
-// window counts what happened during the last hour, to five minutes.
+// window is a sliding one-hour counter with a resolution of five minutes.
 type window struct {
 	counts [periods]int
-	newest int64 // the period that was counted last
+	newest int64 // the most recent period in counts
 }
 
 func (w *window) add(period int64) {
@@ -187,7 +188,7 @@ func (w *window) sum(period int64) (n int) {
 	return n
 }
 
-// forget clears the periods that have begun since the last call.
+// forget resets the counts of the periods that have started since the last call.
 func (w *window) forget(period int64) {
 	for p := max(w.newest+1, period-periods+1); p <= period; p++ {
 		w.counts[p%periods] = 0

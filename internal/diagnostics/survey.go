@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Survey gathers the findings of many locks and keeps those that matter most.
+// Survey collects the findings of many locks and keeps the most important ones.
 type Survey struct {
 	limit int
 	top   []Finding
-	// Locks that were looked at, and the findings of each kind, those included that are not kept.
+	// The number of locks examined, and of findings by kind, including those that were not kept.
 	Locks int
 	Count map[Kind]int
 }
@@ -18,7 +18,7 @@ type Survey struct {
 // NewSurvey returns a Survey that keeps up to limit findings.
 func NewSurvey(limit int) *Survey { return &Survey{limit: limit, Count: make(map[Kind]int)} }
 
-// Add adds the findings about one more lock.
+// Add adds the findings of one lock.
 func (s *Survey) Add(found []Finding) {
 	s.Locks++
 	for i := range found {
@@ -30,7 +30,7 @@ func (s *Survey) Add(found []Finding) {
 	}
 }
 
-// Findings returns what was kept, the most important first.
+// Findings returns the retained findings, most important first.
 func (s *Survey) Findings() []Finding {
 	s.prune()
 	return s.top

@@ -85,7 +85,7 @@ func (c *Call) MayHaveReceived(left bool) bool {
 		return true
 	}
 	from := http1Conn(c.R)
-	return from != nil && !netutil.TurnedAway(from)
+	return from != nil && !netutil.Undelivered(from)
 }
 
 // Deliver answers 200 to a grant by d, and hands the answer to the kernel. If that fails, the desk takes the grant back.

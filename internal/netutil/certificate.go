@@ -12,32 +12,35 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// Certificate is a TLS certificate, perhaps with the authorities of client certificates. Their files are read again when they change. If one of
-// them does not load, all that was in use stays so.
+// Certificate is a server's TLS certificate and, optionally, the CAs of client certificates. It
+// reloads their files when they change. If any file fails to load, the previous contents of all of
+// them stay in use.
 type Certificate struct {
 	certFile, keyFile string
-	clientCA          string // empty: clients are not asked for certificates
+	clientCA          string // empty if clients are not asked for certificates
 	log               *slog.Logger
 
-	mu      sync.Mutex // guards what follows; held while a few small files are read, at most once a second
+	// mu guards the fields below. It is held while a few small files are read, at most once a
+	// second.
+	mu      sync.Mutex
 	current *tls.Certificate
 	clients *x509.CertPool
 	seen    fileStamps
-	refused fileStamps // the last files that were looked at, if they did not load
+	refused fileStamps // the files' last state, if it failed to load
 	checked time.Time
 }
 
-// How long a look at the files holds.
+// certCheckEvery is the minimum interval between checks of the files.
 const certCheckEvery = time.Second
 
-// fileStamps tells two states of the files apart.
+// fileStamps identifies a version of the three files.
 type fileStamps [3]struct {
 	modified time.Time
 	size     int64
 }
 
-// LoadCertificate reads a certificate and its key from PEM files, and the authorities whose client certificates are taken, unless clientCA is
-// empty.
+// LoadCertificate reads a certificate and its private key from PEM files. If clientCA is not empty,
+// it also reads the CAs that client certificates are verified against.
 func LoadCertificate(certFile, keyFile, clientCA string, log *slog.Logger) (*Certificate, error) {
 	c := &Certificate{certFile: certFile, keyFile: keyFile, clientCA: clientCA, log: log}
 	stamps, err := c.stamps()
@@ -50,8 +53,8 @@ func LoadCertificate(certFile, keyFile, clientCA string, log *slog.Logger) (*Cer
 	return c, nil
 }
 
-// Config returns the configuration of a server that shows the certificate and speaks the protocols, if any are named. A client may come without
-// a certificate; one that it shows is verified.
+// Config returns a server configuration that presents the certificate and offers the given ALPN
+// protocols. A client certificate is optional, but is verified if the client sends one.
 func (c *Certificate) Config(protocols ...string) *tls.Config {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: c.get, NextProtos: protocols}
 	if c.clientCA == "" {
@@ -71,13 +74,13 @@ func (c *Certificate) Config(protocols ...string) *tls.Config {
 	return config
 }
 
-// get is tls.Config.GetCertificate.
+// get implements tls.Config.GetCertificate.
 func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	now, _ := c.fresh()
 	return now, nil
 }
 
-// fresh returns what is in the files.
+// fresh returns the current certificate and client CAs, after reloading them if necessary.
 func (c *Certificate) fresh() (*tls.Certificate, *x509.CertPool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,7 +113,8 @@ func (c *Certificate) refreshLocked() {
 	c.refused = stamps
 }
 
-// Reload reads the files now, whether they seem to have changed or not. If they cannot be used, the old certificate stays in use.
+// Reload reads the files now, even if they appear unchanged. On error, the old certificate stays in
+// use.
 func (c *Certificate) Reload() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +125,7 @@ func (c *Certificate) Reload() error {
 	return c.load(stamps)
 }
 
-// load reads the files. It is called by LoadCertificate, or with mu held.
+// load reads the files. The caller must hold mu, unless c is not shared yet.
 func (c *Certificate) load(stamps fileStamps) error {
 	pair, err := values.ReadKeyPair(c.certFile, c.keyFile)
 	if err != nil {

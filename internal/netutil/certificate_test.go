@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
 
-// pair is a certificate and its key in files that change.
+// pair is a certificate file and a key file that the test replaces.
 type pair struct {
 	t         *testing.T
 	ca        string
@@ -22,7 +22,8 @@ type pair struct {
 	written   time.Time
 }
 
-// write puts a certificate for the name in place, with its key. The clock of the test stands still, so each pair gets a later time.
+// write installs a new certificate and key for name. Virtual time may not have advanced, so each
+// pair gets an explicitly later modification time.
 func (p *pair) write(name string) {
 	p.t.Helper()
 	made, err := peer.MakeNode(p.ca, name, []string{"localhost"})
@@ -40,8 +41,9 @@ func (p *pair) write(name string) {
 	}
 }
 
-// TestCertificateIsReadAgain: when its files change, and no more than once a second. What cannot be used leaves the old one in use.
-func TestCertificateIsReadAgain(t *testing.T) {
+// Changed files are reloaded, at most once a second. Invalid files leave the old certificate in
+// use.
+func TestCertificateIsReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		if err := peer.MakeCA(dir); err != nil {
@@ -54,23 +56,23 @@ func TestCertificateIsReadAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shows := func(want, when string) {
+		expectServed := func(want, when string) {
 			t.Helper()
-			shown, err := c.Config().GetCertificate(nil)
+			served, err := c.Config().GetCertificate(nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			leaf, err := x509.ParseCertificate(shown.Certificate[0])
+			leaf, err := x509.ParseCertificate(served.Certificate[0])
 			if err != nil || leaf.Subject.CommonName != want {
 				t.Errorf("%s: %s, %v; want %s", when, leaf.Subject.CommonName, err, want)
 			}
 		}
-		shows("first", "at the start")
+		expectServed("first", "at the start")
 		p.write("second")
-		shows("first", "too early")
+		expectServed("first", "too early")
 		time.Sleep(time.Second)
-		shows("second", "after the change")
-		complaints := func(want int) {
+		expectServed("second", "after the change")
+		expectErrorsLogged := func(want int) {
 			t.Helper()
 			if n := strings.Count(logs.String(), "the old one stays"); n != want {
 				t.Errorf("%d complaints, want %d", n, want)
@@ -81,9 +83,9 @@ func TestCertificateIsReadAgain(t *testing.T) {
 		}
 		for range 2 {
 			time.Sleep(time.Second)
-			shows("second", "beside a missing file")
+			expectServed("second", "beside a missing file")
 		}
-		complaints(1)
+		expectErrorsLogged(1)
 		if err := os.Rename(p.cert+".old", p.cert); err != nil {
 			t.Fatal(err)
 		}
@@ -92,9 +94,9 @@ func TestCertificateIsReadAgain(t *testing.T) {
 		}
 		for range 3 {
 			time.Sleep(time.Second)
-			shows("second", "beside a broken file")
+			expectServed("second", "beside a broken file")
 		}
-		complaints(2)
+		expectErrorsLogged(2)
 		if c.Reload() == nil {
 			t.Error("a broken file was read")
 		}
@@ -102,11 +104,11 @@ func TestCertificateIsReadAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		shows("second", "beside a missing file")
+		expectServed("second", "beside a missing file")
 		p.write("third")
 		if err := c.Reload(); err != nil {
 			t.Error(err)
 		}
-		shows("third", "when told to read")
+		expectServed("third", "when told to read")
 	})
 }

@@ -1,8 +1,10 @@
-// Package netutil knows the connections of clients below all protocols: whether anybody is still there.
+// Package netutil manages client connections below the protocol level: listeners, connection
+// limits, TLS certificates, and detecting that a client has disconnected.
 //
-// A client that hangs up while it waits must leave the queue. Nobody reads from its connection while its request is handled, and whoever
-// reads ahead sees no end behind what the client has sent already: a late line end, a pipelined request. So the system is asked for the end
-// of the connection, below TLS and whatever has been read.
+// A waiter that disconnects must leave the queue. Reading from the connection cannot detect this
+// reliably, because nothing reads while a request is being handled, and a read-ahead would stop at
+// data that the client has already sent, such as a pipelined request. The package therefore asks
+// the kernel for the state of the socket, below TLS and any buffering.
 package netutil
 
 import (
@@ -11,13 +13,13 @@ import (
 	"time"
 )
 
-// How long, in steps, a reset is waited for after an answer to a client that seems gone.
+// Undelivered polls for a TCP reset resetChecks times, at intervals of resetCheck.
 const (
 	resetCheck  = 5 * time.Millisecond
 	resetChecks = 20
 )
 
-// Raw returns the descriptor of a connection, below TLS; nil if it has none.
+// Raw returns the socket underneath a connection, unwrapping TLS. It returns nil if there is none.
 func Raw(nc net.Conn) syscall.RawConn {
 	if above, ok := nc.(interface{ NetConn() net.Conn }); ok {
 		nc = above.NetConn()
@@ -33,9 +35,10 @@ func Raw(nc net.Conn) syscall.RawConn {
 	return raw
 }
 
-// TurnedAway tells whether the answer to a client that has ended its sending half, or its connection, was turned away. The
-// system of a client that is gone answers with a reset, for which TurnedAway waits a moment. Where the system does not tell, it was.
-func TurnedAway(raw syscall.RawConn) bool {
+// Undelivered reports whether a response that was just written to a closed or half-closed
+// connection failed to arrive. A fully closed peer responds with a TCP reset, for which Undelivered
+// waits up to 100 ms. If the platform cannot tell, it returns true.
+func Undelivered(raw syscall.RawConn) bool {
 	if raw == nil || !SeesHangups {
 		return true
 	}

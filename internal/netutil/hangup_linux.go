@@ -8,46 +8,46 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SeesHangups: the system tells of an end of the connection although data is unread before it.
+// SeesHangups reports whether the platform can detect a disconnect while there is unread data.
 const SeesHangups = true
 
-// HungUp tells whether the other side has closed the connection or its sending half, or the connection is broken. Where
-// there is nothing to ask (nil) it has: nobody would ever notice.
+// HungUp reports whether the peer has closed or half-closed the connection, or the connection is
+// broken. It returns true for a nil raw, because a disconnect could never be detected.
 func HungUp(raw syscall.RawConn) bool {
 	return raw == nil || poll(raw, unix.POLLRDHUP)
 }
 
-// wasReset tells whether the connection is broken: nothing can be sent over it any more.
+// wasReset reports whether the connection is broken, so that nothing more can be sent.
 func wasReset(raw syscall.RawConn) bool { return poll(raw, 0) }
 
-// poll tells whether one of the events is there, or an error or a hang-up of both sides, which need not be asked for.
+// poll reports whether one of the events is pending. POLLERR and POLLHUP are always included.
 func poll(raw syscall.RawConn, events int16) bool {
 	p, _ := probes.Get().(*probe)
 	defer probes.Put(p)
-	p.fd[0], p.there = unix.PollFd{Events: events}, false
-	err := raw.Control(p.look)
-	return p.there || err != nil // an error: this side has closed it
+	p.fd[0], p.ready = unix.PollFd{Events: events}, false
+	err := raw.Control(p.call)
+	return p.ready || err != nil // Control fails if this side has closed the connection
 }
 
-// probe is a look at a connection. Each grant takes one, so they are used again.
+// probe holds the arguments of a ppoll call. Probes are pooled, because every grant uses one.
 type probe struct {
-	fd     [1]unix.PollFd
-	atOnce unix.Timespec // zero
-	there  bool
-	look   func(fd uintptr)
+	fd      [1]unix.PollFd
+	timeout unix.Timespec // a zero timeout
+	ready   bool
+	call    func(fd uintptr)
 }
 
 var probes = sync.Pool{New: func() any {
 	p := &probe{}
-	p.look = p.ask
+	p.call = p.ppoll
 	return p
 }}
 
-func (p *probe) ask(fd uintptr) {
+func (p *probe) ppoll(fd uintptr) {
 	p.fd[0].Fd = int32(fd)
-	n, err := unix.Ppoll(p.fd[:], &p.atOnce, nil)
+	n, err := unix.Ppoll(p.fd[:], &p.timeout, nil)
 	for errors.Is(err, unix.EINTR) {
-		n, err = unix.Ppoll(p.fd[:], &p.atOnce, nil)
+		n, err = unix.Ppoll(p.fd[:], &p.timeout, nil)
 	}
-	p.there = n > 0
+	p.ready = n > 0
 }

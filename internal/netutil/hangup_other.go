@@ -4,16 +4,16 @@ package netutil
 
 import "syscall"
 
-// SeesHangups: here an end of the connection is not seen while data is unread before it.
+// SeesHangups reports whether the platform can detect a disconnect while there is unread data.
 const SeesHangups = false
 
-// Watch watches nothing: net/http reads ahead and ends the request's context, up to the first byte that comes.
+// Watch does nothing on this platform. net/http reads ahead and cancels the request's context on a
+// disconnect, but only until the first further byte arrives.
 func Watch(syscall.RawConn, func()) uint64 { return 0 }
 
 func Forget(syscall.RawConn, uint64) {}
 
-// HungUp cannot tell.
+// HungUp always returns false, because this platform cannot tell.
 func HungUp(syscall.RawConn) bool { return false }
 
-// wasReset cannot tell.
 func wasReset(syscall.RawConn) bool { return false }

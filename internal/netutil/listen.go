@@ -9,13 +9,15 @@ import (
 	"time"
 )
 
-// A connection on which nothing comes is probed after SilentAfter, and is broken if no answer comes within ProbeTimeout.
+// TCP keepalive settings. A connection is probed after it has been idle for SilentAfter, and is
+// dropped if the peer does not respond within ProbeTimeout.
 const (
 	SilentAfter  = 20 * time.Second
 	ProbeTimeout = 10 * time.Second
 )
 
-// Listen binds host:port. If the host is a name for this machine, the address must be one indeed.
+// Listen listens on hostport. If the host is a loopback name such as localhost, Listen fails unless
+// it resolves to a loopback address.
 func Listen(hostport string) (net.Listener, error) {
 	lc := net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: SilentAfter, Interval: ProbeTimeout / 2, Count: 2}}
 	ln, err := lc.Listen(context.Background(), "tcp", hostport)
@@ -30,7 +32,7 @@ func Listen(hostport string) (net.Listener, error) {
 	return ln, nil
 }
 
-// IsLoopback tells whether host is localhost, a name below it, or a loopback address: only this machine can reach it.
+// IsLoopback reports whether host is localhost, a subdomain of it, or a loopback address.
 func IsLoopback(host string) bool {
 	host = strings.ToLower(host)
 	if host == "localhost" || strings.HasSuffix(host, ".localhost") {

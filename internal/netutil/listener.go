@@ -11,67 +11,71 @@ import (
 	"time"
 )
 
-// Limiter bounds how many connections all its listeners have open at a time.
+// Limiter limits the number of open connections across all its listeners.
 type Limiter struct {
 	total, perIP int
 	counter      Counter
-	turnedAway   chan struct{} // as many as are told at once that there is no place for them
-	scarce       atomic.Bool   // connections are
+	rejecting    chan struct{} // semaphore for connections that are being sent a rejection
+	scarce       atomic.Bool   // whether the server is close to the total limit
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	open  int
 	byIP  map[netip.Prefix]int
 	conns map[*limitedConn]struct{}
 }
 
-// Counter counts connections. Its methods are called from many goroutines.
+// Counter receives connection metrics. It must be safe for concurrent use.
 type Counter interface {
 	Opened()
 	Closed()
-	// Refused is told which bound it was: that of one address, or the total.
+	// Refused reports a rejected connection, and whether the per-IP limit caused it rather than the
+	// total limit.
 	Refused(perIP bool)
 }
 
 const (
-	minTurnedAway   = 8
-	maxTurnedAway   = 64
-	turnAwayTimeout = 2 * time.Second
+	minRejecting  = 8
+	maxRejecting  = 64
+	rejectTimeout = 2 * time.Second
 )
 
-// NewLimiter returns a Limiter for so many connections in total and from one address; negative: no bound. With perIP 0 an address may have
-// as many as there are, until they become scarce. Clients on this machine are exempt from perIP.
+// NewLimiter returns a Limiter with a total limit and a per-IP limit. A negative value means no
+// limit. If perIP is 0, an address is unlimited until connections become scarce, and then limited
+// to [FairPerIP]. Loopback clients are exempt from the per-IP limit.
 func NewLimiter(total, perIP int, counter Counter) *Limiter {
-	away := maxTurnedAway
-	if total >= 0 { // they are open, too, and the system may not allow more than a few
-		away = min(max(minTurnedAway, total/4), maxTurnedAway)
+	rejecting := maxRejecting
+	if total >= 0 { // These connections use file descriptors too, of which there may be few.
+		rejecting = min(max(minRejecting, total/4), maxRejecting)
 	}
 	return &Limiter{
 		total: total, perIP: perIP, counter: counter,
-		turnedAway: make(chan struct{}, away), byIP: make(map[netip.Prefix]int), conns: make(map[*limitedConn]struct{}),
+		rejecting: make(chan struct{}, rejecting), byIP: make(map[netip.Prefix]int), conns: make(map[*limitedConn]struct{}),
 	}
 }
 
-// TurnAway answers a client whose connection is beyond a bound: that of its address if crowded, else the total. It has a deadline, and need not
-// close the connection.
-type TurnAway func(nc net.Conn, crowded bool)
+// RejectFunc sends a protocol-specific error to a connection that exceeds a limit: the per-IP limit
+// if crowded is true, and otherwise the total limit. The caller sets a deadline and closes the
+// connection.
+type RejectFunc func(nc net.Conn, perIPExceeded bool)
 
-// Bound returns ln without the connections that are beyond the bounds. Those get an answer from turnAway, if it is not nil, and are closed.
-func (l *Limiter) Bound(ln net.Listener, turnAway TurnAway) net.Listener {
-	return &limitedListener{ln, l, turnAway}
+// Bound wraps ln so that Accept returns only connections within the limits. Other connections are
+// passed to reject, if it is not nil, and closed.
+func (l *Limiter) Bound(ln net.Listener, reject RejectFunc) net.Listener {
+	return &limitedListener{ln, l, reject}
 }
 
 type limitedListener struct {
 	net.Listener
-	limiter  *Limiter
-	turnAway TurnAway
+	limiter *Limiter
+	reject  RejectFunc
 }
 
-// Accept returns the next connection that is within the bounds.
+// Accept returns the next connection that is within the limits.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil {
-			return nil, err // as it is: net/http looks at its type
+			return nil, err // not wrapped, because net/http inspects its type
 		}
 		c := &limitedConn{Conn: conn, limiter: l.limiter, from: origin(conn.RemoteAddr()), raw: Raw(conn)}
 		v := l.limiter.admit(c)
@@ -79,21 +83,21 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			l.limiter.counter.Opened()
 			return c, nil
 		}
-		l.limiter.counter.Refused(v == crowded)
-		l.refuse(conn, v == crowded)
+		l.limiter.counter.Refused(v == perIPExceeded)
+		l.refuse(conn, v == perIPExceeded)
 	}
 }
 
-// verdict is what becomes of a new connection.
+// verdict is the result of admission control for a new connection.
 type verdict uint8
 
 const (
-	admitted verdict = iota
-	full             // there are as many as may be
-	crowded          // its address has as many as it may
+	admitted      verdict = iota
+	full                  // the total limit is reached
+	perIPExceeded         // the per-IP limit is reached
 )
 
-// admit counts a connection that is within the bounds.
+// admit registers the connection if it is within the limits.
 func (l *Limiter) admit(c *limitedConn) verdict {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,8 +105,8 @@ func (l *Limiter) admit(c *limitedConn) verdict {
 		return full
 	}
 	if c.from.IsValid() {
-		if l.crowdedLocked(c.from) {
-			return crowded
+		if l.perIPExceededLocked(c.from) {
+			return perIPExceeded
 		}
 		l.byIP[c.from]++
 	}
@@ -111,8 +115,8 @@ func (l *Limiter) admit(c *limitedConn) verdict {
 	return admitted
 }
 
-// crowdedLocked tells whether an address has as many connections as it may.
-func (l *Limiter) crowdedLocked(from netip.Prefix) bool {
+// perIPExceededLocked reports whether an address has reached the per-IP limit.
+func (l *Limiter) perIPExceededLocked(from netip.Prefix) bool {
 	if l.perIP == 0 {
 		return l.scarce.Load() && l.byIP[from] >= FairPerIP
 	}
@@ -132,8 +136,9 @@ func (l *Limiter) leave(c *limitedConn) {
 	}
 }
 
-// origin is what counts as one address: an IPv4 address, or the /64 that one IPv6 customer has. It is not valid for
-// loopback and for what is no IP address: those are not counted.
+// origin returns the prefix to which the per-IP limit applies: an IPv4 address, or an IPv6 /64,
+// which is what one subscriber typically has. It returns the zero prefix for loopback and non-IP
+// addresses, which are exempt.
 func origin(a net.Addr) netip.Prefix {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok {
@@ -151,24 +156,25 @@ func origin(a net.Addr) netip.Prefix {
 	return p
 }
 
-// refuse has a client turned away, and closes. To close at once would throw the answer away together with what was not read, so a few
-// connections at a time are given a moment; the others are just closed.
-func (l *limitedListener) refuse(conn net.Conn, crowded bool) {
-	if l.turnAway == nil {
+// refuse sends a rejection and closes the connection. Closing a socket with unread data resets it
+// and discards the response, so refuse first drains the connection for a moment. Only a few
+// connections get this treatment at a time; the rest are closed at once.
+func (l *limitedListener) refuse(conn net.Conn, perIPExceeded bool) {
+	if l.reject == nil {
 		_ = conn.Close()
 		return
 	}
 	select {
-	case l.limiter.turnedAway <- struct{}{}:
+	case l.limiter.rejecting <- struct{}{}:
 	default:
 		_ = conn.Close()
 		return
 	}
 	go func() {
-		defer func() { <-l.limiter.turnedAway }()
+		defer func() { <-l.limiter.rejecting }()
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(turnAwayTimeout))
-		l.turnAway(conn, crowded)
+		_ = conn.SetDeadline(time.Now().Add(rejectTimeout))
+		l.reject(conn, perIPExceeded)
 		if half, ok := conn.(interface{ CloseWrite() error }); ok {
 			_ = half.CloseWrite()
 		}
@@ -176,20 +182,20 @@ func (l *limitedListener) refuse(conn net.Conn, crowded bool) {
 	}()
 }
 
-// limitedConn leaves the count when it is closed, once.
+// limitedConn is a connection that counts towards the limits until it is closed.
 type limitedConn struct {
 	net.Conn
 	limiter *Limiter
 	from    netip.Prefix
 	once    sync.Once
 
-	raw syscall.RawConn // nil: there is no descriptor
+	raw syscall.RawConn // nil if there is no socket
 
-	deadline sync.Mutex // guards what follows, and the read deadline of Conn
-	readBy   time.Time  // zero: none
+	deadline     sync.Mutex // guards readDeadline and the read deadline of Conn
+	readDeadline time.Time  // zero if there is no deadline
 }
 
-// SyscallConn lets Raw find the descriptor.
+// SyscallConn exposes the socket to [Raw].
 func (c *limitedConn) SyscallConn() (syscall.RawConn, error) {
 	if c.raw == nil {
 		return nil, errors.ErrUnsupported
@@ -197,7 +203,7 @@ func (c *limitedConn) SyscallConn() (syscall.RawConn, error) {
 	return c.raw, nil
 }
 
-// Close closes the connection.
+// Close closes the connection and frees its place in the limits. It may be called repeatedly.
 func (c *limitedConn) Close() error {
 	c.once.Do(func() {
 		c.limiter.leave(c)

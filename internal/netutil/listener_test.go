@@ -12,27 +12,27 @@ import (
 	"time"
 )
 
-// counts is a Counter for one goroutine.
-type counts struct{ open, full, crowded int }
+// counts is a Counter that is not safe for concurrent use.
+type counts struct{ open, full, perIPExceeded int }
 
 func (n *counts) Opened() { n.open++ }
 func (n *counts) Closed() { n.open-- }
 func (n *counts) Refused(perIP bool) {
 	if perIP {
-		n.crowded++
+		n.perIPExceeded++
 	} else {
 		n.full++
 	}
 }
 
-// silentFor returns how long it takes until the server closes a silent connection.
+// silentFor returns how long the server takes to close an idle connection.
 func silentFor(c net.Conn) time.Duration {
 	start := time.Now()
 	_, _ = io.Copy(io.Discard, c)
 	return time.Since(start)
 }
 
-// fakeListener gives out connections that seem to come from anywhere.
+// fakeListener returns in-memory connections with the given remote addresses.
 type fakeListener struct {
 	net.Listener
 	from  []string
@@ -57,7 +57,7 @@ type fakeConn struct {
 
 func (c *fakeConn) RemoteAddr() net.Addr { return c.from }
 
-func TestBoundPerAddress(t *testing.T) {
+func TestPerIPLimit(t *testing.T) {
 	from := func(addrs ...string) (accepted []string, n *counts) {
 		n = &counts{}
 		l := NewLimiter(-1, 2, n).Bound(&fakeListener{from: addrs}, nil)
@@ -79,7 +79,7 @@ func TestBoundPerAddress(t *testing.T) {
 		{[]string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "[::1]:1", "[::1]:2", "[::1]:3"}, 6},
 	} {
 		got, n := from(c.addrs...)
-		if len(got) != c.want || n.crowded != len(c.addrs)-c.want {
+		if len(got) != c.want || n.perIPExceeded != len(c.addrs)-c.want {
 			t.Errorf("%v: accepted %v", c.addrs, got)
 		}
 	}
@@ -95,8 +95,8 @@ func TestClosingTwiceCountsOnce(t *testing.T) {
 	}
 }
 
-// TestWaitersStayWhenConnectionsAreScarce: from a client that waits for a lock nothing is expected, and no deadline is set.
-func TestWaitersStayWhenConnectionsAreScarce(t *testing.T) {
+// A waiter's connection has no read deadline, so scarcity must not give it one.
+func TestScarcityDoesNotDisconnectWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		under := &fakeListener{from: []string{"192.0.2.1:1", "192.0.2.1:2", "192.0.2.1:3"}}
 		l := NewLimiter(4, 0, &counts{}).Bound(under, nil)
@@ -127,8 +127,8 @@ func TestWaitersStayWhenConnectionsAreScarce(t *testing.T) {
 	})
 }
 
-// TestOneAddressWhenConnectionsAreScarce: it may have as many connections as it likes, until others need them.
-func TestOneAddressWhenConnectionsAreScarce(t *testing.T) {
+// One address may use most connections, but not the ones that other addresses need.
+func TestScarcityLimitsOneAddress(t *testing.T) {
 	const total = 4 * FairPerIP
 	from := strings.Fields(strings.Repeat("192.0.2.1:1 ", total) + "192.0.2.2:1")
 	l := NewLimiter(total, 0, &counts{}).Bound(&fakeListener{from: from}, nil)
@@ -145,8 +145,8 @@ func TestOneAddressWhenConnectionsAreScarce(t *testing.T) {
 	}
 }
 
-// TestListenersShareTheBound: the limit is that of the server, whichever of its ports a client comes to.
-func TestListenersShareTheBound(t *testing.T) {
+// The total limit applies to all of a server's ports together.
+func TestListenersShareTheTotalLimit(t *testing.T) {
 	n := &counts{}
 	l := NewLimiter(2, -1, n)
 	for i := range 3 {
@@ -160,23 +160,23 @@ func TestListenersShareTheBound(t *testing.T) {
 	}
 }
 
-// TestFewAreTurnedAwayAtATime: where the system allows few open files, those who are told that there is no place must not take the rest.
-func TestFewAreTurnedAwayAtATime(t *testing.T) {
+// Connections that are being rejected must not use up the remaining file descriptors.
+func TestConcurrentRejectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told atomic.Int32
+		var called atomic.Int32
 		end := make(chan struct{})
 		l := NewLimiter(50, -1, &counts{}).Bound(&fakeListener{from: strings.Fields(strings.Repeat("192.0.2.1:1 ", 200))}, func(net.Conn, bool) {
-			told.Add(1)
+			called.Add(1)
 			<-end
 		})
 		for err := error(nil); err == nil; {
 			_, err = l.Accept()
 		}
 		synctest.Wait()
-		if n := told.Load(); n != 12 {
+		if n := called.Load(); n != 12 {
 			t.Errorf("%d are told at a time", n)
 		}
 		close(end)
-		time.Sleep(turnAwayTimeout) // virtual
+		time.Sleep(rejectTimeout) // virtual time
 	})
 }

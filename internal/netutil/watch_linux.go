@@ -9,24 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watcher tells of hang-ups. It has an epoll instance of its own beside the runtime's, which cannot be asked for this: an end
-// of the connection is told although data is unread before it, and nobody has to read, so that a client that waits costs
-// no goroutine more. Waiting for the instance itself is left to the runtime, so that it costs no thread either.
+// watcher detects disconnects with its own epoll instance, because the runtime's poller does not
+// expose EPOLLRDHUP. That event fires even if there is unread data, and needs no reader, so a
+// waiter costs no additional goroutine. The runtime polls the epoll descriptor itself, so the
+// watcher needs no thread either.
 type watcher struct {
 	start sync.Once
-	fd    int // of the instance; negative: there is none
+	fd    int // the epoll instance, or negative if it could not be created
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	newest  uint64
 	watched map[uint64]func()
 }
 
-// hangups serves the whole process, and never ends.
+// hangups is shared by the whole process and never stops.
 var hangups watcher
 
-// Watch has gone called, once, when the other side closes the connection or its sending half, or has done so. It
-// returns a name for the watch, which must be forgotten. There is one for a connection at a time. What cannot be watched is
-// gone: nobody would ever notice.
+// Watch calls gone once, when the peer closes or half-closes the connection, or if it already has.
+// It returns an ID that must be passed to [Forget]. A connection can have one watch at a time. If
+// the connection cannot be watched, gone is called immediately, because a disconnect could never be
+// detected.
 func Watch(raw syscall.RawConn, gone func()) uint64 {
 	hangups.start.Do(hangups.open)
 	name := hangups.enter(gone)
@@ -39,11 +41,12 @@ func Watch(raw syscall.RawConn, gone func()) uint64 {
 	return name
 }
 
-// Forget ends a watch. What it would have called may just be called.
+// Forget cancels a watch. A call of its callback may still be in progress.
 func Forget(raw syscall.RawConn, name uint64) {
 	hangups.leave(name)
 	if raw != nil && hangups.fd >= 0 {
-		// A connection that this side has closed has left already.
+		// This fails harmlessly if the connection is closed, which has removed it from the
+		// instance.
 		_ = control(raw, func(fd int) error { return unix.EpollCtl(hangups.fd, unix.EPOLL_CTL_DEL, fd, nil) })
 	}
 }
@@ -60,7 +63,7 @@ func (w *watcher) open() {
 	if w.fd = fd; err != nil {
 		return
 	}
-	// A descriptor that does not block is one that the runtime waits for.
+	// os.NewFile registers a non-blocking descriptor with the runtime's poller.
 	_ = unix.SetNonblock(fd, true)
 	raw, err := os.NewFile(uintptr(fd), "hang-ups").SyscallConn()
 	if err != nil {
@@ -79,7 +82,7 @@ func (w *watcher) enter(gone func()) uint64 {
 	return w.newest
 }
 
-// leave forgets a watch and returns what it was to call; nil: it has been forgotten before.
+// leave removes a watch and returns its callback, or nil if it was already removed.
 func (w *watcher) leave(name uint64) (gone func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -96,7 +99,7 @@ func (w *watcher) run(raw syscall.RawConn) {
 			n, _ = unix.EpollWait(int(fd), events[:], 0)
 			return n > 0
 		})
-		if err != nil { // the runtime cannot wait for it
+		if err != nil { // the runtime cannot poll it, so block a thread
 			n, _ = unix.EpollWait(w.fd, events[:], -1)
 		}
 		for i := range events[:max(n, 0)] {

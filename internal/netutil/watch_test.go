@@ -7,11 +7,10 @@ import (
 	"time"
 )
 
-// patience bounds what only something that hangs will miss.
-const patience = time.Minute
+// hangTimeout is a deadline that only a hanging test misses.
+const hangTimeout = time.Minute
 
-// TestHangupBeforeTheWatch: a connection whose client has gone before anybody watched it is told of at once, and one that this side
-// has closed, too.
+// Watch reports a connection that either side had already closed.
 func TestHangupBeforeTheWatch(t *testing.T) {
 	if !SeesHangups {
 		t.Skip("this system does not tell")
@@ -23,25 +22,25 @@ func TestHangupBeforeTheWatch(t *testing.T) {
 		} else {
 			_ = client.Close()
 		}
-		told := make(chan struct{})
-		name := Watch(Raw(server), func() { close(told) })
-		receive(t, told)
+		called := make(chan struct{})
+		name := Watch(Raw(server), func() { close(called) })
+		receive(t, called)
 		Forget(Raw(server), name)
 	}
 }
 
-// TestForgottenWatch: what was watched and is not any more is not told of, and the connection can be watched again.
-func TestForgottenWatch(t *testing.T) {
+// A cancelled watch does not fire, and the connection can be watched again.
+func TestForgetCancelsWatch(t *testing.T) {
 	client, server := connected(t)
 	Forget(Raw(server), Watch(Raw(server), func() { t.Error("the watch was forgotten") }))
-	told := make(chan struct{})
-	name := Watch(Raw(server), func() { close(told) })
+	called := make(chan struct{})
+	name := Watch(Raw(server), func() { close(called) })
 	defer Forget(Raw(server), name)
 	_ = client.Close()
-	receive(t, told)
+	receive(t, called)
 }
 
-// connected returns the two ends of a connection.
+// connected returns both ends of a TCP connection.
 func connected(t *testing.T) (client, server net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -62,7 +61,7 @@ func receive(t *testing.T, c <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-c:
-	case <-time.After(patience):
+	case <-time.After(hangTimeout):
 		t.Fatal("nobody noticed that the client hung up")
 	}
 }

@@ -44,12 +44,12 @@ const (
 type auditor struct {
 	server          *Server
 	file            *audit.File // nil: there is none
-	refused, logged *audit.Pace
+	refused, logged *audit.Throttle
 }
 
 // openAudit opens the file of --audit-log.
 func (s *Server) openAudit() (err error) {
-	s.audit = &auditor{server: s, refused: audit.NewPace(refusedEach, refusedAll), logged: audit.NewPace(loggedAll, loggedAll)}
+	s.audit = &auditor{server: s, refused: audit.NewThrottle(refusedEach, refusedAll), logged: audit.NewThrottle(loggedAll, loggedAll)}
 	if s.config.AuditLog == "" {
 		return nil
 	}

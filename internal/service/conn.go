@@ -245,5 +245,5 @@ func (c *Conn) Disconnected() bool {
 
 // MayHaveReceived tells whether an answer that was written may have got to the client.
 func (c *Conn) MayHaveReceived(left bool) bool {
-	return !left && c.ctx.Err() == nil || !netutil.TurnedAway(c.raw)
+	return !left && c.ctx.Err() == nil || !netutil.Undelivered(c.raw)
 }

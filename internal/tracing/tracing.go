@@ -1,7 +1,8 @@
-// Package tracing sends OpenTelemetry traces: one span for each request over HTTP, as a part of the client's trace, and in it one for each
-// change that has to be agreed on and made safe. It is off, and costs nothing, unless the usual variables name a collector.
+// Package tracing exports OpenTelemetry traces. Each HTTP request is a span in the client's trace,
+// with a child span for each command that it commits. Tracing is off, and costs nothing, unless the
+// standard environment variables name a collector.
 //
-// Names of locks, owners and keys are in no span.
+// Spans contain no lock names, owners or lock keys.
 package tracing
 
 import (
@@ -24,13 +25,14 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Tracer makes the spans of one server. A nil Tracer makes none.
+// Tracer creates the spans of one server. A nil Tracer means that tracing is off.
 type Tracer struct {
 	provider *sdk.TracerProvider
 	tracer   trace.Tracer
 }
 
-// New returns a tracer as the environment wants it (OTEL_EXPORTER_OTLP_ENDPOINT and its relatives), or nil if it names no collector.
+// New returns a Tracer configured by OTEL_EXPORTER_OTLP_ENDPOINT and related environment variables,
+// or nil if they name no collector.
 func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error) {
 	variable, endpoint := setting("ENDPOINT")
 	if endpoint == "" || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" {
@@ -40,13 +42,13 @@ func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error)
 		return nil, fmt.Errorf("%s is %q, and this server sends traces by http/protobuf only; collectors take it at port 4318", name, p)
 	}
 	to, err := url.Parse(endpoint)
-	if err != nil || to.Host == "" { // localhost:4318 is read as a URL of the scheme localhost
+	if err != nil || to.Host == "" { // "localhost:4318" parses as a URL with the scheme "localhost"
 		log.Warn("no traces are sent: their address does not look like http://collector:4318", "variable", variable)
 		return nil, nil
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		if about := (*url.Error)(nil); errors.As(err, &about) {
-			err = about.Err // without the address
+			err = about.Err // the URL may contain credentials
 		}
 		log.Warn("some traces could not be sent", "error", err)
 	}))
@@ -59,12 +61,13 @@ func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error)
 		return nil, fmt.Errorf("traces: %w", err)
 	}
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(res))
-	to.RawQuery = "" // some collectors want a key there
+	to.RawQuery = "" // some collectors take an API key there
 	log.Info("sending traces", "endpoint", to.Redacted())
 	return &Tracer{provider, provider.Tracer("github.com/doubledutch-lock/doubledutch")}, nil
 }
 
-// setting returns a setting of the exporter, and its variable: that for traces goes before that for everything.
+// setting returns an exporter setting and the name of its environment variable. The variable for
+// traces takes precedence over the general one.
 func setting(what string) (name, value string) {
 	name = "OTEL_EXPORTER_OTLP_TRACES_" + what
 	if value = os.Getenv(name); value == "" {
@@ -74,7 +77,7 @@ func setting(what string) (name, value string) {
 	return name, value
 }
 
-// Close sends what is left.
+// Close flushes pending spans.
 func (t *Tracer) Close(ctx context.Context) error {
 	if t == nil {
 		return nil
@@ -82,7 +85,8 @@ func (t *Tracer) Close(ctx context.Context) error {
 	return t.provider.Shutdown(ctx)
 }
 
-// Request begins the span of a request, and returns it with what ends the span, which is told the status of the answer, or 0 if there was none.
+// Request starts a request's span. It returns the request with the span in its context, and a
+// function that ends the span. Pass it the response status, or 0 if no response was sent.
 func (t *Tracer) Request(r *http.Request, route string) (*http.Request, func(status int)) {
 	ctx := propagation.TraceContext{}.Extract(r.Context(), propagation.HeaderCarrier(r.Header))
 	ctx, span := t.tracer.Start(ctx, r.Method+" "+route, trace.WithSpanKind(trace.SpanKindServer),
@@ -98,14 +102,15 @@ func (t *Tracer) Request(r *http.Request, route string) (*http.Request, func(sta
 	}
 }
 
-// Change begins the span of a change to the lock table, and returns what ends it.
+// Change starts the span of a command to the lock table, and returns a function that ends it.
 func (t *Tracer) Change(ctx context.Context, kind string) (context.Context, func(err error)) {
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ctx, func(error) {}
 	}
 	ctx, span := t.tracer.Start(ctx, "log entry", trace.WithAttributes(attribute.String("doubledutch.command", kind)))
 	return ctx, func(err error) {
-		if err != nil && !errors.Is(err, context.Canceled) { // by a client that left
+		// cancellation means that the client left
+		if err != nil && !errors.Is(err, context.Canceled) {
 			span.SetStatus(codes.Error, "")
 		}
 		span.End()

@@ -17,7 +17,7 @@ func TestVariables(t *testing.T) {
 	for _, c := range []struct {
 		variables string
 		on        bool
-		wrong     string // the variable that an error names
+		wrong     string // the environment variable that the error must name
 	}{
 		{"", false, ""},
 		{"ENDPOINT=" + at, true, ""},

@@ -177,7 +177,7 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 				l := &page[i]
 				trouble := lately[l.Name]
 				delete(lately, l.Name)
-				kept.Add(visible(diagnostics.Judge(l, t.History(l.Name, usualHolds), &trouble, t.Now())))
+				kept.Add(visible(diagnostics.Analyze(l, t.History(l.Name, usualHolds), &trouble, t.Now())))
 				after = l.Name
 			}
 		})
@@ -187,7 +187,7 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 	}
 	v.locks = kept.Locks
 	for name, trouble := range lately {
-		kept.Add(visible(diagnostics.Judge(&locktable.LockInfo{Name: name}, nil, &trouble, 0)))
+		kept.Add(visible(diagnostics.Analyze(&locktable.LockInfo{Name: name}, nil, &trouble, 0)))
 	}
 	v.findings, v.counts = kept.Findings(), kept.Count
 	return v, nil

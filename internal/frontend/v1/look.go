@@ -30,7 +30,7 @@ func (l *look) take(t *locktable.Table, name, key string, now locktable.Time, tr
 	}
 	l.day = daytimeOf(t, now, oldest(&l.lock, now))
 	l.chain = t.Explain(name, maxChain)
-	l.found = diagnostics.Judge(&l.lock, t.History(name, usualHolds), trouble, now)
+	l.found = diagnostics.Analyze(&l.lock, t.History(name, usualHolds), trouble, now)
 	if k, ok := locktable.ParseKey(key); ok {
 		if info, ok := t.Key(k); ok && !info.Task && (info.Lock == name || slices.Contains(info.Names, name)) {
 			l.mine = &info

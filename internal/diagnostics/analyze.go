@@ -1,0 +1,234 @@
+package diagnostics
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// Kind is the type of a finding. Its values are part of the HTTP API.
+type Kind string
+
+// The kinds of findings.
+const (
+	Deadlock  Kind = "deadlock"   // acquires were rejected because they would have deadlocked
+	LongHold  Kind = "long_hold"  // a lease is unusually long, and there are waiters
+	Expiring  Kind = "expiring"   // a lease is about to expire and is not being renewed
+	Lost      Kind = "lost_lease" // leases expired instead of being released
+	LongQueue Kind = "long_queue" // there are many waiters
+	ShortTTL  Kind = "short_ttl"  // the work takes about the TTL, and is not renewed
+	Polling   Kind = "polling"    // clients poll instead of waiting in the queue
+)
+
+// Kinds lists all kinds, from most to least important.
+var Kinds = []Kind{Deadlock, LongHold, Expiring, Lost, LongQueue, ShortTTL, Polling}
+
+// Finding is one problem with one lock.
+type Finding struct {
+	Kind Kind
+	Lock string
+	// Weight ranks findings. Higher is more important.
+	Weight float64
+	// Text states the problem and Advice the fix. Both are for humans.
+	Text, Advice string
+	// Figures has the numbers in Text in machine-readable form: counts, and durations in seconds.
+	Figures []Figure
+	// Others lists the other locks that Text names.
+	Others []string
+}
+
+// Figure is a named number.
+type Figure struct {
+	Name  string
+	Value float64
+}
+
+// Thresholds for findings.
+const (
+	manyWaiters    = 5
+	manyPolls      = 20
+	fewPastHolds   = 5                // fewer past leases are too few to tell what is usual
+	shortHold      = 10 * time.Second // a shorter lease is never reported as too long
+	minReportedTTL = 5 * time.Second  // a shorter TTL is always about to expire
+)
+
+// Analyze returns the findings for one lock. l must include the lock's first holders and waiters,
+// past is its lease history, which may be empty, and now is the cluster time.
+func Analyze(l *locktable.LockInfo, past []locktable.PastHold, t *Trouble, now locktable.Time) []Finding {
+	a := analysis{lock: l, trouble: t, now: now}
+	for i := range past {
+		a.usual = append(a.usual, past[i].Ended.Sub(past[i].Since))
+	}
+	slices.Sort(a.usual)
+	a.deadlocks()
+	a.holder()
+	a.lost()
+	a.queue()
+	a.polls()
+	return a.found
+}
+
+type analysis struct {
+	lock    *locktable.LockInfo
+	trouble *Trouble
+	now     locktable.Time
+	usual   []time.Duration // durations of past leases, sorted
+	found   []Finding
+}
+
+func (a *analysis) add(kind Kind, weight float64, text, advice string, figures ...Figure) {
+	a.found = append(a.found, Finding{Kind: kind, Lock: a.lock.Name, Weight: weight, Text: text, Advice: advice, Figures: figures})
+}
+
+func (a *analysis) deadlocks() {
+	n := a.trouble.Deadlocks
+	if n == 0 {
+		return
+	}
+	text := fmt.Sprintf("The server refused %s in the last hour that would have waited for %s.", count(n, "request", "requests"), map[bool]string{true: "itself", false: "themselves"}[n == 1])
+	if len(a.trouble.Cycle) > 0 {
+		text += " The newest: " + Chain(a.trouble.Cycle) + "."
+	}
+	a.add(Deadlock, 900+float64(n), text, "Let all programs take these locks in the same order, or all at once as a set.", Figure{"deadlocks", float64(n)})
+	for _, w := range a.trouble.Cycle {
+		a.found[len(a.found)-1].Others = append(a.found[len(a.found)-1].Others, w.Lock)
+	}
+}
+
+// holder checks whether the first holder has held the lock unusually long, and whether it renews.
+func (a *analysis) holder() {
+	if len(a.lock.Holders) == 0 {
+		return
+	}
+	h := &a.lock.Holders[0]
+	held, left := a.now.Sub(h.Since), h.Deadline.Sub(a.now)
+	who := Owner(h.Owner)
+	if p99, ok := a.percentile99(); ok && a.lock.NumWaiters > 0 && held > shortHold && held > 2*p99 {
+		a.add(LongHold, 700+min(held.Hours(), 99),
+			fmt.Sprintf("%s has held the lock for %s while %s. The last %d holds took at most %s.", who, FormatDuration(held), a.waiting(), len(a.usual), FormatDuration(p99)),
+			"Find out what the holder does. Ask it to make way, or break its hold if it is dead.",
+			Figure{"held_for", held.Seconds()}, Figure{"usual", p99.Seconds()}, Figure{"waiting", float64(a.lock.NumWaiters)})
+	}
+	// A client that renews after a third of the TTL always has more than half of it left.
+	if h.TTL >= minReportedTTL && left > 0 && left < h.TTL/4 {
+		a.add(Expiring, 500+float64(min(a.lock.NumWaiters, 99)),
+			fmt.Sprintf("%s has not renewed its hold, which ends in %s.", who, FormatDuration(left)),
+			"If the holder still works, let it renew after a third of the lifetime, or give it a longer one.",
+			Figure{"expires_in", left.Seconds()}, Figure{"ttl", h.TTL.Seconds()})
+	}
+	a.checkTTL(h, held+left)
+}
+
+// checkTTL reports a lease that is not renewed and whose TTL barely covers the usual work. whole is
+// the time from the grant to the current deadline.
+func (a *analysis) checkTTL(h *locktable.HolderInfo, whole time.Duration) {
+	p99, ok := a.percentile99()
+	renewed := whole > h.TTL+h.TTL/20
+	if !ok || renewed || p99 < h.TTL*8/10 || p99 > h.TTL*11/10 {
+		return
+	}
+	better := max(3*p99, 30*time.Second).Round(time.Second)
+	a.add(ShortTTL, 200,
+		fmt.Sprintf("The lifetime is %s, and the longest of the last %d holds took %s.", FormatDuration(h.TTL), len(a.usual), FormatDuration(p99)),
+		fmt.Sprintf("Set the lifetime (ttl) to %s, or renew the hold while it lasts.", FormatDuration(better)),
+		Figure{"ttl", h.TTL.Seconds()}, Figure{"usual", p99.Seconds()}, Figure{"better_ttl", better.Seconds()})
+}
+
+func (a *analysis) lost() {
+	t := a.trouble
+	if t.Lost == 0 {
+		return
+	}
+	a.add(Lost, 400+float64(min(t.Lost, 99)),
+		fmt.Sprintf("%s expired in the last hour. The newest was that of %s: it held the lock for %s.", count(t.Lost, "lease", "leases"), Owner(t.LostOwner), FormatDuration(t.LostFor)),
+		"The client died, or it did not renew in time. If it works longer than its lifetime, let it renew, or set a longer ttl.",
+		Figure{"lost", float64(t.Lost)}, Figure{"held_for", t.LostFor.Seconds()})
+}
+
+func (a *analysis) queue() {
+	n := a.lock.NumWaiters
+	if n < manyWaiters {
+		return
+	}
+	text := fmt.Sprintf("%d clients wait.", n)
+	figures := []Figure{{"waiting", float64(n)}}
+	// While the current lease is unusually long, past leases do not predict the wait.
+	overdue := slices.ContainsFunc(a.found, func(f Finding) bool { return f.Kind == LongHold })
+	if e := a.lock.Expected; e > 0 && !overdue {
+		text += fmt.Sprintf(" A client that joins the queue now may wait %s.", FormatDuration(e))
+		figures = append(figures, Figure{"expected_wait", e.Seconds()})
+	}
+	a.add(LongQueue, 300+float64(min(n, 9999))/100, text,
+		"Hold the lock for less time, split it into several locks, or allow several holders at once (slots).", figures...)
+}
+
+func (a *analysis) polls() {
+	n := a.trouble.Polls
+	if n < manyPolls {
+		return
+	}
+	a.add(Polling, 100+float64(min(n, 9999))/100,
+		fmt.Sprintf("Clients asked %d times in the last hour without waiting, and were refused. The last was %s.", n, Owner(a.trouble.PollOwner)),
+		"Let them wait in the queue (wait, or timeout in the old interfaces): it is fair, and costs one request.", Figure{"polls", float64(n)})
+}
+
+func (a *analysis) waiting() string {
+	if a.lock.NumWaiters == 1 {
+		return "1 client waits"
+	}
+	return strconv.Itoa(a.lock.NumWaiters) + " clients wait"
+}
+
+// percentile99 returns the 99th percentile of the past leases' durations, if there are enough of
+// them.
+func (a *analysis) percentile99() (time.Duration, bool) {
+	if len(a.usual) < fewPastHolds {
+		return 0, false
+	}
+	return a.usual[(len(a.usual)*99-1)/100], true
+}
+
+// Chain describes a chain of waiting clients.
+func Chain(waits []locktable.Wait) string {
+	var steps []string
+	for _, w := range waits {
+		steps = append(steps, fmt.Sprintf("%s waits for %q, held by %s", Owner(w.Owner), w.Lock, Owner(w.HeldBy)))
+	}
+	return strings.Join(steps, "; ")
+}
+
+// Owner formats an owner, which may be empty, for use in a sentence.
+func Owner(owner string) string {
+	if name := locktable.Spoken(owner); name != "" {
+		return name
+	}
+	return "a client without a name"
+}
+
+func count(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return strconv.Itoa(n) + " " + many
+}
+
+// FormatDuration formats a duration with at most two units: 12.3s, 4m10s, 2h05m, 3d4h.
+func FormatDuration(d time.Duration) string {
+	switch {
+	case d < 0:
+		return "0s"
+	case d < time.Second:
+		return strconv.FormatInt(d.Milliseconds(), 10) + "ms"
+	case d < time.Minute:
+		return strconv.FormatFloat(d.Truncate(100*time.Millisecond).Seconds(), 'f', -1, 64) + "s"
+	case d < time.Hour:
+		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
+	case d < 24*time.Hour:
+		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
+	}
+	return fmt.Sprintf("%dd%dh", int(d.Hours())/24, int(d.Hours())%24)
+}

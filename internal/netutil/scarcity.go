@@ -1,0 +1,81 @@
+package netutil
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Read timeouts are generous while the server has spare connections, because a busy client, or one
+// that starts thousands of threads, can take a minute between connecting and its first request. A
+// slow client harms others only when connections are scarce. In that state the Limiter shortens
+// every read deadline, whether in a handshake, within a request or between requests.
+//
+// Waiters are not affected: the server does not read from them, and sets no deadline.
+
+const (
+	// HurriedTimeout is the longest read timeout while connections are scarce.
+	HurriedTimeout = 10 * time.Second
+	// FairPerIP is the per-IP limit while connections are scarce, unless another one is configured.
+	FairPerIP = 200
+)
+
+// countLocked adjusts the number of open connections. Connections become scarce at three quarters
+// of the total limit, and stop being scarce below half. The hysteresis keeps one client from
+// toggling the state.
+func (l *Limiter) countLocked(change int) {
+	l.open += change
+	switch {
+	case l.total < 0:
+	case 4*l.open >= 3*l.total:
+		if !l.scarce.Swap(true) {
+			go l.shortenDeadlines()
+		}
+	case 2*l.open < l.total:
+		l.scarce.Store(false)
+	}
+}
+
+// shortenDeadlines shortens the read deadlines of all open connections.
+func (l *Limiter) shortenDeadlines() {
+	l.mu.Lock()
+	conns := slices.Collect(maps.Keys(l.conns))
+	l.mu.Unlock()
+	for _, c := range conns {
+		c.shortenDeadlines()
+	}
+}
+
+// effectiveDeadline caps the deadline by at HurriedTimeout from now, if connections are scarce.
+func (l *Limiter) effectiveDeadline(by time.Time) time.Time {
+	if by.IsZero() || !l.scarce.Load() {
+		return by
+	}
+	if soon := time.Now().Add(HurriedTimeout); by.After(soon) {
+		return soon
+	}
+	return by
+}
+
+func (c *limitedConn) shortenDeadlines() {
+	c.deadline.Lock()
+	defer c.deadline.Unlock()
+	if by := c.limiter.effectiveDeadline(c.readDeadline); by != c.readDeadline {
+		c.readDeadline = by
+		_ = c.Conn.SetReadDeadline(by)
+	}
+}
+
+// SetReadDeadline sets the read deadline, or an earlier one if connections are scarce.
+func (c *limitedConn) SetReadDeadline(by time.Time) error {
+	c.deadline.Lock()
+	defer c.deadline.Unlock()
+	c.readDeadline = c.limiter.effectiveDeadline(by)
+	return c.Conn.SetReadDeadline(c.readDeadline)
+}
+
+// SetDeadline calls SetReadDeadline and SetWriteDeadline.
+func (c *limitedConn) SetDeadline(by time.Time) error {
+	return errors.Join(c.SetWriteDeadline(by), c.SetReadDeadline(by))
+}
