@@ -14,7 +14,7 @@ import (
 // maxPending is how many bytes a File buffers while writes are failing.
 const maxPending = 1 << 20
 
-var errBufferFull = errors.New("too many lines wait for the file already")
+var errBufferFull = errors.New("the buffer of unwritten audit lines is full")
 
 // File is an append-only file of lines. It is safe for concurrent use.
 type File struct {
@@ -43,7 +43,7 @@ func (f *File) open() error {
 	// O_NONBLOCK makes opening a pipe without a reader fail instead of block.
 	file, err := os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600)
 	if errors.Is(err, syscall.ENXIO) {
-		return fmt.Errorf("nobody reads the pipe: %w", err)
+		return fmt.Errorf("the named pipe has no reader: %w", err)
 	}
 	if err != nil {
 		return err

@@ -173,6 +173,6 @@ func TestThrottle(t *testing.T) {
 		t.Errorf("%d were left out, want 3, once", n)
 	}
 	if !p.Allows("a", now.Add(time.Minute)) {
-		t.Error("the next minute has no room")
+		t.Error("the limit was not reset after a minute")
 	}
 }

@@ -17,7 +17,7 @@ func TestPipe(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := audit.Open(path); err == nil || !strings.Contains(err.Error(), "nobody reads the pipe") {
+	if _, err := audit.Open(path); err == nil || !strings.Contains(err.Error(), "the named pipe has no reader") {
 		t.Errorf("without a reader: %v", err)
 	}
 	reader, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -34,7 +34,7 @@ func TestPipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	if f.Reopen() == nil || f.Write([]byte("two\n")) == nil {
-		t.Error("a line is written that nobody reads")
+		t.Error("writing to a pipe without a reader succeeded")
 	}
 }
 

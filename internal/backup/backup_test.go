@@ -106,7 +106,7 @@ func TestEveryFlippedBitIsRejected(t *testing.T) {
 func TestNewerVersion(t *testing.T) {
 	file := written(t, header(), nil, 1)
 	newer := append([]byte("doubledutch-backup 2\n"), file[bytes.IndexByte(file, '\n')+1:]...)
-	if _, _, err := Verify(bytes.NewReader(newer)); !errors.Is(err, ErrNewer) || !strings.Contains(err.Error(), "form 2") {
+	if _, _, err := Verify(bytes.NewReader(newer)); !errors.Is(err, ErrNewer) || !strings.Contains(err.Error(), "format 2") {
 		t.Errorf("%v", err)
 	}
 	for _, first := range []string{"doubledutch-backup 0\n", "doubledutch-backup 01\n", "doubledutch-backup -1\n", "doubledutch-backup 99999999\n", "DDS1", "\n", ""} {

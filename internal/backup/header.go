@@ -28,7 +28,7 @@ const (
 // Every error about a file's contents wraps one of these.
 var (
 	// ErrDamaged means that the file is not a backup, is truncated, or is corrupt.
-	ErrDamaged = errors.New("damaged backup")
+	ErrDamaged = errors.New("corrupt backup")
 	// ErrNewer means that the file has a newer format version.
 	ErrNewer = errors.New("the backup was written by a newer version")
 )
@@ -70,13 +70,13 @@ func (h *Header) encode() ([]byte, error) {
 func parseHeader(line []byte) (Header, error) {
 	var h Header
 	if err := json.Unmarshal(line, &h); err != nil {
-		return h, damaged("its header can't be read: %v", err)
+		return h, damaged("cannot parse the header: %v", err)
 	}
 	if err := h.check(); err != nil {
-		return h, damaged("its header can't be right: %v", err)
+		return h, damaged("invalid header: %v", err)
 	}
 	if again, err := json.Marshal(&h); err != nil || !bytes.Equal(again, line) {
-		return h, damaged("its header is not in the form in which headers are written")
+		return h, damaged("the header has unknown fields or is not canonically encoded")
 	}
 	return h, nil
 }
@@ -85,17 +85,17 @@ func (h *Header) check() error {
 	made, err := time.Parse(madeLayout, h.Made)
 	switch {
 	case !isID(h.ClusterID):
-		return errors.New("the id of the cluster is malformed")
+		return errors.New("the cluster ID is malformed")
 	case len(h.Node) > maxText || len(h.Server) > maxText:
-		return errors.New("a text is too long")
+		return errors.New("the node name or server version is too long")
 	case h.Index == 0 || h.Index >= maxIndex || h.Term >= maxIndex:
-		return fmt.Errorf("it is of log entry %d and term %d", h.Index, h.Term)
+		return fmt.Errorf("log index %d or term %d is out of range", h.Index, h.Term)
 	case h.Time < 0:
-		return errors.New("its clock is negative")
+		return errors.New("the cluster time is negative")
 	case h.Locks < 0 || h.Holds < 0 || h.Waiters < 0 || h.Sessions < 0:
 		return errors.New("a count is negative")
 	case err != nil || made.Year() < minYear || made.Year() >= endYear || made.UTC().Format(madeLayout) != h.Made:
-		return errors.New("the time when it was made is malformed")
+		return errors.New("the creation time is malformed")
 	}
 	return nil
 }

@@ -53,9 +53,9 @@ func (r *Reader) readVersion() error {
 	n, numErr := strconv.ParseUint(text, 10, 16)
 	switch {
 	case !ok || err != nil || numErr != nil || strconv.FormatUint(n, 10) != text || n == 0:
-		return damaged("the file is not a backup of DoubleDutch")
+		return damaged("the file is not a DoubleDutch backup")
 	case n > Version:
-		return fmt.Errorf("%w (form %d, this one knows up to %d); use the newer version", ErrNewer, n, Version)
+		return fmt.Errorf("%w (format %d; this binary reads up to %d): restore it with a newer binary", ErrNewer, n, Version)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (r *Reader) count(p []byte) {
 // readError converts an error that occurred before the end of the backup.
 func readError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return damaged("it is cut short")
+		return damaged("the file is truncated")
 	}
 	return fmt.Errorf("read the backup: %w", err)
 }
@@ -117,7 +117,7 @@ func (r *Reader) next() error {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > maxChunk {
-		return damaged("a piece of %d bytes", n)
+		return damaged("a chunk of %d bytes exceeds the maximum size", n)
 	}
 	if n == 0 {
 		return r.end()
@@ -148,10 +148,10 @@ func (r *Reader) end() error {
 		return err
 	}
 	if binary.BigEndian.Uint64(length[:]) != at || !bytes.Equal(want, sum[:]) {
-		return damaged("it does not pass its checksum")
+		return damaged("checksum mismatch")
 	}
 	if _, err := r.in.ReadByte(); err == nil {
-		return damaged("something follows its end")
+		return damaged("unexpected data after the checksum")
 	} else if !errors.Is(err, io.EOF) {
 		return readError(err)
 	}

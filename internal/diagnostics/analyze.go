@@ -89,11 +89,11 @@ func (a *analysis) deadlocks() {
 	if n == 0 {
 		return
 	}
-	text := fmt.Sprintf("The server refused %s in the last hour that would have waited for %s.", count(n, "request", "requests"), map[bool]string{true: "itself", false: "themselves"}[n == 1])
+	text := fmt.Sprintf("The server rejected %s in the last hour that would have deadlocked.", count(n, "request", "requests"))
 	if len(a.trouble.Cycle) > 0 {
-		text += " The newest: " + Chain(a.trouble.Cycle) + "."
+		text += " Most recent cycle: " + Chain(a.trouble.Cycle) + "."
 	}
-	a.add(Deadlock, 900+float64(n), text, "Let all programs take these locks in the same order, or all at once as a set.", Figure{"deadlocks", float64(n)})
+	a.add(Deadlock, 900+float64(n), text, "Acquire these locks in the same order everywhere, or in one multi-lock acquire.", Figure{"deadlocks", float64(n)})
 	for _, w := range a.trouble.Cycle {
 		a.found[len(a.found)-1].Others = append(a.found[len(a.found)-1].Others, w.Lock)
 	}
@@ -109,15 +109,15 @@ func (a *analysis) holder() {
 	who := Owner(h.Owner)
 	if p99, ok := a.percentile99(); ok && a.lock.NumWaiters > 0 && held > shortHold && held > 2*p99 {
 		a.add(LongHold, 700+min(held.Hours(), 99),
-			fmt.Sprintf("%s has held the lock for %s while %s. The last %d holds took at most %s.", who, FormatDuration(held), a.waiting(), len(a.usual), FormatDuration(p99)),
-			"Find out what the holder does. Ask it to make way, or break its hold if it is dead.",
+			fmt.Sprintf("%s has held the lock for %s while %s. The last %d leases lasted at most %s.", who, FormatDuration(held), a.waiting(), len(a.usual), FormatDuration(p99)),
+			"Check what the holder is doing. Ask it to release the lock, or force-release the lock if the holder is dead.",
 			Figure{"held_for", held.Seconds()}, Figure{"usual", p99.Seconds()}, Figure{"waiting", float64(a.lock.NumWaiters)})
 	}
 	// A client that renews after a third of the TTL always has more than half of it left.
 	if h.TTL >= minReportedTTL && left > 0 && left < h.TTL/4 {
 		a.add(Expiring, 500+float64(min(a.lock.NumWaiters, 99)),
-			fmt.Sprintf("%s has not renewed its hold, which ends in %s.", who, FormatDuration(left)),
-			"If the holder still works, let it renew after a third of the lifetime, or give it a longer one.",
+			fmt.Sprintf("%s has not renewed its lease, which expires in %s.", who, FormatDuration(left)),
+			"If the holder is still working, make it renew after a third of the TTL, or use a longer TTL.",
 			Figure{"expires_in", left.Seconds()}, Figure{"ttl", h.TTL.Seconds()})
 	}
 	a.checkTTL(h, held+left)
@@ -133,8 +133,8 @@ func (a *analysis) checkTTL(h *locktable.HolderInfo, whole time.Duration) {
 	}
 	better := max(3*p99, 30*time.Second).Round(time.Second)
 	a.add(ShortTTL, 200,
-		fmt.Sprintf("The lifetime is %s, and the longest of the last %d holds took %s.", FormatDuration(h.TTL), len(a.usual), FormatDuration(p99)),
-		fmt.Sprintf("Set the lifetime (ttl) to %s, or renew the hold while it lasts.", FormatDuration(better)),
+		fmt.Sprintf("The TTL is %s, and the longest of the last %d leases lasted %s.", FormatDuration(h.TTL), len(a.usual), FormatDuration(p99)),
+		fmt.Sprintf("Set the TTL to %s, or renew the lease during the work.", FormatDuration(better)),
 		Figure{"ttl", h.TTL.Seconds()}, Figure{"usual", p99.Seconds()}, Figure{"better_ttl", better.Seconds()})
 }
 
@@ -144,8 +144,8 @@ func (a *analysis) lost() {
 		return
 	}
 	a.add(Lost, 400+float64(min(t.Lost, 99)),
-		fmt.Sprintf("%s expired in the last hour. The newest was that of %s: it held the lock for %s.", count(t.Lost, "lease", "leases"), Owner(t.LostOwner), FormatDuration(t.LostFor)),
-		"The client died, or it did not renew in time. If it works longer than its lifetime, let it renew, or set a longer ttl.",
+		fmt.Sprintf("%s expired in the last hour. The most recent belonged to %s and lasted %s.", count(t.Lost, "lease", "leases"), Owner(t.LostOwner), FormatDuration(t.LostFor)),
+		"Check whether the client crashed. If its work outlasts the TTL, make it renew the lease, or use a longer TTL.",
 		Figure{"lost", float64(t.Lost)}, Figure{"held_for", t.LostFor.Seconds()})
 }
 
@@ -154,7 +154,7 @@ func (a *analysis) queue() {
 	if n < manyWaiters {
 		return
 	}
-	text := fmt.Sprintf("%d clients wait.", n)
+	text := fmt.Sprintf("%d clients are waiting.", n)
 	figures := []Figure{{"waiting", float64(n)}}
 	// While the current lease is unusually long, past leases do not predict the wait.
 	overdue := slices.ContainsFunc(a.found, func(f Finding) bool { return f.Kind == LongHold })
@@ -163,7 +163,7 @@ func (a *analysis) queue() {
 		figures = append(figures, Figure{"expected_wait", e.Seconds()})
 	}
 	a.add(LongQueue, 300+float64(min(n, 9999))/100, text,
-		"Hold the lock for less time, split it into several locks, or allow several holders at once (slots).", figures...)
+		"Hold the lock for less time, split it into several locks, or make it a semaphore (slots).", figures...)
 }
 
 func (a *analysis) polls() {
@@ -172,15 +172,15 @@ func (a *analysis) polls() {
 		return
 	}
 	a.add(Polling, 100+float64(min(n, 9999))/100,
-		fmt.Sprintf("Clients asked %d times in the last hour without waiting, and were refused. The last was %s.", n, Owner(a.trouble.PollOwner)),
-		"Let them wait in the queue (wait, or timeout in the old interfaces): it is fair, and costs one request.", Figure{"polls", float64(n)})
+		fmt.Sprintf("Clients are polling: %d try-lock requests failed in the last hour, most recently from %s.", n, Owner(a.trouble.PollOwner)),
+		"Wait in the queue instead (wait, or timeout in the text and classic APIs). It is fair and takes only one request.", Figure{"polls", float64(n)})
 }
 
 func (a *analysis) waiting() string {
 	if a.lock.NumWaiters == 1 {
-		return "1 client waits"
+		return "1 client is waiting"
 	}
-	return strconv.Itoa(a.lock.NumWaiters) + " clients wait"
+	return strconv.Itoa(a.lock.NumWaiters) + " clients are waiting"
 }
 
 // percentile99 returns the 99th percentile of the past leases' durations, if there are enough of
@@ -206,7 +206,7 @@ func Owner(owner string) string {
 	if name := locktable.Spoken(owner); name != "" {
 		return name
 	}
-	return "a client without a name"
+	return "an unnamed client"
 }
 
 func count(n int, one, many string) string {

@@ -36,35 +36,35 @@ func TestAnalyze(t *testing.T) {
 		wantText string
 	}{
 		{"a renewed hold", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
-		{"nobody knows what is usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(4, time.Second), Trouble{}, "", ""},
+		{"too little history", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(4, time.Second), Trouble{}, "", ""},
 		{
 			"longer than usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 2), past(20, time.Minute),
 			Trouble{},
-			"long_hold", "job has held the lock for 1h00m while 2 clients wait. The last 20 holds took at most 1m00s.",
+			"long_hold", "job has held the lock for 1h00m while 2 clients are waiting. The last 20 leases lasted at most 1m00s.",
 		},
-		{"longer than usual, but nobody minds", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
+		{"longer than usual, but no waiters", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
 		{
 			"not renewed", held("a", 25*time.Second, 5*time.Second, 30*time.Second, 0), nil,
 			Trouble{},
-			"expiring", "job has not renewed its hold, which ends in 5s.",
+			"expiring", "job has not renewed its lease, which expires in 5s.",
 		},
 		{"over already", held("a", 31*time.Second, -time.Second, 30*time.Second, 0), nil, Trouble{}, "", ""},
 		{
-			"a lifetime as long as the work", held("a", time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second),
+			"TTL as long as the work", held("a", time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second),
 			Trouble{},
-			"short_ttl", "Set the lifetime (ttl) to 1m27s",
+			"short_ttl", "Set the TTL to 1m27s",
 		},
-		{"a lifetime as long as the work, renewed", held("a", 20*time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second), Trouble{}, "", ""},
+		{"TTL as long as the work, renewed", held("a", 20*time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second), Trouble{}, "", ""},
 		{
 			"many wait", &locktable.LockInfo{Name: "a", NumWaiters: 12, Expected: 90 * time.Second}, nil,
 			Trouble{},
-			"long_queue", "12 clients wait. A client that joins the queue now may wait 1m30s.",
+			"long_queue", "12 clients are waiting. A client that joins the queue now may wait 1m30s.",
 		},
 		{
-			"a wait that nobody can expect", &locktable.LockInfo{
+			"no wait estimate during a long lease", &locktable.LockInfo{
 				Name: "a", NumHolders: 1, NumWaiters: 12, Expected: 90 * time.Second,
 				Holders: []locktable.HolderInfo{{Since: now.Add(-time.Hour), Deadline: now.Add(time.Hour), TTL: time.Hour}},
-			}, past(20, time.Second), Trouble{}, "long_hold long_queue", "12 clients wait. Hold",
+			}, past(20, time.Second), Trouble{}, "long_hold long_queue", "12 clients are waiting. Hold",
 		},
 		{
 			"all that went wrong", &locktable.LockInfo{Name: "a"}, nil,
@@ -113,7 +113,7 @@ func TestRecorder(t *testing.T) {
 	if got := r.Trouble("db"); got.Polls+got.Lost != 0 {
 		t.Errorf("after hours: %+v", got)
 	}
-	r.Each(func(name string, _ Trouble) { t.Errorf("%s is still told", name) })
+	r.Each(func(name string, _ Trouble) { t.Errorf("%s is still reported", name) })
 
 	// A flood of names neither grows memory nor evicts current records.
 	for i := range 3 * maxLocks {
@@ -125,7 +125,7 @@ func TestRecorder(t *testing.T) {
 	clock = clock.Add(period)
 	poll("later")
 	if r.Trouble("later").Polls != 1 {
-		t.Error("what happens later finds no room")
+		t.Error("a problem in a later period was not recorded")
 	}
 }
 

@@ -104,11 +104,11 @@ func (c *Certificate) refreshLocked() {
 		err = c.load(stamps)
 	}
 	if err == nil {
-		c.log.Info("TLS certificate loaded anew")
+		c.log.Info("reloaded the TLS certificate")
 		return
 	}
 	if stamps != c.refused {
-		c.log.Error("the changed TLS certificate cannot be used; the old one stays", "error", err)
+		c.log.Error("failed to reload the TLS certificate; keeping the old one", "error", err)
 	}
 	c.refused = stamps
 }
@@ -134,7 +134,7 @@ func (c *Certificate) load(stamps fileStamps) error {
 	clients := c.clients
 	if c.clientCA != "" {
 		if clients, err = values.ReadCertPool(c.clientCA); err != nil {
-			return fmt.Errorf("load the authorities of client certificates: %w", err)
+			return fmt.Errorf("load client CAs: %w", err)
 		}
 	}
 	c.current, c.clients, c.seen, c.refused = &pair, clients, stamps, stamps
@@ -149,7 +149,7 @@ func (c *Certificate) stamps() (fileStamps, error) {
 		}
 		info, err := os.Stat(name)
 		if err != nil {
-			return f, fmt.Errorf("look at certificate: %w", err)
+			return f, fmt.Errorf("stat certificate: %w", err)
 		}
 		f[i].modified, f[i].size = info.ModTime(), info.Size()
 	}

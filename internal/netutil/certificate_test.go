@@ -74,8 +74,8 @@ func TestCertificateIsReloaded(t *testing.T) {
 		expectServed("second", "after the change")
 		expectErrorsLogged := func(want int) {
 			t.Helper()
-			if n := strings.Count(logs.String(), "the old one stays"); n != want {
-				t.Errorf("%d complaints, want %d", n, want)
+			if n := strings.Count(logs.String(), "keeping the old one"); n != want {
+				t.Errorf("%d errors logged, want %d", n, want)
 			}
 		}
 		if err := os.Rename(p.cert, p.cert+".old"); err != nil {

@@ -27,7 +27,7 @@ func Listen(hostport string) (net.Listener, error) {
 	host, _, _ := net.SplitHostPort(hostport)
 	if a, ok := ln.Addr().(*net.TCPAddr); ok && IsLoopback(host) && !a.IP.IsLoopback() {
 		_ = ln.Close()
-		return nil, fmt.Errorf("refusing to listen: %s was expected to be this machine only, but is %s", hostport, a)
+		return nil, fmt.Errorf("refusing to listen: %s should be a loopback address, but resolves to %s", hostport, a)
 	}
 	return ln, nil
 }

@@ -119,7 +119,7 @@ func TestScarcityDoesNotDisconnectWaiters(t *testing.T) {
 		time.Sleep(time.Hour)
 		select {
 		case <-ended:
-			t.Error("the client that waits was cut")
+			t.Error("the waiter was disconnected")
 		default:
 		}
 		_ = under.peers[0].Close()
@@ -174,7 +174,7 @@ func TestConcurrentRejectionsAreBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := called.Load(); n != 12 {
-			t.Errorf("%d are told at a time", n)
+			t.Errorf("got %d concurrent rejections, want 12", n)
 		}
 		close(end)
 		time.Sleep(rejectTimeout) // virtual time

@@ -13,7 +13,7 @@ const hangTimeout = time.Minute
 // Watch reports a connection that either side had already closed.
 func TestHangupBeforeTheWatch(t *testing.T) {
 	if !SeesHangups {
-		t.Skip("this system does not tell")
+		t.Skip("this platform cannot detect disconnects")
 	}
 	for _, byUs := range []bool{false, true} {
 		client, server := connected(t)
@@ -62,6 +62,6 @@ func receive(t *testing.T, c <-chan struct{}) {
 	select {
 	case <-c:
 	case <-time.After(hangTimeout):
-		t.Fatal("nobody noticed that the client hung up")
+		t.Fatal("the disconnect was not detected")
 	}
 }

@@ -39,18 +39,18 @@ func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error)
 		return nil, nil
 	}
 	if name, p := setting("PROTOCOL"); p != "" && p != "http/protobuf" {
-		return nil, fmt.Errorf("%s is %q, and this server sends traces by http/protobuf only; collectors take it at port 4318", name, p)
+		return nil, fmt.Errorf("%s is %q, but the server supports only http/protobuf; use that protocol, usually on the collector's port 4318", name, p)
 	}
 	to, err := url.Parse(endpoint)
 	if err != nil || to.Host == "" { // "localhost:4318" parses as a URL with the scheme "localhost"
-		log.Warn("no traces are sent: their address does not look like http://collector:4318", "variable", variable)
+		log.Warn("tracing is disabled: the endpoint is not a URL such as http://collector:4318", "variable", variable)
 		return nil, nil
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		if about := (*url.Error)(nil); errors.As(err, &about) {
 			err = about.Err // the URL may contain credentials
 		}
-		log.Warn("some traces could not be sent", "error", err)
+		log.Warn("failed to export traces", "error", err)
 	}))
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {

@@ -108,7 +108,7 @@ func TestCertificateIsReplaced(t *testing.T) {
 		t.Fatalf("the serial number is %d", got)
 	}
 	replace(t, c.cert, []byte("half a certificate")) // what does not load is not used
-	s.awaitSerial("the bad certificate is complained about", func() bool { return strings.Contains(s.err.String(), "the old one stays") }, pool)
+	s.awaitSerial("the bad certificate is complained about", func() bool { return strings.Contains(s.err.String(), "keeping the old one") }, pool)
 	if got := serial(t, s, &tls.Config{RootCAs: pool}); got != 1 {
 		t.Errorf("after a bad certificate, the serial number is %d", got)
 	}

@@ -15,26 +15,26 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// CheckIssuer returns what is wrong with the address of an issuer, or nil. Keys that come in clear could be anybody's, so that only issuers on
-// this machine may do without TLS.
+// CheckIssuer validates an issuer URL. It must use TLS unless it is on loopback, because keys
+// fetched in cleartext could be forged.
 func CheckIssuer(address string) error {
 	u, err := url.Parse(address)
 	switch {
 	case err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		return errors.New("the address of an issuer looks like https://issuer.example/path")
-	case u.Scheme == "https" || isHere(u):
+		return errors.New("the issuer must be a URL such as https://issuer.example/path, without credentials or a query")
+	case u.Scheme == "https" || isCleartextLoopback(u):
 		return nil
 	}
-	return errors.New("the address of an issuer begins with https://")
+	return errors.New("the issuer URL must start with https://")
 }
 
-// isHere tells whether an address without TLS is on this machine.
-func isHere(u *url.URL) bool {
+// isCleartextLoopback reports whether u is a cleartext URL on loopback.
+func isCleartextLoopback(u *url.URL) bool {
 	ip, err := netip.ParseAddr(u.Hostname())
 	return u.Scheme == "http" && (u.Hostname() == "localhost" || err == nil && ip.IsLoopback())
 }
 
-// fetch asks an issuer for its keys, by way of the document that says where they are.
+// fetch downloads an issuer's JSON Web Key Set, which it locates by OIDC discovery.
 func (s *Issuers) fetch(issuer string) (jsontext.Value, error) {
 	if err := CheckIssuer(issuer); err != nil {
 		return nil, err
@@ -43,10 +43,10 @@ func (s *Issuers) fetch(issuer string) (jsontext.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
 	client := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	answer, err := get(ctx, client, strings.TrimSuffix(issuer, "/")+"/.well-known/openid-configuration")
+	body, err := get(ctx, client, strings.TrimSuffix(issuer, "/")+"/.well-known/openid-configuration")
 	if err != nil {
 		return nil, err
 	}
@@ -54,21 +54,21 @@ func (s *Issuers) fetch(issuer string) (jsontext.Value, error) {
 		Issuer string `json:"issuer"`
 		Keys   string `json:"jwks_uri"`
 	}
-	if err := json.Unmarshal(answer, &about); err != nil {
-		return nil, setupError{fmt.Errorf("what it says of itself cannot be read: %w", err)}
+	if err := json.Unmarshal(body, &about); err != nil {
+		return nil, setupError{fmt.Errorf("its discovery document is invalid: %w", err)}
 	}
 	if about.Issuer != issuer {
-		return nil, setupError{fmt.Errorf("it calls itself %s", quoted(about.Issuer))}
+		return nil, setupError{fmt.Errorf("its discovery document names the issuer %s", quoted(about.Issuer))}
 	}
-	// An issuer somewhere else has no business with what listens on this machine only.
+	// A remote issuer must not be able to direct the server to a cleartext loopback address.
 	at, err := url.Parse(about.Keys)
-	if err != nil || at.Scheme != "https" && !(strings.HasPrefix(issuer, "http:") && isHere(at)) {
-		return nil, setupError{fmt.Errorf("its keys are at %s, which does not begin with https://", quoted(about.Keys))}
+	if err != nil || at.Scheme != "https" && !(strings.HasPrefix(issuer, "http:") && isCleartextLoopback(at)) {
+		return nil, setupError{fmt.Errorf("its keys are at %s, which is not an https URL", quoted(about.Keys))}
 	}
 	return get(ctx, client, about.Keys)
 }
 
-// get fetches a document.
+// get downloads a JSON document.
 func get(ctx context.Context, client *http.Client, address string) (jsontext.Value, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -77,25 +77,25 @@ func get(ctx context.Context, client *http.Client, address string) (jsontext.Val
 	req.Header.Set("Accept", "application/json")
 	resp, err := client.Do(req)
 	if untrusted := (*tls.CertificateVerificationError)(nil); errors.As(err, &untrusted) {
-		return nil, setupError{errors.New("this server does not trust its certificate; --issuer-ca names more authorities")}
+		return nil, setupError{errors.New("this server does not trust its certificate; add its CA to --issuer-ca")}
 	}
 	if odd := (tls.RecordHeaderError{}); errors.Is(err, http.ErrSchemeMismatch) || errors.As(err, &odd) {
-		return nil, setupError{fmt.Errorf("%s speaks no TLS", address)}
+		return nil, setupError{fmt.Errorf("%s does not use TLS", address)}
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		err := fmt.Errorf("%s answers %s", address, resp.Status)
+		err := fmt.Errorf("%s returned %s", address, resp.Status)
 		if resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusRequestTimeout {
 			err = setupError{err}
 		}
 		return nil, err
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
-	if err == nil && len(body) > maxAnswer {
-		err = fmt.Errorf("%s answers with more than %d bytes", address, maxAnswer)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	if err == nil && len(body) > maxResponse {
+		err = fmt.Errorf("%s returned more than %d bytes", address, maxResponse)
 	}
 	return body, err
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// The file has, for each issuer, the JSON Web Key Set that it answered last. Whoever can write it can forge identities, and as the file is in
-// the data directory, holds as well.
+// The cache file maps each issuer to its last JSON Web Key Set. Write access to it allows forging
+// identities, but it lives in the data directory, where write access already allows forging leases.
 
-// load reads the file. Without it, or if it is damaged, the issuers are asked.
+// load reads the cache file. If it is missing or corrupt, keys are fetched on demand.
 func (s *Issuers) load() {
 	if s.config.File == "" {
 		return
@@ -36,11 +36,11 @@ func (s *Issuers) load() {
 		s.of(url).keys.Store(k)
 	}
 	if err != nil {
-		s.config.Log.Warn("not all keys of the issuers of identities could be read; they will be fetched", "error", err)
+		s.config.Log.Warn("failed to read cached OIDC signing keys; they will be fetched", "error", err)
 	}
 }
 
-// save writes the file anew.
+// save rewrites the cache file.
 func (s *Issuers) save() {
 	if s.config.File == "" {
 		return
@@ -48,7 +48,7 @@ func (s *Issuers) save() {
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	if err := replace(s.config.File, s.content()); err != nil {
-		s.config.Log.Warn("the keys of the issuers of identities could not be saved", "error", err)
+		s.config.Log.Warn("failed to save the OIDC signing key cache", "error", err)
 	}
 }
 
@@ -61,13 +61,15 @@ func (s *Issuers) content() []byte {
 			saved[url] = k.from
 		}
 	}
-	data, _ := json.Marshal(saved, json.Deterministic(true)) // of what was read as JSON
+	// cannot fail: the values were parsed as JSON
+	data, _ := json.Marshal(saved, json.Deterministic(true))
 	return data
 }
 
-// replace writes a whole new file in the place of the old one. After a crash of the machine it may be empty, which load takes for damage.
+// replace replaces a file by renaming. It does not fsync, so a power loss may leave an empty file,
+// which load treats as corrupt.
 func replace(path string, data []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // with the mode 0600
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // has mode 0600
 	if err != nil {
 		return err
 	}

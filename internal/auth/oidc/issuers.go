@@ -13,16 +13,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// Config says how issuers are asked.
+// Config configures an [Issuers].
 type Config struct {
-	// CA is a PEM file with authorities for their addresses, beside those of the system; empty: none.
+	// CA optionally names a PEM file with CAs to trust in addition to the system's.
 	CA string
-	// File keeps their keys over a restart; empty: nothing does. Its directory need not be there before the first token is verified.
+	// File optionally names a file that caches signing keys across restarts. Its directory need not
+	// exist until the first token is verified.
 	File string
 	Log  *slog.Logger
 }
 
-// Issuers checks tokens. Its methods may be called from any goroutine.
+// Issuers verifies OIDC tokens. It is safe for concurrent use.
 type Issuers struct {
 	config    Config
 	transport func() (http.RoundTripper, error)
@@ -30,21 +31,21 @@ type Issuers struct {
 	mu    sync.Mutex // guards known
 	known map[string]*issuer
 
-	saving sync.Mutex // held while the file is written
+	saving sync.Mutex // held while the cache file is written
 }
 
-// ErrUnreachable says that a token cannot be judged now, because its issuer does not answer.
+// ErrUnreachable means that a token cannot be verified now, because its issuer does not respond.
 var ErrUnreachable = errors.New("its issuer cannot be reached")
 
-// setupError says why nothing will come of asking an issuer until a person has corrected something.
+// setupError is a misconfiguration of the issuer, which retrying will not fix.
 type setupError struct{ error }
 
 func (e setupError) Unwrap() error { return e.error }
 
-// New returns Issuers that know the keys in the file, and ask nobody yet.
+// New returns an Issuers with the keys from the cache file. It makes no requests.
 func New(c Config) (*Issuers, error) {
 	s := &Issuers{config: c, known: make(map[string]*issuer)}
-	s.transport = s.secured
+	s.transport = s.newTransport
 	if _, err := s.transport(); err != nil {
 		return nil, err
 	}
@@ -52,18 +53,21 @@ func New(c Config) (*Issuers, error) {
 	return s, nil
 }
 
-// Verify returns what a token says, if its issuer has signed it and it is valid now. It asks no issuer for keys that trusts does not name,
-// and takes a few seconds at most. The error is ErrNoToken, or wraps ErrUnreachable, or says what is wrong with the token or its issuer, as the
-// end of a sentence. It never quotes the token, but what it says.
+// Verify returns the token's claims if its issuer has signed it and it is currently valid. It
+// contacts only issuers that trusts accepts, and takes a few seconds at most.
+//
+// The error is ErrNoToken, wraps ErrUnreachable, or is a clause that completes a sentence about the
+// token ("it expired at …"). It may quote claims, but never the token itself.
 func (s *Issuers) Verify(token string, trusts func(issuer string) bool) (*Token, error) {
-	t, err := read(token)
+	t, err := parseToken(token)
 	if err != nil {
 		return nil, err
 	}
 	if !trusts(t.Issuer) {
 		return nil, fmt.Errorf("its issuer is %s, which this server does not trust", quoted(t.Issuer))
 	}
-	// Before the signature: an old token may be signed with a key that is gone, and nobody has to be asked about that.
+	// Check expiry before the signature. An old token's key may be gone, which must not cause a
+	// refresh.
 	if err := t.isValid(time.Now()); err != nil {
 		return nil, err
 	}
@@ -73,7 +77,7 @@ func (s *Issuers) Verify(token string, trusts func(issuer string) bool) (*Token,
 	return t, nil
 }
 
-// of returns the issuer with that address.
+// of returns the state of the issuer with the given URL, creating it if necessary.
 func (s *Issuers) of(url string) *issuer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,8 +89,9 @@ func (s *Issuers) of(url string) *issuer {
 	return i
 }
 
-// secured returns a transport that trusts the authorities of the system and those in the file, which is read each time.
-func (s *Issuers) secured() (http.RoundTripper, error) {
+// newTransport returns a transport that trusts the system's CAs and those in the CA file, which it
+// rereads on each call.
+func (s *Issuers) newTransport() (http.RoundTripper, error) {
 	var roots *x509.CertPool
 	if s.config.CA != "" {
 		more, err := values.ReadCertificates(s.config.CA)
@@ -94,7 +99,7 @@ func (s *Issuers) secured() (http.RoundTripper, error) {
 			return nil, err
 		}
 		if roots, err = x509.SystemCertPool(); err != nil {
-			roots = x509.NewCertPool() // a machine without any
+			roots = x509.NewCertPool() // the system has no CA store
 		}
 		for _, c := range more {
 			roots.AddCert(c)

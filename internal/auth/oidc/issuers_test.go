@@ -27,27 +27,27 @@ import (
 
 const address = "https://issuer.example/ci"
 
-// world has one issuer, without a network: its clock is that of a bubble.
-type world struct {
-	t       *testing.T
-	file    string
-	logs    bytes.Buffer
-	names   []jose.JSONWebKey // the keys that the issuer names
-	down    bool
-	plain   string // how it answers TLS, which it does not speak
-	asked   []string
-	answers string        // what it answers in place of its keys, if that is not empty
-	calls   string        // what the issuer calls itself
-	at      string        // where it says that its keys are
-	takes   time.Duration // for an answer
+// fakeIssuer is an in-memory issuer that runs in synctest's virtual time.
+type fakeIssuer struct {
+	t            *testing.T
+	file         string
+	logs         bytes.Buffer
+	published    []jose.JSONWebKey // the published keys
+	down         bool
+	plain        string // if set, the cleartext with which it responds to a TLS handshake
+	requests     []string
+	keysResponse string        // if set, the response instead of the key set
+	issuerName   string        // "issuer" in the discovery document
+	at           string        // "jwks_uri" in the discovery document
+	latency      time.Duration // response latency
 }
 
-func newWorld(t *testing.T) *world {
-	return &world{t: t, file: filepath.Join(t.TempDir(), "issuers"), calls: address, at: address + "/keys"}
+func newFakeIssuer(t *testing.T) *fakeIssuer {
+	return &fakeIssuer{t: t, file: filepath.Join(t.TempDir(), "issuers"), issuerName: address, at: address + "/keys"}
 }
 
-// start returns what a server has after its start.
-func (w *world) start() *Issuers {
+// start returns a new Issuers, as after a server restart.
+func (w *fakeIssuer) start() *Issuers {
 	w.t.Helper()
 	s, err := New(Config{File: w.file, Log: slog.New(slog.NewTextHandler(&w.logs, nil))})
 	if err != nil {
@@ -57,11 +57,11 @@ func (w *world) start() *Issuers {
 	return s
 }
 
-// RoundTrip answers for the issuer.
-func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
-	w.asked = append(w.asked, r.URL.String())
+// RoundTrip serves the issuer's documents.
+func (w *fakeIssuer) RoundTrip(r *http.Request) (*http.Response, error) {
+	w.requests = append(w.requests, r.URL.String())
 	select {
-	case <-time.After(w.takes):
+	case <-time.After(w.latency):
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
@@ -71,23 +71,23 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	if w.plain != "" {
 		return nil, tls.RecordHeaderError{RecordHeader: [5]byte([]byte(w.plain))}
 	}
-	var answer any
+	var body any
 	switch r.URL.String() {
 	case address + "/.well-known/openid-configuration":
-		answer = map[string]string{"issuer": w.calls, "jwks_uri": w.at}
+		body = map[string]string{"issuer": w.issuerName, "jwks_uri": w.at}
 	case address + "/keys":
-		answer = jose.JSONWebKeySet{Keys: w.names}
-		if w.answers != "" {
-			answer = jsontext.Value(w.answers)
+		body = jose.JSONWebKeySet{Keys: w.published}
+		if w.keysResponse != "" {
+			body = jsontext.Value(w.keysResponse)
 		}
 	default:
 		return &http.Response{StatusCode: http.StatusNotFound, Status: "404 Not Found", Body: http.NoBody}, nil
 	}
-	body, err := json.Marshal(answer)
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))}, err
+	data, err := json.Marshal(body)
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(data))}, err
 }
 
-// signer makes tokens with one key.
+// signer signs tokens with one key.
 type signer struct {
 	id  string
 	key crypto.Signer
@@ -105,7 +105,7 @@ func newSigner(t testing.TB, id string) *signer {
 
 func (s *signer) public() jose.JSONWebKey { return jose.JSONWebKey{Key: s.key.Public(), KeyID: s.id} }
 
-// sign makes a token of usual claims, changed by others. What is nil there is left out.
+// sign returns a token with default claims, overridden by others. A nil value removes a claim.
 func (s *signer) sign(t testing.TB, others map[string]any) string {
 	t.Helper()
 	return sign(t, jose.SigningKey{Algorithm: s.alg, Key: jose.JSONWebKey{Key: s.key, KeyID: s.id}}, others)
@@ -132,8 +132,9 @@ func sign(t testing.TB, with jose.SigningKey, others map[string]any) string {
 
 func trusted(issuer string) bool { return issuer == address }
 
-// says checks what becomes of a token; "": it is good.
-func says(t *testing.T, s *Issuers, token, want string) {
+// expectVerify checks that verifying the token fails with an error that contains want, or succeeds if want
+// is empty.
+func expectVerify(t *testing.T, s *Issuers, token, want string) {
 	t.Helper()
 	got, err := s.Verify(token, trusted)
 	switch {
@@ -147,13 +148,13 @@ func says(t *testing.T, s *Issuers, token, want string) {
 
 func TestVerify(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, good := newWorld(t), newSigner(t, "1")
+		w, good := newFakeIssuer(t), newSigner(t, "1")
 		rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 		if err != nil {
 			t.Fatal(err)
 		}
 		old := &signer{"2", rsaKey, jose.RS256}
-		w.names = []jose.JSONWebKey{good.public(), old.public(), {Key: []byte("a secret that the issuer tells all"), KeyID: "3"}}
+		w.published = []jose.JSONWebKey{good.public(), old.public(), {Key: []byte("a secret that the issuer tells all"), KeyID: "3"}}
 		s := w.start()
 		now := time.Now()
 		with := func(name string, v any) string { return good.sign(t, map[string]any{name: v}) }
@@ -163,187 +164,188 @@ func TestVerify(t *testing.T) {
 			{"expired", with("exp", now.Unix()), "it expired at "},
 			{"for ever", with("exp", nil), "never expires"},
 			{"too early", with("nbf", now.Add(2*time.Minute).Unix()), "not valid before"},
-			{"nonsense", "a.b.c", "no JWT"},
+			{"nonsense", "a.b.c", "not a JWT"},
 			{"no claims", "eyJhbGciOiJFUzI1NiJ9.W10.AAAA", "cannot be read"},
-			{"huge", strings.Repeat("a", maxToken) + ".b.c", "no JWT"},
+			{"huge", strings.Repeat("a", maxToken) + ".b.c", "not a JWT"},
 			{"algorithm none", "eyJhbGciOiJub25lIn0." + strings.Split(with("x", 1), ".")[1] + ".", `the algorithm "none"`},
 			{"a secret", sign(t, jose.SigningKey{Algorithm: jose.HS256, Key: jose.JSONWebKey{Key: []byte("a secret that the issuer tells all"), KeyID: "3"}}, nil), `the algorithm "HS256"`},
 		} {
 			t.Log(c.what)
-			says(t, s, c.token, c.want)
+			expectVerify(t, s, c.token, c.want)
 		}
-		if len(w.asked) != 0 {
-			t.Errorf("asked %s for tokens that cannot be good", w.asked)
+		if len(w.requests) != 0 {
+			t.Errorf("got requests %s for tokens that are invalid anyway", w.requests)
 		}
-		says(t, s, good.sign(t, nil), "")
-		says(t, s, old.sign(t, nil), "")
-		says(t, s, with("nbf", now.Add(time.Second).Unix()), "")
-		says(t, s, newSigner(t, "1").sign(t, nil), "signature is wrong")
-		says(t, s, newSigner(t, "2").sign(t, nil), "signature is wrong")
-		says(t, s, newSigner(t, "").sign(t, nil), "does not know the key")
-		says(t, s, (&signer{"", good.key, good.alg}).sign(t, nil), "")
+		expectVerify(t, s, good.sign(t, nil), "")
+		expectVerify(t, s, old.sign(t, nil), "")
+		expectVerify(t, s, with("nbf", now.Add(time.Second).Unix()), "")
+		expectVerify(t, s, newSigner(t, "1").sign(t, nil), "signature is wrong")
+		expectVerify(t, s, newSigner(t, "2").sign(t, nil), "signature is wrong")
+		expectVerify(t, s, newSigner(t, "").sign(t, nil), "not published by its issuer")
+		expectVerify(t, s, (&signer{"", good.key, good.alg}).sign(t, nil), "")
 		forged := strings.Split(good.sign(t, nil), ".")
 		forged[1] = strings.Split(with("sub", "admin"), ".")[1]
-		says(t, s, strings.Join(forged, "."), "signature is wrong")
-		if len(w.asked) != 2 {
-			t.Errorf("asked %s, expected one question", w.asked)
+		expectVerify(t, s, strings.Join(forged, "."), "signature is wrong")
+		if len(w.requests) != 2 {
+			t.Errorf("got requests %s, want one fetch", w.requests)
 		}
 	})
 }
 
-// TestKeysChange: a new key is found, and forged ones do not have the issuer asked again and again.
-func TestKeysChange(t *testing.T) {
+// A new key is discovered, and unknown keys do not cause a flood of fetches.
+func TestKeyRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, first, second := newWorld(t), newSigner(t, "1"), newSigner(t, "2")
-		w.names = []jose.JSONWebKey{first.public()}
+		w, first, second := newFakeIssuer(t), newSigner(t, "1"), newSigner(t, "2")
+		w.published = []jose.JSONWebKey{first.public()}
 		s := w.start()
-		says(t, s, first.sign(t, nil), "")
-		w.names = []jose.JSONWebKey{second.public()}
+		expectVerify(t, s, first.sign(t, nil), "")
+		w.published = []jose.JSONWebKey{second.public()}
 		for range 10 {
-			says(t, s, second.sign(t, nil), "does not know the key")
+			expectVerify(t, s, second.sign(t, nil), "not published by its issuer")
 		}
-		time.Sleep(askAgain)
-		says(t, s, second.sign(t, nil), "")
-		if len(w.asked) != 4 {
-			t.Errorf("asked %s, expected two questions", w.asked)
+		time.Sleep(minFetchInterval)
+		expectVerify(t, s, second.sign(t, nil), "")
+		if len(w.requests) != 4 {
+			t.Errorf("got requests %s, want two fetches", w.requests)
 		}
-		says(t, s, first.sign(t, nil), "does not know the key")
+		expectVerify(t, s, first.sign(t, nil), "not published by its issuer")
 
-		// What is withdrawn without a new key does not count for long either.
-		w.names = []jose.JSONWebKey{first.public()}
-		time.Sleep(keysFresh + 1)
-		says(t, s, second.sign(t, nil), "does not know the key")
-		w.names = []jose.JSONWebKey{second.public()}
-		says(t, w.start(), first.sign(t, nil), "does not know the key")
+		// A withdrawn key stops working after the refresh interval, even if no token triggers a
+		// fetch.
+		w.published = []jose.JSONWebKey{first.public()}
+		time.Sleep(refreshAfter + 1)
+		expectVerify(t, s, second.sign(t, nil), "not published by its issuer")
+		w.published = []jose.JSONWebKey{second.public()}
+		expectVerify(t, w.start(), first.sign(t, nil), "not published by its issuer")
 	})
 }
 
-// TestKeyIsReplacedUnderItsName: the new one is found, also after a restart, and what the old one has signed ends.
-func TestKeyIsReplacedUnderItsName(t *testing.T) {
+// If an issuer reuses a key ID, the new key is discovered, even after a restart, and tokens signed
+// with the old key become invalid.
+func TestKeyIDIsReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, first, second, third := newWorld(t), newSigner(t, "1"), newSigner(t, "1"), newSigner(t, "1")
-		w.names = []jose.JSONWebKey{first.public()}
+		w, first, second, third := newFakeIssuer(t), newSigner(t, "1"), newSigner(t, "1"), newSigner(t, "1")
+		w.published = []jose.JSONWebKey{first.public()}
 		s := w.start()
 		token, err := s.Verify(first.sign(t, nil), trusted)
-		if err != nil || !token.Stands() {
-			t.Fatal(err, "it does not stand")
+		if err != nil || !token.KeyIsCurrent() {
+			t.Fatal(err, "the key is not current")
 		}
-		w.names = []jose.JSONWebKey{second.public()}
+		w.published = []jose.JSONWebKey{second.public()}
 		for range 10 {
-			says(t, s, second.sign(t, nil), "signature is wrong")
+			expectVerify(t, s, second.sign(t, nil), "signature is wrong")
 		}
-		if time.Sleep(askAgain); !token.Stands() {
-			t.Error("the server knows more than it was told")
+		if time.Sleep(minFetchInterval); !token.KeyIsCurrent() {
+			t.Error("the key was withdrawn without a fetch")
 		}
-		says(t, s, second.sign(t, nil), "")
-		says(t, s, first.sign(t, nil), "signature is wrong")
-		if token.Stands() {
-			t.Error("a token of a withdrawn key stands")
+		expectVerify(t, s, second.sign(t, nil), "")
+		expectVerify(t, s, first.sign(t, nil), "signature is wrong")
+		if token.KeyIsCurrent() {
+			t.Error("a withdrawn key is still current")
 		}
-		w.names = []jose.JSONWebKey{third.public()}
-		says(t, w.start(), third.sign(t, nil), "")
-		if len(w.asked) != 6 {
-			t.Errorf("asked %s, expected three questions", w.asked)
+		w.published = []jose.JSONWebKey{third.public()}
+		expectVerify(t, w.start(), third.sign(t, nil), "")
+		if len(w.requests) != 6 {
+			t.Errorf("got requests %s, want three fetches", w.requests)
 		}
 	})
 }
 
-// TestWithdrawnWithoutAnother: whoever uses a token of the key has it asked for.
-func TestWithdrawnWithoutAnother(t *testing.T) {
+// Checking an already verified token triggers the refresh that discovers a withdrawn key.
+func TestWithdrawnKeyIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, one, other := newWorld(t), newSigner(t, "1"), newSigner(t, "2")
-		w.names = []jose.JSONWebKey{one.public(), other.public()}
+		w, one, other := newFakeIssuer(t), newSigner(t, "1"), newSigner(t, "2")
+		w.published = []jose.JSONWebKey{one.public(), other.public()}
 		s := w.start()
 		token, err := s.Verify(one.sign(t, nil), trusted)
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.names = w.names[1:]
-		time.Sleep(keysFresh + 1)
-		_ = token.Stands()
+		w.published = w.published[1:]
+		time.Sleep(refreshAfter + 1)
+		_ = token.KeyIsCurrent()
 		synctest.Wait()
-		if token.Stands() {
-			t.Error("it stands")
+		if token.KeyIsCurrent() {
+			t.Error("a withdrawn key is still current")
 		}
 	})
 }
 
-// TestAllKeysWithdrawn: an issuer that answers without a key has withdrawn all that it had, also for a server that starts later. One that answers
-// something else has said nothing.
+// An empty key set withdraws all keys, even across a restart. An invalid response changes nothing.
 func TestAllKeysWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, one, next := newWorld(t), newSigner(t, "1"), newSigner(t, "2")
-		w.names = []jose.JSONWebKey{one.public()}
+		w, one, next := newFakeIssuer(t), newSigner(t, "1"), newSigner(t, "2")
+		w.published = []jose.JSONWebKey{one.public()}
 		s := w.start()
 		token, err := s.Verify(one.sign(t, nil), trusted)
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(keysFresh + 1)
-		w.answers = `{"error": "try later"}`
-		says(t, s, next.sign(t, nil), "no set of keys")
-		if says(t, s, one.sign(t, nil), ""); !token.Stands() {
-			t.Error("it does not stand, and nobody has withdrawn its key")
+		time.Sleep(refreshAfter + 1)
+		w.keysResponse = `{"error": "try later"}`
+		expectVerify(t, s, next.sign(t, nil), "not a JSON Web Key Set")
+		if expectVerify(t, s, one.sign(t, nil), ""); !token.KeyIsCurrent() {
+			t.Error("an invalid response withdrew the key")
 		}
-		time.Sleep(askAgain)
-		w.answers = `{"keys": []}`
-		says(t, s, next.sign(t, nil), "names no keys")
-		if says(t, s, one.sign(t, nil), "names no keys"); token.Stands() {
-			t.Error("it stands")
+		time.Sleep(minFetchInterval)
+		w.keysResponse = `{"keys": []}`
+		expectVerify(t, s, next.sign(t, nil), "no usable signing keys")
+		if expectVerify(t, s, one.sign(t, nil), "no usable signing keys"); token.KeyIsCurrent() {
+			t.Error("a withdrawn key is still current")
 		}
 		w.down = true
-		says(t, w.start(), one.sign(t, nil), ErrUnreachable.Error())
-		time.Sleep(askAgain)
-		w.down, w.answers, w.names = false, "", []jose.JSONWebKey{next.public()}
-		says(t, s, next.sign(t, nil), "")
+		expectVerify(t, w.start(), one.sign(t, nil), ErrUnreachable.Error())
+		time.Sleep(minFetchInterval)
+		w.down, w.keysResponse, w.published = false, "", []jose.JSONWebKey{next.public()}
+		expectVerify(t, s, next.sign(t, nil), "")
 	})
 }
 
-// TestUnfitKeys: weak ones, and those that their issuer uses otherwise. Their number is no matter.
-func TestUnfitKeys(t *testing.T) {
+// Weak keys and keys for another algorithm are ignored. A large key set still works.
+func TestUnusableKeysAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, last := newWorld(t), newSigner(t, "last")
+		w, last := newFakeIssuer(t), newSigner(t, "last")
 		for range 2 * maxTried {
-			w.names = append(w.names, newSigner(t, "other").public())
+			w.published = append(w.published, newSigner(t, "other").public())
 		}
 		rsaSigner := func(id string, bits int, alg jose.SignatureAlgorithm, marked string) *signer {
 			key, err := rsa.GenerateKey(rand.Reader, bits)
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.names = append(w.names, jose.JSONWebKey{Key: key.Public(), KeyID: id, Algorithm: marked})
+			w.published = append(w.published, jose.JSONWebKey{Key: key.Public(), KeyID: id, Algorithm: marked})
 			return &signer{id, key, alg}
 		}
 		short := rsaSigner("short", 1024, jose.RS256, "RS256")
 		marked := rsaSigner("marked", 2048, jose.PS256, "RS256")
 		good := rsaSigner("good", 2048, jose.PS256, "PS256")
-		w.names = append(w.names, last.public())
+		w.published = append(w.published, last.public())
 		s := w.start()
-		says(t, s, short.sign(t, nil), "does not know the key")
-		says(t, s, marked.sign(t, nil), "for another algorithm")
-		says(t, s, good.sign(t, nil), "")
-		says(t, s, last.sign(t, nil), "")
+		expectVerify(t, s, short.sign(t, nil), "not published by its issuer")
+		expectVerify(t, s, marked.sign(t, nil), "for another algorithm")
+		expectVerify(t, s, good.sign(t, nil), "")
+		expectVerify(t, s, last.sign(t, nil), "")
 	})
 }
 
-// TestIssuerIsDown: what it has said still counts, also after a restart.
+// The last known keys stay valid while the issuer is down, even across a restart.
 func TestIssuerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, known, late := newWorld(t), newSigner(t, "1"), newSigner(t, "2")
-		w.names = []jose.JSONWebKey{known.public()}
+		w, known, late := newFakeIssuer(t), newSigner(t, "1"), newSigner(t, "2")
+		w.published = []jose.JSONWebKey{known.public()}
 		w.down = true
 		s := w.start()
-		says(t, s, known.sign(t, nil), ErrUnreachable.Error())
+		expectVerify(t, s, known.sign(t, nil), ErrUnreachable.Error())
 		w.down = false
-		says(t, s, known.sign(t, nil), ErrUnreachable.Error())
-		time.Sleep(askAgain)
-		says(t, s, known.sign(t, nil), "")
+		expectVerify(t, s, known.sign(t, nil), ErrUnreachable.Error())
+		time.Sleep(minFetchInterval)
+		expectVerify(t, s, known.sign(t, nil), "")
 
 		w.down = true
 		for range 2 {
-			time.Sleep(2 * keysFresh)
-			says(t, s, known.sign(t, nil), "")
-			says(t, s, late.sign(t, nil), ErrUnreachable.Error())
+			time.Sleep(2 * refreshAfter)
+			expectVerify(t, s, known.sign(t, nil), "")
+			expectVerify(t, s, late.sign(t, nil), ErrUnreachable.Error())
 			s = w.start()
 		}
 		info, err := os.Stat(w.file)
@@ -353,69 +355,71 @@ func TestIssuerIsDown(t *testing.T) {
 		if err := os.WriteFile(w.file, []byte(`{"x":{}`), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		says(t, w.start(), known.sign(t, nil), ErrUnreachable.Error())
-		if n := strings.Count(w.logs.String(), "does not answer with its keys"); n != 4 {
-			t.Errorf("%d complaints, expected one for each start and outage:\n%s", n, &w.logs)
+		expectVerify(t, w.start(), known.sign(t, nil), ErrUnreachable.Error())
+		if n := strings.Count(w.logs.String(), "failed to fetch OIDC signing keys"); n != 4 {
+			t.Errorf("%d warnings, want one for each start and outage:\n%s", n, &w.logs)
 		}
 	})
 }
 
-// TestSlowIssuer: it costs nobody more than the time-out, and those whose keys are known nothing.
+// A slow issuer delays tokens with unknown keys by at most the timeout, and those with known keys
+// not at all.
 func TestSlowIssuer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, known, late := newWorld(t), newSigner(t, "1"), newSigner(t, "2")
-		w.names = []jose.JSONWebKey{known.public()}
+		w, known, late := newFakeIssuer(t), newSigner(t, "1"), newSigner(t, "2")
+		w.published = []jose.JSONWebKey{known.public()}
 		s := w.start()
-		says(t, s, known.sign(t, nil), "")
-		time.Sleep(askAgain)
-		w.takes = time.Hour
+		expectVerify(t, s, known.sign(t, nil), "")
+		time.Sleep(minFetchInterval)
+		w.latency = time.Hour
 		start := time.Now()
 		waits := make(chan time.Duration)
 		for range 3 {
 			go func() {
-				says(t, s, late.sign(t, nil), ErrUnreachable.Error())
+				expectVerify(t, s, late.sign(t, nil), ErrUnreachable.Error())
 				waits <- time.Since(start)
 			}()
 		}
 		synctest.Wait()
-		says(t, s, known.sign(t, nil), "")
+		expectVerify(t, s, known.sign(t, nil), "")
 		if took := time.Since(start); took != 0 {
 			t.Errorf("a known key took %v", took)
 		}
 		for range 3 {
-			if took := <-waits; took != askTimeout {
+			if took := <-waits; took != fetchTimeout {
 				t.Errorf("an unknown key took %v", took)
 			}
 		}
-		if len(w.asked) != 3 {
-			t.Errorf("asked %s, expected two questions", w.asked)
+		if len(w.requests) != 3 {
+			t.Errorf("got requests %s, want two fetches", w.requests)
 		}
-		time.Sleep(keysFresh)
+		time.Sleep(refreshAfter)
 		start = time.Now()
-		if says(t, s, known.sign(t, nil), ""); time.Since(start) != askSoon {
+		if expectVerify(t, s, known.sign(t, nil), ""); time.Since(start) != staleKeysWait {
 			t.Errorf("an old key took %v", time.Since(start))
 		}
-		time.Sleep(askTimeout) // for the question to end
+		time.Sleep(fetchTimeout) // let the fetch finish
 	})
 }
 
-// TestOddIssuers: one that is somebody else, or whose keys anybody could send.
-func TestOddIssuers(t *testing.T) {
+// Misconfigured issuers are rejected, and the log names the cause.
+func TestMisconfiguredIssuers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for reason, change := range map[string]func(w *world){
-			"it calls itself":    func(w *world) { w.calls = address + "/" },
-			"does not begin":     func(w *world) { w.at = "http://127.0.0.1/keys" },
-			"answers 404":        func(w *world) { w.at = address + "/nowhere" },
-			"names no keys":      func(w *world) { w.names = nil },
-			"speaks no TLS":      func(w *world) { w.plain = "HTTP/" },
-			"no TLS":             func(w *world) { w.plain = "<!DOC" },
-			"connection refused": func(w *world) { w.down = true },
+		for reason, change := range map[string]func(w *fakeIssuer){
+			"its discovery document names the issuer": func(w *fakeIssuer) { w.issuerName = address + "/" },
+			"not an https URL":                        func(w *fakeIssuer) { w.at = "http://127.0.0.1/keys" },
+			"returned 404":                            func(w *fakeIssuer) { w.at = address + "/nowhere" },
+			"no usable signing keys":                  func(w *fakeIssuer) { w.published = nil },
+			"does not use TLS":                        func(w *fakeIssuer) { w.plain = "HTTP/" },
+			"not use TLS":                             func(w *fakeIssuer) { w.plain = "<!DOC" },
+			"connection refused":                      func(w *fakeIssuer) { w.down = true },
 		} {
-			w, good := newWorld(t), newSigner(t, "1")
-			w.names = []jose.JSONWebKey{good.public()}
+			w, good := newFakeIssuer(t), newSigner(t, "1")
+			w.published = []jose.JSONWebKey{good.public()}
 			change(w)
-			if !strings.Contains(reason, "refused") { // a person has to correct something, so that the client is told what
-				says(t, w.start(), good.sign(t, nil), reason)
+			// a misconfiguration is reported to the client too
+			if !strings.Contains(reason, "refused") {
+				expectVerify(t, w.start(), good.sign(t, nil), reason)
 			} else if _, err := w.start().Verify(good.sign(t, nil), trusted); !errors.Is(err, ErrUnreachable) {
 				t.Error(err)
 			}
@@ -436,7 +440,7 @@ func TestOddIssuers(t *testing.T) {
 }
 
 func TestClaims(t *testing.T) {
-	token, err := read(newSigner(t, "1").sign(t, map[string]any{
+	token, err := parseToken(newSigner(t, "1").sign(t, map[string]any{
 		"ref": "refs/heads/main", "number": int64(9007199254740993), "protected": true, "groups": []any{"a", "b", 3, []any{"deep"}}, "null": []any{nil},
 		"https://x.example/roles": "admin", "kubernetes.io": map[string]any{"namespace": "ci", "serviceaccount": map[string]any{"name": "runner"}},
 	}))
@@ -451,7 +455,7 @@ func TestClaims(t *testing.T) {
 		"kubernetes.io/serviceaccount/name/x=*": false, "/=*": false, "aud=doubledutch": true, "sub=repo:a/*": true,
 	} {
 		name, values, _ := strings.Cut(claim, "=")
-		if token.Says(name, strings.Split(values, "|")) != want {
+		if token.Matches(name, strings.Split(values, "|")) != want {
 			t.Errorf("%s: %v", claim, !want)
 		}
 	}
@@ -460,7 +464,7 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// FuzzClaims: whatever an issuer signs, and whatever comes instead of a token, can be read or refused.
+// FuzzClaims checks that neither arbitrary text nor an arbitrary signed payload causes a panic.
 func FuzzClaims(f *testing.F) {
 	f.Add(`{"iss":"x","exp":1,"a":{"b":["c"]}}`, "a/b")
 	f.Add(`{"exp":1e300}`, "/")
@@ -471,7 +475,7 @@ func FuzzClaims(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, payload, claim string) {
-		_, _ = read(payload)
+		_, _ = parseToken(payload)
 		signed, err := signer.Sign([]byte(payload))
 		if err != nil {
 			t.Skip()
@@ -480,11 +484,11 @@ func FuzzClaims(f *testing.F) {
 		if err != nil {
 			t.Skip()
 		}
-		token, err := read(text)
+		token, err := parseToken(text)
 		if err != nil {
 			return
 		}
-		if token.Says(claim, []string{"*"}) != (len(token.texts(claim)) > 0) {
+		if token.Matches(claim, []string{"*"}) != (len(token.texts(claim)) > 0) {
 			t.Errorf("%q in %s", claim, payload)
 		}
 		_ = token.Claim(claim)

@@ -15,23 +15,24 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// keys are those that an issuer has named.
+// keys is an issuer's usable signing keys.
 type keys struct {
 	all  []jose.JSONWebKey
-	from jsontext.Value // what the issuer said
-	at   time.Time      // when; zero: before the last start
+	from jsontext.Value // the key set as it was fetched
+	at   time.Time      // when it was fetched; zero if loaded from the cache file
 }
 
 var (
-	errUnknownKey   = errors.New("its issuer does not know the key that it is signed with")
+	errUnknownKey   = errors.New("its signing key is not published by its issuer")
 	errBadSignature = errors.New("its signature is wrong")
-	errOtherUse     = errors.New("its issuer uses the key that it is signed with for another algorithm")
+	errOtherUse     = errors.New("its signing key is declared for another algorithm")
 
-	errNoKeys = setupError{errors.New("it names no keys that signatures can be checked with")}
+	errNoKeys = setupError{errors.New("it publishes no usable signing keys")}
 )
 
-// readKeys reads a JSON Web Key Set. Keys of unknown kinds, secret ones and weak ones are skipped. If none is left, the set comes with errNoKeys:
-// an issuer may have withdrawn all its keys. With another error there is no set.
+// readKeys parses a JSON Web Key Set, skipping unsupported, symmetric and weak keys. If no key
+// remains, it returns an empty set together with errNoKeys, because an issuer may withdraw all its
+// keys. With any other error the set is nil.
 func readKeys(from jsontext.Value, at time.Time) (*keys, error) {
 	var set struct {
 		Keys []jsontext.Value `json:"keys"`
@@ -40,7 +41,7 @@ func readKeys(from jsontext.Value, at time.Time) (*keys, error) {
 		return nil, err
 	}
 	if set.Keys == nil {
-		return nil, setupError{errors.New("what it answers is no set of keys")}
+		return nil, setupError{errors.New("its response is not a JSON Web Key Set")}
 	}
 	k := &keys{from: from, at: at}
 	for _, raw := range set.Keys {
@@ -60,8 +61,8 @@ func isWeak(k *jose.JSONWebKey) bool {
 	return ok && key.N.BitLen() < minRSA
 }
 
-// check returns which of the keys has signed. A signature that does not say by which it was made can be by any. A key that is said to be for one
-// algorithm is for no other (RFC 8725, section 3.1).
+// check returns the key that made the signature. If the signature has no key ID, any key may match.
+// A key that declares an algorithm is used only with that algorithm (RFC 8725, section 3.1).
 func (k *keys) check(signed *jose.JSONWebSignature) (*jose.JSONWebKey, error) {
 	header, err, tried := &signed.Signatures[0].Protected, errUnknownKey, 0
 	for i := range k.all {
@@ -86,7 +87,7 @@ func (k *keys) check(signed *jose.JSONWebSignature) (*jose.JSONWebKey, error) {
 	return nil, err
 }
 
-// has tells whether the key is one of them.
+// has reports whether the set contains key.
 func (k *keys) has(key *jose.JSONWebKey) bool {
 	public, ok := key.Key.(interface{ Equal(crypto.PublicKey) bool })
 	return ok && slices.ContainsFunc(k.all, func(one jose.JSONWebKey) bool {
@@ -94,64 +95,65 @@ func (k *keys) has(key *jose.JSONWebKey) bool {
 	})
 }
 
-// Signature is by whose key a token is good.
+// Signature identifies the key that verified a token.
 type Signature struct {
 	by  *issuer
 	key *jose.JSONWebKey
 }
 
-// Stands tells whether the issuer still has the key, as far as it has said. The zero value always stands. It does not wait, and costs next to
-// nothing.
-func (s Signature) Stands() bool {
+// KeyIsCurrent reports whether the issuer still publishes the key, as far as is known. It returns true
+// for the zero value. It is cheap and never blocks.
+func (s Signature) KeyIsCurrent() bool {
 	if s.by == nil {
 		return true
 	}
-	k := s.by.present()
+	k := s.by.current()
 	return k.has(s.key)
 }
 
-// issuer is one of those that are trusted.
+// issuer is the cached state of a trusted issuer.
 type issuer struct {
 	all  *Issuers
 	url  string
-	keys atomic.Pointer[keys] // the newest; nil: it has never named any
+	keys atomic.Pointer[keys] // nil until the first successful fetch
 
-	mu   sync.Mutex // guards last
-	last *question  // nil: it was never asked
+	mu   sync.Mutex    // guards last
+	last *fetchAttempt // nil before the first fetch
 }
 
-// question is one attempt to learn the keys of an issuer.
-type question struct {
-	over chan struct{} // closed in the end; then the rest is there
+// fetchAttempt is one attempt to fetch an issuer's keys.
+type fetchAttempt struct {
+	done chan struct{} // closed when the other fields are set
 	err  error
 	at   time.Time
 }
 
-// present returns the newest keys; nil: there are none. Old ones are asked for anew meanwhile.
-func (i *issuer) present() *keys {
+// current returns the cached keys, or nil. If they are stale, it starts a background refresh.
+func (i *issuer) current() *keys {
 	k := i.keys.Load()
-	if k != nil && time.Since(k.at) > keysFresh {
-		i.ask()
+	if k != nil && time.Since(k.at) > refreshAfter {
+		i.refresh()
 	}
 	return k
 }
 
-// check returns whether the issuer has signed, and with which key. What the known keys do not prove, those may that the issuer has by now: also a
-// new key may have an old name. An issuer that answers soon is heard first if its keys are old, as after a restart.
+// check verifies a signature. If the cached keys are stale, as after a restart, it first waits
+// briefly for a refresh. If no cached key matches, it refreshes and tries again, even for a known
+// key ID, because an issuer may reuse one.
 func (i *issuer) check(signed *jose.JSONWebSignature) (Signature, error) {
-	if k := i.keys.Load(); k != nil && time.Since(k.at) > keysFresh {
+	if k := i.keys.Load(); k != nil && time.Since(k.at) > refreshAfter {
 		select {
-		case <-i.ask().over:
-		case <-time.After(askSoon):
+		case <-i.refresh().done:
+		case <-time.After(staleKeysWait):
 		}
 	}
-	if k := i.present(); k != nil {
+	if k := i.current(); k != nil {
 		if key, err := k.check(signed); err == nil {
 			return Signature{i, key}, nil
 		}
 	}
-	q := i.ask()
-	<-q.over
+	attempt := i.refresh()
+	<-attempt.done
 	var key *jose.JSONWebKey
 	err := errUnknownKey
 	if k := i.keys.Load(); k != nil {
@@ -161,49 +163,50 @@ func (i *issuer) check(signed *jose.JSONWebSignature) (Signature, error) {
 	switch {
 	case err == nil:
 		return Signature{i, key}, nil
-	case errors.As(q.err, &wrong):
-		return Signature{}, fmt.Errorf("the keys of its issuer cannot be had: %w", wrong)
-	case q.err != nil:
+	case errors.As(attempt.err, &wrong):
+		return Signature{}, fmt.Errorf("its issuer is misconfigured: %w", wrong)
+	case attempt.err != nil:
 		return Signature{}, ErrUnreachable
 	}
 	return Signature{}, err
 }
 
-// ask has the issuer asked for its keys, unless that is under way, or has just been done. It does not wait.
-func (i *issuer) ask() *question {
+// refresh starts a background refresh, unless one is running or has just finished, and returns the
+// latest attempt.
+func (i *issuer) refresh() *fetchAttempt {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if q := i.last; q != nil {
+	if attempt := i.last; attempt != nil {
 		select {
-		case <-q.over:
-			if time.Since(q.at) < askAgain {
-				return q
+		case <-attempt.done:
+			if time.Since(attempt.at) < minFetchInterval {
+				return attempt
 			}
 		default:
-			return q
+			return attempt
 		}
 	}
-	q, before := &question{over: make(chan struct{})}, i.last
-	i.last = q
+	attempt, before := &fetchAttempt{done: make(chan struct{})}, i.last
+	i.last = attempt
 	go func() {
-		defer close(q.over)
-		q.err = i.learn()
-		q.at = time.Now()
+		defer close(attempt.done)
+		attempt.err = i.fetchAndStore()
+		attempt.at = time.Now()
 		failed := before != nil && before.err != nil
 		switch {
-		case errors.Is(q.err, errNoKeys) && !failed:
-			i.all.config.Log.Warn("an issuer of identities has no keys; its tokens are refused", "issuer", i.url, "error", q.err)
-		case q.err != nil && !failed:
-			i.all.config.Log.Warn("an issuer of identities does not answer with its keys; the known ones still count", "issuer", i.url, "error", q.err)
-		case q.err == nil && failed:
-			i.all.config.Log.Info("the issuer of identities tells its keys again", "issuer", i.url)
+		case errors.Is(attempt.err, errNoKeys) && !failed:
+			i.all.config.Log.Warn("OIDC issuer has no usable signing keys; rejecting its tokens", "issuer", i.url, "error", attempt.err)
+		case attempt.err != nil && !failed:
+			i.all.config.Log.Warn("failed to fetch OIDC signing keys; using cached keys", "issuer", i.url, "error", attempt.err)
+		case attempt.err == nil && failed:
+			i.all.config.Log.Info("OIDC issuer has recovered", "issuer", i.url)
 		}
 	}()
-	return q
+	return attempt
 }
 
-// learn fetches the keys and keeps them.
-func (i *issuer) learn() error {
+// fetchAndStore fetches the keys and caches them.
+func (i *issuer) fetchAndStore() error {
 	from, err := i.all.fetch(i.url)
 	if err != nil {
 		return err

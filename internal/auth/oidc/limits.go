@@ -3,20 +3,20 @@ package oidc
 import "time"
 
 const (
-	minRSA    = 2048    // bits of an RSA key (RFC 7518, section 3.3)
-	maxToken  = 8 << 10 // bytes
-	maxAnswer = 1 << 20 // bytes of what an issuer says
-	maxTried  = 100     // keys for one signature
-	maxQuoted = 200     // bytes of a token's text in an error
+	minRSA      = 2048    // bits of an RSA key (RFC 7518, section 3.3)
+	maxToken    = 8 << 10 // bytes
+	maxResponse = 1 << 20 // bytes in an issuer's response
+	maxTried    = 100     // keys tried for one signature
+	maxQuoted   = 200     // bytes of a claim quoted in an error
 
-	// How long an issuer may take to tell its keys.
-	askTimeout = 5 * time.Second
-	// And how long it is waited for where the known keys will do.
-	askSoon = time.Second
-	// An issuer that has answered, or has not, is left alone for so long.
-	askAgain = 5 * time.Second
-	// Keys that are older are asked for anew.
-	keysFresh = 10 * time.Minute
-	// A token may be valid only from so soon on, since clocks differ.
+	// fetchTimeout limits a fetch of an issuer's keys.
+	fetchTimeout = 5 * time.Second
+	// staleKeysWait is how long to wait for a refresh before falling back to stale keys.
+	staleKeysWait = time.Second
+	// minFetchInterval is the minimum interval between fetches, whether they succeed or fail.
+	minFetchInterval = 5 * time.Second
+	// refreshAfter is the age at which keys are refreshed.
+	refreshAfter = 10 * time.Minute
+	// leeway is the clock skew that is tolerated for a token's "nbf" claim.
 	leeway = time.Minute
 )

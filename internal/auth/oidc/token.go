@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Token is what an issuer says of a caller.
+// Token is a parsed OIDC token.
 type Token struct {
 	Issuer, Subject string
 	Audience        []string
@@ -25,22 +25,22 @@ type Token struct {
 	Signature
 }
 
-// ErrNoToken says that a text is no JWT at all.
-var ErrNoToken = errors.New("it is no JWT")
+// ErrNoToken means that a string is not a JWT.
+var ErrNoToken = errors.New("it is not a JWT")
 
-// algorithms are those with a public key.
+// algorithms lists the accepted signature algorithms, which are all asymmetric.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 }
 
-// read takes a token apart. Nothing in it is proved yet.
-func read(text string) (*Token, error) {
+// parseToken parses a token without verifying it.
+func parseToken(text string) (*Token, error) {
 	if len(text) > maxToken || strings.Count(text, ".") != 2 {
 		return nil, ErrNoToken
 	}
 	signed, err := jose.ParseSignedCompact(text, algorithms)
 	if other := (*jose.ErrUnexpectedSignatureAlgorithm)(nil); errors.As(err, &other) {
-		return nil, fmt.Errorf("it is signed with the algorithm %s, and not with a public key", quoted(string(other.Got)))
+		return nil, fmt.Errorf("it is signed with the algorithm %s, which is not a public-key algorithm", quoted(string(other.Got)))
 	}
 	if err != nil {
 		return nil, ErrNoToken
@@ -51,14 +51,14 @@ func read(text string) (*Token, error) {
 		return nil, errors.New("its claims cannot be read")
 	}
 	if about.Expiry == nil {
-		return nil, errors.New("it never expires, which no identity should")
+		return nil, errors.New("it has no exp claim, so it never expires")
 	}
 	t.Issuer, t.Subject, t.Audience = about.Issuer, about.Subject, about.Audience
 	t.Expires, t.notBefore = about.Expiry.Time(), about.NotBefore.Time()
 	return t, nil
 }
 
-// isValid returns why the token is not valid at the time, or nil.
+// isValid checks the token's validity period.
 func (t *Token) isValid(now time.Time) error {
 	switch {
 	case !now.Before(t.Expires):
@@ -69,9 +69,10 @@ func (t *Token) isValid(now time.Time) error {
 	return nil
 }
 
-// Says tells whether a claim has one of the values, or, if it is a list, has one of them in it. A value may end with a star, which stands for
-// the rest. A claim within another is reached by a path, such as kubernetes.io/serviceaccount/name.
-func (t *Token) Says(claim string, values []string) bool {
+// Matches reports whether a claim, or any element of a list claim, matches one of values. A value that
+// ends in "*" matches by prefix. Nested claims are addressed by path, as in
+// kubernetes.io/serviceaccount/name.
+func (t *Token) Matches(claim string, values []string) bool {
 	return slices.ContainsFunc(t.texts(claim), func(has string) bool {
 		return slices.ContainsFunc(values, func(want string) bool {
 			start, open := strings.CutSuffix(want, "*")
@@ -80,7 +81,7 @@ func (t *Token) Says(claim string, values []string) bool {
 	})
 }
 
-// Claim returns what a claim says, for an error.
+// Claim formats a claim's value for an error message.
 func (t *Token) Claim(name string) string {
 	texts := t.texts(name)
 	if len(texts) == 0 {
@@ -93,7 +94,7 @@ func (t *Token) Claim(name string) string {
 func (t *Token) texts(claim string) []string {
 	within := t.claims
 	for {
-		if v, ok := within[claim]; ok { // also one whose name has slashes itself, as those of Auth0
+		if v, ok := within[claim]; ok { // a name may itself contain slashes, as Auth0's do
 			return texts(v)
 		}
 		outer, inner, ok := strings.Cut(claim, "/")
@@ -108,7 +109,8 @@ func (t *Token) texts(claim string) []string {
 	}
 }
 
-// texts returns a value, or those in a list. Numbers and truth values are what they are written as.
+// texts returns a scalar, or the scalars in a list, as strings. Numbers and booleans keep their
+// JSON spelling.
 func texts(v jsontext.Value) []string {
 	switch v.Kind() {
 	case '"':
@@ -134,7 +136,7 @@ func texts(v jsontext.Value) []string {
 	return nil
 }
 
-// quoted is a text from a token as it stands in an error.
+// quoted quotes and truncates untrusted text for an error message.
 func quoted(s string) string {
 	if len(s) > maxQuoted {
 		s = strings.ToValidUTF8(s[:maxQuoted], "") + "…"

@@ -13,47 +13,50 @@ import (
 )
 
 const (
-	// The largest plain request.
+	// bufferSize is the size of the largest plain request.
 	bufferSize = 4 << 10
-	// How long the rest of a plain request may take. After that, net/http gets the connection.
+	// restTimeout is how long to wait for the rest of a request before handing it to net/http.
 	restTimeout = time.Second
-	// A deadline is renewed when it is closer than it should be by this time.
+	// deadlineStep is added to each deadline, so that it need not be reset for every request.
 	deadlineStep = time.Second
-	// How long a connection without any request so far gets to send one when the listener closes.
-	lastCall = time.Second
+	// firstRequestGrace is how long a new connection has to send its first request after the listener
+	// closes.
+	firstRequestGrace = time.Second
 )
 
-// States of a connection.
+// Connection states.
 const (
-	fresh  int32 = iota // no request has come yet
-	active              // a request is being read or answered
-	idle                // between two requests
+	fresh  int32 = iota // no request has arrived yet
+	active              // a request is being read or handled
+	idle                // between requests
 	gone                // closed by the listener
 )
 
-// conn is a connection that is served here. Its fields belong to the goroutine that serves it, except state and nc.
+// conn is a connection on the fast path. Only state and nc may be used by goroutines other than the
+// one serving it.
 type conn struct {
 	ln    *Listener
 	nc    net.Conn
 	state atomic.Int32
 
-	in         parser
-	req        *http.Request
-	res        response
-	buf        *buffer   // nil while there is nothing to read
-	start, end int       // the bytes in buf that were read but not answered
-	answered   bool      // a request was answered
-	afterPost  bool      // the last answered request was a POST
-	skipped    int       // bytes that skipLineEnds has skipped since then
-	readBy     time.Time // the deadlines of nc; zero: unknown
-	writeBy    time.Time
+	in            parser
+	req           *http.Request
+	res           response
+	buf           *buffer   // nil while there is no unread data
+	start, end    int       // the range of buf that has been read but not handled
+	responded     bool      // at least one response has been sent
+	afterPost     bool      // the previous request was a POST
+	skipped       int       // bytes that skipLineEnds has skipped since that request
+	readDeadline  time.Time // current deadlines of nc; zero if unknown
+	writeDeadline time.Time
 
-	raw    syscall.RawConn // nil: there is none
-	look   func(fd uintptr) bool
-	failed error
+	raw      syscall.RawConn // nil if nc has no socket
+	readFunc func(fd uintptr) bool
+	failed   error
 }
 
-// buffer is what a connection reads into. Between two requests, and while a request waits for a lock, the connection has none.
+// buffer is a pooled read buffer. A connection has none between requests, or while its request
+// waits for a lock.
 type buffer [bufferSize]byte
 
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
@@ -64,12 +67,12 @@ func (c *conn) takeBuffer() {
 	}
 }
 
-// freeBuffer gives the buffer back, unless it has bytes of a further request.
+// freeBuffer returns the buffer to the pool, unless it holds part of the next request.
 func (c *conn) freeBuffer() {
 	if c.buf == nil || c.start < c.end {
 		return
 	}
-	clear(c.buf[:c.end]) // there may be keys in it
+	clear(c.buf[:c.end]) // it may contain lock keys
 	buffers.Put(c.buf)
 	c.buf, c.start, c.end = nil, 0, 0
 }
@@ -84,23 +87,23 @@ func newConn(l *Listener, nc net.Conn, ctx context.Context) *conn {
 	return c
 }
 
-// serve answers requests until a request is not plain, its answer is postponed, or the connection ends. late is nil, or answers the request
-// that was postponed before.
-func (c *conn) serve(late func()) {
-	handed, postponed := false, false
+// serve handles requests until one is not plain, a request is parked, or the connection ends. If
+// late is not nil, serve first calls it to respond to the request that was parked.
+func (c *conn) serve(resume func()) {
+	handed, parked := false, false
 	defer func() {
 		// The handler has already logged its panic. As with net/http, a panic ends only its own connection.
 		_ = recover()
 		switch {
-		case postponed:
+		case parked:
 			return
 		case !handed:
 			_ = c.nc.Close()
 		}
 		c.ln.leave(c)
 	}()
-	if late != nil {
-		late()
+	if resume != nil {
+		resume()
 		if !c.finish() {
 			return
 		}
@@ -110,13 +113,13 @@ func (c *conn) serve(late func()) {
 		switch {
 		case v == nothing:
 			return
-		case v != plain || !c.answer(n):
+		case v != plain || !c.respond(n):
 			handed = true
 			c.handOver()
 			return
-		case c.res.begins != nil:
-			postponed = true
-			c.postpone()
+		case c.res.onPark != nil:
+			parked = true
+			c.park()
 			return
 		case !c.finish():
 			return
@@ -124,51 +127,55 @@ func (c *conn) serve(late func()) {
 	}
 }
 
-// finish ends a request, and tells whether another one can follow.
+// finish completes a response, and reports whether the connection can be reused.
 func (c *conn) finish() bool {
-	c.answered, c.afterPost, c.skipped = true, c.req.Method == http.MethodPost, 0
+	c.responded, c.afterPost, c.skipped = true, c.req.Method == http.MethodPost, 0
 	return c.res.finish()
 }
 
-// postpone leaves the connection to another goroutine. That goroutine may be at work as soon as begin is called.
-func (c *conn) postpone() {
-	begin, answer := c.res.begins, c.res.answer
-	c.res.begins, c.res.answer = nil, nil
-	// The wait may be long, so give back the memory that it does not need.
+// park parks the request and passes the connection to another goroutine, which may be running
+// as soon as begin is called.
+func (c *conn) park() {
+	begin, respond := c.res.onPark, c.res.respond
+	c.res.onPark, c.res.respond = nil, nil
+	// The wait may be long, so free the memory that it does not need.
 	c.in = parser{url: c.in.url}
 	c.req.Header, c.req.Body = nil, http.NoBody
 	c.res.body, c.res.buf = nil, nil
 	c.freeBuffer()
-	begin(func() { c.serve(answer) })
+	begin(func() { c.serve(respond) })
 }
 
-// crumb is how many bytes must follow an answer before net/http takes them for a request.
-const crumb = 4
+// minRequestBytes is how many bytes must follow a response before net/http treats them as a new request.
+const minRequestBytes = 4
 
-// skipLineEnds skips line ends after the body of a POST, which some clients send. It skips as many as net/http does.
+// skipLineEnds skips the line endings that some clients send after a POST body, as many as net/http
+// does.
 func (c *conn) skipLineEnds() {
-	for c.afterPost && c.skipped < crumb && c.start < c.end && (c.buf[c.start] == '\r' || c.buf[c.start] == '\n') {
+	for c.afterPost && c.skipped < minRequestBytes && c.start < c.end && (c.buf[c.start] == '\r' || c.buf[c.start] == '\n') {
 		c.start++
 		c.skipped++
 	}
 }
 
-// next parses what has arrived, and waits for the rest of a request that may be plain. After an answer, net/http ignores a few bytes that
-// nothing follows; so does next.
+// next parses the buffered data, and reads more if it may be the start of a plain request. Like
+// net/http, it ignores a few stray bytes at the end of a connection.
 func (c *conn) next() (n int, v verdict) {
-	var by time.Time // for the whole rest: otherwise a client that sends a byte now and then could stay forever
+	// One deadline covers the whole request, or a client could hold the connection forever by
+	// sending one byte at a time.
+	var deadline time.Time
 	for {
 		n, v = c.in.parse(c.buf[c.start:c.end])
-		crumbs := c.answered && c.skipped+c.end-c.start < crumb
-		if v != partial && (v != other || !crumbs) {
+		stray := c.responded && c.skipped+c.end-c.start < minRequestBytes
+		if v != partial && (v != other || !stray) {
 			return n, v
 		}
-		if by.IsZero() {
-			by = time.Now().Add(restTimeout)
+		if deadline.IsZero() {
+			deadline = time.Now().Add(restTimeout)
 		}
 		before := c.end - c.start
-		switch err := c.readRest(by); {
-		case crumbs && c.end-c.start == before && errors.Is(err, io.EOF):
+		switch err := c.readRest(deadline); {
+		case stray && c.end-c.start == before && errors.Is(err, io.EOF):
 			return 0, nothing
 		case err != nil:
 			return 0, other
@@ -176,7 +183,8 @@ func (c *conn) next() (n int, v verdict) {
 	}
 }
 
-// await returns true when there are bytes of a further request, and false when the connection is over.
+// await waits for the first bytes of the next request. It returns false if the connection has
+// ended.
 func (c *conn) await() bool {
 	if c.skipLineEnds(); c.start < c.end {
 		return true
@@ -185,11 +193,11 @@ func (c *conn) await() bool {
 		return false
 	}
 	now := time.Now()
-	if c.readBy.Sub(now) < c.ln.config.IdleTimeout {
-		c.readBy = now.Add(c.ln.config.IdleTimeout + deadlineStep)
-		_ = c.nc.SetReadDeadline(c.readBy)
+	if c.readDeadline.Sub(now) < c.ln.config.IdleTimeout {
+		c.readDeadline = now.Add(c.ln.config.IdleTimeout + deadlineStep)
+		_ = c.nc.SetReadDeadline(c.readDeadline)
 		if c.ln.closing.Load() {
-			c.leaveIdle() // the new deadline has just replaced that of leaveIdle
+			c.closeIfIdle() // the new deadline may have overwritten the one that closeIfIdle set
 		}
 	}
 	c.freeBuffer()
@@ -199,26 +207,26 @@ func (c *conn) await() bool {
 	return c.end > 0 && c.state.Swap(active) != gone && c.await()
 }
 
-// plainRead reads what comes next.
+// plainRead does a blocking read into the buffer.
 func (c *conn) plainRead() (err error) {
 	c.takeBuffer()
 	c.end, err = c.nc.Read(c.buf[:])
 	return err
 }
 
-// leaveIdle closes the connection if it is idle. If no request has come yet, it gives the client a moment to send one. It may be called
-// from any goroutine.
-func (c *conn) leaveIdle() {
+// closeIfIdle closes the connection if it is idle. A connection that has not sent a request yet gets
+// firstRequestGrace to send one. It may be called from any goroutine.
+func (c *conn) closeIfIdle() {
 	switch {
 	case c.state.CompareAndSwap(idle, gone):
 		_ = c.nc.Close()
 	case c.state.Load() == fresh:
-		_ = c.nc.SetReadDeadline(time.Now().Add(lastCall))
+		_ = c.nc.SetReadDeadline(time.Now().Add(firstRequestGrace))
 	}
 }
 
-// readRest reads more of a request, and fails if nothing comes in time or it is too large.
-func (c *conn) readRest(by time.Time) error {
+// readRest reads more of a request. It fails if the deadline passes or the buffer is full.
+func (c *conn) readRest(deadline time.Time) error {
 	if c.start > 0 {
 		c.end = copy(c.buf[:], c.buf[c.start:c.end])
 		c.start = 0
@@ -226,17 +234,17 @@ func (c *conn) readRest(by time.Time) error {
 	if c.end == len(c.buf) {
 		return errTooLarge
 	}
-	_ = c.nc.SetReadDeadline(by)
-	c.readBy = time.Time{}
+	_ = c.nc.SetReadDeadline(deadline)
+	c.readDeadline = time.Time{}
 	n, err := c.nc.Read(c.buf[c.end:])
 	c.end += n
 	return err
 }
 
-var errTooLarge = errors.New("plainhttp: no plain request")
+var errTooLarge = errors.New("fastpath: request too large")
 
-// answer answers the request in the next n bytes, or returns false if net/http has to do so.
-func (c *conn) answer(n int) bool {
+// respond handles the request in the next n bytes. It returns false if the handler declines it.
+func (c *conn) respond(n int) bool {
 	c.in.request(c.req)
 	c.res.begin()
 	if !c.ln.config.Serve(&c.res, c.req) {
@@ -246,32 +254,32 @@ func (c *conn) answer(n int) bool {
 	return true
 }
 
-// write writes to the connection.
+// write writes to the connection, extending the write deadline if necessary.
 func (c *conn) write(b []byte, now time.Time) error {
-	if c.writeBy.Sub(now) < c.ln.config.WriteTimeout {
-		c.writeBy = now.Add(c.ln.config.WriteTimeout + deadlineStep)
-		_ = c.nc.SetWriteDeadline(c.writeBy)
+	if c.writeDeadline.Sub(now) < c.ln.config.WriteTimeout {
+		c.writeDeadline = now.Add(c.ln.config.WriteTimeout + deadlineStep)
+		_ = c.nc.SetWriteDeadline(c.writeDeadline)
 	}
 	_, err := c.nc.Write(b)
 	return err
 }
 
-// handOver passes the connection on to net/http, with what was read but not answered.
+// handOver passes the connection to net/http, together with the data that has not been handled.
 func (c *conn) handOver() {
 	_ = c.nc.SetDeadline(time.Time{})
 	c.ln.hand(&handedConn{Conn: c.nc, before: c.buf[c.start:c.end:c.end]})
 }
 
-// handedConn is a connection of which some bytes were already read.
+// handedConn is a connection whose first bytes have already been read.
 type handedConn struct {
 	net.Conn
 	before []byte
 }
 
-// NetConn returns the connection below.
+// NetConn returns the underlying connection.
 func (c *handedConn) NetConn() net.Conn { return c.Conn }
 
-// Read reads what was read before, and then from the connection.
+// Read returns the bytes that were already read, and then reads from the connection.
 func (c *handedConn) Read(b []byte) (int, error) {
 	if len(c.before) == 0 {
 		return c.Conn.Read(b)

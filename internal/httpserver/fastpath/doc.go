@@ -1,23 +1,29 @@
-// Package fastpath answers the plain requests of HTTP/1.1 itself and leaves every other connection to net/http.
+// Package fastpath serves simple HTTP/1.1 requests itself, and falls back to net/http for all
+// others.
 //
-// net/http does far more than the usual client of a lock server needs, which is most of the cost of a request (docs/adr/0015). So a
-// [Listener] stands between the socket and a [net/http.Server]. It reads from each connection, and answers requests as long as they are
-// plain. At the first byte that is not, Accept returns the connection, with all bytes that were read but not answered, and net/http serves
-// it from then on. So net/http decides about everything that is malformed, large, slow, chunked, upgraded or streamed; this package never
-// refuses a request.
+// net/http does far more than a typical lock request needs, and accounts for most of its cost
+// (docs/adr/0015). A [Listener] therefore sits between the socket and a [net/http.Server], and
+// handles a connection's requests as long as they are "plain". At the first request that is not,
+// Accept returns the connection, with the unhandled bytes, and net/http serves it from then on.
+// This package never rejects a request: net/http deals with everything that is malformed, large,
+// slow, chunked, upgraded or streamed.
 //
-// A plain request
+// A request is plain if all of the following hold:
 //
-//   - is a GET, POST, PUT or DELETE by HTTP/1.1, whose target is a path of unescaped characters, perhaps with a query;
-//   - has one Host, at most one of every other header, all of printable ASCII, and none that says how the connection or the
-//     transfer is to be treated, except Content-Length and "Connection: keep-alive";
-//   - fits into 4 KiB with its body, and comes within a second from its first byte on;
-//   - is one that the handler says it answers at once.
+//   - It is an HTTP/1.1 GET, POST, PUT or DELETE whose path has no escaped characters. It may have
+//     a query.
+//   - It has a Host header, no repeated header, and only printable ASCII in its headers.
+//   - It has no connection or transfer headers other than Content-Length and "Connection:
+//     keep-alive".
+//   - It fits in 4 KiB including the body, and arrives within a second of its first byte.
+//   - [Config.Serve] accepts it.
 //
-// The handler gets the same request as from net/http; tests compare the two (FuzzParse, FuzzTalk). These are the differences:
+// The handler sees the same request as it would from net/http, which FuzzParse and FuzzConnection
+// verify. There are three differences:
 //
-//   - the request, its header, URL and body are used again for the next one; the handler keeps none of them;
-//   - the context of the request is that of the connection: it does not end when the client hangs up, since nobody reads
-//     while the request is handled;
-//   - the answer leaves at once when it is flushed or the handler returns, with a Content-Length; nothing can be streamed.
+//   - The request and its header, URL and body are reused, so the handler must not retain them.
+//   - The request's context is the connection's. It is not cancelled when the client disconnects,
+//     because nothing reads while the request is handled.
+//   - The response is sent in one piece, with a Content-Length, when it is flushed or the handler
+//     returns. It cannot be streamed.
 package fastpath

@@ -10,55 +10,57 @@ import (
 	"time"
 )
 
-// Config says how a Listener treats its connections.
+// Config configures a Listener.
 type Config struct {
-	// Serve answers r, or returns false before it has touched w or the body of r: then net/http gets the request. It may be called from
-	// many goroutines at a time, once at a time for a connection. If it panics, the connection ends.
+	// Serve handles r. To leave the request to net/http, it returns false without touching w or the
+	// body of r. It is called concurrently for different connections. A panic closes the
+	// connection.
 	Serve func(w http.ResponseWriter, r *http.Request) bool
-	// Context returns the context for the requests of a connection. If it returns nil, net/http serves the connection.
+	// Context returns the context for a connection's requests, or nil to leave the connection to
+	// net/http.
 	Context func(net.Conn) context.Context
-	// IdleTimeout bounds how long a connection may be silent before each request, and WriteTimeout how long an answer takes to be
-	// written. Each may be up to a second longer.
+	// IdleTimeout limits the wait for each request, and WriteTimeout the time to write a response.
+	// Each may be exceeded by up to a second.
 	IdleTimeout, WriteTimeout time.Duration
-	// Header goes into every answer.
+	// Header is added to every response.
 	Header http.Header
 }
 
-// Listener answers the plain requests that come over the connections of another listener. Its Accept returns the connections
-// that net/http is to serve. Its methods may be called from any goroutine.
+// Listener wraps another listener and serves the plain requests on its connections. Accept returns
+// the connections that net/http must serve. It is safe for concurrent use.
 type Listener struct {
 	config Config
 	inner  net.Listener
 	handed chan net.Conn
 	failed chan error
-	closed chan struct{} // when closing begins
+	closed chan struct{} // closed when Close is called
 
-	closing atomic.Bool
-	once    sync.Once
-	stamp   atomic.Pointer[stamp]
-	always  []byte // the lines of config.Header
+	closing     atomic.Bool
+	once        sync.Once
+	cachedDate  atomic.Pointer[cachedDate]
+	fixedHeader []byte // config.Header, already encoded
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	conns map[*conn]struct{}
-	empty chan struct{} // closed when conns is empty; nil: nobody waits for that
+	empty chan struct{} // closed when conns becomes empty; nil if Shutdown is not waiting
 }
 
-// Listen begins to accept from inner, which it closes in the end.
+// Listen starts accepting connections from inner. Closing the Listener closes inner.
 func Listen(inner net.Listener, c Config) *Listener {
 	l := &Listener{
 		config: c, inner: inner, handed: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}),
-		conns: make(map[*conn]struct{}), always: appendHeader(nil, c.Header),
+		conns: make(map[*conn]struct{}), fixedHeader: appendHeader(nil, c.Header),
 	}
 	go l.accept()
 	return l
 }
 
-// accept accepts connections, and starts a goroutine for each.
+// accept accepts connections and starts a goroutine for each.
 func (l *Listener) accept() {
 	for {
 		nc, err := l.inner.Accept()
 		if err != nil {
-			// The caller of Accept decides how long to wait before the next try.
+			// The caller of Accept is responsible for backing off.
 			select {
 			case l.failed <- err:
 				continue
@@ -80,7 +82,8 @@ func (l *Listener) accept() {
 	}
 }
 
-// Accept returns the next connection whose requests are not plain, or an error of the listener below.
+// Accept returns the next connection that has left the fast path, or an error from the inner
+// listener.
 func (l *Listener) Accept() (net.Conn, error) {
 	select {
 	case nc := <-l.handed:
@@ -92,10 +95,11 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr returns the address of the listener below.
+// Addr returns the address of the inner listener.
 func (l *Listener) Addr() net.Addr { return l.inner.Addr() }
 
-// Close stops accepting. It closes idle connections at once. The others end after their answer, which announces it.
+// Close stops accepting connections and closes the idle ones. Active ones are closed after their
+// response, which carries "Connection: close".
 func (l *Listener) Close() error {
 	var err error
 	l.once.Do(func() {
@@ -105,14 +109,14 @@ func (l *Listener) Close() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for c := range l.conns {
-			c.leaveIdle()
+			c.closeIfIdle()
 		}
 	})
 	return err
 }
 
-// Shutdown closes the listener and returns when all plain requests are answered. When ctx ends first, it closes the connections that are
-// left and returns ctx's error.
+// Shutdown closes the listener and waits for active requests to finish. If ctx ends first, it
+// closes their connections and returns the context's error.
 func (l *Listener) Shutdown(ctx context.Context) error {
 	err := l.Close()
 	select {
@@ -128,7 +132,7 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 	return errors.Join(err, ctx.Err())
 }
 
-// hand passes a connection on to net/http.
+// hand passes a connection to net/http.
 func (l *Listener) hand(nc net.Conn) {
 	select {
 	case l.handed <- nc:
@@ -137,7 +141,7 @@ func (l *Listener) hand(nc net.Conn) {
 	}
 }
 
-// enter registers c, unless the listener closes.
+// enter registers c. It returns false if the listener is closing.
 func (l *Listener) enter(c *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,7 +162,7 @@ func (l *Listener) leave(c *conn) {
 	}
 }
 
-// isEmpty returns a channel that is closed as soon as no connection is left.
+// isEmpty returns a channel that is closed when no connections are left.
 func (l *Listener) isEmpty() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,18 +177,18 @@ func (l *Listener) isEmpty() <-chan struct{} {
 	return l.empty
 }
 
-// stamp is a second and its form in the header Date.
-type stamp struct {
+// cachedDate caches the Date header for one second.
+type cachedDate struct {
 	second int64
 	text   string
 }
 
-// date returns now in the form of the header Date.
+// date formats now for the Date header.
 func (l *Listener) date(now time.Time) string {
-	s := l.stamp.Load()
+	s := l.cachedDate.Load()
 	if s == nil || s.second != now.Unix() {
-		s = &stamp{now.Unix(), now.UTC().Format(http.TimeFormat)}
-		l.stamp.Store(s)
+		s = &cachedDate{now.Unix(), now.UTC().Format(http.TimeFormat)}
+		l.cachedDate.Store(s)
 	}
 	return s.text
 }

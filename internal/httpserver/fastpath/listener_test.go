@@ -20,8 +20,8 @@ import (
 	"time"
 )
 
-// tell answers with what it got. The path says how.
-func tell(w http.ResponseWriter, r *http.Request) {
+// echo echoes the request. Words in the path select how the response is written.
+func echo(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	text := fmt.Sprintf("%s %s %s %s %q %s %d %q %v", r.Method, r.RequestURI, r.URL.Path, r.URL.RawQuery, body, r.Host, r.ContentLength,
 		slices.Sorted(maps.Keys(r.Header)), err)
@@ -30,19 +30,19 @@ func tell(w http.ResponseWriter, r *http.Request) {
 	}
 	path := r.URL.Path
 	if w, ok := w.(*response); ok && strings.Contains(path, "later") {
-		w.Park(func(f func()) { go f() }, func() { say(w, path, text) })
+		w.Park(func(f func()) { go f() }, func() { writeEcho(w, path, text) })
 		return
 	}
-	say(w, path, text)
+	writeEcho(w, path, text)
 }
 
-func say(w http.ResponseWriter, path, text string) {
+func writeEcho(w http.ResponseWriter, path, text string) {
 	h := w.Header()
 	if strings.Contains(path, "whole") {
 		if strings.Contains(path, "more") {
 			h.Set("X-Said", "more")
 		}
-		tellWhole(w, text)
+		echoWithAnswer(w, text)
 		return
 	}
 	h.Set("Content-Type", "text/plain")
@@ -69,8 +69,8 @@ func say(w http.ResponseWriter, path, text string) {
 	_, _ = io.WriteString(w, text[len(text)/2:])
 }
 
-// tellWhole answers in one piece.
-func tellWhole(w http.ResponseWriter, text string) {
+// echoWithAnswer responds with a single Answer call.
+func echoWithAnswer(w http.ResponseWriter, text string) {
 	const status, kind = http.StatusConflict, "text/whole"
 	if w, ok := w.(*response); ok {
 		w.Answer(status, kind, []byte(text))
@@ -82,47 +82,47 @@ func tellWhole(w http.ResponseWriter, text string) {
 	_, _ = io.WriteString(w, text)
 }
 
-// always is in the header of every answer.
-var always = http.Header{"X-Always": {"a", "b"}}
+// fixedHeader is added to every response.
+var fixedHeader = http.Header{"X-Always": {"a", "b"}}
 
-// tellAlways is tell behind net/http.
-func tellAlways(w http.ResponseWriter, r *http.Request) {
-	maps.Copy(w.Header(), always)
-	tell(w, r)
+// echoWithFixedHeader is the equivalent of the fast path's handler for net/http.
+func echoWithFixedHeader(w http.ResponseWriter, r *http.Request) {
+	maps.Copy(w.Header(), fixedHeader)
+	echo(w, r)
 }
 
-// house is a server with a Listener in front of it.
-type house struct {
+// testServer is a net/http server behind a Listener.
+type testServer struct {
 	ln   *Listener
 	http *http.Server
-	// How many requests were answered by the listener, and by net/http.
-	here, there atomic.Int64
+	// The number of requests served by the fast path and by net/http.
+	fast, fallback atomic.Int64
 }
 
-func open(ln net.Listener) *house {
-	h := &house{}
+func open(ln net.Listener) *testServer {
+	h := &testServer{}
 	h.http = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.there.Add(1)
-		tellAlways(w, r)
+		h.fallback.Add(1)
+		echoWithFixedHeader(w, r)
 	}), ErrorLog: log.New(io.Discard, "", 0)}
 	h.ln = Listen(ln, Config{
 		Serve: func(w http.ResponseWriter, r *http.Request) bool {
 			if strings.Contains(r.URL.Path, "stream") {
 				return false
 			}
-			h.here.Add(1)
-			tell(w, r)
+			h.fast.Add(1)
+			echo(w, r)
 			return true
 		},
 		Context:     func(net.Conn) context.Context { return context.Background() },
 		IdleTimeout: time.Minute, WriteTimeout: 10 * time.Second,
-		Header: always,
+		Header: fixedHeader,
 	})
 	go func() { _ = h.http.Serve(h.ln) }()
 	return h
 }
 
-func (h *house) close() { _ = errors.Join(h.http.Close(), h.ln.Shutdown(context.Background())) }
+func (h *testServer) close() { _ = errors.Join(h.http.Close(), h.ln.Shutdown(context.Background())) }
 
 func listen(tb testing.TB) net.Listener {
 	tb.Helper()
@@ -133,8 +133,8 @@ func listen(tb testing.TB) net.Listener {
 	return ln
 }
 
-// talk sends the pieces over one connection and returns all that comes back.
-func talk(tb testing.TB, addr net.Addr, pieces ...[]byte) []byte {
+// exchange sends the pieces on one connection and returns everything that the server sends back.
+func exchange(tb testing.TB, addr net.Addr, pieces ...[]byte) []byte {
 	tb.Helper()
 	c, err := net.Dial("tcp", addr.String())
 	if err != nil {
@@ -142,15 +142,15 @@ func talk(tb testing.TB, addr net.Addr, pieces ...[]byte) []byte {
 	}
 	defer c.Close()
 	for _, p := range pieces {
-		_, _ = c.Write(p) // which fails when the server has said all it has to say
+		_, _ = c.Write(p) // fails if the server has already closed the connection
 	}
 	_ = c.(*net.TCPConn).CloseWrite()
 	got, _ := io.ReadAll(c)
 	return got
 }
 
-// readable puts the answers of a connection into a form that depends on what they say only.
-func readable(raw []byte) string {
+// normalize normalizes a connection's responses for comparison.
+func normalize(raw []byte) string {
 	var out strings.Builder
 	r := bufio.NewReader(bytes.NewReader(raw))
 	for {
@@ -165,19 +165,19 @@ func readable(raw []byte) string {
 	}
 }
 
-// FuzzTalk says the same to net/http and to net/http behind a Listener, and wants to hear the same.
-func FuzzTalk(f *testing.F) {
+// FuzzConnection checks that net/http responds the same with and without a Listener in front of it.
+func FuzzConnection(f *testing.F) {
 	one, other := listen(f), listen(f)
-	direct := &http.Server{Handler: http.HandlerFunc(tellAlways), ErrorLog: log.New(io.Discard, "", 0)}
+	direct := &http.Server{Handler: http.HandlerFunc(echoWithFixedHeader), ErrorLog: log.New(io.Discard, "", 0)}
 	go func() { _ = direct.Serve(one) }()
 	h := open(other)
 	f.Cleanup(func() {
 		_ = direct.Close()
 		h.close()
 	})
-	for _, a := range append(append([]string(nil), plainOnes...), otherOnes...) {
+	for _, a := range append(append([]string(nil), plainRequests...), otherRequests...) {
 		f.Add([]byte(a), 0)
-		f.Add([]byte(acquireSeed+a), len(acquireSeed)+5)
+		f.Add([]byte(acquireText+a), len(acquireText)+5)
 		f.Add([]byte(a+acquireV1+releaseV1), len(a)+20)
 	}
 	for _, path := range []string{"close", "silent", "nothing", "abort", "flush", "stream", "whole", "whole/more", "later", "later/whole", "later/abort", "later/close"} {
@@ -185,38 +185,40 @@ func FuzzTalk(f *testing.F) {
 	}
 	later := strings.Replace(acquireV1, "/v1", "/later", 1)
 	f.Add([]byte(later+later+acquireV1), len(later)+5)
-	for _, ends := range []string{"\r\n", "\n", "\r\n\r\n", "\r\n\r\n\r\n"} { // net/http bears a few after the body of a POST
-		f.Add([]byte(acquireV1+ends+acquireV1+ends+releaseV1+ends+acquireSeed), len(acquireV1)+1)
+	// net/http tolerates a few line endings after a POST body.
+	for _, ends := range []string{"\r\n", "\n", "\r\n\r\n", "\r\n\r\n\r\n"} {
+		f.Add([]byte(acquireV1+ends+acquireV1+ends+releaseV1+ends+acquireText), len(acquireV1)+1)
 		f.Add([]byte(acquireV1+ends), 0)
 	}
-	f.Fuzz(func(t *testing.T, said []byte, cut int) {
-		cut = min(max(cut, 0), len(said))
-		want := readable(talk(t, one.Addr(), said[:cut], said[cut:]))
-		if got := readable(talk(t, other.Addr(), said[:cut], said[cut:])); got != want {
-			t.Errorf("%q:\n%s\nnet/http says\n%s", said, got, want)
+	f.Fuzz(func(t *testing.T, input []byte, cut int) {
+		cut = min(max(cut, 0), len(input))
+		want := normalize(exchange(t, one.Addr(), input[:cut], input[cut:]))
+		if got := normalize(exchange(t, other.Addr(), input[:cut], input[cut:])); got != want {
+			t.Errorf("%q:\n%s\nnet/http says\n%s", input, got, want)
 		}
 	})
 }
 
-// TestWhoAnswers: what is plain is answered by the listener, the first request that is not and all after it by net/http.
-func TestWhoAnswers(t *testing.T) {
+// The fast path serves plain requests. The first other request, and all later ones on that
+// connection, go to net/http.
+func TestFallbackToNetHTTP(t *testing.T) {
 	h := open(listen(t))
 	defer h.close()
-	talk(t, h.ln.Addr(), []byte(acquireSeed+acquireV1+releaseV1))
-	talk(t, h.ln.Addr(), []byte(acquireV1[:len(acquireV1)-4]), []byte(acquireV1[len(acquireV1)-4:]))
-	if here, there := h.here.Load(), h.there.Load(); here != 4 || there != 0 {
-		t.Errorf("%d here, %d by net/http", here, there)
+	exchange(t, h.ln.Addr(), []byte(acquireText+acquireV1+releaseV1))
+	exchange(t, h.ln.Addr(), []byte(acquireV1[:len(acquireV1)-4]), []byte(acquireV1[len(acquireV1)-4:]))
+	if fast, fallback := h.fast.Load(), h.fallback.Load(); fast != 4 || fallback != 0 {
+		t.Errorf("%d on the fast path, %d by net/http", fast, fallback)
 	}
-	talk(t, h.ln.Addr(), []byte(acquireSeed+"GET /stream HTTP/1.1\r\nHost: a\r\n\r\n"+acquireV1))
-	talk(t, h.ln.Addr(), []byte("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n"+acquireV1))
+	exchange(t, h.ln.Addr(), []byte(acquireText+"GET /stream HTTP/1.1\r\nHost: a\r\n\r\n"+acquireV1))
+	exchange(t, h.ln.Addr(), []byte("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n"+acquireV1))
 	large := "POST /a HTTP/1.1\r\nHost: a\r\nContent-Length: 9000\r\n\r\n" + strings.Repeat("a", 9000)
-	talk(t, h.ln.Addr(), []byte(large+acquireSeed))
-	if here, there := h.here.Load(), h.there.Load(); here != 5 || there != 6 {
-		t.Errorf("%d here, %d by net/http", here, there)
+	exchange(t, h.ln.Addr(), []byte(large+acquireText))
+	if fast, fallback := h.fast.Load(), h.fallback.Load(); fast != 5 || fallback != 6 {
+		t.Errorf("%d on the fast path, %d by net/http", fast, fallback)
 	}
 }
 
-// pipes is a listener of connections whose deadlines follow the clock of a synctest bubble.
+// pipes is a listener of in-memory connections, whose deadlines use synctest's virtual time.
 type pipes struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -246,7 +248,7 @@ func (l *pipes) dial() net.Conn {
 	return client
 }
 
-func inBubble(t *testing.T, f func(t *testing.T, h *house, ln *pipes)) {
+func inBubble(t *testing.T, f func(t *testing.T, h *testServer, ln *pipes)) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipes()
 		h := open(ln)
@@ -255,7 +257,7 @@ func inBubble(t *testing.T, f func(t *testing.T, h *house, ln *pipes)) {
 	})
 }
 
-func ask(t *testing.T, c net.Conn, request string) *http.Response {
+func roundTrip(t *testing.T, c net.Conn, request string) *http.Response {
 	t.Helper()
 	if _, err := io.WriteString(c, request); err != nil {
 		t.Fatal(err)
@@ -268,32 +270,32 @@ func ask(t *testing.T, c net.Conn, request string) *http.Response {
 	return res
 }
 
-// ends returns how long it takes until the server closes the connection.
+// ends returns how long the server takes to close the connection.
 func ends(c net.Conn) time.Duration {
 	start := time.Now()
 	_, _ = io.Copy(io.Discard, c)
 	return time.Since(start)
 }
 
-func TestSilentConnectionEnds(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *house, ln *pipes) {
-		for _, asked := range []int{0, 1, 3} {
+func TestIdleTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, _ *testServer, ln *pipes) {
+		for _, requests := range []int{0, 1, 3} {
 			c := ln.dial()
-			for range asked {
-				ask(t, c, acquireSeed)
+			for range requests {
+				roundTrip(t, c, acquireText)
 				time.Sleep(50 * time.Second)
 			}
-			if took := ends(c) + 50*time.Second*time.Duration(min(asked, 1)); took < time.Minute || took > time.Minute+deadlineStep {
-				t.Errorf("after %d requests: %v", asked, took)
+			if took := ends(c) + 50*time.Second*time.Duration(min(requests, 1)); took < time.Minute || took > time.Minute+deadlineStep {
+				t.Errorf("after %d requests: %v", requests, took)
 			}
 		}
 	})
 }
 
-func TestAnswerThatNobodyReads(t *testing.T) {
-	inBubble(t, func(t *testing.T, h *house, ln *pipes) {
+func TestWriteTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *testServer, ln *pipes) {
 		c := ln.dial()
-		if _, err := io.WriteString(c, acquireSeed); err != nil {
+		if _, err := io.WriteString(c, acquireText); err != nil {
 			t.Fatal(err)
 		}
 		start := time.Now()
@@ -313,12 +315,12 @@ func (l *Listener) count() int {
 	return len(l.conns)
 }
 
-// TestSlowRequest: net/http has a connection as soon as a request does not come in one go.
+// A request that arrives slowly is handed to net/http.
 func TestSlowRequest(t *testing.T) {
-	inBubble(t, func(t *testing.T, h *house, ln *pipes) {
+	inBubble(t, func(t *testing.T, h *testServer, ln *pipes) {
 		c := ln.dial()
 		defer c.Close()
-		ask(t, c, acquireSeed)
+		roundTrip(t, c, acquireText)
 		for _, piece := range []string{acquireV1[:10], acquireV1[10:20]} {
 			_, _ = io.WriteString(c, piece)
 			time.Sleep(restTimeout / 3)
@@ -330,40 +332,40 @@ func TestSlowRequest(t *testing.T) {
 		time.Sleep(2 * restTimeout)
 		synctest.Wait()
 		if h.ln.count() != 0 {
-			t.Error("still here")
+			t.Error("not handed over")
 		}
-		time.Sleep(time.Hour) // no deadline has been left behind
-		ask(t, c, acquireV1[20:])
-		if here, there := h.here.Load(), h.there.Load(); here != 1 || there != 1 {
-			t.Errorf("%d here, %d by net/http", here, there)
+		time.Sleep(time.Hour) // no deadline is left on the connection
+		roundTrip(t, c, acquireV1[20:])
+		if fast, fallback := h.fast.Load(), h.fallback.Load(); fast != 1 || fallback != 1 {
+			t.Errorf("%d on the fast path, %d by net/http", fast, fallback)
 		}
 	})
 }
 
-// TestLineEndAfterABody: a client that ends its body as a line is no other than one that is silent.
+// A line ending after a body does not count as the start of a request.
 func TestLineEndAfterABody(t *testing.T) {
-	inBubble(t, func(t *testing.T, h *house, ln *pipes) {
+	inBubble(t, func(t *testing.T, h *testServer, ln *pipes) {
 		c := ln.dial()
 		defer c.Close()
 		for range 3 {
-			ask(t, c, acquireV1)
+			roundTrip(t, c, acquireV1)
 			_, _ = io.WriteString(c, "\r\n")
 			time.Sleep(2 * restTimeout)
 		}
-		if here, there := h.here.Load(), h.there.Load(); here != 3 || there != 0 || h.ln.count() != 1 {
-			t.Errorf("%d here, %d by net/http, %d connections", here, there, h.ln.count())
+		if fast, fallback := h.fast.Load(), h.fallback.Load(); fast != 3 || fallback != 0 || h.ln.count() != 1 {
+			t.Errorf("%d on the fast path, %d by net/http, %d connections", fast, fallback, h.ln.count())
 		}
 	})
 }
 
-// TestDrip: who sends a byte now and then has the time of one request, not of each byte.
-func TestDrip(t *testing.T) {
-	inBubble(t, func(t *testing.T, h *house, ln *pipes) {
-		for _, answered := range []bool{false, true} {
+// The timeout applies to the whole request, not to each byte.
+func TestSlowlorisIsHandedOver(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *testServer, ln *pipes) {
+		for _, responded := range []bool{false, true} {
 			c := ln.dial()
 			synctest.Wait()
-			if answered {
-				ask(t, c, acquireSeed)
+			if responded {
+				roundTrip(t, c, acquireText)
 			}
 			start := time.Now()
 			for i := 0; h.ln.count() > 0 && i < len(acquireV1); i++ {
@@ -379,7 +381,8 @@ func TestDrip(t *testing.T) {
 	})
 }
 
-// TestShutdown: who is silent is closed at once, who has just come has a moment, and who is being answered gets the answer.
+// Shutdown closes idle connections at once, gives new ones a moment, and lets active requests
+// finish.
 func TestShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipes()
@@ -390,28 +393,28 @@ func TestShutdown(t *testing.T) {
 					close(answering)
 					<-goOn
 				}
-				tell(w, r)
+				echo(w, r)
 				return true
 			},
 			Context:     func(net.Conn) context.Context { return context.Background() },
 			IdleTimeout: time.Minute, WriteTimeout: time.Minute,
 		})
-		silent, busy, mute, late := ln.dial(), ln.dial(), ln.dial(), ln.dial()
-		ask(t, silent, acquireSeed)
-		answer := make(chan *http.Response, 1)
-		go func() { answer <- ask(t, busy, acquireV1) }()
+		silent, busy, mute, resume := ln.dial(), ln.dial(), ln.dial(), ln.dial()
+		roundTrip(t, silent, acquireText)
+		responses := make(chan *http.Response, 1)
+		go func() { responses <- roundTrip(t, busy, acquireV1) }()
 		<-answering
 		synctest.Wait()
 		ended := make(chan error, 1)
 		go func() { ended <- l.Shutdown(context.Background()) }()
 		if took := ends(silent); took != 0 {
-			t.Errorf("the silent one was closed after %v", took)
+			t.Errorf("the idle connection was closed after %v", took)
 		}
-		if res := ask(t, late, acquireSeed); res.StatusCode != http.StatusOK || !res.Close {
-			t.Errorf("who had just come got %d, close %v", res.StatusCode, res.Close)
+		if res := roundTrip(t, resume, acquireText); res.StatusCode != http.StatusOK || !res.Close {
+			t.Errorf("the new connection got %d, close %v", res.StatusCode, res.Close)
 		}
-		if took := ends(mute); took != lastCall {
-			t.Errorf("who said nothing was closed after %v", took)
+		if took := ends(mute); took != firstRequestGrace {
+			t.Errorf("the new, silent connection was closed after %v", took)
 		}
 		select {
 		case err := <-ended:
@@ -419,7 +422,7 @@ func TestShutdown(t *testing.T) {
 		default:
 		}
 		close(goOn)
-		if res := <-answer; res.StatusCode != http.StatusOK || !res.Close {
+		if res := <-responses; res.StatusCode != http.StatusOK || !res.Close {
 			t.Errorf("the busy one got %d, close %v", res.StatusCode, res.Close)
 		}
 		if err := <-ended; err != nil {
@@ -431,8 +434,8 @@ func TestShutdown(t *testing.T) {
 	})
 }
 
-// TestShutdownCuts: when its time is up, what is still being answered is cut.
-func TestShutdownCuts(t *testing.T) {
+// When the context ends, Shutdown closes the connections that are still active.
+func TestShutdownTimeoutClosesConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipes()
 		stuck := make(chan struct{})
@@ -442,7 +445,7 @@ func TestShutdownCuts(t *testing.T) {
 			IdleTimeout: time.Minute, WriteTimeout: time.Minute,
 		})
 		c := ln.dial()
-		_, _ = io.WriteString(c, acquireSeed)
+		_, _ = io.WriteString(c, acquireText)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		start := time.Now()
@@ -456,7 +459,7 @@ func TestShutdownCuts(t *testing.T) {
 	})
 }
 
-// broken is a listener that fails a few times.
+// broken is a listener whose first Accept calls fail.
 type broken struct {
 	net.Listener
 	times int
@@ -472,8 +475,8 @@ func (b *broken) Accept() (net.Conn, error) {
 
 var errTooMany = errors.New("too many open files")
 
-// TestAcceptTellsErrors: whoever calls Accept decides what an error means, and after it connections are accepted again.
-func TestAcceptTellsErrors(t *testing.T) {
+// Accept passes errors to its caller, and keeps accepting afterwards.
+func TestAcceptReturnsErrors(t *testing.T) {
 	l := Listen(&broken{listen(t), 2}, Config{Context: func(net.Conn) context.Context { return nil }})
 	for range 2 {
 		if _, err := l.Accept(); !errors.Is(err, errTooMany) {

@@ -7,50 +7,50 @@ import (
 	"net/url"
 )
 
-// verdict says what the bytes of a connection are.
+// verdict classifies the buffered data.
 type verdict uint8
 
 const (
-	plain   verdict = iota // a whole plain request, perhaps with something after it
-	partial                // the beginning of what may become one
-	other                  // something for net/http
-	nothing                // nothing that needs an answer
+	plain   verdict = iota // a complete plain request, possibly followed by more data
+	partial                // a prefix of what may be a plain request
+	other                  // anything else, which net/http must handle
+	nothing                // stray bytes that need no response
 )
 
-// maxLines bounds the header of a plain request.
+// maxLines is the maximum number of header lines in a plain request.
 const maxLines = 24
 
-// parser reads plain requests, one after the other. The clients of a connection mostly send the same header lines again and
-// again, so those of the newest request with each method are kept, and compared before they are read.
+// parser parses a connection's plain requests. Clients mostly repeat the same header lines, so the
+// parser caches the last header for each method, and parses only the lines that differ.
 type parser struct {
-	forms [len(methods)]form
-	url   url.URL
-	body  body
+	headers [len(methods)]cachedHeader
+	url     url.URL
+	body    body
 
-	form   *form // of the request that was parsed last
-	target string
-	rest   []byte // its body
+	cachedHeader *cachedHeader // header of the last parsed request
+	target       string
+	rest         []byte // its body
 }
 
 var methods = [...]string{http.MethodGet, http.MethodPost, http.MethodDelete, http.MethodPut}
 
-// form is the header of a request.
-type form struct {
+// cachedHeader is a cached request header.
+type cachedHeader struct {
 	lines  []line
-	header http.Header // of lines, without Host
+	header http.Header // built from lines, without Host
 	host   string
-	length int // of the body; 0 also without a Content-Length
+	length int // Content-Length, or 0 if absent
 }
 
-// line is one line of a header.
+// line is a cached header line.
 type line struct {
 	raw   []byte
 	name  string // in canonical form
 	value []string
 }
 
-// parse parses the beginning of b. If that is a whole plain request, n is its length. The request is valid until the next call, and its
-// body stays in b.
+// parse parses the start of b. If that is a complete plain request, n is its length. The request is
+// valid until the next call, and its body aliases b.
 func (p *parser) parse(b []byte) (n int, v verdict) {
 	method, rest, v := cutMethod(b)
 	if v != plain {
@@ -64,16 +64,16 @@ func (p *parser) parse(b []byte) (n int, v verdict) {
 	if !ok {
 		return 0, other
 	}
-	f := &p.forms[method]
+	f := &p.headers[method]
 	if !f.read(lines) {
-		f.lines = f.lines[:0] // some lines may be those of another request
+		f.lines = f.lines[:0] // the cache now mixes lines of two requests
 		return 0, other
 	}
 	rest = rest[end+len(headEnd):]
 	if f.length > len(rest) {
 		return 0, partial
 	}
-	p.form, p.rest = f, rest[:f.length]
+	p.cachedHeader, p.rest = f, rest[:f.length]
 	p.setTarget(target)
 	return len(b) - len(rest) + f.length, plain
 }
@@ -84,7 +84,7 @@ var (
 	version = []byte(" HTTP/1.1")
 )
 
-// cutMethod takes the method and the space after it from b.
+// cutMethod removes the method and the following space from b.
 func cutMethod(b []byte) (method int, rest []byte, v verdict) {
 	for i, m := range methods {
 		switch {
@@ -97,7 +97,8 @@ func cutMethod(b []byte) (method int, rest []byte, v verdict) {
 	return 0, nil, other
 }
 
-// unfinished reports whether b, the beginning of a header, can still become plain. A line without a \r is for net/http, which accepts it.
+// unfinished classifies an incomplete header. A bare "\n" line ending is left to net/http, which
+// accepts it.
 func unfinished(b []byte) verdict {
 	for i, c := range b {
 		if c == '\n' && (i == 0 || b[i-1] != '\r') {
@@ -107,7 +108,7 @@ func unfinished(b []byte) verdict {
 	return partial
 }
 
-// cutTarget takes the target and the version from the head of a request, whose lines all end with \r\n.
+// cutTarget splits the request target from the header lines. All lines of head end in "\r\n".
 func cutTarget(head []byte) (target, lines []byte, ok bool) {
 	end := bytes.Index(head, crlf)
 	first, lines := head[:end], head[end+len(crlf):]
@@ -115,11 +116,11 @@ func cutTarget(head []byte) (target, lines []byte, ok bool) {
 	if !ok || len(target) == 0 || target[0] != '/' {
 		return nil, nil, false
 	}
-	path, query, asked := bytes.Cut(target, []byte("?"))
-	return target, lines, all(path, isPathChar) && (!asked || len(query) > 0 && all(query, isQueryChar))
+	path, query, hasQuery := bytes.Cut(target, []byte("?"))
+	return target, lines, all(path, isPathChar) && (!hasQuery || len(query) > 0 && all(query, isQueryChar))
 }
 
-// setTarget stores the target as net/http would. Nothing in it is escaped, so there is nothing to decode.
+// setTarget stores the target as net/http would. A plain path needs no decoding.
 func (p *parser) setTarget(target []byte) {
 	p.target = string(target)
 	p.url = url.URL{Path: p.target}
@@ -128,8 +129,8 @@ func (p *parser) setTarget(target []byte) {
 	}
 }
 
-// read reads the lines of a header, and returns false if they are not plain.
-func (f *form) read(lines []byte) bool {
+// read updates the cache from the header lines, and reports whether they are plain.
+func (f *cachedHeader) read(lines []byte) bool {
 	n, same, renamed := 0, true, false
 	for ; len(lines) > 0; n++ {
 		if n == maxLines {
@@ -154,14 +155,15 @@ func (f *form) read(lines []byte) bool {
 	switch {
 	case n < len(f.lines) || renamed:
 		f.lines = f.lines[:n]
-		return f.gather()
+		return f.rebuild()
 	case !same:
-		return f.measure() // the header has the values of the lines
+		return f.parseHostAndLength() // f.header aliases the lines' values, so it is already current
 	}
 	return f.host != ""
 }
 
-// read reads one line. A line that net/http would change, or that has a meaning for the connection, is not plain.
+// read parses one line. It returns false if net/http would alter the line, or if the line affects
+// the connection.
 func (l *line) read(raw []byte) bool {
 	name, value, ok := bytes.Cut(raw, []byte(":"))
 	if !ok || len(name) == 0 || !all(name, isTokenChar) || !all(value, isValueChar) {
@@ -184,8 +186,8 @@ func (l *line) read(raw []byte) bool {
 	return true
 }
 
-// gather makes the header of the lines.
-func (f *form) gather() bool {
+// rebuild rebuilds f.header from the lines. It returns false if a header is repeated.
+func (f *cachedHeader) rebuild() bool {
 	if f.header == nil {
 		f.header = make(http.Header)
 	}
@@ -198,11 +200,11 @@ func (f *form) gather() bool {
 		f.header[l.name] = l.value
 	}
 	delete(f.header, "Host")
-	return f.measure()
+	return f.parseHostAndLength()
 }
 
-// measure finds the host and the length of the body in the lines.
-func (f *form) measure() bool {
+// parseHostAndLength extracts and validates Host and Content-Length.
+func (f *cachedHeader) parseHostAndLength() bool {
 	f.host, f.length = "", 0
 	for i := range f.lines {
 		switch l := &f.lines[i]; l.name {
@@ -217,7 +219,7 @@ func (f *form) measure() bool {
 	return f.host != "" && isHost(f.host)
 }
 
-// decimal reads a length of a few digits; -1: this is no such length.
+// decimal parses a number of up to four digits. It returns -1 if s is anything else.
 func decimal(s string) int {
 	if s == "" || len(s) > 4 {
 		return -1
@@ -253,7 +255,7 @@ func isHost(s string) bool {
 const alphanumeric = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 var (
-	// Characters that are the same in an encoded and a decoded path.
+	// Characters that URL encoding leaves unchanged in a path.
 	isPathChar  = chars(alphanumeric + "-._~/:@$&+,;=")
 	isQueryChar = chars(alphanumeric + "-._~/:@$&+,;=%")
 	isHostChar  = chars(alphanumeric + "-.:[]")

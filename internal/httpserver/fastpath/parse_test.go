@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	acquireSeed = "GET /getLock/a-b:c?timeout=10 HTTP/1.1\r\nHost: localhost:7333\r\n\r\n"
+	acquireText = "GET /getLock/a-b:c?timeout=10 HTTP/1.1\r\nHost: localhost:7333\r\n\r\n"
 	acquireV1   = "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 11\r\n\r\n{\"wait\":-1}"
 	releaseV1   = "DELETE /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nlock-key:  01234567890123456789012345678901 \r\n\r\n"
 	replaceIt   = "PUT / HTTP/1.1\r\nhOST: [::1]\r\nContent-Length: 0\r\n\r\n"
 )
 
-// What is plain, and what stands after it.
-var plainOnes = []string{
-	acquireSeed, acquireV1, releaseV1, replaceIt,
+// plainRequests are requests for the fast path.
+var plainRequests = []string{
+	acquireText, acquireV1, releaseV1, replaceIt,
 	"GET /a?b=%20 HTTP/1.1\r\nHost: a\r\nConnection: keep-alive\r\nAccept: */*\r\nUser-Agent:\r\n\r\n",
 	"GET //a/../b HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nabc",
 }
 
-// What is not, be it that net/http refuses it or does something else with it.
-var otherOnes = []string{
+// otherRequests are requests that net/http rejects, or treats specially.
+var otherRequests = []string{
 	"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n",
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
-	"\r\n" + acquireSeed,
+	"\r\n" + acquireText,
 	"HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n",
 	"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET  /a HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -82,8 +82,8 @@ func manyLines(n int) string {
 	return b.String()
 }
 
-func TestWhatIsPlain(t *testing.T) {
-	for _, s := range plainOnes {
+func TestClassifyRequests(t *testing.T) {
+	for _, s := range plainRequests {
 		var p parser
 		if n, v := p.parse([]byte(s + "GET")); v != plain || n != len(s) {
 			t.Errorf("%q: %d, %d bytes", s, v, n)
@@ -94,7 +94,7 @@ func TestWhatIsPlain(t *testing.T) {
 			}
 		}
 	}
-	for _, s := range otherOnes {
+	for _, s := range otherRequests {
 		var p parser
 		if _, v := p.parse([]byte(s)); v != other {
 			t.Errorf("%q: %d", s, v)
@@ -102,7 +102,7 @@ func TestWhatIsPlain(t *testing.T) {
 	}
 }
 
-// TestUnescapedCharacters: what counts as unescaped is what package url neither decodes nor would have escaped.
+// net/url must neither decode nor escape any character that a plain path may contain.
 func TestUnescapedCharacters(t *testing.T) {
 	for c := range 256 {
 		if !isPathChar[c] {
@@ -117,8 +117,8 @@ func TestUnescapedCharacters(t *testing.T) {
 	}
 }
 
-// TestFormsAreKeptApart: what is kept of one request never shows in another one.
-func TestFormsAreKeptApart(t *testing.T) {
+// The cached header of one request never leaks into the next.
+func TestHeaderCacheDoesNotLeak(t *testing.T) {
 	requests := []string{
 		"GET /1 HTTP/1.1\r\nHost: a\r\nX: 1\r\nY: 1\r\n\r\n",
 		"GET /2 HTTP/1.1\r\nHost: a\r\nX: 1\r\n\r\n",
@@ -145,17 +145,17 @@ func TestFormsAreKeptApart(t *testing.T) {
 	}
 }
 
-// TestRefusedHalfway: a header of which half was read and kept leaves nothing that is taken for another one's.
-func TestRefusedHalfway(t *testing.T) {
+// A header that is rejected halfway through leaves no stale lines in the cache.
+func TestRejectedHeaderInvalidatesCache(t *testing.T) {
 	var p parser
 	for _, lines := range []string{"X: 1\r\nY: 1\r\n", "Z: 2\r\nY: \x01\r\n", "Z: 2\r\nY: 1\r\n"} {
 		compare(t, &p, []byte("GET / HTTP/1.1\r\nHost: a\r\n"+lines+"\r\n"))
 	}
 }
 
-// FuzzParse holds the parser against net/http's: what it takes for plain, net/http takes for the very same request.
+// FuzzParse checks that net/http parses every plain request to the same result.
 func FuzzParse(f *testing.F) {
-	for _, a := range append(append([]string(nil), plainOnes...), otherOnes...) {
+	for _, a := range append(append([]string(nil), plainRequests...), otherRequests...) {
 		f.Add([]byte(a), []byte(acquireV1))
 		f.Add([]byte(releaseV1), []byte(a+"GET"))
 	}
@@ -190,7 +190,7 @@ func compare(t *testing.T, p *parser, b []byte) {
 		t.Fatalf("%q: %d bytes, net/http has %d", b, n, after)
 	}
 	if hosts := want.Header["Host"]; hosts != nil {
-		t.Fatalf("%q: %q", b, hosts) // ReadRequest takes it out
+		t.Fatalf("%q: %q", b, hosts) // ReadRequest removes the Host header
 	}
 	got.Body, want.Body = nil, nil
 	if !reflect.DeepEqual(got, want) {

@@ -8,19 +8,20 @@ import (
 	"syscall"
 )
 
-// firstRead waits for the next bytes of the connection. c gets its buffer only when they are there.
+// firstRead waits for data on the connection. It takes a buffer only once data has arrived.
 func (c *conn) firstRead() error {
 	if c.raw == nil {
 		return c.plainRead()
 	}
-	if c.look == nil {
-		c.look = c.tryRead
+	if c.readFunc == nil {
+		c.readFunc = c.tryRead
 	}
-	err := c.raw.Read(c.look)
+	err := c.raw.Read(c.readFunc)
 	return errors.Join(err, c.failed)
 }
 
-// tryRead returns false if nothing has arrived: then the runtime waits and calls it again.
+// tryRead does a non-blocking read. If it returns false, the runtime waits for data and calls it
+// again.
 func (c *conn) tryRead(fd uintptr) bool {
 	c.takeBuffer()
 	n, err := syscall.Read(int(fd), c.buf[:])

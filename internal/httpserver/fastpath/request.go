@@ -5,11 +5,11 @@ import (
 	"net/http"
 )
 
-// request fills r with the request that was parsed last. r is used again for each request.
+// request fills r, which is reused, with the last parsed request.
 func (p *parser) request(r *http.Request) {
 	r.Method, r.URL, r.RequestURI = p.method(), &p.url, p.target
-	r.Header, r.Host = p.form.header, p.form.host
-	r.ContentLength, r.Body = int64(p.form.length), http.NoBody
+	r.Header, r.Host = p.cachedHeader.header, p.cachedHeader.host
+	r.ContentLength, r.Body = int64(p.cachedHeader.length), http.NoBody
 	r.Form, r.PostForm, r.MultipartForm, r.Pattern = nil, nil, nil, ""
 	if len(p.rest) > 0 {
 		p.body = body{p.rest}
@@ -17,22 +17,22 @@ func (p *parser) request(r *http.Request) {
 	}
 }
 
-// method is that of the request that was parsed last.
+// method returns the method of the last parsed request.
 func (p *parser) method() string {
-	for i := range p.forms {
-		if p.form == &p.forms[i] {
+	for i := range p.headers {
+		if p.cachedHeader == &p.headers[i] {
 			return methods[i]
 		}
 	}
 	panic("unreachable")
 }
 
-// newRequest returns a request for the method request to fill.
+// newRequest returns an empty request for parser.request to fill.
 func newRequest(remote string) *http.Request {
 	return &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: remote}
 }
 
-// body is the body of a request that has arrived as a whole.
+// body is a fully buffered request body.
 type body struct{ rest []byte }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -49,5 +49,5 @@ func (b *body) Close() error {
 	return nil
 }
 
-// Bytes returns the unread bytes without a copy. They are valid as long as the request.
+// Bytes returns the unread bytes without copying. They are valid for the duration of the request.
 func (b *body) Bytes() []byte { return b.rest }

@@ -9,28 +9,28 @@ import (
 	"time"
 )
 
-// response gathers one answer and writes it at once.
+// response is an http.ResponseWriter that buffers a response and sends it with one write.
 type response struct {
 	c        *conn
 	header   http.Header
-	kind     string // the Content-Type of Answer
-	status   int    // 0: not set yet
+	kind     string // the Content-Type passed to Answer
+	status   int    // 0 until it is set
 	body     []byte
-	declared int  // the Content-Length that the handler has set; -1: none
-	sent     bool // or sending has failed
+	declared int  // the Content-Length that the handler set, or -1
+	sent     bool // also true if sending failed
 	err      error
-	buf      []byte // the whole answer, to be written
+	buf      []byte // the encoded response
 
-	begins func(func()) // set if the answer is postponed
-	answer func()
+	onPark  func(func()) // set if the request is parked
+	respond func()
 }
 
-// Larger buffers are not kept for the next answer.
+// maxKept is the size of the largest buffer that is reused for the next response.
 const maxKept = 16 << 10
 
-var errStreamed = fmt.Errorf("plainhttp: only a whole answer can be written: %w", errors.ErrUnsupported)
+var errStreamed = fmt.Errorf("fastpath: cannot stream a response: %w", errors.ErrUnsupported)
 
-// begin makes w ready for the next answer.
+// begin resets w for the next response.
 func (w *response) begin() {
 	if w.header == nil {
 		w.header = make(http.Header)
@@ -61,7 +61,7 @@ func (w *response) WriteHeader(status int) {
 	}
 }
 
-// Write implements http.ResponseWriter. It keeps b until the answer is sent.
+// Write implements http.ResponseWriter. It buffers b until the response is sent.
 func (w *response) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
 	switch {
@@ -74,14 +74,14 @@ func (w *response) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Answer makes a whole answer: the members of Header, the given Content-Type, the Content-Length of body, and body. It is called once,
-// instead of WriteHeader and Write, and costs less.
+// Answer sets the status, Content-Type and body of the response in one call. It is a cheaper
+// alternative to WriteHeader and Write, and may be called only once.
 func (w *response) Answer(status int, contentType string, body []byte) {
 	w.kind, w.status, w.declared = contentType, status, len(body)
 	w.body = append(w.body[:0], body...)
 }
 
-// FlushError sends the answer, which must be complete, and says whether the system took it.
+// FlushError sends the response, which must be complete, and returns the write error, if any.
 func (w *response) FlushError() error {
 	if !w.sent && w.declared != len(w.body) && hasBody(w.status) {
 		return errStreamed
@@ -90,14 +90,16 @@ func (w *response) FlushError() error {
 	return w.err
 }
 
-// Park lets another goroutine answer later. begin gets a function, which must be called once, in a goroutine of its own, and which
-// calls answer. The present goroutine ends after the handler has returned, and the body and the header of the request are gone then.
-func (w *response) Park(begin func(func()), answer func()) { w.begins, w.answer = begin, answer }
+// Park defers the response, so that a waiting request needs no goroutine. After the handler has
+// returned, begin is called with a resume function. That function must be called once, on a new
+// goroutine, and calls answer to write the response. The request's header and body are no longer
+// available by then.
+func (w *response) Park(begin func(func()), respond func()) { w.onPark, w.respond = begin, respond }
 
-// SetWriteDeadline does nothing: the listener sets the deadline of an answer when it is sent.
+// SetWriteDeadline does nothing, because the deadline is set when the response is sent.
 func (w *response) SetWriteDeadline(time.Time) error { return nil }
 
-// finish sends the answer, unless that was done, and tells whether another request can follow on the connection.
+// finish sends the response if necessary, and reports whether the connection can be reused.
 func (w *response) finish() bool {
 	w.WriteHeader(http.StatusOK)
 	w.send()
@@ -105,7 +107,7 @@ func (w *response) finish() bool {
 	return w.err == nil && whole && !w.closes()
 }
 
-// closes reports whether the answer is the last one of its connection.
+// closes reports whether the response has "Connection: close".
 func (w *response) closes() bool {
 	v := w.header["Connection"]
 	return len(v) == 1 && v[0] == "close"
@@ -132,7 +134,7 @@ func (w *response) appendHead(b []byte, now time.Time) []byte {
 	b = append(b, ' ')
 	b = append(b, http.StatusText(w.status)...)
 	b = append(b, "\r\n"...)
-	b = append(b, w.c.ln.always...)
+	b = append(b, w.c.ln.fixedHeader...)
 	if w.kind != "" {
 		b = append(b, "Content-Type: "...)
 		b = append(b, w.kind...)
@@ -166,7 +168,7 @@ func appendHeader(b []byte, h http.Header) []byte {
 	return b
 }
 
-// oneLine keeps a value from becoming more than one line, as net/http does.
+// oneLine replaces line breaks in a header value, as net/http does.
 func oneLine(v string) string {
 	for i := range len(v) {
 		if v[i] == '\r' || v[i] == '\n' {

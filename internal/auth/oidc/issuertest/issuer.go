@@ -1,4 +1,4 @@
-// Package issuertest has an issuer of OpenID Connect tokens for tests. It listens on this machine, with TLS.
+// Package issuertest provides an OpenID Connect issuer for tests. It listens on loopback with TLS.
 package issuertest
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Issuer is one that runs until Close, or the end of the test.
+// Issuer is a test issuer. It runs until Close is called or the test ends.
 type Issuer struct {
 	URL string
-	CA  string // PEM file with its certificate
+	CA  string // path of a PEM file with its certificate
 
 	server *httptest.Server
 	signer jose.Signer
@@ -38,12 +38,12 @@ func New(t testing.TB) *Issuer {
 	if i.signer, err = jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: private, KeyID: "1"}}, nil); err != nil {
 		t.Fatal(err)
 	}
-	answer := func(what func() any) http.HandlerFunc {
+	serve := func(what func() any) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { _ = json.MarshalWrite(w, what()) }
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/.well-known/openid-configuration", answer(func() any { return map[string]string{"issuer": i.URL, "jwks_uri": i.URL + "/keys"} }))
-	mux.Handle("/keys", answer(func() any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: private.Public(), KeyID: "1"}}} }))
+	mux.Handle("/.well-known/openid-configuration", serve(func() any { return map[string]string{"issuer": i.URL, "jwks_uri": i.URL + "/keys"} }))
+	mux.Handle("/keys", serve(func() any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: private.Public(), KeyID: "1"}}} }))
 	i.server = httptest.NewUnstartedServer(mux)
 	i.server.StartTLS()
 	t.Cleanup(i.Close)
@@ -54,10 +54,11 @@ func New(t testing.TB) *Issuer {
 	return i
 }
 
-// Close has the issuer answer nobody any more. What it has signed stays so.
+// Close stops the issuer's server. Sign still works.
 func (i *Issuer) Close() { i.server.Close() }
 
-// Sign returns a token for the audience doubledutch that is valid for ten minutes. claims are added, or replace those.
+// Sign returns a token for the audience "doubledutch" that is valid for ten minutes. claims are
+// added to the defaults, or override them.
 func (i *Issuer) Sign(t testing.TB, claims map[string]any) string {
 	t.Helper()
 	all := map[string]any{"iss": i.URL, "aud": "doubledutch", "exp": time.Now().Add(10 * time.Minute).Unix()}
