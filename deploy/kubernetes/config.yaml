@@ -3,7 +3,7 @@
 #
 # A pod that has lost its disk, and every pod beyond these three, must join instead:
 #
-#     {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
+#   {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
 #
 # Any running pod's address works. See "Kubernetes" in docs/operate/cluster.md.
 apiVersion: v1

@@ -147,7 +147,7 @@ func (au *Authenticator) Permissions(who Caller) (acl.Set, error) {
 			return nil, errStranger
 		case m.over(who.proof.until):
 			return nil, errExpired
-		case !who.proof.Stands():
+		case !who.proof.KeyIsCurrent():
 			return nil, errNoSigner
 		}
 		return m.rights, nil

@@ -102,13 +102,13 @@ func fitting(members []*member, t *oidc.Token) (*member, error) {
 // mismatches returns what the token says otherwise than the member wants it, and how many claims and audiences (0 or 1) are as wanted.
 func mismatches(m *member, t *oidc.Token) (wrong []string, claims, audience int) {
 	wanted := cmp.Or(m.access.GetAudience(), DefaultAudience)
-	if t.Says("aud", []string{wanted}) {
+	if t.Matches("aud", []string{wanted}) {
 		audience++
 	} else {
 		wrong = append(wrong, fmt.Sprintf("its audience is %s, not %q", t.Claim("aud"), wanted))
 	}
 	for _, c := range m.access.GetClaims() {
-		if t.Says(c.GetName(), c.GetValues()) {
+		if t.Matches(c.GetName(), c.GetValues()) {
 			claims++
 		} else {
 			wrong = append(wrong, "its claim "+c.GetName()+" is "+t.Claim(c.GetName()))
@@ -160,7 +160,7 @@ func (r *roll) remembers(secret string) (Caller, bool) {
 		return Caller{}, false
 	}
 	v := r.vouched.get(secret)
-	if v == nil || v.member.over(v.expires) || !v.Stands() {
+	if v == nil || v.member.over(v.expires) || !v.KeyIsCurrent() {
 		return Caller{}, false
 	}
 	return Caller{proof: &v.proof}, true

@@ -166,13 +166,13 @@ func TestDamagedBackups(t *testing.T) {
 	parent := t.TempDir()
 	dir := filepath.Join(parent, "data")
 	for want, content := range map[string][]byte{
-		"cut short":                 whole[:len(whole)-1],
-		"checksum":                  flipped,
-		"not a backup":              []byte("PK\x03\x04"),
-		"something follows":         append(bytes.Clone(whole), '\n'),
-		"use the newer version":     bytes.Replace(whole, []byte("backup 1\n"), []byte("backup 2\n"), 1),
-		"not a backup of":           nil,
-		"not in the form in which ": bytes.Replace(whole, []byte(`{"cluster_id"`), []byte(`{"future":1,"cluster_id"`), 1),
+		"truncated":                whole[:len(whole)-1],
+		"checksum":                 flipped,
+		"corrupt backup":           []byte("PK\x03\x04"),
+		"unexpected data":          append(bytes.Clone(whole), '\n'),
+		"with a newer binary":      bytes.Replace(whole, []byte("backup 1\n"), []byte("backup 2\n"), 1),
+		"not a DoubleDutch backup": nil,
+		"unknown fields":           bytes.Replace(whole, []byte(`{"cluster_id"`), []byte(`{"future":1,"cluster_id"`), 1),
 	} {
 		if err := os.WriteFile(file, content, 0o600); err != nil {
 			t.Fatal(err)
@@ -220,8 +220,8 @@ func TestBackupFiles(t *testing.T) {
 		code int
 		body string
 	}{
-		"cut short":    {exitcode.Unavailable, out[:len(out)-1]},
-		"not a backup": {exitcode.Unavailable, state},
+		"truncated":      {exitcode.Unavailable, out[:len(out)-1]},
+		"corrupt backup": {exitcode.Unavailable, state},
 	} {
 		url, _ := fakeServer(t, respondWith(200, "application/octet-stream", s.body))
 		doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(s.code, want)
@@ -231,7 +231,7 @@ func TestBackupFiles(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	})
-	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(exitcode.Unavailable, "cut short")
+	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(exitcode.Unavailable, "truncated")
 	url, _ = fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte(out[:40]))
 		_ = http.NewResponseController(w).Flush()
