@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // Call is one request on its way through a handler, and the desk's Client for it. It belongs to the handler's goroutine and is reused afterwards.
@@ -26,8 +27,9 @@ type Call struct {
 	allow string
 	// bodyRead says that the body was read, or tried to be.
 	bodyRead bool
-	parks    bool
-	rest     func() error // of a request that waits; see Later
+	canPark  bool
+	parked   *service.Parked // see Park
+	resume   func() error
 }
 
 var calls = sync.Pool{New: func() any { return &Call{Buf: make([]byte, 0, 1024)} }}

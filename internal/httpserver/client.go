@@ -123,22 +123,19 @@ type parker interface {
 	Park(begin func(func()), answer func())
 }
 
-// Parks tells whether this request can be answered by Later.
-func (c *Call) Parks() bool { return c.parks }
+// CanPark implements service.ParkingClient.
+func (c *Call) CanPark() bool { return c.canPark }
 
-// Park goes on with a request that waits, as soon as its end has come: rest gets what Acquire would have returned, and does what the handler would
-// have done. The handler returns the error of Later at once.
-func (c *Call) Park(wait *service.Parked, rest func() error) error {
-	c.rest = rest
-	return wait
-}
+// Park suspends the call until the wait ends, and then calls resume, which finishes the request as
+// a handler would. After calling Park, the handler must return nil immediately.
+func (c *Call) Park(wait *service.Parked, resume func() error) { c.parked, c.resume = wait, resume }
 
 // postpone leaves the call to its wait.
-func (h *Handler) postpone(c *Call, door *Frontend, start time.Time, wait *service.Parked) {
+func (h *Handler) postpone(c *Call, door *Frontend, start time.Time) {
 	c.Buf = nil
-	c.W.(parker).Park(wait.Wake, func() {
+	c.W.(parker).Park(c.parked.Wake, func() {
 		defer h.recoverPanic(c, door, start)
-		if err := c.rest(); err != nil {
+		if err := c.resume(); err != nil {
 			h.writeError(c, door, err)
 		}
 		h.done(c, start)

@@ -59,7 +59,7 @@ func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	if h.trace == nil {
-		_, c.parks = w.(parker)
+		_, c.canPark = w.(parker)
 	}
 	h.serve(c, rt, door, e)
 	return true
@@ -89,8 +89,8 @@ func (h *Handler) serve(c *Call, rt *Route, door *Frontend, e *apierr.Error) {
 		}
 		err = h.run(c)
 	}
-	if c.rest != nil {
-		h.postpone(c, door, start, err.(*service.Parked)) //nolint:errorlint,forcetypeassert // by Later
+	if c.parked != nil {
+		h.postpone(c, door, start)
 		return
 	}
 	if err != nil {

@@ -201,3 +201,8 @@ func TestPipelined(t *testing.T) {
 		t.Errorf("%q", bodies)
 	}
 }
+
+func (b *leavesAfterGrant) AcquireOrPark(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, *node.Parked, error) {
+	out, err := b.Acquire(ctx, a, p)
+	return out, nil, err
+}

@@ -31,7 +31,6 @@ func (b *tracedBackend) Acquire(ctx context.Context, a node.Queued, p node.Polic
 		name = "claim_task"
 	}
 	ctx, end := b.tracer.Change(ctx, name)
-	p.Parks = false
 	out, err := b.Backend.Acquire(ctx, a, p)
 	end(err)
 	return out, err

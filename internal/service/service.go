@@ -21,6 +21,8 @@ type Backend interface {
 	// Acquire is Propose for a command that may wait in the queue, if a asks for that, and as p says. If ctx, or that of the wait, ends first,
 	// the place or the grant is given up as by Abandon, and the error is that of the context. It sets the attachment of a.
 	Acquire(ctx context.Context, a Queued, p Policy) (locktable.Outcome, error)
+	// AcquireOrPark is like Acquire, but may return a non-nil *node.Parked instead of blocking.
+	AcquireOrPark(ctx context.Context, a Queued, p Policy) (locktable.Outcome, *node.Parked, error)
 	// Abandon takes back what a got and its client cannot have heard of: if the client comes back with its key, as p says, only when it has had
 	// some seconds for that. It does not wait.
 	Abandon(a Queued, p Policy)
@@ -107,56 +109,48 @@ func (d *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time))
 	return d.Admit(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
 }
 
-// AcquireExclusive acquires an exclusive lock under a new key, for clients that bring none; its grant has to be delivered with the policy NewKey. Any
-// outcome but Granted means that the lock is not to be had; limits and failures are errors. wait may be 0, or negative: without end.
+// AcquireExclusive acquires an exclusive lock under a new lock key. Any outcome other than Granted
+// means that the lock is unavailable. A grant must be delivered with Policy{NewKey: true}.
 func (d *Service) AcquireExclusive(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
-	return d.AcquireExclusiveOrPark(c, name, ttl, wait, false)
-}
-
-// AcquireExclusiveOrPark is Take, but if postpones is set the error may be a Postponed.
-func (d *Service) AcquireExclusiveOrPark(c Client, name string, ttl, wait time.Duration, parks bool) (a *command.Acquire, out locktable.Outcome, err error) {
-	a = &command.Acquire{Name: name, Key: NewKey(), Ttl: int64(ttl), Wait: int64(wait)}
-	if err := d.checkTake(c, a); err != nil {
+	if a, err = d.NewExclusive(c, name, ttl, wait); err != nil {
 		return nil, out, err
 	}
-	out, err = d.Acquire(c, a, Policy{NewKey: true, Parks: parks})
-	if later, ok := err.(*Parked); ok { //nolint:errorlint // as it comes
-		end := later.End
-		later.End = func() (locktable.Outcome, error) {
-			out, err := end()
-			return out, taken(&out, err)
-		}
-		return a, out, later
+	if out, err = d.Acquire(c, a, Policy{NewKey: true}); err != nil {
+		return a, out, err
 	}
-	return a, out, taken(&out, err)
+	return a, out, ExclusiveError(&out)
 }
 
-// taken returns the error of Take.
-func taken(out *locktable.Outcome, err error) error {
+// NewExclusive validates its arguments and returns an exclusive acquire with a new lock key. A
+// negative wait means no timeout.
+func (d *Service) NewExclusive(c Client, name string, ttl, wait time.Duration) (*command.Acquire, error) {
+	err := d.Check(c, func(set *command.Settings) error {
+		if err := NameRule(set, name); err != nil {
+			return err
+		}
+		if int64(ttl) > set.GetMaxTtl() {
+			return apierr.InvalidField("lifetime", "The lifetime may be at most "+SecondsText(time.Duration(set.GetMaxTtl()))+" seconds.")
+		}
+		if int64(wait) > set.GetMaxWait() {
+			return apierr.InvalidField("timeout", "The timeout may be at most "+SecondsText(time.Duration(set.GetMaxWait()))+" seconds.")
+		}
+		return nil
+	})
 	if err != nil {
-		return err
+		return nil, err
 	}
+	return &command.Acquire{Name: name, Key: NewKey(), Ttl: int64(ttl), Wait: int64(wait)}, nil
+}
+
+// ExclusiveError is for protocols that answer an acquire with yes or no. It returns nil if out is a
+// grant or only means that the lock is in use, and an error for anything else, such as a server
+// limit.
+func ExclusiveError(out *locktable.Outcome) error {
 	switch out.Code {
 	case locktable.Granted, locktable.Held, locktable.Cancelled, locktable.ModeMismatch:
 		return nil
 	}
 	return refusal(out)
-}
-
-// checkTake refuses bad input in one sentence, before anything is taken.
-func (d *Service) checkTake(c Client, a *command.Acquire) error {
-	return d.Check(c, func(set *command.Settings) error {
-		if err := NameRule(set, a.GetName()); err != nil {
-			return err
-		}
-		if a.GetTtl() > set.GetMaxTtl() {
-			return apierr.InvalidField("lifetime", "The lifetime may be at most "+SecondsText(time.Duration(set.GetMaxTtl()))+" seconds.")
-		}
-		if a.GetWait() > set.GetMaxWait() {
-			return apierr.InvalidField("timeout", "The timeout may be at most "+SecondsText(time.Duration(set.GetMaxWait()))+" seconds.")
-		}
-		return nil
-	})
 }
 
 // Release ends the hold of key on name. false means that there was none, which a place in the queue counts as, too.

@@ -17,41 +17,68 @@ type Policy = node.Policy
 // Queued is a command that may wait in a queue, and whose grant can be taken back: a *command.Acquire or a *command.ClaimTask.
 type Queued = node.Queued
 
-// Acquire has a applied, and waits if a asks for that. Any outcome but Granted comes back as an outcome as well; the error is a refusal,
-// or ErrGone; if p allows it, it may be a *Postponed. A grant belongs to the client once Deliver has told it. a is not used for another request.
-func (d *Service) Acquire(c Client, a Queued, p Policy) (out locktable.Outcome, err error) {
+// Acquire proposes a, and blocks while a waits in a queue. A rejection by the lock table is an
+// outcome, not an error; the error is an *apierr.Error or apierr.ErrGone. A grant belongs to the
+// client only once Deliver has sent it. The caller must not reuse a for another request.
+func (d *Service) Acquire(c Client, a Queued, p Policy) (locktable.Outcome, error) {
+	out, _, err := d.acquire(c, a, p, false)
+	return out, err
+}
+
+// AcquireOrPark is like Acquire, but if the client can be parked, it may return a non-nil *Parked
+// instead of blocking.
+func (d *Service) AcquireOrPark(c ParkingClient, a Queued, p Policy) (locktable.Outcome, *Parked, error) {
+	return d.acquire(c, a, p, c.CanPark())
+}
+
+func (d *Service) acquire(c Client, a Queued, p Policy, canPark bool) (out locktable.Outcome, _ *Parked, err error) {
 	if err := d.admit(c.Caller(), ownerOf(a), func() (acl.Permission, []string) { return neededToTake(a) }); err != nil {
-		return out, err
+		return out, nil, err
 	}
 	r := request{svc: d, client: c, a: a, policy: p}
 	if a.GetWait() == 0 {
 		out, err = d.backend.Acquire(c.Context(), a, p)
 		err = r.settle(&out, err)
-		return out, err
+		return out, nil, err
 	}
-	w := r // stays behind when the request is postponed
+	w := r // only a request that may wait escapes to the heap
 	p.Wait = w.begin
-	out, err = d.backend.Acquire(c.Context(), a, p)
-	if later, ok := err.(*node.Parked); ok { //nolint:errorlint // as it comes
-		return out, &Parked{Wake: later.Wake, End: func() (out locktable.Outcome, err error) {
-			err = later.End(&out)
-			err = w.settle(&out, err)
-			return out, err
-		}}
+	var parked *node.Parked
+	if canPark {
+		out, parked, err = d.backend.AcquireOrPark(c.Context(), a, p)
+	} else {
+		out, err = d.backend.Acquire(c.Context(), a, p)
+	}
+	if parked != nil {
+		return out, &Parked{parked, &w}, nil
 	}
 	err = w.settle(&out, err)
+	return out, nil, err
+}
+
+// ParkingClient is a Client whose request may be finished later, by another goroutine.
+type ParkingClient interface {
+	Client
+	// CanPark reports whether that is possible for this request.
+	CanPark() bool
+}
+
+// Parked is an acquire that waits without a goroutine. With many waiters, goroutine stacks would
+// be most of their memory.
+type Parked struct {
+	wait    *node.Parked
+	request *request
+}
+
+// Wake arranges for f to be called once, in its own goroutine, when End can return.
+func (p *Parked) Wake(f func()) { p.wait.Wake(f) }
+
+// End returns what Acquire would have returned.
+func (p *Parked) End() (out locktable.Outcome, err error) {
+	err = p.wait.End(&out)
+	err = p.request.settle(&out, err)
 	return out, err
 }
-
-// Parked is the error of an Acquire that waits without its goroutine. Where many wait, that is most of the memory that they take.
-type Parked struct {
-	// Wake has f called, once and in a goroutine of its own, when End has something to do.
-	Wake func(f func())
-	// End returns what Acquire would have.
-	End func() (locktable.Outcome, error)
-}
-
-func (*Parked) Error() string { return "the request waits" }
 
 // ownerOf returns where a says who asks.
 func ownerOf(a Queued) *string {

@@ -33,22 +33,25 @@ func (s *door) acquire(c *httpserver.Call, lifetime []string) error {
 	if err != nil {
 		return err
 	}
-	a, out, err := s.svc.AcquireExclusiveOrPark(c, c.Params[0], ttl, wait, c.Parks())
-	if wait, ok := err.(*service.Parked); ok { //nolint:errorlint // as it comes
-		return s.answerLater(c, a, wait)
+	a, err := s.svc.NewExclusive(c, c.Params[0], ttl, wait)
+	if err != nil {
+		return err
+	}
+	out, parked, err := s.svc.AcquireOrPark(c, a, service.Policy{NewKey: true})
+	if parked != nil {
+		c.Park(parked, func() error {
+			out, err := parked.End()
+			return s.answer(c, a, &out, err)
+		})
+		return nil
 	}
 	return s.answer(c, a, &out, err)
 }
 
-// answerLater calls answer at the end of the wait.
-func (s *door) answerLater(c *httpserver.Call, a service.Queued, wait *service.Parked) error {
-	return c.Park(wait, func() error {
-		out, err := wait.End()
-		return s.answer(c, a, &out, err)
-	})
-}
-
 func (s *door) answer(c *httpserver.Call, a service.Queued, out *locktable.Outcome, err error) error {
+	if err == nil {
+		err = service.ExclusiveError(out)
+	}
 	if err != nil {
 		return err
 	}

@@ -37,22 +37,17 @@ func (s *Frontend) acquireLock(c *call) error {
 	return s.acquire(c, a, v)
 }
 
-// acquire acquires a lock or a set, and answers with the result.
-func (s *Frontend) acquire(c *call, a *command.Acquire, v service.Policy) error {
-	v.Parks = c.Parks()
-	out, err := s.svc.Acquire(c, a, v)
-	if wait, ok := err.(*service.Parked); ok { //nolint:errorlint // as it comes
-		return s.answerLater(c, a, v, wait)
+// acquire runs a validated acquire of one or several locks and writes the response.
+func (s *Frontend) acquire(c *call, a *command.Acquire, policy service.Policy) error {
+	out, parked, err := s.svc.AcquireOrPark(c, a, policy)
+	if parked != nil {
+		c.Park(parked, func() error {
+			out, err := parked.End()
+			return s.answerAcquired(c, a, policy, &out, err)
+		})
+		return nil
 	}
-	return s.answerAcquired(c, a, v, &out, err)
-}
-
-// answerLater calls answerAcquired at the end of the wait.
-func (s *Frontend) answerLater(c *call, a *command.Acquire, v service.Policy, wait *service.Parked) error {
-	return c.Park(wait, func() error {
-		out, err := wait.End()
-		return s.answerAcquired(c, a, v, &out, err)
-	})
+	return s.answerAcquired(c, a, policy, &out, err)
 }
 
 func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy, out *locktable.Outcome, err error) error {
