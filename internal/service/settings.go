@@ -94,8 +94,15 @@ func NameRule(set *command.Settings, name string) error {
 // CheckAcquire refuses an acquire of one lock that the table would refuse for what it says, whoever holds the lock.
 func (d *Service) CheckAcquire(c Client, a *command.Acquire) error {
 	return d.Check(c, func(set *command.Settings) error {
-		if err := NameRule(set, a.GetName()); err != nil {
-			return err
+		if len(a.GetSet()) == 0 {
+			if err := NameRule(set, a.GetName()); err != nil {
+				return err
+			}
+		}
+		for _, m := range a.GetSet() {
+			if err := NameRule(set, m.GetName()); err != nil {
+				return err
+			}
 		}
 		if err := locktable.CheckAcquire(set, a); err != nil {
 			return apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))

@@ -2,12 +2,14 @@ package v1
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -122,4 +124,28 @@ func set[T, V any](name string, read func(jsontext.Value) (V, error), place func
 		}
 		return err
 	}}
+}
+
+// embed turns the fields of Part into fields of a struct that contains a Part.
+func embed[T, Part any](fields []member[Part], part func(*T) *Part) []member[T] {
+	out := make([]member[T], len(fields))
+	for i, f := range fields {
+		out[i] = member[T]{Name: f.Name, Read: func(into *T, v jsontext.Value) error { return f.Read(part(into), v) }}
+	}
+	return out
+}
+
+// errMissing reports that a required field is absent. purpose says what the field is for.
+func errMissing(name, purpose string) error {
+	return apierr.InvalidField(name, fmt.Sprintf("The field %q is required: %s.", name, purpose))
+}
+
+// errRequires reports that a field is set without another field that it depends on.
+func errRequires(name, required string) error {
+	return apierr.InvalidField(name, fmt.Sprintf("The field %q can only be used together with %q.", name, required))
+}
+
+// errExclusive reports that two mutually exclusive fields are set.
+func errExclusive(first, second string) error {
+	return apierr.InvalidField(second, fmt.Sprintf("The fields %q and %q are mutually exclusive. Send only one of them.", first, second))
 }

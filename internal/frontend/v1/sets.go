@@ -14,38 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
-
-// setBody is the body of POST /v1/locks: an acquire whose mode and slots stand with each name. It has all of names, or count of any.
-type setBody struct {
-	acquireBody
-	names, any []*command.SetMember
-	count      uint32
-}
-
-var setMembers = []member[setBody]{
-	set("names", readSet, func(b *setBody) *[]*command.SetMember { return &b.names }),
-	set("any", readSet, func(b *setBody) *[]*command.SetMember { return &b.any }),
-	set("count", readSlots, func(b *setBody) *uint32 { return &b.count }),
-	set("ttl", readTTL, func(b *setBody) *time.Duration { return &b.ttl }),
-	set("wait", readSeconds, func(b *setBody) *time.Duration { return &b.wait }),
-	set("poll", readTTL, func(b *setBody) *time.Duration { return &b.poll }),
-	set("key", readKey, func(b *setBody) *string { return &b.key }),
-	set("session", readKey, func(b *setBody) *string { return &b.session }),
-	set("owner", readString, func(b *setBody) *string { return &b.owner }),
-	set("metadata", readString, func(b *setBody) *string { return &b.metadata }),
-	set("lock_delay", readDelay, func(b *setBody) *time.Duration { return &b.lockDelay }),
-}
-
-// setNameMembers are those of an element of names that is an object.
-var setNameMembers = []member[command.SetMember]{
-	set("name", readString, func(m *command.SetMember) *string { return &m.Name }),
-	set("mode", readMode, func(m *command.SetMember) *locktable.Mode { return &m.Mode }),
-	set("slots", readSlots, func(m *command.SetMember) *uint32 { return &m.Slots }),
-	set("take", readSlots, func(m *command.SetMember) *uint32 { return &m.Take }),
-	set("per", readPer, func(m *command.SetMember) *int64 { return &m.Per }),
-}
 
 var errNames = errors.New(`must be an array, each of whose elements is a name or an object such as {"name": "a", "mode": "shared"}`)
 
@@ -88,10 +57,14 @@ func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsont
 
 // readObject reads an element that is an object. Its error goes on in the middle of a sentence.
 func readObject[T any](v jsontext.Value, into *T, members []member[T]) error {
-	err := httpserver.DecodeObject(jsontext.NewDecoder(bytes.NewReader(v)), into, members)
-	if err == nil {
-		return nil
+	if err := httpserver.DecodeObject(jsontext.NewDecoder(bytes.NewReader(v)), into, members); err != nil {
+		return asClause(err)
 	}
+	return nil
+}
+
+// asClause turns an API error into a clause that can be embedded in another message.
+func asClause(err error) error {
 	detail := apierr.From(err).Detail
 	return errors.New(strings.ToLower(detail[:1]) + strings.TrimSuffix(detail[1:], "."))
 }
@@ -110,79 +83,13 @@ func readSetName(v jsontext.Value) (*command.SetMember, error) {
 	if err := readObject(v, m, setNameMembers); err != nil {
 		return nil, err
 	}
-	switch {
-	case m.GetName() == "":
-		return nil, errors.New("it has no name")
-	case m.GetSlots() > 0 && m.GetMode() == locktable.Shared:
-		return nil, errors.New("the member slots does not go with the mode shared")
-	case m.GetPer() > 0 && m.GetSlots() == 0:
-		return nil, errors.New("the member per goes with the member slots only")
-	case m.GetSlots() > 0 && m.GetTake() > m.GetSlots():
-		return nil, errors.New("the member take must be at most as much as the member slots")
+	if m.GetName() == "" {
+		return nil, errors.New(`the field "name" is required`)
+	}
+	if err := checkLockOptions(m); err != nil {
+		return nil, asClause(err)
 	}
 	return m, nil
-}
-
-// acquireSet answers POST /v1/locks.
-func (s *Frontend) acquireSet(c *call) error {
-	var body setBody
-	if err := httpserver.ReadBody(c, &body, setMembers); err != nil {
-		return err
-	}
-	if err := body.check(); err != nil {
-		return err
-	}
-	a, err := body.command()
-	if err != nil {
-		return err
-	}
-	a.Set, a.Enough = body.names, 0
-	if body.any != nil {
-		a.Set, a.Enough = body.any, max(1, body.count)
-		if int(a.GetEnough()) == len(a.GetSet()) {
-			a.Enough = 0
-		}
-	}
-	if a.Request, err = numberOfNew(c, a.GetSession(), a.GetKey()); err != nil {
-		return err
-	}
-	v := body.visit()
-	if err := s.complete(c, a); err != nil {
-		return err
-	}
-	if err := s.checkSet(c, a); err != nil {
-		return err
-	}
-	return s.acquire(c, a, v)
-}
-
-// check checks members that depend on each other.
-func (b *setBody) check() error {
-	switch {
-	case b.names == nil && b.any == nil:
-		return apierr.InvalidField("names", "The member names is missing, and so is any: one of them says which locks are wanted.")
-	case b.names != nil && b.any != nil:
-		return apierr.InvalidField("any", "The members names and any do not go together: names wants all of its locks, any wants some.")
-	case b.any == nil && b.count > 0:
-		return apierr.InvalidField("count", "The member count goes with the member any only.")
-	case b.any != nil && int(b.count) > len(b.any):
-		return apierr.InvalidField("count", "The member count must be at most as many as the elements of the member any.")
-	}
-	return nil
-}
-
-func (s *Frontend) checkSet(c *call, a *command.Acquire) error {
-	return s.svc.Check(c, func(set *command.Settings) error {
-		for _, m := range a.GetSet() {
-			if err := service.NameRule(set, m.GetName()); err != nil {
-				return err
-			}
-		}
-		if err := locktable.CheckAcquire(set, a); err != nil {
-			return apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
-		}
-		return nil
-	})
 }
 
 // refusalOfSet is the refusal of a set, with the lock that is not free.

@@ -97,17 +97,14 @@ func parseToken(s string) (uint64, error) {
 
 // command returns the claim that b asks for, without name, slot and request number.
 func (b *claimBody) command() (*command.ClaimTask, error) {
+	if err := checkLeaseOptions(b.key, b.session, b.ttl, b.wait, b.poll); err != nil {
+		return nil, err
+	}
 	switch {
-	case b.session != "" && b.ttl != 0:
-		return nil, apierr.InvalidField("ttl", "The member ttl must be left out with a session, whose lifetime governs.")
-	case b.session != "" && b.session == b.key:
-		return nil, apierr.InvalidField("key", "The member key must differ from the session's id.")
 	case b.every != 0 && b.cron != "":
-		return nil, apierr.InvalidField("cron", "The members every and cron exclude each other.")
+		return nil, errExclusive("every", "cron")
 	case b.zoneSet && b.cron == "":
-		return nil, apierr.InvalidField("zone", "The member zone goes with cron only.")
-	case b.poll != 0 && b.wait == 0:
-		return nil, errPollAlone
+		return nil, errRequires("zone", "cron")
 	}
 	keep := int64(-1) // forever
 	if b.keepSet && b.keep >= 0 {

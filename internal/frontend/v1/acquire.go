@@ -1,0 +1,201 @@
+package v1
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// An acquire option is declared in one of two lists. lockOptions apply to one lock: they are
+// top-level fields of POST /v1/locks/{name}, and fields of each element of a multi-lock request.
+// leaseOptions apply to the whole request, in both forms.
+
+var lockOptions = []member[command.SetMember]{
+	set("mode", readMode, func(m *command.SetMember) *locktable.Mode { return &m.Mode }),
+	set("slots", readSlots, func(m *command.SetMember) *uint32 { return &m.Slots }),
+	set("take", readSlots, func(m *command.SetMember) *uint32 { return &m.Take }),
+	set("per", readPer, func(m *command.SetMember) *int64 { return &m.Per }),
+}
+
+var leaseOptions = []member[acquireBody]{
+	set("ttl", readTTL, func(b *acquireBody) *time.Duration { return &b.ttl }),
+	set("wait", readSeconds, func(b *acquireBody) *time.Duration { return &b.wait }),
+	set("poll", readTTL, func(b *acquireBody) *time.Duration { return &b.poll }),
+	set("key", readKey, func(b *acquireBody) *string { return &b.key }),
+	set("session", readKey, func(b *acquireBody) *string { return &b.session }),
+	set("owner", readString, func(b *acquireBody) *string { return &b.owner }),
+	set("metadata", readString, func(b *acquireBody) *string { return &b.metadata }),
+	set("lock_delay", readDelay, func(b *acquireBody) *time.Duration { return &b.lockDelay }),
+}
+
+// The fields of the two acquire requests, and of an element of "names" or "any".
+var (
+	acquireMembers = slices.Concat(leaseOptions, embed(lockOptions, func(b *acquireBody) *command.SetMember { return &b.lock }))
+	setMembers     = slices.Concat(leaseOptions, []member[acquireBody]{
+		set("names", readSet, func(b *acquireBody) *[]*command.SetMember { return &b.names }),
+		set("any", readSet, func(b *acquireBody) *[]*command.SetMember { return &b.any }),
+		set("count", readCount, func(b *acquireBody) *uint32 { return &b.count }),
+	})
+	setNameMembers = slices.Concat(lockOptions, []member[command.SetMember]{
+		set("name", readString, func(m *command.SetMember) *string { return &m.Name }),
+	})
+)
+
+// acquireBody is the body of either acquire request. A zero value means that the field is absent:
+// clients cannot send zero, except for wait and lock_delay, where zero is the default.
+type acquireBody struct {
+	ttl, wait, poll, lockDelay    time.Duration
+	key, session, owner, metadata string
+
+	lock command.SetMember // the options of a single-lock request
+
+	// A multi-lock request acquires all of names, or count of any.
+	names, any []*command.SetMember
+	count      uint32
+}
+
+// acquireLock handles POST /v1/locks/{name}.
+func (s *Frontend) acquireLock(c *call) error {
+	var body acquireBody
+	if err := httpserver.ReadBody(c, &body, acquireMembers); err != nil {
+		return err
+	}
+	l := &body.lock
+	if err := checkLockOptions(l); err != nil {
+		return err
+	}
+	return s.start(c, &body, &command.Acquire{Name: c.Params[0], Mode: l.GetMode(), Slots: l.GetSlots(), Take: l.GetTake(), Per: l.GetPer()})
+}
+
+// acquireSet handles POST /v1/locks.
+func (s *Frontend) acquireSet(c *call) error {
+	var body acquireBody
+	if err := httpserver.ReadBody(c, &body, setMembers); err != nil {
+		return err
+	}
+	a := &command.Acquire{Set: body.names}
+	switch {
+	case body.names == nil && body.any == nil:
+		return apierr.InvalidField("names", `The request names no locks. Set "names" to acquire all of the listed locks, or "any" to acquire some of them.`)
+	case body.names != nil && body.any != nil:
+		return errExclusive("names", "any")
+	case body.any == nil && body.count > 0:
+		return errRequires("count", "any")
+	case int(body.count) > len(body.any):
+		return apierr.InvalidField("count", fmt.Sprintf(`The field "count" is %d, but "any" lists only %d locks.`, body.count, len(body.any)))
+	case body.any != nil:
+		a.Set = body.any
+		if count := max(1, body.count); int(count) < len(body.any) { // otherwise it needs them all
+			a.Enough = count
+		}
+	}
+	return s.start(c, &body, a)
+}
+
+// checkLockOptions rejects options of one lock that contradict each other.
+func checkLockOptions(m *command.SetMember) error {
+	switch {
+	case m.GetPer() > 0 && m.GetSlots() == 0:
+		return errRequires("per", "slots")
+	case m.GetSlots() > 0 && m.GetMode() == locktable.Shared:
+		return apierr.InvalidField("slots", `The field "slots" cannot be combined with mode "shared": a semaphore has no shared mode.`)
+	case m.GetSlots() > 0 && m.GetTake() > m.GetSlots():
+		return apierr.InvalidField("take", fmt.Sprintf(`The field "take" asks for %d permits, but "slots" allows only %d in total.`, m.GetTake(), m.GetSlots()))
+	}
+	return nil
+}
+
+// checkLeaseOptions rejects request-wide options of an acquire or a task claim that contradict each
+// other.
+func checkLeaseOptions(key, session string, ttl, wait, poll time.Duration) error {
+	switch {
+	case session != "" && ttl != 0:
+		return apierr.InvalidField("ttl", `The field "ttl" cannot be combined with "session": the session's TTL applies.`)
+	case session != "" && session == key:
+		return apierr.InvalidField("key", `The field "key" is the same as the session ID. Generate a new lock key for each acquire.`)
+	case poll != 0 && wait == 0:
+		return errRequires("poll", "wait")
+	}
+	return nil
+}
+
+// start completes a, which so far only names the locks, validates it and runs it.
+func (s *Frontend) start(c *call, b *acquireBody, a *command.Acquire) (err error) {
+	if err := checkLeaseOptions(b.key, b.session, b.ttl, b.wait, b.poll); err != nil {
+		return err
+	}
+	a.Key, a.Session, a.Owner, a.Metadata = b.key, b.session, b.owner, b.metadata
+	a.Ttl, a.Wait, a.LockDelay = int64(b.ttl), int64(b.wait), int64(b.lockDelay)
+	if a.Request, err = numberOfNew(c, b.session, b.key); err != nil {
+		return err
+	}
+	if err := s.fillIn(c, b.session, &a.Key, &a.Ttl); err != nil {
+		return err
+	}
+	if err := s.svc.CheckAcquire(c, a); err != nil {
+		return err
+	}
+	return s.acquire(c, a, service.Policy{NewKey: b.key == "", Poll: b.poll})
+}
+
+// acquire runs a validated acquire of one or several locks and writes the response.
+func (s *Frontend) acquire(c *call, a *command.Acquire, policy service.Policy) error {
+	out, parked, err := s.svc.AcquireOrPark(c, a, policy)
+	if parked != nil {
+		c.Park(parked, func() error {
+			out, err := parked.End()
+			return s.answerAcquired(c, a, policy, &out, err)
+		})
+		return nil
+	}
+	return s.answerAcquired(c, a, policy, &out, err)
+}
+
+func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy, out *locktable.Outcome, err error) error {
+	if err != nil {
+		return err
+	}
+	set := len(a.GetSet()) > 0
+	switch {
+	case out.Code == locktable.Granted && set:
+		c.Buf = appendSetGrant(c.Buf[:0], a, out)
+		c.Deliver(s.svc, a, v, httpserver.JSONType)
+	case out.Code == locktable.Granted:
+		c.Buf = appendGrant(c.Buf[:0], a, out)
+		c.Deliver(s.svc, a, v, httpserver.JSONType)
+	case out.Code == locktable.Waiting:
+		c.Buf = appendPlace(c.Buf[:0], a, out)
+		c.DeliverPosition(s.svc, a, v, http.StatusAccepted)
+	default:
+		refused := *out // only a refusal needs the copy on the heap
+		if set {
+			return s.refusalOfSet(a, &refused)
+		}
+		if out.Code == locktable.Held {
+			refused.Slots = a.GetSlots() // the outcome does not say that the request was for permits
+		}
+		return s.svc.KeyError(c, a.GetKey(), &refused)
+	}
+	return nil
+}
+
+// fillIn makes a key if there is none, and sets the default lifetime if there is neither a lifetime nor a session.
+func (s *Frontend) fillIn(c *call, session string, key *string, ttl *int64) error {
+	if *key == "" {
+		*key = node.NewKey()
+	}
+	if session != "" || *ttl != 0 {
+		return nil
+	}
+	d, err := s.svc.DefaultTTL(c)
+	*ttl = int64(d)
+	return err
+}
