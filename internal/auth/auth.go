@@ -17,11 +17,11 @@ import (
 
 // Authenticator authenticates and authorizes callers. It is safe for concurrent use.
 type Authenticator struct {
-	tokens  func() *locktable.AccessTokens
-	key     atomic.Pointer[KeyHashes] // the API key, or nil
-	known   atomic.Pointer[roll]
-	pace    pace
-	issuers *oidc.Issuers // nil if OIDC tokens are not accepted
+	tokens   func() *locktable.AccessTokens
+	key      atomic.Pointer[KeyHashes] // the API key, or nil
+	index    atomic.Pointer[principalIndex]
+	throttle throttle
+	issuers  *oidc.Issuers // nil if OIDC tokens are not accepted
 }
 
 // New returns an Authenticator without an API key. The tokens function returns the current access

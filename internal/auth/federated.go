@@ -22,61 +22,61 @@ import (
 const DefaultAudience = "doubledutch"
 
 // SetIssuers has tokens of the issuers that accesses name checked by s. It comes before the first request.
-func (au *Authenticator) SetIssuers(s *oidc.Issuers) { au.issuers = s }
+func (a *Authenticator) SetIssuers(s *oidc.Issuers) { a.issuers = s }
 
-// identifyByIssuer returns whom a token of an issuer is about, or errStranger if the secret is no such token.
-func (au *Authenticator) identifyByIssuer(r *roll, secret string) (Caller, error) {
-	if au.issuers == nil {
-		return Caller{}, errStranger
+// identifyByIssuer returns whom a token of an issuer is about, or errUnknownSecret if the secret is no such token.
+func (a *Authenticator) identifyByIssuer(idx *principalIndex, secret string) (Caller, error) {
+	if a.issuers == nil {
+		return Caller{}, errUnknownSecret
 	}
-	t, err := au.issuers.Verify(secret, func(issuer string) bool { return r.byIssuer[issuer] != nil })
+	t, err := a.issuers.Verify(secret, func(issuer string) bool { return idx.byIssuer[issuer] != nil })
 	if err == nil {
-		var m *member
-		if m, err = fitting(r.byIssuer[t.Issuer], t); err == nil {
-			v := vouchFor(m, t)
-			r.vouched.add(strings.Clone(secret), v)
-			return Caller{proof: &v.proof}, nil
+		var p *principal
+		if p, err = matchPrincipal(idx.byIssuer[t.Issuer], t); err == nil {
+			v := newVerifiedToken(p, t)
+			idx.verified.add(strings.Clone(secret), v)
+			return Caller{credential: &v.credential}, nil
 		}
 	}
 	switch {
 	case errors.Is(err, oidc.ErrNoToken):
-		return Caller{}, errStranger
+		return Caller{}, errUnknownSecret
 	case errors.Is(err, oidc.ErrUnreachable):
 		return Caller{}, apierr.New(apierr.CodeUnavailable, "The server cannot check this token now: "+err.Error()+". Try again in a moment.")
 	}
 	return Caller{}, apierr.New(apierr.CodeUnauthorized, "This token is refused: "+err.Error()+".")
 }
 
-// begunLasts is how long what a caller has begun goes on at least: a wait in a queue, a connection of another protocol. The tokens of CI jobs
+// inFlightGrace is how long what a caller has begun goes on at least: a wait in a queue, a connection of another protocol. The tokens of CI jobs
 // expire within minutes, and no client can show another one there.
-const begunLasts = time.Hour
+const inFlightGrace = time.Hour
 
-// voucher is what follows from a token of an issuer. The token counts until it expires, and the proof for what began before.
-type voucher struct {
-	proof
+// verifiedToken is what follows from a token of an issuer. The token counts until it expires, and the proof for what began before.
+type verifiedToken struct {
+	credential
 	expires time.Time
 }
 
-func vouchFor(m *member, t *oidc.Token) *voucher {
-	until := time.Now().Add(begunLasts)
+func newVerifiedToken(p *principal, t *oidc.Token) *verifiedToken {
+	until := time.Now().Add(inFlightGrace)
 	if t.Expires.After(until) {
 		until = t.Expires
 	}
-	return &voucher{proof{member: m, subject: printable(t.Subject), until: until, Signature: t.Signature}, t.Expires}
+	return &verifiedToken{credential{principal: p, subject: printable(t.Subject), until: until, Signature: t.Signature}, t.Expires}
 }
 
-// fitting returns the first member that a token is about. The error names what kept the token from the members that it comes closest to: a job on
+// matchPrincipal returns the first member that a token is about. The error names what kept the token from the members that it comes closest to: a job on
 // the wrong branch is not told of its repository, which only others lack.
-func fitting(members []*member, t *oidc.Token) (*member, error) {
+func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) {
 	var missed []string
 	closest := []int{-1}
-	for _, m := range members {
-		if m.over(time.Time{}) {
+	for _, p := range principals {
+		if p.expired(time.Time{}) {
 			continue
 		}
-		wrong, claims, audience := mismatches(m, t)
+		wrong, claims, audience := mismatches(p, t)
 		if len(wrong) == 0 {
-			return m, nil
+			return p, nil
 		}
 		near := []int{claims + audience, -len(wrong), claims} // what fits counts first; that an audience does says least, as most want the same
 		if slices.Compare(near, closest) > 0 {
@@ -100,14 +100,14 @@ func fitting(members []*member, t *oidc.Token) (*member, error) {
 }
 
 // mismatches returns what the token says otherwise than the member wants it, and how many claims and audiences (0 or 1) are as wanted.
-func mismatches(m *member, t *oidc.Token) (wrong []string, claims, audience int) {
-	wanted := cmp.Or(m.access.GetAudience(), DefaultAudience)
+func mismatches(p *principal, t *oidc.Token) (wrong []string, claims, audience int) {
+	wanted := cmp.Or(p.token.GetAudience(), DefaultAudience)
 	if t.Matches("aud", []string{wanted}) {
 		audience++
 	} else {
 		wrong = append(wrong, fmt.Sprintf("its audience is %s, not %q", t.Claim("aud"), wanted))
 	}
-	for _, c := range m.access.GetClaims() {
+	for _, c := range p.token.GetClaims() {
 		if t.Matches(c.GetName(), c.GetValues()) {
 			claims++
 		} else {
@@ -118,30 +118,30 @@ func mismatches(m *member, t *oidc.Token) (wrong []string, claims, audience int)
 }
 
 // IdentifyByCertificate returns who shows a client certificate that was verified.
-func (au *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
-	r := au.roll()
-	if r == nil {
-		return Caller{}, errNotKnown
+func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
+	idx := a.currentIndex()
+	if idx == nil {
+		return Caller{}, errNotReady
 	}
-	titles := slices.Concat(c.DNSNames, c.EmailAddresses)
+	names := slices.Concat(c.DNSNames, c.EmailAddresses)
 	for _, u := range c.URIs {
-		titles = append(titles, u.String())
+		names = append(names, u.String())
 	}
 	if c.Subject.CommonName != "" {
-		titles = append(titles, c.Subject.CommonName)
+		names = append(names, c.Subject.CommonName)
 	}
-	var first *member
-	for _, title := range titles {
-		for _, m := range r.byTitle[title] {
-			if !m.over(c.NotAfter) && (first == nil || m.access.GetName() < first.access.GetName()) {
-				first = m
+	var first *principal
+	for _, name := range names {
+		for _, p := range idx.byCertName[name] {
+			if !p.expired(c.NotAfter) && (first == nil || p.token.GetName() < first.token.GetName()) {
+				first = p
 			}
 		}
 	}
 	if first == nil {
-		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("This server has no token for the client certificate, which is for %.200q.", titles))
+		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("This server has no token for the client certificate, which is for %.200q.", names))
 	}
-	return Caller{proof: &proof{member: first, until: c.NotAfter}}, nil
+	return Caller{credential: &credential{principal: first, until: c.NotAfter}}, nil
 }
 
 // printable is a subject as it can stand in an identity.
@@ -154,47 +154,47 @@ func printable(subject string) string {
 	}, strings.ToValidUTF8(subject, "\uFFFD"))
 }
 
-// remembers returns whom a token of an issuer is about that was verified before. r may be nil.
-func (r *roll) remembers(secret string) (Caller, bool) {
-	if r == nil || len(r.byIssuer) == 0 {
+// cached returns whom a token of an issuer is about that was verified before. r may be nil.
+func (idx *principalIndex) cached(secret string) (Caller, bool) {
+	if idx == nil || len(idx.byIssuer) == 0 {
 		return Caller{}, false
 	}
-	v := r.vouched.get(secret)
-	if v == nil || v.member.over(v.expires) || !v.KeyIsCurrent() {
+	v := idx.verified.get(secret)
+	if v == nil || v.principal.expired(v.expires) || !v.KeyIsCurrent() {
 		return Caller{}, false
 	}
-	return Caller{proof: &v.proof}, true
+	return Caller{credential: &v.credential}, true
 }
 
-// memory is what was proved lately, by the token. Such a token comes with every request, is long, and its hash alone would take longer than all the
+// tokenCache is what was proved lately, by the token. Such a token comes with every request, is long, and its hash alone would take longer than all the
 // rest of the check; and it is worth less than the keys of locks, which are in the same memory. The zero value is empty.
-type memory struct {
+type tokenCache struct {
 	mu       sync.RWMutex // guards what follows
-	new, old map[string]*voucher
+	new, old map[string]*verifiedToken
 }
 
-// maxRemembered is how many tokens either map has at most, of one or two kilobytes each.
-const maxRemembered = 5000
+// maxCached is how many tokens either map has at most, of one or two kilobytes each.
+const maxCached = 5000
 
-func (m *memory) get(token string) *voucher {
-	m.mu.RLock()
-	v, isNew := m.new[token]
+func (c *tokenCache) get(token string) *verifiedToken {
+	c.mu.RLock()
+	v, isNew := c.new[token]
 	if !isNew {
-		v = m.old[token]
+		v = c.old[token]
 	}
-	m.mu.RUnlock()
+	c.mu.RUnlock()
 	if v != nil && !isNew {
-		m.add(strings.Clone(token), v)
+		c.add(strings.Clone(token), v)
 	}
 	return v
 }
 
 // add remembers a voucher. When there are too many, those go that were not asked for since that happened last.
-func (m *memory) add(token string, v *voucher) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.new == nil || len(m.new) >= maxRemembered {
-		m.new, m.old = make(map[string]*voucher), m.new
+func (c *tokenCache) add(token string, v *verifiedToken) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.new == nil || len(c.new) >= maxCached {
+		c.new, c.old = make(map[string]*verifiedToken), c.new
 	}
-	m.new[token] = v
+	c.new[token] = v
 }

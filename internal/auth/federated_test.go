@@ -14,10 +14,10 @@ import (
 // TestExpiredTokens: a token lets nobody in once it has expired, but what it has begun goes on for a while.
 func TestExpiredTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRoll(&locktable.AccessTokens{All: []*command.AccessToken{{Name: "ci", Issuer: "https://issuer.example"}}})
-		m := r.byName["ci"]
-		r.vouched.add("short", vouchFor(m, &oidc.Token{Expires: time.Now().Add(5 * time.Minute)}))
-		r.vouched.add("long", vouchFor(m, &oidc.Token{Expires: time.Now().Add(2 * time.Hour)}))
+		idx := newPrincipalIndex(&locktable.AccessTokens{All: []*command.AccessToken{{Name: "ci", Issuer: "https://issuer.example"}}})
+		p := idx.byName["ci"]
+		idx.verified.add("short", newVerifiedToken(p, &oidc.Token{Expires: time.Now().Add(5 * time.Minute)}))
+		idx.verified.add("long", newVerifiedToken(p, &oidc.Token{Expires: time.Now().Add(2 * time.Hour)}))
 		begun := map[string]Caller{}
 		for i, want := range []map[string][2]bool{ // remembered, and what is begun goes on
 			{"short": {true, true}, "long": {true, true}},
@@ -26,11 +26,11 @@ func TestExpiredTokens(t *testing.T) {
 			{"short": {false, false}, "long": {false, false}},
 		} {
 			for token, w := range want {
-				who, ok := r.remembers(token)
+				caller, ok := idx.cached(token)
 				if i == 0 {
-					begun[token] = who
+					begun[token] = caller
 				}
-				if goesOn := !m.over(begun[token].proof.until); ok != w[0] || goesOn != w[1] {
+				if goesOn := !p.expired(begun[token].credential.until); ok != w[0] || goesOn != w[1] {
 					t.Errorf("%s at step %d: %v, %v; expected %v", token, i, ok, goesOn, w)
 				}
 			}
@@ -41,16 +41,16 @@ func TestExpiredTokens(t *testing.T) {
 
 // TestMemoryIsBounded: tokens that are in use stay, the others go.
 func TestMemoryIsBounded(t *testing.T) {
-	var m memory
-	m.add("used", &voucher{})
-	m.add("forgotten", &voucher{})
-	for i := range 3 * maxRemembered {
-		m.add(strconv.Itoa(i), &voucher{})
-		if m.get("used") == nil {
+	var p tokenCache
+	p.add("used", &verifiedToken{})
+	p.add("forgotten", &verifiedToken{})
+	for i := range 3 * maxCached {
+		p.add(strconv.Itoa(i), &verifiedToken{})
+		if p.get("used") == nil {
 			t.Fatalf("a token in use was forgotten after %d others", i)
 		}
 	}
-	if len(m.new)+len(m.old) > 2*maxRemembered || m.get("forgotten") != nil {
-		t.Errorf("%d and %d are remembered", len(m.new), len(m.old))
+	if len(p.new)+len(p.old) > 2*maxCached || p.get("forgotten") != nil {
+		t.Errorf("%d and %d are remembered", len(p.new), len(p.old))
 	}
 }

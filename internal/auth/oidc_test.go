@@ -18,8 +18,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func from(i *issuertest.Issuer, name, claim, value string, rights ...string) *command.AccessToken {
-	return &command.AccessToken{Name: name, Rights: rights, Issuer: i.URL, Claims: []*command.Claimed{{Name: claim, Values: []string{value}}}}
+func from(i *issuertest.Issuer, name, claim, value string, permissions ...string) *command.AccessToken {
+	return &command.AccessToken{Name: name, Rights: permissions, Issuer: i.URL, Claims: []*command.Claimed{{Name: claim, Values: []string{value}}}}
 }
 
 func TestTokensOfIssuers(t *testing.T) {

@@ -9,84 +9,84 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// roll is who is let in, in a form that answers quickly.
-type roll struct {
-	from     *locktable.AccessTokens
-	members  []*member // in the order of their names
-	byName   map[string]*member
-	bySecret map[[sha256.Size]byte]*member
-	byIssuer map[string][]*member // in the order of their names
-	byTitle  map[string][]*member // by the name in a certificate, likewise
-	vouched  memory
+// principalIndex is who is let in, in a form that answers quickly.
+type principalIndex struct {
+	from       *locktable.AccessTokens
+	principals []*principal // in the order of their names
+	byName     map[string]*principal
+	bySecret   map[[sha256.Size]byte]*principal
+	byIssuer   map[string][]*principal // in the order of their names
+	byCertName map[string][]*principal // by the name in a certificate, likewise
+	verified   tokenCache
 }
 
-// member is somebody with a token, or whom others vouch for.
-type member struct {
-	of     *roll
-	access *command.AccessToken
-	rights acl.Set
-	hashes *KeyHashes // nil: it has no secret
-	itself proof
+// principal is somebody with a token, or whom others vouch for.
+type principal struct {
+	of          *principalIndex
+	token       *command.AccessToken
+	permissions acl.Set
+	hashes      *KeyHashes // nil: it has no secret
+	secret      credential
 }
 
-// roll returns who is let in, or nil as long as the server has not heard of all that was decided before it started.
-func (au *Authenticator) roll() *roll {
-	now := au.tokens()
+// principalIndex returns who is let in, or nil as long as the server has not heard of all that was decided before it started.
+func (a *Authenticator) currentIndex() *principalIndex {
+	now := a.tokens()
 	if now == nil {
 		return nil
 	}
-	r := au.known.Load()
-	if r == nil || r.from != now {
-		r = newRoll(now)
-		au.known.Store(r)
+	idx := a.index.Load()
+	if idx == nil || idx.from != now {
+		idx = newPrincipalIndex(now)
+		a.index.Store(idx)
 	}
-	return r
+	return idx
 }
 
-func newRoll(from *locktable.AccessTokens) *roll {
-	r := &roll{
-		from: from, byName: map[string]*member{}, bySecret: map[[sha256.Size]byte]*member{}, byIssuer: map[string][]*member{}, byTitle: map[string][]*member{},
+func newPrincipalIndex(from *locktable.AccessTokens) *principalIndex {
+	idx := &principalIndex{
+		from: from, byName: map[string]*principal{}, bySecret: map[[sha256.Size]byte]*principal{}, byIssuer: map[string][]*principal{}, byCertName: map[string][]*principal{},
 	}
 	for _, a := range from.All {
-		m := &member{of: r, access: a}
-		m.itself.member = m
+		p := &principal{of: idx, token: a}
+		p.secret.principal = p
 		// Rights that a newer version has added are skipped: they are about what this one cannot do.
-		m.rights = acl.Known(a.GetRights())
+		p.permissions = acl.Known(a.GetRights())
 		if len(a.GetSha256()) > 0 {
-			m.hashes = &KeyHashes{}
-			copy(m.hashes.SHA256[:], a.GetSha256())
-			copy(m.hashes.SHA1Twice[:], a.GetSha1Twice())
-			r.bySecret[m.hashes.SHA256] = m
+			p.hashes = &KeyHashes{}
+			copy(p.hashes.SHA256[:], a.GetSha256())
+			copy(p.hashes.SHA1Twice[:], a.GetSha1Twice())
+			idx.bySecret[p.hashes.SHA256] = p
 		}
 		if a.GetIssuer() != "" {
-			r.byIssuer[a.GetIssuer()] = append(r.byIssuer[a.GetIssuer()], m)
+			idx.byIssuer[a.GetIssuer()] = append(idx.byIssuer[a.GetIssuer()], p)
 		}
-		if title := a.GetCertificate(); title != "" {
-			r.byTitle[title] = append(r.byTitle[title], m)
+		if name := a.GetCertificate(); name != "" {
+			idx.byCertName[name] = append(idx.byCertName[name], p)
 		}
-		r.members = append(r.members, m)
-		r.byName[a.GetName()] = m
+		idx.principals = append(idx.principals, p)
+		idx.byName[a.GetName()] = p
 	}
-	return r
+	return idx
 }
 
-// present returns what has become of a member whom the caller has proved to be, or nil if the same proof would not do any more.
-func (r *roll) present(m *member) *member {
-	if m.of == r {
-		return m
+// current returns what has become of a member whom the caller has proved to be, or nil if the same proof would not do any more.
+func (idx *principalIndex) current(p *principal) *principal {
+	if p.of == idx {
+		return p
 	}
-	now := r.byName[m.access.GetName()]
-	if now != nil && command.SameProof(now.access, m.access) {
+	now := idx.byName[p.token.GetName()]
+	if now != nil && command.SameProof(now.token, p.token) {
 		return now
 	}
 	return nil
 }
 
-// over tells whether the member's time, or that of its proof, has run out.
-func (m *member) over(until time.Time) bool {
-	if m.access.GetExpires() == 0 && until.IsZero() {
+// expired tells whether the member's time, or that of its proof, has run out.
+func (p *principal) expired(until time.Time) bool {
+	if p.token.GetExpires() == 0 && until.IsZero() {
 		return false
 	}
 	now := time.Now()
-	return m.access.GetExpires() != 0 && now.UnixNano() >= m.access.GetExpires() || !until.IsZero() && !now.Before(until)
+	return p.token.GetExpires() != 0 && now.UnixNano() >= p.token.GetExpires() || !until.IsZero() && !now.Before(until)
 }

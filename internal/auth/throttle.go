@@ -8,23 +8,23 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// pace keeps those with one token from asking this node for more than their share. Renewing and releasing are not counted.
-type pace struct {
+// throttle keeps those with one token from asking this node for more than their share. Renewing and releasing are not counted.
+type throttle struct {
 	mu     sync.Mutex // guards what follows
 	limits map[string]*rate.Limiter
 }
 
 // Throttle counts a request, unless the token of its caller has had as many in this second as it may.
-func (au *Authenticator) Throttle(who Caller) error {
-	if who.proof == nil {
+func (a *Authenticator) Throttle(caller Caller) error {
+	if caller.credential == nil {
 		return nil
 	}
-	r := au.roll()
-	if r == nil {
-		return errNotKnown
+	idx := a.currentIndex()
+	if idx == nil {
+		return errNotReady
 	}
-	m := r.present(who.proof.member)
-	if m == nil || m.access.GetMaxRequests() == 0 || au.pace.allows(m) {
+	p := idx.current(caller.credential.principal)
+	if p == nil || p.token.GetMaxRequests() == 0 || a.throttle.allows(p) {
 		return nil
 	}
 	return errTooFast
@@ -32,17 +32,17 @@ func (au *Authenticator) Throttle(who Caller) error {
 
 var errTooFast = apierr.New(apierr.CodeTooFast, "Your token asks this node for more in a second than it may; ask again in a moment.")
 
-func (p *pace) allows(m *member) bool {
-	most := int(m.access.GetMaxRequests())
-	p.mu.Lock()
-	l := p.limits[m.access.GetName()]
+func (t *throttle) allows(p *principal) bool {
+	most := int(p.token.GetMaxRequests())
+	t.mu.Lock()
+	l := t.limits[p.token.GetName()]
 	if l == nil || l.Burst() != most {
-		if p.limits == nil {
-			p.limits = make(map[string]*rate.Limiter)
+		if t.limits == nil {
+			t.limits = make(map[string]*rate.Limiter)
 		}
 		l = rate.NewLimiter(rate.Limit(most), most)
-		p.limits[m.access.GetName()] = l
+		t.limits[p.token.GetName()] = l
 	}
-	p.mu.Unlock()
+	t.mu.Unlock()
 	return l.Allow()
 }

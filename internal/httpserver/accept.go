@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// toldListener tells the operator why clients wait to be connected: most likely there are too few file descriptors. net/http tries again.
-type toldListener struct {
+// loggingListener tells the operator why clients wait to be connected: most likely there are too few file descriptors. net/http tries again.
+type loggingListener struct {
 	net.Listener
-	log  *slog.Logger
-	told atomic.Int64 // when it was last told, in seconds
+	log        *slog.Logger
+	lastLogged atomic.Int64 // when it was last told, in seconds
 }
 
 // Accept is that of the listener below.
-func (l *toldListener) Accept() (net.Conn, error) {
+func (l *loggingListener) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		now := time.Now().Unix()
-		if last := l.told.Load(); now-last >= tellAgain && l.told.CompareAndSwap(last, now) {
+		if last := l.lastLogged.Load(); now-last >= logInterval && l.lastLogged.CompareAndSwap(last, now) {
 			l.log.Warn("a connection could not be accepted", "door", "http", "error", err)
 		}
 	}

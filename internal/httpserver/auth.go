@@ -25,7 +25,7 @@ func (h *Handler) authenticate(c *Call) error {
 
 // authorize asks for the right that the route takes.
 func (h *Handler) authorize(c *Call) error {
-	if !c.route.changes(c.R.Method) { // the desk counts the requests that take something
+	if !c.route.mutates(c.R.Method) { // the desk counts the requests that take something
 		if err := h.svc.Throttle(c.caller); err != nil {
 			return err
 		}

@@ -44,22 +44,22 @@ func (b *bodyReader) free() {
 // ReadBody reads a JSON object from the call's body into a T. No body at all is an empty object. Unknown, repeated and
 // null members, wrong types and anything after the object are refused with a message that names the member. What the body leaves out may
 // stand in the query.
-func ReadBody[T any](c *Call, into *T, members []Field[T]) error {
+func ReadBody[T any](c *Call, into *T, fields []Field[T]) error {
 	if c.R.URL.RawQuery != "" {
-		if err := readParams(c, into, members); err != nil {
+		if err := readParams(c, into, fields); err != nil {
 			return err
 		}
 	}
 	if c.R.ContentLength == 0 {
 		return nil
 	}
-	if whole, ok := c.R.Body.(wholeBody); ok && isJSON(c.R.Header["Content-Type"]) && readPlain(whole.Bytes(), into, members) {
+	if whole, ok := c.R.Body.(wholeBody); ok && isJSON(c.R.Header["Content-Type"]) && readFast(whole.Bytes(), into, fields) {
 		c.bodyRead = true
 		return nil
 	}
 	b, _ := bodies.Get().(*bodyReader)
 	defer b.free()
-	if err := slurp(c, &b.buf); err != nil {
+	if err := readAll(c, &b.buf); err != nil {
 		return err
 	}
 	if b.buf.Len() == 0 {
@@ -69,7 +69,7 @@ func ReadBody[T any](c *Call, into *T, members []Field[T]) error {
 		return apierr.New(CodeUnsupportedMedia, "Send the body as JSON, with the header Content-Type: application/json.")
 	}
 	b.dec.Reset(&b.buf)
-	return DecodeObject(&b.dec, into, members)
+	return DecodeObject(&b.dec, into, fields)
 }
 
 // Body returns the body, of whatever type it is.
@@ -78,14 +78,14 @@ func (c *Call) Body() ([]byte, error) {
 		return nil, nil
 	}
 	var buf bytes.Buffer
-	err := slurp(c, &buf)
+	err := readAll(c, &buf)
 	return buf.Bytes(), err
 }
 
 // wholeBody is the body of a plain request: all of it is there.
 type wholeBody interface{ Bytes() []byte }
 
-func slurp(c *Call, buf *bytes.Buffer) error {
+func readAll(c *Call, buf *bytes.Buffer) error {
 	if c.R.ContentLength > MaxBody {
 		return errBodyTooLarge
 	}
@@ -124,7 +124,7 @@ func isJSON(contentType []string) bool {
 }
 
 // DecodeObject reads exactly one JSON object.
-func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Field[T]) error {
+func DecodeObject[T any](dec *jsontext.Decoder, into *T, fields []Field[T]) error {
 	if dec.PeekKind() != '{' {
 		return apierr.New(CodeInvalidBody, "The body must be a JSON object.")
 	}
@@ -136,9 +136,9 @@ func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Field[T]) err
 		if err != nil {
 			return syntaxError(err)
 		}
-		m := findMember(name, members)
+		m := findField(name, fields)
 		if m == nil {
-			return unknownMember(Unquote(name), members)
+			return unknownField(Unquote(name), fields)
 		}
 		v, err := dec.ReadValue()
 		if err != nil {
@@ -157,20 +157,20 @@ func DecodeObject[T any](dec *jsontext.Decoder, into *T, members []Field[T]) err
 	return nil
 }
 
-// findMember returns the member with the given name, which is still in its quotes.
-func findMember[T any](quoted jsontext.Value, members []Field[T]) *Field[T] {
+// findField returns the member with the given name, which is still in its quotes.
+func findField[T any](quoted jsontext.Value, fields []Field[T]) *Field[T] {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {
 		name = []byte(Unquote(quoted))
 	}
-	if i := indexOf(name, members); i >= 0 {
-		return &members[i]
+	if i := indexOf(name, fields); i >= 0 {
+		return &fields[i]
 	}
 	return nil
 }
 
-func indexOf[T any](name []byte, members []Field[T]) int {
-	return slices.IndexFunc(members, func(m Field[T]) bool { return m.Name == string(name) })
+func indexOf[T any](name []byte, fields []Field[T]) int {
+	return slices.IndexFunc(fields, func(m Field[T]) bool { return m.Name == string(name) })
 }
 
 func (m *Field[T]) take(v jsontext.Value, into *T) error {
@@ -192,10 +192,10 @@ func Unquote(v jsontext.Value) string {
 	return string(s)
 }
 
-func unknownMember[T any](name string, members []Field[T]) error {
-	for i := range members {
-		if strings.EqualFold(members[i].Name, name) {
-			return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+"; it is written "+members[i].Name+".")
+func unknownField[T any](name string, fields []Field[T]) error {
+	for i := range fields {
+		if strings.EqualFold(fields[i].Name, name) {
+			return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+"; it is written "+fields[i].Name+".")
 		}
 	}
 	return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+" here.")

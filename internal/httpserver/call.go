@@ -77,7 +77,7 @@ var lengths = func() (l [512][]string) {
 // Answer writes a whole answer. The error says that the client cannot have got it; only acquires look at it.
 func (c *Call) Respond(status int, contentType []string, body []byte) error {
 	c.Status = status
-	if c.route != nil && c.route.door.TrailingNewline && bytes.HasSuffix(body, []byte("}")) {
+	if c.route != nil && c.route.frontend.TrailingNewline && bytes.HasSuffix(body, []byte("}")) {
 		body = append(body, '\n')
 	}
 	if w, ok := c.W.(interface {

@@ -130,13 +130,13 @@ func (c *Call) CanPark() bool { return c.canPark }
 // a handler would. After calling Park, the handler must return nil immediately.
 func (c *Call) Park(wait *service.Parked, resume func() error) { c.parked, c.resume = wait, resume }
 
-// postpone leaves the call to its wait.
-func (h *Handler) postpone(c *Call, door *Frontend, start time.Time) {
+// park leaves the call to its wait.
+func (h *Handler) park(c *Call, frontend *Frontend, start time.Time) {
 	c.Buf = nil
 	c.W.(parker).Park(c.parked.Wake, func() {
-		defer h.recoverPanic(c, door, start)
+		defer h.recoverPanic(c, frontend, start)
 		if err := c.resume(); err != nil {
-			h.writeError(c, door, err)
+			h.writeError(c, frontend, err)
 		}
 		h.done(c, start)
 		c.free()

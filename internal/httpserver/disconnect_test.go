@@ -55,7 +55,7 @@ func TestHangingUpAfterMoreBytes(t *testing.T) {
 				t.Errorf("it left the queue after %v", late)
 			}
 			srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
-			srv.Acquire("q") // nobody was granted the lock
+			srv.Acquire("q") // fallback was granted the lock
 		})
 	}
 }

@@ -26,7 +26,7 @@ import (
 // To https and to localhost browsers send Sec-Fetch-Site, which settles the first: http.CrossOriginProtection judges it. To other addresses they
 // do not, and the guard has to tell browsers from programs, which must get through under whatever name they know the server by. A page can
 // choose most headers of a request to its own site, User-Agent among them, but it cannot have a request sent without
-// Accept-Language, nor can it choose Accept-Encoding or anything that begins with Sec-. See mayBePage.
+// Accept-Language, nor can it choose Accept-Encoding or anything that begins with Sec-. See mayBeScript.
 //
 // With an API key neither way leads anywhere: the page does not know it. But a browser shows a client certificate for any page.
 
@@ -36,10 +36,10 @@ type hostRule uint8
 const (
 	// anyHost: none. There is an API key, or a certificate that a browser checks the name against.
 	anyHost hostRule = iota
-	// pagesNameUs: those that a browser may have sent.
-	pagesNameUs
-	// allNameUs: all, since the server is for this machine only.
-	allNameUs
+	// checkBrowserHost: those that a browser may have sent.
+	checkBrowserHost
+	// checkEveryHost: all, since the server is for this machine only.
+	checkEveryHost
 )
 
 // Site says how clients reach the server.
@@ -56,11 +56,11 @@ func (s *Site) rule() hostRule {
 	case s.APIKey:
 		return anyHost
 	case s.Loopback:
-		return allNameUs
+		return checkEveryHost
 	case s.TLS:
 		return anyHost
 	}
-	return pagesNameUs
+	return checkBrowserHost
 }
 
 type guard struct {
@@ -78,7 +78,7 @@ func newGuard(s Site) *guard {
 		if !isURL {
 			host = name
 		}
-		g.names = append(g.names, plainHost(strings.Trim(host, " /")))
+		g.names = append(g.names, canonicalHost(strings.Trim(host, " /")))
 	}
 	return g
 }
@@ -88,32 +88,32 @@ func (g *guard) check(c *Call) error {
 	if c.route.Auth == AuthNone {
 		return nil
 	}
-	told := c.R.Header.Get("Sec-Fetch-Site") != ""
-	if !c.route.Linkable && (told || c.R.TLS != nil) && g.fromElsewhere(c.R) {
+	hasFetchSite := c.R.Header.Get("Sec-Fetch-Site") != ""
+	if !c.route.Linkable && (hasFetchSite || c.R.TLS != nil) && g.isCrossOrigin(c.R) {
 		return apierr.New(CodeCrossSite, "A page of another web site, port or subdomain made this request; it is refused.")
 	}
 	if g.rule == anyHost {
 		return nil
 	}
-	page := !c.route.Linkable && mayBePage(c.R.Header)
-	if (page || g.rule == allNameUs) && !g.hostAllowed(c.R.Host) {
+	page := !c.route.Linkable && mayBeScript(c.R.Header)
+	if (page || g.rule == checkEveryHost) && !g.hostAllowed(c.R.Host) {
 		return apierr.New(CodeWrongHost, "This server does not answer under this host name. Start it with the name in --allowed-host, or with an API key.")
 	}
-	if page && !told && c.route.changes(c.R.Method) && isBrowser(c.R.Header) && !g.fromOwnPage(c.R) {
+	if page && !hasFetchSite && c.route.mutates(c.R.Method) && isBrowser(c.R.Header) && !g.fromOwnPage(c.R) {
 		return apierr.New(CodeCrossSite, "A web browser sent this, and nothing shows that it was not for a page of another web site. Use a program such as curl, or an API key.")
 	}
 	return nil
 }
 
-// fromElsewhere tells whether the browser says that a page of another origin made the request. The standard library lets every GET through, as one
+// isCrossOrigin tells whether the browser says that a page of another origin made the request. The standard library lets every GET through, as one
 // should change nothing. Here some do, and so each request is judged as a POST.
-func (g *guard) fromElsewhere(r *http.Request) bool {
+func (g *guard) isCrossOrigin(r *http.Request) bool {
 	return g.origins.Check(&http.Request{Method: http.MethodPost, Header: r.Header, Host: r.Host}) != nil
 }
 
-// mayBePage tells whether a script of a page can have had a request with this header sent to its own site. Of programs only
+// mayBeScript tells whether a script of a page can have had a request with this header sent to its own site. Of programs only
 // those are taken for pages that send an Accept-Language as browsers do, such as URLSession on a Mac.
-func mayBePage(h http.Header) bool {
+func mayBeScript(h http.Header) bool {
 	if len(h["Accept-Language"]) == 0 {
 		return false
 	}
@@ -144,7 +144,7 @@ func (g *guard) fromOwnPage(r *http.Request) bool {
 	if err != nil || page.Host == "" {
 		return false
 	}
-	host, own := plainHost(page.Host), plainHost(r.Host)
+	host, own := canonicalHost(page.Host), canonicalHost(r.Host)
 	if host == own {
 		return portOf(page.Host) == portOf(r.Host)
 	}
@@ -168,7 +168,7 @@ func (g *guard) hostAllowed(hostport string) bool {
 	if good := g.goodHost.Load(); good != nil && *good == hostport {
 		return true
 	}
-	host := plainHost(hostport)
+	host := canonicalHost(hostport)
 	if !netutil.IsLoopback(host) && !slices.Contains(g.names, host) && (g.loopback || !isPrivateName(host)) {
 		return false
 	}
@@ -193,8 +193,8 @@ func isPrivateName(host string) bool {
 	return err == nil
 }
 
-// plainHost is the host of host:port as it is compared: in small letters, without a dot at its end.
-func plainHost(hostport string) string {
+// canonicalHost is the host of host:port as it is compared: in small letters, without a dot at its end.
+func canonicalHost(hostport string) string {
 	return strings.TrimSuffix(strings.ToLower(hostOnly(hostport)), ".")
 }
 

@@ -42,18 +42,18 @@ func New(c Config) *Handler {
 // ServeHTTP answers one request. Here errors are written, requests counted and panics caught, and nowhere else.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
-	for name, value := range everyAnswer {
+	for name, value := range commonHeader {
 		header[name] = value
 	}
 	c := NewCall(w, r)
-	rt, door, e := h.Find(c)
-	h.serve(c, rt, door, e)
+	rt, frontend, e := h.Find(c)
+	h.serve(c, rt, frontend, e)
 }
 
 // ServePlain answers a request, unless it may be answered with a stream. The header has what is in every answer.
 func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 	c := NewCall(w, r)
-	rt, door, e := h.Find(c)
+	rt, frontend, e := h.Find(c)
 	if rt != nil && rt.Streams {
 		c.free()
 		return false
@@ -61,20 +61,20 @@ func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 	if h.trace == nil {
 		_, c.canPark = w.(parker)
 	}
-	h.serve(c, rt, door, e)
+	h.serve(c, rt, frontend, e)
 	return true
 }
 
 // Find returns the route for a call and fills in its parameters, or returns the refusal to answer. The door is the one that tells of errors.
 func (h *Handler) Find(c *Call) (*Route, *Frontend, *apierr.Error) { return h.router.find(c) }
 
-// everyAnswer is in the header of every answer.
-var everyAnswer = http.Header{"Cache-Control": noStore, "X-Content-Type-Options": noSniff}
+// commonHeader is in the header of every answer.
+var commonHeader = http.Header{"Cache-Control": noStore, "X-Content-Type-Options": noSniff}
 
 // serve answers the request of c, which is for the given route, or for none because of e.
-func (h *Handler) serve(c *Call, rt *Route, door *Frontend, e *apierr.Error) {
+func (h *Handler) serve(c *Call, rt *Route, frontend *Frontend, e *apierr.Error) {
 	start := time.Now()
-	defer h.recoverPanic(c, door, start)
+	defer h.recoverPanic(c, frontend, start)
 	status := http.StatusInternalServerError // of a request whose handler panics
 
 	var err error
@@ -90,14 +90,14 @@ func (h *Handler) serve(c *Call, rt *Route, door *Frontend, e *apierr.Error) {
 		err = h.run(c)
 	}
 	if c.parked != nil {
-		h.postpone(c, door, start)
+		h.park(c, frontend, start)
 		return
 	}
 	if err != nil {
 		if errors.Is(err, apierr.ErrGone) {
-			status = 0 // nobody was there for an answer
+			status = 0 // fallback was there for an answer
 		}
-		h.writeError(c, door, err)
+		h.writeError(c, frontend, err)
 	}
 	status = c.Status
 	h.done(c, start)
@@ -144,7 +144,7 @@ func knownMethod(m string) string {
 
 // writeError answers with err as the door says it. If the client is gone or the answer has begun, it cuts the connection or
 // resets the stream instead: to return without an answer would be an empty 200.
-func (h *Handler) writeError(c *Call, door *Frontend, err error) {
+func (h *Handler) writeError(c *Call, frontend *Frontend, err error) {
 	if errors.Is(err, apierr.ErrGone) {
 		panic(http.ErrAbortHandler)
 	}
@@ -156,7 +156,7 @@ func (h *Handler) writeError(c *Call, door *Frontend, err error) {
 	}
 	c.errorHeaders(e)
 	var contentType []string
-	c.Buf, contentType = door.FormatError(c.Buf[:0], e)
+	c.Buf, contentType = frontend.FormatError(c.Buf[:0], e)
 	_ = c.Respond(codeTable[e.Code].status, contentType, c.Buf)
 }
 
@@ -205,7 +205,7 @@ func (c *Call) pattern() string {
 
 // recoverPanic turns a panic into an answer of 500. What was passed to panic may contain a key, so only its type and
 // the places of the code are logged.
-func (h *Handler) recoverPanic(c *Call, door *Frontend, start time.Time) {
+func (h *Handler) recoverPanic(c *Call, frontend *Frontend, start time.Time) {
 	p := recover()
 	if p == nil {
 		return
@@ -217,7 +217,7 @@ func (h *Handler) recoverPanic(c *Call, door *Frontend, start time.Time) {
 	h.log.Error("a handler panicked", "route", c.pattern(), "type", PanicType(p), "at", StackFrames())
 	began := c.Status != 0
 	if !began {
-		h.writeError(c, door, apierr.New(apierr.CodeInternal, "Something went wrong inside the server."))
+		h.writeError(c, frontend, apierr.New(apierr.CodeInternal, "Something went wrong inside the server."))
 	}
 	h.done(c, start)
 	if began {

@@ -7,7 +7,7 @@ const (
 	// MaxHeader and MaxBody are those of a request, in bytes.
 	MaxHeader, MaxBody = 16 << 10, 64 << 10
 	// That connections cannot be accepted is told again after so many seconds.
-	tellAgain = 60
+	logInterval = 60
 	// HTTP/2 streams of one connection.
 	maxStreams = 128
 

@@ -42,21 +42,21 @@ func Param(q url.Values, words ...string) (string, error) {
 	case 1:
 		return v[0], nil
 	}
-	return "", errTwice(words[0])
+	return "", errRepeated(words[0])
 }
 
-func errTwice(name string) error {
+func errRepeated(name string) error {
 	return apierr.InvalidField(name, "The parameter "+name+" is there more than once.")
 }
 
 // readParams reads members from the query. Parameters that are no members are ignored.
-func readParams[T any](c *Call, into *T, members []Field[T]) error {
+func readParams[T any](c *Call, into *T, fields []Field[T]) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
 	}
-	for i := range members {
-		m := &members[i]
+	for i := range fields {
+		m := &fields[i]
 		if values := q[m.Name]; len(values) > 0 {
 			if err := m.readParam(into, values); err != nil {
 				return apierr.InvalidField(m.Name, "The parameter "+m.Name+" "+err.Error()+".")
@@ -128,7 +128,7 @@ func (c *Call) TTLAndWait(d *service.Service, lifetime []string) (ttl, wait time
 	case 1:
 		ttl, err = readLifetime(lifetime[0], hint)
 	default:
-		err = errTwice("lifetime")
+		err = errRepeated("lifetime")
 	}
 	if err != nil {
 		return 0, 0, err

@@ -81,7 +81,7 @@ type Route struct {
 	segments []string
 	named    bool // the pattern has {name}, which comes first
 	stats    *routeStats
-	door     *Frontend
+	frontend *Frontend
 }
 
 const (
@@ -145,12 +145,12 @@ func (rt *Route) match(g *segments, params *[maxParams]string) bool {
 	return true
 }
 
-func (rt *Route) takes(method string) bool {
+func (rt *Route) accepts(method string) bool {
 	return rt.AnyMethod || method == rt.Method || method == rt.AltMethod || rt.Head && method == http.MethodHead
 }
 
-// changes tells whether a request with this method may change something.
-func (rt *Route) changes(method string) bool {
+// mutates tells whether a request with this method may change something.
+func (rt *Route) mutates(method string) bool {
 	return rt.Mutates || method != http.MethodGet && method != http.MethodHead
 }
 
@@ -162,8 +162,8 @@ func (rt *Route) Name() string {
 	return rt.Method + " " + rt.Pattern
 }
 
-// isAbove tells whether the route takes everything below a path to which that of u belongs.
-func (rt *Route) isAbove(u *url.URL) bool {
+// containsPath tells whether the route takes everything below a path to which that of u belongs.
+func (rt *Route) containsPath(u *url.URL) bool {
 	path := u.RawPath
 	if path == "" {
 		path = u.Path
@@ -173,16 +173,16 @@ func (rt *Route) isAbove(u *url.URL) bool {
 
 // router finds routes by their first segment.
 type router struct {
-	byFirst map[string][]*Route
-	below   []*Route
-	nobody  *Frontend // tells of paths that are nobody's
+	byFirst  map[string][]*Route
+	below    []*Route
+	fallback *Frontend // tells of paths that are nobody's
 }
 
-func newRouter(doors []Frontend, m *Metrics) *router {
-	r := &router{byFirst: make(map[string][]*Route), nobody: &doors[0]}
-	for i := range doors {
-		for _, rt := range doors[i].Routes {
-			rt.door, rt.stats = &doors[i], m.route(rt.Name())
+func newRouter(frontends []Frontend, m *Metrics) *router {
+	r := &router{byFirst: make(map[string][]*Route), fallback: &frontends[0]}
+	for i := range frontends {
+		for _, rt := range frontends[i].Routes {
+			rt.frontend, rt.stats = &frontends[i], m.route(rt.Name())
 			r.add(&rt)
 		}
 	}
@@ -202,38 +202,38 @@ func (r *router) add(rt *Route) {
 
 func (r *router) find(c *Call) (*Route, *Frontend, *apierr.Error) {
 	for _, rt := range r.below {
-		if rt.isAbove(c.R.URL) && rt.takes(c.R.Method) {
-			return rt, rt.door, nil
+		if rt.containsPath(c.R.URL) && rt.accepts(c.R.Method) {
+			return rt, rt.frontend, nil
 		}
 	}
 	var g segments
 	if !g.split(c.R.URL) {
-		return nil, r.doorOf(g.at[0]), r.nothingAt(g.at[0])
+		return nil, r.frontendOf(g.at[0]), r.notFound(g.at[0])
 	}
 	for _, rt := range r.byFirst[g.at[0]] {
-		if rt.takes(c.R.Method) && rt.match(&g, &c.Params) {
-			return rt, rt.door, nil
+		if rt.accepts(c.R.Method) && rt.match(&g, &c.Params) {
+			return rt, rt.frontend, nil
 		}
 	}
 	allow := r.allowed(&g, &c.Params)
 	if allow == nil {
-		return nil, r.doorOf(g.at[0]), r.nothingAt(g.at[0])
+		return nil, r.frontendOf(g.at[0]), r.notFound(g.at[0])
 	}
 	c.allow = strings.Join(allow, ", ")
-	return nil, r.doorOf(g.at[0]), apierr.New(CodeMethodNotAllowed, "This path takes "+c.allow+" only.")
+	return nil, r.frontendOf(g.at[0]), apierr.New(CodeMethodNotAllowed, "This path takes "+c.allow+" only.")
 }
 
 var (
-	errNothingHere = apierr.New(CodeNotFound, "There is nothing at this path.")
-	errNoSuchName  = apierr.New(CodeNotFound, "There is nothing at this path. In a name, a slash is %2F.")
+	errNotFound      = apierr.New(CodeNotFound, "There is nothing at this path.")
+	errNotFoundSlash = apierr.New(CodeNotFound, "There is nothing at this path. In a name, a slash is %2F.")
 )
 
-// nothingAt is the answer for a path that no route matches, by its first segment.
-func (r *router) nothingAt(first string) *apierr.Error {
+// notFound is the answer for a path that no route matches, by its first segment.
+func (r *router) notFound(first string) *apierr.Error {
 	if slices.ContainsFunc(r.byFirst[first], func(rt *Route) bool { return rt.named }) {
-		return errNoSuchName
+		return errNotFoundSlash
 	}
-	return errNothingHere
+	return errNotFound
 }
 
 // allowed lists the methods that the path takes.
@@ -253,9 +253,9 @@ func (r *router) allowed(g *segments, params *[maxParams]string) (methods []stri
 	return methods
 }
 
-func (r *router) doorOf(first string) *Frontend {
+func (r *router) frontendOf(first string) *Frontend {
 	if routes := r.byFirst[first]; len(routes) > 0 {
-		return routes[0].door
+		return routes[0].frontend
 	}
-	return r.nobody
+	return r.fallback
 }

@@ -22,9 +22,9 @@ type Responder interface {
 
 // Server speaks HTTP/1.1 and HTTP/2 with the clients of one listener.
 type Server struct {
-	http     *http.Server
-	answerer Responder
-	log      *slog.Logger
+	http      *http.Server
+	responder Responder
+	log       *slog.Logger
 
 	mu    sync.Mutex         // guards what follows
 	plain *fastpath.Listener // nil: net/http has it all
@@ -40,7 +40,7 @@ func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server
 	if cert != nil {
 		config = cert.Config("h2", "http/1.1")
 	}
-	return &Server{answerer: a, log: log, http: &http.Server{
+	return &Server{responder: a, log: log, http: &http.Server{
 		Handler:           a,
 		Protocols:         &p,
 		TLSConfig:         config,
@@ -65,7 +65,7 @@ func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server
 // Serve answers the requests that come by ln until Shutdown, and then returns nil.
 func (s *Server) Serve(ln net.Listener) error {
 	var err error
-	ln = &toldListener{Listener: ln, log: s.log}
+	ln = &loggingListener{Listener: ln, log: s.log}
 	if s.http.TLSConfig != nil {
 		err = s.http.ServeTLS(ln, "", "")
 	} else {
@@ -100,8 +100,8 @@ func (s *Server) plainFirst(ln net.Listener) net.Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.plain = fastpath.Listen(ln, fastpath.Config{
-		Serve: s.answerer.ServePlain, Context: plainContext, IdleTimeout: IdleTimeout, WriteTimeout: DeliverTimeout,
-		Header: everyAnswer,
+		Serve: s.responder.ServePlain, Context: plainContext, IdleTimeout: IdleTimeout, WriteTimeout: DeliverTimeout,
+		Header: commonHeader,
 	})
 	return s.plain
 }

@@ -14,24 +14,24 @@ import (
 )
 
 // audited changes the routes of orders: they check the right of the caller by RequireAudited, which also writes refusals to the audit log.
-func (s *Server) audited(doors []httpserver.Frontend) []httpserver.Frontend {
-	for _, door := range doors {
-		for i := range door.Routes {
-			rt := &door.Routes[i]
+func (s *Server) audited(frontends []httpserver.Frontend) []httpserver.Frontend {
+	for _, frontend := range frontends {
+		for i := range frontend.Routes {
+			rt := &frontend.Routes[i]
 			if rt.AuditAction == "" {
 				continue
 			}
-			order, right, handle := rt.AuditAction, cmp.Or(rt.Requires, acl.Admin), rt.Handle
+			action, perm, handle := rt.AuditAction, cmp.Or(rt.Requires, acl.Admin), rt.Handle
 			rt.Requires = httpserver.CheckedByHandler
 			rt.Handle = func(c *call) error {
-				if err := s.svc.RequireAudited(c, right, &service.AuditEvent{Action: order, Name: c.Params[0]}); err != nil {
+				if err := s.svc.RequireAudited(c, perm, &service.AuditEvent{Action: action, Name: c.Params[0]}); err != nil {
 					return err
 				}
 				return handle(c)
 			}
 		}
 	}
-	return doors
+	return frontends
 }
 
 // Most lines a minute, so that the usual log stays readable: a client of Redis that overwrites keys breaks a hold each time.
@@ -82,7 +82,7 @@ func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) erro
 		Time: audit.Stamp(now), Node: a.server.backend.Status().Name, Action: o.Action, Name: o.Name, Detail: o.Detail,
 		Who: a.server.svc.Principal(c.Caller()), Owner: o.Owner, Reason: o.Reason, Outcome: audit.Done, Holds: o.Holds,
 	}
-	l.Protocol, l.Remote = a.server.whence(c)
+	l.Protocol, l.Remote = a.server.origin(c)
 	switch {
 	case apierr.Indeterminate(err):
 		l.Outcome = audit.Unknown
@@ -133,8 +133,8 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 	}
 }
 
-// whence returns the protocol and the address of a client.
-func (s *Server) whence(c service.Client) (protocol, remote string) {
+// origin returns the protocol and the address of a client.
+func (s *Server) origin(c service.Client) (protocol, remote string) {
 	switch c := c.(type) {
 	case *call:
 		if strings.HasPrefix(c.R.URL.Path, "/terraform/") {

@@ -69,20 +69,20 @@ func TestAuditOfLocks(t *testing.T) {
 	}
 }
 
-// changer is a Backend whose cluster changes as it is told.
-type changer struct {
+// fakeCluster is a Backend whose cluster changes as it is told.
+type fakeCluster struct {
 	server.Backend
 	err error
 }
 
-func (c *changer) Add(string, string) error { return c.err }
-func (c *changer) Remove(string) error      { return c.err }
-func (c *changer) Promote(string) error     { return c.err }
-func (c *changer) Transfer(string) error    { return c.err }
+func (c *fakeCluster) Add(string, string) error { return c.err }
+func (c *fakeCluster) Remove(string) error      { return c.err }
+func (c *fakeCluster) Promote(string) error     { return c.err }
+func (c *fakeCluster) Transfer(string) error    { return c.err }
 
 func TestAuditOfTheCluster(t *testing.T) {
 	a := servertest.StartAudited(t)
-	cluster := &changer{Backend: a.Backend}
+	cluster := &fakeCluster{Backend: a.Backend}
 	a.UseBackend(cluster)
 	for _, tt := range []struct {
 		method, path, body string
@@ -215,7 +215,7 @@ func TestFullAuditLog(t *testing.T) {
 }
 
 func TestAuditLogThatCannotBeOpened(t *testing.T) {
-	_, err := server.New(server.Config{Backend: &changer{}, Logger: slog.New(slog.DiscardHandler), AuditLog: t.TempDir()})
+	_, err := server.New(server.Config{Backend: &fakeCluster{}, Logger: slog.New(slog.DiscardHandler), AuditLog: t.TempDir()})
 	if err == nil || !strings.HasPrefix(err.Error(), "--audit-log: ") {
 		t.Errorf("the server is made with a directory: %v", err)
 	}
@@ -237,9 +237,9 @@ func TestRefusedAttemptsAreBounded(t *testing.T) {
 // TestOrdersAreAudited: whoever adds a route for operators says what an attempt without the right is called.
 func TestOrdersAreAudited(t *testing.T) {
 	for _, rt := range server.RouteTable() {
-		order := rt.Requires == acl.Admin || rt.Requires == acl.Break && rt.Pattern != "/v1/locks/{name}/ask"
+		action := rt.Requires == acl.Admin || rt.Requires == acl.Break && rt.Pattern != "/v1/locks/{name}/ask"
 		reads := rt.Method == http.MethodGet && rt.Pattern != "/v1/cluster/backup"
-		if order && !reads && rt.AuditAction == "" {
+		if action && !reads && rt.AuditAction == "" {
 			t.Errorf("%s does not say which order it is", rt.Name())
 		}
 	}

@@ -24,17 +24,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// authority signs client certificates.
-type authority struct {
+// testCA signs client certificates.
+type testCA struct {
 	t    *testing.T
 	file string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-func newAuthority(t *testing.T, file string, modified time.Time) *authority {
+func newTestCA(t *testing.T, file string, modified time.Time) *testCA {
 	t.Helper()
-	a := &authority{t: t, file: file}
+	a := &testCA{t: t, file: file}
 	made := a.sign(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign, Subject: pkix.Name{CommonName: "ca"}})
 	a.key, _ = made.PrivateKey.(*ecdsa.PrivateKey)
 	a.cert = made.Leaf
@@ -43,7 +43,7 @@ func newAuthority(t *testing.T, file string, modified time.Time) *authority {
 }
 
 // sign makes a certificate, which is signed by itself as long as there is no other.
-func (a *authority) sign(c *x509.Certificate) tls.Certificate {
+func (a *testCA) sign(c *x509.Certificate) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -65,14 +65,14 @@ func (a *authority) sign(c *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-func (a *authority) client(c *x509.Certificate) tls.Certificate {
+func (a *testCA) client(c *x509.Certificate) tls.Certificate {
 	c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	return a.sign(c)
 }
 
 func TestClientCertificates(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "clients.pem")
-	ca := newAuthority(t, file, time.Unix(1000, 0))
+	ca := newTestCA(t, file, time.Unix(1000, 0))
 	srv, _, _ := servertest.StartTLS(t, withPort(false), func(c *server.Config) { c.APIKey, c.TLSClientCA = servertest.CanaryAPIKey, file })
 	for name, title := range map[string]string{"dns": "worker.example", "uri": "spiffe://example/ns/ci", "mail": "ann@example.org", "cn": "worker 7"} {
 		srv.PutToken(&command.AccessToken{Name: name, Rights: []string{"lock:" + name + "-*"}, Certificate: title})
@@ -115,18 +115,18 @@ func TestClientCertificates(t *testing.T) {
 	// A client of another protocol, whose access ends while it is connected.
 	conn := srv.DialPort("words")
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["dns"]}})
-	hears(t, secure, "dns-port", "ok")
-	hears(t, secure, "uri-port", string(apierr.CodeForbidden))
+	wantReply(t, secure, "dns-port", "ok")
+	wantReply(t, secure, "uri-port", string(apierr.CodeForbidden))
 	srv.RemoveToken("dns")
-	hears(t, secure, "dns-port2", string(apierr.CodeUnauthorized))
-	hears(t, tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(apierr.CodeUnauthorized))
+	wantReply(t, secure, "dns-port2", string(apierr.CodeUnauthorized))
+	wantReply(t, tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(apierr.CodeUnauthorized))
 
 	// Another authority takes over: certificates of the old one do not count any more, not even in sessions that are resumed.
 	resumed := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["uri"]}, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"http/1.1"}}
 	if got := overResumed(t, srv.Addr, resumed); !strings.HasPrefix(got, "HTTP/1.1 200") {
 		t.Errorf("%q", got)
 	}
-	other := newAuthority(t, file, time.Unix(2000, 0))
+	other := newTestCA(t, file, time.Unix(2000, 0))
 	if err := srv.Server.ReloadCertificate(); err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestClientCertificates(t *testing.T) {
 			t.Errorf("HTTP/2 %v: %v, %v", h2, r, err)
 		}
 	}
-	forged := newAuthority(t, filepath.Join(t.TempDir(), "forged.pem"), time.Unix(1000, 0)).client(&x509.Certificate{URIs: []*url.URL{spiffe}})
+	forged := newTestCA(t, filepath.Join(t.TempDir(), "forged.pem"), time.Unix(1000, 0)).client(&x509.Certificate{URIs: []*url.URL{spiffe}})
 	show(false)
 	srv.Transport.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &forged, nil }
 	if r, err := srv.Client.Get(srv.URL + "/healthz"); err == nil {

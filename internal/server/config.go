@@ -75,13 +75,13 @@ func New(c Config) (*Server, error) {
 	if c.TLSClientCA != "" && c.TLSCert == "" {
 		return nil, errors.New("--tls-client-ca needs --tls-cert and --tls-key: clients show certificates only to servers that have one")
 	}
-	loopback, err := c.reach("--listen", c.Listen)
+	loopback, err := c.checkListen("--listen", c.Listen)
 	if err != nil {
 		return nil, err
 	}
 	exposed := appendExposed(nil, c.Listen)
 	for _, p := range c.Ports {
-		if _, err := c.reach("--"+p.Name+"-listen", p.Listen); err != nil {
+		if _, err := c.checkListen("--"+p.Name+"-listen", p.Listen); err != nil {
 			return nil, err
 		}
 		exposed = appendExposed(exposed, p.Listen)
@@ -118,10 +118,10 @@ func (s *Server) use(b Backend) {
 	s.svc.SetAudit(s.audit)
 	s.svc.SetIssuers(s.issuers)
 	s.v1 = v1.New(v1.Config{
-		Service: s.svc, Backend: b, Log: s.log, Version: s.config.Version, Lately: s.stats.lately, Streams: streamMetrics{s.stats}, Stopped: s.stopping.Load,
+		Service: s.svc, Backend: b, Log: s.log, Version: s.config.Version, Recent: s.stats.recent, Streams: streamMetrics{s.stats}, Stopped: s.stopping.Load,
 	})
 	s.handler = httpserver.New(httpserver.Config{
-		Service: s.svc, Frontends: s.audited(s.doors()), Metrics: s.stats.answers, Log: s.log, Trace: trace,
+		Service: s.svc, Frontends: s.audited(s.frontends()), Metrics: s.stats.http, Log: s.log, Trace: trace,
 		Site: httpserver.Site{Loopback: s.loopback, TLS: s.cert != nil, APIKey: s.svc.HasAPIKey(), Names: s.config.AllowedHosts},
 	})
 }
@@ -150,8 +150,8 @@ func withDefaults(c Config) Config {
 	return c
 }
 
-// reach reports whether only this machine can reach the address that a flag gives, or refuses one that the server must not listen on.
-func (c *Config) reach(flag, listen string) (loopback bool, err error) {
+// checkListen reports whether only this machine can reach the address that a flag gives, or refuses one that the server must not listen on.
+func (c *Config) checkListen(flag, listen string) (loopback bool, err error) {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
 		return false, fmt.Errorf("%s wants host:port, such as %s: %w", flag, DefaultListen, err)
@@ -181,17 +181,17 @@ func (s *Server) MayOpen(known *locktable.AccessTokens) error {
 }
 
 // How often an operator is reminded that the door stands open.
-const remindEvery = time.Hour
+const warnInterval = time.Hour
 
-// remind warns now and each hour until the server ends, as long as there is a risk.
-func (s *Server) remind(risk func() string) {
+// warnPeriodically warns now and each hour until the server ends, as long as there is a risk.
+func (s *Server) warnPeriodically(risk func() string) {
 	warn := func() {
 		if r := risk(); r != "" {
 			s.log.Warn("listening on the network with --insecure", "address", strings.Join(s.exposed, ", "), "risk", r)
 		}
 	}
 	warn()
-	tick := time.NewTicker(remindEvery)
+	tick := time.NewTicker(warnInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -15,7 +15,7 @@ const (
 
 // RouteTable returns the routes of all HTTP frontends.
 func RouteTable() (all []httpserver.Route) {
-	for _, frontend := range (&Server{}).doors() {
+	for _, frontend := range (&Server{}).frontends() {
 		all = append(all, frontend.Routes...)
 	}
 	return all
@@ -25,6 +25,6 @@ func (s *Server) Service() *service.Service          { return s.svc }
 func (s *Server) Exposed() []string                  { return s.exposed }
 func (s *Server) Ended() <-chan struct{}             { return s.ended }
 func (s *Server) MarkStopping()                      { s.stopping.Store(true) }
-func (s *Server) RejectConn(nc net.Conn, perIP bool) { s.turnAway(nc, perIP) }
+func (s *Server) RejectConn(nc net.Conn, perIP bool) { s.rejectConn(nc, perIP) }
 func (m *Metrics) Watch(b Backend)                   { m.watch(b) }
-func (m *Metrics) ObserveRequest(protocol string)    { m.answered(protocol, "lock", "ok", 0) }
+func (m *Metrics) ObserveRequest(protocol string)    { m.observePort(protocol, "lock", "ok", 0) }

@@ -79,8 +79,8 @@ func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 // Collect is part of prometheus.Collector.
 func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	st := g.backend.Status()
-	send(ch, g.ready, truth(st.Ready))
-	send(ch, g.full, truth(st.DiskFull))
+	send(ch, g.ready, boolValue(st.Ready))
+	send(ch, g.full, boolValue(st.DiskFull))
 	send(ch, g.applied, float64(st.AppliedIndex))
 	send(ch, g.pending, float64(st.Pending))
 	send(ch, g.stall, st.DiskStall.Seconds())
@@ -130,7 +130,7 @@ func send(ch chan<- prometheus.Metric, d *prometheus.Desc, v float64, labels ...
 	ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -28,8 +28,8 @@ var clusterNumbers = [...]struct {
 	kind       prometheus.ValueType
 	of         func(*node.ClusterStats) float64
 }{
-	{"leader", "1 if this node leads.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return truth(s.Leads) }},
-	{"has_leader", "1 if this node knows a leader.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return truth(s.HasLeader) }},
+	{"leader", "1 if this node leads.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return boolValue(s.Leads) }},
+	{"has_leader", "1 if this node knows a leader.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return boolValue(s.HasLeader) }},
 	{"term", "The newest term that this node knows.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.Term) }},
 	{"leader_contact_seconds", "How long ago this node heard from the leader; 0 on the leader.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return s.LeaderContact.Seconds() }},
 	{"log_index", "The last entry in this node's log.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.LastIndex) }},
@@ -97,7 +97,7 @@ func (g *clusterGauges) Collect(ch chan<- prometheus.Metric) {
 	count(g.calls, st.Channel.Broken, "broken")
 	count(g.calls, st.Channel.Handled, "handled")
 	for _, m := range g.backend.Members(context.Background()) {
-		put(g.reachable, prometheus.GaugeValue, truth(m.Reachable), m.Name)
+		put(g.reachable, prometheus.GaugeValue, boolValue(m.Reachable), m.Name)
 		if m.Reachable {
 			put(g.applied, prometheus.GaugeValue, float64(m.AppliedIndex), m.Name)
 		}

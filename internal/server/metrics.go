@@ -18,7 +18,7 @@ import (
 // key or anything else that a client has chosen; only names of nodes are there.
 type Metrics struct {
 	registry *prometheus.Registry
-	lately   *diagnostics.Recorder // what went wrong with single locks
+	recent   *diagnostics.Recorder // what went wrong with single locks
 
 	grants        [4]prometheus.Counter // by kind
 	refusals      map[locktable.Code]prometheus.Counter
@@ -38,10 +38,10 @@ type Metrics struct {
 	wait, hold    prometheus.Histogram
 	commit, batch prometheus.Histogram
 
-	answers httpserver.Metrics
+	http httpserver.Metrics
 	// Of doors with ports of their own.
-	doorRequests *prometheus.CounterVec
-	doorSeconds  *prometheus.HistogramVec
+	portRequests *prometheus.CounterVec
+	portSeconds  *prometheus.HistogramVec
 
 	connections                prometheus.Gauge
 	refusedTotal, refusedPerIP prometheus.Counter
@@ -67,7 +67,7 @@ var batchBuckets = []float64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 
 // NewMetrics returns counters in a registry of their own, together with those of the process and of the Go runtime.
 func NewMetrics() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), lately: diagnostics.NewRecorder(time.Now), refusals: make(map[locktable.Code]prometheus.Counter)}
+	m := &Metrics{registry: prometheus.NewRegistry(), recent: diagnostics.NewRecorder(time.Now), refusals: make(map[locktable.Code]prometheus.Counter)}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.addLocks()
 	m.addTasks()
@@ -118,18 +118,18 @@ func (m *Metrics) addTasks() {
 }
 
 func (m *Metrics) addRequests() {
-	m.answers.Requests = m.counters("http_requests_total", "Requests answered; status none: the client left before.", "route", "status")
-	m.answers.Seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	m.http.Requests = m.counters("http_requests_total", "Requests answered; status none: the client left before.", "route", "status")
+	m.http.Seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Namespace: namespace, Name: "http_request_seconds",
 		Help: "From the request's header to the end of its answer, waiting in queues included.", Buckets: longBuckets,
 	}, []string{"route"})
-	m.doorRequests = m.counters("door_requests_total", "Requests answered in protocols other than HTTP; outcome gone: the client left before.", "door", "request", "outcome")
-	m.doorSeconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	m.portRequests = m.counters("door_requests_total", "Requests answered in protocols other than HTTP; outcome gone: the client left before.", "door", "request", "outcome")
+	m.portSeconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Namespace: namespace, Name: "door_request_seconds",
 		Help: "Time to answer in protocols other than HTTP, waiting in queues included.", Buckets: longBuckets,
 	}, []string{"door"})
 	m.connections = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "connections", Help: "Open connections."})
-	m.registry.MustRegister(m.answers.Seconds, m.doorSeconds, m.connections)
+	m.registry.MustRegister(m.http.Seconds, m.portSeconds, m.connections)
 	refused := m.counters("connections_refused_total", "Connections refused at a bound.", "bound")
 	m.refusedTotal, m.refusedPerIP = refused.WithLabelValues("total"), refused.WithLabelValues("address")
 }
@@ -156,10 +156,10 @@ func (m streamMetrics) Opened() { m.streams.Inc() }
 func (m streamMetrics) Closed() { m.streams.Dec() }
 func (m streamMetrics) Cut()    { m.cutStreams.Inc() }
 
-// answered counts a request of a door with a port of its own.
-func (m *Metrics) answered(door, request, outcome string, took time.Duration) {
-	m.doorRequests.WithLabelValues(door, request, outcome).Inc()
-	m.doorSeconds.WithLabelValues(door).Observe(took.Seconds())
+// observePort counts a request of a door with a port of its own.
+func (m *Metrics) observePort(frontend, request, outcome string, took time.Duration) {
+	m.portRequests.WithLabelValues(frontend, request, outcome).Inc()
+	m.portSeconds.WithLabelValues(frontend).Observe(took.Seconds())
 }
 
 func (m *Metrics) counters(name, help string, labels ...string) *prometheus.CounterVec {
@@ -195,7 +195,7 @@ func (m *Metrics) Applied(cmds []*command.Command, out []locktable.Outcome, even
 	for i := range events {
 		m.event(&events[i])
 	}
-	m.lately.Applied(cmds, out, events)
+	m.recent.Applied(cmds, out, events)
 }
 
 // counted reports whether refusals_total counts a refusal of c.

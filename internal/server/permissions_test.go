@@ -11,9 +11,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// routeRights says for each route with which of the rights a caller gets past. All rights are on the name a; where the route is about
+// routePermissions says for each route with which of the rights a caller gets past. All rights are on the name a; where the route is about
 // a name, the same right on another name must not do.
-var routeRights = map[string]string{
+var routePermissions = map[string]string{
 	"GET /v1/locks":                     "anyone",
 	"POST /v1/locks":                    "lock",
 	"POST /v1/locks/{name}":             "lock",
@@ -88,7 +88,7 @@ var bodies = map[string]string{
 }
 
 // begin sends a request and reads of the answer only what a refusal says: some answers have no end.
-func startRequest(srv *servertest.Server, method, path, body string, headers []string) (status int, refusal string) {
+func startRequest(srv *servertest.Server, method, path, body string, headers []string) (status int, tooManyConnections string) {
 	srv.T.Helper()
 	req, err := http.NewRequestWithContext(srv.T.Context(), method, srv.URL+path, strings.NewReader(body))
 	if err != nil {
@@ -118,9 +118,9 @@ func startRequest(srv *servertest.Server, method, path, body string, headers []s
 func TestRightsMatrix(t *testing.T) {
 	srv := servertest.Start(t)
 	all := []string{"look", "lock", "task", "break"}
-	for _, right := range all {
-		srv.AddToken(right, right+":a", right+":a2")
-		srv.AddToken(right+"-other", right+":b*")
+	for _, perm := range all {
+		srv.AddToken(perm, perm+":a", perm+":a2")
+		srv.AddToken(perm+"-other", perm+":b*")
 	}
 	srv.AddToken("admin", "admin")
 	known := map[string]bool{}
@@ -129,7 +129,7 @@ func TestRightsMatrix(t *testing.T) {
 			continue
 		}
 		name := rt.Name()
-		rule, ok := routeRights[name]
+		rule, ok := routePermissions[name]
 		if !ok {
 			t.Errorf("%s: nobody has said who may use it", name)
 			continue
@@ -150,20 +150,20 @@ func TestRightsMatrix(t *testing.T) {
 			}
 			return status != http.StatusForbidden || !strings.Contains(said, "Your token lacks")
 		}
-		for _, right := range all {
-			may := rule == "anyone" || strings.Contains(rule, right)
-			if got := passes(right); got != may {
-				t.Errorf("%s with the right %s: %v", name, right, got)
+		for _, perm := range all {
+			may := rule == "anyone" || strings.Contains(rule, perm)
+			if got := passes(perm); got != may {
+				t.Errorf("%s with the right %s: %v", name, perm, got)
 			}
-			if got := passes(right + "-other"); got != (rule == "anyone") {
-				t.Errorf("%s with the right %s on another name: %v", name, right, got)
+			if got := passes(perm + "-other"); got != (rule == "anyone") {
+				t.Errorf("%s with the right %s on another name: %v", name, perm, got)
 			}
 		}
 		if !passes("admin") {
 			t.Errorf("%s: not even an administrator may", name)
 		}
 	}
-	for name := range routeRights {
+	for name := range routePermissions {
 		if !known[name] {
 			t.Errorf("there is no route %s", name)
 		}

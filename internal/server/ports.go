@@ -103,7 +103,7 @@ func (p *openPort) enter(nc net.Conn) {
 	if p.server.cert != nil {
 		config = p.server.cert.Config()
 		config.VerifyConnection = func(s tls.ConnectionState) error { // which comes before the first request
-			p.recognize(c, &s)
+			p.identifyByCertificate(c, &s)
 			return nil
 		}
 	}
@@ -113,7 +113,7 @@ func (p *openPort) enter(nc net.Conn) {
 	c = service.NewConn(nc)
 	c.TLS = config
 	c.Count = func(request, outcome string, took time.Duration) {
-		p.server.stats.answered(p.Name, request, outcome, took)
+		p.server.stats.observePort(p.Name, request, outcome, took)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,8 +125,8 @@ func (p *openPort) enter(nc net.Conn) {
 	p.done.Go(func() { p.serve(c) })
 }
 
-// recognize identifies the client by its certificate, if it has one. The door may later identify it by a key.
-func (p *openPort) recognize(c *service.Conn, s *tls.ConnectionState) {
+// identifyByCertificate identifies the client by its certificate, if it has one. The door may later identify it by a key.
+func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState) {
 	if len(s.VerifiedChains) == 0 {
 		return
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// servePlainWords is a door for tests: "secure" starts TLS, "panic" panics, and every other line is a lock to wait for.
-func servePlainWords(svc *service.Service, c *service.Conn) {
+// serveLines is a door for tests: "secure" starts TLS, "panic" panics, and every other line is a lock to wait for.
+func serveLines(svc *service.Service, c *service.Conn) {
 	s := svc.NewSession(c, "words", "")
 	defer s.ReleaseAll()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
@@ -50,12 +50,12 @@ func servePlainWords(svc *service.Service, c *service.Conn) {
 
 func withPort(late bool) func(*server.Config) {
 	return func(c *server.Config) {
-		c.Ports = []server.Port{{Name: "words", Listen: "localhost:0", LateTLS: late, Serve: servePlainWords}}
+		c.Ports = []server.Port{{Name: "words", Listen: "localhost:0", LateTLS: late, Serve: serveLines}}
 	}
 }
 
-// hears sends a line and checks the answer.
-func hears(t *testing.T, conn net.Conn, line, want string) {
+// wantReply sends a line and checks the answer.
+func wantReply(t *testing.T, conn net.Conn, line, want string) {
 	t.Helper()
 	servertest.Send(t, conn, line+"\n")
 	if got, err := bufio.NewReader(conn).ReadString('\n'); err != nil || got != want+"\n" {
@@ -67,7 +67,7 @@ func hears(t *testing.T, conn net.Conn, line, want string) {
 func TestPort(t *testing.T) {
 	srv := servertest.Start(t, withPort(false))
 	conn := srv.DialPort("words")
-	hears(t, conn, "a", "ok")
+	wantReply(t, conn, "a", "ok")
 	srv.Want(200, "false", "GET", "/getLock/a", "")
 	_ = conn.Close()
 	srv.Await("the end of the hold", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
@@ -89,7 +89,7 @@ func TestPort(t *testing.T) {
 	if _, err := io.ReadAll(broken); err != nil {
 		t.Error(err)
 	}
-	hears(t, srv.DialPort("words"), "a", "ok")
+	wantReply(t, srv.DialPort("words"), "a", "ok")
 }
 
 func TestPortWithTLS(t *testing.T) {
@@ -98,10 +98,10 @@ func TestPortWithTLS(t *testing.T) {
 		srv.UseTLS(false)
 		conn := srv.DialPort("words")
 		if late {
-			hears(t, conn, "secure", "go on")
+			wantReply(t, conn, "secure", "go on")
 		}
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		hears(t, secure, "a", "ok")
+		wantReply(t, secure, "a", "ok")
 		holder := srv.Acquire("b")
 		servertest.Send(t, secure, "b\n")
 		srv.AwaitWaiters("b", 1)
@@ -115,8 +115,8 @@ func TestPortWithTLS(t *testing.T) {
 func TestShutdownOfPort(t *testing.T) {
 	srv := servertest.Start(t, withPort(false))
 	idle, waits := srv.DialPort("words"), srv.DialPort("words")
-	hears(t, idle, "a", "ok")
-	hears(t, waits, "b", "ok")
+	wantReply(t, idle, "a", "ok")
+	wantReply(t, waits, "b", "ok")
 	srv.Acquire("c")
 	servertest.Send(t, waits, "c\n")
 	srv.AwaitWaiters("c", 1)

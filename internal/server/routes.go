@@ -13,9 +13,9 @@ import (
 // call is one request on its way through a handler.
 type call = httpserver.Call
 
-// doors returns everything that is answered over HTTP. The tests walk it: every route has a rule, a place in the OpenAPI document and
+// frontends returns everything that is answered over HTTP. The tests walk it: every route has a rule, a place in the OpenAPI document and
 // an answer to a request without a key.
-func (s *Server) doors() []httpserver.Frontend {
+func (s *Server) frontends() []httpserver.Frontend {
 	return []httpserver.Frontend{
 		s.v1.Frontend(),
 		{Routes: s.ownRoutes(), FormatError: s.v1.Problem, TrailingNewline: true},

@@ -60,7 +60,7 @@ func (s *Server) Listen() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.listener = s.limiter.Bound(ln, s.turnAway)
+	s.listener = s.limiter.Bound(ln, s.rejectConn)
 	if err := s.listenPorts(); err != nil {
 		_ = s.listener.Close()
 		return err
@@ -87,7 +87,7 @@ func (s *Server) Serve() error {
 		return errors.New("serve: Listen comes first")
 	}
 	if len(s.exposed) > 0 {
-		go s.remind(s.risk)
+		go s.warnPeriodically(s.risk)
 	}
 	for _, p := range s.ports {
 		go p.accept()

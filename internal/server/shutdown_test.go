@@ -28,7 +28,7 @@ func (b *slowBackend) Propose(ctx context.Context, c *command.Command) (locktabl
 func TestShutdownAnswersWaiters(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/locks/q", `{"key":"`+servertest.Key(1)+`"}`)
-	answers := make(chan *servertest.Response, 2)
+	http := make(chan *servertest.Response, 2)
 	for _, c := range [][3]string{{"POST", "/v1/locks/q", `{"wait":60,"key":"` + servertest.Key(2) + `"}`}, {"GET", "/getLock/q?timeout=60", ""}} {
 		go func() {
 			a, err := srv.Request(context.Background(), c[0], c[1], c[2])
@@ -36,7 +36,7 @@ func TestShutdownAnswersWaiters(t *testing.T) {
 				t.Error(err)
 				a = &servertest.Response{}
 			}
-			answers <- a
+			http <- a
 		}()
 	}
 	srv.AwaitWaiters("q", 2)
@@ -46,7 +46,7 @@ func TestShutdownAnswersWaiters(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if a := <-answers; a.Status != 503 || a.Header.Get("Retry-After") == "" {
+		if a := <-http; a.Status != 503 || a.Header.Get("Retry-After") == "" {
 			t.Errorf("%d %q, Retry-After %q", a.Status, a.Body, a.Header.Get("Retry-After"))
 		}
 	}

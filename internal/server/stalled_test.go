@@ -15,16 +15,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// heldUp is an Observer that holds up the log: while the gate is there, no entry comes to its end.
-type heldUp struct{ gate atomic.Pointer[chan struct{}] }
+// stallingObserver is an Observer that holds up the log: while the gate is there, no entry comes to its end.
+type stallingObserver struct{ gate atomic.Pointer[chan struct{}] }
 
-func (h *heldUp) Applied([]*command.Command, []locktable.Outcome, []locktable.Event) {
+func (h *stallingObserver) Applied([]*command.Command, []locktable.Outcome, []locktable.Event) {
 	if g := h.gate.Load(); g != nil {
 		<-*g
 	}
 }
 
-func (*heldUp) Committed(int, time.Duration) {}
+func (*stallingObserver) Committed(int, time.Duration) {}
 
 // TestNothingStaysOfAnUnknownAcquire answers 503 to clients that know no key, while their acquires are on their way
 // through a log that stands still. When it moves again the acquires are decided, and taken back.
@@ -43,7 +43,7 @@ func TestNothingStaysOfAnUnknownAcquire(t *testing.T) {
 }
 
 func acquireInStall(t *testing.T, method, path string) {
-	log := &heldUp{}
+	log := &stallingObserver{}
 	n, err := node.Open(t.Context(), node.Config{Dir: t.TempDir(), Observer: log, Crowd: -1}) // without a log there would be nothing to stand still
 	if err != nil {
 		t.Fatal(err)

@@ -14,15 +14,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// unaware is a Backend whose node does not know yet who is let in.
-type unaware struct{ server.Backend }
+// notCaughtUp is a Backend whose node does not know yet who is let in.
+type notCaughtUp struct{ server.Backend }
 
-func (unaware) AccessToken() *locktable.AccessTokens { return nil }
+func (notCaughtUp) AccessToken() *locktable.AccessTokens { return nil }
 
 // TestNobodyIsLetInUnknown: a node that does not know whether there are tokens takes nobody for an administrator.
 func TestNobodyIsLetInUnknown(t *testing.T) {
 	srv := servertest.Start(t, withPort(false))
-	srv.UseBackend(unaware{srv.Backend})
+	srv.UseBackend(notCaughtUp{srv.Backend})
 	for _, rt := range server.RouteTable() {
 		path, body, headers := requestFor(&rt)
 		for _, auth := range [][]string{nil, {"Authorization", "Bearer guessed"}} {
@@ -31,7 +31,7 @@ func TestNobodyIsLetInUnknown(t *testing.T) {
 			}
 		}
 	}
-	hears(t, srv.DialPort("words"), "a", string(apierr.CodeUnavailable))
+	wantReply(t, srv.DialPort("words"), "a", string(apierr.CodeUnavailable))
 	if n := len(srv.Backend.Acquires()); n != 0 {
 		t.Errorf("%d acquires reached the table", n)
 	}

@@ -19,27 +19,33 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// sick is a Backend that reports trouble and does nothing else.
-type sick struct{ server.Backend }
+// unhealthy is a Backend that reports trouble and does nothing else.
+type unhealthy struct{ server.Backend }
 
-var errSick = errors.New("it is sick")
+var errUnhealthy = errors.New("it is sick")
 
-func (sick) Status() node.Status { return node.Status{Pending: 7, DiskStall: 2500 * time.Millisecond} }
+func (unhealthy) Status() node.Status {
+	return node.Status{Pending: 7, DiskStall: 2500 * time.Millisecond}
+}
 
-func (sick) ClusterStats() node.ClusterStats { return node.ClusterStats{Candidacies: 3, Voters: 3} }
+func (unhealthy) ClusterStats() node.ClusterStats {
+	return node.ClusterStats{Candidacies: 3, Voters: 3}
+}
 
-func (sick) Members(context.Context) []node.MemberStatus {
+func (unhealthy) Members(context.Context) []node.MemberStatus {
 	return []node.MemberStatus{{Name: "n1", Reachable: true, AppliedIndex: 9}, {Name: "n2"}}
 }
 
-func (sick) AccessToken() *locktable.AccessTokens { return &locktable.AccessTokens{} }
+func (unhealthy) AccessToken() *locktable.AccessTokens { return &locktable.AccessTokens{} }
 
-func (sick) Read(context.Context, func(*locktable.Table, locktable.Time)) error { return errSick }
+func (unhealthy) Read(context.Context, func(*locktable.Table, locktable.Time)) error {
+	return errUnhealthy
+}
 
 // TestTroubleIsMeasured: what an operator needs in trouble is there although the table cannot be asked.
 func TestTroubleIsMeasured(t *testing.T) {
 	m := server.NewMetrics()
-	m.Watch(sick{})
+	m.Watch(unhealthy{})
 	families, err := m.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +77,7 @@ func TestTroubleIsMeasured(t *testing.T) {
 // TestLogAttributes: durations are readable in both formats, and errors have the key that all rooms use.
 func TestLogAttributes(t *testing.T) {
 	var log bytes.Buffer
-	s, err := server.New(server.Config{Backend: sick{}, Logger: slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	s, err := server.New(server.Config{Backend: unhealthy{}, Logger: slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +89,7 @@ func TestLogAttributes(t *testing.T) {
 	if err := errors.Join(lines.Decode(&failed), lines.Decode(&request)); err != nil {
 		t.Fatal(err)
 	}
-	if failed.Error != errSick.Error() {
+	if failed.Error != errUnhealthy.Error() {
 		t.Errorf("the error is told as %+v", failed)
 	}
 	if _, err := time.ParseDuration(request.Took); err != nil || request.Msg != "request" {

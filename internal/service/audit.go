@@ -59,43 +59,43 @@ type Audit interface {
 }
 
 // SetAudit has all orders written down by a. It is called before there are clients.
-func (d *Service) SetAudit(a Audit) { d.audit = a }
+func (s *Service) SetAudit(a Audit) { s.audit = a }
 
 // RunAudited has do carry out an order, and the audit tell of it before RunAudited returns. It is for orders that are no command: those go through
 // Do. do is called only if the caller has the right at that moment, whatever was found out before its request was read, and if the audit can
 // write. A caller with the right "" only has to be let in.
-func (d *Service) RunAudited(c Client, right acl.Permission, o *AuditEvent, do func() error) error {
-	may := d.Admit(c.Caller())
-	if right != "" {
-		may = d.RequireAudited(c, right, o)
+func (s *Service) RunAudited(c Client, perm acl.Permission, o *AuditEvent, do func() error) error {
+	may := s.Admit(c.Caller())
+	if perm != "" {
+		may = s.RequireAudited(c, perm, o)
 	}
 	if may != nil {
 		return may
 	}
-	return d.carryOut(c, o, do)
+	return s.runAudited(c, o, do)
 }
 
-func (d *Service) carryOut(c Client, o *AuditEvent, do func() error) error {
-	if err := d.auditReady(); err != nil {
+func (s *Service) runAudited(c Client, o *AuditEvent, do func() error) error {
+	if err := s.auditReady(); err != nil {
 		return err
 	}
 	err := do()
-	if failed := d.write(c, o, err); failed != nil {
+	if failed := s.write(c, o, err); failed != nil {
 		return failed
 	}
 	return err
 }
 
 // RequireAudited is Require for an order, on the name in it. An attempt without the right is written down.
-func (d *Service) RequireAudited(c Client, right acl.Permission, o *AuditEvent) error {
-	return d.refuse(c, o, d.Require(c.Caller(), right, o.Name))
+func (s *Service) RequireAudited(c Client, perm acl.Permission, o *AuditEvent) error {
+	return s.auditDenial(c, o, s.Require(c.Caller(), perm, o.Name))
 }
 
-// obey has a command applied that is the order o, and whose caller has the right.
-func (d *Service) obey(c Client, o *AuditEvent, cmd *command.Command) (out locktable.Outcome, err error) {
+// proposeAudited has a command applied that is the order o, and whose caller has the right.
+func (s *Service) proposeAudited(c Client, o *AuditEvent, cmd *command.Command) (out locktable.Outcome, err error) {
 	var no error // of the lock table, which the caller of Do gets as an outcome
-	err = d.carryOut(c, o, func() (err error) {
-		if out, err = d.propose(c, cmd); err != nil {
+	err = s.runAudited(c, o, func() (err error) {
+		if out, err = s.propose(c, cmd); err != nil {
 			return err
 		}
 		if o.Holds = out.Released; out.Code != locktable.Released && out.Code != locktable.Renewed && out.Code != locktable.Done {
@@ -111,60 +111,60 @@ func (d *Service) obey(c Client, o *AuditEvent, cmd *command.Command) (out lockt
 
 // HandOver has a hold end in favour of a client that waits for its lock. If the hold is the caller's own, as the door has found out, o is nil, and it
 // takes the right to lock only; otherwise it is the order o to break the hold.
-func (d *Service) HandOver(c Client, h *command.HandOver, o *AuditEvent) (out locktable.Outcome, err error) {
+func (s *Service) HandOver(c Client, h *command.HandOver, o *AuditEvent) (out locktable.Outcome, err error) {
 	if o == nil {
-		if err := d.Require(c.Caller(), acl.Lock, h.GetName()); err != nil {
+		if err := s.Require(c.Caller(), acl.Lock, h.GetName()); err != nil {
 			return out, err
 		}
-		return d.propose(c, command.FromHandOver(h))
+		return s.propose(c, command.FromHandOver(h))
 	}
-	if err := d.RequireAudited(c, acl.Break, o); err != nil {
+	if err := s.RequireAudited(c, acl.Break, o); err != nil {
 		return out, err
 	}
-	return d.obey(c, o, command.FromHandOver(h))
+	return s.proposeAudited(c, o, command.FromHandOver(h))
 }
 
 // RenewOther is Do for the renewal of a hold that is not the caller's own, which is the order o.
-func (d *Service) RenewOther(c Client, r *command.Renew, o *AuditEvent) (out locktable.Outcome, err error) {
-	if err := d.RequireAudited(c, acl.Break, o); err != nil {
+func (s *Service) RenewOther(c Client, r *command.Renew, o *AuditEvent) (out locktable.Outcome, err error) {
+	if err := s.RequireAudited(c, acl.Break, o); err != nil {
 		return out, err
 	}
-	return d.obey(c, o, command.FromRenew(r))
+	return s.proposeAudited(c, o, command.FromRenew(r))
 }
 
-// refuse has the audit tell of an order whose caller lacks the right, and returns err. Strangers are not written down: anybody on the network
+// auditDenial has the audit tell of an order whose caller lacks the right, and returns err. Strangers are not written down: anybody on the network
 // can be one.
-func (d *Service) refuse(c Client, o *AuditEvent, err error) error {
+func (s *Service) auditDenial(c Client, o *AuditEvent, err error) error {
 	if r := (*apierr.Error)(nil); o != nil && errors.As(err, &r) && r.Code == apierr.CodeForbidden {
-		_ = d.write(c, o, err) // nothing was changed in any case
+		_ = s.write(c, o, err) // nothing was changed in any case
 	}
 	return err
 }
 
-func (d *Service) auditReady() error {
-	if d.audit == nil {
+func (s *Service) auditReady() error {
+	if s.audit == nil {
 		return nil
 	}
-	if err := d.audit.Ready(); err != nil {
+	if err := s.audit.Ready(); err != nil {
 		return &apierr.Error{Code: apierr.CodeUnavailable, Detail: "The server cannot write its audit log at the moment; nothing was changed.", Cause: err}
 	}
 	return nil
 }
 
 // write returns what the client is told if an order that may have taken effect could not be written down.
-func (d *Service) write(c Client, o *AuditEvent, err error) error {
-	if d.audit == nil {
+func (s *Service) write(c Client, o *AuditEvent, err error) error {
+	if s.audit == nil {
 		return nil
 	}
-	failed := d.audit.Write(c, o, err)
+	failed := s.audit.Write(c, o, err)
 	if failed == nil || err != nil && !apierr.Indeterminate(err) {
 		return nil
 	}
 	return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The server cannot write its audit log; what was asked may have taken effect all the same.", Cause: failed}
 }
 
-// orderIn returns the order that a command is, or nil.
-func orderIn(c *command.Command) *AuditEvent {
+// auditEventOf returns the order that a command is, or nil.
+func auditEventOf(c *command.Command) *AuditEvent {
 	switch op := c.GetOp().(type) {
 	case *command.Command_Break:
 		b := op.Break

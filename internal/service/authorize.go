@@ -8,31 +8,31 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// admit refuses a command whose caller lacks the right on one of the names that needs returns; without names, on any. Before the owner in the
+// authorize refuses a command whose caller lacks the right on one of the names that needs returns; without names, on any. Before the owner in the
 // command, unless that is nil, it writes as whom the server knows the caller.
-func (d *Service) admit(who auth.Caller, owner *string, needs func() (acl.Permission, []string)) error {
-	set, err := d.Permissions(who)
+func (s *Service) authorize(caller auth.Caller, owner *string, required func() (acl.Permission, []string)) error {
+	set, err := s.Permissions(caller)
 	if err != nil {
 		return err
 	}
 	if owner != nil { // it takes something; giving back and renewing always work
-		if err := d.Throttle(who); err != nil {
+		if err := s.Throttle(caller); err != nil {
 			return err
 		}
-		told, err := d.verified(who, *owner)
+		stamped, err := s.stampOwner(caller, *owner)
 		if err != nil {
 			return err
 		}
-		if told != *owner { // the log may still have a command that is given again
-			*owner = told
+		if stamped != *owner { // the log may still have a command that is given again
+			*owner = stamped
 		}
 	}
-	return auth.Check(set, needs)
+	return auth.Check(set, required)
 }
 
-// needed returns which right a command needs, and on which names; none: on any. Whoever has a key or the id of a session has proved by
+// requiredFor returns which right a command needs, and on which names; none: on any. Whoever has a key or the id of a session has proved by
 // it that a hold is its own. What is not listed is for administrators.
-func needed(c *command.Command) (acl.Permission, []string) {
+func requiredFor(c *command.Command) (acl.Permission, []string) {
 	one := func(name string) []string {
 		if name == "" {
 			return nil
@@ -41,7 +41,7 @@ func needed(c *command.Command) (acl.Permission, []string) {
 	}
 	switch op := c.GetOp().(type) {
 	case *command.Command_Acquire:
-		return neededToTake(op.Acquire)
+		return requiredToAcquire(op.Acquire)
 	case *command.Command_Release:
 		return acl.Lock, one(op.Release.GetName())
 	case *command.Command_Renew:
@@ -53,7 +53,7 @@ func needed(c *command.Command) (acl.Permission, []string) {
 			return acl.Read, nil
 		}
 	case *command.Command_ClaimTask:
-		return neededToTake(op.ClaimTask)
+		return requiredToAcquire(op.ClaimTask)
 	case *command.Command_FinishTask:
 		return acl.Task, one(op.FinishTask.GetName())
 	case *command.Command_RenewTask:
@@ -76,8 +76,8 @@ func needed(c *command.Command) (acl.Permission, []string) {
 	return acl.Admin, nil
 }
 
-// neededToTake is needed for a command that may wait in a queue.
-func neededToTake(a Queued) (acl.Permission, []string) {
+// requiredToAcquire is needed for a command that may wait in a queue.
+func requiredToAcquire(a Queued) (acl.Permission, []string) {
 	if t, ok := a.(*command.ClaimTask); ok {
 		return acl.Task, []string{t.GetName()}
 	}
@@ -109,9 +109,9 @@ func ownerIn(c *command.Command) *string {
 	return nil
 }
 
-// verified returns the owner with the identity of the caller before it. A client that sends an identity of its own making is refused.
-func (d *Service) verified(who auth.Caller, owner string) (string, error) {
-	identity := d.IdentityOf(who)
+// stampOwner returns the owner with the identity of the caller before it. A client that sends an identity of its own making is refused.
+func (s *Service) stampOwner(caller auth.Caller, owner string) (string, error) {
+	identity := s.IdentityOf(caller)
 	if claimed, rest := locktable.SplitOwner(owner); claimed != "" || rest != owner {
 		if claimed == identity && claimed != "" { // asked for the second time with the same command
 			return owner, nil

@@ -25,11 +25,11 @@ func TestEveryCommandHasARule(t *testing.T) {
 		f := fields.Get(i)
 		c.ProtoReflect().Set(f, c.ProtoReflect().NewField(f))
 		want, ok := rule[string(f.Name())]
-		if got, _ := needed(c); !ok || got != want {
+		if got, _ := requiredFor(c); !ok || got != want {
 			t.Errorf("%s takes the right %s; the rule is %q", f.Name(), got, want)
 		}
 	}
-	if got, _ := needed(command.FromCalendar(&command.Calendar{Force: true})); got != acl.Admin {
+	if got, _ := requiredFor(command.FromCalendar(&command.Calendar{Force: true})); got != acl.Admin {
 		t.Errorf("to set the calendar back takes the right %s", got)
 	}
 }

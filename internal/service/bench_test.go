@@ -10,18 +10,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// letIn is a Backend that only knows who is let in.
-type letIn struct {
+// tokenBackend is a Backend that only knows who is let in.
+type tokenBackend struct {
 	Backend
 	access locktable.AccessTokens
 }
 
-func (l *letIn) AccessToken() *locktable.AccessTokens { return &l.access }
+func (l *tokenBackend) AccessToken() *locktable.AccessTokens { return &l.access }
 
 // BenchmarkCheck is all that rights add to an acquire over HTTP: who it is, whether it may, and under which name it is written down. To take
 // and release a lock costs a server some 100 µs (docs/reference/performance.md).
 func BenchmarkCheck(b *testing.B) {
-	l := &letIn{}
+	l := &tokenBackend{}
 	for i := range 1000 {
 		k := auth.HashKey("secret " + strconv.Itoa(i))
 		l.access.All = append(l.access.All, &command.AccessToken{
@@ -31,15 +31,15 @@ func BenchmarkCheck(b *testing.B) {
 	d := New(l, nil)
 	b.ReportAllocs()
 	for b.Loop() {
-		who, err := d.Identify("secret 500")
+		caller, err := d.Identify("secret 500")
 		if err != nil {
 			b.Fatal(err)
 		}
 		owner := "worker-7"
-		if err := d.Require(who, acl.Lock, "web/1"); err != nil {
+		if err := d.Require(caller, acl.Lock, "web/1"); err != nil {
 			b.Fatal(err)
 		}
-		if err := d.admit(who, &owner, func() (acl.Permission, []string) { return acl.Lock, []string{"web/1"} }); err != nil {
+		if err := d.authorize(caller, &owner, func() (acl.Permission, []string) { return acl.Lock, []string{"web/1"} }); err != nil {
 			b.Fatal(err)
 		}
 	}

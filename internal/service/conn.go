@@ -58,7 +58,7 @@ func NewConn(nc net.Conn) *Conn {
 		c.raw = nil
 	}
 	c.ctx, c.gone = context.WithCancel(context.Background())
-	_ = c.SetReadDeadline(time.Now().Add(firstWords))
+	_ = c.SetReadDeadline(time.Now().Add(firstRequestTimeout))
 	return c
 }
 
@@ -67,7 +67,7 @@ func (c *Conn) StartTLS() {
 	c.reading.Lock()
 	defer c.reading.Unlock()
 	c.Conn, c.TLS, c.spoke = tls.Server(c.Conn, c.TLS), nil, false
-	_ = c.SetReadDeadline(time.Now().Add(firstWords))
+	_ = c.SetReadDeadline(time.Now().Add(firstRequestTimeout))
 }
 
 // Observe counts a request that came at start, and was answered with err or, if that is nil, with success. request is one of the door's own
@@ -147,12 +147,12 @@ func (c *Conn) Abort() {
 }
 
 // SetCaller notes who the client is, once it has logged in. It is called before the requests that need it.
-func (c *Conn) SetCaller(who auth.Caller) { c.caller.Store(&who) }
+func (c *Conn) SetCaller(caller auth.Caller) { c.caller.Store(&caller) }
 
 // Caller is whom SetCaller named.
 func (c *Conn) Caller() auth.Caller {
-	if who := c.caller.Load(); who != nil {
-		return *who
+	if caller := c.caller.Load(); caller != nil {
+		return *caller
 	}
 	return auth.Caller{}
 }
@@ -165,9 +165,9 @@ func (c *Conn) Context() context.Context { return context.Background() }
 func (c *Conn) Wait() (ctx context.Context, end func()) {
 	ctx, cancel := c.wait()
 	if c.raw != nil {
-		c.watchFor(1)
+		c.addWaits(1)
 		return ctx, func() {
-			c.watchFor(-1)
+			c.addWaits(-1)
 			cancel()
 		}
 	}
@@ -213,8 +213,8 @@ func (c *Conn) wait() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// watchFor counts the requests that wait. As long as there are any, the connection is watched.
-func (c *Conn) watchFor(change int) {
+// addWaits counts the requests that wait. As long as there are any, the connection is watched.
+func (c *Conn) addWaits(change int) {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
 	c.waits += change

@@ -19,7 +19,7 @@
 // limits, and closes the connection in the end. The door reads and writes the Conn, and passes it to the desk as the Client of every request:
 //
 //	func Serve(d *service.Desk, c *service.Conn) {
-//		s := d.NewSession(c, user, "mysql from "+c.RemoteAddr().String())
+//		s := s.NewSession(c, user, "mysql from "+c.RemoteAddr().String())
 //		defer s.ReleaseAll()
 //		for each request that it reads from c {
 //			start := time.Now()

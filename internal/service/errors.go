@@ -45,14 +45,14 @@ func notYetDetail(err error) string {
 }
 
 // Refused is the function Refused for a request by a key: of a broken one it finds out by whom and why.
-func (d *Service) KeyError(c Client, key string, out *locktable.Outcome) error {
+func (s *Service) KeyError(c Client, key string, out *locktable.Outcome) error {
 	err := apierr.FromOutcome(out)
 	if out.Code != locktable.Broken {
 		return err
 	}
 	k, _ := locktable.ParseKey(key)
 	var broken *apierr.BrokenBy
-	_ = d.Read(c, func(t *locktable.Table, _ locktable.Time) { broken = apierr.BrokenIn(t, k) })
+	_ = s.Read(c, func(t *locktable.Table, _ locktable.Time) { broken = apierr.BrokenIn(t, k) })
 	if broken == nil {
 		return err
 	}

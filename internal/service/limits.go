@@ -10,9 +10,9 @@ const (
 	// MaxSeconds bounds what is read: no duration that a client sends is longer; the settings are stricter still. 100 years fit an int64 of nanoseconds.
 	MaxSeconds = 3_200_000_000
 	// How long a client may say nothing after it has connected, or started TLS.
-	firstWords = time.Minute
+	firstRequestTimeout = time.Minute
 	// Copies of the settings that are younger than this are believed.
 	settingsFresh = time.Second
 	// What WatchReleases reads at a time.
-	maxEndings = 256
+	releaseBatch = 256
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// admit lets in whoever knows the secret.
-func (s *toyServer) admit(name, secret string, change func(*command.AccessToken), rights ...string) {
+// authorize lets in whoever knows the secret.
+func (s *testServer) authorize(name, secret string, change func(*command.AccessToken), rights ...string) {
 	s.t.Helper()
 	k := auth.HashKey(secret)
 	a := &command.AccessToken{Name: name, Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: rights}
@@ -22,7 +22,7 @@ func (s *toyServer) admit(name, secret string, change func(*command.AccessToken)
 	s.change(command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
 }
 
-func (s *toyServer) change(c *command.Command) {
+func (s *testServer) change(c *command.Command) {
 	s.t.Helper()
 	if out, err := s.node.Propose(s.t.Context(), c); err != nil || out.Code != locktable.Done {
 		s.t.Fatal(out, err)
@@ -30,7 +30,7 @@ func (s *toyServer) change(c *command.Command) {
 }
 
 // owner returns who holds the lock, as anybody is told.
-func (s *toyServer) owner(name string) (identity, owner string) {
+func (s *testServer) owner(name string) (identity, owner string) {
 	s.t.Helper()
 	err := s.node.Read(s.t.Context(), func(t *locktable.Table, _ locktable.Time) {
 		l, _ := t.Lock(name, 1)
@@ -45,29 +45,29 @@ func (s *toyServer) owner(name string) (identity, owner string) {
 }
 
 func TestTokens(t *testing.T) {
-	s := serveToy(t, false)
+	s := startServer(t, false)
 	before := s.dial()
-	before.says("lock db", "ok 1")
-	s.admit("web", "w", nil, "lock:web/*")
-	before.says("lock db2", "no unauthorized This server wants an API key or a token.")
+	before.expect("lock db", "ok 1")
+	s.authorize("web", "w", nil, "lock:web/*")
+	before.expect("lock db2", "no unauthorized This server wants an API key or a token.")
 	c := s.dial()
-	c.says("auth x", "no unauthorized This is neither the server's API key nor a token that it knows.")
-	c.says("auth w", "ok")
-	c.says("lock web/1", "ok 2")
-	c.says("lock db", "no forbidden Your token lacks the right lock:db.")
+	c.expect("auth x", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	c.expect("auth w", "ok")
+	c.expect("lock web/1", "ok 2")
+	c.expect("lock db", "no forbidden Your token lacks the right lock:db.")
 	if identity, owner := s.owner("web/1"); identity != "web" || owner != "toy" {
 		t.Errorf("held by %q %q", identity, owner)
 	}
-	s.admit("web", "w", nil, "lock:*") // the same secret with other rights counts at once
-	c.says("lock db3", "ok 3")
-	s.admit("web", "w2", nil, "lock:*")
-	c.says("lock db4", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	s.authorize("web", "w", nil, "lock:*") // the same secret with other rights counts at once
+	c.expect("lock db3", "ok 3")
+	s.authorize("web", "w2", nil, "lock:*")
+	c.expect("lock db4", "no unauthorized This is neither the server's API key nor a token that it knows.")
 	s.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}))
-	s.dial().says("lock db4", "ok 4")
+	s.dial().expect("lock db4", "ok 4")
 	s.svc.SetAPIKey("all")
 	d := s.dial()
-	d.says("auth all", "ok")
-	d.says("lock db5", "ok 5")
+	d.expect("auth all", "ok")
+	d.expect("lock db5", "ok 5")
 	if identity, _ := s.owner("db5"); identity != "" {
 		t.Errorf("the API key has the identity %q", identity)
 	}
@@ -76,21 +76,21 @@ func TestTokens(t *testing.T) {
 // The connection of somebody whose token is gone does not keep its locks.
 func TestRevokedSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveToy(t, true)
-		s.admit("web", "w", nil, "lock:*")
-		s.admit("ops", "o", func(a *command.AccessToken) { a.Expires = time.Now().Add(time.Minute).UnixNano() }, "lock:*")
+		s := startServer(t, true)
+		s.authorize("web", "w", nil, "lock:*")
+		s.authorize("ops", "o", func(a *command.AccessToken) { a.Expires = time.Now().Add(time.Minute).UnixNano() }, "lock:*")
 		revoked, expired := s.dial(), s.dial()
-		revoked.says("auth w", "ok")
-		revoked.says("lock a", "ok 1")
-		expired.says("auth o", "ok")
-		expired.says("lock b", "ok 2")
+		revoked.expect("auth w", "ok")
+		revoked.expect("lock a", "ok 1")
+		expired.expect("auth o", "ok")
+		expired.expect("lock b", "ok 2")
 		s.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}))
 		time.Sleep(20 * time.Second)
 		<-revoked.ended
 		if identity, _ := s.owner("a"); identity != "" {
 			t.Error("the lock is still held")
 		}
-		expired.says("lock c", "ok 3")
+		expired.expect("lock c", "ok 3")
 		time.Sleep(time.Minute)
 		<-expired.ended
 	})
@@ -107,21 +107,21 @@ func TestRightsLostInTheQueue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := serveToy(t, true)
-				s.admit("web", "w", nil, "lock:*")
-				s.admit("ops", "o", nil, "lock:*")
+				s := startServer(t, true)
+				s.authorize("web", "w", nil, "lock:*")
+				s.authorize("ops", "o", nil, "lock:*")
 				holder, waiter := s.dial(), s.dial()
-				holder.says("auth o", "ok")
-				holder.says("lock a", "ok 1")
-				waiter.says("auth w", "ok")
+				holder.expect("auth o", "ok")
+				holder.expect("lock a", "ok 1")
+				waiter.expect("auth w", "ok")
 				waiter.send("lock a 60\n")
 				synctest.Wait()
 				if c.change == nil {
-					s.admit("web", "w", nil, "lock:web/*")
+					s.authorize("web", "w", nil, "lock:web/*")
 				} else {
 					s.change(c.change)
 				}
-				holder.says("unlock a", "ok")
+				holder.expect("unlock a", "ok")
 				if got := waiter.next(); !strings.HasPrefix(got, c.want) {
 					t.Errorf("got %q, want %q", got, c.want)
 				}
@@ -136,18 +136,18 @@ func TestRightsLostInTheQueue(t *testing.T) {
 
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveToy(t, true)
-		s.admit("web", "w", func(a *command.AccessToken) { a.MaxRequests, a.MaxLocks = 3, 2 }, "lock:*")
+		s := startServer(t, true)
+		s.authorize("web", "w", func(a *command.AccessToken) { a.MaxRequests, a.MaxLocks = 3, 2 }, "lock:*")
 		c := s.dial()
-		c.says("auth w", "ok")
-		c.says("lock a", "ok 1") // with the session that it begins, these are two requests
-		c.says("lock b", "ok 2")
-		c.says("lock c", "no too_fast Your token asks this node for more in a second than it may; ask again in a moment.")
-		c.says("unlock a", "ok")
-		c.says("unlock b", "ok")
+		c.expect("auth w", "ok")
+		c.expect("lock a", "ok 1") // with the session that it begins, these are two requests
+		c.expect("lock b", "ok 2")
+		c.expect("lock c", "no too_fast Your token asks this node for more in a second than it may; ask again in a moment.")
+		c.expect("unlock a", "ok")
+		c.expect("unlock b", "ok")
 		time.Sleep(time.Second)
-		c.says("lock a", "ok 3")
-		c.says("lock b", "ok 4")
-		c.says("lock c", "no share_used Your token holds and waits for as many locks and tasks as it may; release some.")
+		c.expect("lock a", "ok 3")
+		c.expect("lock b", "ok 4")
+		c.expect("lock c", "no share_used Your token holds and waits for as many locks and tasks as it may; release some.")
 	})
 }

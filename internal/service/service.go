@@ -61,9 +61,9 @@ type Service struct {
 // New returns a desk that wants no API key. undelivered is called for each grant that was taken back because its answer could not be
 // written.
 func New(b Backend, undelivered func()) *Service {
-	d := &Service{Authenticator: auth.New(b.AccessToken), backend: b, undelivered: undelivered}
-	d.settings.Store(&settingsCopy{settings: &command.Settings{}}) // allows nothing: the first request fetches the true ones
-	return d
+	s := &Service{Authenticator: auth.New(b.AccessToken), backend: b, undelivered: undelivered}
+	s.settings.Store(&settingsCopy{settings: &command.Settings{}}) // allows nothing: the first request fetches the true ones
+	return s
 }
 
 // NewKey returns a new key or session id.
@@ -71,25 +71,25 @@ func NewKey() string { return node.NewKey() }
 
 // Do has cmd applied, also if its client has gone meanwhile. It is for whatever needs no place in a queue: releases, renewals, sessions.
 // A refusal by the lock table is an outcome, which Refused turns into an error. If cmd is an Order, the audit tells of it before Do returns.
-func (d *Service) Do(c Client, cmd *command.Command) (locktable.Outcome, error) {
-	return d.DoAudited(c, orderIn(cmd), cmd)
+func (s *Service) Do(c Client, cmd *command.Command) (locktable.Outcome, error) {
+	return s.DoAudited(c, auditEventOf(cmd), cmd)
 }
 
 // DoAudited is Do for a command of which the audit is told as order; nil: it is none.
-func (d *Service) DoAudited(c Client, order *AuditEvent, cmd *command.Command) (locktable.Outcome, error) {
-	err := d.admit(c.Caller(), ownerIn(cmd), func() (acl.Permission, []string) { return needed(cmd) })
+func (s *Service) DoAudited(c Client, event *AuditEvent, cmd *command.Command) (locktable.Outcome, error) {
+	err := s.authorize(c.Caller(), ownerIn(cmd), func() (acl.Permission, []string) { return requiredFor(cmd) })
 	if err != nil {
-		return locktable.Outcome{}, d.refuse(c, order, err)
+		return locktable.Outcome{}, s.auditDenial(c, event, err)
 	}
-	if order != nil {
-		return d.obey(c, order, cmd)
+	if event != nil {
+		return s.proposeAudited(c, event, cmd)
 	}
-	return d.propose(c, cmd)
+	return s.propose(c, cmd)
 }
 
-func (d *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, error) {
+func (s *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, error) {
 	ctx := c.Context()
-	out, err := d.backend.Propose(ctx, cmd)
+	out, err := s.backend.Propose(ctx, cmd)
 	if err != nil {
 		return out, BackendError(ctx, err)
 	}
@@ -98,24 +98,24 @@ func (d *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, er
 
 // Read calls f with the table and the present cluster time: whatever was acknowledged before is in it. f must be brief, and keep no
 // reference to the table. The caller may be told only of what it may look at: ask Allows or Require.
-func (d *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time)) error {
-	if err := d.Admit(c.Caller()); err != nil {
+func (s *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time)) error {
+	if err := s.Admit(c.Caller()); err != nil {
 		return err
 	}
 	ctx := c.Context()
-	if err := d.backend.Read(ctx, f); err != nil {
+	if err := s.backend.Read(ctx, f); err != nil {
 		return BackendError(ctx, err)
 	}
-	return d.Admit(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
+	return s.Admit(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
 }
 
 // AcquireExclusive acquires an exclusive lock under a new lock key. Any outcome other than Granted
 // means that the lock is unavailable. A grant must be delivered with Policy{NewKey: true}.
-func (d *Service) AcquireExclusive(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
-	if a, err = d.NewExclusive(c, name, ttl, wait); err != nil {
+func (s *Service) AcquireExclusive(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
+	if a, err = s.NewExclusive(c, name, ttl, wait); err != nil {
 		return nil, out, err
 	}
-	if out, err = d.Acquire(c, a, Policy{NewKey: true}); err != nil {
+	if out, err = s.Acquire(c, a, Policy{NewKey: true}); err != nil {
 		return a, out, err
 	}
 	return a, out, ExclusiveError(&out)
@@ -123,8 +123,8 @@ func (d *Service) AcquireExclusive(c Client, name string, ttl, wait time.Duratio
 
 // NewExclusive validates its arguments and returns an exclusive acquire with a new lock key. A
 // negative wait means no timeout.
-func (d *Service) NewExclusive(c Client, name string, ttl, wait time.Duration) (*command.Acquire, error) {
-	err := d.Check(c, func(set *command.Settings) error {
+func (s *Service) NewExclusive(c Client, name string, ttl, wait time.Duration) (*command.Acquire, error) {
+	err := s.Check(c, func(set *command.Settings) error {
 		if err := NameRule(set, name); err != nil {
 			return err
 		}
@@ -150,18 +150,18 @@ func ExclusiveError(out *locktable.Outcome) error {
 	case locktable.Granted, locktable.Held, locktable.Cancelled, locktable.ModeMismatch:
 		return nil
 	}
-	return refusal(out)
+	return outcomeError(out)
 }
 
 // Release ends the hold of key on name. false means that there was none, which a place in the queue counts as, too.
-func (d *Service) Release(c Client, name, key string) (released bool, err error) {
-	if err := d.CheckName(c, name); err != nil {
+func (s *Service) Release(c Client, name, key string) (released bool, err error) {
+	if err := s.CheckName(c, name); err != nil {
 		return false, err
 	}
 	if _, ok := locktable.ParseKey(key); !ok {
 		return false, nil
 	}
-	out, err := d.Do(c, command.FromRelease(&command.Release{Name: name, Key: key}))
+	out, err := s.Do(c, command.FromRelease(&command.Release{Name: name, Key: key}))
 	if err != nil {
 		return false, err
 	}
@@ -171,11 +171,11 @@ func (d *Service) Release(c Client, name, key string) (released bool, err error)
 	case locktable.NotHeld, locktable.KeySpent, locktable.NoSession, locktable.Broken:
 		return false, nil
 	}
-	return false, refusal(&out)
+	return false, outcomeError(&out)
 }
 
-// refusal is Refused for a copy of out, which may then stay off the heap for all who are not refused.
-func refusal(out *locktable.Outcome) error {
+// outcomeError is Refused for a copy of out, which may then stay off the heap for all who are not refused.
+func outcomeError(out *locktable.Outcome) error {
 	refused := *out
 	return apierr.FromOutcome(&refused)
 }

@@ -20,19 +20,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// patience bounds what only something that hangs will miss. In a bubble it is virtual.
-const patience = time.Minute
+// timeout bounds what only something that hangs will miss. In a bubble it is virtual.
+const timeout = time.Minute
 
-// cutOff is a node that can lose touch with its cluster.
-type cutOff struct {
+// partitionable is a node that can lose touch with its cluster.
+type partitionable struct {
 	*node.Node
-	alone  atomic.Bool
-	opened atomic.Int64
-	slow   atomic.Bool // grants are told late
-	lag    atomic.Bool // releases take a second
+	partitioned atomic.Bool
+	opened      atomic.Int64
+	slow        atomic.Bool // grants are told late
+	lag         atomic.Bool // releases take a second
 }
 
-func (b *cutOff) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
+func (b *partitionable) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
 	out, err := b.Node.Acquire(ctx, a, p)
 	for b.slow.Load() {
 		time.Sleep(time.Millisecond)
@@ -40,8 +40,8 @@ func (b *cutOff) Acquire(ctx context.Context, a node.Queued, p node.Policy) (loc
 	return out, err
 }
 
-func (b *cutOff) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
-	if b.alone.Load() {
+func (b *partitionable) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	if b.partitioned.Load() {
 		return locktable.Outcome{}, node.ErrUnavailable
 	}
 	if c.GetOpenSession() != nil {
@@ -53,41 +53,41 @@ func (b *cutOff) Propose(ctx context.Context, c *command.Command) (locktable.Out
 	return b.Node.Propose(ctx, c)
 }
 
-// toyServer is a toy door with a node behind it.
-type toyServer struct {
-	toy
+// testServer is a toy door with a node behind it.
+type testServer struct {
+	lineFrontend
 	t    *testing.T
-	node *cutOff
+	node *partitionable
 	pipe bool // in-memory connections, whose ends the system does not tell
 }
 
-func serveToy(t *testing.T, pipe bool) *toyServer {
+func startServer(t *testing.T, pipe bool) *testServer {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &cutOff{Node: n}
+	b := &partitionable{Node: n}
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return &toyServer{toy: toy{service.New(b, func() {})}, t: t, node: b, pipe: pipe}
+	return &testServer{lineFrontend: lineFrontend{service.New(b, func() {})}, t: t, node: b, pipe: pipe}
 }
 
-// toyClient is one connection to a toy door.
-type toyClient struct {
+// testClient is one connection to a toy door.
+type testClient struct {
 	net.Conn
 	t     *testing.T
 	lines *bufio.Reader
 	ended chan struct{} // closed when the door has done with the connection
 }
 
-func (s *toyServer) dial() *toyClient {
+func (s *testServer) dial() *testClient {
 	s.t.Helper()
 	client, server := s.connect()
-	c := &toyClient{Conn: client, t: s.t, lines: bufio.NewReader(client), ended: make(chan struct{})}
+	c := &testClient{Conn: client, t: s.t, lines: bufio.NewReader(client), ended: make(chan struct{})}
 	go func() {
 		defer close(c.ended)
 		defer server.Close()
@@ -100,7 +100,7 @@ func (s *toyServer) dial() *toyClient {
 	return c
 }
 
-func (s *toyServer) connect() (client, server net.Conn) {
+func (s *testServer) connect() (client, server net.Conn) {
 	if s.pipe {
 		return net.Pipe()
 	}
@@ -115,18 +115,18 @@ func (s *toyServer) connect() (client, server net.Conn) {
 	if server, err = ln.Accept(); err != nil {
 		s.t.Fatal(err)
 	}
-	_ = client.SetDeadline(time.Now().Add(patience))
+	_ = client.SetDeadline(time.Now().Add(timeout))
 	return client, server
 }
 
-func (c *toyClient) send(text string) {
+func (c *testClient) send(text string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c, text); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *toyClient) next() string {
+func (c *testClient) next() string {
 	c.t.Helper()
 	line, err := c.lines.ReadString('\n')
 	if err != nil {
@@ -135,8 +135,8 @@ func (c *toyClient) next() string {
 	return strings.TrimSuffix(line, "\n")
 }
 
-// says sends a line and checks how the answer begins.
-func (c *toyClient) says(line, want string) {
+// expect sends a line and checks how the answer begins.
+func (c *testClient) expect(line, want string) {
 	c.t.Helper()
 	c.send(line + "\n")
 	if got := c.next(); !strings.HasPrefix(got, want) {
@@ -145,7 +145,7 @@ func (c *toyClient) says(line, want string) {
 }
 
 // lock returns how the lock stands.
-func (s *toyServer) lock(name string) (l locktable.LockInfo) {
+func (s *testServer) lock(name string) (l locktable.LockInfo) {
 	s.t.Helper()
 	if err := s.node.Read(s.t.Context(), func(t *locktable.Table, _ locktable.Time) { l, _ = t.Lock(name, 1) }); err != nil {
 		s.t.Fatal(err)
@@ -153,44 +153,44 @@ func (s *toyServer) lock(name string) (l locktable.LockInfo) {
 	return l
 }
 
-func (s *toyServer) until(what string, ok func() bool) {
+func (s *testServer) until(what string, ok func() bool) {
 	s.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(timeout)
 	for !ok() {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-deadline:
-			s.t.Fatalf("%s: not within %v", what, patience)
+			s.t.Fatalf("%s: not within %v", what, timeout)
 		}
 	}
 }
 
 // onBoth runs f over sockets and over connections whose end only a reader sees.
-func onBoth(t *testing.T, f func(t *testing.T, s *toyServer)) {
+func onBoth(t *testing.T, f func(t *testing.T, s *testServer)) {
 	for _, pipe := range []bool{false, true} {
-		t.Run(fmt.Sprintf("pipe=%t", pipe), func(t *testing.T) { f(t, serveToy(t, pipe)) })
+		t.Run(fmt.Sprintf("pipe=%t", pipe), func(t *testing.T) { f(t, startServer(t, pipe)) })
 	}
 }
 
 func TestToy(t *testing.T) {
-	onBoth(t, func(t *testing.T, s *toyServer) {
+	onBoth(t, func(t *testing.T, s *testServer) {
 		a, b := s.dial(), s.dial()
-		a.says("lock x", "ok 1")
-		a.says("lock x", "ok 1") // once more, with the same token
-		b.says("lock x", "no held Somebody else holds the lock.")
-		b.says("lock x 0.01", "no held Somebody else held the lock until the wait ran out.")
-		b.says("unlock x", "no not_held")
-		a.says("unlock x", "ok")
-		b.says("lock x", "no held")
-		a.says("unlock x", "ok")
-		b.says("lock x", "ok 2")
-		a.says("lock y", "ok 3")
-		a.says("lock x soon", "no invalid_field")
-		a.says("lock "+strings.Repeat("x", 600), "no invalid_name")
-		a.says("hello", "no invalid_request This is a lock server")
+		a.expect("lock x", "ok 1")
+		a.expect("lock x", "ok 1") // once more, with the same token
+		b.expect("lock x", "no held Somebody else holds the lock.")
+		b.expect("lock x 0.01", "no held Somebody else held the lock until the wait ran out.")
+		b.expect("unlock x", "no not_held")
+		a.expect("unlock x", "ok")
+		b.expect("lock x", "no held")
+		a.expect("unlock x", "ok")
+		b.expect("lock x", "ok 2")
+		a.expect("lock y", "ok 3")
+		a.expect("lock x soon", "no invalid_field")
+		a.expect("lock "+strings.Repeat("x", 600), "no invalid_name")
+		a.expect("hello", "no invalid_request This is a lock server")
 		b.send("lock y 60\n")
 		s.until("a place", func() bool { return s.lock("y").NumWaiters == 1 })
-		a.says("lock x 60", "no deadlock This would wait for itself: toy waits for")
+		a.expect("lock x 60", "no deadlock This would wait for itself: toy waits for")
 		_ = a.Close()
 		if got := b.next(); got != "ok 4" {
 			t.Errorf("when the holder left: %q", got)
@@ -200,15 +200,15 @@ func TestToy(t *testing.T) {
 
 // TestTakeAndGive: a hold under a key outlives its connection, and one whose key nobody has learnt does not.
 func TestTakeAndGive(t *testing.T) {
-	s := serveToy(t, false)
+	s := startServer(t, false)
 	a, b := s.dial(), s.dial()
 	a.send("take x 60\n")
 	key, _ := strings.CutPrefix(a.next(), "ok ")
 	_ = a.Close()
-	b.says("take x 60", "no held Somebody else holds the lock.")
-	b.says("give x nonsense", "no not_held")
-	b.says("give x "+key, "ok")
-	b.says("give x "+key, "no not_held")
+	b.expect("take x 60", "no held Somebody else holds the lock.")
+	b.expect("give x nonsense", "no not_held")
+	b.expect("give x "+key, "ok")
+	b.expect("give x "+key, "no not_held")
 
 	s.node.slow.Store(true)
 	c := s.dial()
@@ -221,7 +221,7 @@ func TestTakeAndGive(t *testing.T) {
 
 // TestManyWaitsOfOneClient: a protocol may answer several requests of a connection at a time, and each of them sees its end.
 func TestManyWaitsOfOneClient(t *testing.T) {
-	s := serveToy(t, false)
+	s := startServer(t, false)
 	client, server := s.connect()
 	c := service.NewConn(server)
 	defer func() { _ = c.Close() }()
@@ -236,7 +236,7 @@ func TestManyWaitsOfOneClient(t *testing.T) {
 	for _, ctx := range []context.Context{second, third} {
 		select {
 		case <-ctx.Done():
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatal("nobody noticed that the client hung up")
 		}
 	}
@@ -246,9 +246,9 @@ func TestManyWaitsOfOneClient(t *testing.T) {
 
 // TestHangingUpLeavesTheQueue: also behind a line that nobody has read yet. A pipe has no end before that has been read.
 func TestHangingUpLeavesTheQueue(t *testing.T) {
-	onBoth(t, func(t *testing.T, s *toyServer) {
+	onBoth(t, func(t *testing.T, s *testServer) {
 		a, b := s.dial(), s.dial()
-		a.says("lock x", "ok")
+		a.expect("lock x", "ok")
 		b.send("lock x -1\n")
 		s.until("a place", func() bool { return s.lock("x").NumWaiters == 1 })
 		if !s.pipe {
@@ -257,20 +257,20 @@ func TestHangingUpLeavesTheQueue(t *testing.T) {
 		_ = b.Close()
 		s.until("an empty queue", func() bool { return s.lock("x").NumWaiters == 0 })
 		<-b.ended
-		a.says("unlock x", "ok")
-		a.says("lock x", "ok 2") // nobody was granted the lock meanwhile
+		a.expect("unlock x", "ok")
+		a.expect("lock x", "ok 2") // nobody was granted the lock meanwhile
 	})
 }
 
 // TestPipelinedLinesAreKept: what is sent during a wait is answered after it.
 func TestPipelinedLinesAreKept(t *testing.T) {
-	onBoth(t, func(t *testing.T, s *toyServer) {
+	onBoth(t, func(t *testing.T, s *testServer) {
 		a, b := s.dial(), s.dial()
-		a.says("lock x", "ok 1")
+		a.expect("lock x", "ok 1")
 		b.send("lock x 60\n")
 		s.until("a place", func() bool { return s.lock("x").NumWaiters == 1 })
 		go func() { _, _ = io.WriteString(b, "lock y\nunlock x\n") }() // a pipe takes no more than is read
-		a.says("unlock x", "ok")
+		a.expect("unlock x", "ok")
 		for _, want := range []string{"ok 2", "ok 3", "ok"} {
 			if got := b.next(); got != want {
 				t.Errorf("%q, want %q", got, want)
@@ -280,31 +280,31 @@ func TestPipelinedLinesAreKept(t *testing.T) {
 }
 
 func TestAPIKey(t *testing.T) {
-	s := serveToy(t, false)
+	s := startServer(t, false)
 	s.svc.SetAPIKey("open sesame")
 	c := s.dial()
-	c.says("lock x", "no unauthorized This server wants an API key or a token.")
-	c.says("auth sesame", "no unauthorized This is neither the server's API key nor a token that it knows.")
-	c.says("lock x", "no unauthorized")
+	c.expect("lock x", "no unauthorized This server wants an API key or a token.")
+	c.expect("auth sesame", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	c.expect("lock x", "no unauthorized")
 	s.svc.SetAPIKey("sesame")
-	c.says("auth sesame", "ok")
-	c.says("lock x", "ok 1")
+	c.expect("auth sesame", "ok")
+	c.expect("lock x", "ok 1")
 	s.svc.SetAPIKey("sesame") // read again, and the same
-	c.says("unlock x", "ok")
+	c.expect("unlock x", "ok")
 	s.svc.SetAPIKey("another")
-	c.says("lock x", "no unauthorized")
+	c.expect("lock x", "no unauthorized")
 	s.svc.SetAPIKey("")
-	c.says("auth whatever", "ok")
-	c.says("lock x", "ok 2")
+	c.expect("auth whatever", "ok")
+	c.expect("lock x", "ok 2")
 }
 
 // inBubble runs f with a toy door in virtual time.
-func inBubble(t *testing.T, f func(t *testing.T, s *toyServer)) {
-	synctest.Test(t, func(t *testing.T) { f(t, serveToy(t, true)) })
+func inBubble(t *testing.T, f func(t *testing.T, s *testServer)) {
+	synctest.Test(t, func(t *testing.T) { f(t, startServer(t, true)) })
 }
 
-// cutAfter returns how long it takes until the server closes the connection.
-func (c *toyClient) cutAfter() time.Duration {
+// closedAfter returns how long it takes until the server closes the connection.
+func (c *testClient) closedAfter() time.Duration {
 	c.t.Helper()
 	start := time.Now()
 	_ = c.SetReadDeadline(start.Add(time.Hour))
@@ -316,78 +316,78 @@ func (c *toyClient) cutAfter() time.Duration {
 
 // TestSilentClient: one that never says anything is given up, and one that has may be silent.
 func TestSilentClient(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		silent, quiet := s.dial(), s.dial()
-		quiet.says("lock x", "ok 1")
-		if after := silent.cutAfter(); after != time.Minute {
+		quiet.expect("lock x", "ok 1")
+		if after := silent.closedAfter(); after != time.Minute {
 			t.Errorf("given up after %v", after)
 		}
 		time.Sleep(10 * time.Minute)
-		quiet.says("unlock x", "ok")
+		quiet.expect("unlock x", "ok")
 	})
 }
 
 // TestReleaseBesideARenewal: a lease that nothing is left in lasts until the release of its last hold is through.
 func TestReleaseBesideARenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
-		c.says("lock x", "ok 1")
+		c.expect("lock x", "ok 1")
 		time.Sleep(9500 * time.Millisecond) // a renewal is due after ten seconds
 		s.node.lag.Store(true)
-		c.says("unlock x", "ok")
+		c.expect("unlock x", "ok")
 	})
 }
 
 // TestCutBeforeTheLockPasses is the safety rule: a client whose connection stands has its lock.
 func TestCutBeforeTheLockPasses(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		holder, idle := s.dial(), s.dial()
-		holder.says("lock x", "ok 1")
-		idle.says("lock y", "ok 2")
-		idle.says("unlock y", "ok")
+		holder.expect("lock x", "ok 1")
+		idle.expect("lock y", "ok 2")
+		idle.expect("unlock y", "ok")
 		time.Sleep(10 * time.Minute) // many lifetimes
 		if l := s.lock("x"); l.NumHolders != 1 {
 			t.Fatal("the lock of a connection that stands has passed")
 		}
-		s.node.alone.Store(true)
-		after := holder.cutAfter()
+		s.node.partitioned.Store(true)
+		after := holder.closedAfter()
 		if after < 10*time.Second || after > 27*time.Second {
 			t.Errorf("the connection was cut after %v without renewal", after)
 		}
 		if l := s.lock("x"); l.NumHolders != 1 {
 			t.Error("the lock had passed before")
 		}
-		s.node.alone.Store(false)
-		idle.says("lock x 60", "ok 3") // this one had nothing to lose, and was not cut
+		s.node.partitioned.Store(false)
+		idle.expect("lock x 60", "ok 3") // this one had nothing to lose, and was not cut
 	})
 }
 
 // TestShortOutage: the cluster may elect a leader without a connection being cut.
 func TestShortOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
-		c.says("lock x", "ok 1")
+		c.expect("lock x", "ok 1")
 		for range 10 {
-			s.node.alone.Store(true)
+			s.node.partitioned.Store(true)
 			time.Sleep(14 * time.Second)
-			s.node.alone.Store(false)
+			s.node.partitioned.Store(false)
 			time.Sleep(4 * time.Second)
 		}
-		c.says("lock x", "ok 1")
+		c.expect("lock x", "ok 1")
 	})
 }
 
 // TestBrokenHoldCutsTheConnection: the client has no other way to learn of it.
 func TestBrokenHoldCutsTheConnection(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
-		c.says("lock x", "ok 1")
-		c.says("lock y", "ok 2")
+		c.expect("lock x", "ok 1")
+		c.expect("lock y", "ok 2")
 		out, err := s.node.Propose(t.Context(), command.FromBreak(&command.Break{Name: "x", UpToToken: 1, Reason: "a test"}))
 		if err != nil || out.Code != locktable.Released {
 			t.Fatal(out.Code, err)
 		}
-		if after := c.cutAfter(); after > 11*time.Second {
+		if after := c.closedAfter(); after > 11*time.Second {
 			t.Errorf("cut after %v", after)
 		}
 		s.until("the end of the other hold", func() bool { return s.lock("y").NumHolders == 0 })
@@ -396,11 +396,11 @@ func TestBrokenHoldCutsTheConnection(t *testing.T) {
 
 // TestIdleSessionEnds: a connection that holds nothing costs no renewals, and opens a session anew when it needs one.
 func TestIdleSessionEnds(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
 		for range 3 {
-			c.says("lock x", "ok")
-			c.says("unlock x", "ok")
+			c.expect("lock x", "ok")
+			c.expect("unlock x", "ok")
 		}
 		if n := s.node.opened.Load(); n != 1 {
 			t.Errorf("%d sessions for three locks in a row", n)
@@ -410,26 +410,26 @@ func TestIdleSessionEnds(t *testing.T) {
 		if err := s.node.Read(t.Context(), func(t *locktable.Table, _ locktable.Time) { sessions = t.Stats().Sessions }); err != nil || sessions != 0 {
 			t.Errorf("%d sessions are open, %v", sessions, err)
 		}
-		c.says("lock x", "ok 4")
+		c.expect("lock x", "ok 4")
 	})
 }
 
 // TestReleaseDuringAnOutage: a lock that could not be released is still held, and the session says so.
 func TestReleaseDuringAnOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
-		c.says("lock x", "ok 1")
-		s.node.alone.Store(true)
-		c.says("unlock x", "no unavailable")
-		s.node.alone.Store(false)
-		c.says("unlock x", "ok")
-		c.says("unlock x", "no not_held")
+		c.expect("lock x", "ok 1")
+		s.node.partitioned.Store(true)
+		c.expect("unlock x", "no unavailable")
+		s.node.partitioned.Store(false)
+		c.expect("unlock x", "ok")
+		c.expect("unlock x", "no not_held")
 	})
 }
 
 // TestSettingsChange: a new limit counts for a desk that has seen the old one.
 func TestSettingsChange(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *toyServer) {
+	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.client()
 		if d, err := s.svc.DefaultTTL(c); err != nil || d != 30*time.Second {
 			t.Errorf("%v, %v", d, err)
@@ -453,7 +453,7 @@ func TestSettingsChange(t *testing.T) {
 }
 
 // client is somebody who asks without a door.
-func (s *toyServer) client() service.Client {
+func (s *testServer) client() service.Client {
 	client, server := s.connect()
 	s.t.Cleanup(func() { _ = errors.Join(client.Close(), server.Close()) })
 	return service.NewConn(server)

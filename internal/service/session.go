@@ -43,19 +43,19 @@ type lease struct {
 
 const (
 	// The connection is cut when a tenth of the lifetime is left: clocks differ, and the news has to reach the client.
-	cutPart = 10
+	safetyDivisor = 10
 	// A renewal is due after a third of the lifetime; one that has failed is tried again after a tenth.
-	renewPart, retryPart = 3, 10
+	renewDivisor, retryDivisor = 3, 10
 	// After so long the end of a lease is tried again.
-	endAgain = 200 * time.Millisecond
+	endRetryDelay = 200 * time.Millisecond
 )
 
 var errLost = apierr.New(apierr.CodeUnavailable, "The server could not keep the session of this connection; ask again in a moment.")
 
 // NewSession returns a session that holds nothing yet. Whoever looks at a lock that it holds sees owner and metadata. When the connection
 // ends, the door calls ReleaseAll.
-func (d *Service) NewSession(c *Conn, owner, metadata string) *Session {
-	return &Session{svc: d, conn: c, owner: owner, metadata: metadata}
+func (s *Service) NewSession(c *Conn, owner, metadata string) *Session {
+	return &Session{svc: s, conn: c, owner: owner, metadata: metadata}
 }
 
 // Acquire takes the lock, if need be after waiting for so long; a negative wait lasts as long as the connection. A session that holds the
@@ -183,7 +183,7 @@ func (s *Session) open() (*lease, error) {
 		return nil, err
 	}
 	l := &lease{id: NewKey(), ttl: ttl, over: make(chan struct{})}
-	l.until = time.Now().Add(ttl - ttl/cutPart)
+	l.until = time.Now().Add(ttl - ttl/safetyDivisor)
 	out, err := s.svc.Do(s.conn, command.FromOpenSession(&command.OpenSession{Id: l.id, Ttl: int64(ttl), Owner: s.owner, Metadata: s.metadata}))
 	if err != nil {
 		return nil, err
@@ -201,7 +201,7 @@ func (s *Session) open() (*lease, error) {
 
 // keep renews l until it is given up or nobody needs it any more.
 func (s *Session) keep(l *lease) {
-	next := time.NewTimer(l.ttl / renewPart)
+	next := time.NewTimer(l.ttl / renewDivisor)
 	defer next.Stop()
 	for {
 		select {
@@ -213,18 +213,18 @@ func (s *Session) keep(l *lease) {
 		case s.retire(l):
 			s.end(l)
 		case s.renew(l):
-			next.Reset(l.ttl / renewPart)
+			next.Reset(l.ttl / renewDivisor)
 		default:
-			next.Reset(l.ttl / retryPart)
+			next.Reset(l.ttl / retryDivisor)
 		}
 	}
 }
 
 // renew tells whether l was renewed. If l or a hold in it is gone, it gives up the lease.
 func (s *Session) renew(l *lease) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), l.ttl/renewPart)
+	ctx, cancel := context.WithTimeout(context.Background(), l.ttl/renewDivisor)
 	defer cancel()
-	until := time.Now().Add(l.ttl - l.ttl/cutPart)
+	until := time.Now().Add(l.ttl - l.ttl/safetyDivisor)
 	if err := s.svc.Admit(s.conn.Caller()); err != nil && apierr.From(err).Code == apierr.CodeUnauthorized { // its token was revoked
 		s.lose(l)
 		s.end(l)
@@ -234,7 +234,7 @@ func (s *Session) renew(l *lease) bool {
 	if err != nil {
 		return false
 	}
-	if out.Code != locktable.Renewed || s.misses(ctx) {
+	if out.Code != locktable.Renewed || s.lostHold(ctx) {
 		s.lose(l)
 		s.end(l) // with the holds that are left in it
 		return false
@@ -248,8 +248,8 @@ func (s *Session) renew(l *lease) bool {
 	return true
 }
 
-// misses tells whether a hold has ended that the session has not released.
-func (s *Session) misses(ctx context.Context) bool {
+// lostHold tells whether a hold has ended that the session has not released.
+func (s *Session) lostHold(ctx context.Context) bool {
 	s.mu.Lock()
 	holds := slices.Clone(s.holds)
 	s.mu.Unlock()
@@ -313,7 +313,7 @@ func (s *Session) end(l *lease) {
 			return
 		}
 		select {
-		case <-time.After(endAgain):
+		case <-time.After(endRetryDelay):
 		case <-ctx.Done():
 			return
 		}

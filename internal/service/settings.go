@@ -22,8 +22,8 @@ type settingsCopy struct {
 }
 
 // Check returns the error of rule under the present settings. It may call rule more than once.
-func (d *Service) Check(c Client, rule func(*command.Settings) error) error {
-	held := d.settings.Load()
+func (s *Service) Check(c Client, rule func(*command.Settings) error) error {
+	held := s.settings.Load()
 	if rule(held.settings) == nil {
 		return nil
 	}
@@ -31,44 +31,44 @@ func (d *Service) Check(c Client, rule func(*command.Settings) error) error {
 		return rule(held.settings)
 	}
 	ctx := c.Context()
-	fresh, err := d.readSettings(ctx)
+	fresh, err := s.readSettings(ctx)
 	if err != nil {
 		return BackendError(ctx, err)
 	}
 	return rule(fresh)
 }
 
-func (d *Service) readSettings(ctx context.Context) (*command.Settings, error) {
+func (s *Service) readSettings(ctx context.Context) (*command.Settings, error) {
 	var set *command.Settings
-	err := d.backend.Read(ctx, func(t *locktable.Table, _ locktable.Time) {
+	err := s.backend.Read(ctx, func(t *locktable.Table, _ locktable.Time) {
 		set, _ = proto.Clone(t.Settings()).(*command.Settings)
 	})
 	if err != nil {
 		return nil, err
 	}
-	d.settings.Store(&settingsCopy{set, time.Now()})
+	s.settings.Store(&settingsCopy{set, time.Now()})
 	return set, nil
 }
 
 // DefaultTTL is how long a hold or session lasts whose client did not say: 30 seconds, or the maximum if that is less.
-func (d *Service) DefaultTTL(c Client) (time.Duration, error) {
-	set, err := d.present(c.Context())
+func (s *Service) DefaultTTL(c Client) (time.Duration, error) {
+	set, err := s.currentSettings(c.Context())
 	return min(defaultTTL, time.Duration(set.GetMaxTtl())), err
 }
 
 // MaxTTL is the longest lifetime that the server grants, for clients that never renew.
-func (d *Service) MaxTTL(c Client) (time.Duration, error) {
-	set, err := d.present(c.Context())
+func (s *Service) MaxTTL(c Client) (time.Duration, error) {
+	set, err := s.currentSettings(c.Context())
 	return time.Duration(set.GetMaxTtl()), err
 }
 
-// present returns settings that are not older than settingsFresh.
-func (d *Service) present(ctx context.Context) (*command.Settings, error) {
-	held := d.settings.Load()
+// currentSettings returns settings that are not older than settingsFresh.
+func (s *Service) currentSettings(ctx context.Context) (*command.Settings, error) {
+	held := s.settings.Load()
 	if time.Since(held.at) < settingsFresh {
 		return held.settings, nil
 	}
-	set, err := d.readSettings(ctx)
+	set, err := s.readSettings(ctx)
 	if err != nil {
 		return nil, BackendError(ctx, err)
 	}
@@ -76,8 +76,8 @@ func (d *Service) present(ctx context.Context) (*command.Settings, error) {
 }
 
 // CheckName refuses names that the table would refuse.
-func (d *Service) CheckName(c Client, name string) error {
-	return d.Check(c, func(set *command.Settings) error { return NameRule(set, name) })
+func (s *Service) CheckName(c Client, name string) error {
+	return s.Check(c, func(set *command.Settings) error { return NameRule(set, name) })
 }
 
 // NameRule refuses a name that the table would refuse, and one that only looks like another.
@@ -92,8 +92,8 @@ func NameRule(set *command.Settings, name string) error {
 }
 
 // CheckAcquire refuses an acquire of one lock that the table would refuse for what it says, whoever holds the lock.
-func (d *Service) CheckAcquire(c Client, a *command.Acquire) error {
-	return d.Check(c, func(set *command.Settings) error {
+func (s *Service) CheckAcquire(c Client, a *command.Acquire) error {
+	return s.Check(c, func(set *command.Settings) error {
 		if len(a.GetSet()) == 0 {
 			if err := NameRule(set, a.GetName()); err != nil {
 				return err

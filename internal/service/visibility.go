@@ -7,20 +7,20 @@ import (
 )
 
 // ReadLock is Read for what the caller is told about one lock or task: it must have the right to look at it.
-func (d *Service) ReadLock(c Client, name string, f func(t *locktable.Table, now locktable.Time)) error {
-	if err := d.Require(c.Caller(), acl.Read, name); err != nil {
+func (s *Service) ReadLock(c Client, name string, f func(t *locktable.Table, now locktable.Time)) error {
+	if err := s.Require(c.Caller(), acl.Read, name); err != nil {
 		return err
 	}
-	if err := d.Read(c, f); err != nil {
+	if err := s.Read(c, f); err != nil {
 		return err
 	}
-	return d.Require(c.Caller(), acl.Read, name) // see Read
+	return s.Require(c.Caller(), acl.Read, name) // see Read
 }
 
 // Page reads at most limit of the items whose names begin with prefix and come after the name after, in order, and only those at which the caller
 // may look. read returns such a page of all items.
-func Page[T any](d *Service, who auth.Caller, prefix, after string, limit int, name func(*T) string, read func(prefix, after string, limit int) []T) []T {
-	set, _ := d.Permissions(who)
+func Page[T any](s *Service, caller auth.Caller, prefix, after string, limit int, name func(*T) string, read func(prefix, after string, limit int) []T) []T {
+	set, _ := s.Permissions(caller)
 	var page []T
 	for _, span := range set.Spans(prefix) {
 		if !span.Alone {
@@ -41,10 +41,10 @@ func Page[T any](d *Service, who auth.Caller, prefix, after string, limit int, n
 }
 
 // HideWaits leaves of a chain of clients that wait for each other only what the caller may look at. The others stay as steps without names.
-func (d *Service) HideWaits(who auth.Caller, waits []locktable.Wait) []locktable.Wait {
-	sees, seen := d.CanRead(who), make([]locktable.Wait, len(waits))
+func (s *Service) HideWaits(caller auth.Caller, waits []locktable.Wait) []locktable.Wait {
+	canRead, seen := s.CanRead(caller), make([]locktable.Wait, len(waits))
 	for i, w := range waits {
-		if !sees(w.Lock) {
+		if !canRead(w.Lock) {
 			w = locktable.Wait{Queued: w.Queued}
 		}
 		seen[i] = w
@@ -52,9 +52,9 @@ func (d *Service) HideWaits(who auth.Caller, waits []locktable.Wait) []locktable
 	return seen
 }
 
-// hide takes out of an answer what its caller may not look at.
-func (d *Service) hide(who auth.Caller, out *locktable.Outcome) {
+// redactCycle takes out of an answer what its caller may not look at.
+func (s *Service) redactCycle(caller auth.Caller, out *locktable.Outcome) {
 	if out.Cycle != nil {
-		out.Cycle = &locktable.Chain{Waits: d.HideWaits(who, out.Cycle.Waits)}
+		out.Cycle = &locktable.Chain{Waits: s.HideWaits(caller, out.Cycle.Waits)}
 	}
 }

@@ -20,39 +20,39 @@ type Queued = node.Queued
 // Acquire proposes a, and blocks while a waits in a queue. A rejection by the lock table is an
 // outcome, not an error; the error is an *apierr.Error or apierr.ErrGone. A grant belongs to the
 // client only once Deliver has sent it. The caller must not reuse a for another request.
-func (d *Service) Acquire(c Client, a Queued, p Policy) (locktable.Outcome, error) {
-	out, _, err := d.acquire(c, a, p, false)
+func (s *Service) Acquire(c Client, a Queued, p Policy) (locktable.Outcome, error) {
+	out, _, err := s.acquire(c, a, p, false)
 	return out, err
 }
 
 // AcquireOrPark is like Acquire, but if the client can be parked, it may return a non-nil *Parked
 // instead of blocking.
-func (d *Service) AcquireOrPark(c ParkingClient, a Queued, p Policy) (locktable.Outcome, *Parked, error) {
-	return d.acquire(c, a, p, c.CanPark())
+func (s *Service) AcquireOrPark(c ParkingClient, a Queued, p Policy) (locktable.Outcome, *Parked, error) {
+	return s.acquire(c, a, p, c.CanPark())
 }
 
-func (d *Service) acquire(c Client, a Queued, p Policy, canPark bool) (out locktable.Outcome, _ *Parked, err error) {
-	if err := d.admit(c.Caller(), ownerOf(a), func() (acl.Permission, []string) { return neededToTake(a) }); err != nil {
+func (s *Service) acquire(c Client, a Queued, p Policy, canPark bool) (out locktable.Outcome, _ *Parked, err error) {
+	if err := s.authorize(c.Caller(), ownerOf(a), func() (acl.Permission, []string) { return requiredToAcquire(a) }); err != nil {
 		return out, nil, err
 	}
-	r := request{svc: d, client: c, a: a, policy: p}
+	r := request{svc: s, client: c, a: a, policy: p}
 	if a.GetWait() == 0 {
-		out, err = d.backend.Acquire(c.Context(), a, p)
-		err = r.settle(&out, err)
+		out, err = s.backend.Acquire(c.Context(), a, p)
+		err = r.finish(&out, err)
 		return out, nil, err
 	}
 	w := r // only a request that may wait escapes to the heap
 	p.Wait = w.begin
 	var parked *node.Parked
 	if canPark {
-		out, parked, err = d.backend.AcquireOrPark(c.Context(), a, p)
+		out, parked, err = s.backend.AcquireOrPark(c.Context(), a, p)
 	} else {
-		out, err = d.backend.Acquire(c.Context(), a, p)
+		out, err = s.backend.Acquire(c.Context(), a, p)
 	}
 	if parked != nil {
 		return out, &Parked{parked, &w}, nil
 	}
-	err = w.settle(&out, err)
+	err = w.finish(&out, err)
 	return out, nil, err
 }
 
@@ -76,7 +76,7 @@ func (p *Parked) Wake(f func()) { p.wait.Wake(f) }
 // End returns what Acquire would have returned.
 func (p *Parked) End() (out locktable.Outcome, err error) {
 	err = p.wait.End(&out)
-	err = p.request.settle(&out, err)
+	err = p.request.finish(&out, err)
 	return out, err
 }
 
@@ -103,9 +103,9 @@ func (r *request) begin() context.Context {
 	return r.ctx
 }
 
-// settle returns what the client is told of the outcome, or of the error, with which the backend has answered. It takes back what nobody may
+// finish returns what the client is told of the outcome, or of the error, with which the backend has answered. It takes back what nobody may
 // have any more.
-func (r *request) settle(out *locktable.Outcome, err error) error {
+func (r *request) finish(out *locktable.Outcome, err error) error {
 	// A client that need not wait gets an answer so soon that it is tried in any case; Deliver sees whether anybody was there.
 	ctx, waited := r.client.Context(), r.ctx != nil
 	if waited {
@@ -122,38 +122,38 @@ func (r *request) settle(out *locktable.Outcome, err error) error {
 	case got && waited: // it may have lost its rights meanwhile
 		var set acl.Set
 		if set, err = r.svc.Permissions(r.client.Caller()); err == nil {
-			err = auth.Check(set, func() (acl.Permission, []string) { return neededToTake(r.a) })
+			err = auth.Check(set, func() (acl.Permission, []string) { return requiredToAcquire(r.a) })
 		}
 	}
 	if err != nil && got {
 		r.svc.backend.Abandon(r.a, r.policy)
 	}
-	r.svc.hide(r.client.Caller(), out)
+	r.svc.redactCycle(r.client.Caller(), out)
 	return err
 }
 
 // Deliver tells the client of the grant to a, by write, which returns once the answer is handed to the system. If the client cannot have
 // got it, the grant is taken back, since nobody knows of it.
-func (d *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
-	if !d.DeliverPosition(c, a, p, write) && !p.ComesBack() {
-		d.undelivered()
+func (s *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
+	if !s.DeliverPosition(c, a, p, write) && !p.ComesBack() {
+		s.undelivered()
 	}
 }
 
 // DeliverPosition is Deliver for an answer about a place in a queue. It tells whether the client may have got that.
-func (d *Service) DeliverPosition(c Client, a Queued, p Policy, write func() error) bool {
+func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() error) bool {
 	// Before, since a client that has its answer may go. Whether one that would wait was there, Acquire has just seen.
 	left := a.GetWait() == 0 && c.Disconnected()
 	if write() == nil && c.MayHaveReceived(left) {
 		return true
 	}
-	d.backend.Abandon(a, p)
+	s.backend.Abandon(a, p)
 	return false
 }
 
 // Revoke gives up a grant of which the client was not told, as if it had never been, and returns when that is done, or cannot be.
-func (d *Service) Revoke(c Client, a Queued) {
-	if _, err := d.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()})); err != nil {
-		d.backend.Abandon(a, Policy{NewKey: true})
+func (s *Service) Revoke(c Client, a Queued) {
+	if _, err := s.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()})); err != nil {
+		s.backend.Abandon(a, Policy{NewKey: true})
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-type door struct {
+type handler struct {
 	svc    *service.Service
 	server string // what every answer begins with
 }
 
 // Frontend returns the interface. Its answers say that they come from the server name.
 func Frontend(d *service.Service, name string) httpserver.Frontend {
-	s := &door{d, `{"servername":` + string(httpserver.AppendString(nil, name))}
+	s := &handler{d, `{"servername":` + string(httpserver.AppendString(nil, name))}
 	return httpserver.Frontend{FormatError: s.fail, Routes: []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/getlock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Mutates: true, Handle: s.get},
 		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Handle: s.release},
@@ -29,7 +29,7 @@ func Frontend(d *service.Service, name string) httpserver.Frontend {
 	}}
 }
 
-func (s *door) get(c *httpserver.Call) error {
+func (s *handler) get(c *httpserver.Call) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (s *door) get(c *httpserver.Call) error {
 	return nil
 }
 
-func (s *door) appendLock(b []byte, name, key string) []byte {
+func (s *handler) appendLock(b []byte, name, key string) []byte {
 	b = append(b, s.server...)
 	b = append(b, `,"lockname":`...)
 	b = httpserver.AppendString(b, name)
@@ -63,7 +63,7 @@ func (s *door) appendLock(b []byte, name, key string) []byte {
 	return httpserver.AppendString(b, key)
 }
 
-func (s *door) release(c *httpserver.Call) error {
+func (s *handler) release(c *httpserver.Call) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
@@ -97,11 +97,11 @@ const (
 	// How many locks one step of a listing reads, so that others can use the table in between, and how many holders of each.
 	step, perLock = 256, 10
 	// A long answer is sent in pieces of about this size.
-	piece = 16 << 10
+	chunkSize = 16 << 10
 )
 
 // status lists the locks that are held, in name order. A lock that comes or goes meanwhile may be missed.
-func (s *door) status(c *httpserver.Call) error {
+func (s *handler) status(c *httpserver.Call) error {
 	b := append(c.Buf[:0], s.server...)
 	b = append(b, `,"status":"ok","locks":[`...)
 	after, first := "", true
@@ -138,7 +138,7 @@ func (s *door) status(c *httpserver.Call) error {
 }
 
 // page returns some locks at which the caller may look.
-func (s *door) page(c *httpserver.Call, t *locktable.Table, after string) []locktable.LockInfo {
+func (s *handler) page(c *httpserver.Call, t *locktable.Table, after string) []locktable.LockInfo {
 	return service.Page(s.svc, c.Caller(), "", after, step, func(l *locktable.LockInfo) string { return l.Name },
 		func(prefix, after string, limit int) []locktable.LockInfo {
 			return t.Locks(prefix, after, limit, perLock)
@@ -148,7 +148,7 @@ func (s *door) page(c *httpserver.Call, t *locktable.Table, after string) []lock
 // stream writes b as the next piece of a long answer if there is more to come and enough of it, and returns what is left to write. The first
 // piece sends the header.
 func stream(c *httpserver.Call, b []byte, more bool) ([]byte, error) {
-	if !more || len(b) < piece {
+	if !more || len(b) < chunkSize {
 		return b, nil
 	}
 	if c.Status == 0 {
@@ -174,7 +174,7 @@ func appendHold(b []byte, l *locktable.LockInfo, now locktable.Time) []byte {
 	return append(b, '}')
 }
 
-func (s *door) fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
+func (s *handler) fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	b = append(b, s.server...)
 	b = append(b, `,"error":`...)
 	b = httpserver.AppendString(b, r.Detail)

@@ -11,11 +11,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-type door struct{ svc *service.Service }
+type handler struct{ svc *service.Service }
 
 // Frontend returns the interface.
 func Frontend(d *service.Service) httpserver.Frontend {
-	s := &door{d}
+	s := &handler{d}
 	return httpserver.Frontend{FormatError: httpserver.PlainError, Routes: []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/getLock/{name}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.get},
 		{Method: http.MethodGet, Pattern: "/getLock/{name}/{lifetime}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.getFor},
@@ -23,12 +23,12 @@ func Frontend(d *service.Service) httpserver.Frontend {
 	}}
 }
 
-func (s *door) get(c *httpserver.Call) error { return s.acquire(c, nil) }
+func (s *handler) get(c *httpserver.Call) error { return s.acquire(c, nil) }
 
-func (s *door) getFor(c *httpserver.Call) error { return s.acquire(c, c.Params[1:2]) }
+func (s *handler) getFor(c *httpserver.Call) error { return s.acquire(c, c.Params[1:2]) }
 
 // acquire answers with a new key, or false. lifetime is the lifetime in the path, if there is one.
-func (s *door) acquire(c *httpserver.Call, lifetime []string) error {
+func (s *handler) acquire(c *httpserver.Call, lifetime []string) error {
 	ttl, wait, err := c.TTLAndWait(s.svc, lifetime)
 	if err != nil {
 		return err
@@ -41,14 +41,14 @@ func (s *door) acquire(c *httpserver.Call, lifetime []string) error {
 	if parked != nil {
 		c.Park(parked, func() error {
 			out, err := parked.End()
-			return s.answer(c, a, &out, err)
+			return s.respond(c, a, &out, err)
 		})
 		return nil
 	}
-	return s.answer(c, a, &out, err)
+	return s.respond(c, a, &out, err)
 }
 
-func (s *door) answer(c *httpserver.Call, a service.Queued, out *locktable.Outcome, err error) error {
+func (s *handler) respond(c *httpserver.Call, a service.Queued, out *locktable.Outcome, err error) error {
 	if err == nil {
 		err = service.ExclusiveError(out)
 	}
@@ -63,7 +63,7 @@ func (s *door) answer(c *httpserver.Call, a service.Queued, out *locktable.Outco
 	return nil
 }
 
-func (s *door) release(c *httpserver.Call) error {
+func (s *handler) release(c *httpserver.Call) error {
 	released, err := s.svc.Release(c, c.Params[0], c.Params[1])
 	if err != nil {
 		return err

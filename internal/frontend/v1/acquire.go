@@ -18,34 +18,34 @@ import (
 // top-level fields of POST /v1/locks/{name}, and fields of each element of a multi-lock request.
 // leaseOptions apply to the whole request, in both forms.
 
-var lockOptions = []member[command.SetMember]{
-	set("mode", readMode, func(m *command.SetMember) *locktable.Mode { return &m.Mode }),
-	set("slots", readSlots, func(m *command.SetMember) *uint32 { return &m.Slots }),
-	set("take", readSlots, func(m *command.SetMember) *uint32 { return &m.Take }),
-	set("per", readPer, func(m *command.SetMember) *int64 { return &m.Per }),
+var lockOptions = []field[command.SetMember]{
+	bind("mode", readMode, func(m *command.SetMember) *locktable.Mode { return &m.Mode }),
+	bind("slots", readSlots, func(m *command.SetMember) *uint32 { return &m.Slots }),
+	bind("take", readSlots, func(m *command.SetMember) *uint32 { return &m.Take }),
+	bind("per", readPer, func(m *command.SetMember) *int64 { return &m.Per }),
 }
 
-var leaseOptions = []member[acquireBody]{
-	set("ttl", readTTL, func(b *acquireBody) *time.Duration { return &b.ttl }),
-	set("wait", readSeconds, func(b *acquireBody) *time.Duration { return &b.wait }),
-	set("poll", readTTL, func(b *acquireBody) *time.Duration { return &b.poll }),
-	set("key", readKey, func(b *acquireBody) *string { return &b.key }),
-	set("session", readKey, func(b *acquireBody) *string { return &b.session }),
-	set("owner", readString, func(b *acquireBody) *string { return &b.owner }),
-	set("metadata", readString, func(b *acquireBody) *string { return &b.metadata }),
-	set("lock_delay", readDelay, func(b *acquireBody) *time.Duration { return &b.lockDelay }),
+var leaseOptions = []field[acquireBody]{
+	bind("ttl", readTTL, func(b *acquireBody) *time.Duration { return &b.ttl }),
+	bind("wait", readSeconds, func(b *acquireBody) *time.Duration { return &b.wait }),
+	bind("poll", readTTL, func(b *acquireBody) *time.Duration { return &b.poll }),
+	bind("key", readKey, func(b *acquireBody) *string { return &b.key }),
+	bind("session", readKey, func(b *acquireBody) *string { return &b.session }),
+	bind("owner", readString, func(b *acquireBody) *string { return &b.owner }),
+	bind("metadata", readString, func(b *acquireBody) *string { return &b.metadata }),
+	bind("lock_delay", readDelay, func(b *acquireBody) *time.Duration { return &b.lockDelay }),
 }
 
 // The fields of the two acquire requests, and of an element of "names" or "any".
 var (
-	acquireMembers = slices.Concat(leaseOptions, embed(lockOptions, func(b *acquireBody) *command.SetMember { return &b.lock }))
-	setMembers     = slices.Concat(leaseOptions, []member[acquireBody]{
-		set("names", readSet, func(b *acquireBody) *[]*command.SetMember { return &b.names }),
-		set("any", readSet, func(b *acquireBody) *[]*command.SetMember { return &b.any }),
-		set("count", readCount, func(b *acquireBody) *uint32 { return &b.count }),
+	acquireFields = slices.Concat(leaseOptions, embed(lockOptions, func(b *acquireBody) *command.SetMember { return &b.lock }))
+	setFields     = slices.Concat(leaseOptions, []field[acquireBody]{
+		bind("names", readSet, func(b *acquireBody) *[]*command.SetMember { return &b.names }),
+		bind("any", readSet, func(b *acquireBody) *[]*command.SetMember { return &b.any }),
+		bind("count", readCount, func(b *acquireBody) *uint32 { return &b.count }),
 	})
-	setNameMembers = slices.Concat(lockOptions, []member[command.SetMember]{
-		set("name", readString, func(m *command.SetMember) *string { return &m.Name }),
+	setNameFields = slices.Concat(lockOptions, []field[command.SetMember]{
+		bind("name", readString, func(m *command.SetMember) *string { return &m.Name }),
 	})
 )
 
@@ -65,7 +65,7 @@ type acquireBody struct {
 // acquireLock handles POST /v1/locks/{name}.
 func (s *Frontend) acquireLock(c *call) error {
 	var body acquireBody
-	if err := httpserver.ReadBody(c, &body, acquireMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, acquireFields); err != nil {
 		return err
 	}
 	l := &body.lock
@@ -78,7 +78,7 @@ func (s *Frontend) acquireLock(c *call) error {
 // acquireSet handles POST /v1/locks.
 func (s *Frontend) acquireSet(c *call) error {
 	var body acquireBody
-	if err := httpserver.ReadBody(c, &body, setMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, setFields); err != nil {
 		return err
 	}
 	a := &command.Acquire{Set: body.names}
@@ -134,10 +134,10 @@ func (s *Frontend) start(c *call, b *acquireBody, a *command.Acquire) (err error
 	}
 	a.Key, a.Session, a.Owner, a.Metadata = b.key, b.session, b.owner, b.metadata
 	a.Ttl, a.Wait, a.LockDelay = int64(b.ttl), int64(b.wait), int64(b.lockDelay)
-	if a.Request, err = numberOfNew(c, b.session, b.key); err != nil {
+	if a.Request, err = sequenceNumberWithKey(c, b.session, b.key); err != nil {
 		return err
 	}
-	if err := s.fillIn(c, b.session, &a.Key, &a.Ttl); err != nil {
+	if err := s.applyDefaults(c, b.session, &a.Key, &a.Ttl); err != nil {
 		return err
 	}
 	if err := s.svc.CheckAcquire(c, a); err != nil {
@@ -152,14 +152,14 @@ func (s *Frontend) acquire(c *call, a *command.Acquire, policy service.Policy) e
 	if parked != nil {
 		c.Park(parked, func() error {
 			out, err := parked.End()
-			return s.answerAcquired(c, a, policy, &out, err)
+			return s.respondAcquired(c, a, policy, &out, err)
 		})
 		return nil
 	}
-	return s.answerAcquired(c, a, policy, &out, err)
+	return s.respondAcquired(c, a, policy, &out, err)
 }
 
-func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy, out *locktable.Outcome, err error) error {
+func (s *Frontend) respondAcquired(c *call, a *command.Acquire, policy service.Policy, out *locktable.Outcome, err error) error {
 	if err != nil {
 		return err
 	}
@@ -167,17 +167,17 @@ func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy,
 	switch {
 	case out.Code == locktable.Granted && set:
 		c.Buf = appendSetGrant(c.Buf[:0], a, out)
-		c.Deliver(s.svc, a, v, httpserver.JSONType)
+		c.Deliver(s.svc, a, policy, httpserver.JSONType)
 	case out.Code == locktable.Granted:
 		c.Buf = appendGrant(c.Buf[:0], a, out)
-		c.Deliver(s.svc, a, v, httpserver.JSONType)
+		c.Deliver(s.svc, a, policy, httpserver.JSONType)
 	case out.Code == locktable.Waiting:
-		c.Buf = appendPlace(c.Buf[:0], a, out)
-		c.DeliverPosition(s.svc, a, v, http.StatusAccepted)
+		c.Buf = appendWaiting(c.Buf[:0], a, out)
+		c.DeliverPosition(s.svc, a, policy, http.StatusAccepted)
 	default:
 		refused := *out // only a refusal needs the copy on the heap
 		if set {
-			return s.refusalOfSet(a, &refused)
+			return s.multiLockError(a, &refused)
 		}
 		if out.Code == locktable.Held {
 			refused.Slots = a.GetSlots() // the outcome does not say that the request was for permits
@@ -187,8 +187,8 @@ func (s *Frontend) answerAcquired(c *call, a *command.Acquire, v service.Policy,
 	return nil
 }
 
-// fillIn makes a key if there is none, and sets the default lifetime if there is neither a lifetime nor a session.
-func (s *Frontend) fillIn(c *call, session string, key *string, ttl *int64) error {
+// applyDefaults makes a key if there is none, and sets the default lifetime if there is neither a lifetime nor a session.
+func (s *Frontend) applyDefaults(c *call, session string, key *string, ttl *int64) error {
 	if *key == "" {
 		*key = node.NewKey()
 	}

@@ -41,7 +41,7 @@ type survey struct {
 	own      map[string]*survey // of tokens that may not look at all locks, by their identity
 }
 
-func (v *survey) serves(now time.Time) bool {
+func (v *survey) fresh(now time.Time) bool {
 	return v != nil && now.Sub(v.at) < max(surveyAge, surveyShare*v.took)
 }
 
@@ -54,7 +54,7 @@ func (s *Frontend) showAttention(c *call) error {
 	if err := s.checkStale(c); err != nil {
 		return err
 	}
-	v, err := s.surveyed()
+	v, err := s.currentSurvey()
 	if err != nil {
 		return err
 	}
@@ -79,9 +79,9 @@ func (s *Frontend) visible(c *call, found []diagnostics.Finding) []diagnostics.F
 	if len(found) == 0 {
 		return nil // as with most locks
 	}
-	sees := s.svc.CanRead(c.Caller())
+	canRead := s.svc.CanRead(c.Caller())
 	return slices.DeleteFunc(slices.Clone(found), func(f diagnostics.Finding) bool {
-		return !sees(f.Lock) || slices.ContainsFunc(f.Others, func(name string) bool { return !sees(name) })
+		return !canRead(f.Lock) || slices.ContainsFunc(f.Others, func(name string) bool { return !canRead(name) })
 	})
 }
 
@@ -132,19 +132,19 @@ func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 
 // Attention returns how many locks need attention, by kind, as of the newest survey.
 func (s *Frontend) Attention() (map[diagnostics.Kind]int, error) {
-	v, err := s.surveyed()
+	v, err := s.currentSurvey()
 	if err != nil {
 		return nil, err
 	}
 	return v.counts, nil
 }
 
-// surveyed returns the newest survey, and makes one if that is too old.
-func (s *Frontend) surveyed() (*survey, error) {
+// currentSurvey returns the newest survey, and makes one if that is too old.
+func (s *Frontend) currentSurvey() (*survey, error) {
 	s.attention.mu.Lock()
 	defer s.attention.mu.Unlock()
 	now := time.Now()
-	if s.attention.survey.serves(now) {
+	if s.attention.survey.fresh(now) {
 		return s.attention.survey, nil
 	}
 	v, err := s.newSurvey(func(t *locktable.Table, after string) []locktable.LockInfo { return t.Locks("", after, listStep, 1) },
@@ -163,8 +163,8 @@ func (s *Frontend) surveyed() (*survey, error) {
 func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []locktable.LockInfo, visible func([]diagnostics.Finding) []diagnostics.Finding) (*survey, error) {
 	v := &survey{}
 	kept := diagnostics.NewSurvey(maxFindings)
-	lately := map[string]diagnostics.Trouble{}
-	s.config.Lately.Each(func(name string, t diagnostics.Trouble) { lately[name] = t })
+	recent := map[string]diagnostics.Trouble{}
+	s.config.Recent.Each(func(name string, t diagnostics.Trouble) { recent[name] = t })
 	seen, first := false, true
 	for after, more := "", true; more; {
 		s.backend.ReadStale(func(t *locktable.Table, index uint64, age time.Duration) {
@@ -175,18 +175,18 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 			more = len(page) == listStep
 			for i := range page {
 				l := &page[i]
-				trouble := lately[l.Name]
-				delete(lately, l.Name)
+				trouble := recent[l.Name]
+				delete(recent, l.Name)
 				kept.Add(visible(diagnostics.Analyze(l, t.History(l.Name, usualHolds), &trouble, t.Now())))
 				after = l.Name
 			}
 		})
 		if !seen {
-			return nil, errNoTable
+			return nil, errNotJoined
 		}
 	}
 	v.locks = kept.Locks
-	for name, trouble := range lately {
+	for name, trouble := range recent {
 		kept.Add(visible(diagnostics.Analyze(&locktable.LockInfo{Name: name}, nil, &trouble, 0)))
 	}
 	v.findings, v.counts = kept.Findings(), kept.Count

@@ -13,12 +13,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// backupPiece is how much of a backup is sent at a time, in bytes. Each piece has httpserver.DeliverTimeout.
-const backupPiece = 64 << 10
+// backupChunk is how much of a backup is sent at a time, in bytes. Each piece has httpserver.DeliverTimeout.
+const backupChunk = 64 << 10
 
 var (
 	binaryType = []string{"application/octet-stream"}
-	requestID  = []string{`attachment; filename="doubledutch.backup"`}
+	attachment = []string{`attachment; filename="doubledutch.backup"`}
 )
 
 // sendBackup answers GET /v1/cluster/backup. After the first piece, an error can only cut the answer off. The backup itself marks its end.
@@ -62,9 +62,9 @@ func fromLoopback(r *http.Request) bool {
 // stream answers with the content of b. After the first piece, every error is apierr.ErrGone, which cuts the answer off.
 func (s *Frontend) stream(c *call, b io.Reader) (sent int64, err error) {
 	h := c.W.Header()
-	piece := make([]byte, backupPiece)
+	chunk := make([]byte, backupChunk)
 	for {
-		n, err := io.ReadFull(b, piece)
+		n, err := io.ReadFull(b, chunk)
 		last := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 		if s.config.Stopped() && !last {
 			err = node.ErrStopping
@@ -76,12 +76,12 @@ func (s *Frontend) stream(c *call, b io.Reader) (sent int64, err error) {
 			return sent, apierr.ErrGone
 		}
 		if sent == 0 {
-			h["Content-Type"], h["Content-Disposition"] = binaryType, requestID
+			h["Content-Type"], h["Content-Disposition"] = binaryType, attachment
 			c.Status = http.StatusOK
 			c.W.WriteHeader(c.Status)
 		}
 		c.ExtendWriteDeadline()
-		if _, err := c.W.Write(piece[:n]); err != nil {
+		if _, err := c.W.Write(chunk[:n]); err != nil {
 			return sent, apierr.ErrGone
 		}
 		if sent += int64(n); last {

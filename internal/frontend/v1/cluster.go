@@ -17,7 +17,7 @@ import (
 // showCluster answers GET /v1/cluster with what this node knows, also when there is no majority.
 func (s *Frontend) showCluster(c *call) error {
 	hash := false
-	if err := readQuery(c, params{"state_hash": asWord(&hash, "true", "false"), others: nil}); err != nil {
+	if err := readQuery(c, params{"state_hash": asChoice(&hash, "true", "false"), otherParams: nil}); err != nil {
 		return err
 	}
 	members := s.backend.Members(c.R.Context())
@@ -25,7 +25,7 @@ func (s *Frontend) showCluster(c *call) error {
 		return apierr.ErrGone
 	}
 	if members == nil {
-		return errNoTable
+		return errNotJoined
 	}
 	c.Buf = appendCluster(c.Buf[:0], s.backend.Status(), members)
 	if hash {
@@ -38,7 +38,7 @@ func (s *Frontend) showCluster(c *call) error {
 func (s *Frontend) showClusterID(c *call) error {
 	id := s.backend.Status().ClusterID
 	if id == "" {
-		return errNoTable
+		return errNotJoined
 	}
 	c.Buf = append(appendString(c.Buf[:0], `{"cluster_id":`, id), '}')
 	return c.JSON(http.StatusOK)
@@ -80,19 +80,19 @@ func appendMember(b []byte, m *node.MemberStatus) []byte {
 	return append(b, '}')
 }
 
-// membersBody is the body of POST /v1/cluster/members: it adds a node, or promotes one.
-type membersBody struct{ add, address, promote string }
+// memberBody is the body of POST /v1/cluster/members: it adds a node, or promotes one.
+type memberBody struct{ add, address, promote string }
 
-var membersMembers = []member[membersBody]{
-	set("add", readString, func(b *membersBody) *string { return &b.add }),
-	set("address", readString, func(b *membersBody) *string { return &b.address }),
-	set("promote", readString, func(b *membersBody) *string { return &b.promote }),
+var memberFields = []field[memberBody]{
+	bind("add", readString, func(b *memberBody) *string { return &b.add }),
+	bind("address", readString, func(b *memberBody) *string { return &b.address }),
+	bind("promote", readString, func(b *memberBody) *string { return &b.promote }),
 }
 
 // changeMember answers POST /v1/cluster/members.
 func (s *Frontend) changeMember(c *call) error {
-	var body membersBody
-	if err := httpserver.ReadBody(c, &body, membersMembers); err != nil {
+	var body memberBody
+	if err := httpserver.ReadBody(c, &body, memberFields); err != nil {
 		return err
 	}
 	switch {
@@ -109,7 +109,7 @@ func (s *Frontend) changeMember(c *call) error {
 }
 
 // addMember adds a node that waits for it.
-func (s *Frontend) addMember(c *call, body *membersBody) error {
+func (s *Frontend) addMember(c *call, body *memberBody) error {
 	if body.address == "" {
 		return apierr.InvalidField("address", "The member address is missing; it says where the other nodes reach the new one.")
 	}
@@ -127,14 +127,14 @@ func (s *Frontend) removeMember(c *call) error {
 // transferBody is the body of POST /v1/cluster/transfer.
 type transferBody struct{ to string }
 
-var transferMembers = []member[transferBody]{
-	set("to", readString, func(b *transferBody) *string { return &b.to }),
+var transferFields = []field[transferBody]{
+	bind("to", readString, func(b *transferBody) *string { return &b.to }),
 }
 
 // transferLeadership answers POST /v1/cluster/transfer. Without a name, the node that is most up to date gets to lead.
 func (s *Frontend) transferLeadership(c *call) error {
 	var body transferBody
-	if err := httpserver.ReadBody(c, &body, transferMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, transferFields); err != nil {
 		return err
 	}
 	order := &service.AuditEvent{Action: service.ActionTransferLeadership, Name: body.to}
@@ -163,7 +163,7 @@ func (s *Frontend) change(c *call, done string, o *service.AuditEvent, change fu
 	if err != nil {
 		return err
 	}
-	return answer(c, `{"`+done+`":true}`)
+	return respond(c, `{"`+done+`":true}`)
 }
 
 // clusterError is service.BackendError for changes of the cluster, whose refusals are sentences for people.
@@ -180,5 +180,5 @@ func clusterError(ctx context.Context, err error) error {
 	return &apierr.Error{Code: apierr.CodeRefused, Detail: apierr.Sentence(err.Error()), Cause: err}
 }
 
-// errNoTable is the answer of a node that has not found the other nodes yet.
-var errNoTable = apierr.New(apierr.CodeUnavailable, "This node has not found the other nodes yet; ask another one, or again in a moment.")
+// errNotJoined is the answer of a node that has not found the other nodes yet.
+var errNotJoined = apierr.New(apierr.CodeUnavailable, "This node has not found the other nodes yet; ask another one, or again in a moment.")

@@ -15,10 +15,10 @@ import (
 
 const (
 	// A stream without events gets a comment this often, so that clients, proxies and server keep it open.
-	eventBeat = 15 * time.Second
+	heartbeatInterval = 15 * time.Second
 	// Events that are read at once, and bytes after which they are written out: an event can have some 100 KiB.
-	eventBatch = 256
-	eventWrite = 64 << 10
+	eventBatch      = 256
+	eventFlushBytes = 64 << 10
 
 	headerLastEvent = "Last-Event-Id"
 )
@@ -113,8 +113,8 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 		return err
 	}
 	defer s.closeStream()
-	sees := s.svc.CanRead(c.Caller())
-	events, err := s.backend.Events(c.R.Context(), after, func(e *locktable.Event) bool { return want(e) && sees(e.Lock) })
+	canRead := s.svc.CanRead(c.Caller())
+	events, err := s.backend.Events(c.R.Context(), after, func(e *locktable.Event) bool { return want(e) && canRead(e.Lock) })
 	if err != nil {
 		return service.BackendError(c.R.Context(), err)
 	}
@@ -128,7 +128,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 	resumed := after != nil
 	for s.writeEvents(c) {
 		c.Buf = c.Buf[:0]
-		batch, err := events.Next(c.R.Context(), eventBatch, eventBeat)
+		batch, err := events.Next(c.R.Context(), eventBatch, heartbeatInterval)
 		switch {
 		case errors.Is(err, node.ErrMissed):
 			c.Buf = appendMissed(c.Buf, events.At())
@@ -147,7 +147,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 			return nil
 		}
 		for i := range batch {
-			if len(c.Buf) > eventWrite {
+			if len(c.Buf) > eventFlushBytes {
 				if !s.writeEvents(c) {
 					return nil
 				}
@@ -225,7 +225,7 @@ func appendEvent(b []byte, e *node.StampedEvent) []byte {
 	if e.Task == nil {
 		b = appendPermits(appendKind(b, e.Mode, e.Slots, e.Permits.Per), e.Permits)
 	}
-	if who := appendWho(nil, e.Owner, e.Metadata); len(who) > 0 {
+	if who := appendOwner(nil, e.Owner, e.Metadata); len(who) > 0 {
 		b = append(append(b, ','), who[:len(who)-1]...)
 	}
 	b = appendEventDetails(appendSetSize(b, e.Set), e)
@@ -233,12 +233,12 @@ func appendEvent(b []byte, e *node.StampedEvent) []byte {
 }
 
 func appendEventDetails(b []byte, e *node.StampedEvent) []byte {
-	for _, member := range [...]struct {
+	for _, f := range [...]struct {
 		name string
 		d    time.Duration
 	}{{`,"ttl":`, e.TTL}, {`,"waited":`, e.Waited}, {`,"held_for":`, e.HeldFor}} {
-		if member.d > 0 {
-			b = appendMillis(b, member.name, member.d)
+		if f.d > 0 {
+			b = appendMillis(b, f.name, f.d)
 		}
 	}
 	b = appendText(b, "by", locktable.Spoken(e.By))

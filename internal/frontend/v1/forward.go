@@ -31,23 +31,23 @@ func (s *Frontend) forwardAuth(c *call) error {
 	case len(names) == 1 && names[0] == "":
 		return apierr.InvalidField("name", "The parameter name must not be empty.")
 	case len(names) == 1:
-		return s.passFence(c, names[0])
+		return s.checkFence(c, names[0])
 	}
 	for other := range q {
 		if other != "auth" { // a misspelt parameter must not let the client choose the lock
 			return apierr.InvalidField("name", "The parameter name is missing, though there are others.")
 		}
 	}
-	return s.passFence(c, "")
+	return s.checkFence(c, "")
 }
 
 // forwardAuthBelow answers requests for what is below /v1/forward-auth. Path and query are those of the proxy's client, and mean
 // nothing here.
-func (s *Frontend) forwardAuthBelow(c *call) error { return s.passFence(c, "") }
+func (s *Frontend) forwardAuthBelow(c *call) error { return s.checkFence(c, "") }
 
-// passFence answers 200 if the token in the headers is valid for the lock. pinned is the lock that the proxy names; without it, the headers
+// checkFence answers 200 if the token in the headers is valid for the lock. pinned is the lock that the proxy names; without it, the headers
 // name the lock.
-func (s *Frontend) passFence(c *call, pinned string) error {
+func (s *Frontend) checkFence(c *call, pinned string) error {
 	c.SkipBody()
 	text, err := headerValue(c, headerToken)
 	if err != nil {

@@ -58,7 +58,7 @@ type Config struct {
 	Backend Backend
 	Log     *slog.Logger
 	Version string                // of this program
-	Lately  *diagnostics.Recorder // what went wrong with single locks
+	Recent  *diagnostics.Recorder // what went wrong with single locks
 	Streams Streams
 	Stopped func() bool // if it returns true, backups end
 }
@@ -90,7 +90,7 @@ func (s *Frontend) routes() []httpserver.Route {
 		{Method: http.MethodGet, Pattern: "/v1/locks/{name}", Head: true, Requires: acl.Read, Handle: s.showLock},
 		{Method: http.MethodDelete, Pattern: "/v1/locks/{name}", Requires: acl.Lock, Handle: s.releaseLock},
 		{Method: http.MethodPost, Pattern: "/v1/locks/{name}/renew", Requires: acl.Lock, Handle: s.renewLock},
-		{Method: http.MethodGet, Pattern: "/v1/locks/{name}/history", Head: true, Requires: acl.Read, Handle: s.lockHistory},
+		{Method: http.MethodGet, Pattern: "/v1/locks/{name}/history", Head: true, Requires: acl.Read, Handle: s.showHistory},
 		{Method: http.MethodPost, Pattern: "/v1/locks/{name}/ask", Requires: acl.Break, Handle: s.askHolders},
 		{Method: http.MethodPost, Pattern: "/v1/locks/{name}/handover", Requires: acl.Break, AuditAction: service.ActionHandOver, Handle: s.handOver},
 		{Method: http.MethodDelete, Pattern: "/v1/locks/{name}/holders", Requires: acl.Break, AuditAction: service.ActionBreak, Handle: s.breakHolds},
@@ -115,12 +115,12 @@ func (s *Frontend) routes() []httpserver.Route {
 
 		// Before the route with {name}, which matches self, too.
 		{Method: http.MethodGet, Pattern: "/v1/tokens/self", Head: true, Requires: httpserver.CheckedByHandler, Handle: s.showSelf},
-		{Method: http.MethodGet, Pattern: "/v1/tokens", Head: true, Requires: acl.Admin, Handle: s.listAccesses},
-		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionCreateToken, Handle: s.createAccess},
-		{Method: http.MethodGet, Pattern: "/v1/tokens/{name}", Head: true, Requires: acl.Admin, Handle: s.showAccess},
-		{Method: http.MethodDelete, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionRemoveToken, Handle: s.revokeAccess},
-		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/change", Requires: acl.Admin, AuditAction: service.ActionChangeToken, Handle: s.editAccess},
-		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/rotate", Requires: acl.Admin, AuditAction: service.ActionRotateToken, Handle: s.rotateAccess},
+		{Method: http.MethodGet, Pattern: "/v1/tokens", Head: true, Requires: acl.Admin, Handle: s.listTokens},
+		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionCreateToken, Handle: s.createToken},
+		{Method: http.MethodGet, Pattern: "/v1/tokens/{name}", Head: true, Requires: acl.Admin, Handle: s.showToken},
+		{Method: http.MethodDelete, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionRemoveToken, Handle: s.revokeToken},
+		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/change", Requires: acl.Admin, AuditAction: service.ActionChangeToken, Handle: s.updateToken},
+		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/rotate", Requires: acl.Admin, AuditAction: service.ActionRotateToken, Handle: s.rotateToken},
 
 		{Method: http.MethodGet, Pattern: "/v1/tasks", Head: true, Streams: true, Requires: httpserver.CheckedByHandler, Handle: s.listTasks},
 		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}", Requires: acl.Task, Handle: s.postTask},

@@ -27,24 +27,24 @@ type historyQuery struct {
 	stale bool
 }
 
-// chapter has the present and past holds of one lock.
-type chapter struct {
+// lockHistory has the present and past holds of one lock.
+type lockHistory struct {
 	holders []locktable.HolderInfo
 	past    []locktable.PastHold
 	first   *locktable.PastHold // the oldest one that is remembered, or nil
 	count   int                 // present holders, shown or not
-	day     daytime
+	clock   wallClock
 }
 
-// lockHistory answers GET /v1/locks/{name}/history.
-func (s *Frontend) lockHistory(c *call) error {
+// showHistory answers GET /v1/locks/{name}/history.
+func (s *Frontend) showHistory(c *call) error {
 	q, err := readHistoryQuery(c)
 	if err != nil {
 		return err
 	}
 	name := c.Params[0]
-	var h chapter
-	st, err := s.readLock(c, name, q.stale, func(t *locktable.Table, now locktable.Time) { h.take(t, name, now) })
+	var h lockHistory
+	st, err := s.readLock(c, name, q.stale, func(t *locktable.Table, now locktable.Time) { h.load(t, name, now) })
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func readHistoryQuery(c *call) (historyQuery, error) {
 	q := historyQuery{limit: defaultListLimit}
 	err := readQuery(c, params{
 		"limit":          asNumber(&q.limit, 1, maxListLimit),
-		consistencyParam: asWord(&q.stale, "stale", "linearizable"),
+		consistencyParam: asChoice(&q.stale, "stale", "linearizable"),
 		"at": func(value string) (err error) {
 			if q.at, err = time.Parse(time.RFC3339, value); err != nil || q.at.Unix() < 0 {
 				return errors.New("must be a time such as 2026-11-24T02:03:00Z; a + in it is written %2B")
@@ -71,20 +71,20 @@ func readHistoryQuery(c *call) (historyQuery, error) {
 }
 
 // take reads the holds of a lock from the table.
-func (h *chapter) take(t *locktable.Table, name string, now locktable.Time) {
+func (h *lockHistory) load(t *locktable.Table, name string, now locktable.Time) {
 	info, _ := t.Lock(name, maxShown)
 	h.holders, h.count = info.Holders, info.NumHolders
 	h.past = t.History(name, locktable.MaxHistoryPerLock(t.Settings()))
 	if n := len(h.past); n > 0 {
 		h.first = &h.past[n-1]
 	}
-	h.day = daytimeOf(t, now, 0)
+	h.clock = wallClockOf(t, now, 0)
 }
 
 // choose keeps what q asks for.
-func (h *chapter) choose(q *historyQuery) error {
+func (h *lockHistory) choose(q *historyQuery) error {
 	if !q.at.IsZero() {
-		if q.at.After(h.day.at(h.day.now).Add(historySkew)) {
+		if q.at.After(h.clock.at(h.clock.now).Add(historySkew)) {
 			return apierr.InvalidField("at", "The time that the parameter at names is yet to come.")
 		}
 		h.keepAt(q.at)
@@ -95,20 +95,20 @@ func (h *chapter) choose(q *historyQuery) error {
 
 // keepAt keeps the holds of that time of day. The moment between two holds belongs to the later one. A time without a fraction is the whole
 // second: people take it from a listing or a log, and a hold may have begun within it.
-func (h *chapter) keepAt(at time.Time) {
+func (h *lockHistory) keepAt(at time.Time) {
 	until := at
 	if at.Nanosecond() == 0 {
 		until = at.Add(time.Second - 1)
 	}
 	var holders []locktable.HolderInfo
 	for i := range h.holders {
-		if !h.day.at(h.holders[i].Since).After(until) {
+		if !h.clock.at(h.holders[i].Since).After(until) {
 			holders = append(holders, h.holders[i])
 		}
 	}
 	var past []locktable.PastHold
 	for i := range h.past {
-		if !h.day.at(h.past[i].Since).After(until) && h.day.at(h.past[i].Ended).After(at) {
+		if !h.clock.at(h.past[i].Since).After(until) && h.clock.at(h.past[i].Ended).After(at) {
 			past = append(past, h.past[i])
 		}
 	}
@@ -116,26 +116,26 @@ func (h *chapter) keepAt(at time.Time) {
 }
 
 // append appends the chapter without its closing brace.
-func (h *chapter) append(b []byte, name string, q *historyQuery) []byte {
+func (h *lockHistory) append(b []byte, name string, q *historyQuery) []byte {
 	b = appendString(b, `{"name":`, name)
 	if !q.at.IsZero() {
 		b = appendTime(b, `,"at":`, q.at)
 	}
-	b = appendHolders(b, &locktable.LockInfo{Holders: h.holders, NumHolders: h.count}, &h.day)
-	b = appendList(b, `,"holds":`, h.past, func(b []byte, p *locktable.PastHold) []byte { return appendPastHold(b, p, &h.day) })
+	b = appendHolders(b, &locktable.LockInfo{Holders: h.holders, NumHolders: h.count}, &h.clock)
+	b = appendList(b, `,"holds":`, h.past, func(b []byte, p *locktable.PastHold) []byte { return appendPastHold(b, p, &h.clock) })
 	if h.first != nil {
-		b = appendDay(b, `,"remembered_since":`, h.first.Since, &h.day)
+		b = appendWallTime(b, `,"remembered_since":`, h.first.Since, &h.clock)
 	}
 	return b
 }
 
-func appendPastHold(b []byte, p *locktable.PastHold, day *daytime) []byte {
+func appendPastHold(b []byte, p *locktable.PastHold, clock *wallClock) []byte {
 	b = append(b, '{')
-	b = appendWho(b, p.Owner, "")
+	b = appendOwner(b, p.Owner, "")
 	b = appendNumber(b, `"token":`, p.Token)
 	b = appendPermits(appendKind(b, p.Mode, p.Slots, p.Permits.Per), p.Permits)
-	b = appendSince(append(b, ','), p.Since, day)
-	b = appendDay(b, `,"ended":`, p.Ended, day)
+	b = appendSince(append(b, ','), p.Since, clock)
+	b = appendWallTime(b, `,"ended":`, p.Ended, clock)
 	b = appendMillis(b, `,"held_for":`, p.Ended.Sub(p.Since))
 	b = appendMillis(b, `,"waited":`, p.Waited)
 	b = appendString(b, `,"end":`, endNames[p.How])

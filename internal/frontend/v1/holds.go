@@ -17,16 +17,16 @@ func (s *Frontend) showHolds(c *call) error {
 	if err != nil {
 		return err
 	}
-	info, day, err := s.lookUp(c, key)
+	info, clock, err := s.lookUpKey(c, key)
 	if err != nil {
 		return err
 	}
 	b := appendBool(c.Buf[:0], `{"held":`, info.Held)
 	if info.Held {
-		b = appendLease(b, &locktable.Outcome{TTL: info.TTL, Deadline: info.Deadline, Now: day.now})
+		b = appendLease(b, &locktable.Outcome{TTL: info.TTL, Deadline: info.Deadline, Now: clock.now})
 	}
 	b = append(b, `,"locks":[`...)
-	b = appendSessionKey(b, &info, &day)
+	b = appendSessionKey(b, &info, &clock)
 	c.Buf = append(b, `]}`...)
 	return c.JSON(http.StatusOK)
 }
@@ -34,19 +34,19 @@ func (s *Frontend) showHolds(c *call) error {
 // renewHolds answers POST /v1/holds/renew.
 func (s *Frontend) renewHolds(c *call) error {
 	var body renewBody
-	if err := httpserver.ReadBody(c, &body, holdsMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, holdsFields); err != nil {
 		return err
 	}
 	if body.key == "" {
 		return errKeyMissing
 	}
-	if _, err := requestNumber(c, ""); err != nil {
+	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
 	}
 	if err := s.checkTTL(c, body.ttl); err != nil {
 		return err
 	}
-	info, _, err := s.lookUp(c, body.key)
+	info, _, err := s.lookUpKey(c, body.key)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *Frontend) renewHolds(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Renewed {
-		return s.refusalOfHold(c, body.key, &out)
+		return s.keyError(c, body.key, &out)
 	}
 	c.Buf = append(s.appendRenewed(appendNames(c.Buf[:0], `{"names":`, &info), &out), '}')
 	return c.JSON(http.StatusOK)
@@ -67,10 +67,10 @@ func (s *Frontend) releaseHolds(c *call) error {
 	if err != nil {
 		return err
 	}
-	if _, err := requestNumber(c, ""); err != nil {
+	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
 	}
-	info, _, err := s.lookUp(c, key)
+	info, _, err := s.lookUpKey(c, key)
 	if err != nil {
 		return err
 	}
@@ -94,8 +94,8 @@ func nameOf(info *locktable.KeyInfo) string {
 	return info.Lock
 }
 
-// lookUp returns the hold or place of the key.
-func (s *Frontend) lookUp(c *call, key string) (info locktable.KeyInfo, day daytime, err error) {
+// lookUpKey returns the hold or place of the key.
+func (s *Frontend) lookUpKey(c *call, key string) (info locktable.KeyInfo, clock wallClock, err error) {
 	k, _ := locktable.ParseKey(key)
 	found := false
 	var broken *apierr.BrokenBy
@@ -103,15 +103,15 @@ func (s *Frontend) lookUp(c *call, key string) (info locktable.KeyInfo, day dayt
 		if info, found = t.Key(k); !found {
 			broken = apierr.BrokenIn(t, k)
 		}
-		day = daytimeOf(t, now, info.Since)
+		clock = wallClockOf(t, now, info.Since)
 	})
 	switch {
 	case err != nil:
-		return info, day, err
+		return info, clock, err
 	case broken != nil:
-		return info, day, broken.Err()
+		return info, clock, broken.Err()
 	case !found:
-		return info, day, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NotHeld})
+		return info, clock, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NotHeld})
 	}
-	return info, day, nil
+	return info, clock, nil
 }

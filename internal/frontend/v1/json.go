@@ -43,7 +43,7 @@ func appendMillisUp(b []byte, before string, d time.Duration) []byte {
 
 func appendTime(b []byte, before string, at time.Time) []byte {
 	b = append(append(b, before...), '"')
-	return append(at.UTC().AppendFormat(b, dayFormat), '"')
+	return append(at.UTC().AppendFormat(b, timeFormat), '"')
 }
 
 // appendText appends a member with a comma before it, unless its text is empty.
@@ -71,8 +71,8 @@ func appendTexts(b []byte, before string, texts []string) []byte {
 	return appendList(b, before, texts, func(b []byte, text *string) []byte { return httpserver.AppendString(b, *text) })
 }
 
-// answer answers 200 with a JSON object that is known beforehand.
-func answer(c *call, object string) error {
+// respond answers 200 with a JSON object that is known beforehand.
+func respond(c *call, object string) error {
 	c.Buf = append(c.Buf[:0], object...)
 	return c.JSON(http.StatusOK)
 }

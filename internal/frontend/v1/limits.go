@@ -11,9 +11,9 @@ import (
 
 // A limit says how many slots a lock has, whatever its users say.
 
-var limitMembers = []member[command.PutLimit]{
-	set("slots", readSlots, func(p *command.PutLimit) *uint32 { return &p.Slots }),
-	set("per", readPer, func(p *command.PutLimit) *int64 { return &p.Per }),
+var limitFields = []field[command.PutLimit]{
+	bind("slots", readSlots, func(p *command.PutLimit) *uint32 { return &p.Slots }),
+	bind("per", readPer, func(p *command.PutLimit) *int64 { return &p.Per }),
 }
 
 var errNoLimit = apierr.New(httpserver.CodeNotFound, "This lock has no limit.")
@@ -21,14 +21,14 @@ var errNoLimit = apierr.New(httpserver.CodeNotFound, "This lock has no limit.")
 // putLimit answers PUT /v1/limits/{name}.
 func (s *Frontend) putLimit(c *call) error {
 	p := &command.PutLimit{}
-	if err := httpserver.ReadBody(c, p, limitMembers); err != nil {
+	if err := httpserver.ReadBody(c, p, limitFields); err != nil {
 		return err
 	}
 	if p.GetSlots() == 0 {
 		return apierr.InvalidField("slots", "The member slots is missing.")
 	}
 	p.Name = c.Params[0]
-	if err := s.checkOrder(c, p.GetName(), func(set *command.Settings) error { return locktable.CheckLimit(set, p) }); err != nil {
+	if err := s.checkCommand(c, p.GetName(), func(set *command.Settings) error { return locktable.CheckLimit(set, p) }); err != nil {
 		return err
 	}
 	out, err := s.svc.Do(c, command.FromPutLimit(p))
@@ -40,7 +40,7 @@ func (s *Frontend) putLimit(c *call) error {
 	case out.Code != locktable.Done:
 		return apierr.FromOutcome(&out)
 	}
-	return s.answerLimit(c)
+	return s.respondLimit(c)
 }
 
 // showLimit answers GET /v1/limits/{name}.
@@ -51,10 +51,10 @@ func (s *Frontend) showLimit(c *call) error {
 	if err := s.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
 	}
-	return s.answerLimit(c)
+	return s.respondLimit(c)
 }
 
-func (s *Frontend) answerLimit(c *call) error {
+func (s *Frontend) respondLimit(c *call) error {
 	var l locktable.LockInfo
 	err := s.svc.ReadLock(c, c.Params[0], func(t *locktable.Table, _ locktable.Time) { l, _ = t.Lock(c.Params[0], 0) })
 	if err == nil && !l.Limited {
@@ -84,7 +84,7 @@ func (s *Frontend) removeLimit(c *call) error {
 	case out.Code != locktable.Done:
 		return apierr.FromOutcome(&out)
 	}
-	return answer(c, `{"removed":true}`)
+	return respond(c, `{"removed":true}`)
 }
 
 // listLimits answers GET /v1/limits.
@@ -96,8 +96,8 @@ func (s *Frontend) listLimits(c *call) error {
 	if q.searches() || q.stale {
 		return apierr.New(apierr.CodeInvalidRequest, "Limits can be listed by prefix, limit and cursor.")
 	}
-	return answerPages(s, c, "limits", &q, (*locktable.Table).Limits, func(l *locktable.LockInfo) string { return l.Name },
-		func(b []byte, l *locktable.LockInfo, _ *daytime) []byte { return appendLimit(b, l) })
+	return respondPage(s, c, "limits", &q, (*locktable.Table).Limits, func(l *locktable.LockInfo) string { return l.Name },
+		func(b []byte, l *locktable.LockInfo, _ *wallClock) []byte { return appendLimit(b, l) })
 }
 
 func appendLimit(b []byte, l *locktable.LockInfo) []byte {

@@ -21,9 +21,9 @@ func (s *Frontend) showLock(c *call) error {
 	if err != nil {
 		return err
 	}
-	var l look
-	name, trouble := c.Params[0], s.config.Lately.Trouble(c.Params[0])
-	st, err := s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.take(t, name, key, now, &trouble) })
+	var l lockDetails
+	name, trouble := c.Params[0], s.config.Recent.Trouble(c.Params[0])
+	st, err := s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.load(t, name, key, now, &trouble) })
 	if err != nil {
 		return err
 	}
@@ -32,20 +32,20 @@ func (s *Frontend) showLock(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// answerPages answers with a listing: the items that read finds, each as one writes it. Between two pages, others can use the table.
-func answerPages[T any](s *Frontend, c *call, list string, q *listQuery, read func(t *locktable.Table, prefix, after string, limit int) []T,
-	name func(*T) string, one func([]byte, *T, *daytime) []byte,
+// respondPage answers with a listing: the items that read finds, each as one writes it. Between two pages, others can use the table.
+func respondPage[T any](s *Frontend, c *call, list string, q *listQuery, read func(t *locktable.Table, prefix, after string, limit int) []T,
+	name func(*T) string, one func([]byte, *T, *wallClock) []byte,
 ) error {
 	b := append(c.Buf[:0], `{"`+list+`":[`...)
 	last, more := q.after, true
 	for left := q.limit; left > 0 && more; {
 		step := min(left, listStep)
 		var page []T
-		var day daytime
+		var clock wallClock
 		err := s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
 			page = service.Page(s.svc, c.Caller(), q.prefix, last, step, name,
 				func(prefix, after string, limit int) []T { return read(t, prefix, after, limit) })
-			day = daytimeOf(t, now, 0)
+			clock = wallClockOf(t, now, 0)
 		})
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func answerPages[T any](s *Frontend, c *call, list string, q *listQuery, read fu
 			if left < q.limit {
 				b = append(b, ',')
 			}
-			b, last = one(b, &page[i], &day), name(&page[i])
+			b, last = one(b, &page[i], &clock), name(&page[i])
 			left--
 		}
 	}
@@ -87,10 +87,10 @@ func (s *Frontend) listLocks(c *call) error {
 			step = min(left, listStep)
 		}
 		var page []locktable.LockInfo
-		var day daytime
+		var clock wallClock
 		st, err := s.read(c, q.stale, func(t *locktable.Table, now locktable.Time) {
 			page = q.searchOwners(t, s.page(c, t, q.prefix, last, step, maxShownListed))
-			day = daytimeOf(t, now, 0)
+			clock = wallClockOf(t, now, 0)
 		})
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (s *Frontend) listLocks(c *call) error {
 			if left < q.limit {
 				b = append(b, ',')
 			}
-			b = appendLock(b, &page[i], &day)
+			b = appendLock(b, &page[i], &clock)
 			left--
 		}
 	}
@@ -148,9 +148,9 @@ func readListQuery(c *call) (listQuery, error) {
 		"prefix":         asText(&q.prefix),
 		"contains":       asLower(&q.contains),
 		"owner":          asLower(&q.owner),
-		"candidates":     asWord(&q.candidates, "true", "false"),
+		"candidates":     asChoice(&q.candidates, "true", "false"),
 		"limit":          asNumber(&q.limit, 1, maxListLimit),
-		consistencyParam: asWord(&q.stale, "stale", "linearizable"),
+		consistencyParam: asChoice(&q.stale, "stale", "linearizable"),
 		"cursor": func(value string) (err error) {
 			q.after, err = decodeCursor(value)
 			return err

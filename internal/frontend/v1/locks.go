@@ -14,13 +14,13 @@ import (
 // renewLock answers POST /v1/locks/{name}/renew.
 func (s *Frontend) renewLock(c *call) error {
 	var body renewBody
-	if err := httpserver.ReadBody(c, &body, renewMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, renewFields); err != nil {
 		return err
 	}
 	if body.key == "" {
 		return errKeyMissing
 	}
-	request, err := requestNumber(c, body.session)
+	request, err := sequenceNumber(c, body.session)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (s *Frontend) renewLock(c *call) error {
 	}
 	if out.Code != locktable.Renewed {
 		refused := out
-		return s.refusalOfHold(c, r.GetKey(), &refused)
+		return s.keyError(c, r.GetKey(), &refused)
 	}
 	c.Buf = append(s.appendRenewed(appendString(c.Buf[:0], `{"name":`, r.GetName()), &out), '}')
 	return c.JSON(http.StatusOK)
@@ -53,7 +53,7 @@ func (s *Frontend) releaseLock(c *call) error {
 	if err != nil {
 		return err
 	}
-	request, err := requestNumber(c, session)
+	request, err := sequenceNumber(c, session)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func usedParam(c *call) (*uint32, error) {
 		return nil, nil
 	}
 	used := -1
-	err := readQuery(c, params{"used": asNumber(&used, 0, locktable.MaxRate), others: nil})
+	err := readQuery(c, params{"used": asNumber(&used, 0, locktable.MaxRate), otherParams: nil})
 	if used < 0 {
 		return nil, err
 	}
@@ -87,13 +87,13 @@ func (s *Frontend) release(c *call, r *command.Release) error {
 	}
 	if out.Code != locktable.Released {
 		refused := out
-		return s.refusalOfHold(c, r.GetKey(), &refused)
+		return s.keyError(c, r.GetKey(), &refused)
 	}
-	return answer(c, `{"released":true}`)
+	return respond(c, `{"released":true}`)
 }
 
-// refusalOfHold is for requests by the key of a hold. A spent key holds nothing.
-func (s *Frontend) refusalOfHold(c *call, key string, out *locktable.Outcome) error {
+// keyError is for requests by the key of a hold. A spent key holds nothing.
+func (s *Frontend) keyError(c *call, key string, out *locktable.Outcome) error {
 	if out.Code == locktable.KeySpent {
 		return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NotHeld})
 	}

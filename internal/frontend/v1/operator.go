@@ -26,29 +26,29 @@ type askBody struct {
 	within        time.Duration
 }
 
-var askMembers = []member[askBody]{
-	set("owner", readString, func(b *askBody) *string { return &b.owner }),
-	set("reason", readString, func(b *askBody) *string { return &b.reason }),
-	set("within", readTTL, func(b *askBody) *time.Duration { return &b.within }),
+var askFields = []field[askBody]{
+	bind("owner", readString, func(b *askBody) *string { return &b.owner }),
+	bind("reason", readString, func(b *askBody) *string { return &b.reason }),
+	bind("within", readTTL, func(b *askBody) *time.Duration { return &b.within }),
 }
 
 // askHolders answers POST /v1/locks/{name}/ask. Asking the same again changes nothing.
 func (s *Frontend) askHolders(c *call) error {
 	var body askBody
-	if err := httpserver.ReadBody(c, &body, askMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, askFields); err != nil {
 		return err
 	}
 	if body.reason == "" {
 		return apierr.InvalidField("reason", "The member reason is missing; it says why you ask.")
 	}
-	if _, err := requestNumber(c, ""); err != nil {
+	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
 	}
 	if body.within == 0 {
 		body.within = defaultWithin
 	}
 	a := &command.Ask{Name: c.Params[0], Owner: body.owner, Reason: body.reason, Within: int64(body.within)}
-	if err := s.checkOrder(c, a.GetName(), func(set *command.Settings) error { return locktable.CheckAsk(set, a) }); err != nil {
+	if err := s.checkCommand(c, a.GetName(), func(set *command.Settings) error { return locktable.CheckAsk(set, a) }); err != nil {
 		return err
 	}
 	out, err := s.svc.Do(c, command.FromAsk(a))
@@ -56,24 +56,24 @@ func (s *Frontend) askHolders(c *call) error {
 	case err != nil:
 		return err
 	case out.Code == locktable.NotHeld:
-		return errNobodyHolds
+		return errNotHeld
 	case out.Code != locktable.Done:
 		return apierr.FromOutcome(&out)
 	}
 	b := append(c.Buf[:0], `{"asked":true`...)
 	if h := out.Holder; h != nil {
-		day := s.daytimeSince(out.Now, h.Since)
-		b = appendFirstHolder(b, &out, &day)
+		clock := s.wallClockSince(out.Now, h.Since)
+		b = appendFirstHolder(b, &out, &clock)
 		b = appendNumber(b, `,"holder_count":`, h.Holders)
 	}
 	c.Buf = append(b, '}')
 	return c.JSON(http.StatusOK)
 }
 
-var errNobodyHolds = apierr.New(apierr.CodeNotHeld, "Nobody holds this lock.")
+var errNotHeld = apierr.New(apierr.CodeNotHeld, "Nobody holds this lock.")
 
-// checkOrder checks the name of a lock, and what else an order about it says.
-func (s *Frontend) checkOrder(c *call, name string, rule func(*command.Settings) error) error {
+// checkCommand checks the name of a lock, and what else an order about it says.
+func (s *Frontend) checkCommand(c *call, name string, rule func(*command.Settings) error) error {
 	if err := s.svc.CheckName(c, name); err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (s *Frontend) check(c *call, code apierr.Code, rule func(*command.Settings)
 	})
 }
 
-// checkMember is check for one member, which the refusal names.
-func (s *Frontend) checkMember(c *call, name string, rule func(*command.Settings) error) error {
+// checkField is check for one member, which the refusal names.
+func (s *Frontend) checkField(c *call, name string, rule func(*command.Settings) error) error {
 	return s.svc.Check(c, func(set *command.Settings) error {
 		if err := rule(set); err != nil {
 			return apierr.InvalidField(name, apierr.Sentence(err.Error()))
@@ -106,7 +106,7 @@ func (s *Frontend) breakHolds(c *call) error {
 	if err != nil {
 		return err
 	}
-	if _, err := requestNumber(c, ""); err != nil {
+	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
 	}
 	b.Name = c.Params[0]
@@ -114,7 +114,7 @@ func (s *Frontend) breakHolds(c *call) error {
 	if newest {
 		b.UpToToken = math.MaxUint64 // only for the check
 	}
-	if err := s.checkOrder(c, b.GetName(), func(set *command.Settings) error { return locktable.CheckBreak(set, b) }); err != nil {
+	if err := s.checkCommand(c, b.GetName(), func(set *command.Settings) error { return locktable.CheckBreak(set, b) }); err != nil {
 		return err
 	}
 	if newest {
@@ -150,7 +150,7 @@ func (s *Frontend) newestToken(c *call, name string) (newest uint64, err error) 
 	case err != nil:
 		return 0, err
 	case newest == 0:
-		return 0, errNobodyHolds
+		return 0, errNotHeld
 	}
 	return newest, nil
 }
@@ -172,16 +172,16 @@ func readBreakQuery(c *call) (*command.Break, error) {
 // handOverBody is the body of POST /v1/locks/{name}/handover.
 type handOverBody struct{ key, to, session string }
 
-var handOverMembers = []member[handOverBody]{
-	set("key", readKey, func(b *handOverBody) *string { return &b.key }),
-	set("to", readString, func(b *handOverBody) *string { return &b.to }),
-	set("session", readKey, func(b *handOverBody) *string { return &b.session }),
+var handOverFields = []field[handOverBody]{
+	bind("key", readKey, func(b *handOverBody) *string { return &b.key }),
+	bind("to", readString, func(b *handOverBody) *string { return &b.to }),
+	bind("session", readKey, func(b *handOverBody) *string { return &b.session }),
 }
 
 // handOver answers POST /v1/locks/{name}/handover.
 func (s *Frontend) handOver(c *call) error {
 	var body handOverBody
-	if err := httpserver.ReadBody(c, &body, handOverMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, handOverFields); err != nil {
 		return err
 	}
 	if body.key == "" {
@@ -190,12 +190,12 @@ func (s *Frontend) handOver(c *call) error {
 	if body.to == "" {
 		return apierr.InvalidField("to", "The member to is missing; it names the owner who waits for the lock and shall have it next.")
 	}
-	request, err := requestNumber(c, body.session)
+	request, err := sequenceNumber(c, body.session)
 	if err != nil {
 		return err
 	}
 	h := &command.HandOver{Name: c.Params[0], Key: body.key, To: body.to, Session: body.session, Request: request}
-	if err := s.checkOrder(c, h.GetName(), func(set *command.Settings) error { return locktable.CheckHandOver(set, h) }); err != nil {
+	if err := s.checkCommand(c, h.GetName(), func(set *command.Settings) error { return locktable.CheckHandOver(set, h) }); err != nil {
 		return err
 	}
 	out, err := s.svc.Do(c, command.FromHandOver(h))
@@ -203,7 +203,7 @@ func (s *Frontend) handOver(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Released {
-		return s.refusalOfHold(c, h.GetKey(), &out)
+		return s.keyError(c, h.GetKey(), &out)
 	}
-	return answer(c, `{"released":true}`)
+	return respond(c, `{"released":true}`)
 }

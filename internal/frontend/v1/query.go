@@ -14,8 +14,8 @@ import (
 // "must be …".
 type params map[string]func(value string) error
 
-// others stands for all parameters that a route does not name. Without it, the route refuses them.
-const others = "*"
+// otherParams stands for all parameters that a route does not name. Without it, the route refuses them.
+const otherParams = "*"
 
 // readQuery reads the query of a request. It refuses parameters that come twice.
 func readQuery(c *call, known params) error {
@@ -23,7 +23,7 @@ func readQuery(c *call, known params) error {
 	for name, values := range q {
 		read, ok := known[name]
 		if !ok {
-			read, ok = known[others]
+			read, ok = known[otherParams]
 		}
 		switch {
 		case !ok:
@@ -68,8 +68,8 @@ func asNumber(into *int, least, most int) func(string) error {
 	}
 }
 
-// asWord reads one of two words, and tells whether it is the first.
-func asWord(into *bool, first, second string) func(string) error {
+// asChoice reads one of two words, and tells whether it is the first.
+func asChoice(into *bool, first, second string) func(string) error {
 	return func(value string) error {
 		if value != first && value != second {
 			return errors.New("must be " + first + " or " + second)

@@ -15,14 +15,14 @@ type renewBody struct {
 	ttl          time.Duration
 }
 
-var renewMembers = []member[renewBody]{
-	set("key", readKey, func(b *renewBody) *string { return &b.key }),
-	set("ttl", readTTL, func(b *renewBody) *time.Duration { return &b.ttl }),
-	set("session", readKey, func(b *renewBody) *string { return &b.session }),
+var renewFields = []field[renewBody]{
+	bind("key", readKey, func(b *renewBody) *string { return &b.key }),
+	bind("ttl", readTTL, func(b *renewBody) *time.Duration { return &b.ttl }),
+	bind("session", readKey, func(b *renewBody) *string { return &b.session }),
 }
 
-// holdsMembers are those of POST /v1/holds/renew.
-var holdsMembers = renewMembers[:2]
+// holdsFields are those of POST /v1/holds/renew.
+var holdsFields = renewFields[:2]
 
 var errKeyMissing = errMissing("key", "it is the lock key from the acquire or claim")
 
@@ -32,18 +32,18 @@ type sessionBody struct {
 	ttl                 time.Duration
 }
 
-var sessionMembers = []member[sessionBody]{
-	set("id", readKey, func(b *sessionBody) *string { return &b.id }),
-	set("ttl", readTTL, func(b *sessionBody) *time.Duration { return &b.ttl }),
-	set("owner", readString, func(b *sessionBody) *string { return &b.owner }),
-	set("metadata", readString, func(b *sessionBody) *string { return &b.metadata }),
+var sessionFields = []field[sessionBody]{
+	bind("id", readKey, func(b *sessionBody) *string { return &b.id }),
+	bind("ttl", readTTL, func(b *sessionBody) *time.Duration { return &b.ttl }),
+	bind("owner", readString, func(b *sessionBody) *string { return &b.owner }),
+	bind("metadata", readString, func(b *sessionBody) *string { return &b.metadata }),
 }
 
 // ttlBody is the body of POST /v1/sessions/{id}/renew.
 type ttlBody struct{ ttl time.Duration }
 
-var ttlMembers = []member[ttlBody]{
-	set("ttl", readTTL, func(b *ttlBody) *time.Duration { return &b.ttl }),
+var ttlFields = []field[ttlBody]{
+	bind("ttl", readTTL, func(b *ttlBody) *time.Duration { return &b.ttl }),
 }
 
 // Headers of v1.
@@ -86,8 +86,8 @@ func lockKey(c *call) (string, error) {
 	return key, err
 }
 
-// requestNumber returns the number of the request inside its session; 0 if there is none.
-func requestNumber(c *call, session string) (uint64, error) {
+// sequenceNumber returns the number of the request inside its session; 0 if there is none.
+func sequenceNumber(c *call, session string) (uint64, error) {
 	v, err := headerValue(c, headerRequest)
 	if err != nil || v == "" {
 		return 0, err
@@ -102,9 +102,9 @@ func requestNumber(c *call, session string) (uint64, error) {
 	return n, nil
 }
 
-// numberOfNew is requestNumber for a request that may bring a new key.
-func numberOfNew(c *call, session, key string) (uint64, error) {
-	n, err := requestNumber(c, session)
+// sequenceNumberWithKey is sequenceNumber for a request that may bring a new key.
+func sequenceNumberWithKey(c *call, session, key string) (uint64, error) {
+	n, err := sequenceNumber(c, session)
 	if err == nil && n != 0 && key == "" {
 		return 0, errNumberWithoutKey
 	}

@@ -14,11 +14,11 @@ import (
 // openSession answers POST /v1/sessions.
 func (s *Frontend) openSession(c *call) error {
 	var body sessionBody
-	err := httpserver.ReadBody(c, &body, sessionMembers)
+	err := httpserver.ReadBody(c, &body, sessionFields)
 	if err != nil {
 		return err
 	}
-	if _, err := requestNumber(c, ""); err != nil {
+	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
 	}
 	if body.ttl == 0 {
@@ -40,7 +40,7 @@ func (s *Frontend) openSession(c *call) error {
 	if out.Code != locktable.Opened {
 		return apierr.FromOutcome(&out)
 	}
-	return answerLease(c, o.GetId(), &out)
+	return respondLease(c, o.GetId(), &out)
 }
 
 // checkTTL refuses a lifetime beyond the server's maximum; 0 stands for none.
@@ -48,11 +48,11 @@ func (s *Frontend) checkTTL(c *call, ttl time.Duration) error {
 	if ttl == 0 {
 		return nil
 	}
-	return s.checkMember(c, "ttl", func(set *command.Settings) error { return locktable.CheckTTL(set, ttl) })
+	return s.checkField(c, "ttl", func(set *command.Settings) error { return locktable.CheckTTL(set, ttl) })
 }
 
-// answerLease answers with the lifetime of a session.
-func answerLease(c *call, id string, out *locktable.Outcome) error {
+// respondLease answers with the lifetime of a session.
+func respondLease(c *call, id string, out *locktable.Outcome) error {
 	c.Buf = append(appendLease(appendString(c.Buf[:0], `{"id":`, id), out), '}')
 	return c.JSON(http.StatusOK)
 }
@@ -73,10 +73,10 @@ func (s *Frontend) renewSession(c *call) error {
 		return err
 	}
 	var body ttlBody
-	if err := httpserver.ReadBody(c, &body, ttlMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, ttlFields); err != nil {
 		return err
 	}
-	request, err := requestNumber(c, id)
+	request, err := sequenceNumber(c, id)
 	if err != nil {
 		return err
 	}
@@ -119,11 +119,11 @@ func (s *Frontend) showSession(c *call) error {
 		return err
 	}
 	var info locktable.SessionInfo
-	var day daytime
+	var clock wallClock
 	var found bool
 	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
 		info, found = t.Session(id, maxShown)
-		day = daytimeOf(t, now, 0)
+		clock = wallClockOf(t, now, 0)
 	})
 	if err != nil {
 		return err
@@ -131,6 +131,6 @@ func (s *Frontend) showSession(c *call) error {
 	if !found {
 		return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoSession})
 	}
-	c.Buf = appendSession(c.Buf[:0], c.Params[0], &info, &day)
+	c.Buf = appendSession(c.Buf[:0], c.Params[0], &info, &clock)
 	return c.JSON(http.StatusOK)
 }

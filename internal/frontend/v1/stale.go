@@ -27,12 +27,12 @@ func wantsStale(c *call) (bool, error) {
 		return false, nil
 	}
 	stale := false
-	err := readQuery(c, params{consistencyParam: asWord(&stale, "stale", "linearizable"), others: nil})
+	err := readQuery(c, params{consistencyParam: asChoice(&stale, "stale", "linearizable"), otherParams: nil})
 	return stale, err
 }
 
 // A node that was cut off for this long cannot tell whether a token was revoked.
-const tokenSure = time.Second
+const maxTokenStaleness = time.Second
 
 // checkStale refuses a stale read if the token of the caller may have been revoked without this node knowing it.
 func (s *Frontend) checkStale(c *call) error {
@@ -41,7 +41,7 @@ func (s *Frontend) checkStale(c *call) error {
 	}
 	var old time.Duration
 	s.backend.ReadStale(func(_ *locktable.Table, _ uint64, age time.Duration) { old = age })
-	if old > tokenSure {
+	if old > maxTokenStaleness {
 		return apierr.New(apierr.CodeUnavailable, "This node has lost touch with the others, and cannot tell whether your token still counts; ask another node.")
 	}
 	return nil
@@ -61,7 +61,7 @@ func (s *Frontend) read(c *call, stale bool, f func(t *locktable.Table, now lock
 		st = &staleness{index, age}
 	})
 	if st == nil {
-		return nil, errNoTable
+		return nil, errNotJoined
 	}
 	return st, nil
 }

@@ -15,7 +15,7 @@ import (
 // postTask answers POST /v1/tasks/{name}: a claim. Whatever it finds is an answer of 200 that says how the task stands.
 func (s *Frontend) postTask(c *call) error {
 	var body claimBody
-	if err := httpserver.ReadBody(c, &body, claimMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, claimFields); err != nil {
 		return err
 	}
 	a, err := body.command()
@@ -27,11 +27,11 @@ func (s *Frontend) postTask(c *call) error {
 		return err
 	}
 	a.Name = c.Params[0]
-	if a.Request, err = numberOfNew(c, a.GetSession(), a.GetKey()); err != nil {
+	if a.Request, err = sequenceNumberWithKey(c, a.GetSession(), a.GetKey()); err != nil {
 		return err
 	}
-	v := service.Policy{NewKey: a.GetKey() == "", Poll: body.poll}
-	if err := s.fillIn(c, a.GetSession(), &a.Key, &a.Ttl); err != nil {
+	policy := service.Policy{NewKey: a.GetKey() == "", Poll: body.poll}
+	if err := s.applyDefaults(c, a.GetSession(), &a.Key, &a.Ttl); err != nil {
 		return err
 	}
 	if err := s.checkTaskName(c, a.GetName()); err != nil {
@@ -40,11 +40,11 @@ func (s *Frontend) postTask(c *call) error {
 	if err := s.check(c, apierr.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckClaimTask(set, a) }); err != nil {
 		return err
 	}
-	a, out, err := s.claimSlot(c, a, plan, v)
+	a, out, err := s.claimSlot(c, a, plan, policy)
 	if err != nil {
 		return err
 	}
-	return s.answerClaim(c, a, v, &out)
+	return s.respondClaim(c, a, policy, &out)
 }
 
 func (s *Frontend) checkTaskName(c *call, name string) error {
@@ -52,15 +52,15 @@ func (s *Frontend) checkTaskName(c *call, name string) error {
 }
 
 // How often a claim is repeated if its slot had passed before it was applied.
-const slotTries = 5
+const claimTries = 5
 
 // claimSlot makes the claim, for the present slot of the schedule if there is one, and returns it as it was made.
-func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Schedule, v service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {
+func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Schedule, policy service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {
 	if plan == nil {
-		out, err = s.svc.Acquire(c, a, v)
+		out, err = s.svc.Acquire(c, a, policy)
 		return a, out, err
 	}
-	for range slotTries {
+	for range claimTries {
 		at, err := s.calendar(c)
 		if err != nil {
 			return nil, out, err
@@ -70,9 +70,9 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Sched
 			return nil, out, apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
 		}
 		left := end.Sub(at)
-		isEarly := left <= earlyCall(end.Sub(start)) && a.GetRequest() == 0
-		if isEarly && s.isLeft(a.GetName(), start) {
-			if err := untilNext(c, left); err != nil {
+		isEarly := left <= earlyClaimWindow(end.Sub(start)) && a.GetRequest() == 0
+		if isEarly && s.isUnclaimed(a.GetName(), start) {
+			if err := sleepUntilNextRun(c, left); err != nil {
 				return nil, out, err
 			}
 			continue
@@ -83,15 +83,15 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Sched
 			MaxAttempts: a.GetMaxAttempts(), RetryDelay: a.GetRetryDelay(), AtMostOnce: a.GetAtMostOnce(), AtLeast: a.GetAtLeast(),
 			SlotStart: start.UnixNano(), SlotEnd: end.UnixNano(), Owner: a.GetOwner(), Metadata: a.GetMetadata(), Request: a.GetRequest(),
 		}
-		out, err = s.svc.Acquire(c, made, v)
+		out, err = s.svc.Acquire(c, made, policy)
 		switch {
 		case err != nil:
 			return nil, out, err
 		case out.Code == locktable.SlotPassed:
-		case !isEarly || !isOver(&out):
+		case !isEarly || !isFinished(&out):
 			return made, out, nil
 		default:
-			if err := untilNext(c, left); err != nil {
+			if err := sleepUntilNextRun(c, left); err != nil {
 				return nil, out, err
 			}
 		}
@@ -99,12 +99,12 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Sched
 	return made, out, nil
 }
 
-// earlyCall is how long before a slot a claim counts for it, unless somebody works at the slot before: the clock by which jobs are started may be
+// earlyClaimWindow is how long before a slot a claim counts for it, unless somebody works at the slot before: the clock by which jobs are started may be
 // ahead of the cluster's calendar. It is less than the time in which clients expect an answer.
-func earlyCall(slot time.Duration) time.Duration { return min(slot/8, 2*time.Second) }
+func earlyClaimWindow(slot time.Duration) time.Duration { return min(slot/8, 2*time.Second) }
 
-// untilNext waits for the slot that a claim is for which came early.
-func untilNext(c *call, left time.Duration) error {
+// sleepUntilNextRun waits for the slot that a claim is for which came early.
+func sleepUntilNextRun(c *call, left time.Duration) error {
 	select {
 	case <-time.After(left + time.Millisecond):
 		return nil
@@ -113,53 +113,53 @@ func untilNext(c *call, left time.Duration) error {
 	}
 }
 
-// isLeft reports whether nobody does the task in the slot that began at start, or waits for it, although it is not over. An early claim must not
+// isUnclaimed reports whether nobody does the task in the slot that began at start, or waits for it, although it is not over. An early claim must not
 // be for that: the run would be late, and come again at once.
-func (s *Frontend) isLeft(name string, start time.Time) bool {
+func (s *Frontend) isUnclaimed(name string, start time.Time) bool {
 	t := s.taskNow(name)
-	isOver := t.Status >= locktable.TaskDone && t.SlotStart >= start.UnixNano()
-	return t.Status != locktable.TaskRunning && t.Waiters == 0 && !isOver
+	isFinished := t.Status >= locktable.TaskDone && t.SlotStart >= start.UnixNano()
+	return t.Status != locktable.TaskRunning && t.Waiters == 0 && !isFinished
 }
 
-// isOver reports whether nobody will do the task in its present slot.
-func isOver(out *locktable.Outcome) bool {
+// isFinished reports whether nobody will do the task in its present slot.
+func isFinished(out *locktable.Outcome) bool {
 	return out.Code == locktable.NotClaimable && out.Task != nil && out.Task.Status >= locktable.TaskDone
 }
 
-// answerClaim answers a claim.
-func (s *Frontend) answerClaim(c *call, a *command.ClaimTask, v service.Policy, out *locktable.Outcome) error {
+// respondClaim answers a claim.
+func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
 	switch out.Code {
 	case locktable.Granted:
 		if out.Task == nil {
 			out.Task = s.taskNow(a.GetName())
 		}
 		c.Buf = appendClaim(c.Buf[:0], a, out)
-		c.Deliver(s.svc, a, v, httpserver.JSONType)
+		c.Deliver(s.svc, a, policy, httpserver.JSONType)
 		return nil
 	case locktable.Waiting:
-		return s.answerPlace(c, a, v, out)
+		return s.respondClaimWaiting(c, a, policy, out)
 	case locktable.NotClaimable:
 		if out.Task == nil || out.Task.Status == 0 {
 			return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
 		}
-		day := s.daytimeSince(out.Now, 0)
-		c.Buf = append(appendTask(c.Buf[:0], out.Task, &day, true), '}')
+		clock := s.wallClockSince(out.Now, 0)
+		c.Buf = append(appendTask(c.Buf[:0], out.Task, &clock, true), '}')
 		return c.JSON(http.StatusOK)
 	}
 	return apierr.FromOutcome(out)
 }
 
-// answerPlace answers a client whose claim still waits at the end of its poll, or whose task is over by now.
-func (s *Frontend) answerPlace(c *call, a *command.ClaimTask, v service.Policy, out *locktable.Outcome) error {
-	day := s.daytimeSince(out.Now, 0)
-	b := appendTask(c.Buf[:0], out.Task, &day, true)
+// respondClaimWaiting answers a client whose claim still waits at the end of its poll, or whose task is over by now.
+func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
+	clock := s.wallClockSince(out.Now, 0)
+	b := appendTask(c.Buf[:0], out.Task, &clock, true)
 	if out.Task.Status < locktable.TaskDone {
 		b = appendString(b, `,"waiting":true,"key":`, a.GetKey())
 		b = appendNumber(b, `,"position":`, out.Position)
-		b = appendKept(b, out)
+		b = appendGrace(b, out)
 	}
 	c.Buf = append(b, '}')
-	c.DeliverPosition(s.svc, a, v, http.StatusOK)
+	c.DeliverPosition(s.svc, a, policy, http.StatusOK)
 	return nil
 }
 
@@ -176,38 +176,38 @@ func (s *Frontend) taskNow(name string) *locktable.TaskInfo {
 
 // completeTask answers POST /v1/tasks/{name}/complete.
 func (s *Frontend) completeTask(c *call) error {
-	out, err := s.finish(c, completeMembers, false)
+	out, err := s.finish(c, completeFields, false)
 	if err != nil {
 		return err
 	}
 	if out.Code != locktable.Finished {
-		return refusalOfTask(out)
+		return taskError(out)
 	}
-	return answer(c, `{"status":"done"}`)
+	return respond(c, `{"status":"done"}`)
 }
 
 // failTask answers POST /v1/tasks/{name}/fail.
 func (s *Frontend) failTask(c *call) error {
-	out, err := s.finish(c, failMembers, true)
+	out, err := s.finish(c, failFields, true)
 	if err != nil {
 		return err
 	}
 	if out.Code != locktable.Finished {
-		return refusalOfTask(out)
+		return taskError(out)
 	}
 	c.Buf = append(appendFailed(c.Buf[:0], out), '}')
 	return c.JSON(http.StatusOK)
 }
 
-func (s *Frontend) finish(c *call, members []member[finishBody], failed bool) (*locktable.Outcome, error) {
+func (s *Frontend) finish(c *call, fields []field[finishBody], failed bool) (*locktable.Outcome, error) {
 	var body finishBody
-	if err := httpserver.ReadBody(c, &body, members); err != nil {
+	if err := httpserver.ReadBody(c, &body, fields); err != nil {
 		return nil, err
 	}
 	if body.key == "" {
 		return nil, errKeyMissing
 	}
-	request, err := requestNumber(c, body.session)
+	request, err := sequenceNumber(c, body.session)
 	if err != nil {
 		return nil, err
 	}
@@ -215,27 +215,27 @@ func (s *Frontend) finish(c *call, members []member[finishBody], failed bool) (*
 	if err := s.checkTaskName(c, f.GetName()); err != nil {
 		return nil, err
 	}
-	if err := s.checkTaskText(c, members[1].Name, body.text); err != nil {
+	if err := s.checkTaskText(c, fields[1].Name, body.text); err != nil {
 		return nil, err
 	}
 	out, err := s.svc.Do(c, command.FromFinishTask(f))
 	return &out, err
 }
 
-func (s *Frontend) checkTaskText(c *call, field, text string) error {
-	return s.checkMember(c, field, func(set *command.Settings) error { return locktable.CheckTaskText(set, text) })
+func (s *Frontend) checkTaskText(c *call, name, text string) error {
+	return s.checkField(c, name, func(set *command.Settings) error { return locktable.CheckTaskText(set, text) })
 }
 
 // renewTask answers POST /v1/tasks/{name}/renew.
 func (s *Frontend) renewTask(c *call) error {
 	var body renewTaskBody
-	if err := httpserver.ReadBody(c, &body, renewTaskMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, renewTaskFields); err != nil {
 		return err
 	}
 	if body.key == "" {
 		return errKeyMissing
 	}
-	request, err := requestNumber(c, body.session)
+	request, err := sequenceNumber(c, body.session)
 	if err != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (s *Frontend) renewTask(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Renewed {
-		return refusalOfTask(&out)
+		return taskError(&out)
 	}
 	c.Buf = append(appendLease(appendString(c.Buf[:0], `{"name":`, r.GetName()), &out), '}')
 	return c.JSON(http.StatusOK)
@@ -290,15 +290,15 @@ func (s *Frontend) forgetTask(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Done {
-		return refusalOfTask(&out)
+		return taskError(&out)
 	}
-	return answer(c, `{"forgotten":true}`)
+	return respond(c, `{"forgotten":true}`)
 }
 
 // settleTask answers POST /v1/tasks/{name}/settle.
 func (s *Frontend) settleTask(c *call) error {
 	var body settleBody
-	if err := httpserver.ReadBody(c, &body, settleMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, settleFields); err != nil {
 		return err
 	}
 	if err := body.check(); err != nil {
@@ -308,11 +308,11 @@ func (s *Frontend) settleTask(c *call) error {
 	if err := s.checkTaskName(c, st.GetName()); err != nil {
 		return err
 	}
-	field := "result"
+	name := "result"
 	if body.error != "" {
-		field = "error"
+		name = "error"
 	}
-	if err := s.checkTaskText(c, field, st.GetText()); err != nil {
+	if err := s.checkTaskText(c, name, st.GetText()); err != nil {
 		return err
 	}
 	out, err := s.svc.Do(c, command.FromSettleTask(st))
@@ -320,21 +320,21 @@ func (s *Frontend) settleTask(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Done {
-		return refusalOfTask(&out)
+		return taskError(&out)
 	}
-	return answer(c, `{"status":"`+settled[body.verdict]+`"}`)
+	return respond(c, `{"status":"`+settled[body.verdict]+`"}`)
 }
 
 var settled = map[command.TaskVerdict]string{
 	command.TaskVerdict_VERDICT_DONE: "done", command.TaskVerdict_VERDICT_FAILED: "failed", command.TaskVerdict_VERDICT_RETRY: "open",
 }
 
-// refusalOfTask is the refusal of a request about a task, with its state.
-func refusalOfTask(out *locktable.Outcome) error {
+// taskError is the refusal of a request about a task, with its state.
+func taskError(out *locktable.Outcome) error {
 	e := apierr.From(apierr.FromOutcome(out))
 	if t := out.Task; t != nil && (out.Code == locktable.NotClaimant || out.Code == locktable.TaskChanged) {
 		e.Task = t
-		e.Detail += " " + taskSentence(t)
+		e.Detail += " " + describeTask(t)
 	}
 	return e
 }

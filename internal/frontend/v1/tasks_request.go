@@ -21,30 +21,30 @@ type claimBody struct {
 	atMostOnce, keepSet, zoneSet                      bool
 }
 
-var claimMembers = []member[claimBody]{
-	set("ttl", readTTL, func(b *claimBody) *time.Duration { return &b.ttl }),
-	set("wait", readSeconds, func(b *claimBody) *time.Duration { return &b.wait }),
-	set("poll", readTTL, func(b *claimBody) *time.Duration { return &b.poll }),
+var claimFields = []field[claimBody]{
+	bind("ttl", readTTL, func(b *claimBody) *time.Duration { return &b.ttl }),
+	bind("wait", readSeconds, func(b *claimBody) *time.Duration { return &b.wait }),
+	bind("poll", readTTL, func(b *claimBody) *time.Duration { return &b.poll }),
 	{Name: "keep", Read: func(b *claimBody, v jsontext.Value) (err error) {
 		b.keep, err = readSeconds(v)
 		b.keepSet = true
 		return err
 	}},
-	set("max_attempts", readCount, func(b *claimBody) *uint32 { return &b.maxAttempts }),
-	set("retry_delay", readDelay, func(b *claimBody) *time.Duration { return &b.retryDelay }),
-	set("at_most_once", readBool, func(b *claimBody) *bool { return &b.atMostOnce }),
-	set("every", readTTL, func(b *claimBody) *time.Duration { return &b.every }),
-	set("cron", readNonEmpty, func(b *claimBody) *string { return &b.cron }),
+	bind("max_attempts", readCount, func(b *claimBody) *uint32 { return &b.maxAttempts }),
+	bind("retry_delay", readDelay, func(b *claimBody) *time.Duration { return &b.retryDelay }),
+	bind("at_most_once", readBool, func(b *claimBody) *bool { return &b.atMostOnce }),
+	bind("every", readTTL, func(b *claimBody) *time.Duration { return &b.every }),
+	bind("cron", readNonEmpty, func(b *claimBody) *string { return &b.cron }),
 	{Name: "zone", Read: func(b *claimBody, v jsontext.Value) (err error) {
 		b.zone, err = readNonEmpty(v)
 		b.zoneSet = true
 		return err
 	}},
-	set("at_least", readDelay, func(b *claimBody) *time.Duration { return &b.atLeast }),
-	set("key", readKey, func(b *claimBody) *string { return &b.key }),
-	set("session", readKey, func(b *claimBody) *string { return &b.session }),
-	set("owner", readString, func(b *claimBody) *string { return &b.owner }),
-	set("metadata", readString, func(b *claimBody) *string { return &b.metadata }),
+	bind("at_least", readDelay, func(b *claimBody) *time.Duration { return &b.atLeast }),
+	bind("key", readKey, func(b *claimBody) *string { return &b.key }),
+	bind("session", readKey, func(b *claimBody) *string { return &b.session }),
+	bind("owner", readString, func(b *claimBody) *string { return &b.owner }),
+	bind("metadata", readString, func(b *claimBody) *string { return &b.metadata }),
 }
 
 var (
@@ -141,17 +141,17 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 // finishBody is the body of POST /v1/tasks/{name}/complete and …/fail; text is the result or the error.
 type finishBody struct{ key, session, text string }
 
-func finishMembers(text string) []member[finishBody] {
-	return []member[finishBody]{
-		set("key", readKey, func(b *finishBody) *string { return &b.key }),
-		set(text, readString, func(b *finishBody) *string { return &b.text }),
-		set("session", readKey, func(b *finishBody) *string { return &b.session }),
+func finishFields(text string) []field[finishBody] {
+	return []field[finishBody]{
+		bind("key", readKey, func(b *finishBody) *string { return &b.key }),
+		bind(text, readString, func(b *finishBody) *string { return &b.text }),
+		bind("session", readKey, func(b *finishBody) *string { return &b.session }),
 	}
 }
 
 var (
-	completeMembers = finishMembers("result")
-	failMembers     = finishMembers("error")
+	completeFields = finishFields("result")
+	failFields     = finishFields("error")
 )
 
 // renewTaskBody is the body of POST /v1/tasks/{name}/renew.
@@ -161,10 +161,10 @@ type renewTaskBody struct {
 	progress     *string
 }
 
-var renewTaskMembers = []member[renewTaskBody]{
-	set("key", readKey, func(b *renewTaskBody) *string { return &b.key }),
-	set("ttl", readTTL, func(b *renewTaskBody) *time.Duration { return &b.ttl }),
-	set("session", readKey, func(b *renewTaskBody) *string { return &b.session }),
+var renewTaskFields = []field[renewTaskBody]{
+	bind("key", readKey, func(b *renewTaskBody) *string { return &b.key }),
+	bind("ttl", readTTL, func(b *renewTaskBody) *time.Duration { return &b.ttl }),
+	bind("session", readKey, func(b *renewTaskBody) *string { return &b.session }),
 	{Name: "progress", Read: func(b *renewTaskBody, v jsontext.Value) error {
 		s, err := readString(v)
 		b.progress = &s
@@ -181,11 +181,11 @@ type settleBody struct {
 
 var errVerdict = errors.New(`must be "done", "failed" or "retry"`)
 
-var settleMembers = []member[settleBody]{
-	set("verdict", readVerdict, func(b *settleBody) *command.TaskVerdict { return &b.verdict }),
-	set("token", readToken, func(b *settleBody) *uint64 { return &b.token }),
-	set("result", readString, func(b *settleBody) *string { return &b.result }),
-	set("error", readString, func(b *settleBody) *string { return &b.error }),
+var settleFields = []field[settleBody]{
+	bind("verdict", readVerdict, func(b *settleBody) *command.TaskVerdict { return &b.verdict }),
+	bind("token", readToken, func(b *settleBody) *uint64 { return &b.token }),
+	bind("result", readString, func(b *settleBody) *string { return &b.result }),
+	bind("error", readString, func(b *settleBody) *string { return &b.error }),
 }
 
 func readVerdict(v jsontext.Value) (command.TaskVerdict, error) {

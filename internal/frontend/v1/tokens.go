@@ -28,60 +28,60 @@ const secretPrefix = "ddt_"
 const selfName = "self"
 
 var (
-	errNoAccess     = apierr.New(httpserver.CodeNotFound, "There is no token of this name.")
-	errAccessExists = apierr.New(apierr.CodeRefused, "There is a token of this name. Change or rotate it, or choose another name.")
-	errNoSecret     = apierr.New(apierr.CodeRefused, "This token has no secret that could be replaced: an issuer or a certificate identifies its callers.")
+	errNoToken     = apierr.New(httpserver.CodeNotFound, "There is no token of this name.")
+	errTokenExists = apierr.New(apierr.CodeRefused, "There is a token of this name. Change or rotate it, or choose another name.")
+	errNoSecret    = apierr.New(apierr.CodeRefused, "This token has no secret that could be replaced: an issuer or a certificate identifies its callers.")
 )
 
-// listAccesses answers GET /v1/tokens. There are so few that one page has them all.
-func (s *Frontend) listAccesses(c *call) error {
+// listTokens answers GET /v1/tokens. There are so few that one page has them all.
+func (s *Frontend) listTokens(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
 	}
-	all, err := s.accesses(c)
+	all, err := s.allTokens(c)
 	if err != nil {
 		return err
 	}
 	now := time.Now()
-	b := appendList(c.Buf[:0], `{"tokens":`, all, func(b []byte, a **command.AccessToken) []byte { return append(appendAccess(b, *a, now), '}') })
+	b := appendList(c.Buf[:0], `{"tokens":`, all, func(b []byte, a **command.AccessToken) []byte { return append(appendToken(b, *a, now), '}') })
 	c.Buf = append(b, '}')
 	return c.JSON(http.StatusOK)
 }
 
-// accesses returns all tokens, with every change that was acknowledged before.
-func (s *Frontend) accesses(c *call) ([]*command.AccessToken, error) {
-	list, err := s.accessList(c)
+// allTokens returns all tokens, with every change that was acknowledged before.
+func (s *Frontend) allTokens(c *call) ([]*command.AccessToken, error) {
+	list, err := s.tokenList(c)
 	return list.All, err
 }
 
-func (s *Frontend) accessList(c *call) (list *locktable.AccessTokens, err error) {
+func (s *Frontend) tokenList(c *call) (list *locktable.AccessTokens, err error) {
 	list = &locktable.AccessTokens{}
 	err = s.svc.Read(c, func(t *locktable.Table, _ locktable.Time) { list = t.AccessToken() })
 	return list, err
 }
 
-func findAccess(all []*command.AccessToken, name string) (int, error) {
+func findToken(all []*command.AccessToken, name string) (int, error) {
 	i := slices.IndexFunc(all, func(a *command.AccessToken) bool { return a.GetName() == name })
 	if i < 0 {
-		return i, errNoAccess
+		return i, errNoToken
 	}
 	return i, nil
 }
 
-// showAccess answers GET /v1/tokens/{name}.
-func (s *Frontend) showAccess(c *call) error {
+// showToken answers GET /v1/tokens/{name}.
+func (s *Frontend) showToken(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
 	}
-	all, err := s.accesses(c)
+	all, err := s.allTokens(c)
 	if err != nil {
 		return err
 	}
-	i, err := findAccess(all, c.Params[0])
+	i, err := findToken(all, c.Params[0])
 	if err != nil {
 		return err
 	}
-	c.Buf = append(appendAccess(c.Buf[:0], all[i], time.Now()), '}')
+	c.Buf = append(appendToken(c.Buf[:0], all[i], time.Now()), '}')
 	return c.JSON(http.StatusOK)
 }
 
@@ -95,11 +95,11 @@ func (s *Frontend) showSelf(c *call) error {
 	name, _, _ := strings.Cut(identity, " ")
 	self := &command.AccessToken{Rights: []string{string(acl.Admin)}}
 	if name != "" {
-		all, err := s.accesses(c)
+		all, err := s.allTokens(c)
 		if err != nil {
 			return err
 		}
-		i, err := findAccess(all, name)
+		i, err := findToken(all, name)
 		if err != nil {
 			return err
 		}
@@ -109,9 +109,9 @@ func (s *Frontend) showSelf(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// createAccess answers POST /v1/tokens/{name}. The secret is in the answer, and nowhere else.
-func (s *Frontend) createAccess(c *call) error {
-	body, err := readAccessBody(c)
+// createToken answers POST /v1/tokens/{name}. The secret is in the answer, and nowhere else.
+func (s *Frontend) createToken(c *call) error {
+	body, err := readTokenBody(c)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (s *Frontend) createAccess(c *call) error {
 	if a.GetName() == selfName {
 		return apierr.New(apierr.CodeInvalidName, "No token can be called self: that path tells callers about their own.")
 	}
-	now := moment()
+	now := nowMillis()
 	a.Created = now.UnixNano()
 	if err := body.apply(a, now); err != nil {
 		return err
@@ -128,26 +128,26 @@ func (s *Frontend) createAccess(c *call) error {
 	if a.GetIssuer() == "" && a.GetCertificate() == "" {
 		secret = newSecret(a)
 	}
-	return s.changeAccess(c, service.ActionCreateToken, a.GetName(), secret, func(old *command.AccessToken) (*command.AccessToken, error) {
+	return s.replaceToken(c, service.ActionCreateToken, a.GetName(), secret, func(old *command.AccessToken) (*command.AccessToken, error) {
 		if old != nil {
-			return nil, errAccessExists
+			return nil, errTokenExists
 		}
 		return a, nil
 	})
 }
 
-// editAccess answers POST /v1/tokens/{name}/change. What the body leaves out stays as it is.
-func (s *Frontend) editAccess(c *call) error {
-	body, err := readAccessBody(c)
+// updateToken answers POST /v1/tokens/{name}/change. What the body leaves out stays as it is.
+func (s *Frontend) updateToken(c *call) error {
+	body, err := readTokenBody(c)
 	if err != nil {
 		return err
 	}
-	return s.changeAccess(c, service.ActionChangeToken, c.Params[0], "", func(old *command.AccessToken) (*command.AccessToken, error) {
+	return s.replaceToken(c, service.ActionChangeToken, c.Params[0], "", func(old *command.AccessToken) (*command.AccessToken, error) {
 		if old == nil {
-			return nil, errNoAccess
+			return nil, errNoToken
 		}
 		a := proto.CloneOf(old)
-		if err := body.apply(a, moment()); err != nil {
+		if err := body.apply(a, nowMillis()); err != nil {
 			return nil, err
 		}
 		if hasSecret(a) != hasSecret(old) || (a.GetIssuer() == "") != (old.GetIssuer() == "") || (a.GetCertificate() == "") != (old.GetCertificate() == "") {
@@ -157,16 +157,16 @@ func (s *Frontend) editAccess(c *call) error {
 	})
 }
 
-// rotateAccess answers POST /v1/tokens/{name}/rotate.
-func (s *Frontend) rotateAccess(c *call) error {
+// rotateToken answers POST /v1/tokens/{name}/rotate.
+func (s *Frontend) rotateToken(c *call) error {
 	if err := httpserver.ReadBody(c, &struct{}{}, nil); err != nil {
 		return err
 	}
 	fresh := &command.AccessToken{}
-	return s.changeAccess(c, service.ActionRotateToken, c.Params[0], newSecret(fresh), func(old *command.AccessToken) (*command.AccessToken, error) {
+	return s.replaceToken(c, service.ActionRotateToken, c.Params[0], newSecret(fresh), func(old *command.AccessToken) (*command.AccessToken, error) {
 		switch {
 		case old == nil:
-			return nil, errNoAccess
+			return nil, errNoToken
 		case !hasSecret(old):
 			return nil, errNoSecret
 		}
@@ -176,14 +176,14 @@ func (s *Frontend) rotateAccess(c *call) error {
 	})
 }
 
-// revokeAccess answers DELETE /v1/tokens/{name}.
-func (s *Frontend) revokeAccess(c *call) error {
+// revokeToken answers DELETE /v1/tokens/{name}.
+func (s *Frontend) revokeToken(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
 	}
-	return s.changeAccess(c, service.ActionRemoveToken, c.Params[0], "", func(old *command.AccessToken) (*command.AccessToken, error) {
+	return s.replaceToken(c, service.ActionRemoveToken, c.Params[0], "", func(old *command.AccessToken) (*command.AccessToken, error) {
 		if old == nil {
-			return nil, errNoAccess
+			return nil, errNoToken
 		}
 		return nil, nil
 	})
@@ -199,20 +199,20 @@ func newSecret(a *command.AccessToken) string {
 
 func hasSecret(a *command.AccessToken) bool { return len(a.GetSha256()) > 0 }
 
-// moment is now, to the millisecond, as in answers.
-func moment() time.Time { return time.Now().Truncate(time.Millisecond) }
+// nowMillis is now, to the millisecond, as in answers.
+func nowMillis() time.Time { return time.Now().Truncate(time.Millisecond) }
 
-// changeAccess replaces the token of that name by the result of change, and answers with it. nil means that there is no token, before or
+// replaceToken replaces the token of that name by the result of change, and answers with it. nil means that there is no token, before or
 // after. action is for the audit log.
-func (s *Frontend) changeAccess(c *call, action, name, secret string, change func(old *command.AccessToken) (*command.AccessToken, error)) error {
-	list, err := s.accessList(c)
+func (s *Frontend) replaceToken(c *call, action, name, secret string, change func(old *command.AccessToken) (*command.AccessToken, error)) error {
+	list, err := s.tokenList(c)
 	if err != nil {
 		return err
 	}
 	all := list.All
 	var old *command.AccessToken
 	rest := slices.Clone(all)
-	if i, err := findAccess(all, name); err == nil {
+	if i, err := findToken(all, name); err == nil {
 		old, rest = all[i], slices.Delete(rest, i, i+1)
 	}
 	a, err := change(old)
@@ -227,7 +227,7 @@ func (s *Frontend) changeAccess(c *call, action, name, secret string, change fun
 		rest = append(rest, a)
 		cmd = command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a, Seen: list.Seen()})
 	}
-	if err := s.staysOpen(all, rest); err != nil {
+	if err := s.checkAdminRemains(all, rest); err != nil {
 		return err
 	}
 	out, err := s.svc.DoAudited(c, &service.AuditEvent{Action: action, Name: name, Detail: changesOf(old, a)}, cmd)
@@ -238,24 +238,24 @@ func (s *Frontend) changeAccess(c *call, action, name, secret string, change fun
 	case err != nil:
 		return err
 	case out.Code == locktable.AccessChanged: // another request has changed the tokens meanwhile
-		return s.changeAccess(c, action, name, secret, change)
+		return s.replaceToken(c, action, name, secret, change)
 	case out.Code == locktable.NotHeld:
-		return errNoAccess
+		return errNoToken
 	case out.Code != locktable.Done:
 		return apierr.FromOutcome(&out)
 	}
 	s.backend.SettleAccess(c.Context())
 	if a == nil {
-		return answer(c, `{"revoked":true}`)
+		return respond(c, `{"revoked":true}`)
 	}
-	c.Buf = append(appendText(appendAccess(c.Buf[:0], a, time.Now()), "secret", secret), '}')
+	c.Buf = append(appendText(appendToken(c.Buf[:0], a, time.Now()), "secret", secret), '}')
 	return c.JSON(http.StatusOK)
 }
 
-// staysOpen refuses a change after which nobody could manage tokens any more. With an API key, somebody always can.
-func (s *Frontend) staysOpen(before, after []*command.AccessToken) error {
+// checkAdminRemains refuses a change after which nobody could manage tokens any more. With an API key, somebody always can.
+func (s *Frontend) checkAdminRemains(before, after []*command.AccessToken) error {
 	switch {
-	case s.svc.HasAPIKey() || keeper(after) >= keeper(before) && len(before) > 0 || keeper(after) == forGood:
+	case s.svc.HasAPIKey() || adminLevel(after) >= adminLevel(before) && len(before) > 0 || adminLevel(after) == permanentAdmin:
 		return nil
 	case len(before) == 0:
 		return apierr.New(apierr.CodeRefused, "This server has no API key, and the first token closes it to all who have none. "+
@@ -267,22 +267,22 @@ func (s *Frontend) staysOpen(before, after []*command.AccessToken) error {
 
 // How long a list of tokens has an administrator.
 const (
-	never = iota
-	forNow
-	forGood
+	noAdmin = iota
+	temporaryAdmin
+	permanentAdmin
 )
 
-// keeper tells how long a list of tokens has an administrator. Only one with a secret counts permanently, since issuers and certificates
+// adminLevel tells how long a list of tokens has an administrator. Only one with a secret counts permanently, since issuers and certificates
 // may lose their trust.
-func keeper(all []*command.AccessToken) int {
-	best := never
+func adminLevel(all []*command.AccessToken) int {
+	best := noAdmin
 	for _, a := range all {
 		switch {
 		case !acl.Known(a.GetRights()).Everywhere(acl.Admin):
 		case hasSecret(a) && a.GetExpires() == 0:
-			return forGood
+			return permanentAdmin
 		case a.GetExpires() == 0 || a.GetExpires() > time.Now().UnixNano():
-			best = forNow
+			best = temporaryAdmin
 		}
 	}
 	return best

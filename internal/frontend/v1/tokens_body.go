@@ -15,15 +15,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// accessBody is the body of POST /v1/tokens/{name} and …/change: one change of a token for each member.
-type accessBody struct {
+// tokenBody is the body of POST /v1/tokens/{name} and …/change: one change of a token for each member.
+type tokenBody struct {
 	changes []func(a *command.AccessToken, now time.Time)
 	dates   map[string]bool // the members about the expiry that are there
 }
 
 // about makes a member out of a reader and a function that sets the value in a token.
-func about[V any](name string, read func(jsontext.Value) (V, error), put func(*command.AccessToken, V)) member[accessBody] {
-	return member[accessBody]{Name: name, Read: func(b *accessBody, v jsontext.Value) error {
+func tokenField[V any](name string, read func(jsontext.Value) (V, error), put func(*command.AccessToken, V)) field[tokenBody] {
+	return field[tokenBody]{Name: name, Read: func(b *tokenBody, v jsontext.Value) error {
 		x, err := read(v)
 		if err == nil {
 			b.changes = append(b.changes, func(a *command.AccessToken, _ time.Time) { put(a, x) })
@@ -33,8 +33,8 @@ func about[V any](name string, read func(jsontext.Value) (V, error), put func(*c
 }
 
 // until is about, for members that set the expiry; 0: never.
-func until[V any](name string, read func(jsontext.Value) (V, error), at func(x V, now time.Time) int64) member[accessBody] {
-	return member[accessBody]{Name: name, Read: func(b *accessBody, v jsontext.Value) error {
+func expiryField[V any](name string, read func(jsontext.Value) (V, error), at func(x V, now time.Time) int64) field[tokenBody] {
+	return field[tokenBody]{Name: name, Read: func(b *tokenBody, v jsontext.Value) error {
 		x, err := read(v)
 		if err == nil {
 			b.dates[name] = true
@@ -44,27 +44,27 @@ func until[V any](name string, read func(jsontext.Value) (V, error), at func(x V
 	}}
 }
 
-var accessMembers = []member[accessBody]{
-	about("rights", readRights, func(a *command.AccessToken, x []string) { a.Rights = x }),
-	until("expires", readExpiry, func(x time.Time, _ time.Time) int64 {
+var tokenFields = []field[tokenBody]{
+	tokenField("rights", readPermissions, func(a *command.AccessToken, x []string) { a.Rights = x }),
+	expiryField("expires", readExpiry, func(x time.Time, _ time.Time) int64 {
 		if x.IsZero() {
 			return 0
 		}
 		return x.UnixNano()
 	}),
-	until("expires_in", readTTL, func(x time.Duration, now time.Time) int64 { return now.Add(x).UnixNano() }),
-	about("issuer", readNonEmpty, func(a *command.AccessToken, x string) { a.Issuer = x }),
-	about("audience", readString, func(a *command.AccessToken, x string) { a.Audience = x }),
-	about("claims", readClaims, func(a *command.AccessToken, x []*command.Claimed) { a.Claims = x }),
-	about("certificate", readNonEmpty, func(a *command.AccessToken, x string) { a.Certificate = x }),
-	about("max_locks", readBound, func(a *command.AccessToken, x uint32) { a.MaxLocks = x }),
-	about("max_waiting", readBound, func(a *command.AccessToken, x uint32) { a.MaxWaiting = x }),
-	about("max_requests", readBound, func(a *command.AccessToken, x uint32) { a.MaxRequests = x }),
+	expiryField("expires_in", readTTL, func(x time.Duration, now time.Time) int64 { return now.Add(x).UnixNano() }),
+	tokenField("issuer", readNonEmpty, func(a *command.AccessToken, x string) { a.Issuer = x }),
+	tokenField("audience", readString, func(a *command.AccessToken, x string) { a.Audience = x }),
+	tokenField("claims", readClaims, func(a *command.AccessToken, x []*command.Claimed) { a.Claims = x }),
+	tokenField("certificate", readNonEmpty, func(a *command.AccessToken, x string) { a.Certificate = x }),
+	tokenField("max_locks", readQuota, func(a *command.AccessToken, x uint32) { a.MaxLocks = x }),
+	tokenField("max_waiting", readQuota, func(a *command.AccessToken, x uint32) { a.MaxWaiting = x }),
+	tokenField("max_requests", readQuota, func(a *command.AccessToken, x uint32) { a.MaxRequests = x }),
 }
 
-func readAccessBody(c *call) (*accessBody, error) {
-	body := &accessBody{dates: map[string]bool{}}
-	if err := httpserver.ReadBody(c, body, accessMembers); err != nil {
+func readTokenBody(c *call) (*tokenBody, error) {
+	body := &tokenBody{dates: map[string]bool{}}
+	if err := httpserver.ReadBody(c, body, tokenFields); err != nil {
 		return nil, err
 	}
 	if len(body.dates) > 1 {
@@ -74,7 +74,7 @@ func readAccessBody(c *call) (*accessBody, error) {
 }
 
 // apply makes the changes in a.
-func (b *accessBody) apply(a *command.AccessToken, now time.Time) error {
+func (b *tokenBody) apply(a *command.AccessToken, now time.Time) error {
 	before := a.GetExpires()
 	for _, change := range b.changes {
 		change(a, now)
@@ -101,7 +101,7 @@ var (
 	errTexts  = errors.New("must be a list of strings")
 	errClaims = errors.New(`must be an object of names with lists of values, such as {"repository": ["acme/web"]}`)
 	errExpiry = errors.New(`must be a time such as "2027-01-31T00:00:00Z", or "never"`)
-	errBound  = errors.New("must be a whole number; 0 stands for no limit")
+	errQuota  = errors.New("must be a whole number; 0 stands for no limit")
 )
 
 // readTexts reads a list of strings.
@@ -126,8 +126,8 @@ func readTexts(v jsontext.Value) ([]string, error) {
 	return texts, nil
 }
 
-// readRights returns rights in their usual spelling.
-func readRights(v jsontext.Value) ([]string, error) {
+// readPermissions returns rights in their usual spelling.
+func readPermissions(v jsontext.Value) ([]string, error) {
 	texts, err := readTexts(v)
 	if err != nil {
 		return nil, err
@@ -188,10 +188,10 @@ func readExpiry(v jsontext.Value) (time.Time, error) {
 // latest is the last moment that the state can hold.
 var latest = time.Unix(0, 1<<63-1)
 
-func readBound(v jsontext.Value) (uint32, error) {
+func readQuota(v jsontext.Value) (uint32, error) {
 	n, err := strconv.ParseUint(string(v), 10, 32)
 	if err != nil || v.Kind() != '0' {
-		return 0, errBound
+		return 0, errQuota
 	}
 	return uint32(n), nil
 }

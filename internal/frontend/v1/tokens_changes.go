@@ -15,7 +15,7 @@ func changesOf(old, a *command.AccessToken) string {
 		return ""
 	}
 	var changes []string
-	before, after := aspectsOf(old), aspectsOf(a)
+	before, after := attributesOf(old), attributesOf(a)
 	for i := range after {
 		is, was := after[i].text, before[i].text
 		switch {
@@ -29,17 +29,17 @@ func changesOf(old, a *command.AccessToken) string {
 	return strings.Join(changes, "; ")
 }
 
-// aspect is one property of a token; "": it is not set.
-type aspect struct{ name, text string }
+// attribute is one property of a token; "": it is not set.
+type attribute struct{ name, text string }
 
-func aspectsOf(a *command.AccessToken) []aspect {
+func attributesOf(a *command.AccessToken) []attribute {
 	claims := make([]string, len(a.GetClaims()))
 	for i, c := range a.GetClaims() {
 		claims[i] = c.GetName() + "=" + strings.Join(c.GetValues(), "|")
 	}
 	expires := ""
 	if a.GetExpires() != 0 {
-		expires = time.Unix(0, a.GetExpires()).UTC().Format(dayFormat)
+		expires = time.Unix(0, a.GetExpires()).UTC().Format(timeFormat)
 	}
 	limit := func(n uint32) string {
 		if n == 0 {
@@ -47,7 +47,7 @@ func aspectsOf(a *command.AccessToken) []aspect {
 		}
 		return strconv.FormatUint(uint64(n), 10)
 	}
-	return []aspect{
+	return []attribute{
 		{"rights", strings.Join(a.GetRights(), ", ")},
 		{"expires", expires},
 		{"issuer", a.GetIssuer()},

@@ -28,14 +28,14 @@ type verifyBody struct {
 }
 
 var (
-	fenceMembers = []member[fence]{
-		set("name", readNonEmpty, func(f *fence) *string { return &f.name }),
-		set("token", readToken, func(f *fence) *uint64 { return &f.token }),
+	fenceFields = []field[fence]{
+		bind("name", readNonEmpty, func(f *fence) *string { return &f.name }),
+		bind("token", readToken, func(f *fence) *uint64 { return &f.token }),
 	}
-	verifyMembers = []member[verifyBody]{
-		set("name", readNonEmpty, func(b *verifyBody) *string { return &b.one.name }),
-		set("token", readToken, func(b *verifyBody) *uint64 { return &b.one.token }),
-		set("tokens", readFences, func(b *verifyBody) *[]fence { return &b.many }),
+	verifyFields = []field[verifyBody]{
+		bind("name", readNonEmpty, func(b *verifyBody) *string { return &b.one.name }),
+		bind("token", readToken, func(b *verifyBody) *uint64 { return &b.one.token }),
+		bind("tokens", readFences, func(b *verifyBody) *[]fence { return &b.many }),
 	}
 )
 
@@ -51,7 +51,7 @@ func readFence(v jsontext.Value) (fence, error) {
 	if v.Kind() != '{' {
 		return f, errors.New("it is no object")
 	}
-	err := readObject(v, &f, fenceMembers)
+	err := readObject(v, &f, fenceFields)
 	switch {
 	case err != nil:
 		return f, err
@@ -66,7 +66,7 @@ func readFence(v jsontext.Value) (fence, error) {
 // verifyToken answers POST /v1/verify.
 func (s *Frontend) verifyToken(c *call) error {
 	var body verifyBody
-	if err := httpserver.ReadBody(c, &body, verifyMembers); err != nil {
+	if err := httpserver.ReadBody(c, &body, verifyFields); err != nil {
 		return err
 	}
 	asked := []fence{body.one}

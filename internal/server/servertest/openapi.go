@@ -89,7 +89,7 @@ func (c validator) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	res.Body = io.NopCloser(bytes.NewReader(body))
-	c.judge(r, res, body)
+	c.check(r, res, body)
 	return res, nil
 }
 
@@ -104,7 +104,7 @@ func asServerSees(r *http.Request) *http.Request {
 	return &http.Request{Method: r.Method, URL: u, Header: r.Header, Body: http.NoBody}
 }
 
-func (c validator) judge(r *http.Request, res *http.Response, body []byte) {
+func (c validator) check(r *http.Request, res *http.Response, body []byte) {
 	if res.Header.Get("Cache-Control") != "no-store" || res.Header.Get("X-Content-Type-Options") != "nosniff" {
 		c.T.Errorf("%s %s: no-store or nosniff is missing", r.Method, r.URL.Path)
 	}
@@ -119,7 +119,7 @@ func (c validator) judge(r *http.Request, res *http.Response, body []byte) {
 	seen := asServerSees(r)
 	rt, frontend, _ := c.Server.Server.Handler().Find(httpserver.NewCall(nil, seen))
 	if rt == nil {
-		c.judgeUnrouted(r, res, body, frontend)
+		c.checkUnrouted(r, res, body, frontend)
 		return
 	}
 	item := Document(c.T).Paths.Value(rt.Pattern)
@@ -187,8 +187,8 @@ func shapeOf(text string) string {
 	return string(shape)
 }
 
-// judgeUnrouted checks 404 and 405 for paths that the document does not know.
-func (c validator) judgeUnrouted(r *http.Request, res *http.Response, body []byte, frontend *httpserver.Frontend) {
+// checkUnrouted checks 404 and 405 for paths that the document does not know.
+func (c validator) checkUnrouted(r *http.Request, res *http.Response, body []byte, frontend *httpserver.Frontend) {
 	if r.Method == http.MethodHead {
 		return
 	}

@@ -4,23 +4,23 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// readPlain reads a JSON object as nearly every client writes it: known names, each once, texts of printable ASCII without escapes, and
+// readFast reads a JSON object as nearly every client writes it: known names, each once, texts of printable ASCII without escapes, and
 // numbers without an exponent. That takes a fifth of what the decoder takes, which does all the rest: whatever is wrong, or only
-// unusual, makes readPlain return false, and the decoder begins anew. FuzzPlainBody holds the two against each other.
-func readPlain[T any](b []byte, into *T, members []Field[T]) bool {
+// unusual, makes readFast return false, and the decoder begins anew. FuzzPlainBody holds the two against each other.
+func readFast[T any](b []byte, into *T, fields []Field[T]) bool {
 	var seen uint32 // a bit for each of members
 	for before := byte('{'); ; before = ',' {
-		name, rest, ok := plainValue(b, before)
+		name, rest, ok := cutValue(b, before)
 		if !ok || name[0] != '"' {
 			return false
 		}
-		i := indexOf(name[1:len(name)-1], members)
+		i := indexOf(name[1:len(name)-1], fields)
 		if i < 0 || seen&(1<<i) != 0 {
 			return false
 		}
 		seen |= 1 << i
-		value, rest, ok := plainValue(rest, ':')
-		if !ok || len(rest) == 0 || members[i].Read(into, value) != nil {
+		value, rest, ok := cutValue(rest, ':')
+		if !ok || len(rest) == 0 || fields[i].Read(into, value) != nil {
 			return false
 		}
 		if rest[0] == '}' {
@@ -30,23 +30,23 @@ func readPlain[T any](b []byte, into *T, members []Field[T]) bool {
 	}
 }
 
-// plainValue cuts the text or number from b that follows the character before and, perhaps, a space.
-func plainValue(b []byte, before byte) (v jsontext.Value, rest []byte, ok bool) {
+// cutValue cuts the text or number from b that follows the character before and, perhaps, a space.
+func cutValue(b []byte, before byte) (v jsontext.Value, rest []byte, ok bool) {
 	if len(b) < 2 || b[0] != before {
 		return nil, nil, false
 	}
 	if b = b[1:]; b[0] == ' ' {
 		b = b[1:]
 	}
-	n := plainText(b)
+	n := stringLen(b)
 	if n == 0 {
-		n = plainNumber(b)
+		n = numberLen(b)
 	}
 	return jsontext.Value(b[:n]), b[n:], n > 0
 }
 
-// plainText returns how long the text is that b begins with, quotes included; 0: there is none, or it is not plain.
-func plainText(b []byte) int {
+// stringLen returns how long the text is that b begins with, quotes included; 0: there is none, or it is not plain.
+func stringLen(b []byte) int {
 	if len(b) == 0 || b[0] != '"' {
 		return 0
 	}
@@ -61,8 +61,8 @@ func plainText(b []byte) int {
 	return 0
 }
 
-// plainNumber returns how long the number is that b begins with; 0: there is none, or it is not plain.
-func plainNumber(b []byte) int {
+// numberLen returns how long the number is that b begins with; 0: there is none, or it is not plain.
+func numberLen(b []byte) int {
 	n := 0
 	if len(b) > 0 && b[0] == '-' {
 		n = 1

@@ -1,11 +1,9 @@
 package v1
 
 import (
-	"bytes"
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -29,46 +27,6 @@ func readSet(v jsontext.Value) ([]*command.SetMember, error) {
 	return set, err
 }
 
-// readList reads an array with at least one element, and at most so many. wrong says what it must look like.
-func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsontext.Value) (T, error)) ([]T, error) {
-	dec := jsontext.NewDecoder(bytes.NewReader(v))
-	if t, err := dec.ReadToken(); err != nil || t.Kind() != '[' {
-		return nil, wrong
-	}
-	var out []T
-	for dec.PeekKind() != ']' {
-		e, err := dec.ReadValue()
-		if err != nil {
-			return nil, wrong
-		}
-		x, err := readOne(e)
-		if err != nil {
-			return nil, errors.New("is wrong at element " + strconv.Itoa(len(out)+1) + ": " + err.Error())
-		}
-		if out = append(out, x); len(out) > most {
-			return nil, errors.New("must have at most " + strconv.Itoa(most) + " elements")
-		}
-	}
-	if len(out) == 0 {
-		return nil, errors.New("must have at least one element")
-	}
-	return out, nil
-}
-
-// readObject reads an element that is an object. Its error goes on in the middle of a sentence.
-func readObject[T any](v jsontext.Value, into *T, members []member[T]) error {
-	if err := httpserver.DecodeObject(jsontext.NewDecoder(bytes.NewReader(v)), into, members); err != nil {
-		return asClause(err)
-	}
-	return nil
-}
-
-// asClause turns an API error into a clause that can be embedded in another message.
-func asClause(err error) error {
-	detail := apierr.From(err).Detail
-	return errors.New(strings.ToLower(detail[:1]) + strings.TrimSuffix(detail[1:], "."))
-}
-
 // readSetName reads one element of names. Its error goes on in the middle of a sentence.
 func readSetName(v jsontext.Value) (*command.SetMember, error) {
 	m := &command.SetMember{}
@@ -80,7 +38,7 @@ func readSetName(v jsontext.Value) (*command.SetMember, error) {
 	default:
 		return nil, errors.New("it is neither a name nor an object")
 	}
-	if err := readObject(v, m, setNameMembers); err != nil {
+	if err := readObject(v, m, setNameFields); err != nil {
 		return nil, err
 	}
 	if m.GetName() == "" {
@@ -92,8 +50,8 @@ func readSetName(v jsontext.Value) (*command.SetMember, error) {
 	return m, nil
 }
 
-// refusalOfSet is the refusal of a set, with the lock that is not free.
-func (s *Frontend) refusalOfSet(a *command.Acquire, out *locktable.Outcome) error {
+// multiLockError is the refusal of a set, with the lock that is not free.
+func (s *Frontend) multiLockError(a *command.Acquire, out *locktable.Outcome) error {
 	err := apierr.FromOutcome(out)
 	e := apierr.From(err)
 	if e.Code != apierr.CodeHeld || out.Holder == nil || out.Holder.Token == 0 {

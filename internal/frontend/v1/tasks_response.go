@@ -41,19 +41,19 @@ func (s *Frontend) readCalendar(c *call) (at time.Time, known bool, err error) {
 }
 
 // readTask reads a task; a task without a record is no_task.
-func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, day daytime, err error) {
+func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, clock wallClock, err error) {
 	found := false
 	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
 		info, found = t.Task(name)
-		day = daytimeOf(t, now, 0)
+		clock = wallClockOf(t, now, 0)
 	})
 	switch {
 	case err != nil:
-		return info, day, err
+		return info, clock, err
 	case !found:
-		return info, day, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
+		return info, clock, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
 	}
-	return info, day, nil
+	return info, clock, nil
 }
 
 // showTask answers GET /v1/tasks/{name}.
@@ -65,11 +65,11 @@ func (s *Frontend) showTask(c *call) error {
 	if err := s.checkTaskName(c, name); err != nil {
 		return err
 	}
-	info, day, err := s.readTask(c, name)
+	info, clock, err := s.readTask(c, name)
 	if err != nil {
 		return err
 	}
-	c.Buf = append(appendTask(c.Buf[:0], &info, &day, true), '}')
+	c.Buf = append(appendTask(c.Buf[:0], &info, &clock, true), '}')
 	return c.JSON(http.StatusOK)
 }
 
@@ -85,9 +85,9 @@ func (s *Frontend) listTasks(c *call) error {
 	if q.searches() {
 		return apierr.New(apierr.CodeInvalidRequest, "Tasks can be listed by prefix, limit and cursor.")
 	}
-	return answerPages(s, c, "tasks", &q, (*locktable.Table).Tasks, func(t *locktable.TaskInfo) string { return t.Name },
-		func(b []byte, t *locktable.TaskInfo, day *daytime) []byte {
-			return append(appendTask(b, t, day, false), '}')
+	return respondPage(s, c, "tasks", &q, (*locktable.Table).Tasks, func(t *locktable.TaskInfo) string { return t.Name },
+		func(b []byte, t *locktable.TaskInfo, clock *wallClock) []byte {
+			return append(appendTask(b, t, clock, false), '}')
 		})
 }
 
@@ -104,7 +104,7 @@ func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte 
 }
 
 // appendTask tells how a task stands, without the brace at the end; with texts, also its result, error and progress.
-func appendTask(b []byte, t *locktable.TaskInfo, day *daytime, texts bool) []byte {
+func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) []byte {
 	b = appendString(b, `{"name":`, t.Name)
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
@@ -116,7 +116,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, day *daytime, texts bool) []byt
 	}
 	if t.Token > 0 {
 		b = appendNumber(b, `,"token":`, t.Token)
-		b = appendSince(append(b, ','), t.Since, day)
+		b = appendSince(append(b, ','), t.Since, clock)
 	}
 	identity, owner := locktable.SplitOwner(t.Owner)
 	b = appendText(b, "identity", identity)
@@ -126,7 +126,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, day *daytime, texts bool) []byt
 		b = appendText(b, "progress", t.Progress)
 		b = appendText(b, textName(t), t.Text)
 	}
-	b = appendTaskTimes(b, t, day)
+	b = appendTaskTimes(b, t, clock)
 	b = appendSlot(b, t)
 	return appendNumber(b, `,"queue_length":`, t.Waiters)
 }
@@ -149,18 +149,18 @@ func textName(t *locktable.TaskInfo) string {
 	return "error"
 }
 
-func appendTaskTimes(b []byte, t *locktable.TaskInfo, day *daytime) []byte {
+func appendTaskTimes(b []byte, t *locktable.TaskInfo, clock *wallClock) []byte {
 	if t.Status == locktable.TaskRunning {
-		return appendLease(b, &locktable.Outcome{TTL: t.TTL, Deadline: t.Deadline, Now: day.now})
+		return appendLease(b, &locktable.Outcome{TTL: t.TTL, Deadline: t.Deadline, Now: clock.now})
 	}
 	if t.Ended > 0 {
-		b = appendDay(b, `,"ended":`, t.Ended, day)
+		b = appendWallTime(b, `,"ended":`, t.Ended, clock)
 	}
 	if t.ClaimableAt != locktable.Never {
-		b = appendMillisUp(b, `,"claimable_in":`, max(0, t.ClaimableAt.Sub(day.now)))
+		b = appendMillisUp(b, `,"claimable_in":`, max(0, t.ClaimableAt.Sub(clock.now)))
 	}
 	if t.Status >= locktable.TaskDone && t.KeepUntil != locktable.Never {
-		b = appendMillisUp(b, `,"forgotten_in":`, max(0, t.KeepUntil.Sub(day.now)))
+		b = appendMillisUp(b, `,"forgotten_in":`, max(0, t.KeepUntil.Sub(clock.now)))
 	}
 	return b
 }
@@ -187,8 +187,8 @@ func appendFailed(b []byte, out *locktable.Outcome) []byte {
 	return b
 }
 
-// taskSentence says for people how a task stands.
-func taskSentence(t *locktable.TaskInfo) string {
+// describeTask says for people how a task stands.
+func describeTask(t *locktable.TaskInfo) string {
 	switch t.Status {
 	case locktable.TaskRunning:
 		return "It is running as attempt " + strconv.Itoa(int(t.Attempts)) + " under the token " + strconv.FormatUint(t.Token, 10) + "."

@@ -6,10 +6,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// appendAccess appends a token without the closing brace. Its hashes stay secret.
-func appendAccess(b []byte, a *command.AccessToken, now time.Time) []byte {
+// appendToken appends a token without the closing brace. Its hashes stay secret.
+func appendToken(b []byte, a *command.AccessToken, now time.Time) []byte {
 	b = appendString(b, `{"name":`, a.GetName())
-	b = appendAllowed(b, a, now)
+	b = appendPermissions(b, a, now)
 	b = appendText(b, "issuer", a.GetIssuer())
 	b = appendText(b, "audience", a.GetAudience())
 	before := `,"claims":{`
@@ -25,8 +25,8 @@ func appendAccess(b []byte, a *command.AccessToken, now time.Time) []byte {
 	return appendText(b, "by", a.GetBy())
 }
 
-// appendAllowed appends rights, expiry and limits, with a comma before each.
-func appendAllowed(b []byte, a *command.AccessToken, now time.Time) []byte {
+// appendPermissions appends rights, expiry and limits, with a comma before each.
+func appendPermissions(b []byte, a *command.AccessToken, now time.Time) []byte {
 	b = appendTexts(b, `,"rights":`, a.GetRights())
 	if a.GetExpires() != 0 {
 		at := time.Unix(0, a.GetExpires())
@@ -48,7 +48,7 @@ func appendAllowed(b []byte, a *command.AccessToken, now time.Time) []byte {
 // all.
 func appendSelf(b []byte, a *command.AccessToken, identity string, now time.Time) []byte {
 	start := len(b)
-	b = appendAllowed(b, a, now)
+	b = appendPermissions(b, a, now)
 	b[start] = '{' // instead of the comma
 	b = appendText(b, "name", a.GetName())
 	return appendText(b, "identity", identity)

@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// toy is a door for a protocol of lines, and an example to copy. Each line is answered with one:
+// lineFrontend is a door for a protocol of lines, and an example to copy. Each line is answered with one:
 //
 //	auth KEY              ok
 //	lock NAME [SECONDS]   ok TOKEN; it waits for so long. The lock ends with the connection
@@ -22,10 +22,10 @@ import (
 //	give NAME KEY         ok
 //
 // What is refused is answered with "no CODE SENTENCE".
-type toy struct{ svc *service.Service }
+type lineFrontend struct{ svc *service.Service }
 
 // serve answers the lines of one client until it leaves.
-func (t *toy) serve(c *service.Conn) {
+func (t *lineFrontend) serve(c *service.Conn) {
 	s := t.svc.NewSession(c, "toy", "toy from "+c.RemoteAddr().String())
 	defer s.ReleaseAll()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
@@ -52,12 +52,12 @@ func (t *toy) serve(c *service.Conn) {
 }
 
 // answer returns what to write. grant is what the client holds only if it learns of it: Deliver sees to that.
-func (t *toy) answer(c *service.Conn, s *service.Session, words []string) (text string, grant service.Queued, err error) {
+func (t *lineFrontend) answer(c *service.Conn, s *service.Session, words []string) (text string, grant service.Queued, err error) {
 	name, value := words[1], words[2]
 	switch words[0] {
 	case "auth":
-		who, err := t.svc.Identify(words[1])
-		c.SetCaller(who)
+		caller, err := t.svc.Identify(words[1])
+		c.SetCaller(caller)
 		return "ok", nil, err
 	case "lock":
 		wait, ok := service.ParseWait(cmp.Or(value, "0"))

@@ -1,10 +1,12 @@
 package v1
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -15,7 +17,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-type member[T any] = httpserver.Field[T]
+type field[T any] = httpserver.Field[T]
 
 // Readers for the values of members. Their errors never repeat the value: it may be a key.
 
@@ -115,9 +117,9 @@ func readMode(v jsontext.Value) (locktable.Mode, error) {
 	return 0, errMode
 }
 
-// set makes a member out of a reader and the place where its value goes.
-func set[T, V any](name string, read func(jsontext.Value) (V, error), place func(*T) *V) member[T] {
-	return member[T]{Name: name, Read: func(into *T, v jsontext.Value) error {
+// bind makes a member out of a reader and the place where its value goes.
+func bind[T, V any](name string, read func(jsontext.Value) (V, error), place func(*T) *V) field[T] {
+	return field[T]{Name: name, Read: func(into *T, v jsontext.Value) error {
 		x, err := read(v)
 		if err == nil {
 			*place(into) = x
@@ -127,10 +129,10 @@ func set[T, V any](name string, read func(jsontext.Value) (V, error), place func
 }
 
 // embed turns the fields of Part into fields of a struct that contains a Part.
-func embed[T, Part any](fields []member[Part], part func(*T) *Part) []member[T] {
-	out := make([]member[T], len(fields))
+func embed[T, Part any](fields []field[Part], part func(*T) *Part) []field[T] {
+	out := make([]field[T], len(fields))
 	for i, f := range fields {
-		out[i] = member[T]{Name: f.Name, Read: func(into *T, v jsontext.Value) error { return f.Read(part(into), v) }}
+		out[i] = field[T]{Name: f.Name, Read: func(into *T, v jsontext.Value) error { return f.Read(part(into), v) }}
 	}
 	return out
 }
@@ -148,4 +150,44 @@ func errRequires(name, required string) error {
 // errExclusive reports that two mutually exclusive fields are set.
 func errExclusive(first, second string) error {
 	return apierr.InvalidField(second, fmt.Sprintf("The fields %q and %q are mutually exclusive. Send only one of them.", first, second))
+}
+
+// readList reads an array with at least one element, and at most so many. wrong says what it must look like.
+func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsontext.Value) (T, error)) ([]T, error) {
+	dec := jsontext.NewDecoder(bytes.NewReader(v))
+	if t, err := dec.ReadToken(); err != nil || t.Kind() != '[' {
+		return nil, wrong
+	}
+	var out []T
+	for dec.PeekKind() != ']' {
+		e, err := dec.ReadValue()
+		if err != nil {
+			return nil, wrong
+		}
+		x, err := readOne(e)
+		if err != nil {
+			return nil, errors.New("is wrong at element " + strconv.Itoa(len(out)+1) + ": " + err.Error())
+		}
+		if out = append(out, x); len(out) > most {
+			return nil, errors.New("must have at most " + strconv.Itoa(most) + " elements")
+		}
+	}
+	if len(out) == 0 {
+		return nil, errors.New("must have at least one element")
+	}
+	return out, nil
+}
+
+// readObject reads an element that is an object. Its error goes on in the middle of a sentence.
+func readObject[T any](v jsontext.Value, into *T, fields []field[T]) error {
+	if err := httpserver.DecodeObject(jsontext.NewDecoder(bytes.NewReader(v)), into, fields); err != nil {
+		return asClause(err)
+	}
+	return nil
+}
+
+// asClause turns an API error into a clause that can be embedded in another message.
+func asClause(err error) error {
+	detail := apierr.From(err).Detail
+	return errors.New(strings.ToLower(detail[:1]) + strings.TrimSuffix(detail[1:], "."))
 }

@@ -16,10 +16,10 @@ import (
 // lastRequestTimeout is how long a client that is turned away has to send its request. It gets an answer in any case.
 const lastRequestTimeout = time.Second
 
-// turnAway answers a client for which there is no connection left. It answers health probes as usual: an orchestrator opens a new
+// rejectConn answers a client for which there is no connection left. It answers health probes as usual: an orchestrator opens a new
 // connection for each probe, and would restart a server that does not answer, so that its clients would fill the next one. All other
 // clients learn why they are refused.
-func (s *Server) turnAway(nc net.Conn, crowded bool) {
+func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	if s.cert != nil {
 		secure := tls.Server(nc, s.cert.Config("http/1.1"))
 		defer func() { _ = secure.CloseWrite() }()
@@ -27,18 +27,18 @@ func (s *Server) turnAway(nc net.Conn, crowded bool) {
 	}
 	_ = nc.SetReadDeadline(time.Now().Add(lastRequestTimeout))
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, httpserver.MaxHeader)))
-	answer := refusal(crowded)
+	answer := tooManyConnections(perIP)
 	if err == nil && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz") {
-		answer = newAnswerer()
+		answer = newBufferedResponse()
 		s.ServeHTTP(answer, r)
 	}
 	_ = answer.result(r).Write(nc)
 }
 
-// refusal says that there are too many connections.
-func refusal(crowded bool) *answerer {
-	a, status, text := newAnswerer(), http.StatusServiceUnavailable, "The server has too many connections.\n"
-	if crowded {
+// tooManyConnections says that there are too many connections.
+func tooManyConnections(perIP bool) *bufferedResponse {
+	a, status, text := newBufferedResponse(), http.StatusServiceUnavailable, "The server has too many connections.\n"
+	if perIP {
 		status, text = http.StatusTooManyRequests, "Your address has too many open connections.\n"
 	}
 	a.header.Set("Content-Type", "text/plain; charset=utf-8")
@@ -48,21 +48,23 @@ func refusal(crowded bool) *answerer {
 	return a
 }
 
-// answerer keeps an answer, for a connection that net/http does not serve.
-type answerer struct {
+// bufferedResponse keeps an answer, for a connection that net/http does not serve.
+type bufferedResponse struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
-func newAnswerer() *answerer { return &answerer{header: http.Header{}, status: http.StatusOK} }
+func newBufferedResponse() *bufferedResponse {
+	return &bufferedResponse{header: http.Header{}, status: http.StatusOK}
+}
 
-func (a *answerer) Header() http.Header         { return a.header }
-func (a *answerer) WriteHeader(status int)      { a.status = status }
-func (a *answerer) Write(b []byte) (int, error) { return a.body.Write(b) }
+func (a *bufferedResponse) Header() http.Header         { return a.header }
+func (a *bufferedResponse) WriteHeader(status int)      { a.status = status }
+func (a *bufferedResponse) Write(b []byte) (int, error) { return a.body.Write(b) }
 
 // result returns the answer to r, which is nil if no request could be read. It is the last on its connection.
-func (a *answerer) result(r *http.Request) *http.Response {
+func (a *bufferedResponse) result(r *http.Request) *http.Response {
 	a.header.Del("Content-Length") // http.Response writes its own
 	return &http.Response{
 		StatusCode: a.status, ProtoMajor: 1, ProtoMinor: 1, Header: a.header, Request: r, Close: true,

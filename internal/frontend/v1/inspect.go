@@ -11,51 +11,51 @@ import (
 // maxChain is how many steps of a chain of waits an answer shows.
 const maxChain = 32
 
-// look is the description of one lock.
-type look struct {
+// lockDetails is the description of one lock.
+type lockDetails struct {
 	lock  locktable.LockInfo
 	chain locktable.Explanation
 	// mine is the hold or place of the caller's own key, if it is one on this lock.
-	mine *locktable.KeyInfo
-	day  daytime
+	mine  *locktable.KeyInfo
+	clock wallClock
 	// found are the findings about the lock.
 	found []diagnostics.Finding
 }
 
 // take looks at the lock of that name. key may be empty.
-func (l *look) take(t *locktable.Table, name, key string, now locktable.Time, trouble *diagnostics.Trouble) {
+func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.Time, trouble *diagnostics.Trouble) {
 	var ok bool
 	if l.lock, ok = t.Lock(name, maxShown); !ok {
 		l.lock = locktable.LockInfo{Name: name}
 	}
-	l.day = daytimeOf(t, now, oldest(&l.lock, now))
+	l.clock = wallClockOf(t, now, oldest(&l.lock, now))
 	l.chain = t.Explain(name, maxChain)
 	l.found = diagnostics.Analyze(&l.lock, t.History(name, usualHolds), trouble, now)
 	if k, ok := locktable.ParseKey(key); ok {
 		if info, ok := t.Key(k); ok && !info.Task && (info.Lock == name || slices.Contains(info.Names, name)) {
 			l.mine = &info
-			l.day = daytimeOf(t, now, 0) // the key may be older than the holders and waiters in the answer
+			l.clock = wallClockOf(t, now, 0) // the key may be older than the holders and waiters in the answer
 		}
 	}
 }
 
 // hide removes the names of locks at which the caller may not look.
-func (s *Frontend) hide(c *call, l *look) {
+func (s *Frontend) hide(c *call, l *lockDetails) {
 	l.chain.Waits = s.svc.HideWaits(c.Caller(), l.chain.Waits)
 	l.found = s.visible(c, l.found)
 }
 
 // append appends the lock without its closing brace.
-func (l *look) append(b []byte) []byte {
-	b = appendLock(b, &l.lock, &l.day)
+func (l *lockDetails) append(b []byte) []byte {
+	b = appendLock(b, &l.lock, &l.clock)
 	b = b[:len(b)-1]
 	b = appendChain(b, &l.chain)
-	b = l.appendAdvice(b)
-	return l.appendMine(b)
+	b = l.appendFindings(b)
+	return l.appendOwnKey(b)
 }
 
-// appendAdvice appends the findings about the lock, if there are any.
-func (l *look) appendAdvice(b []byte) []byte {
+// appendFindings appends the findings about the lock, if there are any.
+func (l *lockDetails) appendFindings(b []byte) []byte {
 	if len(l.found) == 0 {
 		return b
 	}
@@ -90,22 +90,22 @@ func appendWait(b []byte, w *locktable.Wait) []byte {
 	return append(b, '}')
 }
 
-// appendMine tells the caller of its own hold or place.
-func (l *look) appendMine(b []byte) []byte {
+// appendOwnKey tells the caller of its own hold or place.
+func (l *lockDetails) appendOwnKey(b []byte) []byte {
 	k := l.mine
 	switch {
 	case k == nil:
 		return b
 	case k.Held:
 		b = appendNumber(b, `,"hold":{"token":`, k.Token)
-		b = appendSince(append(b, ','), k.Since, &l.day)
-		b = appendLease(b, &locktable.Outcome{TTL: k.TTL, Deadline: k.Deadline, Now: l.day.now})
+		b = appendSince(append(b, ','), k.Since, &l.clock)
+		b = appendLease(b, &locktable.Outcome{TTL: k.TTL, Deadline: k.Deadline, Now: l.clock.now})
 		return append(b, '}')
 	}
 	b = appendNumber(b, `,"place":{"position":`, k.Position)
-	b = appendSince(append(b, ','), k.Since, &l.day)
+	b = appendSince(append(b, ','), k.Since, &l.clock)
 	if k.Deadline != locktable.Never {
-		b = appendMillis(b, `,"gives_up_in":`, k.Deadline.Sub(l.day.now))
+		b = appendMillis(b, `,"gives_up_in":`, k.Deadline.Sub(l.clock.now))
 	}
 	b = appendExpected(b, k.Expected)
 	return append(b, '}')
@@ -120,16 +120,16 @@ func appendExpected(b []byte, d time.Duration) []byte {
 }
 
 // appendAsked appends the request to the holders, with a comma before it, if there is one.
-func appendAsked(b []byte, a *locktable.AskInfo, day *daytime) []byte {
+func appendAsked(b []byte, a *locktable.AskInfo, clock *wallClock) []byte {
 	if a == nil {
 		return b
 	}
 	b = append(b, `,"asked":{`...)
-	b = appendWho(b, a.Owner, "")
+	b = appendOwner(b, a.Owner, "")
 	b = appendString(b, `"reason":`, a.Reason)
-	b = appendSince(append(b, ','), a.At, day)
+	b = appendSince(append(b, ','), a.At, clock)
 	b = appendSeconds(b, `,"within":`, a.Until.Sub(a.At))
-	b = appendMillis(b, `,"due_in":`, a.Until.Sub(day.now))
+	b = appendMillis(b, `,"due_in":`, a.Until.Sub(clock.now))
 	return append(b, '}')
 }
 
@@ -139,6 +139,6 @@ func (s *Frontend) appendRenewed(b []byte, out *locktable.Outcome) []byte {
 	if out.Ask == nil {
 		return b
 	}
-	day := s.daytimeSince(out.Now, out.Ask.At)
-	return appendAsked(b, out.Ask, &day)
+	clock := s.wallClockSince(out.Now, out.Ask.At)
+	return appendAsked(b, out.Ask, &clock)
 }

@@ -34,13 +34,13 @@ var usualMembers = []Field[usualBody]{
 
 func TestUsualBodiesArePlain(t *testing.T) {
 	for _, s := range usualBodies {
-		if !readPlain([]byte(s), &usualBody{}, usualMembers) {
+		if !readFast([]byte(s), &usualBody{}, usualMembers) {
 			t.Errorf("%s is left to the decoder", s)
 		}
 	}
 }
 
-// FuzzPlainBody: what readPlain reads, the decoder reads alike.
+// FuzzPlainBody: what readFast reads, the decoder reads alike.
 func FuzzPlainBody(f *testing.F) {
 	for _, s := range usualBodies {
 		f.Add(s)
@@ -54,7 +54,7 @@ func FuzzPlainBody(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		var plain, decoded usualBody
-		if !readPlain([]byte(s), &plain, usualMembers) {
+		if !readFast([]byte(s), &plain, usualMembers) {
 			return
 		}
 		if err := DecodeObject(jsontext.NewDecoder(strings.NewReader(s)), &decoded, usualMembers); err != nil || plain != decoded {

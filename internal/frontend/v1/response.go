@@ -1,0 +1,191 @@
+package v1
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+func appendGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
+	b = appendString(b, `{"name":`, a.GetName())
+	b = appendString(b, `,"key":`, a.GetKey())
+	b = appendNumber(b, `,"token":`, out.Token)
+	b = appendLease(b, out)
+	b = appendPermits(appendKind(b, a.GetMode(), slotsIn(a, out), out.Permits.Per), out.Permits)
+	b = appendMillis(b, `,"waited":`, out.Waited)
+	return append(b, '}')
+}
+
+// appendWaiting answers a client whose key still waits at the end of its poll.
+func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
+	if len(a.GetSet()) > 0 {
+		b = appendSetNames(b, `{"names":`, a.GetSet(), "")
+	} else {
+		b = appendString(b, `{"name":`, a.GetName())
+	}
+	b = appendString(b, `,"key":`, a.GetKey())
+	b = appendNumber(b, `,"waiting":true,"position":`, out.Position)
+	b = appendNumber(b, `,"queue_length":`, out.Holder.Waiters)
+	b = appendExpected(b, out.Expected)
+	b = appendMillis(b, `,"waited":`, out.Waited)
+	return append(appendGrace(b, out), '}')
+}
+
+// appendGrace appends how long the place stays without another request.
+func appendGrace(b []byte, out *locktable.Outcome) []byte {
+	return appendMillis(b, `,"keeps_place_for":`, out.Deadline.Sub(out.Now))
+}
+
+// appendLease appends ttl and expires_in, with a comma before each.
+func appendLease(b []byte, out *locktable.Outcome) []byte {
+	b = appendSeconds(b, `,"ttl":`, out.TTL)
+	return appendMillis(b, `,"expires_in":`, out.Deadline.Sub(out.Now))
+}
+
+// appendKind appends mode, and slots for a semaphore, with the time after which they come back if it is a rate.
+func appendKind(b []byte, m locktable.Mode, slots uint32, per time.Duration) []byte {
+	b = appendString(b, `,"mode":`, modeName(m))
+	if slots > 0 {
+		b = appendSlots(b, slots, per)
+	}
+	return b
+}
+
+func modeName(m locktable.Mode) string {
+	if m == locktable.Shared {
+		return "shared"
+	}
+	return "exclusive"
+}
+
+// appendOwner appends owner and metadata where they are not empty, each followed by a comma.
+func appendOwner(b []byte, owner, metadata string) []byte {
+	identity, owner := locktable.SplitOwner(owner)
+	for _, f := range [...]struct{ name, text string }{{`"identity":`, identity}, {`"owner":`, owner}, {`"metadata":`, metadata}} {
+		if f.text != "" {
+			b = append(appendString(b, f.name, f.text), ',')
+		}
+	}
+	return b
+}
+
+// appendSince appends the time of day at which something began.
+func appendSince(b []byte, since locktable.Time, clock *wallClock) []byte {
+	return appendWallTime(b, `"since":`, since, clock)
+}
+
+func appendLock(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
+	b = appendString(b, `{"name":`, l.Name)
+	b = appendBool(b, `,"held":`, l.NumHolders > 0)
+	if l.Slots > 0 {
+		b = appendSlots(b, l.Slots, l.Per)
+		b = appendNumber(b, `,"taken":`, l.Taken)
+	}
+	if l.Limited {
+		b = append(b, `,"limited":true`...)
+	}
+	b = appendHolders(b, l, clock)
+	b = appendQueue(b, l, clock)
+	if l.BlockedUntil > clock.now {
+		b = appendMillis(b, `,"blocked_for":`, l.BlockedUntil.Sub(clock.now))
+	}
+	b = appendExpected(b, l.Expected)
+	b = appendAsked(b, l.Ask, clock)
+	return append(b, '}')
+}
+
+func appendHolders(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
+	b = appendNumber(b, `,"holder_count":`, l.NumHolders)
+	return appendList(b, `,"holders":`, l.Holders, func(b []byte, h *locktable.HolderInfo) []byte { return appendHolder(b, h, clock) })
+}
+
+// appendHeld appends how and since when a lock is held, as of now.
+func appendHeld(b []byte, mode locktable.Mode, token uint64, since, now locktable.Time, clock *wallClock) []byte {
+	b = appendString(b, `"mode":`, modeName(mode))
+	b = appendNumber(b, `,"token":`, token)
+	b = append(b, ',')
+	b = appendSince(b, since, clock)
+	return appendMillis(b, `,"held_for":`, now.Sub(since))
+}
+
+func appendHolder(b []byte, h *locktable.HolderInfo, clock *wallClock) []byte {
+	b = append(b, '{')
+	b = appendHeld(appendOwner(b, h.Owner, h.Metadata), h.Mode, h.Token, h.Since, clock.now, clock)
+	b = appendSeconds(b, `,"ttl":`, h.TTL)
+	b = appendMillis(b, `,"expires_in":`, h.Deadline.Sub(clock.now))
+	return append(appendSetSize(appendPermits(b, h.Permits), h.Set), '}')
+}
+
+func appendQueue(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
+	b = appendNumber(b, `,"queue_length":`, l.NumWaiters)
+	return appendList(b, `,"queue":`, l.Waiters, func(b []byte, w *locktable.WaiterInfo) []byte { return appendWaiter(b, w, clock) })
+}
+
+func appendWaiter(b []byte, w *locktable.WaiterInfo, clock *wallClock) []byte {
+	b = appendOwner(append(b, '{'), w.Owner, w.Metadata)
+	b = appendString(b, `"mode":`, modeName(w.Mode))
+	b = appendNumber(b, `,"position":`, w.Position)
+	b = appendSince(append(b, ','), w.Since, clock)
+	b = appendMillis(b, `,"waited":`, clock.now.Sub(w.Since))
+	if w.WaitUntil != locktable.Never {
+		b = appendMillis(b, `,"gives_up_in":`, w.WaitUntil.Sub(clock.now))
+	}
+	b = appendPermits(b, w.Permits)
+	b = appendExpected(b, w.Expected)
+	return append(appendEnough(appendSetSize(b, w.Set), w.Enough), '}')
+}
+
+// appendSetSize appends how many locks a hold or place is on, if it is that of a set.
+func appendSetSize(b []byte, n int) []byte {
+	if n < 2 {
+		return b
+	}
+	return appendNumber(b, `,"set":`, n)
+}
+
+// appendEnough appends how many of its locks a place is for, if it is that of a pool.
+func appendEnough(b []byte, n int) []byte {
+	if n == 0 {
+		return b
+	}
+	return appendNumber(b, `,"count":`, n)
+}
+
+func appendSession(b []byte, id string, info *locktable.SessionInfo, clock *wallClock) []byte {
+	b = appendString(b, `{"id":`, id)
+	b = append(b, ',')
+	b = appendOwner(b, info.Owner, info.Metadata)
+	b = appendSince(b, info.Opened, clock)
+	b = appendSeconds(b, `,"ttl":`, info.TTL)
+	b = appendMillis(b, `,"expires_in":`, info.Deadline.Sub(clock.now))
+	b = appendNumber(b, `,"key_count":`, info.NumKeys)
+	b = appendList(b, `,"locks":`, info.Keys, func(b []byte, k *locktable.KeyInfo) []byte { return appendSessionKey(b, k, clock) })
+	return append(b, '}')
+}
+
+func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
+	b = appendString(b, `{"name":`, k.Lock)
+	b = appendBool(b, `,"held":`, k.Held)
+	if len(k.Names) > 0 {
+		b = appendEnough(appendNames(b, `,"names":`, k), k.Enough)
+	}
+	if k.Task {
+		b = append(b, `,"task":true`...)
+	} else {
+		b = appendKind(b, k.Mode, k.Slots, k.Permits.Per)
+		if len(k.Names) == 0 { // those of a set belong to several locks
+			b = appendPermits(b, k.Permits)
+		}
+	}
+	if k.Held {
+		b = appendNumber(b, `,"token":`, k.Token)
+	} else {
+		b = appendNumber(b, `,"position":`, k.Position)
+	}
+	b = append(b, ',')
+	b = appendSince(b, k.Since, clock)
+	b = appendExpected(b, k.Expected)
+	b = appendAsked(b, k.Ask, clock)
+	return append(b, '}')
+}
