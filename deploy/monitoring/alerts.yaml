@@ -73,3 +73,9 @@ groups:
         annotations:
           summary: "{{ $value }} locks with waiters have been held for longer than usual"
           description: The console and GET /v1/attention name the locks and their holders.
+      - alert: DoubleDutchCertificateExpiring
+        expr: doubledutch_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in less than 30 days"
+          description: Renew it as described in docs/operate/tls.md. No restart is needed.

@@ -106,3 +106,16 @@ tests:
             exp_annotations:
               summary: The node a is unreachable
               description: Another failure may lose the quorum. Restart the node, or replace it as described in docs/operate/membership.md.
+  - name: one certificate expires in 10 days, and another in 100
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_certificate_expiry_timestamp_seconds{job="locks", instance="a", use="peer"}', values: '864000x40'}
+      - {series: 'doubledutch_certificate_expiry_timestamp_seconds{job="locks", instance="a", use="server"}', values: '8640000x40'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: DoubleDutchCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, instance: a, use: peer}
+            exp_annotations:
+              summary: The peer certificate of a expires in less than 30 days
+              description: Renew it as described in docs/operate/tls.md. No restart is needed.

@@ -8,19 +8,17 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
+// actionlint is not a tool in a go.mod, because it needs an older YAML library than the other tools.
+const actionlint = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"
+
 // TestActionlint checks the workflows, and the action's metadata against the manual's example.
 func TestActionlint(t *testing.T) {
 	prereq.Tool(t, "shellcheck") // without it, actionlint silently skips the scripts
-	tool, err := exec.Command("go", "tool", "-C", filepath.Join(root, "tools/release"), "-n", "actionlint").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
 	repository := t.TempDir()
 	for _, dir := range []string{".github", "deploy/github"} {
 		if err := os.CopyFS(filepath.Join(repository, dir), os.DirFS(filepath.Join(root, dir))); err != nil {
@@ -35,7 +33,7 @@ func TestActionlint(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(repository, ".git"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	lint := exec.Command(strings.TrimSpace(string(tool)))
+	lint := exec.Command("go", "run", actionlint)
 	lint.Dir = repository
 	if out, err := lint.CombinedOutput(); err != nil {
 		t.Errorf("actionlint: %v\n%s", err, out)
