@@ -190,6 +190,7 @@ func ownLoopback() string {
 func (h *House) inPlace(script []string) string {
 	text := strings.Join(script, "\n") + "\n"
 	text = strings.ReplaceAll(text, "127.0.0.1:7333", h.Address)
+	text = strings.ReplaceAll(text, "cluster certs ", "cluster certs --host "+ownLoopback()+" ")
 	text = strings.ReplaceAll(text, "127.0.0.1:734", ownLoopback()+":734")
 	text = strings.ReplaceAll(text, "127.0.0.1:735", ownLoopback()+":735")
 	return strings.ReplaceAll(text, "bin/doubledutch", h.Program)

@@ -41,8 +41,13 @@ var documents = []struct {
 	path   string
 	blocks map[string]int
 }{
-	{"README.md", map[string]int{"sh": 3, "python": 1}},
-	{"docs/concepts/locks.md", map[string]int{"sh": 1}},
+	{"README.md", map[string]int{"sh": 2, "python": 1}},
+	{"docs/getting-started/quickstart.md", map[string]int{"sh": 4}},
+	{"docs/guides/cron.md", map[string]int{"sh": 1}},
+	{"docs/guides/multiple-locks.md", map[string]int{"sh": 2}},
+	{"docs/guides/rate-limiting.md", map[string]int{"sh": 3, "python": 1}},
+	{"docs/operate/cluster.md", map[string]int{"sh": 1}},
+	{"docs/operate/tls.md", map[string]int{"sh": 1}},
 	{"docs/reference/http-api.md", map[string]int{"sh": 7}},
 	{"docs/reference/text-api.md", map[string]int{"sh": 1}},
 	{"docs/clients/go.md", map[string]int{"go": 7}},
