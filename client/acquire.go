@@ -9,28 +9,30 @@ import (
 	"time"
 )
 
-// Lock acquires a lock, and waits for it as long as it takes, until ctx ends or the time of [Wait] has passed. The place in the
-// queue is kept over lost connections and failovers.
+// Lock acquires a lock. It waits until the lock is granted, ctx is done or the time given with
+// [Wait] has passed. The queue position survives lost connections and failovers.
 //
-// If it fails with an error that is [ErrHeld] or [ErrDeadlock] nothing is held, nor if it is [ErrUnavailable]. When ctx ends, or
-// the error is [ErrUnknown], what the servers may have granted meanwhile is given back in the background.
+// After [ErrHeld], [ErrDeadlock] or [ErrUnavailable], nothing is held. If ctx is done or the error
+// is [ErrUnknown], the client releases in the background whatever the server may have granted.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lease, error) {
 	return c.acquire(ctx, []string{name}, false, lockOptions{wait: -1}, options)
 }
 
-// TryLock acquires a lock if it is free, and does not wait: neither for its holder, nor for a server that is not there. If others hold it, or wait
-// for it, the error is [ErrHeld].
+// TryLock acquires a lock if it is free. If another client holds it or is waiting for it, the error
+// is [ErrHeld]. TryLock does not wait for an unreachable server either, unless [WithRetryTimeout]
+// was used.
 func (c *Client) TryLock(ctx context.Context, name string, options ...LockOption) (*Lease, error) {
 	return c.acquire(ctx, []string{name}, false, lockOptions{try: true}, options)
 }
 
-// LockAll acquires all of the locks or none, as one lease with one token, and waits for them like Lock. While it waits it holds none of
-// them, so that sets never deadlock among each other, in whatever order they name their locks.
+// LockAll atomically acquires all of the locks, as one lease with one fencing token. It waits like
+// [Client.Lock], and holds none of the locks while it waits, so multi-lock requests cannot deadlock
+// with each other, in whatever order they list their locks.
 func (c *Client) LockAll(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
 	return c.acquire(ctx, names, true, lockOptions{wait: -1}, options)
 }
 
-// TryLockAll acquires all of the locks if all are free.
+// TryLockAll is like [Client.LockAll], but returns [ErrHeld] instead of waiting.
 func (c *Client) TryLockAll(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
 	return c.acquire(ctx, names, true, lockOptions{try: true}, options)
 }
@@ -73,7 +75,7 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	a := c.newAcquiring(names, set, o)
 	if o.session != nil {
 		if o.session.client != c {
-			return nil, reject("the session is that of another client")
+			return nil, reject("the session belongs to another Client")
 		}
 		if err := o.session.keeper.believed(); err != nil {
 			return nil, err
@@ -84,7 +86,7 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 		switch {
 		case again:
 		case err != nil && anew < maxAnew && a.mayBeginAnew(err):
-			// The grant came, and its lifetime passed, before this program heard of it.
+			// The lock was granted and expired before the client learned of the grant.
 			anew++
 			a.body.Key, a.late, a.left = NewKey(), false, false
 		default:
@@ -93,10 +95,10 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	}
 }
 
-// maxAnew is how often an acquire begins again with a new key.
+// maxRestarts is how many times an acquire starts over with a new lock key.
 const maxAnew = 3
 
-// mayBeginAnew reports whether an acquire that lost what it was granted goes on with a new key.
+// mayRestart reports whether an acquire whose grant has expired should start over with a new key.
 func (a *acquiring) mayBeginAnew(err error) bool {
 	if a.o.key != "" || a.o.session != nil || a.waits.left() == 0 {
 		return false
@@ -105,7 +107,7 @@ func (a *acquiring) mayBeginAnew(err error) bool {
 	return a.late || errors.As(err, &p) && p.Code == "key_spent"
 }
 
-// acquiring is an acquire under way: a chain of requests with one key.
+// acquisition is an acquire in progress: a series of requests with the same lock key.
 type acquiring struct {
 	client *Client
 	o      *lockOptions
@@ -113,8 +115,8 @@ type acquiring struct {
 	path   string
 	body   acquireBody
 	waits  waiting
-	late   bool // the grant came too late to be handed to the caller
-	left   bool // the servers may have a place or a hold for the key
+	late   bool // the grant arrived too late to be returned to the caller
+	left   bool // the server may have a waiter or a lease for the lock key
 }
 
 func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiring {
@@ -132,7 +134,7 @@ func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiri
 	case o.session != nil:
 		a.body.Session, a.waits.ttl = o.session.id, o.session.keeper.ttl
 	case o.ttl == 0:
-		a.waits.ttl = DefaultTTL // it is the server's, and could be less
+		a.waits.ttl = DefaultTTL // the server's default applies, which could be lower
 	}
 	if !set {
 		a.body.lockKind = o.kindOf(names[0])
@@ -151,7 +153,7 @@ func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiri
 	return a
 }
 
-// ask makes one request: the first, or one that keeps the place in the queue.
+// poll sends one request: the first one, or a long poll that keeps the queue position.
 func (a *acquiring) ask(ctx, user context.Context) (l *Lease, again bool, err error) {
 	r := a.request()
 	var g granted
@@ -170,7 +172,7 @@ func (a *acquiring) ask(ctx, user context.Context) (l *Lease, again bool, err er
 		return l, false, err
 	case a.o.session != nil && res.usedUp():
 		a.o.session.skip()
-		a.left = true // the repetition finds out by the key what the first request did
+		a.left = true // the retry carries the same lock key, so it finds what the first request did
 		return nil, true, nil
 	}
 	a.left = a.left && res.err != nil || res.unsure
@@ -178,7 +180,8 @@ func (a *acquiring) ask(ctx, user context.Context) (l *Lease, again bool, err er
 	return nil, false, res.fault()
 }
 
-// request asks for the lock for the rest of the wait. After a slice of that, the server answers that it keeps the place.
+// request builds the next long poll. When the poll interval ends without a grant, the server
+// responds with the queue position.
 func (a *acquiring) request() *request {
 	body := a.body
 	r := &request{method: http.MethodPost, path: a.path, patience: a.client.config.patience, waits: &a.waits}
@@ -200,15 +203,18 @@ func (a *acquiring) reportPlace(g *granted) {
 	}
 }
 
-// giveUp gives back in the background what the acquire may have left: a place, or a hold that nobody knows of.
+// giveUp releases, in the background, any queue position or undelivered grant that the acquire may
+// have left on the server.
 func (a *acquiring) giveUp(user context.Context) {
 	if a.left && a.o.key == "" {
 		a.client.abandon(user, a.freeRequest())
 	}
 }
 
-// abandon releases what a request that was given up may have left behind. If the server finds nothing, abandon asks again, since that
-// request may still arrive. If the context of the caller has ended, the program may end soon, and abandon waits for the first answer.
+// abandon sends r in the background to release what an abandoned request may have left behind. If
+// the server finds nothing, abandon retries, because the abandoned request may still be in flight.
+// If the caller's context is done, the process may be about to exit, so abandon waits for the first
+// response.
 func (c *Client) abandon(user context.Context, r *request) {
 	answered := make(chan struct{})
 	begun := c.later(func(ctx context.Context) {
@@ -226,10 +232,11 @@ func (c *Client) abandon(user context.Context, r *request) {
 	}
 }
 
-// The first pause is shorter than the time that Close has.
+// abandonPauses are the delays between the retries of abandon. The first fits within Close's grace
+// period.
 var abandonPauses = []time.Duration{lastWord / 10, time.Second}
 
-// sleep is false if ctx ended first.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -241,7 +248,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// granted makes a lease of a grant.
+// granted turns a grant into a running lease.
 func (a *acquiring) granted(ctx, user context.Context, by *answer, g *granted) (*Lease, error) {
 	a.left = true
 	if err := a.client.sameCluster(ctx, by.from); err != nil {
@@ -303,7 +310,7 @@ func (a *acquiring) freeRequest() *request {
 	return r
 }
 
-// renew renews the hold.
+// renew sends one renewal for the lease.
 func (l *Lease) renew(ctx context.Context, until instant, use func(instant, *granted)) result {
 	return l.client.renewal(ctx, lockPath(l.names[0])+"/renew", keyBody{Key: l.key}, until, use)
 }
@@ -312,7 +319,7 @@ type keyBody struct {
 	Key string `json:"key"`
 }
 
-// renewal asks for a renewal, and passes the answer to use.
+// renewal sends a renewal, retrying until the given instant, and passes the response to use.
 func (c *Client) renewal(ctx context.Context, path string, body any, until instant, use func(instant, *granted)) result {
 	r := &request{
 		method: http.MethodPost, path: path, body: toJSON(body), until: until, patience: max(until.sub(c.clock.now()), 0),
@@ -330,7 +337,7 @@ func (c *Client) renewal(ctx context.Context, path string, body any, until insta
 func toJSON(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // all of them are structs and maps of texts and finite numbers
+		panic(err) // callers pass only structs and maps of strings and finite numbers
 	}
 	return b
 }

@@ -11,56 +11,59 @@ import (
 	"time"
 )
 
-// request is one thing that is asked of the cluster, however often and of whatever endpoint it takes. It must be harmless to
-// repeat.
+// request is one logical request to the cluster, which may be sent several times and to several
+// endpoints. It must be idempotent unless once is set.
 type request struct {
 	method, path string
 	query        string
-	body         []byte            // JSON; nil for none
-	key          string            // is sent as Lock-Key; empty: none
-	header       map[string]string // others, beside those that all requests have
+	body         []byte            // JSON; nil for no body
+	key          string            // the Lock-Key header, if not empty
+	header       map[string]string // additional headers
 
-	// answerIn is how long a server may wait for the lock before it answers.
+	// serverWait is how long the server may hold the request while it waits for a lock.
 	answerIn time.Duration
-	// until is the moment from which on an answer is useless; 0: there is none. The closer it is, the sooner another endpoint is asked.
+	// until is when a response stops being useful, or 0 if it never does. The closer it is, the
+	// sooner the call fails over to another endpoint.
 	until instant
-	// patience is how long to try; negative: until the context ends.
+	// retryTimeout is how long to retry. Negative means until the context is done.
 	patience time.Duration
-	// waits is the wait of the caller, which also bounds how long it tolerates an outage; nil: the request waits for nothing.
+	// waits is the caller's wait, which also bounds how long an outage is tolerated. It may be nil.
 	waits *waiting
-	// once: no endpoint is asked twice and, unless the request is a GET, none after one that may have carried it out.
+	// once sends the request to each endpoint at most once. Unless it is a GET, it is also not sent
+	// again after an attempt that may have taken effect.
 	once bool
 }
 
-// answer is the answer to a request that succeeded.
+// response is a 2xx response.
 type answer struct {
 	status int
 	body   []byte
-	sent   instant // when its request was sent
+	sent   instant // when the request was sent
 	from   *endpoint
 }
 
-// attempt is a request on its way to one endpoint.
+// attempt is one transmission of a request to one endpoint.
 type attempt struct {
 	to      *endpoint
 	sent    instant
 	cancel  context.CancelFunc
-	stalled bool // it took too long, but its answer counts if it still comes
-	// out is set before any part of the request can leave. Where that cannot be observed, it is set from the beginning.
+	stalled bool // the attempt has timed out, but a late response still counts
+	// out is set before any part of the request can be sent. If the transport does not report that
+	// moment, out is set from the start.
 	out   atomic.Bool
-	ended chan struct{} // closed at the end of the attempt
-	got   answer        // of a success
+	ended chan struct{} // closed when the attempt has finished
+	got   answer        // storage for the response, to save an allocation
 }
 
-// arrival is the result of an attempt.
+// attemptResult is the outcome of an attempt. Exactly one of response, problem and err is set.
 type arrival struct {
 	of      *attempt
-	answer  *answer  // of status 2xx
-	problem *Problem // of any other status
-	err     error    // there was no answer
+	answer  *answer  // a 2xx status
+	problem *Problem // any other status
+	err     error    // no response
 }
 
-// maxAnswer bounds what is read of one answer, in bytes.
+// maxResponse is the largest response body that is read, in bytes.
 const maxAnswer = 64 << 20
 
 // try sends r to one endpoint, once.
@@ -89,7 +92,8 @@ func (c *Client) try(ctx context.Context, r *request, a *attempt) arrival {
 	return a.answered(resp.StatusCode, resp, body)
 }
 
-// hear reads the answer to r from l, before by unless that is zero. err is the error of sending r, or nil. stop is what l.until returned.
+// readResponse reads the response to r from l, which must start before by unless by is zero. err is
+// the result of sending r, and stop is the result of l.closeOn.
 func (a *attempt) hear(l *line, r *request, by time.Time, err error, stop func() bool) arrival {
 	var status int
 	var resp *http.Response
@@ -111,7 +115,7 @@ func (a *attempt) hear(l *line, r *request, by time.Time, err error, stop func()
 
 func (a *attempt) failed(err error) arrival { return arrival{of: a, err: explain(a.to.base, err)} }
 
-// answered makes an arrival of an answer. For a success, resp may be nil.
+// responded classifies a response by its status. For a 2xx status, resp may be nil.
 func (a *attempt) answered(status int, resp *http.Response, body []byte) arrival {
 	if status/100 == 2 {
 		a.got = answer{status: status, body: body, sent: a.sent, from: a.to}
@@ -122,7 +126,7 @@ func (a *attempt) answered(status int, resp *http.Response, body []byte) arrival
 
 const userAgent = "doubledutch-go"
 
-// send makes the HTTP request and returns the answer with its body still to be read.
+// send sends r through net/http. The caller must read and close the response body.
 func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Response, error) {
 	target := to.base + r.path
 	if r.query != "" {
@@ -147,18 +151,18 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 		req.Header.Set("Lock-Key", r.key)
 	}
 	for name, value := range r.header {
-		req.Header[name] = []string{value} // spelled as it is: see Session.number
+		req.Header[name] = []string{value} // not canonicalized; see Session.number
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, err
 	}
-	resp.Request = req // the caller's own transport may have left it out
+	resp.Request = req // a custom transport may not have set it
 	return resp, nil
 }
 
-// mayHaveArrived reports whether the endpoint may have got the request of an attempt that failed with err. While the attempt is under way,
-// err is nil.
+// mayHaveArrived reports whether the endpoint may have received the request of an attempt that
+// failed with err. Pass nil for an attempt that is still in progress.
 func (a *attempt) mayHaveArrived(err error) bool {
 	var e *noAnswerError
 	return a.out.Load() && !(errors.As(err, &e) && e.unsent)

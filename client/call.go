@@ -10,39 +10,49 @@ import (
 	"time"
 )
 
-// result is how a request ended.
+// result is the outcome of a call.
 type result struct {
-	answer  *answer  // success, or
-	problem *Problem // the server's decision, or
-	err     error    // why the client gave up; problem is then the last refusal, if there was one
+	answer  *answer  // set on success
+	problem *Problem // the server's final rejection or, if err is set, its last temporary one
+	err     error    // why the client gave up
 
-	ended bool // err is the end of the context
+	ended bool // err says that the context is done
 
-	// unsure: an attempt other than the answered one may have taken effect, or may still do so.
+	// maybeApplied means that an attempt without a response may have taken effect, or still may.
 	unsure bool
 }
 
-// call is a request under way. It asks one endpoint after the other. If an endpoint does not answer in time, the call asks the next one,
-// and leaves the first attempt open. The first answer counts, since all attempts are the same request.
+// call is a request in progress. It implements retries and failover:
+//
+//  1. tryInline sends the first attempt on an idle connection, in the caller's goroutine. Most
+//     calls end here.
+//  2. Otherwise, run picks an endpoint, waits out its backoff, and starts an attempt in a new
+//     goroutine.
+//  3. If that attempt fails or times out, run returns to step 2. An attempt that timed out stays
+//     open, and the first final response from any attempt decides the call. That is safe because
+//     all attempts carry the same idempotent request.
+//
+// A call never reports that a request had no effect unless that is certain for every attempt.
 type call struct {
 	client  *Client
 	request *request
-	accept  func(body []byte) bool // refuses answers that cannot be read, which then count as none; may be nil
+	accept  func(body []byte) bool // reports whether a 2xx body is the expected one; may be nil
 	ctx     context.Context        //nolint:containedctx // of all its attempts in the background
 	arrive  chan arrival
-	open    []*attempt // under way, oldest first
-	cut     []*attempt // cancelled
-	first   attempt    // of tryHere
-	slow    *line      // the connection of the first attempt, if that is still open
-	unsure  bool       // an attempt that has ended may have taken effect
-	refusal *Problem   // the last one
+	open    []*attempt // in progress, oldest first
+	cut     []*attempt // cancelled to make room for newer attempts
+	first   attempt    // the attempt of tryInline
+	slow    *line      // the connection of the first attempt, if that attempt timed out
+	unsure  bool       // a finished attempt may have taken effect
+	refusal *Problem   // the most recent error response
 	over    instant    // when the call gives up
-	// failed says why an endpoint did not answer, or could not do it; nil as long as all goes well.
+	// failed holds the latest failure of each endpoint. It is nil until the first failure.
 	failed map[*endpoint]error
 }
 
-// do asks the cluster for r until a server has decided, the patience is used up, or ctx ends. It returns at once when ctx ends.
-// An answer for which accept returns an error counts as none; accept may be nil.
+// do sends r until a server gives a final response, the retry timeout expires or ctx is done, in
+// which case it returns immediately. A 2xx response that accept rejects counts as a lost response.
+// accept may be nil.
 func (c *Client) do(ctx context.Context, r *request, accept func(body []byte) bool) result {
 	if ctx.Err() != nil {
 		return result{err: endOf(ctx), ended: true}
@@ -60,8 +70,9 @@ func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
 	return k
 }
 
-// tryHere makes the first attempt in this goroutine, if a connection is open. Most requests need no more. If there is no answer at the time
-// by, or when it is time to ask another endpoint, run continues with the attempt.
+// tryInline makes the first attempt in the calling goroutine, if there is an idle connection. If no
+// response has arrived at the instant by, or when it is time to fail over, it leaves the attempt
+// open for run.
 func (k *call) tryHere(ctx context.Context, by instant) (done bool, res result) {
 	bearer := k.client.config.bearer()
 	to, pause := k.next()
@@ -94,10 +105,10 @@ func (k *call) tryHere(ctx context.Context, by instant) (done bool, res result) 
 	return k.receive(got)
 }
 
-// run makes attempts until one of them decides.
+// run makes attempts until one of them decides the call.
 func (k *call) run(ctx context.Context) result {
 	whole, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the attempts that are still open
+	defer cancel() // cancels the attempts that are still open
 	k.ctx, k.arrive = whole, make(chan arrival)
 	if l := k.slow; l != nil {
 		a := k.open[0]
@@ -126,13 +137,14 @@ func (k *call) run(ctx context.Context) result {
 				launch.Reset(k.request.answerIn + k.tryTimeout())
 				continue
 			}
-			k.stall() // the newest attempt took too long
+			k.stall() // the newest attempt has timed out
 		case got := <-k.arrive:
 			k.drop(got.of)
 			if done, res := k.receive(got); done {
 				return res
 			}
-			// While a newer attempt is under way, what became of an older one is no reason to hurry.
+			// While a newer attempt is in progress, the failure of an older one does not start
+			// another.
 			if to != nil || k.newestOpen() {
 				continue
 			}
@@ -142,7 +154,8 @@ func (k *call) run(ctx context.Context) result {
 	return k.giveUp()
 }
 
-// plan returns the endpoint to ask when launch fires; nil: no other endpoint is to be asked.
+// plan returns the next endpoint and sets launch to fire when it may be tried. It returns nil if
+// there is to be no further attempt.
 func (k *call) plan(launch *time.Timer) *endpoint {
 	to, pause := k.next()
 	if to == nil {
@@ -153,7 +166,7 @@ func (k *call) plan(launch *time.Timer) *endpoint {
 	return to
 }
 
-// receive reports whether got ends the call.
+// receive handles the result of an attempt and reports whether it decides the call.
 func (k *call) receive(got arrival) (bool, result) {
 	if a := got.answer; a != nil && k.accept != nil && !k.accept(a.body) {
 		got.answer, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
@@ -161,15 +174,15 @@ func (k *call) receive(got arrival) (bool, result) {
 	return k.judge(got)
 }
 
-// ended is the result when ctx has ended.
+// ended returns the result of a call whose context is done.
 func (k *call) ended(ctx context.Context) result {
 	res := k.giveUp()
 	res.err, res.ended = both(endOf(ctx), k.trouble()), true
 	return res
 }
 
-// end returns when the call gives up: when the patience is used up, or at the end of a bounded wait. Even a caller that does not wait gives
-// a server the time for an answer.
+// end returns when the call gives up: after the retry timeout, or at the end of a bounded wait.
+// Even a caller that does not wait allows the server one try timeout for its response.
 func (k *call) end() instant {
 	r, now, end := k.request, k.client.clock.now(), never
 	if r.patience >= 0 {
@@ -181,18 +194,18 @@ func (k *call) end() instant {
 	return end
 }
 
-// tryTimeout is how long an attempt may take beyond answerIn.
+// tryTimeout returns how long an attempt may take in addition to serverWait.
 func (k *call) tryTimeout() time.Duration {
 	d := k.client.config.try
 	if k.request.until != 0 {
 		d = min(d, max(k.left()/4, minTry))
 	}
-	// Endpoints that were not asked yet must get their turn.
+	// Leave time for the endpoints that have not been tried yet.
 	left := k.over.sub(k.client.clock.now()) - k.request.answerIn
 	return min(d, max(left/time.Duration(1+k.client.pool.count(k.isFresh)), minTry))
 }
 
-// maxCut is how many cancelled attempts are watched. Older ones may have taken effect.
+// maxCancelled is how many cancelled attempts are tracked. Older ones count as possibly applied.
 const maxCut = 16
 
 const (
@@ -200,10 +213,10 @@ const (
 	minPause = 10 * time.Millisecond
 )
 
-// left is the time until an answer is useless.
+// left returns the time until a response stops being useful.
 func (k *call) left() time.Duration { return k.request.until.sub(k.client.clock.now()) }
 
-// next chooses the endpoint to ask, and how long to wait before; nil if asking makes no sense.
+// next returns the endpoint to try and the delay before trying it, or nil if retrying is pointless.
 func (k *call) next() (*endpoint, time.Duration) {
 	if k.isHopeless() || k.isSpent() {
 		return nil, 0
@@ -232,13 +245,14 @@ func (k *call) stands(e *endpoint) standing {
 	return usual
 }
 
-// isFresh reports whether e was not asked yet.
+// isUntried reports whether this call has not yet tried e.
 func (k *call) isFresh(e *endpoint) bool {
 	return k.failed[e] == nil && !slices.ContainsFunc(k.open, func(a *attempt) bool { return a.to == e })
 }
 
-// askAgainUntil returns until when an endpoint that has failed may be asked again: until the end of the wait. If a server is there, but
-// cannot do it now, as in an election, it gets at least the time for an answer.
+// retryUntil returns how long a failed endpoint may be retried: until the end of the wait. A server
+// that is reachable but temporarily unavailable, as during an election, gets at least one try
+// timeout.
 func (k *call) askAgainUntil() instant {
 	over, bounded := k.request.waits.over()
 	if !bounded {
@@ -253,8 +267,9 @@ func (k *call) askAgainUntil() instant {
 	return over
 }
 
-// isHopeless reports whether all addresses are wrong, so that it is useless to try again. Renewals and releases are tried again in any
-// case, and so is an address that has worked before.
+// allMisconfigured reports whether every endpoint has failed permanently, so that retrying is
+// pointless. Renewals and releases are always retried, and so is an endpoint that has worked
+// before.
 func (k *call) isHopeless() bool {
 	return k.failed != nil && k.request.until == 0 && k.client.pool.all(func(e *endpoint) bool {
 		var why *noAnswerError
@@ -262,18 +277,18 @@ func (k *call) isHopeless() bool {
 	})
 }
 
-// isSpent reports whether a request that must not take effect twice may have done so once.
+// mustNotRetry reports whether a request that is not idempotent may already have taken effect.
 func (k *call) isSpent() bool {
 	return k.request.once && k.request.method != http.MethodGet && (k.unsure || len(k.open) > 0)
 }
 
-// launch sends the request once more.
+// launch starts another attempt.
 func (k *call) launch(to *endpoint) {
 	if most := max(2, k.client.pool.size()); len(k.open) >= most {
 		oldest := k.open[0]
 		oldest.cancel()
 		k.drop(oldest)
-		k.cut = append(k.cut, oldest) // its request may still leave
+		k.cut = append(k.cut, oldest) // its request may still be sent
 		if len(k.cut) > maxCut {
 			k.cut, k.unsure = k.cut[1:], true
 		}
@@ -284,7 +299,7 @@ func (k *call) launch(to *endpoint) {
 	k.background(a, func(ctx context.Context) arrival { return k.client.try(ctx, k.request, a) })
 }
 
-// background runs an attempt in a goroutine of its own.
+// background runs an attempt in a new goroutine.
 func (k *call) background(a *attempt, try func(ctx context.Context) arrival) {
 	ctx, cancel := context.WithCancel(k.ctx)
 	a.cancel, a.ended = cancel, make(chan struct{})
@@ -293,7 +308,7 @@ func (k *call) background(a *attempt, try func(ctx context.Context) arrival) {
 		defer cancel()
 		got := try(ctx)
 		if got.err != nil && ctx.Err() != nil {
-			return // cancelled: nobody wants the result
+			return // cancelled, so the call no longer wants the result
 		}
 		select {
 		case k.arrive <- got:
@@ -302,17 +317,17 @@ func (k *call) background(a *attempt, try func(ctx context.Context) arrival) {
 	})
 }
 
-// stall gives up on the newest attempt, but leaves it open.
+// stall marks the newest attempt as timed out, but leaves it open.
 func (k *call) stall() {
 	newest := k.open[len(k.open)-1]
 	newest.stalled = true
 	k.client.pool.stalled(newest.to)
 	k.client.dropIdle(newest.to)
-	k.client.log.Debug("an endpoint does not answer; another one is asked", "endpoint", newest.to.base)
+	k.client.log.Debug("doubledutch client: endpoint timed out; trying another", "endpoint", newest.to.base)
 	k.fail(newest.to, explain(newest.to.base, errNoAnswer))
 }
 
-// fail records why e is useless now.
+// fail records the latest failure of e.
 func (k *call) fail(e *endpoint, why error) {
 	if k.failed == nil {
 		k.failed = map[*endpoint]error{}
@@ -320,7 +335,7 @@ func (k *call) fail(e *endpoint, why error) {
 	k.failed[e] = why
 }
 
-// trouble is what is wrong with the endpoints that were asked; nil if nothing is.
+// failure returns the combined failures of the endpoints, or nil if there are none.
 func (k *call) trouble() error {
 	var all troubles
 	k.client.pool.all(func(e *endpoint) bool {
@@ -341,7 +356,7 @@ func (k *call) drop(a *attempt) {
 	k.open = slices.DeleteFunc(k.open, func(b *attempt) bool { return a == b })
 }
 
-// judge reports whether got ends the call, and tells the pool how the endpoint has answered.
+// classify reports whether got decides the call, and updates the endpoint's health in the balancer.
 func (k *call) judge(got arrival) (bool, result) {
 	a, pool := got.of, k.client.pool
 	switch {
@@ -355,7 +370,7 @@ func (k *call) judge(got arrival) (bool, result) {
 		k.fail(a.to, k.client.config.explainWithheld(got.err))
 		k.unsure = k.unsure || a.mayHaveArrived(got.err)
 		pool.failed(a.to, 0)
-		k.client.log.Debug("an endpoint failed", "error", got.err)
+		k.client.log.Debug("doubledutch client: request to endpoint failed", "error", got.err)
 		return false, result{}
 	}
 	k.refusal = got.problem
@@ -368,23 +383,23 @@ func (k *call) judge(got arrival) (bool, result) {
 		k.unsure = true
 	}
 	pool.failed(a.to, got.problem.RetryAfter)
-	k.client.log.Debug("an endpoint cannot do it now", "endpoint", a.to.base, "error", got.problem)
+	k.client.log.Debug("doubledutch client: endpoint is temporarily unavailable", "endpoint", a.to.base, "error", got.problem)
 	return false, result{}
 }
 
-// isUnsure ends all attempts but the answered one, and tells whether one of them may take effect.
+// cancelRest cancels all remaining attempts, and reports whether any attempt may have taken effect.
 func (k *call) isUnsure() bool {
 	for _, a := range slices.Concat(k.open, k.cut) {
 		a.cancel()
 		if !a.out.Load() {
-			<-a.ended // soon; before that, the request can still leave
+			<-a.ended // returns quickly; until then, the request could still be sent
 		}
 	}
 	out := func(a *attempt) bool { return a.mayHaveArrived(nil) }
 	return k.unsure || slices.ContainsFunc(k.open, out) || slices.ContainsFunc(k.cut, out)
 }
 
-// giveUp ends the call without a decision.
+// giveUp ends the call without a final response.
 func (k *call) giveUp() result {
 	why := k.trouble()
 	if why == nil {
@@ -393,7 +408,7 @@ func (k *call) giveUp() result {
 	return result{problem: k.refusal, err: why, unsure: k.isUnsure()}
 }
 
-// endOf says why ctx ended: with the client, or as its owner wanted.
+// contextError returns why ctx is done: because the client was closed, or for the caller's reason.
 func endOf(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, ErrClosed) || errors.Is(cause, errNoAnswer) {
@@ -405,13 +420,13 @@ func endOf(ctx context.Context) error {
 	return both(ctx.Err(), cause)
 }
 
-// usedUp reports whether the session has refused the number of the request, because it is too old or belongs to another request. With
-// another number, the request can be repeated.
+// sequenceRejected reports whether the session rejected the request's sequence number as too old or
+// as belonging to another request. The request can be retried with a new number.
 func (r *result) usedUp() bool {
 	return r.answer == nil && r.err == nil && (r.problem.Code == "request_too_old" || r.problem.Code == "request_mismatch")
 }
 
-// fault is the error of a result that is no success.
+// asError returns the error for a result, or nil if it is a success.
 func (r *result) fault() error {
 	switch {
 	case r.answer != nil:
@@ -426,7 +441,8 @@ func (r *result) fault() error {
 	return both(ErrUnavailable, r.err)
 }
 
-// ask is do for requests that change nothing, whose answer is decoded into into.
+// query is do for a request without lasting effects. It decodes the response, which must have the
+// named field, into into.
 func (c *Client) ask(ctx context.Context, r *request, field string, into any) error {
 	ctx, end, err := c.begin(ctx)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Claim is the permission to work on a task, while it lasts. It renews itself. [Client.Claim] returns it, and the function that is given to
-// [Client.Once] gets it.
+// Claim is the exclusive right to work on a task. Like a lease, it is renewed in the background.
+// [Client.Claim] returns a claim, and [Client.Once] passes one to its function.
 type Claim struct {
 	client *Client
 	name   string
@@ -19,33 +19,36 @@ type Claim struct {
 	token  uint64
 	keeper *keeper
 
-	// Attempt counts the attempts of this run, from 1 on.
+	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
-	// LastError is what went wrong in the attempt before, if there was one.
+	// LastError is the error of the previous attempt, if there was one.
 	LastError string
-	// SlotStart and SlotEnd are those of the slot of the schedule, by the cluster's calendar; zero without a schedule.
+	// SlotStart and SlotEnd are the period of the scheduled run, by the cluster's wall clock. They
+	// are zero for a task without a schedule.
 	SlotStart, SlotEnd time.Time
 }
 
-// Name is the name of the task.
+// Name returns the name of the task.
 func (c *Claim) Name() string { return c.name }
 
-// Token is the fencing token of this attempt, greater than that of all before.
+// Token returns the fencing token of this attempt, which is greater than those of all earlier ones.
 func (c *Claim) Token() uint64 { return c.token }
 
-// Key is the secret that the claim is held by: whoever has it can renew, complete and fail it.
+// Key returns the secret that proves ownership of the claim. Anyone who has it can renew, complete
+// or fail the claim.
 func (c *Claim) Key() string { return c.body.Key }
 
-// Remaining is for how long the claim can be relied on if no further renewal succeeds; 0 once it is lost.
+// Remaining returns how long the claim stays valid without a further renewal, or 0 once it has
+// ended.
 func (c *Claim) Remaining() time.Duration { return c.keeper.remaining() }
 
-// Err is nil as long as the claim can be relied on, by the clock at this moment.
+// Err returns nil as long as the claim is valid. It checks the clock on every call.
 func (c *Claim) Err() error { return wrap(c.String(), c.keeper.believed()) }
 
-// String names the task, without the key.
+// String describes the claim without revealing its key.
 func (c *Claim) String() string { return "task " + quoteNames([]string{c.name}) }
 
-// GoString is String: the key is not to be printed by accident.
+// GoString is the same as String, so that %#v does not print the key.
 func (c *Claim) GoString() string { return c.String() }
 
 type renewTaskBody struct {
@@ -57,9 +60,9 @@ func (c *Claim) renew(ctx context.Context, until instant, use func(instant, *gra
 	return c.client.renewal(ctx, taskPath(c.name)+"/renew", renewTaskBody{Key: c.body.Key}, until, use)
 }
 
-// Progress lets others read how far the task is: at most 16 KiB of text. It also renews the claim.
+// Progress publishes a progress report of at most 16 KiB. It also renews the claim.
 func (c *Claim) Progress(ctx context.Context, text string) error {
-	return wrap("tell progress", c.progress(ctx, text))
+	return wrap("report progress", c.progress(ctx, text))
 }
 
 func (c *Claim) progress(ctx context.Context, text string) error {
@@ -73,27 +76,28 @@ func (c *Claim) progress(ctx context.Context, text string) error {
 	return res.fault()
 }
 
-// Complete ends a claim of [Client.Claim]: the task is done, and the result, of at most 16 KiB, is for all who ask.
+// Complete ends a claim from [Client.Claim] and marks the task as done. The result, at most 16 KiB,
+// is returned to every later caller.
 func (c *Claim) Complete(ctx context.Context, result string) error {
 	defer c.end()
 	return wrap("complete "+c.String(), c.complete(ctx, result))
 }
 
-// Fail ends a claim of [Client.Claim]: the attempt has failed because of why, which must not be nil. Then the same happens as if the
-// function of [Client.Once] had returned why.
+// Fail ends a claim from [Client.Claim] and records the attempt as failed. It has the same effect
+// as returning why, which must not be nil, from the function of [Client.Once].
 func (c *Claim) Fail(ctx context.Context, why error) error {
 	defer c.end()
 	return wrap("fail "+c.String(), c.failed(ctx, why))
 }
 
-// The server takes texts up to this many bytes.
+// maxTaskText is the server's limit for results, errors and progress reports, in bytes.
 const maxTaskText = 16 << 10
 
 // complete reports that the task is done.
 func (c *Claim) complete(ctx context.Context, text string) error {
 	res := c.report(ctx, "/complete", map[string]string{"key": c.body.Key, "result": text})
 	if res.answer == nil && res.err == nil && res.unsure && c.body.Keep != nil && *c.body.Keep == 0 && res.problem.Is(ErrLost) {
-		// If the server keeps no record, it answers a repeated completion like one of a lost claim.
+		// If no record is kept, the server cannot tell a retried completion from a lost claim.
 		return both(ErrUnknown, res.problem)
 	}
 	return res.fault()
@@ -101,8 +105,9 @@ func (c *Claim) complete(ctx context.Context, text string) error {
 
 var errDidNotReturn = errors.New("the function did not return")
 
-// failed reports that the attempt ended with why. If the task is to be done at most once, and why is not ErrNotDone, it gives the claim
-// back as lost: then nobody tries again before a person has looked.
+// failed reports that the attempt ended with the error why. For an at-most-once task, any error
+// other than ErrNotDone gives up the claim as lost, which blocks further attempts until an operator
+// has resolved the task.
 func (c *Claim) failed(ctx context.Context, why error) error {
 	if !c.body.AtMostOnce || errors.Is(why, ErrNotDone) {
 		return c.fail(ctx, why.Error())
@@ -111,20 +116,20 @@ func (c *Claim) failed(ctx context.Context, why error) error {
 	return res.fault()
 }
 
-// fail reports that the attempt failed.
+// fail reports an ordinary failure, after which another attempt may start.
 func (c *Claim) fail(ctx context.Context, why string) error {
 	res := c.report(ctx, "/fail", map[string]string{"key": c.body.Key, "error": clip(why)})
 	return res.fault()
 }
 
-// clip shortens and cleans a text so that the server accepts it.
+// sanitize removes control characters and truncates text, so that the server accepts it.
 func clip(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' {
 			return ' '
 		}
 		return r
-	}, text) // invalid UTF-8 becomes U+FFFD
+	}, text) // strings.Map replaces invalid UTF-8 with U+FFFD
 	if len(text) <= maxTaskText {
 		return text
 	}
@@ -135,13 +140,13 @@ func clip(text string) string {
 	return text[:end]
 }
 
-// report says how the attempt ended.
+// report sends the outcome of the attempt.
 func (c *Claim) report(ctx context.Context, verb string, body map[string]string) result {
 	return c.send(ctx, &request{method: http.MethodPost, path: taskPath(c.name) + verb, body: toJSON(body)}, isTaskReport)
 }
 
-// send ends the claim on the server, also if ctx has ended. Then the program may end soon, and send gives the servers only the time of a
-// last word. The claim is renewed meanwhile.
+// send sends a request that ends the claim, even if ctx is done. In that case the process may be
+// about to exit, so it waits only for shutdownGrace. The claim is still renewed meanwhile.
 func (c *Claim) send(ctx context.Context, r *request, accept func([]byte) bool) result {
 	ended := ctx.Err() != nil
 	ctx, end, err := c.client.begin(context.WithoutCancel(ctx))

@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// Client talks to the servers of one cluster. It is safe for use by many goroutines, and meant to be made once and kept.
+// Client is a client of one DoubleDutch cluster. It is safe for concurrent use; create one and
+// reuse it.
 type Client struct {
 	config config
 	http   *http.Client
@@ -24,42 +25,46 @@ type Client struct {
 	pool   *pool
 	log    *slog.Logger
 
-	// ctx ends with Close; all that runs in the background runs under it.
+	// ctx is cancelled at the end of Close. All background work runs under it.
 	ctx context.Context //nolint:containedctx // the client's own life
 	end context.CancelCauseFunc
-	// ending ends when Close begins: from then on the client only gives back holds.
+	// closing is cancelled at the start of Close. From then on, the client only sends releases.
 	ending context.Context //nolint:containedctx // the life of operations
 	stop   context.CancelCauseFunc
 
-	// operations counts the calls of the program, returning the releases in the background, running all attempts and renewals.
+	// These count the application's calls, the background releases, and all attempts and renewals.
 	operations, returning, running *group
 
-	traced  bool          // the client's own transport is in use, which tells when a request can have left
-	meeting sync.Once     // begins to ask the endpoints for their clusters
-	met     chan struct{} // closed when the endpoints have answered, or their time is over
+	// the client uses its own transport, which reports when a request may have been sent
+	traced  bool
+	meeting sync.Once     // starts fetching the cluster ID of each endpoint
+	met     chan struct{} // closed when all endpoints have reported their cluster ID or timed out
 
-	idle func() // closes idle connections, if they are ours
+	idle func() // closes the client's own connections
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	closed  bool
-	leases  map[*keeper]struct{} // that the program relies on
-	watched bool                 // watch runs
-	newest  uint64               // the last number of an operation
-	// underWay ends the contexts of operations, by their numbers.
+	leases  map[*keeper]struct{} // the valid leases, sessions and task claims
+	watched bool                 // monitorSuspend is running
+	newest  uint64               // ID of the most recent operation
+	// cancels holds the cancel function of each operation in progress, by ID.
 	underWay map[uint64]context.CancelCauseFunc
 }
 
-// New makes a client for the cluster with the given endpoints (such as "http://10.0.0.1:7333"; more than one of the same
-// cluster, so that one that fails can be replaced by the next). It sends nothing yet.
+// New returns a client for the cluster with the given endpoints, such as "http://10.0.0.1:7333".
+// List several nodes of the same cluster so that the client can fail over. New sends no request.
 //
-// The environment adds what the program leaves out:
+// Environment variables supply the settings that the application leaves out:
 //
-//   - DOUBLEDUTCH_SERVER has the endpoints, with commas between them. Without it, http://127.0.0.1:7333 is used.
-//   - DOUBLEDUTCH_API_KEY has the API key, or DOUBLEDUTCH_API_KEY_FILE the name of a file with it. See [WithAPIKey].
-//   - DOUBLEDUTCH_CA_CERT is the name of a file with the certificates to trust, for https endpoints without [WithTLSConfig] or
-//     [WithHTTPClient].
+//   - DOUBLEDUTCH_SERVER is a comma-separated list of endpoints. The default is
+//     http://127.0.0.1:7333.
+//   - DOUBLEDUTCH_API_KEY is the API key, or DOUBLEDUTCH_API_KEY_FILE the path of a file that
+//     contains it. See [WithAPIKey].
+//   - DOUBLEDUTCH_CA_CERT is the path of a file with the CA certificates to trust. It applies to
+//     https endpoints unless [WithTLSConfig] or [WithHTTPClient] is used.
 //
-// If DOUBLEDUTCH_SERVER is set, the key and the certificates are only for the servers that it names.
+// If DOUBLEDUTCH_SERVER is set, the API key and the certificates from the environment are used only
+// for the servers that it lists. localhost, 127.0.0.1 and [::1] count as the same host.
 func New(endpoints []string, options ...Option) (*Client, error) {
 	cfg := config{
 		try: DefaultTryTimeout, patience: DefaultPatience, margin: -1, owner: defaultOwner(),
@@ -71,7 +76,7 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 		}
 	}
 	if cfg.http != nil && cfg.tls != nil {
-		return nil, errors.New("doubledutch: WithTLSConfig does not go with WithHTTPClient")
+		return nil, errors.New("doubledutch: WithTLSConfig cannot be combined with WithHTTPClient; configure TLS in the HTTP client's transport")
 	}
 	servers, err := readServers(endpoints)
 	if err != nil {
@@ -95,7 +100,7 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 	return c, nil
 }
 
-// httpClient returns the client to use, and what closes its idle connections.
+// httpClient returns the HTTP client to use, and a function that closes its idle connections.
 func httpClient(cfg *config) (*http.Client, func()) {
 	h, idle := &http.Client{}, func() {}
 	if cfg.http != nil {
@@ -117,9 +122,10 @@ func transport(cfg *tls.Config) *http.Transport {
 		TLSHandshakeTimeout:   10 * time.Second,
 		ForceAttemptHTTP2:     true,
 		MaxIdleConnsPerHost:   64,
-		IdleConnTimeout:       45 * time.Second, // the server closes after 60
+		IdleConnTimeout:       45 * time.Second, // the server closes idle connections after 60 s
 		ExpectContinueTimeout: time.Second,
-		// A cancelled request does not close the connection of HTTP/2; a dead one must be noticed otherwise.
+		// Cancelling a request does not close its HTTP/2 connection, so pings must detect a dead
+		// one.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: DefaultTryTimeout, PingTimeout: DefaultTryTimeout},
 	}
 	return t
@@ -141,9 +147,14 @@ func defaultOwner() string {
 	return fmt.Sprintf("%.100s@%.100s#%d", filepath.Base(os.Args[0]), host, os.Getpid())
 }
 
-// Close ends all renewals, and the contexts of all leases and sessions, with the cause [ErrClosed]. It releases no lock, since the work
-// that a lock protects may still go on: the server keeps the lock until its ttl has passed. Unlock before Close what is to be free sooner.
-// Close returns when no goroutine of the client is left. Releases that are under way get a second.
+// Close shuts the client down. It stops all renewals and cancels the contexts of all leases and
+// sessions with the cause [ErrClosed]. Waiting acquires leave their queues and fail with ErrClosed,
+// and so do all later calls.
+//
+// Close does not release any lock, because the work that the lock protects may still be running.
+// The server keeps the lock until its TTL expires; call Unlock before Close to free it sooner.
+// Releases that are in progress get one second to finish. Close returns when all of the client's
+// goroutines have exited.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	first := !c.closed
@@ -170,7 +181,8 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// begin starts an operation of a caller: its context ends with ctx, and with the client. end must be called when it is over.
+// begin starts an operation. The returned context is cancelled with ctx and when the client closes.
+// The caller must call end when the operation is over.
 func (c *Client) begin(ctx context.Context) (_ context.Context, end func(), _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,7 +193,7 @@ func (c *Client) begin(ctx context.Context) (_ context.Context, end func(), _ er
 	ctx, cancel := context.WithCancelCause(ctx)
 	c.newest++
 	number := c.newest
-	c.underWay[number] = cancel // costs less than a context.AfterFunc
+	c.underWay[number] = cancel // cheaper than context.AfterFunc
 	return ctx, func() {
 		c.mu.Lock()
 		delete(c.underWay, number)
@@ -191,7 +203,7 @@ func (c *Client) begin(ctx context.Context) (_ context.Context, end func(), _ er
 	}, nil
 }
 
-// endOperations ends the contexts of begin. No further one is added.
+// endOperations cancels all operations. The client is already closed, so no new one can start.
 func (c *Client) endOperations() {
 	c.mu.Lock()
 	all := slices.Collect(maps.Values(c.underWay))
@@ -201,7 +213,7 @@ func (c *Client) endOperations() {
 	}
 }
 
-// hold registers k, unless the client is closed.
+// register adds k to the valid leases. It returns false if the client is closed.
 func (c *Client) hold(k *keeper) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -217,18 +229,19 @@ func (c *Client) hold(k *keeper) bool {
 	return true
 }
 
-// letGo removes k.
+// unregister removes k from the valid leases.
 func (c *Client) letGo(k *keeper) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.leases, k)
 }
 
-// How often a client that holds something looks whether the machine has been suspended.
+// suspendCheckInterval is how often a client with leases checks whether the machine was suspended.
 const watchPause = time.Second
 
-// watch wakes the leases after the machine was suspended, since their timers have stood still. It ends soon after the last lease, and with
-// the client. before is what asleep returned when the watch began.
+// monitorSuspend wakes the leases after a system suspend, during which their timers did not run. It
+// returns soon after the last lease has ended, or when the client closes. before is the total
+// suspended time when monitoring started.
 func (c *Client) watch(before time.Duration) {
 	tick := time.NewTicker(watchPause)
 	defer tick.Stop()
@@ -249,7 +262,7 @@ func (c *Client) watch(before time.Duration) {
 	}
 }
 
-// holdsNothing reports whether there is no lease, so that the watch ends.
+// stopIfIdle reports whether there are no leases, and if so marks monitorSuspend as stopped.
 func (c *Client) holdsNothing() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -269,14 +282,15 @@ func (c *Client) wake() {
 	}
 }
 
-// lastWord is how long a program that is about to end may have to wait for a server.
+// shutdownGrace is how long a process that is about to exit may be delayed by waiting for a server.
 const lastWord = time.Second
 
-// heard waits until done is closed or ctx ends, but at least for the time of a last word: in a deferred call, ctx has often ended already,
-// and the program may end after it.
+// awaitDone waits until done is closed, and reports whether it was. It gives up when ctx is done,
+// but not before shutdownGrace has passed: in a deferred call ctx is often done already, and the
+// process may exit right afterwards.
 func heard(ctx context.Context, done <-chan struct{}) bool { return heardIn(ctx, done, lastWord) }
 
-// heardIn is heard with what is left of the time of a last word.
+// awaitDoneFor is awaitDone with only part of shutdownGrace left.
 func heardIn(ctx context.Context, done <-chan struct{}, left time.Duration) bool {
 	least := time.NewTimer(left)
 	defer least.Stop()
@@ -293,11 +307,11 @@ func heardIn(ctx context.Context, done <-chan struct{}, left time.Duration) bool
 	}
 }
 
-// giveBackFor is how long the client tries in the background to release a hold that nobody needs.
+// releaseTimeout is how long the client retries a release in the background.
 const giveBackFor = 5 * time.Second
 
-// later calls f in the background, with a context that ends after giveBackFor. Close waits for f. If the client is closed, later returns
-// false.
+// inBackground runs f in a goroutine, with a context that expires after releaseTimeout. Close waits
+// for f. If the client is already closed, inBackground does nothing and returns false.
 func (c *Client) later(f func(ctx context.Context)) bool {
 	if c.ctx.Err() != nil {
 		return false

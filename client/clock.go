@@ -2,11 +2,12 @@ package client
 
 import "time"
 
-// instant is a moment on the client's own clock: the time since the client was made. It never goes back, does not follow the
-// time of day, and, where the system tells, goes on while the machine is suspended, as leases do.
+// instant is a time on the client's monotonic clock, measured from the creation of the client.
+// Where the operating system supports it, the clock keeps running during a system suspend, as the
+// server's leases do.
 type instant time.Duration
 
-// Beyond every deadline.
+// never is later than every deadline.
 const never = instant(1<<63 - 1)
 
 func (i instant) add(d time.Duration) instant {
@@ -18,12 +19,12 @@ func (i instant) add(d time.Duration) instant {
 
 func (i instant) sub(j instant) time.Duration { return time.Duration(i - j) }
 
-// clock reads instants.
+// clock is the source of instants.
 type clock struct {
 	start time.Time
-	// asleep returns how long the machine has been suspended since it was booted, as far as that can be known.
+	// suspended returns the total time that the machine has been suspended since boot, if known.
 	asleep func() time.Duration
-	// before is what asleep returned at the start.
+	// before is the value of suspended at the start.
 	before time.Duration
 }
 
@@ -31,7 +32,8 @@ func newClock(asleep func() time.Duration) *clock {
 	return &clock{start: time.Now(), asleep: asleep, before: asleep()}
 }
 
-// Go's monotonic clock stands still while a Linux machine is suspended; what it missed is added.
+// now adds the suspended time, because Go's monotonic clock stops while a Linux machine is
+// suspended.
 func (c *clock) now() instant {
 	return instant(time.Since(c.start) + c.asleep() - c.before)
 }

@@ -7,14 +7,15 @@ import (
 	"unsafe"
 )
 
-// The numbers of the clocks, from linux/time.h.
+// Clock IDs from linux/time.h.
 const (
 	clockMonotonic = 1
 	clockBoottime  = 7
 )
 
-// asleep is readAsleep, but it saves the two system calls if the time of day has kept pace with the monotonic clock since the last reading: a
-// suspend makes them differ by its length. It reads again at least once a second.
+// suspended is a cached readSuspended. A suspend advances the wall clock but not the monotonic
+// clock, so the two system calls can be skipped while these clocks have advanced equally. The cache
+// is refreshed at least once a second regardless.
 func asleep() time.Duration {
 	now := time.Now()
 	ahead := now.Round(0).Sub(begun.Round(0)) - now.Sub(begun)
@@ -26,10 +27,11 @@ func asleep() time.Duration {
 	return r.asleep
 }
 
-// reading is one of the clocks.
+// reading is a cached result of readSuspended.
 type reading struct {
 	at     time.Time
-	ahead  time.Duration // of the time of day, since the program began, before the monotonic clock
+	// how far the wall clock has gained on the monotonic clock since process start
+	ahead  time.Duration
 	asleep time.Duration
 }
 
@@ -38,15 +40,16 @@ var (
 	lastReading atomic.Pointer[reading]
 )
 
-// readAsleep returns for how long the machine has been suspended since it was booted: the boot clock counts that time, the
-// monotonic one does not. It errs by the moment between two readings, and is 0 where there is no boot clock.
+// readSuspended returns the total time that the machine has been suspended since boot.
+// CLOCK_BOOTTIME counts that time and CLOCK_MONOTONIC does not. The result is off by the time
+// between the two readings, and is 0 if there is no boot clock.
 func readAsleep() time.Duration {
 	boot, ok := readClock(clockBoottime)
 	if !ok {
 		return 0
 	}
-	// Read second, so that a pause between the readings makes the difference too small rather than too large: no request counts as sent
-	// later than it was.
+	// Read the monotonic clock second. A pause between the readings then makes the difference too
+	// small rather than too large, so no request appears to have been sent later than it was.
 	monotonic, ok := readClock(clockMonotonic)
 	if !ok || boot < monotonic {
 		return 0

@@ -7,17 +7,18 @@ import (
 	"time"
 )
 
-// Two servers that know nothing of each other would both grant the same lock. A client that was given several addresses therefore asks each
-// of them once for the id of its cluster (GET /v1/cluster/id), and accepts no lock if the endpoints belong to different clusters. An
-// endpoint that did not answer is asked again when it grants something. A client with one address does not ask.
+// Two unrelated servers would both grant the same lock. A client with several endpoints therefore
+// fetches each endpoint's cluster ID once (GET /v1/cluster/id), and accepts no grant if the IDs
+// differ. An endpoint that did not respond is asked again when it grants something. A client with a
+// single endpoint skips the check.
 
-// meetFor is how long the first grant waits to hear the ids of endpoints that do not answer.
+// clusterProbeTimeout is how long the first grant waits for the IDs of unresponsive endpoints.
 const meetFor = time.Second
 
-// unnamed stands for the id of a server that is too old to send one.
+// noClusterID marks a server that is too old to report a cluster ID.
 const unnamed = "-"
 
-// meet begins to ask all endpoints for their cluster, once.
+// probeClusters starts fetching the cluster IDs of all endpoints, the first time it is called.
 func (c *Client) meet() {
 	if c.pool.size() == 1 {
 		return
@@ -35,7 +36,7 @@ func (c *Client) meet() {
 	})
 }
 
-// askCluster records the cluster of e, if e answers in time.
+// fetchClusterID records the cluster ID of e, if e responds in time.
 func (c *Client) askCluster(ctx context.Context, e *endpoint) {
 	ctx, cancel := context.WithTimeout(ctx, meetFor)
 	defer cancel()
@@ -53,7 +54,8 @@ func (c *Client) askCluster(ctx context.Context, e *endpoint) {
 	c.pool.join(e, said.ID)
 }
 
-// sameCluster refuses a grant of from if the endpoints belong to different clusters.
+// checkSameCluster rejects a grant from the endpoint from if the endpoints belong to different
+// clusters.
 func (c *Client) sameCluster(ctx context.Context, from *endpoint) error {
 	if c.pool.size() == 1 {
 		return nil
@@ -70,7 +72,7 @@ func (c *Client) sameCluster(ctx context.Context, from *endpoint) error {
 	if a, _ := c.pool.strangers(); a == "" {
 		return nil
 	}
-	// A cluster may have been created anew since it sent its id.
+	// A cluster may have been recreated since it reported its ID, so fetch all IDs again.
 	all := newGroup()
 	c.pool.all(func(e *endpoint) bool {
 		all.goes(func() { c.askCluster(ctx, e) })
@@ -78,12 +80,12 @@ func (c *Client) sameCluster(ctx context.Context, from *endpoint) error {
 	})
 	all.wait()
 	if a, b := c.pool.strangers(); a != "" {
-		return reject("%s and %s do not belong to one cluster, so that both would grant the same lock", a, b)
+		return reject("%s and %s belong to different clusters and could both grant the same lock; list the nodes of one cluster only", a, b)
 	}
 	return nil
 }
 
-// join records the cluster of e.
+// setCluster records the cluster ID of e.
 func (p *pool) join(e *endpoint, cluster string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,7 +98,7 @@ func (p *pool) clusterOf(e *endpoint) string {
 	return e.cluster
 }
 
-// strangers are two endpoints of different clusters; empty if there are none.
+// conflict returns two endpoints with different cluster IDs, or empty strings if there are none.
 func (p *pool) strangers() (a, b string) {
 	var known *endpoint
 	p.all(func(e *endpoint) bool {

@@ -5,9 +5,10 @@ import (
 	"errors"
 )
 
-// Do acquires a lock as [Client.Lock] does, calls f while it is held, and unlocks it. The context of f ends with ctx, and before anybody
-// else can have the lock. If the lease is lost before f has returned, the error is [ErrLost], whatever f returns: what f did at the end was
-// not protected, or only by the token.
+// Do acquires a lock like [Client.Lock], calls f, and unlocks. The context of f is cancelled with
+// ctx, and before any other client can acquire the lock. If the lease is lost before f returns, the
+// error is [ErrLost] whatever f returns, because the last part of f was protected at most by the
+// fencing token.
 func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context, lease *Lease) error, options ...LockOption) error {
 	l, err := c.Lock(ctx, name, options...)
 	if err != nil {
@@ -19,7 +20,7 @@ func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context
 func (l *Lease) do(ctx context.Context, f func(context.Context, *Lease) error) (err error) {
 	defer func() {
 		lost := l.Err()
-		// Also when f panics. The result of Do is that of f, not of the release.
+		// This also runs if f panics. Do returns the result of f, not that of the release.
 		_ = l.Unlock(ctx)
 		if lost != nil && !errors.Is(lost, ErrReleased) {
 			err = errors.Join(err, lost)

@@ -1,6 +1,7 @@
-// Package client is the Go client of DoubleDutch, a lock service. It depends on the standard library alone.
+// Package client is the Go client for DoubleDutch, a distributed lock service. It depends only on
+// the standard library.
 //
-//	c, err := client.New([]string{"http://10.0.0.1:7333", "http://10.0.0.2:7333", "http://10.0.0.3:7333"})
+//	c, err := client.New([]string{"http://10.0.0.1:7333", "http://10.0.0.2:7333"})
 //	...
 //	defer c.Close()
 //	lease, err := c.Lock(ctx, "database", client.TTL(30*time.Second))
@@ -8,55 +9,64 @@
 //	defer lease.Unlock(ctx)
 //	work(lease.Context(), lease.Token())
 //
-// Next to [Client.Lock] there are [Client.TryLock], [Client.LockAll] for many locks at once, [Client.LockAny] for any of them, [Client.Do],
-// which unlocks automatically, [Client.Open] for sessions, [Client.Once] for what must be done once on many machines, [Client.Campaign] for
-// elections, [Client.Watch] for events, and [Client.Get] and [Client.List] to look. [Client.Call] makes any other request of the HTTP
-// interface.
+// Besides [Client.Lock], there are [Client.TryLock], [Client.LockAll] for several locks at once,
+// [Client.LockAny] for a pool, [Client.Do], which unlocks automatically, [Client.Open] for
+// sessions, [Client.Once] for run-once tasks, [Client.Campaign] for leader election, [Client.Watch]
+// for events, and [Client.Get] and [Client.List] to inspect locks. [Client.Call] sends any other
+// request of the HTTP API.
 //
-// # What you can rely on
+// # Guarantees
 //
-// A lease is renewed in the background, at a third of its ttl, over whatever endpoint answers. As long as [Lease.Err] is nil and
-// [Lease.Context] has not ended, the lock is yours: nobody else is granted it. The context ends before the server can end the hold:
+// A lease is renewed in the background after each third of its TTL, through any endpoint that
+// responds. As long as [Lease.Err] is nil and [Lease.Context] is not done, no other client is
+// granted the lock. The context is cancelled before the server can expire the lease:
 //
-//	deadline = when the last acknowledged request was sent + the lifetime that it brought − 1 % − margin
+//	deadline = send time of the last acknowledged request + remaining TTL − 1% − margin
 //
-// by the monotonic clock; changes of the time of day do not matter. When a server says that the hold is gone, because an operator broke it,
-// the context ends at once. A lease that was lost never comes back.
+// The deadline uses the monotonic clock, so changes to the wall clock do not affect it. If a server
+// reports that the lease is gone, for example because an operator broke the lock, the context is
+// cancelled immediately. A lost lease never becomes valid again.
 //
-// Each acquire has a key, made by the client from a cryptographic source. A request whose answer was lost is sent again with the same key,
-// to another endpoint if need be, and has the effect of one: the same grant with the same token, or the same place in the queue.
+// Each acquire has a lock key, a random secret that the client generates. If a response is lost,
+// the client retries with the same key, on another endpoint if necessary. Retries are idempotent:
+// they return the same grant with the same fencing token, or keep the same queue position.
 //
-// If an endpoint does not answer in time, the client asks another one and avoids the first for a while. Errors of the network do not show,
-// as long as some endpoint answers within [WithPatience], or within the time of [Wait]. An address with the wrong scheme, or a certificate
-// that is not trusted, is an error at once.
+// If an endpoint does not respond in time, the client fails over to another one and avoids the
+// first for a while. Network errors are hidden as long as some endpoint responds within the retry
+// timeout ([WithRetryTimeout]) or the time given with [Wait]. An address with the wrong scheme or
+// an untrusted certificate fails immediately. Only a response from a DoubleDutch server counts as
+// success; a proxy's own page does not, whatever its status.
 //
-// A wait survives lost connections, restarts of servers and elections with its place, as long as some server is reached every
-// few seconds.
+// A waiter keeps its queue position across lost connections, server restarts and leader elections,
+// as long as it reaches some server every few seconds.
 //
-// The error of an operation says what is certain: [ErrHeld] and [ErrUnavailable] mean that nothing was acquired, [ErrUnknown] that it may
-// have been. The client tries for five seconds in the background to release what a failed acquire may have left behind. If it cannot, the
-// lock stays held until its ttl has passed.
+// Errors state what is certain: [ErrHeld] and [ErrUnavailable] mean that nothing was acquired, and
+// [ErrUnknown] that something may have been. In that case the client tries to release it in the
+// background for five seconds. If that fails too, the lock stays held until its TTL expires.
 //
-// No goroutine is left when the leases are unlocked, the sessions ended, and the client closed.
+// Once all leases are unlocked, all sessions ended and the client closed, no goroutine remains.
 //
-// # What you cannot
+// # Limitations
 //
-// The end of a context stops nothing automatically. Your work must watch the context of its lease, and stop within the margin
-// ([WithMargin]). A program that is paused (a garbage collector, a debugger, a stopped or migrated virtual machine) between a look at the
-// lease and the write that it protects, writes too late, whatever the client does. Where that must not happen, send [Lease.Token] with each
-// write, and let the resource refuse tokens lower than the highest it has seen.
+// Cancelling a context does not stop your code. The protected work must watch the lease's context
+// and stop within the margin ([WithMargin]). A process that is paused between checking the lease
+// and writing (by garbage collection, a debugger or a virtual machine migration) writes too late,
+// and no client can prevent that. Where this matters, send the fencing token, [Lease.Token], with
+// each write, and have the resource reject tokens lower than the highest that it has seen.
 //
-// The clocks of client and server may differ in their rate by 1 %. On Linux, time that the machine was suspended counts, and the context of
-// a lease that ran out meanwhile ends within a second after it; [Lease.Err], [Lease.Remaining] and [Lease.Deadline] are right at once. On
-// other systems the client does not notice a suspend.
+// The clock rates of client and server may differ by up to 1%. On Linux, time spent in system
+// suspend counts against the lease: [Lease.Err], [Lease.Remaining] and [Lease.Deadline] are correct
+// immediately after the resume, and the context of an expired lease is cancelled within a second.
+// On other systems the client does not detect a suspend.
 //
-// A ttl is how long others wait when this program dies. With much less than three seconds, a lease does not survive a failover: the program
-// loses it, safely.
+// The TTL is how long other clients wait if this process dies. A lease with a TTL much below three
+// seconds does not survive a leader failover; the application then loses it, safely.
 //
 // # Contexts
 //
-// The context that is given to Lock bounds the acquiring. It does not bound the lease: [Lease.Context] has its values, and not its end. The
-// context that is given to Unlock bounds how long you wait to hear that it is done; it is done also if the context has ended. A context that ends
-// with a signal is therefore right for both. An operation whose context has ended takes up to a second to give back what it has left behind, so that
-// nothing of it outlives the program.
+// The context passed to Lock bounds the acquire, not the lease: [Lease.Context] inherits its values
+// but not its cancellation. The context passed to Unlock bounds how long Unlock waits for the
+// confirmation; the release is sent even if that context is already done. A context from
+// [os/signal.NotifyContext] therefore suits both. An operation whose context is done takes up to a
+// second to release what it has left on the server, so that nothing outlives the process.
 package client

@@ -6,22 +6,24 @@ import (
 	"time"
 )
 
-// DefaultTermTTL is how long a leader that fell silent stays leader, unless [TTL] says otherwise.
+// DefaultTermTTL is how long an unresponsive leader keeps its leadership, unless [TTL] is used.
 const DefaultTermTTL = 10 * time.Second
 
-// Leadership is an election that was won: a lease on the lock of its name. It is lost like any lease; stop working as the leader then.
+// Leadership is a won election: a lease on the lock with the election's name. It can be lost like
+// any lease, and the application must then stop acting as the leader.
 type Leadership struct{ *Lease }
 
-// Leader is who leads, for others.
+// Leader describes the current leader of an election.
 type Leader struct {
 	Owner string
-	Value string // what it said of itself when it campaigned
-	Token uint64 // of its term; greater than that of every term before
+	Value string // the value that the leader passed to Campaign
+	Token uint64 // the fencing token of the term, greater than those of all earlier terms
 	Since time.Time
 }
 
-// Campaign waits until it is elected. Others can read value, such as the address of the leader. An election is a lock: the queue is
-// served in order, and the options, errors and guarantees are those of [Client.Lock].
+// Campaign waits until this client is elected. It publishes value, such as the leader's address, to
+// observers. An election is a lock: candidates are elected in FIFO order, and the options, errors
+// and guarantees are those of [Client.Lock].
 func (c *Client) Campaign(ctx context.Context, name, value string, options ...LockOption) (*Leadership, error) {
 	o := append([]LockOption{TTL(DefaultTermTTL)}, options...)
 	l, err := c.Lock(ctx, name, append(o, Metadata(value))...)
@@ -31,10 +33,10 @@ func (c *Client) Campaign(ctx context.Context, name, value string, options ...Lo
 	return &Leadership{l}, nil
 }
 
-// Resign ends the leadership, like [Lease.Unlock]; the next one leads at once.
+// Resign ends the leadership like [Lease.Unlock]. The next candidate takes over immediately.
 func (l *Leadership) Resign(ctx context.Context) error { return l.Unlock(ctx) }
 
-// Leader returns the leader. If nobody leads, the error is [ErrNoLeader].
+// Leader returns the current leader, or [ErrNoLeader] if there is none.
 func (c *Client) Leader(ctx context.Context, name string) (*Leader, error) {
 	l, err := c.leader(ctx, name)
 	switch {
@@ -46,7 +48,7 @@ func (c *Client) Leader(ctx context.Context, name string) (*Leader, error) {
 	return l, nil
 }
 
-// leader is nil if nobody leads.
+// leader returns the current leader, or nil if there is none.
 func (c *Client) leader(ctx context.Context, name string) (*Leader, error) {
 	info, err := c.Get(ctx, name)
 	if err != nil || len(info.Holders) == 0 {
@@ -56,13 +58,14 @@ func (c *Client) leader(ctx context.Context, name string) (*Leader, error) {
 	return &Leader{Owner: h.Owner, Value: h.Metadata, Token: h.Token, Since: h.Since}, nil
 }
 
-// Observe returns the present leader, and then each new one, until ctx ends; nil stands for nobody. It may leave out short terms. It ends
-// after the first error, which is that of [Client.Watch] or [Client.Get].
+// Observe yields the current leader and then each new one, until ctx is done. A nil leader means
+// that there is none. Very short terms may be skipped. The sequence ends after the first error,
+// which comes from [Client.Watch] or [Client.Get].
 func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, error] {
 	return func(yield func(*Leader, error) bool) {
 		var last *Leader
 		first := true
-		// The stream begins before the first look, so that nothing is missed in between.
+		// The stream starts before the first read, so no change can be missed in between.
 		for event, err := range c.Watch(ctx, OfLock(name)) {
 			if err != nil {
 				yield(nil, err)
@@ -70,7 +73,7 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, er
 			}
 			switch event.Kind {
 			case "queued", "cancelled", "timed_out", "asked":
-				continue // these do not change the leader
+				continue // these events do not change the leader
 			}
 			now, err := c.leader(ctx, name)
 			if err != nil {

@@ -7,30 +7,31 @@ import (
 	"time"
 )
 
-// endpoint is one server of the cluster, or a proxy in front of it.
+// endpoint is one node of the cluster, or a proxy in front of the cluster.
 type endpoint struct {
-	base  string // scheme://host[:port][/path], without a slash at the end
-	lines *lines // nil: requests to it go through net/http
+	base  string // scheme://host[:port][/path], without a trailing slash
+	lines *lines // nil if requests go through net/http
 
-	// Guarded by the mutex of the pool.
-	failures   int     // in a row
-	answered   bool    // it has answered as a DoubleDutch server before
-	badUntil   instant // it is not asked before
-	cluster    string  // its id; empty: not known yet
-	avoidUntil instant // until then others are preferred, if they can be asked soon
+	// The fields below are guarded by the balancer's mutex.
+	failures   int     // consecutive failures
+	answered   bool    // it has responded as a DoubleDutch server before
+	badUntil   instant // end of its backoff
+	cluster    string  // cluster ID; empty until known
+	avoidUntil instant // until then, other endpoints are preferred if they are available soon
 }
 
-// pool knows how the endpoints have answered lately. All requests of a client share it, so that only one of them loses time with an
-// endpoint that is down.
+// balancer tracks the health of the endpoints and picks one for each attempt. All requests of a
+// client share it, so that only one of them loses time on an endpoint that is down.
 type pool struct {
 	clock *clock
 
-	mu        sync.Mutex // guards what follows, and the endpoints' state
+	mu        sync.Mutex // guards the fields below and the state of the endpoints
 	endpoints []*endpoint
-	preferred int // the last that answered well
+	preferred int // index of the endpoint that most recently responded
 }
 
-// newPool begins with a random endpoint, so that clients spread over the cluster. There must be at least one.
+// newBalancer initially prefers a random endpoint, which spreads clients across the cluster. bases
+// must not be empty.
 func newPool(bases []string, clock *clock) *pool {
 	p := &pool{clock: clock}
 	for _, base := range bases {
@@ -40,7 +41,8 @@ func newPool(bases []string, clock *clock) *pool {
 	return p
 }
 
-// connect gives the endpoints lines, where that is possible. It returns a function that calls end and closes idle lines.
+// connect gives each endpoint a connection pool, where possible. It returns a function that calls
+// end and closes the pools.
 func (p *pool) connect(end func()) func() {
 	for _, e := range p.endpoints {
 		e.lines = newLines(e.base)
@@ -53,16 +55,16 @@ func (p *pool) connect(end func()) func() {
 	}
 }
 
-// standing is what a request knows of an endpoint.
+// endpointState is how one call has used an endpoint so far.
 type standing int
 
 const (
 	usual standing = iota
-	busy           // it is being asked already: others are preferred
-	fresh          // it was not asked yet, and is to be without a pause
+	busy           // an attempt is in progress, so other endpoints are preferred
+	fresh          // not tried yet, and to be tried regardless of its backoff
 )
 
-// pick returns the endpoint to ask next, and how long to wait before.
+// pick returns the endpoint to try next, and the delay before trying it.
 func (p *pool) pick(stands func(*endpoint) standing) (*endpoint, time.Duration) {
 	now := p.clock.now()
 	p.mu.Lock()
@@ -90,14 +92,15 @@ func (p *pool) pick(stands func(*endpoint) standing) (*endpoint, time.Duration) 
 	return best, pause
 }
 
-// How much longer a request waits for another endpoint, rather than ask one that is busy or did not answer lately.
+// How much longer a request would rather wait for another endpoint than use one that is busy or has
+// recently timed out.
 const (
 	busyCost  = time.Second
 	avoidCost = 2 * time.Second
-	freshLead = time.Hour // more than all other costs
+	freshLead = time.Hour // outweighs all other costs
 )
 
-// ok notes that e answered as it should.
+// ok records a proper response from e.
 func (p *pool) ok(e *endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,12 +115,12 @@ func (p *pool) ok(e *endpoint) {
 const (
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = 2 * time.Second
-	// An endpoint that did not answer at all is avoided for longer: each try costs the time that it takes to find out.
+	// An endpoint that timed out is avoided for longer, because each attempt on it costs a timeout.
 	minAvoid = 5 * time.Second
 	maxAvoid = 30 * time.Second
 )
 
-// failed notes that e failed, or asked to be left alone for a while.
+// failed puts e into backoff, for at least retryAfter.
 func (p *pool) failed(e *endpoint, leaveAlone time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,7 +129,7 @@ func (p *pool) failed(e *endpoint, leaveAlone time.Duration) {
 	e.badUntil = max(e.badUntil, p.clock.now().add(later(pause)))
 }
 
-// stalled notes that e took a request and did not answer it.
+// stalled records that e accepted a request and did not respond in time.
 func (p *pool) stalled(e *endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,7 +138,7 @@ func (p *pool) stalled(e *endpoint) {
 	e.avoidUntil = max(e.avoidUntil, p.clock.now().add(later(pause)))
 }
 
-// backoff doubles with each failure.
+// backoff returns an exponential delay: first, doubled for each failure, up to most.
 func backoff(failures int, first, most time.Duration) time.Duration {
 	if failures > 10 {
 		return most
@@ -143,17 +146,17 @@ func backoff(failures int, first, most time.Duration) time.Duration {
 	return min(first<<failures, most)
 }
 
-// later is up to a quarter more, so that clients that were refused together do not come back together.
+// jitter adds up to 25% to d, so that clients that failed together do not retry together.
 func later(d time.Duration) time.Duration { return d + time.Duration(rand.Int64N(int64(d)/4+1)) }
 
-// all reports whether is returns true for all endpoints.
+// all reports whether is returns true for every endpoint.
 func (p *pool) all(is func(*endpoint) bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return !is(e) })
 }
 
-// count returns for how many endpoints is returns true.
+// count returns the number of endpoints for which is returns true.
 func (p *pool) count(is func(*endpoint) bool) int {
 	n := 0
 	p.all(func(e *endpoint) bool {

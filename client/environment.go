@@ -12,18 +12,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// The variables for what the program leaves out. The clients in other languages and the command line read the same.
+// The environment variables that supply defaults. The other clients and the command line read the
+// same ones.
 const (
 	serverVariable     = "DOUBLEDUTCH_SERVER"
 	apiKeyVariable     = "DOUBLEDUTCH_API_KEY"
 	apiKeyFileVariable = "DOUBLEDUTCH_API_KEY_FILE"
 	caCertVariable     = "DOUBLEDUTCH_CA_CERT"
 
-	// doubledutch run has set DOUBLEDUTCH_SERVER for its command, and the environment had none.
+	// Set by "doubledutch run" if it added DOUBLEDUTCH_SERVER to an environment that had none.
 	fromRunVariable = "DOUBLEDUTCH_SERVER_FROM_RUN"
 )
 
-// readServers returns the base URLs of the endpoints that the program, or else the environment, names.
+// readServers returns the base URLs of the given endpoints or, if there are none, of those in the
+// environment.
 func readServers(endpoints []string) ([]string, error) {
 	if len(endpoints) == 0 {
 		text := os.Getenv(serverVariable)
@@ -47,9 +49,10 @@ func readServers(endpoints []string) ([]string, error) {
 	return all, nil
 }
 
-// readEnvironment adds the API key and the certificates to trust, unless the program has set them. If somebody has set DOUBLEDUTCH_SERVER, they
-// are for the servers that it names and for no others. Otherwise they are for any server. If then the program itself has named the server,
-// which may need neither, a mistake in them is no error.
+// readEnvironment takes the API key and the CA certificates from the environment, unless the
+// application has set them. If the user has set DOUBLEDUTCH_SERVER, they apply only to the servers
+// that it lists. Otherwise they apply to any server; and if the application named the server
+// itself, invalid values are ignored, because that server may not need them.
 func (c *config) readEnvironment(named, servers []string) error {
 	forAny := os.Getenv(serverVariable) == "" || os.Getenv(fromRunVariable) != ""
 	meant, err := readServers(nil)
@@ -59,7 +62,7 @@ func (c *config) readEnvironment(named, servers []string) error {
 	}
 	err = c.readSecrets(servers)
 	if len(named) > 0 && forAny && err != nil {
-		c.logger.Warn("the environment is left aside", "error", err)
+		c.logger.Warn("doubledutch client: ignoring invalid credentials in the environment", "error", err)
 		c.withhold(strings.TrimPrefix(err.Error(), "doubledutch: "))
 		return nil
 	}
@@ -117,12 +120,12 @@ func (c *config) readSecrets(servers []string) error {
 	return nil
 }
 
-// readAPIKey takes the API key, or the file with it, from the environment.
+// readAPIKey takes the API key, or the path of its file, from the environment.
 func (c *config) readAPIKey() (err error) {
 	key, path := os.Getenv(apiKeyVariable), os.Getenv(apiKeyFileVariable)
 	switch {
 	case key != "" && path != "":
-		return errors.New(apiKeyVariable + " and " + apiKeyFileVariable + " contradict each other: set one of them")
+		return errors.New(apiKeyVariable + " and " + apiKeyFileVariable + " are both set; set only one of them")
 	case path == "":
 		if c.apiKey, err = values.APIKey(key); err != nil {
 			return fmt.Errorf("%s: %w", apiKeyVariable, err)

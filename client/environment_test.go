@@ -158,7 +158,7 @@ func TestEnvironment(t *testing.T) {
 		t.Errorf("a program that wants no key: %v", err)
 	}
 	t.Setenv("DOUBLEDUTCH_API_KEY", "sesame")
-	if err := look(nil); err == nil || !strings.Contains(err.Error(), "contradict") {
+	if err := look(nil); err == nil || !strings.Contains(err.Error(), "are both set") {
 		t.Error(err)
 	}
 	t.Setenv("DOUBLEDUTCH_API_KEY_FILE", "")

@@ -5,60 +5,66 @@ import (
 	"fmt"
 )
 
-// Errors of this package for [errors.Is]. If a server refused a request, the error is also a [*Problem] (for [errors.As]) with its answer.
-// If a context ended, the error is also [context.Canceled] or [context.DeadlineExceeded], and has the cause of the context.
+// Errors for use with [errors.Is]. If a server rejected the request, [errors.As] also finds a
+// [*Problem] with its response. If a context is done, the error also matches [context.Canceled] or
+// [context.DeadlineExceeded], and the context's cause.
 var (
-	// ErrHeld: others hold the lock or wait for it, and your own wait, if you asked for one, is over. You hold nothing. The *Problem names
-	// the holder. For a task: somebody else works on it.
-	ErrHeld = errors.New("the lock is held by others")
+	// ErrHeld means that other clients hold or are waiting for the lock, and that your wait, if
+	// any, is over. You hold nothing. The *Problem names the holder. For a task, it means that
+	// another client is working on it.
+	ErrHeld = errors.New("the lock is held by another client")
 
-	// ErrLost: you no longer hold the lock, or cannot be sure of it. The lease expired, could not be renewed in time, was ended by an
-	// operator (the *Problem says by whom and why), or ended with its session. Stop working.
-	ErrLost = errors.New("the lease is lost")
+	// ErrLost means that you no longer hold the lock, or cannot be sure that you do: stop working.
+	// The lease expired, could not be renewed in time, ended with its session, or was broken by an
+	// operator, in which case the *Problem says by whom and why.
+	ErrLost = errors.New("the lease was lost")
 
-	// ErrDeadlock: the session would wait for itself, directly or through others; the *Problem lists them. Unlock what you hold and begin
-	// again, or acquire everything at once with LockAll.
-	ErrDeadlock = errors.New("the lock would never be granted: deadlock")
+	// ErrDeadlock means that the session would wait for itself, directly or through other sessions;
+	// the *Problem lists the cycle. Release your locks and start again, or use LockAll.
+	ErrDeadlock = errors.New("waiting for the lock would cause a deadlock")
 
-	// ErrUnavailable: no server could carry out the request, and nothing was changed.
-	ErrUnavailable = errors.New("no server could answer")
+	// ErrUnavailable means that no server could carry out the request, and that nothing changed.
+	ErrUnavailable = errors.New("no server is available")
 
-	// ErrUnknown: no server answered, and the request may or may not have been carried out. If it was an acquire, the client releases the
-	// lock in the background; if that fails too, the lock becomes free after its ttl.
-	ErrUnknown = errors.New("it is not known what came of it")
+	// ErrUnknown means that no server responded, and the request may or may not have taken effect.
+	// After an acquire, the client releases the lock in the background; if that fails too, the lock
+	// becomes free when its TTL expires.
+	ErrUnknown = errors.New("the outcome is unknown")
 
-	// ErrReleased: the lease was unlocked or handed over by its owner, or its session was ended.
+	// ErrReleased means that the lease was unlocked or handed over, or that its session was ended.
 	ErrReleased = errors.New("the lease was released")
 
-	// ErrClosed: the client was closed.
+	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("the client is closed")
 
-	// ErrRefused: the request is wrong: a bad name or value, a missing API key, or another number of slots than the other users of the lock
-	// have. Asking again does not help; the *Problem says what is wrong.
-	ErrRefused = errors.New("the request was refused")
+	// ErrRefused means that the request is invalid, so retrying does not help. Examples are a bad
+	// name or value, a missing API key, and a number of slots that differs from the one in use. If
+	// the server rejected the request, the *Problem has the details.
+	ErrRefused = errors.New("the request was rejected")
 
-	// ErrFailed: the task has used up its attempts. The error says what went wrong in the last one.
+	// ErrFailed means that the task has no attempts left. The message includes the last attempt's
+	// error.
 	ErrFailed = errors.New("the task has failed")
 
-	// ErrNotDone is for functions that you pass to [Client.Once] with [AtMostOnce]: they return it if they have done nothing yet, so that
-	// another client may try.
+	// ErrNotDone is for functions passed to [Client.Once] with [AtMostOnce]. Return it if the
+	// function had no effect, so that another client may try.
 	ErrNotDone = errors.New("nothing was done")
 
-	// ErrUnsettled: the claimant of an at-most-once task was lost, or ended with an error, and a person has to find out what
-	// happened.
-	ErrUnsettled = errors.New("nobody knows how far the task came")
+	// ErrUnsettled means that an attempt at an at-most-once task lost its claim or failed, and that
+	// an operator must find out whether it took effect.
+	ErrUnsettled = errors.New("the outcome of the task is unknown")
 
-	// ErrNoTask: the servers have no record of the task, or no longer have one.
+	// ErrNoTask means that the server has no record of the task, or no longer has one.
 	ErrNoTask = errors.New("there is no record of the task")
 
-	// ErrNoLeader: nobody leads.
-	ErrNoLeader = errors.New("nobody leads")
+	// ErrNoLeader means that the election has no leader.
+	ErrNoLeader = errors.New("the election has no leader")
 
-	// ErrNoSuccessor: no client of that owner waits for the lock, so you still hold it.
-	ErrNoSuccessor = errors.New("nobody of that owner waits for the lock")
+	// ErrNoSuccessor means that no eligible waiter has the given owner. You still hold the lock.
+	ErrNoSuccessor = errors.New("no eligible waiter has that owner")
 )
 
-// wrap puts the name of the operation before err.
+// wrap prefixes err with the name of the operation. It returns nil if err is nil.
 func wrap(what string, err error) error {
 	if err == nil {
 		return nil
@@ -66,7 +72,7 @@ func wrap(what string, err error) error {
 	return fmt.Errorf("doubledutch: %s: %w", what, err)
 }
 
-// both returns an error that is kind and err.
+// both returns an error that matches both kind and err.
 func both(kind, err error) error {
 	if err == nil {
 		return kind

@@ -78,11 +78,11 @@ func describeForeign(resp *http.Response, body []byte) string {
 	case target.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS")):
 		return speaksTLS("http://" + target.Host)
 	case err == nil:
-		return fmt.Sprintf("the server answered %s and points to %s://%s; if DoubleDutch is there, name that address", status, location.Scheme, location.Host)
+		return fmt.Sprintf("the server returned %s, a redirect to %s://%s; if DoubleDutch runs there, use that address", status, location.Scheme, location.Host)
 	case text == "" || text == status:
-		return "the server answered " + status
+		return "the server returned " + status
 	}
-	return fmt.Sprintf("the server answered %s: %s", status, strings.TrimPrefix(text, strconv.Itoa(resp.StatusCode)+" "))
+	return fmt.Sprintf("the server returned %s: %s", status, strings.TrimPrefix(text, strconv.Itoa(resp.StatusCode)+" "))
 }
 
 func statusLine(status int) string {

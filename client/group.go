@@ -2,7 +2,8 @@ package client
 
 import "sync"
 
-// group counts goroutines and operations under way. Unlike a sync.WaitGroup, it may grow while somebody waits for its end.
+// group counts goroutines or operations in progress. Unlike with sync.WaitGroup, add may be called
+// at any time, even concurrently with wait.
 type group struct {
 	mu   sync.Mutex // guards n
 	n    int
@@ -37,7 +38,7 @@ func (g *group) goes(f func()) {
 	}()
 }
 
-// wait returns when nothing is under way.
+// wait blocks until the count is zero.
 func (g *group) wait() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

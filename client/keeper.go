@@ -10,53 +10,65 @@ import (
 	"time"
 )
 
-// keeper renews a hold, a session or a claim. As long as it believes in that, the program may rely on it. The belief ends before the server
-// can give the lock to somebody else.
+// renewer keeps a lease, a session or a task claim alive, and decides whether it is still valid.
+// Its invariants are:
+//
+//   - Validity ends before the server can grant the lock to another client. The deadline counts
+//     from when a request was sent, not from when its response arrived, less a drift allowance and
+//     the margin.
+//   - Once validity has ended, it never resumes, even if a late renewal succeeds.
+//   - validate reads the clock itself, so a late timer cannot make an expired lease look valid.
+//
+// The goroutine that renews starts only when the first renewal is due, so a short lease costs a
+// single timer.
 type keeper struct {
 	client *Client
-	what   fmt.Stringer // for the log
+	what   fmt.Stringer // names the lease in log messages
 	ttl    time.Duration
 	margin time.Duration
-	// renew asks for a renewal, until the given moment at most, and passes the answer to use.
+	// renew sends a renewal, retrying until the given instant, and passes the response to use.
 	renew func(ctx context.Context, until instant, use func(instant, *granted)) result
-	// parent is the keeper of the session that this one lives by; nil if it has a lifetime of its own.
+	// parent is the renewer of the session that this lease belongs to, or nil.
 	parent *keeper
 
 	values context.Context //nolint:containedctx // which ctx will have
-	leaves atomic.Bool     // it is being handed over: if a renewal finds it gone, that is no loss
+	// a handover is in progress, so a renewal that finds the lease gone is no loss
+	leaves atomic.Bool
 
-	mu      sync.Mutex // guards what follows
-	until   instant    // the belief ends then
+	mu      sync.Mutex // guards the fields below
+	until   instant    // the deadline, when validity ends
 	renewed instant    // when the last acknowledged request was sent
-	err     error      // why the belief has ended; nil before
+	err     error      // why validity has ended; nil while valid
 	trouble error      // why the last renewal failed
-	ask     Ask        // the last one that was passed on
-	// confirmed: a renewal has shown the server that its grant has arrived.
+	ask     Ask        // the last release request that was delivered
+	// confirmed means that a renewal has shown the server that the client received the grant.
 	confirmed bool
-	first     *time.Timer // begins run, which a short lease never needs; nil: parent renews
-	timer     *time.Timer // ends the belief, once run has begun
-	// children are renewed with this one, and end with it.
+	first     *time.Timer // starts run; nil if parent does the renewing
+	timer     *time.Timer // fires at the deadline, once run has started
+	// children are the leases of a session. They are renewed with it and end with it.
 	children map[*keeper]struct{}
 
-	// What most leases never need is nil until somebody asks for it.
+	// The fields below are created on first use, because most leases never need them.
 	ctx    context.Context         //nolint:containedctx // what context returns
-	cancel context.CancelCauseFunc // of ctx
+	cancel context.CancelCauseFunc // cancels ctx
 	lost   chan struct{}
-	asked  chan Ask      // capacity 1: the newest
-	woken  chan struct{} // capacity 1: look at the clock
-	over   chan struct{} // closed with the end of the belief, for run
-	done   chan struct{} // closed when run has ended
+	asked  chan Ask      // capacity 1; holds the newest release request
+	woken  chan struct{} // capacity 1; makes run renew now
+	over   chan struct{} // closed when validity ends, to stop run
+	done   chan struct{} // closed when run has returned
 }
 
-// Each lifetime counts for one part in driftPart less, since the clocks of server and client may run at different rates.
+// driftDivisor shortens each TTL by 1%, because the clocks of client and server may run at
+// different rates.
 const driftPart = 100
 
-// newKeeper makes a keeper that is not started. Its context has the values of ctx, but does not end with it.
+// newRenewer returns a renewer that is not yet started. Its context inherits the values of ctx, but
+// not its cancellation.
 func (c *Client) newKeeper(ctx context.Context, what fmt.Stringer) *keeper {
 	return &keeper{client: c, what: what, values: ctx}
 }
 
-// context returns a context that ends with the belief.
+// context returns a context that is cancelled when validity ends.
 func (k *keeper) context() context.Context {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -69,7 +81,7 @@ func (k *keeper) context() context.Context {
 	return k.ctx
 }
 
-// loss returns a channel that is closed when the belief ends, unless the program has ended it.
+// loss returns a channel that is closed when validity ends for any reason other than a release.
 func (k *keeper) loss() <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -82,7 +94,7 @@ func (k *keeper) loss() <-chan struct{} {
 	return k.lost
 }
 
-// asks returns the channel with requests to the holder.
+// asks returns the channel of release requests.
 func (k *keeper) asks() <-chan Ask {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,7 +108,7 @@ func (k *keeper) asksLocked() chan Ask {
 	return k.asked
 }
 
-// marginOf is the margin for a lifetime.
+// marginOf returns the safety margin for a TTL.
 func (c *Client) marginOf(ttl time.Duration) time.Duration {
 	if c.config.margin >= 0 {
 		return c.config.margin
@@ -104,30 +116,31 @@ func (c *Client) marginOf(ttl time.Duration) time.Duration {
 	return min(ttl/20, 500*time.Millisecond)
 }
 
-// bound returns until when the program may rely on g, the answer to a request that was sent at that moment.
+// deadline returns until when g is valid. g is the response to a request sent at the given instant.
 func (k *keeper) bound(sent instant, g *granted) instant {
 	left := g.ExpiresIn.duration()
 	return sent.add(left - left/driftPart - k.margin)
 }
 
-// acknowledge takes over an answer of the server, before the keeper is started.
+// acknowledge adopts the TTL and deadline of a response. It must be called before start.
 func (k *keeper) acknowledge(sent instant, g *granted) {
 	k.ttl = g.TTL.duration()
 	k.margin = k.client.marginOf(k.ttl)
 	k.until, k.renewed = k.bound(sent, g), sent
 }
 
-// start begins to renew. It returns false if the lifetime is over already, or the client closed.
+// start schedules the first renewal. It returns false if the deadline has passed or the client is
+// closed.
 func (k *keeper) start() bool {
 	left := k.until.sub(k.client.clock.now())
 	if left <= 0 || !k.client.hold(k) {
 		return false
 	}
-	k.client.running.add() // until run has ended
+	k.client.running.add() // until run returns, or finish stops the timer
 	pause := k.untilRenewal()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.err != nil { // the client was closed in this moment
+	if k.err != nil { // the client was closed just now
 		k.client.running.done()
 		return true
 	}
@@ -135,7 +148,7 @@ func (k *keeper) start() bool {
 	return true
 }
 
-// startUnder lets parent renew k, too. It returns false if parent has ended.
+// startUnder makes k a child of parent. It returns false if parent is no longer valid.
 func (k *keeper) startUnder(parent *keeper) bool {
 	k.parent = parent
 	parent.mu.Lock()
@@ -150,7 +163,7 @@ func (k *keeper) startUnder(parent *keeper) bool {
 	return true
 }
 
-// expire ends the belief when its time is over.
+// expire ends validity if the deadline has passed.
 func (k *keeper) expire() {
 	k.mu.Lock()
 	left := k.until.sub(k.client.clock.now())
@@ -166,12 +179,12 @@ func (k *keeper) expire() {
 	k.finish(both(ErrLost, both(errNotRenewed, trouble)))
 }
 
-var errNotRenewed = errors.New("it was not renewed in time")
+var errNotRenewed = errors.New("no renewal succeeded before the deadline")
 
-// believed returns nil if the program can rely on k at this moment. It looks at the clock itself, since a timer can be late.
+// validate returns nil if k is valid right now. It reads the clock, because timers can fire late.
 func (k *keeper) believed() error {
 	if k.parent != nil {
-		// The end of parent ends k, too, but another goroutine may still be on its way to do so.
+		// Finishing the parent also finishes k, but another goroutine may be halfway through that.
 		if err := k.parent.believed(); err != nil {
 			k.finish(err)
 		}
@@ -191,7 +204,7 @@ func (k *keeper) believed() error {
 	return k.err
 }
 
-// remaining is for how long the program can rely on k.
+// remaining returns the time until the deadline, or 0 if k is no longer valid.
 func (k *keeper) remaining() time.Duration {
 	if k.believed() != nil {
 		return 0
@@ -204,7 +217,7 @@ func (k *keeper) remaining() time.Duration {
 	return max(k.until.sub(k.client.clock.now()), 0)
 }
 
-// finish ends the belief permanently. Only the first call counts, and it alone returns true.
+// finish ends validity permanently. Only the first call has an effect and returns true.
 func (k *keeper) finish(why error) bool {
 	k.mu.Lock()
 	if k.err != nil {
@@ -242,12 +255,12 @@ func (k *keeper) finish(why error) bool {
 		cancel(why)
 	}
 	if errors.Is(why, ErrLost) {
-		k.client.log.Warn("a lease is lost", "lease", k.what.String(), "error", why)
+		k.client.log.Warn("doubledutch client: lease lost", "lease", k.what.String(), "error", why)
 	}
 	return true
 }
 
-// wake makes the keeper look at the clock, and renew.
+// wake makes k check its deadline and renew immediately.
 func (k *keeper) wake() {
 	_ = k.believed()
 	k.mu.Lock()
@@ -263,7 +276,7 @@ func (k *keeper) wake() {
 	}
 }
 
-// wait returns when run has ended. It is called after finish.
+// wait blocks until run has returned. It must be called after finish.
 func (k *keeper) wait() {
 	k.mu.Lock()
 	done := k.done
@@ -273,14 +286,14 @@ func (k *keeper) wait() {
 	}
 }
 
-// isRenewed reports whether run has begun.
+// isRunning reports whether run has started.
 func (k *keeper) isRenewed() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.done != nil
 }
 
-// run renews, first at once, until the belief ends.
+// run renews immediately, and then periodically until validity ends.
 func (k *keeper) run() {
 	defer k.client.running.done()
 	if !k.beginRun() {
@@ -305,7 +318,7 @@ func (k *keeper) run() {
 	}
 }
 
-// beginRun makes what run needs, unless the belief has ended already.
+// beginRun creates the channels and the timer for run. It returns false if validity has ended.
 func (k *keeper) beginRun() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -317,12 +330,14 @@ func (k *keeper) beginRun() bool {
 	return true
 }
 
-// firstRenewal is when a lease is renewed for the first time at the latest. A server that is not sure that its answer arrived takes a
-// grant back after 15 s, unless it hears of the key again; that must not wait for a third of a long ttl.
+// firstRenewal is the latest time for a lease's first renewal. A server that is unsure whether its
+// grant was delivered revokes it after 15 s unless the lock key is used again, and a third of a
+// long TTL would be too late for that.
 const firstRenewal = 10 * time.Second
 
-// untilRenewal is how long to wait before the next renewal: a third of the ttl after the last one was sent, up to a tenth of
-// that less, so that leases that were taken together are not renewed together for ever.
+// untilRenewal returns the delay until the next renewal, which is due a third of the TTL after the
+// last one was sent. Up to 10% of jitter is subtracted, so that leases that were acquired together
+// drift apart.
 func (k *keeper) untilRenewal() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -334,20 +349,21 @@ func (k *keeper) untilRenewal() time.Duration {
 	now := k.client.clock.now()
 	next := k.renewed.add(pause).sub(now)
 	if k.trouble != nil {
-		// The renewal failed, but not for lack of time. There is time for another try before the belief ends.
+		// The last renewal failed before the deadline, so there is time for another try.
 		next = max(k.until.sub(now)/8, minPause)
 	}
 	return max(next, minPause)
 }
 
-// renewOnce renews, on whatever endpoint answers, or ends the belief.
+// renewOnce renews through any endpoint. It ends validity if the server says that the lease is
+// gone.
 func (k *keeper) renewOnce(ctx context.Context) {
 	k.mu.Lock()
 	until := k.until
 	k.mu.Unlock()
 	res := k.renew(ctx, until, k.extend)
 	switch {
-	case res.answer != nil: // extend has it
+	case res.answer != nil: // extend has handled the response
 	case res.err == nil && res.problem.Is(ErrLost) && !k.leaves.Load():
 		k.finish(both(ErrLost, res.problem))
 	default:
@@ -357,7 +373,8 @@ func (k *keeper) renewOnce(ctx context.Context) {
 	}
 }
 
-// extend takes over the answer to a renewal. An answer older than the newest one changes nothing, and no answer brings back what is lost.
+// extend applies the response to a renewal. An older response never moves the deadline back, and no
+// response revives an expired lease.
 func (k *keeper) extend(sent instant, g *granted) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -373,14 +390,14 @@ func (k *keeper) extend(sent instant, g *granted) {
 	k.passOnLocked(g.Asked)
 }
 
-// passOn passes a request on to the holder, if there is one.
+// deliverAsk passes a release request to the application. asked may be nil.
 func (k *keeper) passOn(asked *askedFor) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.passOnLocked(asked)
 }
 
-// passOnLocked passes each request on once.
+// deliverAskLocked delivers each distinct release request once.
 func (k *keeper) passOnLocked(asked *askedFor) {
 	if asked == nil {
 		return
@@ -392,23 +409,24 @@ func (k *keeper) passOnLocked(asked *askedFor) {
 	k.ask = a
 	asks := k.asksLocked()
 	select {
-	case <-asks: // not read yet; the newest counts
+	case <-asks: // drop an unread request in favour of the newer one
 	default:
 	}
 	asks <- a
 }
 
-// When the caller gets a new lease, at least one part in freshPart of its lifetime is left. If it is less, the lease is renewed first, up
-// to freshenings times.
+// A new lease has at least 1/minLeftDivisor of its TTL left when the caller gets it. If it has
+// less, it is renewed first, up to maxRefreshes times.
 const (
 	freshPart   = 2
 	freshenings = 3
 )
 
-var errTooSlow = errors.New("the servers take too long to answer for so short a ttl")
+var errTooSlow = errors.New("the servers respond too slowly for this TTL; use a longer TTL")
 
-// freshen renews a new grant until enough of its lifetime is left for the caller. The lifetime counts from when the request was sent, which
-// may be long ago. The caller does not know of the grant yet, so each renewal may begin a new belief.
+// refresh renews a new grant until enough of its TTL is left. The TTL counts from when the request
+// was sent, which may be long ago. The caller has not seen the grant yet, so it is safe to renew it
+// even after its deadline.
 func (k *keeper) freshen(ctx context.Context) error {
 	for range freshenings {
 		now := k.client.clock.now()
@@ -425,10 +443,10 @@ func (k *keeper) freshen(ctx context.Context) error {
 	return both(ErrUnavailable, errTooSlow)
 }
 
-// begin freshens and starts k. After an error the caller gets nothing, and the grant has to be released.
+// begin refreshes and starts k. If it fails, the caller must release the grant.
 func (k *keeper) begin(ctx context.Context) error {
-	if k.margin*3 > k.ttl { // more than half has to be left for a new lease
-		return reject("a margin of %v leaves nothing of a ttl of %v", k.margin, k.ttl)
+	if k.margin*3 > k.ttl { // a new lease must have more than half of its TTL left
+		return reject("the margin of %v is more than a third of the TTL of %v; lower the margin or raise the TTL", k.margin, k.ttl)
 	}
 	if err := k.freshen(ctx); err != nil {
 		return err

@@ -7,15 +7,16 @@ const (
 	keyAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 )
 
-// NewKey makes a key: 32 characters of 0-9A-Za-z from the system's cryptographic source. The client makes its own keys;
-// make one yourself, and pass it with [Key], if you want to come back to a hold after your program was started anew.
+// NewKey returns a random lock key: 32 letters and digits from a cryptographically secure source. A
+// lock key is the secret that proves ownership of a lease; it is not the lock's name. The client
+// normally generates its own. Pass one with [Key] to resume a lease after your process restarts.
 func NewKey() string {
 	key := make([]byte, 0, keyLength)
 	var random [2 * keyLength]byte
 	for {
 		_, _ = rand.Read(random[:]) // never fails
 		for _, b := range random {
-			// Bytes that would make some characters more likely than others are left out.
+			// Skip the bytes that would bias the distribution.
 			if int(b) >= 256-256%len(keyAlphabet) {
 				continue
 			}

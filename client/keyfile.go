@@ -7,12 +7,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// keyFile is a file with an API key that others may replace while the program runs, as Kubernetes does with the tokens of service accounts
-// before they expire.
+// keyFile is a file with an API key that may be replaced while the application runs, as Kubernetes
+// does with service account tokens before they expire.
 type keyFile struct {
 	path string
 
-	mu   sync.Mutex // guards what follows; held while a small file is read, at most once a second
+	// guards the fields below; held while the small file is read, at most once a second
+	mu   sync.Mutex
 	key  string
 	read time.Time
 }
@@ -24,7 +25,7 @@ func openKeyFile(path string) (*keyFile, error) {
 	return &keyFile{path: path, key: key, read: time.Now()}, err
 }
 
-// present returns what is in the file, or was when it could be read last.
+// current returns the key in the file, or the last valid one if the file cannot be read.
 func (f *keyFile) present() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -37,7 +38,7 @@ func (f *keyFile) present() string {
 	return f.key
 }
 
-// bearer is the API key for the next request; empty: none.
+// bearer returns the API key for the next request, or "" if there is none.
 func (c *config) bearer() string {
 	if c.apiKeyFile != nil {
 		return c.apiKeyFile.present()

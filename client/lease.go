@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Lease is a lock, or a set of locks, that is held. It renews itself until Unlock, or until it is lost. Its methods are safe for
-// use by many goroutines.
+// Lease is a granted lock, or several locks granted together. It is renewed in the background until
+// it is unlocked or lost. Its methods are safe for concurrent use.
 type Lease struct {
 	client  *Client
 	names   []string
@@ -21,34 +21,37 @@ type Lease struct {
 	token   uint64
 	waited  time.Duration
 	locks   []grantedLock // in the order of names
-	session *Session      // nil: the lease has its own lifetime
-	keeper  *keeper       // in a session, it follows the keeper of the session
+	session *Session      // nil if the lease has its own TTL
+	keeper  *keeper       // in a session, a child of the session's renewer
 
 	usage   usage
-	release sync.Once // starts giving it back
+	release sync.Once // starts the release
 	freed   chan struct{}
-	outcome error // of giving it back; may be read when freed is closed
+	outcome error // result of the release; valid once released is closed
 }
 
-// Ask is what somebody who wants the lock asks of its holder: finish what you can, and unlock. It is a request and no order.
+// Ask is another client's request that the holder finish up and release the lock. The holder is
+// free to ignore it.
 type Ask struct {
 	Owner, Reason string
-	Since         time.Time     // by the cluster's calendar
-	Within        time.Duration // how much time is given, from Since on
-	DueIn         time.Duration // what was left of Within when the server said so
+	Since         time.Time     // when the request was made, by the cluster's wall clock
+	Within        time.Duration // how much time the holder is given, counted from Since
+	DueIn         time.Duration // how much of Within was left when the server responded
 }
 
-// Name is the name of the lock; of a set, the first.
+// Name returns the name of the lock, or of the first lock if the lease has several.
 func (l *Lease) Name() string { return l.names[0] }
 
-// Names are the names of all locks of the lease. The caller must not change them.
+// Names returns the names of all locks of the lease. The caller must not modify the slice.
 func (l *Lease) Names() []string { return l.names }
 
-// Token is the fencing token: greater than that of every grant before, over all locks. Give it to whatever the lock protects, and
-// let that refuse tokens older than the newest it has seen. It is no secret.
+// Token returns the fencing token, which is greater than that of every earlier grant of any lock.
+// Send it to the protected resource, and have the resource reject tokens lower than the highest
+// that it has seen. A fencing token is not a secret.
 func (l *Lease) Token() uint64 { return l.token }
 
-// Key is the secret that the lock is held by: whoever has it can renew and release.
+// Key returns the lock key, the secret that proves ownership. Anyone who has it can renew and
+// release the lease.
 func (l *Lease) Key() string { return l.key }
 
 // Permits returns the numbers of the semaphore permits that the lease holds, counting from 1. No
@@ -65,15 +68,17 @@ func (l *Lease) PermitsOf(name string) []int {
 	return nil
 }
 
-// Waited is how long the server had the acquire in the queue.
+// Waited returns how long the acquire waited in the server's queue.
 func (l *Lease) Waited() time.Duration { return l.waited }
 
-// Context ends before anybody else can have the lock: when the lease is lost, with a cause that is [ErrLost]; also when it is
-// unlocked, with the cause [ErrReleased]. Do the work that the lock protects under it. It has the values of the context that
-// Lock was called with, but not its end, which bounds the acquiring; see [Lease.With].
+// Context returns a context that is cancelled before any other client can acquire the lock. Its
+// cause is [ErrLost] if the lease was lost, and [ErrReleased] after Unlock. Run the protected work
+// under it. It inherits the values of the context passed to Lock, but not its cancellation; see
+// [Lease.With].
 func (l *Lease) Context() context.Context { return l.keeper.context() }
 
-// With returns a context that ends with ctx and also when the lease does. Call cancel when you no longer need the context.
+// With returns a context that is cancelled when ctx is done or the lease ends. Call cancel when you
+// no longer need it.
 func (l *Lease) With(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	life := l.keeper.context()
@@ -81,20 +86,21 @@ func (l *Lease) With(ctx context.Context) (_ context.Context, cancel context.Can
 	return ctx, func() { stop(); end(nil) }
 }
 
-// Deadline is until when the lease can be relied on, as of now, if no further renewal succeeds: the moment that the last
-// acknowledged request was sent, plus the lifetime that it brought, less 1 % and the margin. It has a reading of Go's monotonic
-// clock; compare it with time.Now, and not with other clocks.
+// Deadline returns until when the lease is valid if no further renewal succeeds: the send time of
+// the last acknowledged request, plus the remaining TTL, less 1% and the margin. The result has a
+// monotonic clock reading, so compare it with time.Now and not with other clocks.
 func (l *Lease) Deadline() time.Time { return time.Now().Add(l.Remaining()) }
 
-// Remaining is the time until Deadline, and 0 once the lease is over. It looks at the clock itself, and so is right also when
-// the program or the machine has just been stopped for a while.
+// Remaining returns the time until Deadline, or 0 once the lease has ended. It reads the clock on
+// every call, so it is correct even right after the process or the machine was paused.
 func (l *Lease) Remaining() time.Duration { return l.keeper.remaining() }
 
-// Lost is closed when you can no longer rely on the lease, although you did not unlock it.
+// Lost returns a channel that is closed when the lease ends for any reason other than a release.
 func (l *Lease) Lost() <-chan struct{} { return l.keeper.loss() }
 
-// Err is nil as long as the lease can be relied on, by the clock at this moment. Afterwards it says why not: [ErrLost] (with a
-// *Problem if an operator broke the hold: it says who did so, and why), [ErrReleased], or [ErrClosed].
+// Err returns nil as long as the lease is valid, checking the clock on every call. Afterwards it
+// returns [ErrLost], [ErrReleased] or [ErrClosed]. If an operator broke the lock, the error
+// includes a *Problem that says who did so and why.
 func (l *Lease) Err() error {
 	if err := l.keeper.believed(); err != nil {
 		return wrap(l.String(), err)
@@ -102,15 +108,16 @@ func (l *Lease) Err() error {
 	return nil
 }
 
-// Asked gets what others ask of the holder. The newest is kept until it is read.
+// Asked returns a channel of other clients' requests to release the lock. It buffers the newest
+// request.
 func (l *Lease) Asked() <-chan Ask { return l.keeper.asks() }
 
-// String names the lease, without its key.
+// String describes the lease without revealing its lock key.
 func (l *Lease) String() string {
 	return "lock " + quoteNames(l.names) + ", token " + strconv.FormatUint(l.token, 10)
 }
 
-// GoString is String: the key is not to be printed by accident.
+// GoString is the same as String, so that %#v does not print the lock key.
 func (l *Lease) GoString() string { return l.String() }
 
 func quoteNames(names []string) string {
@@ -121,20 +128,23 @@ func quoteNames(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// Unlock gives the lock back, and ends the renewals. It returns
+// Unlock releases the lock and stops the renewals. It returns:
 //
-//   - nil: the server has released it, or it had been released by an earlier Unlock;
-//   - an error that is [ErrLost]: the lease was lost before. It is released all the same, in case that it is still held;
-//   - an error that is [ErrUnknown]: no server has acknowledged it. At the latest the lock falls free when its ttl has passed.
+//   - nil if the server has released the lock, in this call or an earlier one;
+//   - [ErrLost] if the lease had already been lost. The release is still sent, in case the server
+//     has not expired the lease yet;
+//   - [ErrUnknown] if no server confirmed the release. The lock becomes free at the latest when its
+//     TTL expires;
+//   - [ErrRefused] if the lock was released but a report from [Lease.Used] was invalid.
 //
-// When Unlock has returned nil, the lock is free, even if ctx had ended already, as is usual in a deferred call. ctx bounds how long Unlock
-// waits for the server, but to no less than a second. The client tries for five seconds, in the background if need be. Further calls wait
-// for the same result.
+// Unlock works even if ctx is already done, as it often is in a deferred call. ctx bounds how long
+// Unlock waits for the server, but never to less than a second. The client retries for five
+// seconds, in the background if necessary. Further calls wait for the same result.
 func (l *Lease) Unlock(ctx context.Context) error {
 	begun := time.Now()
 	l.release.Do(l.giveBack)
 	select {
-	case <-l.freed: // as usual
+	case <-l.freed: // the usual case: released inline
 	default:
 		if !heardIn(ctx, l.freed, lastWord-time.Since(begun)) {
 			return wrap("unlock "+quoteNames(l.names), both(ErrUnknown, endOf(ctx)))
@@ -146,13 +156,14 @@ func (l *Lease) Unlock(ctx context.Context) error {
 	return wrap("unlock "+quoteNames(l.names), l.outcome)
 }
 
-// giveBack ends the lease and releases it: at once if a server answers soon, else in the background.
+// startRelease ends the lease and sends the release: inline if a server responds quickly, and
+// otherwise in the background.
 func (l *Lease) giveBack() {
 	before := l.keeper.believed()
 	if before == nil && !l.keeper.finish(ErrReleased) {
-		before = l.keeper.believed() // lost in this very moment
+		before = l.keeper.believed() // lost just now
 	}
-	if errors.Is(before, ErrReleased) { // with its session
+	if errors.Is(before, ErrReleased) { // its session has ended and released it
 		close(l.freed)
 		return
 	}
@@ -162,9 +173,10 @@ func (l *Lease) giveBack() {
 	}
 	started := l.client.later(func(ctx context.Context) {
 		defer close(l.freed)
-		l.keeper.wait() // no renewal is under way
+		l.keeper.wait() // wait for any renewal in progress
 		res := k.run(ctx)
-		for l.session != nil && res.usedUp() { // the session refused the number, which says nothing about the lock
+		// a rejected sequence number says nothing about the lock
+		for l.session != nil && res.usedUp() {
 			l.session.skip()
 			res = l.client.free(ctx, l.freeRequest())
 		}
@@ -179,7 +191,8 @@ func (l *Lease) giveBack() {
 	}
 }
 
-// releaseHere has k release the lease in this goroutine, and returns false if that takes longer than a last word.
+// releaseInline runs the release call k in this goroutine. It returns false if the call is not
+// decided within shutdownGrace.
 func (l *Lease) releaseHere(before error, k *call) bool {
 	l.client.returning.add()
 	defer l.client.returning.done()
@@ -196,7 +209,8 @@ func (l *Lease) releaseHere(before error, k *call) bool {
 	return done
 }
 
-// ended is the outcome of a release. If it was refused because of what [Lease.Used] has said, the lock is released without that.
+// ended returns the outcome of a release. If the server rejected a release with usage reports,
+// ended releases the lock again without them.
 func (l *Lease) ended(ctx context.Context, before error, res result) error {
 	reported, invalid := l.usage.drain()
 	if reported && res.answer == nil && res.err == nil && errors.Is(res.problem, ErrRefused) {
@@ -208,7 +222,7 @@ func (l *Lease) ended(ctx context.Context, before error, res result) error {
 	return fmt.Errorf("released, but a usage report was dropped: %w", invalid)
 }
 
-// freeRequest releases the hold or gives up the place of the key.
+// releaseRequest returns the request that releases the lease, with its usage reports.
 func (l *Lease) freeRequest() *request {
 	r := freeRequest(l.names[0], l.key)
 	l.usage.addTo(r)
@@ -223,23 +237,24 @@ func freeRequest(name, key string) *request {
 	return &request{method: http.MethodDelete, path: lockPath(name), key: key}
 }
 
-// toFree makes r a request that is tried until its context ends.
+// asRelease makes r retry until its context is done.
 func (r *request) toFree(c *Client) *request {
 	r.patience, r.until = -1, c.clock.now().add(giveBackFor)
 	return r
 }
 
-// free asks to release something until ctx ends.
+// release sends a release request, retrying until ctx is done.
 func (c *Client) free(ctx context.Context, r *request) result {
 	return c.do(ctx, r.toFree(c), isReleased)
 }
 
-// HandOver gives the lock to the first waiter of the given owner, ahead of all others in the queue, and ends the lease like Unlock. If no
-// waiting client of that owner can hold the lock, the error is [ErrNoSuccessor] and the lease goes on. It does not work for leases of a
-// session.
+// HandOver passes the lock to the first waiter with the given owner, ahead of the rest of the
+// queue, and ends the lease like Unlock. If no waiter with that owner can take the lock, the error
+// is [ErrNoSuccessor] and the lease continues. Leases in a session cannot be handed over.
 //
-// Finish the work that the lock protects before you call HandOver: the context of the lease ends only afterwards, when the successor may
-// already be working. If no server answers ([ErrUnknown]), the client renews the lease at once, and so finds out whether it is lost.
+// Finish the protected work before calling HandOver: the lease's context is cancelled only
+// afterwards, when the successor may already be running. If no server responds ([ErrUnknown]), the
+// client renews immediately to find out whether it still holds the lock.
 func (l *Lease) HandOver(ctx context.Context, to string) error {
 	err := l.handOver(ctx, to)
 	return wrap(fmt.Sprintf("hand %s over to %q", quoteNames(l.names), to), err)
@@ -267,6 +282,6 @@ func (l *Lease) handOver(ctx context.Context, to string) error {
 		return nil
 	}
 	l.keeper.leaves.Store(false)
-	l.keeper.wake() // a renewal shows whether it was handed over all the same
+	l.keeper.wake() // a renewal reveals whether the handover took effect after all
 	return res.fault()
 }

@@ -16,44 +16,46 @@ import (
 	"time"
 )
 
-// lines are the connections to one http endpoint. Requests on them do without net/http, which costs far more. They are for endpoints
-// without TLS and without a proxy, and only if the program has brought no transport.
+// connPool holds the HTTP/1.1 connections to one endpoint. Requests on them bypass net/http's
+// transport, which costs much more per request. A pool is used only for endpoints without TLS or a
+// proxy, and only if the application has not supplied its own HTTP client.
 type lines struct {
-	host, address string // for the header, and to connect to
-	path          string // before every path
+	host, address string // the Host header, and the address to dial
+	path          string // prefix of every request path
 	direct        func() bool
 
-	mu     sync.Mutex // guards what follows
-	idle   []*line    // the last one was used last
+	mu     sync.Mutex // guards the fields below
+	idle   []*line    // most recently used last
 	closed bool
-	sweep  *time.Timer // closes lines that were idle for long; nil: no line is idle
+	sweep  *time.Timer // closes connections that have been idle for too long; nil if none is idle
 }
 
-// line is one connection. It belongs to one request at a time.
+// httpConn is one connection. It is used by one request at a time.
 type line struct {
 	lines *lines
 	conn  net.Conn
-	in    *bufio.Reader // reads from the line itself
-	left  int           // how many bytes may still come
+	in    *bufio.Reader // reads through httpConn.Read
+	left  int           // how many more bytes the response may have
 	out   []byte
-	by    time.Time // the read deadline; zero: there is none
-	since time.Time // when it became idle
+	by    time.Time // the current read deadline; zero for none
+	since time.Time // when the connection became idle
 
 	raw   syscall.RawConn
-	probe func(fd uintptr) // sets quiet
+	probe func(fd uintptr) // sets healthy
 	quiet bool
 }
 
 const (
 	maxIdleLines = 64
-	idleFor      = 45 * time.Second // the server closes after 60
-	surelyQuiet  = time.Millisecond // lines that were idle for less are not checked, which would take a system call
-	maxHeader    = 1 << 20          // bytes of an answer before its body
-	// A longer body might have to wait until the server reads it.
+	idleFor      = 45 * time.Second // the server closes idle connections after 60 s
+	// connections idle for less than this are not probed, which saves a system call
+	surelyQuiet  = time.Millisecond
+	maxHeader    = 1 << 20          // limit on the response header, in bytes
+	// Writing a larger body could block until the server reads it, so it is not done inline.
 	maxHere = 8 << 10
 )
 
-// newLines returns nil if base is to be asked by net/http.
+// newConnPool returns nil if requests to base must go through net/http.
 func newLines(base string) *lines {
 	rest, plain := strings.CutPrefix(base, "http://")
 	if !plain || !knowsQuiet {
@@ -78,7 +80,8 @@ func newLines(base string) *lines {
 	return ls
 }
 
-// canSend reports whether r can go over these lines. A request that net/http would refuse is left to net/http.
+// canSend reports whether r can be sent on this pool. Requests that net/http might reject or escape
+// are left to net/http.
 func (ls *lines) canSend(r *request, bearer string) bool {
 	if ls == nil || !strings.HasPrefix(r.path, "/") || strings.Contains(r.path, "#") || !isPrintable(r.path) || !isPrintable(r.query) || !isPrintable(r.key) || !isPrintable(bearer) {
 		return false
@@ -100,7 +103,7 @@ func isPrintable(s string) bool {
 	return true
 }
 
-// open returns a line that is open already; nil: there is none.
+// getIdle returns a healthy idle connection, or nil if there is none.
 func (ls *lines) open() *line {
 	for {
 		l := ls.newest()
@@ -124,13 +127,13 @@ func (ls *lines) newest() *line {
 	return l
 }
 
-// isQuiet reports whether nothing has come while the line was idle, and it was not closed.
+// isHealthy reports whether the idle connection is still open and has received no data.
 func (l *line) isQuiet() bool {
 	l.quiet = false
 	return l.raw.Control(l.probe) == nil && l.quiet
 }
 
-// line returns one that is open, or a new one.
+// get returns an idle connection or dials a new one.
 func (ls *lines) line(ctx context.Context) (*line, error) {
 	if l := ls.open(); l != nil {
 		return l, nil
@@ -154,7 +157,7 @@ func (ls *lines) connect(ctx context.Context) (*line, error) {
 	return l, nil
 }
 
-// rest keeps l for the next request.
+// put returns l to the pool.
 func (ls *lines) rest(l *line) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -169,7 +172,7 @@ func (ls *lines) rest(l *line) {
 	}
 }
 
-// tidy closes lines that were idle for long.
+// closeExpired closes the connections that have been idle for too long.
 func (ls *lines) tidy() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -185,7 +188,7 @@ func (ls *lines) tidy() {
 	}
 }
 
-// end closes idle lines now, and the others after their request.
+// end closes the idle connections now, and all others when their requests finish.
 func (ls *lines) end() {
 	if ls == nil {
 		return
@@ -212,7 +215,7 @@ func (ls *lines) dropIdle() {
 	}
 }
 
-// until closes l when ctx ends, unless stop is called before.
+// closeOn closes the connection when ctx is done, unless stop is called first.
 func (l *line) until(ctx context.Context) (stop func() bool) {
 	if ctx.Done() == nil {
 		return func() bool { return true }
@@ -220,20 +223,20 @@ func (l *line) until(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, l.close)
 }
 
-// close ends whatever is under way. Any goroutine may call it.
+// close aborts any request in progress. It may be called from any goroutine.
 func (l *line) close() { _ = l.conn.Close() }
 
-// Read is for the buffered reader.
+// Read implements io.Reader for the buffered reader, and enforces the response size limit.
 func (l *line) Read(b []byte) (int, error) {
 	if l.left <= 0 {
-		return 0, errors.New("the answer is too long")
+		return 0, errors.New("the response is too large")
 	}
 	n, err := l.conn.Read(b)
 	l.left -= n
 	return n, err
 }
 
-// send sends r.
+// send writes the request r.
 func (l *line) send(r *request, bearer string) error {
 	b := append(l.out[:0], r.method...)
 	b = append(append(append(b, ' '), l.lines.path...), r.path...)
@@ -266,7 +269,8 @@ func (l *line) send(r *request, bearer string) error {
 	return err
 }
 
-// await returns when an answer begins, or os.ErrDeadlineExceeded if none has begun at the time by. A zero time is no limit.
+// await blocks until the first byte of a response arrives, or returns os.ErrDeadlineExceeded at the
+// time by. A zero time means no deadline.
 func (l *line) await(by time.Time) error {
 	if !by.IsZero() && (l.by.IsZero() || l.by.After(by)) {
 		l.limit(by)
@@ -276,7 +280,8 @@ func (l *line) await(by time.Time) error {
 		if !errors.Is(err, os.ErrDeadlineExceeded) || !by.IsZero() && !time.Now().Before(by) {
 			return err
 		}
-		l.limit(by) // the deadline was that of an earlier request: to set one for each request costs too much
+		// an earlier request's deadline has fired; setting one per request is too costly
+		l.limit(by)
 	}
 }
 
@@ -285,7 +290,8 @@ func (l *line) limit(by time.Time) {
 	_ = l.conn.SetReadDeadline(by)
 }
 
-// receive reads an answer that begins before by; see await. keep tells whether another request can follow.
+// receive reads a response that starts before by; see await. keep reports whether the connection
+// can be reused.
 func (l *line) receive(r *request, by time.Time) (status int, resp *http.Response, body []byte, keep bool, err error) {
 	if err := l.await(by); err != nil {
 		return 0, nil, nil, false, err
@@ -303,7 +309,8 @@ func (l *line) receive(r *request, by time.Time) (status int, resp *http.Respons
 	return resp.StatusCode, resp, body, !resp.Close && len(body) < maxAnswer && resp.StatusCode != http.StatusSwitchingProtocols, nil
 }
 
-// glance reads an answer as it usually is: a success that is there as a whole. For any other answer it returns 0, and reads nothing.
+// readSimple parses the common case: a 2xx response that is completely buffered. For any other
+// response it returns 0 and consumes nothing.
 func (l *line) glance() (status int, body []byte) {
 	b, _ := l.in.Peek(l.in.Buffered())
 	head, rest, whole := bytes.Cut(b, []byte("\r\n\r\n"))
@@ -320,8 +327,8 @@ func (l *line) glance() (status int, body []byte) {
 	return status, body
 }
 
-// contentLength returns the length of the body. If the head does not give it, says anything else about body or connection, or has lines that
-// end otherwise than they should, it returns -1.
+// contentLength returns the length of the body. It returns -1 if the header has no single
+// Content-Length, has other fields about the body or the connection, or has irregular line endings.
 func contentLength(head []byte) int {
 	if bytes.Count(head, []byte("\n")) != bytes.Count(head, []byte("\r\n")) {
 		return -1
@@ -350,7 +357,7 @@ func isHeader(name []byte, want string) bool {
 	return len(name) == len(want) && strings.EqualFold(string(name), want)
 }
 
-// study reads any answer, with net/http.
+// readGeneral parses any response with net/http.
 func (l *line) study(r *request) (*http.Response, []byte, error) {
 	asked, err := http.NewRequest(r.method, "http://"+l.lines.host+l.lines.path+r.path, nil)
 	if err != nil {
@@ -362,7 +369,7 @@ func (l *line) study(r *request) (*http.Response, []byte, error) {
 			return nil, nil, err
 		}
 		if resp.StatusCode/100 == 1 && resp.StatusCode != http.StatusSwitchingProtocols {
-			continue // the answer follows
+			continue // skip informational responses
 		}
 		body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 		_ = resp.Body.Close()

@@ -4,10 +4,10 @@ package client
 
 import "syscall"
 
-// knowsQuiet: isQuiet works on this system.
+// canProbe reports whether probeIdle works on this system.
 const knowsQuiet = true
 
-// isQuiet reports whether the connection, which does not block, is open and has nothing to be read.
+// probeIdle reports whether a non-blocking socket is open and has nothing to read.
 func isQuiet(fd uintptr) bool {
 	var b [1]byte
 	_, err := syscall.Read(int(fd), b[:])

@@ -10,37 +10,39 @@ import (
 	"time"
 )
 
-// LockInfo is the state of a lock. It includes every change that a server had confirmed before the question.
+// LockInfo is the state of a lock. Reads are linearizable: the state reflects every change that was
+// acknowledged before the read began.
 type LockInfo struct {
 	Name         string
 	Held         bool
-	Slots        int // how many clients can hold a semaphore at once
+	Slots        int // number of permits, for a semaphore or rate limit
 	Holders      []Holder
-	HolderCount  int // Holders may list fewer
+	HolderCount  int // total; Holders may be truncated
 	Queue        []Waiter
-	QueueLength  int           // Queue may list fewer
-	BlockedFor   time.Duration // for how long a lock delay keeps the lock from everybody
-	ExpectedWait time.Duration // for a client that joins the queue now: an estimate from earlier holds, or 0
-	Asked        *Ask          // the request to the holders to make way, if there is one
+	QueueLength  int           // total; Queue may be truncated
+	BlockedFor   time.Duration // remaining lock delay
+	ExpectedWait time.Duration // estimated wait for a new waiter, from earlier leases; 0 if unknown
+	Asked        *Ask          // the pending request to release the lock, if any
 
-	// WaitsFor is the lock that the first holder waits for itself, then the lock that the holder of that one waits for, and so on. InCircle
-	// means that these clients wait for each other, so one of them has to give up.
+	// WaitsFor is the chain of waits that starts at the first holder: the lock that it waits for,
+	// the lock that the holder of that one waits for, and so on. InCircle means that the chain is a
+	// deadlock, which lasts until one of the clients gives up.
 	WaitsFor []WaitStep
 	InCircle bool
 }
 
-// Waiter is a client that waits for a lock.
+// Waiter is a client in a lock's queue.
 type Waiter struct {
 	Owner, Metadata, Mode string
-	Identity              string // the verified identity of the owner; empty without tokens
+	Identity              string // the authenticated identity; empty without access tokens
 	Position              int    // 1 is next
 	Since                 time.Time
 	Waited                time.Duration
-	GivesUpIn             time.Duration // 0 if the client waits without limit
+	GivesUpIn             time.Duration // remaining wait; 0 if the client waits without limit
 	ExpectedWait          time.Duration
 }
 
-// UnmarshalJSON reads a waiter of the HTTP API.
+// UnmarshalJSON decodes a waiter from the HTTP API.
 func (w *Waiter) UnmarshalJSON(b []byte) error {
 	type plain Waiter
 	*w = Waiter{}
@@ -55,7 +57,7 @@ func (w *Waiter) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// UnmarshalJSON reads a lock of the HTTP API.
+// UnmarshalJSON decodes a lock from the HTTP API.
 func (l *LockInfo) UnmarshalJSON(b []byte) error {
 	type plain LockInfo
 	*l = LockInfo{}
@@ -79,7 +81,7 @@ func (l *LockInfo) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Get returns the state of a lock. A lock that nobody uses is free, which is no error.
+// Get returns the state of a lock. An unused lock is reported as free, not as an error.
 func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
@@ -87,18 +89,20 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 	var l LockInfo
 	err := c.ask(ctx, &request{method: http.MethodGet, path: lockPath(name)}, "held", &l)
 	if err != nil {
-		return nil, wrap("look at lock "+quoteNames([]string{name}), err)
+		return nil, wrap("get lock "+quoteNames([]string{name}), err)
 	}
 	return &l, nil
 }
 
-// List returns all locks in use whose names begin with prefix, in the byte order of the names, each with at most ten holders and waiters.
-// It ends after the first error. It may miss locks that come or go meanwhile.
+// List yields all locks in use whose names start with prefix, in byte order, each with at most ten
+// holders and ten waiters. It may miss locks that are acquired or released meanwhile. The sequence
+// ends after the first error.
 func (c *Client) List(ctx context.Context, prefix string) iter.Seq2[*LockInfo, error] {
 	return pages(ctx, c, "locks", prefix, func(p *page) []LockInfo { return p.Locks })
 }
 
-// Tasks returns all tasks whose names begin with prefix, like List. Results, errors and progress are left out.
+// Tasks yields all tasks whose names start with prefix, like [Client.List]. Results, errors and
+// progress reports are omitted.
 func (c *Client) Tasks(ctx context.Context, prefix string) iter.Seq2[*TaskInfo, error] {
 	return pages(ctx, c, "tasks", prefix, func(p *page) []TaskInfo { return p.Tasks })
 }
@@ -134,44 +138,44 @@ func pages[T any](ctx context.Context, c *Client, kind, prefix string, of func(*
 	}
 }
 
-// States of a task.
+// The states of a task.
 const (
-	TaskOpen    = "open" // the next attempt can begin, now or in a while
+	TaskOpen    = "open" // the next attempt can start, now or after a delay
 	TaskRunning = "running"
 	TaskDone    = "done"
-	TaskFailed  = "failed"  // no attempt is left
-	TaskUnknown = "unknown" // an at-most-once task whose claimant was lost
+	TaskFailed  = "failed"  // no attempts are left
+	TaskUnknown = "unknown" // an at-most-once task whose claim was lost
 )
 
 // TaskInfo is the state of a task.
 type TaskInfo struct {
 	Name        string
 	Status      string
-	Attempt     int // how many attempts have begun
-	MaxAttempts int // 0: no limit
+	Attempt     int // number of attempts started
+	MaxAttempts int // 0 for no limit
 	AtMostOnce  bool
-	Token       uint64        // of the latest attempt
-	Since       time.Time     // when the latest attempt began
-	Owner       string        // who makes the latest attempt, or made it
-	Metadata    string        // of the owner
-	Progress    string        // the latest report of the owner
-	Result      string        // of a task that is done
-	Error       string        // of the last attempt that failed
-	ExpiresIn   time.Duration // how long the claim lasts unless it is renewed
+	Token       uint64        // fencing token of the latest attempt
+	Since       time.Time     // when the latest attempt started
+	Owner       string        // owner of the latest attempt
+	Metadata    string        // metadata of the latest attempt
+	Progress    string        // the latest progress report
+	Result      string        // set once the task is done
+	Error       string        // error of the last failed attempt
+	ExpiresIn   time.Duration // how long the claim lasts without a renewal
 	Ended       time.Time
-	ClaimableIn time.Duration // until the next attempt can begin
-	ForgottenIn time.Duration // until the record is removed; 0: never
+	ClaimableIn time.Duration // time until the next attempt can start
+	ForgottenIn time.Duration // time until the record is deleted; 0 for never
 	Slot        Slot
 	QueueLength int
 }
 
-// Slot is a slot of a schedule, by the cluster's calendar.
+// Slot is the period of one scheduled run, by the cluster's wall clock.
 type Slot struct {
 	Start time.Time
 	End   time.Time
 }
 
-// UnmarshalJSON reads a task of the HTTP API.
+// UnmarshalJSON decodes a task from the HTTP API.
 func (t *TaskInfo) UnmarshalJSON(b []byte) error {
 	type plain TaskInfo
 	*t = TaskInfo{}
@@ -190,20 +194,21 @@ func (t *TaskInfo) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Task returns the state of a task. If the servers have no record of the task, the error is [ErrNoTask].
+// Task returns the state of a task, or [ErrNoTask] if the server has no record of it.
 func (c *Client) Task(ctx context.Context, name string) (*TaskInfo, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
 	var t TaskInfo
 	if err := c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name)}, "attempt", &t); err != nil {
-		return nil, wrap("look at task "+quoteNames([]string{name}), err)
+		return nil, wrap("get task "+quoteNames([]string{name}), err)
 	}
 	return &t, nil
 }
 
-// Ask asks the holders of a lock to make way within the given time, and says why. The holders learn this when they renew, and decide
-// themselves what to do. If nobody holds the lock, the error is [ErrLost].
+// Ask requests that the holders of a lock release it within the given time, and gives a reason.
+// Holders receive the request with their next renewal and are free to ignore it. If the lock is not
+// held, the error is [ErrLost].
 func (c *Client) Ask(ctx context.Context, name, reason string, within time.Duration) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -215,25 +220,27 @@ func (c *Client) Ask(ctx context.Context, name, reason string, within time.Durat
 	}{c.config.owner, reason, inSeconds(within)})
 	var ok json.RawMessage
 	err := c.ask(ctx, &request{method: http.MethodPost, path: lockPath(name) + "/ask", body: body}, "asked", &ok)
-	return wrap("ask for lock "+quoteNames([]string{name}), err)
+	return wrap("request release of lock "+quoteNames([]string{name}), err)
 }
 
-// NameToken is a token to verify, and the name of its lock.
+// NameToken is a fencing token to verify, with the name of its lock.
 type NameToken struct {
 	Name  string `json:"name"`
 	Token uint64 `json:"token"`
 }
 
-// Verify reports whether token belongs to the newest hold of a lock, and that hold still lasts. The answer may be out of date when it
-// arrives: it is safer if the resource remembers the highest token and refuses lower ones.
+// Verify reports whether the fencing token belongs to the newest lease on the lock, and that lease
+// is still held. The result may be stale by the time it arrives; it is safer for the resource to
+// remember the highest token and reject lower ones.
 func (c *Client) Verify(ctx context.Context, name string, token uint64) (bool, error) {
 	var a struct{ Valid bool }
 	r := &request{method: http.MethodPost, path: "/v1/verify", body: toJSON(NameToken{name, token})}
 	err := c.ask(ctx, r, "valid", &a)
-	return a.Valid, wrap("verify a token of "+quoteNames([]string{name}), err)
+	return a.Valid, wrap("verify fencing token of "+quoteNames([]string{name}), err)
 }
 
-// VerifyAll verifies up to 1000 tokens at one moment. The results are in the order of the tokens.
+// VerifyAll verifies up to 1,000 fencing tokens atomically. The results are in the order of the
+// tokens.
 func (c *Client) VerifyAll(ctx context.Context, tokens []NameToken) ([]bool, error) {
 	if len(tokens) == 0 {
 		return nil, nil
@@ -241,10 +248,10 @@ func (c *Client) VerifyAll(ctx context.Context, tokens []NameToken) ([]bool, err
 	var a struct{ Results []struct{ Valid bool } }
 	r := &request{method: http.MethodPost, path: "/v1/verify", body: toJSON(map[string][]NameToken{"tokens": tokens})}
 	if err := c.ask(ctx, r, "results", &a); err != nil {
-		return nil, wrap("verify tokens", err)
+		return nil, wrap("verify fencing tokens", err)
 	}
 	if len(a.Results) != len(tokens) {
-		return nil, wrap("verify tokens", both(ErrUnavailable, fmt.Errorf("%d tokens, %d results", len(tokens), len(a.Results))))
+		return nil, wrap("verify fencing tokens", both(ErrUnavailable, fmt.Errorf("sent %d fencing tokens but got %d results", len(tokens), len(a.Results))))
 	}
 	valid := make([]bool, len(tokens))
 	for i := range valid {

@@ -13,13 +13,13 @@ import (
 	"syscall"
 )
 
-// noAnswerError says why an endpoint did not answer. It does not unwrap: a time-out on the way must not look like the end of the
-// caller's context.
+// noResponseError explains why an endpoint did not respond. It deliberately has no Unwrap, so that
+// a network timeout is not mistaken for the end of the caller's context.
 type noAnswerError struct {
 	text string
-	// unsent: the endpoint certainly did not get the request.
+	// unsent means that the endpoint certainly did not receive the request.
 	unsent bool
-	// hopeless: the address or the certificate is wrong, and the next try will not be better.
+	// permanent means that the address or the certificate is wrong, so a retry would fail too.
 	hopeless bool
 	// untrusted means that the server's certificate failed verification.
 	untrusted bool
@@ -27,11 +27,11 @@ type noAnswerError struct {
 
 func (e *noAnswerError) Error() string { return e.text }
 
-// errNoAnswer is the end of attempts that took too long.
-var errNoAnswer = errors.New("no answer in time")
+// errTimeout is the cause when the client gives up on an attempt that took too long.
+var errNoAnswer = errors.New("timed out waiting for a response")
 
-// explain says what is wrong with base, and what to do about it. It leaves the rest of the address out: it can have the id of a session in it,
-// which is a secret.
+// explain turns a transport error into a message that names the endpoint and the fix. It omits the
+// request path, which can contain a session ID, a secret.
 func explain(base string, err error) *noAnswerError {
 	var u *url.Error
 	if errors.As(err, &u) {
@@ -42,15 +42,15 @@ func explain(base string, err error) *noAnswerError {
 	var certificate *tls.CertificateVerificationError
 	switch {
 	case errors.Is(err, errNoAnswer), errors.Is(err, context.DeadlineExceeded):
-		return &noAnswerError{text: "no answer from " + base + " in time"}
+		return &noAnswerError{text: "timed out waiting for a response from " + base}
 	case errors.As(err, &certificate):
 		return &noAnswerError{
-			text:   fmt.Sprintf("cannot trust the certificate of %s: %v", base, certificate.Err),
+			text:   fmt.Sprintf("cannot verify the TLS certificate of %s: %v", base, certificate.Err),
 			unsent: true, hopeless: true, untrusted: true,
 		}
 	case errors.Is(err, http.ErrSchemeMismatch):
 		plain := "http://" + strings.TrimPrefix(base, "https://")
-		return &noAnswerError{text: "the server does not speak HTTPS: write " + plain, unsent: true, hopeless: true}
+		return &noAnswerError{text: "the server does not speak HTTPS; use " + plain, unsent: true, hopeless: true}
 	case strings.Contains(err.Error(), tlsAnswer):
 		return &noAnswerError{text: speaksTLS(base), unsent: true, hopeless: true}
 	case errors.Is(err, errHTTP2Only), strings.Contains(err.Error(), http2Response):
@@ -63,7 +63,7 @@ func explain(base string, err error) *noAnswerError {
 	return &noAnswerError{text: fmt.Sprintf("lost the connection to %s: %v", base, err)}
 }
 
-// tlsAnswer is in the error of net/http when a server sends a TLS alert instead of an answer.
+// tlsAlert is part of the error from net/http when a server responds with a TLS alert.
 const tlsAnswer = `malformed HTTP response "\x15\x03`
 
 // http2Response is part of the error from net/http when a server responds with an HTTP/2 frame.
@@ -71,12 +71,12 @@ const http2Response = `malformed HTTP response "\x00\x00`
 
 var errHTTP2Only = errors.New("the server speaks only HTTP/2")
 
-// speaksTLS says what is wrong with an http address of a server that speaks HTTPS.
+// speaksTLS is the message for an http address of an HTTPS server.
 func speaksTLS(base string) string {
-	return "the server speaks HTTPS: write https://" + strings.TrimPrefix(base, "http://")
+	return "the server speaks HTTPS; use https://" + strings.TrimPrefix(base, "http://")
 }
 
-// troubles are what is wrong with several endpoints, in one sentence.
+// endpointErrors combines the failures of several endpoints into one message, without duplicates.
 type troubles []error
 
 func (t troubles) Error() string {
@@ -89,5 +89,5 @@ func (t troubles) Error() string {
 	return strings.Join(all, "; ")
 }
 
-// Unwrap is for errors.Is and errors.As.
+// Unwrap supports errors.Is and errors.As.
 func (t troubles) Unwrap() []error { return t }

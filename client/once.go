@@ -12,34 +12,42 @@ import (
 	"time"
 )
 
-// Done is the result of a task.
+// Done is the result of a completed task.
 type Done struct {
-	// Result is what the function returned that did the task, wherever it ran.
+	// Result is what the task's function returned, on whichever machine it ran.
 	Result string
-	// Mine says that this call has done the task.
+	// Mine reports whether this call ran the task.
 	Mine bool
-	// LeftOut says that it was too late for the run, so that nobody does it; Result says why. See [StartWithin].
+	// LeftOut reports that the scheduled run was skipped because it was too late to start; Result
+	// has the details. See [StartWithin].
 	LeftOut bool
-	// Attempt is the attempt that succeeded; Owner is who did it, Token the fencing token of the claim.
+	// Attempt, Owner and Token are the number, owner and fencing token of the successful attempt.
 	Attempt int
 	Owner   string
 	Token   uint64
-	// Ended is when it was done or left out, by the cluster's calendar; zero if this call did that.
+	// Ended is when the task was completed or skipped, by the cluster's wall clock. It is zero if
+	// this call did that.
 	Ended time.Time
 }
 
-// Once does a task once, on however many machines it is called with the same name. It calls do, or waits until another caller has done the
-// task, and returns the result in either case. Later callers get the result, too, as long as the record is kept (see [Keep]). With [Every]
-// or [Cron], the task is done once in each slot of the schedule.
+// Once runs a task once across all machines that call it with the same name. It either calls do or
+// waits until another caller has completed the task, and returns the result in both cases. Later
+// callers get the same result for as long as the record is retained (see [Keep]). With [Every] or
+// [Cron], the task runs once per scheduled period.
 //
-// do runs in the goroutine of the caller. Its context ends with ctx, and when the claim is lost. It returns at most 16 KiB of text; if the
-// server refuses the text, the task is done without a result, and the error is [ErrRefused]. If do returns an error or panics, the attempt
-// has failed, and Once returns that error without another attempt. A caller that waits gets its turn, after [RetryDelay] and as long as
-// there are attempts left ([MaxAttempts]; but see [AtMostOnce]).
+// do runs in the calling goroutine. Its context is cancelled with ctx, and when the claim is lost.
+// Its result is at most 16 KiB of text; if the server rejects the result, the task is completed
+// without one and the error is [ErrRefused]. If do returns an error, the attempt fails and Once
+// returns that error without retrying; a panic also fails the attempt. A waiting caller then makes
+// the next attempt, after [RetryDelay] and up to [MaxAttempts]; but see [AtMostOnce].
 //
-// Other errors: [ErrHeld] if the time of [Wait] has passed while somebody did the task, or before the next attempt could begin; [ErrFailed]
-// if no attempt is left; [ErrUnsettled] (see [AtMostOnce]); [ErrLost] if the claim was lost, so that somebody else may do the task as well;
-// and as for [Client.Lock].
+// Besides the errors of [Client.Lock], Once can return:
+//
+//   - [ErrHeld] if the time given with [Wait] passed while another client was running the task, or
+//     before the next attempt could start;
+//   - [ErrFailed] if no attempts are left;
+//   - [ErrUnsettled], as described at [AtMostOnce];
+//   - [ErrLost] if the claim was lost, in which case another client may run the task as well.
 func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Context, claim *Claim) (string, error), options ...TaskOption) (*Done, error) {
 	claim, done, err := c.begun(ctx, name, newTaskOptions(options))
 	if claim != nil {
@@ -48,15 +56,16 @@ func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Cont
 	return done, wrap("task "+quoteNames([]string{name}), err)
 }
 
-// Claim asks for a task like [Client.Once], and leaves the work to the caller, who ends the claim with [Claim.Complete] or [Claim.Fail]. If
-// the task is done already, Claim returns no claim, but the result.
+// Claim claims a task like [Client.Once], but leaves the work to the caller, who must end the claim
+// with [Claim.Complete] or [Claim.Fail]. If the task is already done, Claim returns its result
+// instead of a claim.
 func (c *Client) Claim(ctx context.Context, name string, options ...TaskOption) (*Claim, *Done, error) {
 	o := newTaskOptions(options)
 	claim, done, err := c.begun(ctx, name, o)
 	return claim, done, wrap("task "+quoteNames([]string{name}), err)
 }
 
-// begun returns a claim, unless there is nothing to do.
+// claimOrSkip returns a claim, or the result if the task is done or its run is too late to start.
 func (c *Client) begun(ctx context.Context, name string, o *taskOptions) (*Claim, *Done, error) {
 	if err := errors.Join(checkName(name), o.check()); err != nil {
 		return nil, nil, err
@@ -67,7 +76,8 @@ func (c *Client) begun(ctx context.Context, name string, o *taskOptions) (*Claim
 	}
 	bound := c.startBound(ctx, name, o, &waits)
 	claim, done, err := c.claim(ctx, name, o, &waits)
-	if claim == nil || bound == 0 || o.startWithin == 0 && claim.Attempt > 1 { // an attempt after the first is of no new task
+	// a later attempt means that the task is not new
+	if claim == nil || bound == 0 || o.startWithin == 0 && claim.Attempt > 1 {
 		return claim, done, err
 	}
 	if why := claim.tooLate(ctx, bound); why != "" {
@@ -77,11 +87,11 @@ func (c *Client) begun(ctx context.Context, name string, o *taskOptions) (*Claim
 	return claim, nil, nil
 }
 
-// firstStart is how late the first run of a cron task may begin.
+// firstRunDeadline is how late the first run of a cron task may start.
 const firstStart = 15 * time.Minute
 
-// startBound is how late a run may begin; 0: any time. A cron task without a record counts as newer than its last time, unless its records
-// are forgotten after a while.
+// startDeadline returns how late a run may start, or 0 for no limit. A cron task without a record
+// is assumed to have been deployed after its last scheduled time, unless its records expire.
 func (c *Client) startBound(ctx context.Context, name string, o *taskOptions, waits *waiting) time.Duration {
 	if o.startWithin > 0 || o.cron == "" || o.keep >= 0 {
 		return o.startWithin
@@ -93,8 +103,9 @@ func (c *Client) startBound(ctx context.Context, name string, o *taskOptions, wa
 	return 0
 }
 
-// tooLate says why the run is to be left out, or "". It goes by the cluster's calendar. If no server answers, the run is not left out: the
-// bound is for runs that were missed, not for slow servers.
+// skipReason returns why the run must be skipped, or "" if it may start. It uses the cluster's wall
+// clock. If no server responds, the run is not skipped: the deadline is meant for missed runs, not
+// for slow servers.
 func (c *Claim) tooLate(ctx context.Context, bound time.Duration) string {
 	task, err := c.client.Task(ctx, c.name)
 	if err != nil || c.SlotStart.IsZero() {
@@ -107,15 +118,16 @@ func (c *Claim) tooLate(ctx context.Context, bound time.Duration) string {
 	why := fmt.Sprintf(leftOut+"%s would start %s late, and the limit is %s",
 		c.SlotStart.Format("2006-01-02 15:04 MST"), late.Round(time.Second), bound)
 	if c.LastError != "" {
-		why += "; the attempt before failed: " + c.LastError
+		why += "; the previous attempt failed: " + c.LastError
 	}
 	return why
 }
 
-// leftOut is how the result of a run begins that was left out. All clients know it.
+// skippedPrefix starts the result of a skipped run. The server and all clients recognize it, so it
+// must not change.
 const leftOut = "not run: the run of "
 
-// leaveOut ends the run for all who ask.
+// skip completes the run without doing the work, so that no other client runs it either.
 func (c *Claim) leaveOut(ctx context.Context, why string) (*Done, error) {
 	defer c.end()
 	if err := c.complete(ctx, why); err != nil {
@@ -124,7 +136,7 @@ func (c *Claim) leaveOut(ctx context.Context, why string) (*Done, error) {
 	return &Done{Result: why, LeftOut: true, Attempt: c.Attempt, Owner: c.body.Owner, Token: c.token}, nil
 }
 
-// taskAnswer is the answer to a claim.
+// taskResponse is the response to a claim request.
 type taskAnswer struct {
 	granted
 	TaskInfo
@@ -137,7 +149,8 @@ func (a *taskAnswer) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, &a.TaskInfo)
 }
 
-// claim asks for the task until it is claimed, or over. It returns the claim, or the result of the task, or an error.
+// claim polls until the task is claimed or finished. It returns the claim, the task's result or an
+// error.
 func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *waiting) (*Claim, *Done, error) {
 	user := ctx
 	ctx, end, err := c.begin(ctx)
@@ -181,13 +194,14 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 	}
 }
 
-// abandonTask gives back in the background what a request for a task may have left behind. It reports a claim as failed, since nobody has
-// begun to work: so others can do the task even if it is an at-most-once task. If there is no claim, it gives up the place. Like abandon,
-// it waits for an answer if the program may end soon.
+// abandonTask undoes, in the background, whatever a claim request may have left on the server. A
+// granted claim is reported as failed: no work has started, so another client may run even an
+// at-most-once task. If there is no claim, the queue position is given up. Like abandon, it waits
+// for a response if the process may be about to exit.
 func (c *Client) abandonTask(user context.Context, name, key string) {
 	fail := &request{
 		method: http.MethodPost, path: taskPath(name) + "/fail",
-		body: toJSON(map[string]string{"key": key, "error": "it was given up before it had begun"}),
+		body: toJSON(map[string]string{"key": key, "error": "the client abandoned the claim before starting the task"}),
 	}
 	place := &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": key}}
 	answered := make(chan struct{})
@@ -240,7 +254,7 @@ func isTaskReport(body []byte) bool {
 	return json.Unmarshal(body, &r) == nil && isTaskStatus(r.Status)
 }
 
-// outcome is what Once returns of a task that was not claimed.
+// outcome returns the result of Once for a task that this client did not claim.
 func (a *taskAnswer) outcome() (*Done, error) {
 	switch a.Status {
 	case TaskDone:
@@ -251,9 +265,9 @@ func (a *taskAnswer) outcome() (*Done, error) {
 	case TaskFailed:
 		return nil, both(ErrFailed, errors.New(a.Error))
 	case TaskUnknown:
-		return nil, both(ErrUnsettled, fmt.Errorf("its claimant %q was lost", a.Owner))
+		return nil, both(ErrUnsettled, fmt.Errorf("the claim of %q ended without a result", a.Owner))
 	case TaskOpen:
-		return nil, both(ErrHeld, fmt.Errorf("the next attempt can begin in %v", a.ClaimableIn))
+		return nil, both(ErrHeld, fmt.Errorf("the next attempt can start in %v", a.ClaimableIn))
 	}
 	return nil, both(ErrHeld, fmt.Errorf("the task is %s, attempt %d by %q", a.Status, a.TaskInfo.Attempt, a.Owner))
 }
@@ -272,7 +286,7 @@ func (c *Client) claimed(ctx, user context.Context, name string, body claimBody,
 	return claim, nil
 }
 
-// run does the task, and reports what came of it.
+// run calls do and reports its outcome to the server.
 func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (string, error)) (*Done, error) {
 	defer c.end()
 	work, cancel := context.WithCancelCause(ctx)
@@ -282,7 +296,7 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	defer stop()
 	returned := false
 	defer func() {
-		if !returned { // it panics, or ends the goroutine; that goes on afterwards
+		if !returned { // do panicked or called runtime.Goexit, which continues after this
 			_ = c.failed(ctx, errDidNotReturn)
 		}
 	}()
@@ -296,8 +310,8 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	}
 	err = c.complete(ctx, text)
 	if errors.Is(err, ErrRefused) && text != "" {
-		// The task is done, and must not be done again because of a text.
-		err = fmt.Errorf("it is done, but its result cannot be kept: %w", errors.Join(err, c.complete(ctx, "")))
+		// The work is done, and must not be repeated merely because its result was rejected.
+		err = fmt.Errorf("the task is done, but its result could not be stored: %w", errors.Join(err, c.complete(ctx, "")))
 	}
 	if err != nil {
 		return nil, err

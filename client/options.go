@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// Option is a setting of a client.
+// Option configures a [Client].
 type Option func(*config) error
 
 type config struct {
@@ -20,12 +20,12 @@ type config struct {
 	tls         *tls.Config
 	apiKey      string
 	apiKeyGiven bool
-	apiKeyFile  *keyFile // if not nil, it counts instead of apiKey
+	apiKeyFile  *keyFile // if not nil, takes precedence over apiKey
 	owner       string
 	try         time.Duration
 	patience    time.Duration
 	retryTries  bool          // the application set the retry timeout, so it applies to Try methods too
-	margin      time.Duration // negative: the default
+	margin      time.Duration // negative for the default
 	logger      *slog.Logger
 	asleep      func() time.Duration
 
@@ -35,28 +35,33 @@ type config struct {
 }
 
 const (
-	// DefaultTTL is how long a lease lasts without renewal, unless [TTL] says otherwise, or the server's maximum is less.
+	// DefaultTTL is how long a lease lasts without renewal, unless [TTL] is used or the server's
+	// maximum is lower.
 	DefaultTTL = 30 * time.Second
-	// DefaultTryTimeout is how long one endpoint is given to answer before another one is asked; see [WithTryTimeout].
+	// DefaultTryTimeout is the default for [WithTryTimeout].
 	DefaultTryTimeout = 3 * time.Second
-	// DefaultPatience is how long a client keeps trying without any useful answer; see [WithPatience].
+	// DefaultPatience is the default for [WithRetryTimeout].
 	DefaultPatience = 15 * time.Second
 )
 
-// WithHTTPClient makes all requests go through h. (Without it, each request that waits for a lock has a connection of its own on http
-// endpoints, and shares one with others on https endpoints, by HTTP/2.) Its Timeout must be 0, since requests that wait for a lock take long; time-outs are
-// the client's own. Redirects are never followed. Close does not close its idle connections.
+// WithHTTPClient sends all requests through h. Its Timeout must be 0, because a request may wait a
+// long time for a lock; the client applies its own timeouts. Redirects are never followed. The
+// client closes the idle connections of h after a timeout or a connection error, but not in Close.
+//
+// Without this option, each waiting request has its own connection to an http endpoint, and
+// requests to an https endpoint share one HTTP/2 connection.
 func WithHTTPClient(h *http.Client) Option {
 	return func(c *config) error {
 		if h == nil || h.Timeout != 0 {
-			return errors.New("doubledutch: WithHTTPClient wants a client without Timeout")
+			return errors.New("doubledutch: WithHTTPClient requires a non-nil client whose Timeout is 0")
 		}
 		c.http = h
 		return nil
 	}
 }
 
-// WithTLSConfig is for https endpoints: which authorities to trust, and a certificate of one's own. It cannot be used with WithHTTPClient.
+// WithTLSConfig sets the CA certificates and the client certificate for https endpoints. It cannot
+// be combined with [WithHTTPClient].
 func WithTLSConfig(t *tls.Config) Option {
 	return func(c *config) error {
 		c.tls = t.Clone()
@@ -64,7 +69,8 @@ func WithTLSConfig(t *tls.Config) Option {
 	}
 }
 
-// WithAPIKey sends the key of the server with every request; an empty one sends none, whatever the environment says.
+// WithAPIKey sends an API key or access token with every request. An empty key sends none, even if
+// the environment has one.
 func WithAPIKey(key string) Option {
 	return func(c *config) error {
 		key, err := values.APIKey(key)
@@ -76,8 +82,9 @@ func WithAPIKey(key string) Option {
 	}
 }
 
-// WithAPIKeyFile sends the key in a file. The client reads the file again when its copy is more than a second old, so that the key can be
-// replaced while the program runs, as Kubernetes does.
+// WithAPIKeyFile sends the API key or access token in a file. The client rereads the file when its
+// copy is more than a second old, so the key can be rotated while the application runs, as
+// Kubernetes does.
 func WithAPIKeyFile(path string) Option {
 	return func(c *config) (err error) {
 		if c.apiKeyFile, err = openKeyFile(path); err != nil {
@@ -88,7 +95,8 @@ func WithAPIKeyFile(path string) Option {
 	}
 }
 
-// WithOwner says who the client is, for others to see; at most 256 bytes. The default is program@host, with the process id.
+// WithOwner sets the name under which the client appears as a holder or waiter, at most 256 bytes.
+// The default is program@host#pid.
 func WithOwner(owner string) Option {
 	return func(c *config) error {
 		c.owner = owner
@@ -96,12 +104,13 @@ func WithOwner(owner string) Option {
 	}
 }
 
-// WithTryTimeout sets how long an endpoint may take for an answer before another one is asked as well, and the first one is avoided
-// for a while. (Renewals are more impatient the closer the deadline.) It should be longer than the cluster takes to elect a leader.
+// WithTryTimeout sets how long the client waits for one endpoint before it also tries another, and
+// avoids the first for a while. Renewals fail over sooner as the lease's deadline approaches. The
+// timeout should be longer than a leader election.
 func WithTryTimeout(d time.Duration) Option {
 	return func(c *config) error {
 		if d <= 0 {
-			return errors.New("doubledutch: WithTryTimeout wants more than 0")
+			return fmt.Errorf("doubledutch: WithTryTimeout requires a positive duration, got %v", d)
 		}
 		c.try = d
 		return nil
@@ -124,55 +133,56 @@ func WithRetryTimeout(d time.Duration) Option {
 // WithPatience is the original name of [WithRetryTimeout].
 func WithPatience(d time.Duration) Option { return WithRetryTimeout(d) }
 
-// WithMargin sets how long before the server can end a lease the client counts it as lost, in addition to the 1 % for clocks that run at
-// different rates. It is the time that your program needs to stop when a lease's context ends. The default is a twentieth of the ttl, at
-// most half a second.
+// WithMargin sets how much earlier than the server the client considers a lease lost, in addition
+// to the 1% allowed for clock drift. Set it to the time that your application needs to stop after a
+// lease's context is cancelled. The default is 5% of the TTL, at most half a second.
 func WithMargin(d time.Duration) Option {
 	return func(c *config) error {
 		if d < 0 {
-			return errors.New("doubledutch: WithMargin wants 0 or more")
+			return fmt.Errorf("doubledutch: WithMargin requires a non-negative duration, got %v", d)
 		}
 		c.margin = d
 		return nil
 	}
 }
 
-// WithLogger logs lost leases (warn), and failovers between endpoints (debug). Keys are never logged. The default is no log.
+// WithLogger logs lost leases at level warn, and failovers at level debug. Keys are never logged.
+// By default, nothing is logged.
 func WithLogger(l *slog.Logger) Option {
 	return func(c *config) error {
 		if l == nil {
-			return errors.New("doubledutch: WithLogger wants a logger")
+			return errors.New("doubledutch: WithLogger requires a non-nil logger")
 		}
 		c.logger = l
 		return nil
 	}
 }
 
-// LockOption is a setting of one acquire.
+// LockOption configures an acquire.
 type LockOption interface{ applyLock(*lockOptions) }
 
-// SessionOption is a setting of a session.
+// SessionOption configures a session.
 type SessionOption interface{ applySession(*sessionOptions) }
 
-// CommonOption is a setting of everything that has a lifetime and an owner.
+// CommonOption is an option for locks, sessions and tasks.
 type CommonOption interface {
 	LockOption
 	SessionOption
 	TaskOption
 }
 
-// WaitOption is a setting of everything that can wait.
+// WaitOption is an option for locks and tasks.
 type WaitOption interface {
 	LockOption
 	TaskOption
 }
 
-// sessionOptions are what everything with a lifetime has.
+// commonOptions are the options that locks, sessions and tasks share.
 type sessionOptions struct {
 	ttl             time.Duration
 	owner, metadata string
-	key             string // id of the session, or key of the hold
-	within          string // id of the session that it is for, if another program keeps that
+	key             string // the lock key, or the ID of the session to open
+	within          string // ID of a session that another process keeps alive
 	answer          *json.RawMessage
 }
 
@@ -187,18 +197,20 @@ type claimOption func(*sessionOptions)
 func (f claimOption) applyLock(o *lockOptions) { f(&o.sessionOptions) }
 func (f claimOption) applyTask(o *taskOptions) { f(&o.sessionOptions) }
 
-// InSessionOf acquires the lock or task for a session that another program has opened, by its id. It is lost with the session.
+// InSessionOf acquires the lock or task in a session that another process has opened, given its ID.
+// The lock is lost when that session ends.
 func InSessionOf(id string) WaitOption {
 	return claimOption(func(o *sessionOptions) { o.within = id })
 }
 
-// Answer stores the server's last answer, in JSON as docs/reference/http-api.md describes it, for what this package does not return. The key is in it. The
-// answer counts if there is no error, or an error that says how a task stands.
+// Answer stores the server's last response as raw JSON, for fields that this package does not
+// expose; see docs/reference/http-api.md. The response contains the lock key. It is valid if the
+// call succeeds, or fails with an error that describes the state of a task.
 func Answer(into *json.RawMessage) WaitOption {
 	return claimOption(func(o *sessionOptions) { o.answer = into })
 }
 
-// keepAnswer stores the last answer for [Answer]; nil: there is none.
+// storeResponse stores the response for [Answer]. a may be nil.
 func (o *sessionOptions) keepAnswer(a *answer) {
 	if o.answer == nil {
 		return
@@ -208,32 +220,35 @@ func (o *sessionOptions) keepAnswer(a *answer) {
 	}
 }
 
-// TTL is how long the lease lasts after the last renewal that the server acknowledged: how long others have to wait if this program
-// dies. The client renews at a third of it. Not with a session, whose own ttl counts.
+// TTL sets how long the lease lasts after its last acknowledged renewal, which is how long other
+// clients wait if this process dies. The client renews after a third of the TTL. A lock in a
+// session uses the session's TTL instead.
 func TTL(d time.Duration) CommonOption {
 	return commonOption(func(o *sessionOptions) { o.ttl = d })
 }
 
-// Owner says who holds it, for others to see, instead of the client's owner. At most 256 bytes.
+// Owner overrides the client's owner name ([WithOwner]) for this request. It is at most 256 bytes.
 func Owner(s string) CommonOption {
 	return commonOption(func(o *sessionOptions) { o.owner = s })
 }
 
-// Metadata says why it is held, for others to see. At most 4096 bytes.
+// Metadata attaches a note that other clients and operators can read, at most 4096 bytes.
 func Metadata(s string) CommonOption {
 	return commonOption(func(o *sessionOptions) { o.metadata = s })
 }
 
-// Key sets the key (or the id of a session), made by [NewKey]. The same key means the same request: a program that was started anew gets
-// the hold that it had. When an acquire with such a key fails or its context ends, the client does not give the key up, since the program
-// is expected to come back with it.
+// Key sets the lock key, or the ID of a session; create one with [NewKey]. A request with the same
+// key is a retry, so a restarted process gets back the lease that it had. If an acquire with such a
+// key fails or is cancelled, the client releases nothing, because the application is expected to
+// retry with the key.
 func Key(key string) CommonOption {
 	return commonOption(func(o *sessionOptions) { o.key = key })
 }
 
-// Wait bounds the whole call, by the client's clock: the time in the queue, and also the time without a server. If a server is silent at
-// the end, it gets another second for its answer, and in any case the time of [WithTryTimeout]. Without Wait, Lock and Once wait as long as
-// their context lasts. With 0 or less, they do not wait.
+// Wait bounds the whole call by the client's clock, including both time in the queue and server
+// outages. A request that is in flight at the end gets one more second, and a server always gets
+// one try timeout ([WithTryTimeout]) to respond. Without Wait, Lock and Once wait until their
+// context is done. With zero or less, they do not wait.
 func Wait(d time.Duration) WaitOption { return waitOption(max(d, 0)) }
 
 type waitOption time.Duration
@@ -244,9 +259,9 @@ func (d waitOption) applyTask(o *taskOptions) { o.wait = time.Duration(d) }
 func (o *sessionOptions) check() error {
 	switch {
 	case o.ttl < 0 || o.ttl > 0 && o.ttl < time.Millisecond:
-		return reject("the ttl must be a millisecond or more")
+		return reject("the TTL must be at least 1ms, got %v", o.ttl)
 	case o.key != "" && !isKey(o.key):
-		return reject("a key or id has 32 characters of 0-9A-Za-z")
+		return reject("a lock key or session ID must be 32 ASCII letters and digits; use NewKey")
 	}
 	return nil
 }

@@ -8,44 +8,45 @@ import (
 	"time"
 )
 
-// Problem is the answer of a server that refused a request. Branch on Code: the meaning of a code never changes, but new codes may come.
-// They are listed in docs/reference/http-api.md.
+// Problem is a server's error response. Branch on Code: the meaning of a code never changes, but
+// new codes may be added. They are listed in docs/reference/http-api.md.
 type Problem struct {
-	Status int    // of HTTP
-	Code   string // such as "held"; empty if the answer did not come from a DoubleDutch server
+	Status int    // the HTTP status
+	Code   string // such as "held"; empty if the response did not come from a DoubleDutch server
 	Title  string
-	Detail string // one sentence about this case, for people
-	Field  string // the member, parameter or header that is wrong
+	Detail string // a human-readable explanation of this occurrence
+	Field  string // the invalid field, parameter or header
 
-	// Of code "held".
-	Holder       *Holder       // the first holder of the lock; nil if not known
-	HolderCount  int           // how many hold it
-	QueueLength  int           // how many wait
-	Waited       time.Duration // how long this request stood in the queue
-	BlockedFor   time.Duration // for how long a lock delay keeps the lock from everybody
-	ExpectedWait time.Duration // an estimate from earlier holds, or 0
-	Name         string        // which lock of a set is not free, if known
+	// For the code "held".
+	Holder       *Holder       // the first holder; nil if unknown
+	HolderCount  int           // number of holders
+	QueueLength  int           // number of waiters
+	Waited       time.Duration // how long this request waited in the queue
+	BlockedFor   time.Duration // remaining lock delay
+	ExpectedWait time.Duration // estimated from earlier leases; 0 if unknown
+	Name         string        // which lock of a multi-lock request is concerned, if known
 
-	Cycle []WaitStep // of code "deadlock": who waits for whom
+	Cycle []WaitStep // for the code "deadlock": who waits for whom
 
-	// Of code "broken": who ended the hold, and why.
+	// For the code "broken": who broke the lock, and why.
 	By, Reason string
 
-	// RetryAfter is how long the server wants to be left alone; 0 if it did not say.
+	// RetryAfter is the delay that the server asks for before a retry, or 0.
 	RetryAfter time.Duration
 
-	// Document is the whole refusal, in JSON; empty if it did not come from a DoubleDutch server.
+	// Document is the complete response in JSON. It is empty if the response did not come from a
+	// DoubleDutch server.
 	Document json.RawMessage
 }
 
-// Error is the server's sentence.
+// Error returns the server's message.
 func (p *Problem) Error() string {
 	text := p.Detail
 	if text == "" {
 		text = p.Title
 	}
 	if p.Code == "held" && p.Holder != nil && p.Holder.Owner != "" {
-		text += " It is " + p.Holder.Owner + "."
+		text += " The holder is " + p.Holder.Owner + "."
 	}
 	if p.Code != "" {
 		text += " (" + p.Code + ")"
@@ -53,7 +54,8 @@ func (p *Problem) Error() string {
 	return text
 }
 
-// kinds are the errors of codes. Codes of servers that could not decide are missing: what they mean depends on earlier attempts.
+// codeErrors maps problem codes to this package's errors. Temporary failures are not listed,
+// because their meaning depends on the earlier attempts.
 var kinds = map[string]error{
 	"held":         ErrHeld,
 	"deadlock":     ErrDeadlock,
@@ -66,7 +68,7 @@ var kinds = map[string]error{
 	"no_task":      ErrNoTask,
 }
 
-// Is lets errors.Is compare a refusal with the errors of this package.
+// Is lets errors.Is match a problem against this package's errors.
 func (p *Problem) Is(target error) bool {
 	kind, ok := kinds[p.Code]
 	if !ok && p.final() {
@@ -75,17 +77,17 @@ func (p *Problem) Is(target error) bool {
 	return kind != nil && target == kind
 }
 
-// What happened to a request that was answered with a problem.
+// The possible effects of a request that got an error response.
 const (
-	notDone  = iota // it had no effect, and may be repeated
-	notKnown        // it may have had one, and may be repeated
-	decided         // the server has decided; a repetition is answered likewise
+	notDone  = iota // it had no effect, and can be retried
+	notKnown        // it may have taken effect, and can be retried
+	decided         // the response is final; a retry would get the same one
 )
 
 func (p *Problem) fate() int {
 	switch p.Code {
 	case "unavailable", "overloaded", "disk_full", "slot_passed", "body_timeout", "too_much_text",
-		"cancelled": // the place is gone, or a later attempt has it
+		"cancelled": // the waiter is gone, or a later attempt has taken its position
 		return notDone
 	case "unknown", "internal":
 		return notKnown
@@ -95,14 +97,14 @@ func (p *Problem) fate() int {
 		return notDone
 	case p.Status >= 500 && p.Status != http.StatusNotImplemented, p.Status == http.StatusTooManyRequests,
 		p.Status == http.StatusRequestTimeout, p.Status == http.StatusTooEarly:
-		return notKnown // a proxy, or a code that is newer than this client
+		return notKnown // from a proxy, or a code that is newer than this client
 	}
 	return decided
 }
 
 func (p *Problem) final() bool { return p.fate() == decided }
 
-// newProblem reads an answer with a status other than 2xx.
+// newProblem decodes a response whose status is not 2xx.
 func newProblem(resp *http.Response, body []byte) *Problem {
 	type plain Problem
 	p := &Problem{}
@@ -123,7 +125,7 @@ func newProblem(resp *http.Response, body []byte) *Problem {
 	return p
 }
 
-// The client asks a server again after this time, whatever Retry-After says.
+// maxRetryAfter caps the delay from a Retry-After header.
 const maxRetryAfter = 30 * time.Second
 
 func retryAfter(h http.Header) time.Duration {

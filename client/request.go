@@ -12,20 +12,23 @@ import (
 	"time"
 )
 
-// Request is a request of the HTTP interface, which docs/reference/http-api.md describes. It is for what this package has no method for, such as the orders
-// of operators.
+// Request is an arbitrary request to the HTTP API (see docs/reference/http-api.md), for routes that
+// this package has no method for, such as administrative operations.
 type Request struct {
-	Method string // such as "POST"; "" is GET
-	Path   string // with its query, such as "/v1/cluster"; a name in it has to be escaped by [net/url.PathEscape]
-	Key    string // is sent as Lock-Key, unless it is empty
-	Body   any    // is sent as JSON, unless it is nil
+	Method string // such as "POST"; empty means GET
+	// including any query, such as "/v1/cluster"; escape names with [net/url.PathEscape]
+	Path   string
+	Key    string // sent as the Lock-Key header, unless empty
+	Body   any    // sent as JSON, unless nil
 }
 
-// Call makes a request, and returns the body of the answer. A refusal is a [*Problem].
+// Call sends a request and returns the response body. If the server rejects the request, the error
+// is a [*Problem].
 //
-// It asks each endpoint at most once, for as long as [WithPatience] says in all. If an endpoint does not answer or cannot do it now, the
-// next one is asked. A request that is no GET goes to the next endpoint only if the one before has certainly done nothing; otherwise the
-// error is [ErrUnknown].
+// Call tries each endpoint at most once, within the retry timeout ([WithRetryTimeout]). It moves on
+// to the next endpoint if one does not respond, is temporarily unavailable, or returns something
+// other than a DoubleDutch response. A request other than GET is sent again only if the previous
+// attempt certainly had no effect; otherwise the error is [ErrUnknown].
 func (c *Client) Call(ctx context.Context, r Request) ([]byte, error) {
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
@@ -62,15 +65,16 @@ func (r *Request) build() (*request, error) {
 	return b, err
 }
 
-// Stream is a Call for a GET whose answer may be long, such as a backup. The caller reads and closes it. It may take any time, but it ends
-// when nothing comes for the time of [WithPatience], and with ctx and the client.
+// Stream is like [Client.Call] for a GET with a long response, such as a backup. The caller must
+// read and close the body. There is no overall time limit, but reading fails if no data arrives
+// within the retry timeout, if ctx is done, or if the client is closed.
 func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 	request, err := r.build()
 	switch {
 	case err != nil:
 		return nil, err
 	case request.method != http.MethodGet:
-		return nil, fmt.Errorf("doubledutch: %w", reject("only the answer to a GET can be a stream"))
+		return nil, fmt.Errorf("doubledutch: %w", reject("Stream supports only GET, got %s", request.method))
 	}
 	ctx, end := c.bound(ctx)
 	s, err := c.openAny(ctx, request)
@@ -82,7 +86,7 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 	return s, nil
 }
 
-// openAny asks one endpoint after the other.
+// openAny tries each endpoint in turn until one starts a response.
 func (c *Client) openAny(ctx context.Context, r *request) (*longAnswer, error) {
 	pause := c.config.patience
 	if pause < 0 {
@@ -115,17 +119,18 @@ func (c *Client) openAny(ctx context.Context, r *request) (*longAnswer, error) {
 	return nil, both(ErrUnavailable, all)
 }
 
-// longAnswer is the body of an answer that has to keep coming.
+// streamBody is a response body with an idle timeout.
 type longAnswer struct {
 	io.ReadCloser
 	from  *endpoint
-	pause time.Duration   // the longest
-	alive *time.Timer     // ends the request
+	pause time.Duration   // the idle timeout
+	alive *time.Timer     // cancels the request when it fires
 	ctx   context.Context //nolint:containedctx // of the request
 	end   context.CancelCauseFunc
 }
 
-// open asks an endpoint once. The answer has to begin within the given time; how long it may pause is up to the caller.
+// open sends r to one endpoint. The response must start within the given time. The caller must then
+// set the idle timeout.
 func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time.Duration) (*longAnswer, error) {
 	s := &longAnswer{from: to}
 	s.ctx, s.end = context.WithCancelCause(ctx)
@@ -158,7 +163,7 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	return nil, c.config.explainWithheld(newProblem(resp, body))
 }
 
-// Read fails if nothing comes for too long. The reader may take its time between two calls.
+// Read fails if no data arrives within the idle timeout. Time between calls does not count.
 func (s *longAnswer) Read(p []byte) (int, error) {
 	s.alive.Reset(s.pause)
 	defer s.alive.Stop()
@@ -172,7 +177,7 @@ func (s *longAnswer) Read(p []byte) (int, error) {
 	return n, both(ErrUnavailable, fmt.Errorf("lost the connection to %s: %w", s.from.base, err))
 }
 
-// explain says why nothing came.
+// explain describes why the endpoint did not respond.
 func (s *longAnswer) explain(err error) error {
 	if cause := context.Cause(s.ctx); cause != nil {
 		err = cause
@@ -180,7 +185,7 @@ func (s *longAnswer) explain(err error) error {
 	return explain(s.from.base, err)
 }
 
-// Close ends the request.
+// Close cancels the request.
 func (s *longAnswer) Close() error {
 	s.alive.Stop()
 	s.end(nil)

@@ -73,9 +73,9 @@ func TestCallIsNotRepeated(t *testing.T) {
 func TestForeignAnswers(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ kind, body, want string }{
-		{"text/html", "<title>\n 502 &amp; more\n</title>", "the server answered 502 Bad Gateway: & more"},
-		{"text/html", "no page", "the server answered 502 Bad Gateway"},
-		{"text/plain", "no backend\nat all", "the server answered 502 Bad Gateway: no backend"},
+		{"text/html", "<title>\n 502 &amp; more\n</title>", "the server returned 502 Bad Gateway: & more"},
+		{"text/html", "no page", "the server returned 502 Bad Gateway"},
+		{"text/plain", "no backend\nat all", "the server returned 502 Bad Gateway: no backend"},
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", tt.kind)

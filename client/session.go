@@ -10,25 +10,27 @@ import (
 	"sync/atomic"
 )
 
-// Session holds many locks with one renewal: if the session is lost, so are all of them. A session can acquire a lock that it holds again,
-// in the same mode; the lock is free when each of the leases is unlocked. If a session would wait for itself, the error is [ErrDeadlock].
-// The methods are safe for use by many goroutines.
+// Session keeps many locks alive with a single renewal; if the session is lost, so are all of its
+// locks. Locks are reentrant within a session: it can acquire a lock again in the same mode, and
+// the lock is released when every one of those leases has been unlocked. An acquire that would make
+// the session wait for itself fails with [ErrDeadlock]. The methods are safe for concurrent use.
 type Session struct {
 	client  *Client
 	id      string
 	keeper  *keeper
-	brought bool          // the caller brought the id
-	numbers atomic.Uint64 // of the last request inside the session
+	brought bool          // the application supplied the ID
+	numbers atomic.Uint64 // sequence number of the last request
 
 	mu     sync.Mutex // guards leases
 	leases map[*Lease]struct{}
 
-	end     sync.Once // starts ending it
+	end     sync.Once // starts ending the session
 	ended   chan struct{}
-	outcome error // of ending it; may be read when ended is closed
+	outcome error // result of ending the session; valid once ended is closed
 }
 
-// Open opens a session and keeps it alive. Of the options, [TTL], [Owner] and [Metadata] count, and [Key] for the id.
+// Open opens a session and keeps it alive. It accepts [TTL], [Owner], [Metadata], and [Key] to set
+// the session ID.
 func (c *Client) Open(ctx context.Context, options ...SessionOption) (*Session, error) {
 	var o sessionOptions
 	for _, f := range options {
@@ -89,14 +91,14 @@ func (s *Session) open(ctx context.Context, body openBody) error {
 	return s.keeper.begin(ctx)
 }
 
-// path is where the session is; it has the id in it, which is a secret.
+// path returns the session's URL path. It contains the session ID, which is a secret.
 func (s *Session) path() string { return "/v1/sessions/" + s.id }
 
 func (s *Session) endRequest() *request {
 	return &request{method: http.MethodDelete, path: s.path()}
 }
 
-// renew renews the session, and looks whether what it holds is still there.
+// renew renews the session, and then checks that its locks are still held.
 func (s *Session) renew(ctx context.Context, until instant, use func(instant, *granted)) result {
 	res := s.client.renewal(ctx, s.path()+"/renew", struct{}{}, until, use)
 	if res.answer != nil {
@@ -105,10 +107,13 @@ func (s *Session) renew(ctx context.Context, until instant, use func(instant, *g
 	return res
 }
 
-// number gives r the next number of the session, by which the server knows a repetition, however long the session lasts. If the caller
-// brought the id of the session, an earlier program may have used the numbers: then requests have none, and their keys have to be enough.
-// The header has small letters, since net/http repeats by itself what has an Idempotency-Key: the answer to a second copy says nothing of the
-// first.
+// number gives r the session's next sequence number, with which the server deduplicates retries for
+// as long as the session lasts. If the application supplied the session ID, an earlier process may
+// have used the numbers, so requests go without one and rely on their lock keys.
+//
+// The header name is lowercase because net/http transparently retries requests that have an
+// Idempotency-Key, and the response to such a hidden retry would say nothing about the first
+// attempt.
 func (s *Session) number(r *request) {
 	if r.header == nil {
 		r.header = map[string]string{}
@@ -118,10 +123,11 @@ func (s *Session) number(r *request) {
 	}
 }
 
-// skip leaves out numbers that the server has seen in this session. Each step is twice as long as the one before, so that a few are enough.
+// skip jumps past sequence numbers that the server has already seen. Each call doubles the number,
+// so a few calls suffice.
 func (s *Session) skip() { s.numbers.Add(s.numbers.Load()) }
 
-// take adds a lease to the session, which renews it.
+// take adds a lease to the session, which renews it from then on.
 func (s *Session) take(l *Lease) error {
 	if !l.keeper.startUnder(s.keeper) {
 		return s.keeper.believed()
@@ -137,7 +143,8 @@ func (s *Session) take(l *Lease) error {
 	return nil
 }
 
-// review finds the leases that an operator has broken and those that others ask for. A renewal of the session shows neither.
+// review finds leases that an operator has broken or that another client has asked for. A session
+// renewal reports neither.
 func (s *Session) review(ctx context.Context) {
 	s.mu.Lock()
 	held := make([]*Lease, 0, len(s.leases))
@@ -172,14 +179,15 @@ func (s *Session) review(ctx context.Context) {
 		switch {
 		case there:
 			l.keeper.passOn(ask)
-		case now.KeyCount <= len(now.Locks): // else the answer may leave it out
+		// otherwise the listing is truncated and may just omit the lock
+		case now.KeyCount <= len(now.Locks):
 			s.probe(ctx, l)
 		}
 	}
 }
 
-// probe renews one lease by its key, to find out whether it is lost. The listing does not prove that: the program may have unlocked the
-// lease meanwhile.
+// probe renews one lease by its lock key to find out whether it is lost. Its absence from the
+// listing does not prove that, because the application may have unlocked it meanwhile.
 func (s *Session) probe(ctx context.Context, l *Lease) {
 	res := l.renew(ctx, s.client.clock.now().add(s.keeper.remaining()), func(instant, *granted) {})
 	if res.problem != nil && res.err == nil && res.problem.Is(ErrLost) {
@@ -187,16 +195,17 @@ func (s *Session) probe(ctx context.Context, l *Lease) {
 	}
 }
 
-// ID is the secret that the session is known by.
+// ID returns the session ID, which is a secret.
 func (s *Session) ID() string { return s.id }
 
-// Context ends when the session is lost (the cause is [ErrLost]) or was ended.
+// Context returns a context that is cancelled when the session is lost, with the cause [ErrLost],
+// or ended.
 func (s *Session) Context() context.Context { return s.keeper.context() }
 
-// Lost is closed when you can no longer rely on the session, although you did not end it.
+// Lost returns a channel that is closed when the session ends for any reason other than End.
 func (s *Session) Lost() <-chan struct{} { return s.keeper.loss() }
 
-// Err is nil as long as the session can be relied on.
+// Err returns nil as long as the session is valid.
 func (s *Session) Err() error {
 	if err := s.keeper.believed(); err != nil {
 		return wrap("session", err)
@@ -204,23 +213,24 @@ func (s *Session) Err() error {
 	return nil
 }
 
-// String leaves out the id, which is a secret.
+// String describes the session without revealing its ID.
 func (s *Session) String() string { return "session" }
 
-// GoString is String.
+// GoString is the same as String, so that %#v does not print the ID.
 func (s *Session) GoString() string { return s.String() }
 
-// Lock is [Client.Lock] for the session.
+// Lock is [Client.Lock] in the session.
 func (s *Session) Lock(ctx context.Context, name string, options ...LockOption) (*Lease, error) {
 	return s.client.acquire(ctx, []string{name}, false, lockOptions{wait: -1, session: s}, options)
 }
 
-// TryLock is [Client.TryLock] for the session.
+// TryLock is [Client.TryLock] in the session.
 func (s *Session) TryLock(ctx context.Context, name string, options ...LockOption) (*Lease, error) {
 	return s.client.acquire(ctx, []string{name}, false, lockOptions{try: true, session: s}, options)
 }
 
-// LockAll is [Client.LockAll] for the session. Sets cannot be acquired again by a session that holds one of the locks.
+// LockAll is [Client.LockAll] in the session. It is not reentrant: the session must not already
+// hold any of the locks.
 func (s *Session) LockAll(ctx context.Context, names []string, options ...LockOption) (*Lease, error) {
 	return s.client.acquire(ctx, names, true, lockOptions{wait: -1, session: s}, options)
 }
@@ -230,8 +240,8 @@ func (s *Session) LockAny(ctx context.Context, names []string, options ...LockOp
 	return s.client.acquire(ctx, names, true, lockOptions{wait: -1, pool: true, session: s}, options)
 }
 
-// End ends the session: all its locks are released, and all its places given up, in one moment. Like [Lease.Unlock], it works also if
-// ctx has ended.
+// End ends the session, which atomically releases all of its locks and cancels all of its waits.
+// Like [Lease.Unlock], it works even if ctx is already done.
 func (s *Session) End(ctx context.Context) error {
 	s.end.Do(s.giveBack)
 	if !heard(ctx, s.ended) {
@@ -256,7 +266,7 @@ func (s *Session) giveBack() {
 	}
 }
 
-// givenBack is the result of a release. before says why the hold was lost earlier, or is nil.
+// releaseError returns the error of a release. before is why the lease had already ended, or nil.
 func givenBack(before error, res result) error {
 	switch {
 	case before != nil:
@@ -264,7 +274,7 @@ func givenBack(before error, res result) error {
 	case res.answer != nil:
 		return nil
 	case res.err == nil && res.unsure && errors.Is(res.problem, ErrLost):
-		return nil // an attempt whose answer was lost has released it
+		return nil // an earlier attempt released it, and its response was lost
 	case res.err != nil && !errors.Is(res.err, ErrClosed):
 		return both(ErrUnknown, res.err)
 	}

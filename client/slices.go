@@ -2,29 +2,30 @@ package client
 
 import "time"
 
-// waiting is the time in a queue, which is spent in slices.
+// waitState tracks a wait in a queue, which the client spends in a series of long polls.
 type waiting struct {
 	clock *clock
-	ttl   time.Duration // of what is waited for
-	wait  time.Duration // negative: without end
+	ttl   time.Duration // of the lease being waited for
+	wait  time.Duration // negative for no limit
 	began instant
-	n     int // slices that have passed
+	n     int // number of completed polls
 }
 
-// Slices of a wait are short compared with the ttl: so most of its lifetime is left when a lease arrives at the end of a slice. The first
-// slices are shorter, so that the client soon notices an endpoint that does not answer.
+// Polls are short relative to the TTL, so that a lease granted at the end of a poll still has most
+// of its TTL left. The first polls are shorter still, to detect an unresponsive endpoint early.
 const (
 	minSlice = time.Second
-	// The servers keep a place for 15 s after the last sign of its client. When the node of the client is cut off, some seconds of that
-	// have passed. In the rest, the client has to notice it and ask another node.
+	// The server keeps a queue position for 15 s after it last heard from the client. If the
+	// client's node is partitioned, some of that time has already passed, and the client must
+	// detect the partition and reach another node in the remainder.
 	maxSlice = 5 * time.Second
 )
 
-// The server refuses waits of more than a year.
+// maxWait stays below the server's limit of one year for a wait.
 const maxWait = 300 * 24 * time.Hour
 
-// left is what is left of the wait; -1 s for no end, and 0 when it is over: then the place is given up, unless it has been granted
-// meanwhile.
+// left returns the remaining wait: -1 s if it is unlimited, and 0 once it is over. A request with a
+// wait of 0 gives up the queue position, unless the lock has been granted meanwhile.
 func (w *waiting) left() time.Duration {
 	if w.wait < 0 {
 		return -time.Second
@@ -36,10 +37,10 @@ func (w *waiting) left() time.Duration {
 	return left
 }
 
-// lastAnswer is how long an answer that is under way may take when the wait is over.
+// finalResponseWait is the extra time for a response that is in flight when the wait ends.
 const lastAnswer = time.Second
 
-// over is when the wait ends; bounded is false if it does not.
+// over returns when the wait ends. bounded is false if it is unlimited.
 func (w *waiting) over() (at instant, bounded bool) {
 	if w == nil || w.wait < 0 {
 		return never, false
@@ -47,19 +48,19 @@ func (w *waiting) over() (at instant, bounded bool) {
 	return w.began.add(w.wait), true
 }
 
-// next returns what is left of the wait, and the slice of it to ask for; no slice if nothing is left.
+// next returns the remaining wait and the length of the next poll. Both are 0 if the wait is over.
 func (w *waiting) next() (left, slice time.Duration) {
 	left = w.left()
 	switch {
 	case left == 0:
 		return 0, 0
 	case left > maxWait:
-		left = -time.Second // until the next slice
+		left = -time.Second // unlimited as far as this poll is concerned
 	}
 	return left, min(w.ttl/3, backoff(w.n, minSlice, maxSlice))
 }
 
-// answerIn is how long a server may take to answer a request for a slice.
+// serverWait returns how long the server may hold a poll.
 func answerIn(left, slice time.Duration) time.Duration {
 	if left > 0 {
 		return min(left, slice)

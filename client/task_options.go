@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// TaskOption is a setting of [Client.Once] and [Client.Claim].
+// TaskOption configures [Client.Once] and [Client.Claim].
 type TaskOption interface{ applyTask(*taskOptions) }
 
 type taskOptions struct {
 	sessionOptions
-	wait        time.Duration // negative: as long as the context lasts
+	wait        time.Duration // negative: until the context is done
 	keep        time.Duration // negative: forever
 	maxAttempts int
 	retryDelay  time.Duration
@@ -18,7 +18,7 @@ type taskOptions struct {
 	every       time.Duration
 	cron, zone  string
 	atLeast     time.Duration
-	startWithin time.Duration // 0: not bounded, but for the first run of a cron expression
+	startWithin time.Duration // 0: no limit, except for the first run of a cron task
 }
 
 func newTaskOptions(options []TaskOption) *taskOptions {
@@ -33,41 +33,46 @@ type taskOption func(*taskOptions)
 
 func (f taskOption) applyTask(o *taskOptions) { f(o) }
 
-// Keep is how long the record of a task stays when it is over: as long as it is there, the task is not done again. 0 forgets it at
-// once. Negative, or without it, it is kept forever.
+// Keep sets how long the record of a finished task is retained. The task does not run again while
+// its record exists. With 0, the record is deleted immediately. With a negative duration, or by
+// default, it is kept forever.
 func Keep(d time.Duration) TaskOption { return taskOption(func(o *taskOptions) { o.keep = d }) }
 
-// MaxAttempts bounds how often a task is begun, over all machines. Attempts whose claimant was lost count.
+// MaxAttempts limits how many times a task is started, across all machines. Attempts whose claim
+// was lost count too.
 func MaxAttempts(n int) TaskOption { return taskOption(func(o *taskOptions) { o.maxAttempts = n }) }
 
-// RetryDelay is how long after a failed or lost attempt the next can begin.
+// RetryDelay sets the delay between a failed or lost attempt and the next one.
 func RetryDelay(d time.Duration) TaskOption {
 	return taskOption(func(o *taskOptions) { o.retryDelay = d })
 }
 
-// AtMostOnce is for work that must not be done twice, even if it is then not done at all. When the claimant is lost, or its function
-// returns an error or panics, nobody gets the task, and Once returns [ErrUnsettled] until an operator has settled it. An error that is
-// [ErrNotDone] says that nothing was done: then others can do the task.
+// AtMostOnce is for work that must never run twice, even at the risk of not running at all. If the
+// claim is lost, or the function returns an error or panics, no client can claim the task again,
+// and Once returns [ErrUnsettled] until an operator has resolved it. A function that had no effect
+// can return [ErrNotDone] to allow another attempt.
 func AtMostOnce() TaskOption { return taskOption(func(o *taskOptions) { o.atMostOnce = true }) }
 
-// Every repeats the task in slots of this length, counted from the beginning of 1970, UTC. Once then does the task of the present slot, or
-// finds it done. 0 is as without it: the task is done once, and not again.
+// Every runs the task once in each period of length d, counted from the Unix epoch. Once then runs
+// the task for the current period, or finds it already done. 0 means no schedule.
 func Every(d time.Duration) TaskOption { return taskOption(func(o *taskOptions) { o.every = d }) }
 
-// Cron repeats the task in slots that begin at the times of a cron expression with five fields, in a time zone such as "Europe/Zurich"; ""
-// is UTC. An empty expression is as without it: the task is done once, and not again.
+// Cron runs the task once for each time that a five-field cron expression matches. zone is a time
+// zone such as "Europe/Zurich", or "" for UTC. An empty expression means no schedule.
 func Cron(expression, zone string) TaskOption {
 	return taskOption(func(o *taskOptions) { o.cron, o.zone = expression, zone })
 }
 
-// StartWithin leaves out a run that would begin later than this after the time of its slot: nobody does it then, and [Done.LeftOut] is
-// true. Without it, a missed run is made up for until the next slot begins. But if nobody has asked for a [Cron] task before, a time that
-// has passed by more than a minute is left out, as with cron itself.
+// StartWithin sets a starting deadline: a run that would start more than d after its scheduled time
+// is skipped by all clients, and [Done.LeftOut] is true. By default, a missed run can start at any
+// time until the next one is due, except that the very first run of a [Cron] task is skipped if it
+// is more than 15 minutes late.
 func StartWithin(d time.Duration) TaskOption {
 	return taskOption(func(o *taskOptions) { o.startWithin = max(d, 1) })
 }
 
-// AtLeast keeps so much time between the end of a run and the beginning of the next, whatever the schedule says.
+// AtLeast sets the minimum interval between the end of one run and the start of the next,
+// regardless of the schedule.
 func AtLeast(d time.Duration) TaskOption { return taskOption(func(o *taskOptions) { o.atLeast = d }) }
 
 type claimBody struct {

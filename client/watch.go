@@ -12,42 +12,43 @@ import (
 	"time"
 )
 
-// Kinds of events that the client adds. All others come from the server: granted, released, expired, revoked, handed_over, queued,
-// cancelled, timed_out, asked, limit_set, limit_removed, and task_claimed, task_progress, task_done, task_failed, task_lost, task_taken_back, task_settled,
-// task_forgotten. More may come.
+// Event kinds that describe the stream itself. The other kinds are granted, released, expired,
+// revoked, handed_over, queued, cancelled, timed_out, asked, limit_set, limit_removed,
+// task_claimed, task_progress, task_done, task_failed, task_lost, task_taken_back, task_settled and
+// task_forgotten. More may be added.
 const (
-	// EventBegan is the first event: no event from now on is missed. Look at the present state now.
+	// EventBegan is the first event. No later event is missed, so read the current state now.
 	EventBegan = "began"
-	// EventMissed marks a gap: no server has the events in it any more. Look at the present state.
+	// EventMissed marks a gap that no server can replay. Read the current state again.
 	EventMissed = "missed"
 )
 
-// Event is something that has happened to a lock or a task.
+// Event is a change to a lock or a task.
 type Event struct {
-	ID   string // for [After]
+	ID   string // pass it to [After] to resume
 	Kind string
-	Name string    // of the lock or task
-	At   time.Time // by the cluster's calendar
+	Name string    // name of the lock or task
+	At   time.Time // by the cluster's wall clock
 
 	Token           uint64
 	Mode            string
 	Slots           int
 	Owner, Metadata string
-	Set             int           // how many locks were acquired together, if several
-	Waited, HeldFor time.Duration //
-	By, Reason      string        // who broke the hold, asked for the lock or received it, and why
-	Within          time.Duration // how soon the holders are asked to make way
+	Set             int           // number of locks acquired together, if more than one
+	Waited, HeldFor time.Duration // time spent in the queue, and holding the lock
+	By, Reason      string        // who broke, asked for or received the lock, and why
+	Within          time.Duration // how soon the holders are asked to release the lock
 
-	// Of tasks.
+	// For task events.
 	Status                  string
 	Attempt                 int
 	Progress, Result, Error string
 
-	Identity string // the verified identity of the owner; empty without tokens
-	Data     string // the whole event in JSON
+	Identity string // the owner's authenticated identity; empty without access tokens
+	Data     string // the complete event in JSON
 }
 
-// WatchOption says what to watch.
+// WatchOption selects the events of [Client.Watch].
 type WatchOption func(*watching)
 
 // OfLock watches one lock.
@@ -60,48 +61,49 @@ func OfTask(name string) WatchOption {
 	return func(w *watching) { w.path, w.query = taskPath(name)+"/events", nil }
 }
 
-// OfLocks watches all locks whose names begin with prefix.
+// OfLocks watches all locks whose names start with prefix.
 func OfLocks(prefix string) WatchOption { return ofAll("locks", prefix) }
 
-// OfTasks watches all tasks whose names begin with prefix.
+// OfTasks watches all tasks whose names start with prefix.
 func OfTasks(prefix string) WatchOption { return ofAll("tasks", prefix) }
 
 func ofAll(of, prefix string) WatchOption {
 	return func(w *watching) { w.path, w.query = "/v1/events", url.Values{"of": {of}, "prefix": {prefix}} }
 }
 
-// After begins with the event that follows the one with this id.
+// After resumes the stream after the event with the given ID.
 func After(id string) WatchOption { return func(w *watching) { w.last = id } }
 
-// watching is a stream of events, over however many connections.
+// watcher is one stream of events, which may span several connections.
 type watching struct {
 	client *Client
 	path   string
 	query  url.Values
-	last   string // the id of the last event
+	last   string // ID of the last event
 	began  bool
-	heard  instant // when the last line came
+	heard  instant // when the last line arrived
 }
 
-// The server says something at least every 15 s; if nothing comes for longer than this, the connection is dead.
+// streamIdleTimeout detects a dead connection. The server sends a heartbeat at least every 15 s.
 const streamPause = 20 * time.Second
 
-// errStop says that the caller has ended the loop.
-var errStop = errors.New("enough")
+// errStop means that the caller has broken out of the loop.
+var errStop = errors.New("iteration stopped")
 
-// Watch returns events as they happen, from now on or [After] an event, until ctx ends. Without options, these are the events of all locks
-// and tasks. The first event has the kind [EventBegan]. If a connection is lost, Watch continues after the last event, at another endpoint
-// if there is one.
+// Watch yields events as they happen, from now on or [After] a given event, until ctx is done.
+// Without options, it watches all locks and tasks. The first event is [EventBegan]. If the
+// connection is lost, Watch resumes after the last event, on another endpoint if there is one.
 //
-// The last element is an error: the end of ctx, a refusal, or [ErrUnavailable] if no endpoint sent events for the time of [WithPatience].
-// Read the events quickly: the server cuts off a client that reads too slowly, which then sees a gap.
+// The sequence ends with an error: the context's error, a rejection by the server, or
+// [ErrUnavailable] if no endpoint could be reached within the retry timeout ([WithRetryTimeout]).
+// Consume events promptly, because the server disconnects a slow reader, which then sees a gap.
 func (c *Client) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[Event, error] {
 	w := watching{client: c, path: "/v1/events"}
 	for _, f := range options {
 		f(&w)
 	}
 	return func(yield func(Event, error) bool) {
-		w := w // each range over it begins anew
+		w := w // each iteration over the sequence starts afresh
 		ctx, end := c.bound(ctx)
 		defer end()
 		if err := w.run(ctx, yield); !errors.Is(err, errStop) {
@@ -110,7 +112,7 @@ func (c *Client) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[Ev
 	}
 }
 
-// bound returns a context that ends with ctx, and with the client.
+// bound returns a context that is cancelled with ctx and when the client closes.
 func (c *Client) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(c.ending, func() { cancel(ErrClosed) })
@@ -138,14 +140,14 @@ func (w *watching) run(ctx context.Context, yield func(Event, error) bool) error
 		default:
 			w.client.pool.failed(to, 0)
 		}
-		w.client.log.Debug("a stream of events was lost", "error", err)
+		w.client.log.Debug("doubledutch client: event stream disconnected", "error", err)
 		if patience := w.client.config.patience; patience >= 0 && w.client.clock.now().sub(w.heard) > patience+streamPause {
 			return both(ErrUnavailable, err)
 		}
 	}
 }
 
-// follow reads the events of one connection.
+// follow yields the events of one connection.
 func (w *watching) follow(ctx context.Context, to *endpoint, yield func(Event, error) bool) error {
 	r := &request{method: http.MethodGet, path: w.path, query: w.query.Encode()}
 	if w.last != "" {
@@ -160,7 +162,7 @@ func (w *watching) follow(ctx context.Context, to *endpoint, yield func(Event, e
 	if first := !w.began; first || w.last == "" {
 		w.began = true
 		kind := EventBegan
-		if !first { // no event has come yet after which to continue
+		if !first { // reconnected without an event ID to resume from
 			kind = EventMissed
 		}
 		if !yield(Event{Kind: kind}, nil) {

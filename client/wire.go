@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// seconds is a duration as the HTTP interface writes it.
+// seconds is a duration as the HTTP API encodes it.
 type seconds float64
 
-// maxSeconds is beyond everything that the server grants, and fits a Duration.
+// maxSeconds exceeds every duration that the server sends, and fits in a time.Duration.
 const maxSeconds = 100 * 365 * 24 * 3600
 
 func (s seconds) duration() time.Duration {
-	if !(s > 0) { // NaN is not
+	if !(s > 0) { // also true for NaN
 		return 0
 	}
 	return time.Duration(min(s, maxSeconds) * seconds(time.Second))
@@ -21,21 +21,20 @@ func (s seconds) duration() time.Duration {
 
 func inSeconds(d time.Duration) seconds { return seconds(d.Seconds()) }
 
-// Holder is a client that holds a lock. Everybody can see this.
+// Holder is the public description of a lock's holder.
 type Holder struct {
 	Owner, Metadata string
-	Identity        string // the verified identity of the owner; empty without tokens
+	Identity        string // the authenticated identity; empty without access tokens
 	Mode            string // "exclusive" or "shared"
 	Token           uint64
-	Since           time.Time     // by the cluster's calendar, for people
-	HeldFor         time.Duration // at the time of the answer; 0 in a Problem
-	TTL             time.Duration // the lifetime without renewal; 0 in a Problem
-	ExpiresIn       time.Duration // at the time of the answer
-	Set             int           // how many locks the hold is on; 0 for one
+	Since           time.Time     // by the cluster's wall clock; for display only
+	HeldFor         time.Duration // at the time of the response; 0 in a Problem
+	TTL             time.Duration // 0 in a Problem
+	ExpiresIn       time.Duration // at the time of the response
+	Set             int           // number of locks in the lease; 0 for a single lock
 }
 
-// UnmarshalJSON reads a holder as the server sends it. As in all of these methods, plain has the fields whose names and types are the same
-// in JSON.
+// UnmarshalJSON decodes a holder from the HTTP API.
 func (h *Holder) UnmarshalJSON(b []byte) error {
 	type plain Holder
 	*h = Holder{}
@@ -50,17 +49,17 @@ func (h *Holder) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// WaitStep is one step of who waits for whom.
+// WaitStep is one edge of a wait-for chain: Owner waits for the lock WaitsFor, which HeldBy holds.
 type WaitStep struct {
 	Owner    string `json:"owner"`
 	WaitsFor string `json:"waits_for"`
 	HeldBy   string `json:"held_by"`
 	Token    uint64 `json:"token"`
-	// Queued: HeldBy does not hold the lock, but stands before Owner in its queue.
+	// Queued means that HeldBy does not hold the lock, but is ahead of Owner in its queue.
 	Queued bool `json:"queued"`
 }
 
-// granted is the answer to an acquire, a renewal, and the opening of a session: whatever has a lifetime.
+// granted is the response to an acquire, a renewal or the opening of a session.
 type granted struct {
 	Key       string    `json:"key"`
 	Token     uint64    `json:"token"`
@@ -72,7 +71,7 @@ type granted struct {
 	grantedLock               // of a single lock
 	Names       []grantedLock `json:"names"` // of a multi-lock or pool request
 
-	// Of a place in the queue.
+	// For a request that is still waiting.
 	Waiting      bool    `json:"waiting"`
 	Position     int     `json:"position"`
 	QueueLength  int     `json:"queue_length"`

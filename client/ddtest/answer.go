@@ -56,7 +56,7 @@ func (a *answer) send(w http.ResponseWriter) {
 // problem answers as the server would.
 func problem(w http.ResponseWriter, status int, code string) {
 	body, _ := json.Marshal(map[string]any{
-		"type": "about:blank", "title": http.StatusText(status), "status": status, "detail": "The test refuses this request.", "code": code,
+		"type": "about:blank", "title": http.StatusText(status), "status": status, "detail": "The test rejected this request with ddtest.Plan.Refuse.", "code": code,
 	})
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))

@@ -62,7 +62,7 @@ func (c *clock) jump(by time.Duration) {
 func (s *Server) Advance(d time.Duration) {
 	s.t.Helper()
 	if d < 0 {
-		s.t.Fatalf("ddtest: time goes only forward, not by %v", d)
+		s.t.Fatalf("ddtest: Advance requires a non-negative duration, got %v", d)
 	}
 	target := s.now().Add(d)
 	s.clock.jump(d)
@@ -73,7 +73,7 @@ func (s *Server) Advance(d time.Duration) {
 		now := s.now()
 		if now < target {
 			s.clock.jump(target.Sub(now)) // another leader took office at the wrong moment, and has not counted the jump
-			return fmt.Errorf("cluster time is %v short", target.Sub(now))
+			return fmt.Errorf("cluster time is %v behind the target", target.Sub(now))
 		}
 		return nil
 	})

@@ -53,7 +53,7 @@ func (s *Server) Leader() int {
 				return nil
 			}
 		}
-		return errors.New("no node leads")
+		return errors.New("the cluster has no leader")
 	})
 	return leader
 }
@@ -63,7 +63,7 @@ func (s *Server) Leader() int {
 func (s *Server) FailOver() {
 	s.t.Helper()
 	if len(s.machines) < 3 {
-		s.t.Fatalf("ddtest: to fail over takes three nodes: ddtest.Start(t, ddtest.Nodes(3))")
+		s.t.Fatalf("ddtest: FailOver requires at least three nodes: ddtest.Start(t, ddtest.Nodes(3))")
 	}
 	old := s.Leader()
 	s.Kill(old)
@@ -77,7 +77,7 @@ func (s *Server) FailOver() {
 func (s *Server) HandOver() {
 	s.t.Helper()
 	if len(s.machines) < 3 {
-		s.t.Fatalf("ddtest: to hand over takes three nodes: ddtest.Start(t, ddtest.Nodes(3))")
+		s.t.Fatalf("ddtest: HandOver requires at least three nodes: ddtest.Start(t, ddtest.Nodes(3))")
 	}
 	old := s.Leader()
 	s.poll("hand over", func(_ context.Context, n *node.Node) error {
@@ -87,6 +87,6 @@ func (s *Server) HandOver() {
 		if err := n.Transfer(""); err != nil {
 			return err
 		}
-		return errors.New("the same node leads again")
+		return errors.New("the same node is still the leader")
 	})
 }

@@ -44,7 +44,7 @@ func TestExpireGivesTheLockToWhoWaits(t *testing.T) {
 	}()
 	s.AwaitWaiters("a", 1)
 	if n := s.Waiters("a"); n != 1 {
-		t.Errorf("%d wait", n)
+		t.Errorf("the lock has %d waiters", n)
 	}
 	s.Expire("a")
 	want(t, <-got, 200, "")

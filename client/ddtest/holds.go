@@ -29,7 +29,7 @@ type Holder struct {
 func (s *Server) Holders(name string) []Holder {
 	s.t.Helper()
 	var all []Holder
-	s.read("look at "+name, func(t *locktable.Table, now locktable.Time) {
+	s.read("inspect lock "+name, func(t *locktable.Table, now locktable.Time) {
 		all = nil
 		l, _ := t.Lock(name, math.MaxInt)
 		for _, h := range l.Holders {
@@ -42,7 +42,7 @@ func (s *Server) Holders(name string) []Holder {
 // Waiters returns how many wait for the lock.
 func (s *Server) Waiters(name string) (n int) {
 	s.t.Helper()
-	s.read("look at "+name, func(t *locktable.Table, _ locktable.Time) {
+	s.read("inspect lock "+name, func(t *locktable.Table, _ locktable.Time) {
 		l, _ := t.Lock(name, 0)
 		n = l.NumWaiters
 	})
@@ -59,7 +59,7 @@ func (s *Server) AwaitWaiters(name string, n int) {
 			there = l.NumWaiters
 		})
 		if err == nil && there < n {
-			err = fmt.Errorf("%d wait", there)
+			err = fmt.Errorf("the lock has %d waiters", there)
 		}
 		return err
 	})
@@ -99,7 +99,7 @@ func (s *Server) expire(what, place string, holders func(*locktable.Table) []uin
 	var tokens []uint64
 	s.read("expire the "+what, func(t *locktable.Table, _ locktable.Time) { tokens = holders(t) })
 	if len(tokens) == 0 {
-		s.t.Fatalf("ddtest: expire the %s: nobody has it", what)
+		s.t.Fatalf("ddtest: expire the %s: it is not held", what)
 	}
 	newest := slices.Max(tokens)
 	s.poll("expire the "+what, func(ctx context.Context, n *node.Node) error {
@@ -115,7 +115,7 @@ func (s *Server) expire(what, place string, holders func(*locktable.Table) []uin
 		var left []uint64
 		err := n.Read(ctx, func(t *locktable.Table, _ locktable.Time) { left = holders(t) })
 		if err == nil && slices.ContainsFunc(left, func(token uint64) bool { return token <= newest }) {
-			err = errors.New("it is renewed again and again")
+			err = errors.New("its holder keeps renewing it")
 		}
 		return err
 	})
@@ -160,7 +160,7 @@ func (s *Server) Take(name string) *Rival {
 		return err
 	})
 	if out.Code != locktable.Granted {
-		s.t.Fatalf("ddtest: take %s: it is not free", name)
+		s.t.Fatalf("ddtest: take %s: the lock is held; call Expire or Break first", name)
 	}
 	r.Token = out.Token
 	return r

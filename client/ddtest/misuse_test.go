@@ -40,13 +40,13 @@ func saying(v *victim, f func(t testing.TB)) (said string) {
 
 func TestMisuseIsTold(t *testing.T) {
 	for want, f := range map[string]func(t testing.TB){
-		"has 1 to 9 nodes":       func(t testing.TB) { ddtest.Start(t, ddtest.Nodes(0)) },
-		"lock a: nobody has it":  func(t testing.TB) { ddtest.Start(t).Expire("a") },
-		"task a: nobody has it":  func(t testing.TB) { ddtest.Start(t).ExpireTask("a") },
-		"time goes only forward": func(t testing.TB) { ddtest.Start(t).Advance(-time.Second) },
-		"to fail over takes":     func(t testing.TB) { ddtest.Start(t).FailOver() },
-		"to hand over takes":     func(t testing.TB) { ddtest.Start(t).HandOver() },
-		"take a: it is not free": func(t testing.TB) { s := ddtest.Start(t); s.Take("a"); s.Take("a") },
+		"must have 1 to 9 nodes":   func(t testing.TB) { ddtest.Start(t, ddtest.Nodes(0)) },
+		"lock a: it is not held":   func(t testing.TB) { ddtest.Start(t).Expire("a") },
+		"task a: it is not held":   func(t testing.TB) { ddtest.Start(t).ExpireTask("a") },
+		"non-negative duration":    func(t testing.TB) { ddtest.Start(t).Advance(-time.Second) },
+		"FailOver requires":        func(t testing.TB) { ddtest.Start(t).FailOver() },
+		"HandOver requires":        func(t testing.TB) { ddtest.Start(t).HandOver() },
+		"take a: the lock is held": func(t testing.TB) { s := ddtest.Start(t); s.Take("a"); s.Take("a") },
 		"with ddtest.InMemory()": func(t testing.TB) {
 			synctest.Test(t.(*victim).TB.(*testing.T), func(*testing.T) { _ = saying(t.(*victim), func(testing.TB) { ddtest.Start(t) }) })
 		},

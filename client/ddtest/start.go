@@ -2,7 +2,7 @@ package ddtest
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -68,7 +68,7 @@ func Start(t testing.TB, options ...Option) *Server {
 		o(&c)
 	}
 	if c.nodes < 1 || c.nodes > 9 {
-		t.Fatalf("ddtest: a cluster has 1 to 9 nodes, not %d", c.nodes)
+		t.Fatalf("ddtest: a cluster must have 1 to 9 nodes, got %d", c.nodes)
 	}
 	if !c.inMemory && inBubble() {
 		t.Fatal("ddtest: inside a testing/synctest bubble the server must be started with ddtest.InMemory()")
@@ -202,12 +202,12 @@ func (s *Server) poll(what string, done func(ctx context.Context, n *node.Node) 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			s.t.Fatalf("ddtest: %s: not within %v: %v", what, patience, err)
+			s.t.Fatalf("ddtest: %s: timed out after %v: %v", what, patience, err)
 		}
 	}
 }
 
-var errNoNode = fmt.Errorf("no node runs")
+var errNoNode = errors.New("no node is running")
 
 // testLog writes lines to the log of a test until its end.
 type testLog struct {

@@ -130,7 +130,7 @@ func (f Fence) Advance(ctx context.Context, db DB, resource string, token uint64
 // conflicts; then begin it again.
 func (f Fence) Take(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
 	if token == 0 || token > maxToken {
-		return fmt.Errorf("fence %q: %d is no fencing token", resource, token)
+		return fmt.Errorf("fence %q: %d is not a valid fencing token", resource, token)
 	}
 	args := f.dialect.args(f.dialect.key(resource), int64(token))
 	if _, err := tx.ExecContext(ctx, fmt.Sprintf(f.dialect.raise, f.table), args...); err != nil {

@@ -17,9 +17,9 @@ func APIKey(text string) (string, error) {
 	case len(key) > MaxAPIKey:
 		return "", fmt.Errorf("the API key is longer than %d characters", MaxAPIKey)
 	case strings.ContainsAny(key, "\r\n"):
-		return "", errors.New("the API key has several lines; it must be one")
+		return "", errors.New("the API key must be a single line")
 	case strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return "", errors.New("the API key may only have visible ASCII characters, without blanks")
+		return "", errors.New("the API key must contain only printable ASCII characters, and no spaces")
 	}
 	return key, nil
 }
@@ -35,7 +35,7 @@ func ReadAPIKey(path string) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("%s: %w", path, err)
 	case key == "":
-		return "", fmt.Errorf("%s holds no key", path)
+		return "", fmt.Errorf("%s contains no API key", path)
 	}
 	return key, nil
 }

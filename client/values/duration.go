@@ -28,7 +28,7 @@ var (
 
 // Duration reads 30s, 1.5h, 1h30m, 2d, 1w or, in seconds, a bare number. It is never negative.
 func Duration(text string) (time.Duration, error) {
-	wrong := fmt.Errorf("%.100q is not a duration; write for example 30s, 5m, 2d or a number of seconds", text)
+	wrong := fmt.Errorf("%.100q is not a duration; use a value such as 30s, 5m or 2d, or a number of seconds", text)
 	trimmed := Unquote(text)
 	sum, err := strconv.ParseFloat(trimmed, 64)
 	sum *= float64(time.Second)

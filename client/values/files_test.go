@@ -59,12 +59,12 @@ func TestReadKeyPair(t *testing.T) {
 		}
 	}
 	for want, files := range map[string][2]string{
-		"no certificate in PEM form": {key, key},
-		"no private key":             {cert, cert},
-		"does not match":             {cert, other},
-		"openssl pkey":               {cert, strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE")},
-		"is not whole":               {cert, key[:100]},
-		"openssl x509 -in":           {"\x30\x82\x01", key},
+		"no PEM certificate": {key, key},
+		"no PEM private key": {cert, cert},
+		"does not match":     {cert, other},
+		"openssl pkey":       {cert, strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE")},
+		"is incomplete":      {cert, key[:100]},
+		"openssl x509 -in":   {"\x30\x82\x01", key},
 	} {
 		if _, err := ReadKeyPair(write(t, files[0]), write(t, files[1])); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "file.pem") {
 			t.Errorf("got %v; want %s", err, want)

@@ -19,15 +19,15 @@ func CheckName(name string) error {
 	case name == "":
 		return errors.New("a name must not be empty")
 	case name == "." || name == "..":
-		return fmt.Errorf("%q cannot be a name: in a path it means a directory", name)
+		return fmt.Errorf("%q is not a valid name, because URL paths treat it as a directory", name)
 	case len(name) > MaxName:
 		return fmt.Errorf("the name %.40q… is longer than %d bytes", name, MaxName)
 	case !utf8.ValidString(name):
-		return fmt.Errorf("the name %q is not UTF-8; if it was typed, the terminal uses another encoding, and if it was read, the file does", name)
+		return fmt.Errorf("the name %q is not valid UTF-8; check the encoding of the terminal or file that it came from", name)
 	case strings.HasPrefix(name, bom):
-		return fmt.Errorf("the name %q begins with a byte-order mark, which comes from the file that it was read from", name)
+		return fmt.Errorf("the name %q starts with a byte-order mark; remove the mark from the file that the name came from", name)
 	case strings.ContainsFunc(name, unicode.IsControl):
-		return fmt.Errorf("the name %q has a control character, such as a line end", name)
+		return fmt.Errorf("the name %q contains a control character, such as a newline", name)
 	}
 	return nil
 }
@@ -39,12 +39,12 @@ func Names(text string) ([]string, error) {
 	for i, name := range names {
 		switch {
 		case len(names) > 1 && name == "":
-			return nil, errors.New("a name between the commas is empty")
+			return nil, errors.New("the comma-separated list contains an empty name")
 		case len(names) > 1 && strings.TrimSpace(name) != name:
-			return nil, fmt.Errorf("%q may be one name with a comma or several names: write several without blanks, as in %q, and one with --one-name",
+			return nil, fmt.Errorf("%q is ambiguous: for several locks remove the spaces, as in %q; for one name with a comma pass --one-name",
 				text, joinTrimmed(names))
 		case slices.Contains(names[:i], name):
-			return nil, fmt.Errorf("%q is named twice", name)
+			return nil, fmt.Errorf("%q is listed twice", name)
 		}
 		if err := CheckName(name); err != nil {
 			return nil, err

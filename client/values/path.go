@@ -23,7 +23,7 @@ func Path(text string) (string, error) {
 	if path == "~" || strings.HasPrefix(path, "~/") || strings.HasPrefix(path, "~"+string(filepath.Separator)) {
 		var err error
 		if home, err = os.UserHomeDir(); err != nil {
-			return "", fmt.Errorf("%q: there is no home directory: %w", text, err)
+			return "", fmt.Errorf("%q: cannot determine the home directory: %w", text, err)
 		}
 		path = path[1:]
 	}
@@ -37,11 +37,11 @@ func Path(text string) (string, error) {
 	})
 	switch {
 	case missing != "":
-		return "", fmt.Errorf("%q: the variable %s is not set", text, missing)
+		return "", fmt.Errorf("%q: the environment variable %s is not set", text, missing)
 	case path == "":
-		return "", errors.New("the name of a file or directory is empty")
+		return "", errors.New("the path is empty")
 	case strings.HasPrefix(path, "~"):
-		return "", fmt.Errorf("%q: write the home directory of another user in full, or ./%s for a file of this name", text, path)
+		return "", fmt.Errorf("%q: ~user is not expanded; use the full path, or ./%s for a file with this name", text, path)
 	}
 	return path, nil
 }

@@ -19,7 +19,7 @@ var pemEdge = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
 // be read is an error, and never left out.
 func PEM(data []byte) ([]*pem.Block, error) {
 	if bytes.HasPrefix(data, []byte{0x30, 0x82}) {
-		return nil, errors.New("it is binary (DER) and not PEM; convert it with: openssl x509 -inform der -in FILE -out FILE.pem")
+		return nil, errors.New("the file is in DER format, not PEM; convert it with: openssl x509 -inform der -in FILE -out FILE.pem")
 	}
 	text, err := Text(data)
 	if err != nil {
@@ -34,7 +34,7 @@ func PEM(data []byte) ([]*pem.Block, error) {
 		for _, piece := range splitEdges(strings.Trim(line, blanks+bom)) {
 			begins, ends := strings.HasPrefix(piece, "-----BEGIN "), strings.HasPrefix(piece, "-----END ")
 			if begins == (begun > 0) && (begins || ends) {
-				return nil, fmt.Errorf("the PEM block at line %d is not whole", max(begun, number))
+				return nil, fmt.Errorf("the PEM block at line %d is incomplete", max(begun, number))
 			}
 			if begins {
 				begun = number
@@ -47,14 +47,14 @@ func PEM(data []byte) ([]*pem.Block, error) {
 			}
 			decoded, _ := pem.Decode([]byte(block.String()))
 			if decoded == nil {
-				return nil, fmt.Errorf("the PEM block at line %d is damaged", begun)
+				return nil, fmt.Errorf("the PEM block at line %d is corrupt", begun)
 			}
 			blocks, begun = append(blocks, decoded), 0
 			block.Reset()
 		}
 	}
 	if begun > 0 {
-		return nil, fmt.Errorf("the PEM block at line %d is not whole", begun)
+		return nil, fmt.Errorf("the PEM block at line %d is incomplete", begun)
 	}
 	return blocks, nil
 }
@@ -96,11 +96,11 @@ func certificateBlocks(data []byte) ([]*pem.Block, error) {
 		case "CERTIFICATE", "X509 CERTIFICATE":
 			certificates = append(certificates, &pem.Block{Type: "CERTIFICATE", Bytes: block.Bytes})
 		case "TRUSTED CERTIFICATE":
-			return nil, errors.New("it has a certificate in OpenSSL's own form; convert it with: openssl x509 -in FILE -out FILE.pem")
+			return nil, errors.New("the file contains a certificate in OpenSSL's TRUSTED CERTIFICATE format; convert it with: openssl x509 -in FILE -out FILE.pem")
 		}
 	}
 	if len(certificates) == 0 {
-		return nil, errors.New("there is no certificate in PEM form")
+		return nil, errors.New("the file contains no PEM certificate")
 	}
 	return certificates, nil
 }
@@ -115,7 +115,7 @@ func Certificates(data []byte) ([]*x509.Certificate, error) {
 	certificates := make([]*x509.Certificate, len(blocks))
 	for i, block := range blocks {
 		if certificates[i], err = x509.ParseCertificate(block.Bytes); err != nil {
-			return nil, fmt.Errorf("certificate %d cannot be read: %w", i+1, err)
+			return nil, fmt.Errorf("cannot parse certificate %d: %w", i+1, err)
 		}
 	}
 	return certificates, nil
@@ -173,5 +173,5 @@ func readPrivateKey(path string) (*pem.Block, error) {
 			return block, nil
 		}
 	}
-	return nil, fmt.Errorf("%s holds no private key in PEM form", path)
+	return nil, fmt.Errorf("%s contains no PEM private key", path)
 }

@@ -28,12 +28,12 @@ func Servers(text string) ([]string, error) {
 		}
 		server, err := readServer(part)
 		if err != nil {
-			return nil, fmt.Errorf("%.200q is not the address of a server: %w", part, err)
+			return nil, fmt.Errorf("%.200q is not a valid server address: %w", part, err)
 		}
 		servers = append(servers, server)
 	}
 	if len(servers) == 0 {
-		return nil, errors.New("no address of a server is given; write for example " + DefaultServer)
+		return nil, errors.New("no server address given; use one such as " + DefaultServer)
 	}
 	return servers, nil
 }
@@ -50,7 +50,7 @@ var loopbackHost = regexp.MustCompile(`^(https?://)(?:127\.0\.0\.1|\[::1\])([:/]
 // scheme it is a host that runs a server, with or without a port.
 func readServer(text string) (string, error) {
 	if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", errors.New("it may only have visible ASCII characters; put a comma between two addresses, and write a name in its xn-- form")
+		return "", errors.New("it contains spaces or non-ASCII characters; separate addresses with commas, and use the xn-- form of international host names")
 	}
 	scheme, rest, isURL := strings.Cut(text, "://")
 	scheme = strings.ToLower(scheme)
@@ -58,13 +58,13 @@ func readServer(text string) (string, error) {
 	case !isURL:
 		scheme, rest = "http", text
 	case scheme != "http" && scheme != "https":
-		return "", errors.New("it must begin with http:// or https://")
+		return "", errors.New("the scheme must be http:// or https://")
 	}
 	switch {
 	case strings.ContainsAny(rest, `?#\`):
-		return "", errors.New(`?, # and \ are no part of it`)
+		return "", errors.New(`it must not contain ?, # or \`)
 	case strings.Contains(rest, "@"):
-		return "", errors.New("it must not hold a user or password; the API key has a setting of its own")
+		return "", errors.New("it must not contain a user name or password; pass the API key separately")
 	}
 	authority, path, _ := strings.Cut(rest, "/")
 	host, port, err := splitPort(authority)
@@ -75,7 +75,7 @@ func readServer(text string) (string, error) {
 		return "", err
 	}
 	if !isURL && (host == "http" || host == "https") {
-		return "", fmt.Errorf("write %s:// before the host", host)
+		return "", fmt.Errorf("the scheme must be written as %s://", host)
 	}
 	if port == 0 && !isURL {
 		port = defaultPort
@@ -99,11 +99,11 @@ func splitPort(authority string) (host string, port int, err error) {
 	}
 	host = authority[:colon]
 	if strings.Contains(host, ":") && !strings.HasPrefix(host, "[") {
-		return "", 0, errors.New("an IPv6 address stands in brackets, as in [::1]:7333")
+		return "", 0, errors.New("an IPv6 address must be in brackets, as in [::1]:7333")
 	}
 	port, err = strconv.Atoi(authority[colon+1:])
 	if err != nil || port < 1 || port > 65535 {
-		return "", 0, errors.New("behind the colon stands the port, a number from 1 to 65535")
+		return "", 0, errors.New("the port must be a number from 1 to 65535")
 	}
 	if host == "" {
 		host = "127.0.0.1" // :7333, as people write it where a server listens
@@ -111,7 +111,7 @@ func splitPort(authority string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-var errHost = errors.New("it has no valid host; write for example " + DefaultServer)
+var errHost = errors.New("the host name is invalid; use an address such as " + DefaultServer)
 
 // readHost reads a host name or an IP address and returns its usual form.
 func readHost(host string) (string, error) {
@@ -119,7 +119,7 @@ func readHost(host string) (string, error) {
 		inner, closed := strings.CutSuffix(inner, "]")
 		ip, err := netip.ParseAddr(strings.Replace(inner, "%25", "%", 1))
 		if err != nil || !closed || !ip.Is6() {
-			return "", errors.New("what stands in the brackets is not an IPv6 address")
+			return "", errors.New("the text in brackets is not an IPv6 address")
 		}
 		return "[" + strings.Replace(ip.String(), "%", "%25", 1) + "]", nil
 	}
@@ -137,7 +137,7 @@ func readHost(host string) (string, error) {
 	last := labels[len(labels)-1]
 	if strings.Trim(last, "0123456789") == "" || strings.HasPrefix(last, "0x") {
 		if ip, err := netip.ParseAddr(host); err != nil || !ip.Is4() {
-			return "", errors.New("a host that ends with a number must be an IPv4 address of four numbers, such as 127.0.0.1; a port stands behind a colon")
+			return "", errors.New("a numeric host must be a full IPv4 address such as 127.0.0.1; separate a port with a colon")
 		}
 	}
 	return host, nil

@@ -42,7 +42,7 @@ func Text(data []byte) (string, error) {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(data, []byte{0, 0, 0xfe, 0xff}):
-		return "", errors.New("it is UTF-32; save it as UTF-8")
+		return "", errors.New("the file is UTF-32; save it as UTF-8")
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
 		data, order = data[2:], binary.LittleEndian
 	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
@@ -60,7 +60,7 @@ func Text(data []byte) (string, error) {
 		return "", fmt.Errorf("line %d is not UTF-8; save the file as UTF-8", 1+bytes.Count(data[:at], []byte("\n")))
 	}
 	if bytes.IndexByte(data, 0) >= 0 {
-		return "", errors.New("it is not a text: it has zero bytes")
+		return "", errors.New("the file is not text: it contains NUL bytes")
 	}
 	return string(data), nil
 }
@@ -78,7 +78,7 @@ func invalidUTF8(data []byte) int {
 }
 
 func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
-	errDamaged := errors.New("it looks like UTF-16, but is damaged; save it as UTF-8")
+	errDamaged := errors.New("the file looks like UTF-16 but is corrupt; save it as UTF-8")
 	if len(data)%2 != 0 {
 		return "", errDamaged
 	}

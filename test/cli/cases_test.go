@@ -64,11 +64,11 @@ func TestHoldOfAList(t *testing.T) {
 	s.client("release", "a,b", testKey("other")).check(exitcode.NotHeld, "does not hold")
 	s.client("release", "a,b", testKey("one")).check(exitcode.OK, `released "a,b"`)
 	s.client("acquire", "alice, bob").check(exitcode.Usage, `as in "alice,bob", and one with --one-name`)
-	s.client("acquire", "M\xfcller").check(exitcode.Usage, "is not UTF-8")
-	s.client("acquire", "bob,M\xfcller").check(exitcode.Usage, "is not UTF-8")
-	s.client("run", "M\xfcller", "--", "true").check(exitcode.Usage, "is not UTF-8")
-	s.client("run", "--once", "M\xfcller", "--", "true").check(exitcode.RunFailed, "is not UTF-8")
-	s.client("verify", "M\xfcller", "1").check(exitcode.Usage, "is not UTF-8")
+	s.client("acquire", "M\xfcller").check(exitcode.Usage, "is not valid UTF-8")
+	s.client("acquire", "bob,M\xfcller").check(exitcode.Usage, "is not valid UTF-8")
+	s.client("run", "M\xfcller", "--", "true").check(exitcode.Usage, "is not valid UTF-8")
+	s.client("run", "--once", "M\xfcller", "--", "true").check(exitcode.RunFailed, "is not valid UTF-8")
+	s.client("verify", "M\xfcller", "1").check(exitcode.Usage, "is not valid UTF-8")
 }
 
 // utf16le encodes ASCII as Windows PowerShell saves it.

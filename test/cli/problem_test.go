@@ -25,11 +25,11 @@ func TestForeignResponses(t *testing.T) {
 		code   int
 		want   string
 	}{
-		{moved, exitcode.Failure, "the server answered 301 Moved Permanently and points to https://locks.example;"},
-		{plain, exitcode.Failure, "the server speaks HTTPS: write --server " + secure.URL + "\n"},
-		{nginx, exitcode.Failure, "the server speaks HTTPS: write --server https://"},
-		{gateway, exitcode.Unavailable, "the server answered 502 Bad Gateway\n"},
-		{"https://" + strings.TrimPrefix(moved, "http://"), exitcode.Unavailable, "the server does not speak HTTPS: write --server " + moved + "\n"},
+		{moved, exitcode.Failure, "the server returned 301 Moved Permanently, a redirect to https://locks.example;"},
+		{plain, exitcode.Failure, "the server speaks HTTPS; use --server " + secure.URL + "\n"},
+		{nginx, exitcode.Failure, "the server speaks HTTPS; use --server https://"},
+		{gateway, exitcode.Unavailable, "the server returned 502 Bad Gateway\n"},
+		{"https://" + strings.TrimPrefix(moved, "http://"), exitcode.Unavailable, "the server does not speak HTTPS; use --server " + moved + "\n"},
 	} {
 		doubledutch(t, "ls", "--server", tt.server).check(tt.code, tt.want)
 	}

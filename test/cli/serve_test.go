@@ -426,8 +426,8 @@ func TestCurlLineWorksWithTLS(t *testing.T) {
 			t.Errorf("the block says\n%s", r.banner)
 		}
 		r.runCurlLine()
-		r.client("ping", "--ca-cert", key).check(exitcode.Usage, "no certificate in PEM form")
-		r.client("ping").check(exitcode.Unavailable, "cannot trust the certificate")
+		r.client("ping", "--ca-cert", key).check(exitcode.Usage, "no PEM certificate")
+		r.client("ping").check(exitcode.Unavailable, "cannot verify the TLS certificate")
 		r.client("ping", "--any-certificate").check(exitcode.OK, "ready")
 		doubledutch(t, "ping", "--any-certificate", "--server", "http"+strings.TrimPrefix(r.url, "https")).check(exitcode.OK, "ready")
 	}

@@ -59,7 +59,7 @@ func TestTaskVerbs(t *testing.T) {
 	s.client("task", "claim", "yearly", "--cron", "0 0 1 1 *", "--start-within", "366d").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "not run: the run of ")
 	s.client("task", "claim", "job", "--start-within", "1h").check(exitcode.Usage, "--start-within needs a schedule")
-	s.client("task", "claim", "..").check(exitcode.Usage, `".." cannot be a name`)
+	s.client("task", "claim", "..").check(exitcode.Usage, `".." is not a valid name`)
 }
 
 func TestVerify(t *testing.T) {

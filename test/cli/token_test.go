@@ -221,7 +221,7 @@ func TestTokenBodies(t *testing.T) {
 	for args, want := range map[string]string{
 		"create a": "a token without rights", "change a": "nothing to change", "create a --allow look": "needs names", "create a --allow x:y": "is no right",
 		"create a --allow admin --expires soon": "is not when a token can expire", "create a --allow admin --expires 0": "is not when a token can expire",
-		"create a --allow admin --claim x": "is not a claim", "create a --allow admin --max-locks=-1": "--max-locks", "create .. --allow admin": "cannot be a name",
+		"create a --allow admin --claim x": "is not a claim", "create a --allow admin --max-locks=-1": "--max-locks", "create .. --allow admin": "is not a valid name",
 	} {
 		doubledutch(t, append([]string{"token"}, strings.Fields(args)...)...).check(exitcode.Usage, want)
 	}

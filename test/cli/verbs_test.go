@@ -109,8 +109,8 @@ func TestRefusals(t *testing.T) {
 		{429, problemType, `{"code":"too_many_locks","detail":"Full."}`, exitcode.Unavailable, "Full."},
 		{503, problemType, unavailable, exitcode.Unavailable, "The server is stopping."},
 		{507, problemType, `{"code":"disk_full","detail":"Disk full."}`, exitcode.Unavailable, "Disk full."},
-		{502, "text/html", "<html>", exitcode.Unavailable, "the server answered 502 Bad Gateway"},
-		{301, "text/html", "", exitcode.Failure, "the server answered 301 Moved Permanently"},
+		{502, "text/html", "<html>", exitcode.Unavailable, "the server returned 502 Bad Gateway"},
+		{301, "text/html", "", exitcode.Failure, "the server returned 301 Moved Permanently"},
 		{200, "text/html", "<html>", exitcode.Unavailable, "not a DoubleDutch response"},
 		{409, problemType, `{"code":"held","holder":{"owner":"\u001b[31mred\u001b[0m"},"holder_count":1}`, exitcode.Held, "\uFFFD[31mred\uFFFD[0m"},
 		{409, problemType, `{"code":"held","holder":{"owner":"\ud83d\udc69\u200d\ud83d\udcbb"},"holder_count":1}`, exitcode.Held, "\U0001F469\u200d\U0001F4BB"},
@@ -207,7 +207,7 @@ func TestNoServer(t *testing.T) {
 
 func TestSilentServer(t *testing.T) {
 	url, _ := fakeServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	doubledutch(t, "ls", "--timeout", "50ms", "--server", url).check(exitcode.Unavailable, "no answer from "+url+" in time")
+	doubledutch(t, "ls", "--timeout", "50ms", "--server", url).check(exitcode.Unavailable, "timed out waiting for a response from "+url)
 }
 
 func TestPing(t *testing.T) {
@@ -372,7 +372,7 @@ func golden(t *testing.T, got, want string) {
 func TestTwoClusters(t *testing.T) {
 	servers := startServer(t, doubledutch(t, "--volatile")).url + "," + startServer(t, doubledutch(t, "--volatile")).url
 	for _, args := range [][]string{{"acquire", "x"}, {"elect", "x"}, {"task", "claim", "x"}} {
-		doubledutch(t, append(args, "--server", servers)...).check(exitcode.Usage, "do not belong to one cluster")
+		doubledutch(t, append(args, "--server", servers)...).check(exitcode.Usage, "belong to different clusters")
 	}
-	doubledutch(t, "run", "x", "--server", servers, "--", "true").check(exitcode.RunFailed, "do not belong to one cluster")
+	doubledutch(t, "run", "x", "--server", servers, "--", "true").check(exitcode.RunFailed, "belong to different clusters")
 }

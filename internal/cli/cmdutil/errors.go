@@ -124,13 +124,13 @@ func causes(err error) (all []string) {
 
 // addFlagHints adds the names of flags to the advice of the client.
 func addFlagHints(text string) string {
-	if strings.HasPrefix(text, "cannot trust the certificate") {
+	if strings.HasPrefix(text, "cannot verify the TLS certificate") {
 		text += " (see --ca-cert)"
 	}
 	return strings.NewReplacer(
 		"is the server running?", `is the server running? Start one with "doubledutch serve", or say where it is with --server`,
-		": write http", ": write --server http",
-		"name that address", "name that address with --server",
+		"; use http", "; use --server http",
+		"use that address", "use that address with --server",
 	).Replace(text)
 }
 
