@@ -71,23 +71,23 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 		return nil, err
 	}
 	defer end()
-	c.meet()
-	a := c.newAcquiring(names, set, o)
+	c.probeClusters()
+	a := c.newAcquisition(names, set, o)
 	if o.session != nil {
 		if o.session.client != c {
 			return nil, reject("the session belongs to another Client")
 		}
-		if err := o.session.keeper.believed(); err != nil {
+		if err := o.session.renewer.validate(); err != nil {
 			return nil, err
 		}
 	}
-	for anew := 0; ; {
-		l, again, err := a.ask(ctx, user)
+	for restarts := 0; ; {
+		l, again, err := a.poll(ctx, user)
 		switch {
 		case again:
-		case err != nil && anew < maxAnew && a.mayBeginAnew(err):
+		case err != nil && restarts < maxRestarts && a.mayRestart(err):
 			// The lock was granted and expired before the client learned of the grant.
-			anew++
+			restarts++
 			a.body.Key, a.late, a.left = NewKey(), false, false
 		default:
 			return l, err
@@ -96,10 +96,10 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 }
 
 // maxRestarts is how many times an acquire starts over with a new lock key.
-const maxAnew = 3
+const maxRestarts = 3
 
 // mayRestart reports whether an acquire whose grant has expired should start over with a new key.
-func (a *acquiring) mayBeginAnew(err error) bool {
+func (a *acquisition) mayRestart(err error) bool {
 	if a.o.key != "" || a.o.session != nil || a.waits.left() == 0 {
 		return false
 	}
@@ -108,21 +108,21 @@ func (a *acquiring) mayBeginAnew(err error) bool {
 }
 
 // acquisition is an acquire in progress: a series of requests with the same lock key.
-type acquiring struct {
+type acquisition struct {
 	client *Client
 	o      *lockOptions
 	names  []string
 	path   string
 	body   acquireBody
-	waits  waiting
+	waits  waitState
 	late   bool // the grant arrived too late to be returned to the caller
 	left   bool // the server may have a waiter or a lease for the lock key
 }
 
-func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiring {
-	a := &acquiring{client: c, o: o, names: names, path: lockPath(names[0]), waits: waiting{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}}
+func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acquisition {
+	a := &acquisition{client: c, o: o, names: names, path: lockPath(names[0]), waits: waitState{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}}
 	a.body = o.body
-	a.body.TTL, a.body.Key, a.body.Session = inSeconds(o.ttl), o.key, o.within
+	a.body.TTL, a.body.Key, a.body.Session = inSeconds(o.ttl), o.key, o.sessionID
 	a.body.Owner, a.body.Metadata = o.owner, o.metadata
 	if a.body.Key == "" {
 		a.body.Key = NewKey()
@@ -132,7 +132,7 @@ func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiri
 	}
 	switch {
 	case o.session != nil:
-		a.body.Session, a.waits.ttl = o.session.id, o.session.keeper.ttl
+		a.body.Session, a.waits.ttl = o.session.id, o.session.renewer.ttl
 	case o.ttl == 0:
 		a.waits.ttl = DefaultTTL // the server's default applies, which could be lower
 	}
@@ -154,42 +154,42 @@ func (c *Client) newAcquiring(names []string, set bool, o *lockOptions) *acquiri
 }
 
 // poll sends one request: the first one, or a long poll that keeps the queue position.
-func (a *acquiring) ask(ctx, user context.Context) (l *Lease, again bool, err error) {
+func (a *acquisition) poll(ctx, user context.Context) (l *Lease, again bool, err error) {
 	r := a.request()
 	var g granted
 	res := a.client.do(ctx, r, func(body []byte) bool {
 		return g.read(body) == nil && g.Key == a.body.Key && (g.Waiting || len(a.grantedLocks(&g)) > 0)
 	})
 	switch {
-	case res.answer != nil && g.Waiting:
+	case res.response != nil && g.Waiting:
 		a.left = true
 		a.waits.n++
 		a.reportPlace(&g)
 		return nil, true, nil
-	case res.answer != nil:
-		a.o.keepAnswer(res.answer)
-		l, err = a.granted(ctx, user, res.answer, &g)
+	case res.response != nil:
+		a.o.storeResponse(res.response)
+		l, err = a.granted(ctx, user, res.response, &g)
 		return l, false, err
-	case a.o.session != nil && res.usedUp():
+	case a.o.session != nil && res.sequenceRejected():
 		a.o.session.skip()
 		a.left = true // the retry carries the same lock key, so it finds what the first request did
 		return nil, true, nil
 	}
-	a.left = a.left && res.err != nil || res.unsure
+	a.left = a.left && res.err != nil || res.maybeApplied
 	a.giveUp(user)
-	return nil, false, res.fault()
+	return nil, false, res.asError()
 }
 
 // request builds the next long poll. When the poll interval ends without a grant, the server
 // responds with the queue position.
-func (a *acquiring) request() *request {
+func (a *acquisition) request() *request {
 	body := a.body
-	r := &request{method: http.MethodPost, path: a.path, patience: a.client.config.patience, waits: &a.waits}
+	r := &request{method: http.MethodPost, path: a.path, retryTimeout: a.client.config.retryTimeout, waits: &a.waits}
 	if a.o.try && a.client.config.retryTries {
 		r.waits = nil // only the retry timeout bounds an outage
 	}
-	left, slice := a.waits.next()
-	body.Wait, body.Poll, r.answerIn = inSeconds(left), inSeconds(slice), answerIn(left, slice)
+	left, poll := a.waits.next()
+	body.Wait, body.Poll, r.serverWait = inSeconds(left), inSeconds(poll), serverWait(left, poll)
 	if a.o.session != nil {
 		a.o.session.number(r)
 	}
@@ -197,7 +197,7 @@ func (a *acquiring) request() *request {
 	return r
 }
 
-func (a *acquiring) reportPlace(g *granted) {
+func (a *acquisition) reportPlace(g *granted) {
 	if a.o.onPlace != nil {
 		a.o.onPlace(Place{Position: g.Position, QueueLength: g.QueueLength, ExpectedWait: g.ExpectedWait.duration()})
 	}
@@ -205,9 +205,9 @@ func (a *acquiring) reportPlace(g *granted) {
 
 // giveUp releases, in the background, any queue position or undelivered grant that the acquire may
 // have left on the server.
-func (a *acquiring) giveUp(user context.Context) {
+func (a *acquisition) giveUp(user context.Context) {
 	if a.left && a.o.key == "" {
-		a.client.abandon(user, a.freeRequest())
+		a.client.abandon(user, a.releaseRequest())
 	}
 }
 
@@ -216,25 +216,25 @@ func (a *acquiring) giveUp(user context.Context) {
 // If the caller's context is done, the process may be about to exit, so abandon waits for the first
 // response.
 func (c *Client) abandon(user context.Context, r *request) {
-	answered := make(chan struct{})
-	begun := c.later(func(ctx context.Context) {
-		res := c.free(ctx, r)
-		close(answered)
+	responded := make(chan struct{})
+	started := c.inBackground(func(ctx context.Context) {
+		res := c.release(ctx, r)
+		close(responded)
 		for _, pause := range abandonPauses {
 			if res.err != nil || res.problem == nil || res.problem.Code != "not_held" || !sleep(ctx, pause) {
 				return
 			}
-			res = c.free(ctx, r)
+			res = c.release(ctx, r)
 		}
 	})
-	if begun && user.Err() != nil {
-		heard(user, answered)
+	if started && user.Err() != nil {
+		awaitDone(user, responded)
 	}
 }
 
 // abandonPauses are the delays between the retries of abandon. The first fits within Close's grace
 // period.
-var abandonPauses = []time.Duration{lastWord / 10, time.Second}
+var abandonPauses = []time.Duration{shutdownGrace / 10, time.Second}
 
 // sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
@@ -249,27 +249,27 @@ func sleep(ctx context.Context, d time.Duration) bool {
 }
 
 // granted turns a grant into a running lease.
-func (a *acquiring) granted(ctx, user context.Context, by *answer, g *granted) (*Lease, error) {
+func (a *acquisition) granted(ctx, user context.Context, by *response, g *granted) (*Lease, error) {
 	a.left = true
-	if err := a.client.sameCluster(ctx, by.from); err != nil {
+	if err := a.client.checkSameCluster(ctx, by.from); err != nil {
 		a.giveUp(user)
 		return nil, err
 	}
 	l := &Lease{
 		client: a.client, locks: a.grantedLocks(g), key: a.body.Key, token: g.Token, waited: g.Waited.duration(),
-		session: a.o.session, freed: make(chan struct{}),
+		session: a.o.session, released: make(chan struct{}),
 	}
 	for _, lock := range l.locks {
 		l.names = append(l.names, lock.Name)
 	}
-	l.keeper = a.client.newKeeper(user, l)
-	l.keeper.renew = l.renew
+	l.renewer = a.client.newRenewer(user, l)
+	l.renewer.renew = l.renew
 	var err error
 	if l.session != nil {
 		err = l.session.take(l)
 	} else {
-		l.keeper.acknowledge(by.sent, g)
-		err = l.keeper.begin(ctx)
+		l.renewer.acknowledge(by.sent, g)
+		err = l.renewer.begin(ctx)
 	}
 	if err != nil {
 		a.late = ctx.Err() == nil && !errors.Is(err, ErrRefused)
@@ -281,7 +281,7 @@ func (a *acquiring) granted(ctx, user context.Context, by *answer, g *granted) (
 
 // grantedLocks returns the locks that g grants: for a pool in the server's order, and otherwise in
 // the order of the request. It returns nil if one of the requested locks is missing.
-func (a *acquiring) grantedLocks(g *granted) []grantedLock {
+func (a *acquisition) grantedLocks(g *granted) []grantedLock {
 	switch {
 	case a.o.pool:
 		return g.Names
@@ -300,10 +300,10 @@ func (a *acquiring) grantedLocks(g *granted) []grantedLock {
 	return locks
 }
 
-// freeRequest returns the request that releases whatever the lock key holds or waits for. For a
+// releaseRequest returns the request that releases whatever the lock key holds or waits for. For a
 // pool it names no lock, because only the server knows which ones were granted.
-func (a *acquiring) freeRequest() *request {
-	r := freeRequest(a.names[0], a.body.Key)
+func (a *acquisition) releaseRequest() *request {
+	r := releaseRequest(a.names[0], a.body.Key)
 	if a.o.pool {
 		r.path = "/v1/holds"
 	}
@@ -322,14 +322,14 @@ type keyBody struct {
 // renewal sends a renewal, retrying until the given instant, and passes the response to use.
 func (c *Client) renewal(ctx context.Context, path string, body any, until instant, use func(instant, *granted)) result {
 	r := &request{
-		method: http.MethodPost, path: path, body: toJSON(body), until: until, patience: max(until.sub(c.clock.now()), 0),
+		method: http.MethodPost, path: path, body: toJSON(body), until: until, retryTimeout: max(until.sub(c.clock.now()), 0),
 	}
 	var g granted
 	res := c.do(ctx, r, func(body []byte) bool {
 		return g.read(body) == nil && g.ExpiresIn > 0
 	})
-	if res.answer != nil {
-		use(res.answer.sent, &g)
+	if res.response != nil {
+		use(res.response.sent, &g)
 	}
 	return res
 }

@@ -21,21 +21,21 @@ type request struct {
 	header       map[string]string // additional headers
 
 	// serverWait is how long the server may hold the request while it waits for a lock.
-	answerIn time.Duration
+	serverWait time.Duration
 	// until is when a response stops being useful, or 0 if it never does. The closer it is, the
 	// sooner the call fails over to another endpoint.
 	until instant
 	// retryTimeout is how long to retry. Negative means until the context is done.
-	patience time.Duration
+	retryTimeout time.Duration
 	// waits is the caller's wait, which also bounds how long an outage is tolerated. It may be nil.
-	waits *waiting
+	waits *waitState
 	// once sends the request to each endpoint at most once. Unless it is a GET, it is also not sent
 	// again after an attempt that may have taken effect.
 	once bool
 }
 
 // response is a 2xx response.
-type answer struct {
+type response struct {
 	status int
 	body   []byte
 	sent   instant // when the request was sent
@@ -52,30 +52,30 @@ type attempt struct {
 	// moment, out is set from the start.
 	out   atomic.Bool
 	ended chan struct{} // closed when the attempt has finished
-	got   answer        // storage for the response, to save an allocation
+	got   response      // storage for the response, to save an allocation
 }
 
 // attemptResult is the outcome of an attempt. Exactly one of response, problem and err is set.
-type arrival struct {
-	of      *attempt
-	answer  *answer  // a 2xx status
-	problem *Problem // any other status
-	err     error    // no response
+type attemptResult struct {
+	of       *attempt
+	response *response // a 2xx status
+	problem  *Problem  // any other status
+	err      error     // no response
 }
 
 // maxResponse is the largest response body that is read, in bytes.
-const maxAnswer = 64 << 20
+const maxResponse = 64 << 20
 
 // try sends r to one endpoint, once.
-func (c *Client) try(ctx context.Context, r *request, a *attempt) arrival {
-	if bearer := c.config.bearer(); a.to.lines.canSend(r, bearer) {
-		l, err := a.to.lines.line(ctx)
+func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult {
+	if bearer := c.config.bearer(); a.to.conns.canSend(r, bearer) {
+		l, err := a.to.conns.get(ctx)
 		if err != nil {
 			return a.failed(err)
 		}
-		stop := l.until(ctx)
+		stop := l.closeOn(ctx)
 		a.out.Store(true)
-		return a.hear(l, r, time.Time{}, l.send(r, bearer), stop)
+		return a.readResponse(l, r, time.Time{}, l.send(r, bearer), stop)
 	}
 	if c.traced {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { a.out.Store(true) }})
@@ -85,16 +85,16 @@ func (c *Client) try(ctx context.Context, r *request, a *attempt) arrival {
 		return a.failed(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return a.failed(err)
 	}
-	return a.answered(resp.StatusCode, resp, body)
+	return a.responded(resp.StatusCode, resp, body)
 }
 
 // readResponse reads the response to r from l, which must start before by unless by is zero. err is
 // the result of sending r, and stop is the result of l.closeOn.
-func (a *attempt) hear(l *line, r *request, by time.Time, err error, stop func() bool) arrival {
+func (a *attempt) readResponse(l *httpConn, r *request, by time.Time, err error, stop func() bool) attemptResult {
 	var status int
 	var resp *http.Response
 	var body []byte
@@ -103,25 +103,27 @@ func (a *attempt) hear(l *line, r *request, by time.Time, err error, stop func()
 		status, resp, body, keep, err = l.receive(r, by)
 	}
 	if stop() && keep {
-		l.lines.rest(l)
+		l.conns.put(l)
 	} else {
 		l.close()
 	}
 	if err != nil {
 		return a.failed(err)
 	}
-	return a.answered(status, resp, body)
+	return a.responded(status, resp, body)
 }
 
-func (a *attempt) failed(err error) arrival { return arrival{of: a, err: explain(a.to.base, err)} }
+func (a *attempt) failed(err error) attemptResult {
+	return attemptResult{of: a, err: explain(a.to.base, err)}
+}
 
 // responded classifies a response by its status. For a 2xx status, resp may be nil.
-func (a *attempt) answered(status int, resp *http.Response, body []byte) arrival {
+func (a *attempt) responded(status int, resp *http.Response, body []byte) attemptResult {
 	if status/100 == 2 {
-		a.got = answer{status: status, body: body, sent: a.sent, from: a.to}
-		return arrival{of: a, answer: &a.got}
+		a.got = response{status: status, body: body, sent: a.sent, from: a.to}
+		return attemptResult{of: a, response: &a.got}
 	}
-	return arrival{of: a, problem: newProblem(resp, body)}
+	return attemptResult{of: a, problem: newProblem(resp, body)}
 }
 
 const userAgent = "doubledutch-go"
@@ -164,6 +166,6 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 // mayHaveArrived reports whether the endpoint may have received the request of an attempt that
 // failed with err. Pass nil for an attempt that is still in progress.
 func (a *attempt) mayHaveArrived(err error) bool {
-	var e *noAnswerError
+	var e *noResponseError
 	return a.out.Load() && !(errors.As(err, &e) && e.unsent)
 }

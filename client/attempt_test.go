@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// net/http must not repeat a request behind the client's back when a connection breaks: "unavailable" as the answer to the second copy would be taken
-// for that to the first, which may have been carried out.
-func TestNothingIsSentTwice(t *testing.T) {
+// net/http must not transparently retry a request when a connection breaks. The client would take
+// "unavailable" from the retry to mean that the first attempt had no effect.
+func TestTransportDoesNotRetrySequencedRequests(t *testing.T) {
 	t.Parallel()
 	var got atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Idempotency-Key") == "" {
-			t.Error("the request has no number")
+			t.Error("the request has no Idempotency-Key")
 		}
 		if got.Add(1) == 2 {
 			panic(http.ErrAbortHandler)
@@ -38,6 +38,6 @@ func TestNothingIsSentTwice(t *testing.T) {
 		_ = second.Body.Close()
 	}
 	if err == nil || got.Load() != 2 {
-		t.Errorf("the server got %d requests; error %v", got.Load(), err)
+		t.Errorf("got %d requests and error %v, want 2 requests and an error", got.Load(), err)
 	}
 }

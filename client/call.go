@@ -12,14 +12,14 @@ import (
 
 // result is the outcome of a call.
 type result struct {
-	answer  *answer  // set on success
-	problem *Problem // the server's final rejection or, if err is set, its last temporary one
-	err     error    // why the client gave up
+	response *response // set on success
+	problem  *Problem  // the server's final rejection or, if err is set, its last temporary one
+	err      error     // why the client gave up
 
 	ended bool // err says that the context is done
 
 	// maybeApplied means that an attempt without a response may have taken effect, or still may.
-	unsure bool
+	maybeApplied bool
 }
 
 // call is a request in progress. It implements retries and failover:
@@ -34,18 +34,18 @@ type result struct {
 //
 // A call never reports that a request had no effect unless that is certain for every attempt.
 type call struct {
-	client  *Client
-	request *request
-	accept  func(body []byte) bool // reports whether a 2xx body is the expected one; may be nil
-	ctx     context.Context        //nolint:containedctx // of all its attempts in the background
-	arrive  chan arrival
-	open    []*attempt // in progress, oldest first
-	cut     []*attempt // cancelled to make room for newer attempts
-	first   attempt    // the attempt of tryInline
-	slow    *line      // the connection of the first attempt, if that attempt timed out
-	unsure  bool       // a finished attempt may have taken effect
-	refusal *Problem   // the most recent error response
-	over    instant    // when the call gives up
+	client       *Client
+	request      *request
+	accept       func(body []byte) bool // reports whether a 2xx body is the expected one; may be nil
+	ctx          context.Context        //nolint:containedctx // bounds the lifetime of this value
+	results      chan attemptResult
+	open         []*attempt // in progress, oldest first
+	cancelled    []*attempt // cancelled to make room for newer attempts
+	first        attempt    // the attempt of tryInline
+	slow         *httpConn  // the connection of the first attempt, if that attempt timed out
+	maybeApplied bool       // a finished attempt may have taken effect
+	lastProblem  *Problem   // the most recent error response
+	over         instant    // when the call gives up
 	// failed holds the latest failure of each endpoint. It is nil until the first failure.
 	failed map[*endpoint]error
 }
@@ -55,10 +55,10 @@ type call struct {
 // accept may be nil.
 func (c *Client) do(ctx context.Context, r *request, accept func(body []byte) bool) result {
 	if ctx.Err() != nil {
-		return result{err: endOf(ctx), ended: true}
+		return result{err: contextError(ctx), ended: true}
 	}
 	k := c.newCall(r, accept)
-	if done, res := k.tryHere(ctx, never); done {
+	if done, res := k.tryInline(ctx, never); done {
 		return res
 	}
 	return k.run(ctx)
@@ -73,22 +73,22 @@ func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
 // tryInline makes the first attempt in the calling goroutine, if there is an idle connection. If no
 // response has arrived at the instant by, or when it is time to fail over, it leaves the attempt
 // open for run.
-func (k *call) tryHere(ctx context.Context, by instant) (done bool, res result) {
+func (k *call) tryInline(ctx context.Context, by instant) (done bool, res result) {
 	bearer := k.client.config.bearer()
 	to, pause := k.next()
-	if to == nil || pause > 0 || len(k.request.body) > maxHere || !to.lines.canSend(k.request, bearer) {
+	if to == nil || pause > 0 || len(k.request.body) > maxInlineBody || !to.conns.canSend(k.request, bearer) {
 		return false, result{}
 	}
-	l := to.lines.open()
+	l := to.conns.getIdle()
 	if l == nil {
 		return false, result{}
 	}
 	a := &k.first
 	a.to, a.sent = to, k.client.clock.now()
 	a.out.Store(true)
-	by = min(by, k.over, a.sent.add(k.request.answerIn+k.tryTimeout()))
+	by = min(by, k.over, a.sent.add(k.request.serverWait+k.tryTimeout()))
 	limit := time.Now().Add(by.sub(a.sent))
-	stop := l.until(ctx)
+	stop := l.closeOn(ctx)
 	err := l.send(k.request, bearer)
 	if err == nil {
 		err = l.await(limit)
@@ -97,9 +97,9 @@ func (k *call) tryHere(ctx context.Context, by instant) (done bool, res result) 
 		k.open, k.slow = append(k.open, a), l
 		return false, result{}
 	}
-	got := a.hear(l, k.request, limit, err, stop)
+	got := a.readResponse(l, k.request, limit, err, stop)
 	if got.err != nil && ctx.Err() != nil {
-		k.unsure = true
+		k.maybeApplied = true
 		return true, k.ended(ctx)
 	}
 	return k.receive(got)
@@ -109,36 +109,38 @@ func (k *call) tryHere(ctx context.Context, by instant) (done bool, res result) 
 func (k *call) run(ctx context.Context) result {
 	whole, cancel := context.WithCancel(ctx)
 	defer cancel() // cancels the attempts that are still open
-	k.ctx, k.arrive = whole, make(chan arrival)
+	k.ctx, k.results = whole, make(chan attemptResult)
 	if l := k.slow; l != nil {
 		a := k.open[0]
-		k.background(a, func(ctx context.Context) arrival { return a.hear(l, k.request, time.Time{}, nil, l.until(ctx)) })
+		k.background(a, func(ctx context.Context) attemptResult {
+			return a.readResponse(l, k.request, time.Time{}, nil, l.closeOn(ctx))
+		})
 		k.stall()
 	}
 	launch := time.NewTimer(0)
 	defer launch.Stop()
-	enough := time.NewTimer(k.over.sub(k.client.clock.now()))
-	defer enough.Stop()
+	deadline := time.NewTimer(k.over.sub(k.client.clock.now()))
+	defer deadline.Stop()
 	to := k.plan(launch)
 	for to != nil || len(k.open) > 0 {
 		select {
 		case <-ctx.Done():
 			return k.ended(ctx)
-		case <-enough.C:
+		case <-deadline.C:
 			for _, a := range k.open {
 				k.client.dropIdle(a.to)
-				k.fail(a.to, explain(a.to.base, errNoAnswer))
+				k.fail(a.to, explain(a.to.base, errTimeout))
 			}
 			return k.giveUp()
 		case <-launch.C:
 			if to != nil {
 				k.launch(to)
 				to = nil
-				launch.Reset(k.request.answerIn + k.tryTimeout())
+				launch.Reset(k.request.serverWait + k.tryTimeout())
 				continue
 			}
 			k.stall() // the newest attempt has timed out
-		case got := <-k.arrive:
+		case got := <-k.results:
 			k.drop(got.of)
 			if done, res := k.receive(got); done {
 				return res
@@ -167,17 +169,17 @@ func (k *call) plan(launch *time.Timer) *endpoint {
 }
 
 // receive handles the result of an attempt and reports whether it decides the call.
-func (k *call) receive(got arrival) (bool, result) {
-	if a := got.answer; a != nil && k.accept != nil && !k.accept(a.body) {
-		got.answer, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
+func (k *call) receive(got attemptResult) (bool, result) {
+	if a := got.response; a != nil && k.accept != nil && !k.accept(a.body) {
+		got.response, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
 	}
-	return k.judge(got)
+	return k.classify(got)
 }
 
 // ended returns the result of a call whose context is done.
 func (k *call) ended(ctx context.Context) result {
 	res := k.giveUp()
-	res.err, res.ended = both(endOf(ctx), k.trouble()), true
+	res.err, res.ended = both(contextError(ctx), k.failure()), true
 	return res
 }
 
@@ -185,28 +187,28 @@ func (k *call) ended(ctx context.Context) result {
 // Even a caller that does not wait allows the server one try timeout for its response.
 func (k *call) end() instant {
 	r, now, end := k.request, k.client.clock.now(), never
-	if r.patience >= 0 {
-		end = now.add(r.patience + r.answerIn)
+	if r.retryTimeout >= 0 {
+		end = now.add(r.retryTimeout + r.serverWait)
 	}
 	if over, bounded := r.waits.over(); bounded {
-		end = min(end, max(max(over, now).add(lastAnswer), r.waits.began.add(k.client.config.try)))
+		end = min(end, max(max(over, now).add(finalResponseWait), r.waits.began.add(k.client.config.tryTimeout)))
 	}
 	return end
 }
 
 // tryTimeout returns how long an attempt may take in addition to serverWait.
 func (k *call) tryTimeout() time.Duration {
-	d := k.client.config.try
+	d := k.client.config.tryTimeout
 	if k.request.until != 0 {
 		d = min(d, max(k.left()/4, minTry))
 	}
 	// Leave time for the endpoints that have not been tried yet.
-	left := k.over.sub(k.client.clock.now()) - k.request.answerIn
-	return min(d, max(left/time.Duration(1+k.client.pool.count(k.isFresh)), minTry))
+	left := k.over.sub(k.client.clock.now()) - k.request.serverWait
+	return min(d, max(left/time.Duration(1+k.client.balancer.count(k.isUntried)), minTry))
 }
 
 // maxCancelled is how many cancelled attempts are tracked. Older ones count as possibly applied.
-const maxCut = 16
+const maxCancelled = 16
 
 const (
 	minTry   = 20 * time.Millisecond
@@ -218,50 +220,50 @@ func (k *call) left() time.Duration { return k.request.until.sub(k.client.clock.
 
 // next returns the endpoint to try and the delay before trying it, or nil if retrying is pointless.
 func (k *call) next() (*endpoint, time.Duration) {
-	if k.isHopeless() || k.isSpent() {
+	if k.allMisconfigured() || k.mustNotRetry() {
 		return nil, 0
 	}
-	to, pause := k.client.pool.pick(k.stands)
-	if k.request.once && !k.isFresh(to) {
+	to, pause := k.client.balancer.pick(k.stateOf)
+	if k.request.once && !k.isUntried(to) {
 		return nil, 0
 	}
 	if k.request.until != 0 {
 		pause = min(pause, max(k.left()/8, minPause))
 	}
-	if pause > 0 && k.client.clock.now().add(pause) >= k.askAgainUntil() {
+	if pause > 0 && k.client.clock.now().add(pause) >= k.retryUntil() {
 		return nil, 0
 	}
 	return to, pause
 }
 
-func (k *call) stands(e *endpoint) standing {
+func (k *call) stateOf(e *endpoint) endpointState {
 	_, bounded := k.request.waits.over()
 	switch {
 	case slices.ContainsFunc(k.open, func(a *attempt) bool { return a.to == e }):
 		return busy
-	case (bounded || k.request.once) && k.isFresh(e):
-		return fresh
+	case (bounded || k.request.once) && k.isUntried(e):
+		return untried
 	}
-	return usual
+	return ordinary
 }
 
 // isUntried reports whether this call has not yet tried e.
-func (k *call) isFresh(e *endpoint) bool {
+func (k *call) isUntried(e *endpoint) bool {
 	return k.failed[e] == nil && !slices.ContainsFunc(k.open, func(a *attempt) bool { return a.to == e })
 }
 
 // retryUntil returns how long a failed endpoint may be retried: until the end of the wait. A server
 // that is reachable but temporarily unavailable, as during an election, gets at least one try
 // timeout.
-func (k *call) askAgainUntil() instant {
+func (k *call) retryUntil() instant {
 	over, bounded := k.request.waits.over()
 	if !bounded {
 		return never
 	}
 	for _, err := range k.failed {
-		var e *noAnswerError
+		var e *noResponseError
 		if !errors.As(err, &e) || !e.unsent {
-			over = max(over, k.request.waits.began.add(k.client.config.try))
+			over = max(over, k.request.waits.began.add(k.client.config.tryTimeout))
 		}
 	}
 	return over
@@ -270,40 +272,40 @@ func (k *call) askAgainUntil() instant {
 // allMisconfigured reports whether every endpoint has failed permanently, so that retrying is
 // pointless. Renewals and releases are always retried, and so is an endpoint that has worked
 // before.
-func (k *call) isHopeless() bool {
-	return k.failed != nil && k.request.until == 0 && k.client.pool.all(func(e *endpoint) bool {
-		var why *noAnswerError
-		return !e.answered && errors.As(k.failed[e], &why) && why.hopeless
+func (k *call) allMisconfigured() bool {
+	return k.failed != nil && k.request.until == 0 && k.client.balancer.all(func(e *endpoint) bool {
+		var why *noResponseError
+		return !e.responded && errors.As(k.failed[e], &why) && why.permanent
 	})
 }
 
 // mustNotRetry reports whether a request that is not idempotent may already have taken effect.
-func (k *call) isSpent() bool {
-	return k.request.once && k.request.method != http.MethodGet && (k.unsure || len(k.open) > 0)
+func (k *call) mustNotRetry() bool {
+	return k.request.once && k.request.method != http.MethodGet && (k.maybeApplied || len(k.open) > 0)
 }
 
 // launch starts another attempt.
 func (k *call) launch(to *endpoint) {
-	if most := max(2, k.client.pool.size()); len(k.open) >= most {
+	if most := max(2, k.client.balancer.size()); len(k.open) >= most {
 		oldest := k.open[0]
 		oldest.cancel()
 		k.drop(oldest)
-		k.cut = append(k.cut, oldest) // its request may still be sent
-		if len(k.cut) > maxCut {
-			k.cut, k.unsure = k.cut[1:], true
+		k.cancelled = append(k.cancelled, oldest) // its request may still be sent
+		if len(k.cancelled) > maxCancelled {
+			k.cancelled, k.maybeApplied = k.cancelled[1:], true
 		}
 	}
 	a := &attempt{to: to, sent: k.client.clock.now()}
 	a.out.Store(!k.client.traced)
 	k.open = append(k.open, a)
-	k.background(a, func(ctx context.Context) arrival { return k.client.try(ctx, k.request, a) })
+	k.background(a, func(ctx context.Context) attemptResult { return k.client.try(ctx, k.request, a) })
 }
 
 // background runs an attempt in a new goroutine.
-func (k *call) background(a *attempt, try func(ctx context.Context) arrival) {
+func (k *call) background(a *attempt, try func(ctx context.Context) attemptResult) {
 	ctx, cancel := context.WithCancel(k.ctx)
 	a.cancel, a.ended = cancel, make(chan struct{})
-	k.client.running.goes(func() {
+	k.client.running.spawn(func() {
 		defer close(a.ended)
 		defer cancel()
 		got := try(ctx)
@@ -311,7 +313,7 @@ func (k *call) background(a *attempt, try func(ctx context.Context) arrival) {
 			return // cancelled, so the call no longer wants the result
 		}
 		select {
-		case k.arrive <- got:
+		case k.results <- got:
 		case <-ctx.Done():
 		}
 	})
@@ -321,10 +323,10 @@ func (k *call) background(a *attempt, try func(ctx context.Context) arrival) {
 func (k *call) stall() {
 	newest := k.open[len(k.open)-1]
 	newest.stalled = true
-	k.client.pool.stalled(newest.to)
+	k.client.balancer.stalled(newest.to)
 	k.client.dropIdle(newest.to)
 	k.client.log.Debug("doubledutch client: endpoint timed out; trying another", "endpoint", newest.to.base)
-	k.fail(newest.to, explain(newest.to.base, errNoAnswer))
+	k.fail(newest.to, explain(newest.to.base, errTimeout))
 }
 
 // fail records the latest failure of e.
@@ -336,9 +338,9 @@ func (k *call) fail(e *endpoint, why error) {
 }
 
 // failure returns the combined failures of the endpoints, or nil if there are none.
-func (k *call) trouble() error {
-	var all troubles
-	k.client.pool.all(func(e *endpoint) bool {
+func (k *call) failure() error {
+	var all endpointErrors
+	k.client.balancer.all(func(e *endpoint) bool {
 		if why := k.failed[e]; why != nil {
 			all = append(all, why)
 		}
@@ -357,61 +359,61 @@ func (k *call) drop(a *attempt) {
 }
 
 // classify reports whether got decides the call, and updates the endpoint's health in the balancer.
-func (k *call) judge(got arrival) (bool, result) {
-	a, pool := got.of, k.client.pool
+func (k *call) classify(got attemptResult) (bool, result) {
+	a, balancer := got.of, k.client.balancer
 	switch {
-	case got.answer != nil:
+	case got.response != nil:
 		if !a.stalled {
-			pool.ok(a.to)
+			balancer.ok(a.to)
 		}
-		return true, result{answer: got.answer, unsure: k.isUnsure()}
+		return true, result{response: got.response, maybeApplied: k.cancelRest()}
 	case got.err != nil:
 		k.client.dropIdle(a.to)
 		k.fail(a.to, k.client.config.explainWithheld(got.err))
-		k.unsure = k.unsure || a.mayHaveArrived(got.err)
-		pool.failed(a.to, 0)
+		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(got.err)
+		balancer.failed(a.to, 0)
 		k.client.log.Debug("doubledutch client: request to endpoint failed", "error", got.err)
 		return false, result{}
 	}
-	k.refusal = got.problem
+	k.lastProblem = got.problem
 	k.fail(a.to, k.client.config.explainWithheld(got.problem))
-	switch got.problem.fate() {
+	switch got.problem.effect() {
 	case decided:
-		pool.ok(a.to)
-		return true, result{problem: got.problem, unsure: k.isUnsure()}
-	case notKnown:
-		k.unsure = true
+		balancer.ok(a.to)
+		return true, result{problem: got.problem, maybeApplied: k.cancelRest()}
+	case unknownEffect:
+		k.maybeApplied = true
 	}
-	pool.failed(a.to, got.problem.RetryAfter)
+	balancer.failed(a.to, got.problem.RetryAfter)
 	k.client.log.Debug("doubledutch client: endpoint is temporarily unavailable", "endpoint", a.to.base, "error", got.problem)
 	return false, result{}
 }
 
 // cancelRest cancels all remaining attempts, and reports whether any attempt may have taken effect.
-func (k *call) isUnsure() bool {
-	for _, a := range slices.Concat(k.open, k.cut) {
+func (k *call) cancelRest() bool {
+	for _, a := range slices.Concat(k.open, k.cancelled) {
 		a.cancel()
 		if !a.out.Load() {
 			<-a.ended // returns quickly; until then, the request could still be sent
 		}
 	}
 	out := func(a *attempt) bool { return a.mayHaveArrived(nil) }
-	return k.unsure || slices.ContainsFunc(k.open, out) || slices.ContainsFunc(k.cut, out)
+	return k.maybeApplied || slices.ContainsFunc(k.open, out) || slices.ContainsFunc(k.cancelled, out)
 }
 
 // giveUp ends the call without a final response.
 func (k *call) giveUp() result {
-	why := k.trouble()
+	why := k.failure()
 	if why == nil {
-		why = errNoAnswer
+		why = errTimeout
 	}
-	return result{problem: k.refusal, err: why, unsure: k.isUnsure()}
+	return result{problem: k.lastProblem, err: why, maybeApplied: k.cancelRest()}
 }
 
 // contextError returns why ctx is done: because the client was closed, or for the caller's reason.
-func endOf(ctx context.Context) error {
+func contextError(ctx context.Context) error {
 	cause := context.Cause(ctx)
-	if errors.Is(cause, ErrClosed) || errors.Is(cause, errNoAnswer) {
+	if errors.Is(cause, ErrClosed) || errors.Is(cause, errTimeout) {
 		return cause
 	}
 	if errors.Is(cause, ctx.Err()) {
@@ -422,18 +424,18 @@ func endOf(ctx context.Context) error {
 
 // sequenceRejected reports whether the session rejected the request's sequence number as too old or
 // as belonging to another request. The request can be retried with a new number.
-func (r *result) usedUp() bool {
-	return r.answer == nil && r.err == nil && (r.problem.Code == "request_too_old" || r.problem.Code == "request_mismatch")
+func (r *result) sequenceRejected() bool {
+	return r.response == nil && r.err == nil && (r.problem.Code == "request_too_old" || r.problem.Code == "request_mismatch")
 }
 
 // asError returns the error for a result, or nil if it is a success.
-func (r *result) fault() error {
+func (r *result) asError() error {
 	switch {
-	case r.answer != nil:
+	case r.response != nil:
 		return nil
 	case r.err == nil:
 		return r.problem
-	case r.unsure:
+	case r.maybeApplied:
 		return both(ErrUnknown, r.err)
 	case r.ended:
 		return r.err
@@ -443,14 +445,14 @@ func (r *result) fault() error {
 
 // query is do for a request without lasting effects. It decodes the response, which must have the
 // named field, into into.
-func (c *Client) ask(ctx context.Context, r *request, field string, into any) error {
+func (c *Client) query(ctx context.Context, r *request, field string, into any) error {
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	r.patience = c.config.patience
+	r.retryTimeout = c.config.retryTimeout
 	res := c.do(ctx, r, func(body []byte) bool { return hasField(field)(body) && json.Unmarshal(body, into) == nil })
-	res.unsure = false // the request changes nothing
-	return res.fault()
+	res.maybeApplied = false // the request changes nothing
+	return res.asError()
 }

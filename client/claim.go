@@ -13,11 +13,11 @@ import (
 // Claim is the exclusive right to work on a task. Like a lease, it is renewed in the background.
 // [Client.Claim] returns a claim, and [Client.Once] passes one to its function.
 type Claim struct {
-	client *Client
-	name   string
-	body   claimBody
-	token  uint64
-	keeper *keeper
+	client  *Client
+	name    string
+	body    claimBody
+	token   uint64
+	renewer *renewer
 
 	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
@@ -40,10 +40,10 @@ func (c *Claim) Key() string { return c.body.Key }
 
 // Remaining returns how long the claim stays valid without a further renewal, or 0 once it has
 // ended.
-func (c *Claim) Remaining() time.Duration { return c.keeper.remaining() }
+func (c *Claim) Remaining() time.Duration { return c.renewer.remaining() }
 
 // Err returns nil as long as the claim is valid. It checks the clock on every call.
-func (c *Claim) Err() error { return wrap(c.String(), c.keeper.believed()) }
+func (c *Claim) Err() error { return wrap(c.String(), c.renewer.validate()) }
 
 // String describes the claim without revealing its key.
 func (c *Claim) String() string { return "task " + quoteNames([]string{c.name}) }
@@ -71,9 +71,9 @@ func (c *Claim) progress(ctx context.Context, text string) error {
 		return err
 	}
 	defer end()
-	until := c.client.clock.now().add(c.keeper.remaining())
-	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", renewTaskBody{Key: c.body.Key, Progress: text}, until, c.keeper.extend)
-	return res.fault()
+	until := c.client.clock.now().add(c.renewer.remaining())
+	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", renewTaskBody{Key: c.body.Key, Progress: text}, until, c.renewer.extend)
+	return res.asError()
 }
 
 // Complete ends a claim from [Client.Claim] and marks the task as done. The result, at most 16 KiB,
@@ -96,11 +96,11 @@ const maxTaskText = 16 << 10
 // complete reports that the task is done.
 func (c *Claim) complete(ctx context.Context, text string) error {
 	res := c.report(ctx, "/complete", map[string]string{"key": c.body.Key, "result": text})
-	if res.answer == nil && res.err == nil && res.unsure && c.body.Keep != nil && *c.body.Keep == 0 && res.problem.Is(ErrLost) {
+	if res.response == nil && res.err == nil && res.maybeApplied && c.body.Keep != nil && *c.body.Keep == 0 && res.problem.Is(ErrLost) {
 		// If no record is kept, the server cannot tell a retried completion from a lost claim.
 		return both(ErrUnknown, res.problem)
 	}
-	return res.fault()
+	return res.asError()
 }
 
 var errDidNotReturn = errors.New("the function did not return")
@@ -113,17 +113,17 @@ func (c *Claim) failed(ctx context.Context, why error) error {
 		return c.fail(ctx, why.Error())
 	}
 	res := c.send(ctx, &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": c.body.Key}}, isReleased)
-	return res.fault()
+	return res.asError()
 }
 
 // fail reports an ordinary failure, after which another attempt may start.
 func (c *Claim) fail(ctx context.Context, why string) error {
-	res := c.report(ctx, "/fail", map[string]string{"key": c.body.Key, "error": clip(why)})
-	return res.fault()
+	res := c.report(ctx, "/fail", map[string]string{"key": c.body.Key, "error": sanitize(why)})
+	return res.asError()
 }
 
 // sanitize removes control characters and truncates text, so that the server accepts it.
-func clip(text string) string {
+func sanitize(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' {
 			return ' '
@@ -151,20 +151,20 @@ func (c *Claim) send(ctx context.Context, r *request, accept func([]byte) bool) 
 	ended := ctx.Err() != nil
 	ctx, end, err := c.client.begin(context.WithoutCancel(ctx))
 	if err != nil {
-		return result{err: err, ended: true, unsure: true}
+		return result{err: err, ended: true, maybeApplied: true}
 	}
 	defer end()
-	if r.patience = c.client.config.patience; r.patience < 0 {
-		r.patience = max(c.keeper.ttl, DefaultPatience)
+	if r.retryTimeout = c.client.config.retryTimeout; r.retryTimeout < 0 {
+		r.retryTimeout = max(c.renewer.ttl, DefaultPatience)
 	}
 	if ended {
-		r.patience = min(r.patience, lastWord)
+		r.retryTimeout = min(r.retryTimeout, shutdownGrace)
 	}
 	return c.client.do(ctx, r, accept)
 }
 
 // end stops the renewals.
 func (c *Claim) end() {
-	c.keeper.finish(ErrReleased)
-	c.keeper.wait()
+	c.renewer.finish(ErrReleased)
+	c.renewer.wait()
 }

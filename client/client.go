@@ -19,36 +19,36 @@ import (
 // Client is a client of one DoubleDutch cluster. It is safe for concurrent use; create one and
 // reuse it.
 type Client struct {
-	config config
-	http   *http.Client
-	clock  *clock
-	pool   *pool
-	log    *slog.Logger
+	config   config
+	http     *http.Client
+	clock    *clock
+	balancer *balancer
+	log      *slog.Logger
 
 	// ctx is cancelled at the end of Close. All background work runs under it.
-	ctx context.Context //nolint:containedctx // the client's own life
+	ctx context.Context //nolint:containedctx // bounds the lifetime of this value
 	end context.CancelCauseFunc
 	// closing is cancelled at the start of Close. From then on, the client only sends releases.
-	ending context.Context //nolint:containedctx // the life of operations
-	stop   context.CancelCauseFunc
+	closing context.Context //nolint:containedctx // bounds the lifetime of this value
+	stop    context.CancelCauseFunc
 
 	// These count the application's calls, the background releases, and all attempts and renewals.
-	operations, returning, running *group
+	operations, releases, running *group
 
 	// the client uses its own transport, which reports when a request may have been sent
-	traced  bool
-	meeting sync.Once     // starts fetching the cluster ID of each endpoint
-	met     chan struct{} // closed when all endpoints have reported their cluster ID or timed out
+	traced        bool
+	clusterProbe  sync.Once     // starts fetching the cluster ID of each endpoint
+	clustersKnown chan struct{} // closed when all endpoints have reported their cluster ID or timed out
 
 	idle func() // closes the client's own connections
 
-	mu      sync.Mutex // guards the fields below
-	closed  bool
-	leases  map[*keeper]struct{} // the valid leases, sessions and task claims
-	watched bool                 // monitorSuspend is running
-	newest  uint64               // ID of the most recent operation
+	mu         sync.Mutex // guards the fields below
+	closed     bool
+	leases     map[*renewer]struct{} // the valid leases, sessions and task claims
+	monitoring bool                  // monitorSuspend is running
+	lastID     uint64                // ID of the most recent operation
 	// cancels holds the cancel function of each operation in progress, by ID.
-	underWay map[uint64]context.CancelCauseFunc
+	cancels map[uint64]context.CancelCauseFunc
 }
 
 // New returns a client for the cluster with the given endpoints, such as "http://10.0.0.1:7333".
@@ -67,8 +67,8 @@ type Client struct {
 // for the servers that it lists. localhost, 127.0.0.1 and [::1] count as the same host.
 func New(endpoints []string, options ...Option) (*Client, error) {
 	cfg := config{
-		try: DefaultTryTimeout, patience: DefaultPatience, margin: -1, owner: defaultOwner(),
-		logger: slog.New(slog.DiscardHandler), asleep: asleep,
+		tryTimeout: DefaultTryTimeout, retryTimeout: DefaultPatience, margin: -1, owner: defaultOwner(),
+		logger: slog.New(slog.DiscardHandler), suspended: suspended,
 	}
 	for _, o := range options {
 		if err := o(&cfg); err != nil {
@@ -86,17 +86,17 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{
-		config: cfg, clock: newClock(cfg.asleep), log: cfg.logger, leases: map[*keeper]struct{}{},
-		operations: newGroup(), returning: newGroup(), running: newGroup(),
-		met: make(chan struct{}), underWay: map[uint64]context.CancelCauseFunc{},
+		config: cfg, clock: newClock(cfg.suspended), log: cfg.logger, leases: map[*renewer]struct{}{},
+		operations: newGroup(), releases: newGroup(), running: newGroup(),
+		clustersKnown: make(chan struct{}), cancels: map[uint64]context.CancelCauseFunc{},
 	}
-	c.pool = newPool(servers, c.clock)
+	c.balancer = newBalancer(servers, c.clock)
 	c.http, c.idle = httpClient(&cfg)
 	if c.traced = cfg.http == nil; c.traced {
-		c.idle = c.pool.connect(c.idle)
+		c.idle = c.balancer.connect(c.idle)
 	}
 	c.ctx, c.end = context.WithCancelCause(context.Background())
-	c.ending, c.stop = context.WithCancelCause(c.ctx)
+	c.closing, c.stop = context.WithCancelCause(c.ctx)
 	return c, nil
 }
 
@@ -135,7 +135,7 @@ func transport(cfg *tls.Config) *http.Transport {
 // load balancer that has dropped one pooled connection has usually dropped them all, and finding
 // that out one retry at a time could outlast a lease. For net/http this affects all endpoints.
 func (c *Client) dropIdle(e *endpoint) {
-	e.lines.dropIdle()
+	e.conns.dropIdle()
 	c.http.CloseIdleConnections()
 }
 
@@ -159,7 +159,7 @@ func (c *Client) Close() error {
 	c.mu.Lock()
 	first := !c.closed
 	c.closed = true
-	var held []*keeper
+	var held []*renewer
 	for k := range c.leases {
 		held = append(held, k)
 	}
@@ -171,9 +171,9 @@ func (c *Client) Close() error {
 		c.stop(ErrClosed)
 		c.endOperations()
 	}
-	enough := time.AfterFunc(lastWord, func() { c.end(ErrClosed) })
+	enough := time.AfterFunc(shutdownGrace, func() { c.end(ErrClosed) })
 	c.operations.wait()
-	c.returning.wait()
+	c.releases.wait()
 	enough.Stop()
 	c.end(ErrClosed)
 	c.running.wait()
@@ -191,12 +191,12 @@ func (c *Client) begin(ctx context.Context) (_ context.Context, end func(), _ er
 	}
 	c.operations.add()
 	ctx, cancel := context.WithCancelCause(ctx)
-	c.newest++
-	number := c.newest
-	c.underWay[number] = cancel // cheaper than context.AfterFunc
+	c.lastID++
+	number := c.lastID
+	c.cancels[number] = cancel // cheaper than context.AfterFunc
 	return ctx, func() {
 		c.mu.Lock()
-		delete(c.underWay, number)
+		delete(c.cancels, number)
 		c.mu.Unlock()
 		cancel(nil)
 		c.operations.done()
@@ -206,7 +206,7 @@ func (c *Client) begin(ctx context.Context) (_ context.Context, end func(), _ er
 // endOperations cancels all operations. The client is already closed, so no new one can start.
 func (c *Client) endOperations() {
 	c.mu.Lock()
-	all := slices.Collect(maps.Values(c.underWay))
+	all := slices.Collect(maps.Values(c.cancels))
 	c.mu.Unlock()
 	for _, cancel := range all {
 		cancel(ErrClosed)
@@ -214,48 +214,48 @@ func (c *Client) endOperations() {
 }
 
 // register adds k to the valid leases. It returns false if the client is closed.
-func (c *Client) hold(k *keeper) bool {
+func (c *Client) register(k *renewer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
 		return false
 	}
 	c.leases[k] = struct{}{}
-	if !c.watched {
-		c.watched = true
-		before := c.config.asleep()
-		c.running.goes(func() { c.watch(before) })
+	if !c.monitoring {
+		c.monitoring = true
+		before := c.config.suspended()
+		c.running.spawn(func() { c.monitorSuspend(before) })
 	}
 	return true
 }
 
 // unregister removes k from the valid leases.
-func (c *Client) letGo(k *keeper) {
+func (c *Client) unregister(k *renewer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.leases, k)
 }
 
 // suspendCheckInterval is how often a client with leases checks whether the machine was suspended.
-const watchPause = time.Second
+const suspendCheckInterval = time.Second
 
 // monitorSuspend wakes the leases after a system suspend, during which their timers did not run. It
 // returns soon after the last lease has ended, or when the client closes. before is the total
 // suspended time when monitoring started.
-func (c *Client) watch(before time.Duration) {
-	tick := time.NewTicker(watchPause)
+func (c *Client) monitorSuspend(before time.Duration) {
+	tick := time.NewTicker(suspendCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
-		case <-c.ending.Done():
+		case <-c.closing.Done():
 			return
 		case <-tick.C:
 		}
-		if c.holdsNothing() {
+		if c.stopIfIdle() {
 			return
 		}
-		now := c.config.asleep()
-		if now > before+watchPause/100 {
+		now := c.config.suspended()
+		if now > before+suspendCheckInterval/100 {
 			c.wake()
 		}
 		before = now
@@ -263,16 +263,16 @@ func (c *Client) watch(before time.Duration) {
 }
 
 // stopIfIdle reports whether there are no leases, and if so marks monitorSuspend as stopped.
-func (c *Client) holdsNothing() bool {
+func (c *Client) stopIfIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.watched = len(c.leases) > 0
-	return !c.watched
+	c.monitoring = len(c.leases) > 0
+	return !c.monitoring
 }
 
 func (c *Client) wake() {
 	c.mu.Lock()
-	var held []*keeper
+	var held []*renewer
 	for k := range c.leases {
 		held = append(held, k)
 	}
@@ -283,15 +283,17 @@ func (c *Client) wake() {
 }
 
 // shutdownGrace is how long a process that is about to exit may be delayed by waiting for a server.
-const lastWord = time.Second
+const shutdownGrace = time.Second
 
 // awaitDone waits until done is closed, and reports whether it was. It gives up when ctx is done,
 // but not before shutdownGrace has passed: in a deferred call ctx is often done already, and the
 // process may exit right afterwards.
-func heard(ctx context.Context, done <-chan struct{}) bool { return heardIn(ctx, done, lastWord) }
+func awaitDone(ctx context.Context, done <-chan struct{}) bool {
+	return awaitDoneFor(ctx, done, shutdownGrace)
+}
 
 // awaitDoneFor is awaitDone with only part of shutdownGrace left.
-func heardIn(ctx context.Context, done <-chan struct{}, left time.Duration) bool {
+func awaitDoneFor(ctx context.Context, done <-chan struct{}, left time.Duration) bool {
 	least := time.NewTimer(left)
 	defer least.Stop()
 	select {
@@ -308,16 +310,16 @@ func heardIn(ctx context.Context, done <-chan struct{}, left time.Duration) bool
 }
 
 // releaseTimeout is how long the client retries a release in the background.
-const giveBackFor = 5 * time.Second
+const releaseTimeout = 5 * time.Second
 
 // inBackground runs f in a goroutine, with a context that expires after releaseTimeout. Close waits
 // for f. If the client is already closed, inBackground does nothing and returns false.
-func (c *Client) later(f func(ctx context.Context)) bool {
+func (c *Client) inBackground(f func(ctx context.Context)) bool {
 	if c.ctx.Err() != nil {
 		return false
 	}
-	c.returning.goes(func() {
-		ctx, cancel := context.WithTimeoutCause(c.ctx, giveBackFor, errNoAnswer)
+	c.releases.spawn(func() {
+		ctx, cancel := context.WithTimeoutCause(c.ctx, releaseTimeout, errTimeout)
 		defer cancel()
 		f(ctx)
 	})

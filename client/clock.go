@@ -23,17 +23,17 @@ func (i instant) sub(j instant) time.Duration { return time.Duration(i - j) }
 type clock struct {
 	start time.Time
 	// suspended returns the total time that the machine has been suspended since boot, if known.
-	asleep func() time.Duration
+	suspended func() time.Duration
 	// before is the value of suspended at the start.
 	before time.Duration
 }
 
-func newClock(asleep func() time.Duration) *clock {
-	return &clock{start: time.Now(), asleep: asleep, before: asleep()}
+func newClock(suspended func() time.Duration) *clock {
+	return &clock{start: time.Now(), suspended: suspended, before: suspended()}
 }
 
 // now adds the suspended time, because Go's monotonic clock stops while a Linux machine is
 // suspended.
 func (c *clock) now() instant {
-	return instant(time.Since(c.start) + c.asleep() - c.before)
+	return instant(time.Since(c.start) + c.suspended() - c.before)
 }

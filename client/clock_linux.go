@@ -16,34 +16,34 @@ const (
 // suspended is a cached readSuspended. A suspend advances the wall clock but not the monotonic
 // clock, so the two system calls can be skipped while these clocks have advanced equally. The cache
 // is refreshed at least once a second regardless.
-func asleep() time.Duration {
+func suspended() time.Duration {
 	now := time.Now()
-	ahead := now.Round(0).Sub(begun.Round(0)) - now.Sub(begun)
+	ahead := now.Round(0).Sub(started.Round(0)) - now.Sub(started)
 	if last := lastReading.Load(); last != nil && now.Sub(last.at) < time.Second && (ahead-last.ahead).Abs() < time.Millisecond {
-		return last.asleep
+		return last.suspended
 	}
-	r := &reading{at: now, ahead: ahead, asleep: readAsleep()}
+	r := &reading{at: now, ahead: ahead, suspended: readSuspended()}
 	lastReading.Store(r)
-	return r.asleep
+	return r.suspended
 }
 
 // reading is a cached result of readSuspended.
 type reading struct {
-	at     time.Time
+	at time.Time
 	// how far the wall clock has gained on the monotonic clock since process start
-	ahead  time.Duration
-	asleep time.Duration
+	ahead     time.Duration
+	suspended time.Duration
 }
 
 var (
-	begun       = time.Now()
+	started     = time.Now()
 	lastReading atomic.Pointer[reading]
 )
 
 // readSuspended returns the total time that the machine has been suspended since boot.
 // CLOCK_BOOTTIME counts that time and CLOCK_MONOTONIC does not. The result is off by the time
 // between the two readings, and is 0 if there is no boot clock.
-func readAsleep() time.Duration {
+func readSuspended() time.Duration {
 	boot, ok := readClock(clockBoottime)
 	if !ok {
 		return 0

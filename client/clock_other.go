@@ -6,4 +6,4 @@ import "time"
 
 // suspended is unknown on this system. On macOS and Windows, a lease may therefore appear valid for
 // too long after a suspend; only the fencing token protects against that.
-func asleep() time.Duration { return 0 }
+func suspended() time.Duration { return 0 }

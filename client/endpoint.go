@@ -9,12 +9,12 @@ import (
 
 // endpoint is one node of the cluster, or a proxy in front of the cluster.
 type endpoint struct {
-	base  string // scheme://host[:port][/path], without a trailing slash
-	lines *lines // nil if requests go through net/http
+	base  string    // scheme://host[:port][/path], without a trailing slash
+	conns *connPool // nil if requests go through net/http
 
 	// The fields below are guarded by the balancer's mutex.
 	failures   int     // consecutive failures
-	answered   bool    // it has responded as a DoubleDutch server before
+	responded  bool    // it has responded as a DoubleDutch server before
 	badUntil   instant // end of its backoff
 	cluster    string  // cluster ID; empty until known
 	avoidUntil instant // until then, other endpoints are preferred if they are available soon
@@ -22,7 +22,7 @@ type endpoint struct {
 
 // balancer tracks the health of the endpoints and picks one for each attempt. All requests of a
 // client share it, so that only one of them loses time on an endpoint that is down.
-type pool struct {
+type balancer struct {
 	clock *clock
 
 	mu        sync.Mutex // guards the fields below and the state of the endpoints
@@ -32,57 +32,57 @@ type pool struct {
 
 // newBalancer initially prefers a random endpoint, which spreads clients across the cluster. bases
 // must not be empty.
-func newPool(bases []string, clock *clock) *pool {
-	p := &pool{clock: clock}
+func newBalancer(bases []string, clock *clock) *balancer {
+	b := &balancer{clock: clock}
 	for _, base := range bases {
-		p.endpoints = append(p.endpoints, &endpoint{base: base})
+		b.endpoints = append(b.endpoints, &endpoint{base: base})
 	}
-	p.preferred = rand.IntN(len(p.endpoints))
-	return p
+	b.preferred = rand.IntN(len(b.endpoints))
+	return b
 }
 
 // connect gives each endpoint a connection pool, where possible. It returns a function that calls
 // end and closes the pools.
-func (p *pool) connect(end func()) func() {
-	for _, e := range p.endpoints {
-		e.lines = newLines(e.base)
+func (b *balancer) connect(end func()) func() {
+	for _, e := range b.endpoints {
+		e.conns = newConnPool(e.base)
 	}
 	return func() {
 		end()
-		for _, e := range p.endpoints {
-			e.lines.end()
+		for _, e := range b.endpoints {
+			e.conns.end()
 		}
 	}
 }
 
 // endpointState is how one call has used an endpoint so far.
-type standing int
+type endpointState int
 
 const (
-	usual standing = iota
-	busy           // an attempt is in progress, so other endpoints are preferred
-	fresh          // not tried yet, and to be tried regardless of its backoff
+	ordinary endpointState = iota
+	busy                   // an attempt is in progress, so other endpoints are preferred
+	untried                // not tried yet, and to be tried regardless of its backoff
 )
 
 // pick returns the endpoint to try next, and the delay before trying it.
-func (p *pool) pick(stands func(*endpoint) standing) (*endpoint, time.Duration) {
-	now := p.clock.now()
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (b *balancer) pick(stateOf func(*endpoint) endpointState) (*endpoint, time.Duration) {
+	now := b.clock.now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	var best *endpoint
 	var least, pause time.Duration
-	for i := range p.endpoints {
-		e := p.endpoints[(p.preferred+i)%len(p.endpoints)]
+	for i := range b.endpoints {
+		e := b.endpoints[(b.preferred+i)%len(b.endpoints)]
 		wait := max(e.badUntil.sub(now), 0)
 		cost := wait
 		if now < e.avoidUntil {
 			cost += avoidCost
 		}
-		switch stands(e) {
+		switch stateOf(e) {
 		case busy:
 			cost += busyCost
-		case fresh:
-			cost -= freshLead
+		case untried:
+			cost -= untriedBonus
 			wait = 0
 		}
 		if best == nil || cost < least {
@@ -95,19 +95,19 @@ func (p *pool) pick(stands func(*endpoint) standing) (*endpoint, time.Duration) 
 // How much longer a request would rather wait for another endpoint than use one that is busy or has
 // recently timed out.
 const (
-	busyCost  = time.Second
-	avoidCost = 2 * time.Second
-	freshLead = time.Hour // outweighs all other costs
+	busyCost     = time.Second
+	avoidCost    = 2 * time.Second
+	untriedBonus = time.Hour // outweighs all other costs
 )
 
 // ok records a proper response from e.
-func (p *pool) ok(e *endpoint) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	e.failures, e.badUntil, e.avoidUntil, e.answered = 0, 0, 0, true
-	for i := range p.endpoints {
-		if p.endpoints[i] == e {
-			p.preferred = i
+func (b *balancer) ok(e *endpoint) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	e.failures, e.badUntil, e.avoidUntil, e.responded = 0, 0, 0, true
+	for i := range b.endpoints {
+		if b.endpoints[i] == e {
+			b.preferred = i
 		}
 	}
 }
@@ -121,21 +121,21 @@ const (
 )
 
 // failed puts e into backoff, for at least retryAfter.
-func (p *pool) failed(e *endpoint, leaveAlone time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	pause := max(backoff(e.failures, minBackoff, maxBackoff), leaveAlone)
+func (b *balancer) failed(e *endpoint, retryAfter time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	pause := max(backoff(e.failures, minBackoff, maxBackoff), retryAfter)
 	e.failures++
-	e.badUntil = max(e.badUntil, p.clock.now().add(later(pause)))
+	e.badUntil = max(e.badUntil, b.clock.now().add(jitter(pause)))
 }
 
 // stalled records that e accepted a request and did not respond in time.
-func (p *pool) stalled(e *endpoint) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (b *balancer) stalled(e *endpoint) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	pause := backoff(e.failures, minAvoid, maxAvoid)
 	e.failures++
-	e.avoidUntil = max(e.avoidUntil, p.clock.now().add(later(pause)))
+	e.avoidUntil = max(e.avoidUntil, b.clock.now().add(jitter(pause)))
 }
 
 // backoff returns an exponential delay: first, doubled for each failure, up to most.
@@ -147,19 +147,19 @@ func backoff(failures int, first, most time.Duration) time.Duration {
 }
 
 // jitter adds up to 25% to d, so that clients that failed together do not retry together.
-func later(d time.Duration) time.Duration { return d + time.Duration(rand.Int64N(int64(d)/4+1)) }
+func jitter(d time.Duration) time.Duration { return d + time.Duration(rand.Int64N(int64(d)/4+1)) }
 
 // all reports whether is returns true for every endpoint.
-func (p *pool) all(is func(*endpoint) bool) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return !is(e) })
+func (b *balancer) all(is func(*endpoint) bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !slices.ContainsFunc(b.endpoints, func(e *endpoint) bool { return !is(e) })
 }
 
 // count returns the number of endpoints for which is returns true.
-func (p *pool) count(is func(*endpoint) bool) int {
+func (b *balancer) count(is func(*endpoint) bool) int {
 	n := 0
-	p.all(func(e *endpoint) bool {
+	b.all(func(e *endpoint) bool {
 		if is(e) {
 			n++
 		}
@@ -168,4 +168,4 @@ func (p *pool) count(is func(*endpoint) bool) int {
 	return n
 }
 
-func (p *pool) size() int { return len(p.endpoints) }
+func (b *balancer) size() int { return len(b.endpoints) }

@@ -93,7 +93,7 @@ func (c *config) explainWithheld(err error) error {
 	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnauthorized {
 		p.Detail += c.keyWithheld
 	}
-	if e, ok := errors.AsType[*noAnswerError](err); ok && e.untrusted {
+	if e, ok := errors.AsType[*noResponseError](err); ok && e.untrusted {
 		e.text += c.caWithheld
 	}
 	return err

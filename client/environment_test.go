@@ -19,16 +19,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// roundTrip is a server that is a function.
+// roundTrip adapts a function to http.RoundTripper.
 type roundTrip func(r *http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// The client reads what the tables in test/cases say, and sends nothing of what they refuse.
-func TestSharedCases(t *testing.T) {
+// The client parses input as the tables in test/cases specify, and sends no request for invalid
+// input.
+func TestInputParsingMatchesSharedCases(t *testing.T) {
 	var sent *http.Request
 	server := client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-		if strings.HasSuffix(r.URL.Path, "/v1/cluster/id") { // which is asked of all addresses
+		// sent to every endpoint, so not the request under test
+		if strings.HasSuffix(r.URL.Path, "/v1/cluster/id") {
 			return nil, errors.New("not here")
 		}
 		sent = r
@@ -52,9 +54,9 @@ func TestSharedCases(t *testing.T) {
 			c, err := client.New([]string{text}, server)
 			return ask(c, err, "x")
 		},
-		"addresses.json#": func(text string) error { // the same from the environment
+		"addresses.json#": func(text string) error { // the same table, through the environment
 			if text == "" {
-				return errors.New("an empty variable is none, and then there is a default")
+				return errors.New("an empty variable counts as unset, so the default applies")
 			}
 			t.Setenv("DOUBLEDUTCH_SERVER", text)
 			c, err := client.New(nil, server)
@@ -111,8 +113,9 @@ func TestSharedCases(t *testing.T) {
 	}
 }
 
-// A program that says nothing of it gets the API key and the certificates from the environment, from files however they were saved.
-func TestEnvironment(t *testing.T) {
+// By default, the API key and the CA certificates come from the environment, even from files with a
+// byte-order mark and CRLF line endings.
+func TestCredentialsFromEnvironment(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer sesame" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -121,7 +124,7 @@ func TestEnvironment(t *testing.T) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, `{"name":"x","held":false,"holders":[],"queue":[]}`)
 	}))
-	s.Config.ErrorLog = log.New(io.Discard, "", 0) // one client does not trust it
+	s.Config.ErrorLog = log.New(io.Discard, "", 0) // one client rejects the certificate
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	look := func(endpoints []string, options ...client.Option) error {
@@ -135,7 +138,7 @@ func TestEnvironment(t *testing.T) {
 	}
 	t.Setenv("DOUBLEDUTCH_SERVER", s.URL)
 	if err := look(nil, client.WithPatience(time.Second)); !errors.Is(err, client.ErrUnavailable) {
-		t.Errorf("a certificate that nobody vouches for: %v", err)
+		t.Errorf("untrusted certificate: got %v, want ErrUnavailable", err)
 	}
 	dir := t.TempDir()
 	save := func(name, content string) string {
@@ -148,14 +151,14 @@ func TestEnvironment(t *testing.T) {
 	root := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
 	t.Setenv("DOUBLEDUTCH_CA_CERT", save("ca.pem", "\ufeff"+strings.ReplaceAll(root, "\n", "\r\n")))
 	if err := look(nil); !errors.Is(err, client.ErrRefused) {
-		t.Errorf("no API key: %v", err)
+		t.Errorf("no API key: got %v, want ErrRefused", err)
 	}
 	t.Setenv("DOUBLEDUTCH_API_KEY_FILE", save("key", "\ufeffsesame\r\n"))
 	if err := errors.Join(look(nil), look([]string{s.URL})); err != nil {
 		t.Error(err)
 	}
 	if err := look(nil, client.WithAPIKey("")); !errors.Is(err, client.ErrRefused) {
-		t.Errorf("a program that wants no key: %v", err)
+		t.Errorf("empty WithAPIKey: got %v, want ErrRefused", err)
 	}
 	t.Setenv("DOUBLEDUTCH_API_KEY", "sesame")
 	if err := look(nil); err == nil || !strings.Contains(err.Error(), "are both set") {
@@ -171,13 +174,13 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// What the environment knows of one server is not for another one.
-func TestSecretsOfAnotherServer(t *testing.T) {
+// The environment's API key is sent only to the environment's servers.
+func TestAPIKeyIsWithheldFromOtherServers(t *testing.T) {
 	const named = "http://127.0.0.1:24011"
 	for _, tt := range []struct {
 		endpoints         []string
 		server, key, file string
-		want              string // "error": there is no client
+		want              string // the Authorization header, or "error" if New fails
 	}{
 		{nil, named, "s3cret", "", "Bearer s3cret"},
 		{[]string{named}, named, "s3cret", "", "Bearer s3cret"},
@@ -203,7 +206,8 @@ func TestSecretsOfAnotherServer(t *testing.T) {
 		sent := ""
 		c, err := client.New(tt.endpoints, client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 			sent = r.Header.Get("Authorization")
-			return &http.Response{StatusCode: http.StatusUnauthorized, Body: http.NoBody, Request: r}, nil // there is nothing to give back
+			// a final response, so that no release follows
+			return &http.Response{StatusCode: http.StatusUnauthorized, Body: http.NoBody, Request: r}, nil
 		})}))
 		if err != nil {
 			sent = "error"

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// The server of the examples is one in this process.
+// In these examples, serve starts a local test server.
 func Example() {
 	address, stop := serve()
 	defer stop()
@@ -27,7 +27,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	fmt.Println("held:", lease.Err() == nil, "with token", lease.Token())
-	// Work under lease.Context(), and give lease.Token() to what the lock protects.
+	// Do the work under lease.Context(), and send lease.Token() to the protected resource.
 
 	if err := lease.Unlock(ctx); err != nil {
 		log.Fatal(err)
@@ -137,7 +137,7 @@ func ExampleClient_Campaign() {
 	}
 	defer func() { _ = c.Close() }()
 
-	office, err := c.Campaign(ctx, "scheduler", "http://10.0.0.7:8080")
+	term, err := c.Campaign(ctx, "scheduler", "http://10.0.0.7:8080")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -146,8 +146,8 @@ func ExampleClient_Campaign() {
 		log.Fatal(err)
 	}
 	fmt.Println(leader.Owner, leader.Value)
-	// Lead until office.Context() ends.
-	if err := office.Resign(ctx); err != nil {
+	// Act as the leader until term.Context() is done.
+	if err := term.Resign(ctx); err != nil {
 		log.Fatal(err)
 	}
 	_, err = c.Leader(ctx, "scheduler")
@@ -180,7 +180,7 @@ func ExampleClient_Open() {
 		log.Fatal(err)
 	}
 	fmt.Println(first.Token() == again.Token())
-	if err := session.End(ctx); err != nil { // unlocks everything
+	if err := session.End(ctx); err != nil { // releases all of its locks
 		log.Fatal(err)
 	}
 	fmt.Println(errors.Is(again.Err(), client.ErrReleased))
@@ -199,12 +199,12 @@ func ExampleClient_Watch() {
 	}
 	defer func() { _ = c.Close() }()
 
-	for event, err := range c.Watch(ctx, client.OfLock("door")) {
+	for event, err := range c.Watch(ctx, client.OfLock("deploy")) {
 		if err != nil {
 			log.Fatal(err)
 		}
-		if event.Kind == client.EventBegan { // nothing is missed from here on
-			if err := c.Do(ctx, "door", func(context.Context, *client.Lease) error { return nil }); err != nil {
+		if event.Kind == client.EventBegan { // no later event is missed
+			if err := c.Do(ctx, "deploy", func(context.Context, *client.Lease) error { return nil }); err != nil {
 				log.Fatal(err)
 			}
 			continue
@@ -215,6 +215,6 @@ func ExampleClient_Watch() {
 		}
 	}
 	// Output:
-	// granted door
-	// released door
+	// granted deploy
+	// released deploy
 }

@@ -1,7 +1,7 @@
 package client
 
-// RenewNow renews without waiting for a third of the ttl.
-func (l *Lease) RenewNow() { l.keeper.wake() }
+// RenewNow triggers a renewal without waiting for a third of the TTL.
+func (l *Lease) RenewNow() { l.renewer.wake() }
 
-// RenewNow renews without waiting for a third of the ttl.
-func (s *Session) RenewNow() { s.keeper.wake() }
+// RenewNow triggers a renewal without waiting for a third of the TTL.
+func (s *Session) RenewNow() { s.renewer.wake() }

@@ -13,26 +13,26 @@ import (
 	"time"
 )
 
-// fakeServer is a lock service of one table in the time of a synctest bubble. It does what the contract says of exclusive locks, as
-// plainly as it can be written down, so that faults can be put between it and a client.
+// fakeServer is a minimal lock server for synctest bubbles. It implements the HTTP API for
+// exclusive locks only, so that tests can inject faults between it and a client in virtual time.
 type fakeServer struct {
-	rate  float64       // how fast its clock goes: between 0.99 and 1.01
-	grace time.Duration // how long a place outlives the last sign of its client
+	rate  float64       // its clock rate, between 0.99 and 1.01
+	grace time.Duration // how long a waiter stays queued without a request
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	token uint64
 	locks map[string]*fakeLock
-	spent map[string]string // key: the code that it is refused with
-	asked map[string]*askedFor
-	seen  []string // requests, for tests that count them
+	spent map[string]string // the error code for each lock key that has been used up
+	asked map[string]*askJSON
+	seen  []string // all requests, as "METHOD path"
 }
 
 type fakeLock struct {
-	hold  *fakeHold
-	queue []*fakePlace
+	hold  *fakeLease
+	queue []*fakeWaiter
 }
 
-type fakeHold struct {
+type fakeLease struct {
 	key   string
 	token uint64
 	ttl   time.Duration
@@ -41,49 +41,49 @@ type fakeHold struct {
 	timer *time.Timer
 }
 
-type fakePlace struct {
-	key       string
-	ttl       time.Duration
-	until     time.Time // of its wait; zero: none
-	lives     time.Time // of its grace; while a request waits it is renewed
-	attending int       // requests that wait
-	newest    int       // number of the newest request; others are sent away
-	wake      chan struct{}
+type fakeWaiter struct {
+	key    string
+	ttl    time.Duration
+	until  time.Time // end of the wait; zero for none
+	lives  time.Time // end of the grace period, which does not apply while a request is parked
+	parked int       // number of parked requests
+	newest int       // number of the newest request, which supersedes the others
+	wake   chan struct{}
 }
 
 func newFakeServer() *fakeServer {
 	return &fakeServer{
 		rate: 1, grace: 15 * time.Second, locks: map[string]*fakeLock{}, spent: map[string]string{},
-		asked: map[string]*askedFor{},
+		asked: map[string]*askJSON{},
 	}
 }
 
-type fakeAnswer struct {
+type fakeResponse struct {
 	status int
 	body   any
 }
 
-func problemAnswer(status int, code string) fakeAnswer {
-	return fakeAnswer{status, map[string]any{
+func problemResponse(status int, code string) fakeResponse {
+	return fakeResponse{status, map[string]any{
 		"type": "urn:doubledutch:problem:" + code, "title": "refused", "status": status, "detail": "It is " + code + ".", "code": code,
 	}}
 }
 
-// serve answers one request. ctx ends when the client hangs up.
-func (s *fakeServer) serve(ctx context.Context, method, path, lockKey string, body []byte) fakeAnswer {
+// serve handles one request. ctx is done when the client disconnects.
+func (s *fakeServer) serve(ctx context.Context, method, path, lockKey string, body []byte) fakeResponse {
 	s.mu.Lock()
 	s.seen = append(s.seen, method+" "+path)
 	s.mu.Unlock()
 	rest, ok := strings.CutPrefix(path, "/v1/locks/")
 	if !ok {
-		return problemAnswer(404, "not_found")
+		return problemResponse(404, "not_found")
 	}
 	name, verb, _ := strings.Cut(rest, "/")
 	name, _ = url.PathUnescape(name)
 	var b acquireBody
 	if len(body) > 0 {
 		if err := json.Unmarshal(body, &b); err != nil {
-			return problemAnswer(400, "invalid_body")
+			return problemResponse(400, "invalid_body")
 		}
 	}
 	if b.TTL == 0 {
@@ -97,10 +97,10 @@ func (s *fakeServer) serve(ctx context.Context, method, path, lockKey string, bo
 	case method == http.MethodDelete && verb == "":
 		return s.release(name, lockKey)
 	}
-	return problemAnswer(404, "not_found")
+	return problemResponse(404, "not_found")
 }
 
-// lasting is how long d of the server's clock is in true time.
+// lasting converts a duration on the server's clock to real time.
 func (s *fakeServer) lasting(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / s.rate)
 }
@@ -114,17 +114,17 @@ func (s *fakeServer) lockLocked(name string) *fakeLock {
 	return l
 }
 
-// passLocked lets everything happen on l that is due.
-func (s *fakeServer) passLocked(l *fakeLock) {
+// tickLocked expires the lease and the waiters of l that are due, and grants l if it is free.
+func (s *fakeServer) tickLocked(l *fakeLock) {
 	now := time.Now()
 	if h := l.hold; h != nil && !now.Before(h.until) {
 		s.endLocked(l, "key_spent")
 	}
-	l.queue = slices.DeleteFunc(l.queue, func(p *fakePlace) bool {
+	l.queue = slices.DeleteFunc(l.queue, func(p *fakeWaiter) bool {
 		over := !p.until.IsZero() && !now.Before(p.until)
-		gone := p.attending == 0 && !now.Before(p.lives)
+		gone := p.parked == 0 && !now.Before(p.lives)
 		if over || gone {
-			p.stir()
+			p.notify()
 		}
 		return over || gone
 	})
@@ -132,47 +132,47 @@ func (s *fakeServer) passLocked(l *fakeLock) {
 		p := l.queue[0]
 		l.queue = l.queue[1:]
 		s.grantLocked(l, p.key, p.ttl)
-		p.stir()
+		p.notify()
 	}
 }
 
-func (p *fakePlace) stir() {
+func (p *fakeWaiter) notify() {
 	close(p.wake)
 	p.wake = make(chan struct{})
 }
 
 func (s *fakeServer) grantLocked(l *fakeLock, key string, ttl time.Duration) {
 	s.token++
-	h := &fakeHold{key: key, token: s.token, ttl: ttl, since: time.Now()}
+	h := &fakeLease{key: key, token: s.token, ttl: ttl, since: time.Now()}
 	l.hold = h
 	h.until = time.Now().Add(s.lasting(ttl))
 	h.timer = time.AfterFunc(s.lasting(ttl), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.passLocked(l)
+		s.tickLocked(l)
 	})
 }
 
-// endLocked ends the hold on l; its key is answered with the code from then on.
+// endLocked ends the lease on l. Later requests with its key fail with code.
 func (s *fakeServer) endLocked(l *fakeLock, code string) {
 	l.hold.timer.Stop()
 	s.spent[l.hold.key] = code
 	l.hold = nil
 }
 
-func (s *fakeServer) grantedLocked(h *fakeHold, name string) fakeAnswer {
+func (s *fakeServer) grantedLocked(h *fakeLease, name string) fakeResponse {
 	left := time.Duration(float64(time.Until(h.until)) * s.rate)
-	return fakeAnswer{200, map[string]any{
+	return fakeResponse{200, map[string]any{
 		"name": name, "key": h.key, "token": h.token, "ttl": h.ttl.Seconds(), "expires_in": left.Truncate(time.Millisecond).Seconds(),
 		"mode": "exclusive", "waited": 0,
 	}}
 }
 
-func (s *fakeServer) acquire(ctx context.Context, name string, b *acquireBody) fakeAnswer {
+func (s *fakeServer) acquire(ctx context.Context, name string, b *acquireBody) fakeResponse {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lockLocked(name)
-	s.passLocked(l)
+	s.tickLocked(l)
 	wait := b.Wait.duration()
 	if b.Wait < 0 {
 		wait = -1
@@ -182,16 +182,16 @@ func (s *fakeServer) acquire(ctx context.Context, name string, b *acquireBody) f
 	case l.hold != nil && l.hold.key == b.Key:
 		return s.grantedLocked(l.hold, name)
 	case s.spent[b.Key] != "":
-		return problemAnswer(409, s.spent[b.Key])
+		return problemResponse(409, s.spent[b.Key])
 	case p == nil && l.hold == nil && len(l.queue) == 0:
 		s.grantLocked(l, b.Key, b.TTL.duration())
 		return s.grantedLocked(l.hold, name)
 	case wait == 0:
-		l.queue = slices.DeleteFunc(l.queue, func(q *fakePlace) bool { return q == p })
-		return problemAnswer(409, "held")
+		l.queue = slices.DeleteFunc(l.queue, func(q *fakeWaiter) bool { return q == p })
+		return problemResponse(409, "held")
 	}
 	if p == nil {
-		p = &fakePlace{key: b.Key, ttl: b.TTL.duration(), wake: make(chan struct{})}
+		p = &fakeWaiter{key: b.Key, ttl: b.TTL.duration(), wake: make(chan struct{})}
 		l.queue = append(l.queue, p)
 	}
 	p.until = time.Time{}
@@ -201,7 +201,7 @@ func (s *fakeServer) acquire(ctx context.Context, name string, b *acquireBody) f
 	return s.park(ctx, name, l, p, b.Poll.duration())
 }
 
-func (l *fakeLock) place(key string) *fakePlace {
+func (l *fakeLock) place(key string) *fakeWaiter {
 	for _, p := range l.queue {
 		if p.key == key {
 			return p
@@ -210,13 +210,13 @@ func (l *fakeLock) place(key string) *fakePlace {
 	return nil
 }
 
-// park waits in the queue, for at most poll if that is not 0. s.mu is held.
-func (s *fakeServer) park(ctx context.Context, name string, l *fakeLock, p *fakePlace, poll time.Duration) fakeAnswer {
+// park waits in the queue, for at most poll unless that is 0. The caller holds s.mu.
+func (s *fakeServer) park(ctx context.Context, name string, l *fakeLock, p *fakeWaiter, poll time.Duration) fakeResponse {
 	p.newest++
 	me := p.newest
-	p.stir() // older requests go
-	p.attending++
-	left := func() { p.attending--; p.lives = time.Now().Add(s.grace) }
+	p.notify() // supersede older requests
+	p.parked++
+	left := func() { p.parked--; p.lives = time.Now().Add(s.grace) }
 	var slice <-chan time.Time
 	if poll > 0 {
 		slice = time.After(poll)
@@ -238,7 +238,7 @@ func (s *fakeServer) park(ctx context.Context, name string, l *fakeLock, p *fake
 			hung = true
 		}
 		s.mu.Lock()
-		s.passLocked(l)
+		s.tickLocked(l)
 		waiting := l.place(p.key) == p
 		switch {
 		case l.hold != nil && l.hold.key == p.key && (p.newest == me || hung):
@@ -246,22 +246,22 @@ func (s *fakeServer) park(ctx context.Context, name string, l *fakeLock, p *fake
 			return s.grantedLocked(l.hold, name)
 		case p.newest != me:
 			left()
-			return problemAnswer(409, "cancelled")
+			return problemResponse(409, "cancelled")
 		case hung:
 			left()
-			if waiting && poll == 0 { // who does not come back gives up the place
-				l.queue = slices.DeleteFunc(l.queue, func(q *fakePlace) bool { return q == p })
+			if waiting && poll == 0 { // only a long-polling client is expected to come back
+				l.queue = slices.DeleteFunc(l.queue, func(q *fakeWaiter) bool { return q == p })
 			}
-			return problemAnswer(409, "cancelled")
+			return problemResponse(409, "cancelled")
 		case !waiting && s.spent[p.key] != "":
 			left()
-			return problemAnswer(409, s.spent[p.key])
+			return problemResponse(409, s.spent[p.key])
 		case !waiting:
 			left()
-			return problemAnswer(409, "held")
+			return problemResponse(409, "held")
 		case sliced:
 			left()
-			return fakeAnswer{202, map[string]any{
+			return fakeResponse{202, map[string]any{
 				"name": name, "key": p.key, "waiting": true, "position": 1 + slices.Index(l.queue, p), "queue_length": len(l.queue),
 				"keeps_place_for": s.grace.Seconds(),
 			}}
@@ -269,20 +269,20 @@ func (s *fakeServer) park(ctx context.Context, name string, l *fakeLock, p *fake
 	}
 }
 
-func (s *fakeServer) renew(name, key string) fakeAnswer {
+func (s *fakeServer) renew(name, key string) fakeResponse {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lockLocked(name)
-	s.passLocked(l)
+	s.tickLocked(l)
 	h := l.hold
 	if h == nil || h.key != key {
 		if s.spent[key] == "broken" {
-			a := problemAnswer(409, "broken")
+			a := problemResponse(409, "broken")
 			a.body.(map[string]any)["by"] = "ops"
 			a.body.(map[string]any)["reason"] = "it hangs"
 			return a
 		}
-		return problemAnswer(404, "not_held")
+		return problemResponse(404, "not_held")
 	}
 	h.until = time.Now().Add(s.lasting(h.ttl))
 	h.timer.Reset(s.lasting(h.ttl))
@@ -293,49 +293,49 @@ func (s *fakeServer) renew(name, key string) fakeAnswer {
 	return a
 }
 
-func (s *fakeServer) release(name, key string) fakeAnswer {
+func (s *fakeServer) release(name, key string) fakeResponse {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lockLocked(name)
-	s.passLocked(l)
+	s.tickLocked(l)
 	if p := l.place(key); p != nil {
 		s.spent[key] = "key_spent"
-		l.queue = slices.DeleteFunc(l.queue, func(q *fakePlace) bool { return q == p })
-		p.stir()
-		return fakeAnswer{200, map[string]any{"released": true}}
+		l.queue = slices.DeleteFunc(l.queue, func(q *fakeWaiter) bool { return q == p })
+		p.notify()
+		return fakeResponse{200, map[string]any{"released": true}}
 	}
 	if l.hold == nil || l.hold.key != key {
-		return problemAnswer(404, "not_held")
+		return problemResponse(404, "not_held")
 	}
 	s.endLocked(l, "key_spent")
-	s.passLocked(l)
-	return fakeAnswer{200, map[string]any{"released": true}}
+	s.tickLocked(l)
+	return fakeResponse{200, map[string]any{"released": true}}
 }
 
-// breakHold ends whatever hold there is on the lock, as an operator does.
+// breakHold force-releases the lock, as an operator would.
 func (s *fakeServer) breakHold(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lockLocked(name)
 	if l.hold != nil {
 		s.endLocked(l, "broken")
-		s.passLocked(l)
+		s.tickLocked(l)
 	}
 }
 
-// askFor tells the holder of the lock, when it renews, what it is asked.
-func (s *fakeServer) askFor(name string, a *askedFor) {
+// askFor makes the next renewals of the lock carry a release request.
+func (s *fakeServer) askFor(name string, a *askJSON) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked[name] = a
 }
 
-// holder is the token of who holds the lock now; 0: nobody.
+// holder returns the fencing token of the current holder, or 0 if the lock is free.
 func (s *fakeServer) holder(name string) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lockLocked(name)
-	s.passLocked(l)
+	s.tickLocked(l)
 	if l.hold == nil {
 		return 0
 	}
@@ -346,11 +346,11 @@ func (s *fakeServer) waiters(name string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lockLocked(name)
-	s.passLocked(l)
+	s.tickLocked(l)
 	return len(l.queue)
 }
 
-// count is how many requests came that begin so.
+// count returns how many of the requests so far start with prefix.
 func (s *fakeServer) count(prefix string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -363,25 +363,27 @@ func (s *fakeServer) count(prefix string) int {
 	return n
 }
 
-// fakeNetwork carries requests to a fakeServer, from a client in the same bubble.
+// fakeNetwork carries requests from a client to a fakeServer in the same bubble.
 type fakeNetwork struct {
 	server *fakeServer
-	flight *group     // requests on their way
+	flight *group     // requests in flight
 	mu     sync.Mutex // guards fault
 	fault  func(host string, req *http.Request) fault
 }
 
-// fault is what happens to one request.
+// fault describes what the network does to one request.
 type fault struct {
-	refused   bool                               // nobody listens
-	blackHole bool                               // it arrives nowhere, and no answer comes
-	answer    *fakeAnswer                        // this comes back, and the server does not see the request
-	there     time.Duration                      // how long the request is on its way
-	back      time.Duration                      // and the answer
-	lost      bool                               // the answer is lost, and the connection breaks
-	muted     bool                               // the answer is lost, and nobody notices
-	again     time.Duration                      // a copy of the request arrives so much later; 0: none
-	seen      func(a fakeAnswer, sent time.Time) // gets the answer when it is made
+	refused         bool          // the connection is refused
+	blackHole       bool          // the request is dropped silently
+	response        *fakeResponse // returned without contacting the server
+	latency         time.Duration // latency of the request
+	responseLatency time.Duration // latency of the response
+	// the connection breaks before the response arrives
+	lost  bool
+	muted bool // the response is dropped silently
+	// if not 0, a duplicate of the request arrives this much later
+	again time.Duration
+	seen  func(a fakeResponse, sent time.Time) // called with the server's response
 }
 
 func (n *fakeNetwork) set(f func(host string, req *http.Request) fault) {
@@ -399,7 +401,7 @@ func (n *fakeNetwork) faultFor(req *http.Request) fault {
 	return n.fault(req.URL.Host, req)
 }
 
-// RoundTrip is part of http.RoundTripper.
+// RoundTrip implements http.RoundTripper.
 func (n *fakeNetwork) RoundTrip(req *http.Request) (*http.Response, error) {
 	var body []byte
 	if req.Body != nil {
@@ -413,30 +415,30 @@ func (n *fakeNetwork) RoundTrip(req *http.Request) (*http.Response, error) {
 	case f.blackHole:
 		<-ctx.Done()
 		return nil, ctx.Err()
-	case f.answer != nil:
-		time.Sleep(f.back)
-		return f.answer.response(), nil
+	case f.response != nil:
+		time.Sleep(f.responseLatency)
+		return f.response.response(), nil
 	}
-	serve := func(ctx context.Context) fakeAnswer {
+	serve := func(ctx context.Context) fakeResponse {
 		return n.server.serve(ctx, req.Method, req.URL.EscapedPath(), req.Header.Get("Lock-Key"), body)
 	}
 	if f.again > 0 {
-		n.flight.goes(func() { // a proxy's copy: nobody reads the answer
-			time.Sleep(f.there + f.again)
+		n.flight.spawn(func() { // a duplicate, whose response is discarded
+			time.Sleep(f.latency + f.again)
 			gone, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
 			defer cancel()
 			serve(gone)
 		})
 	}
-	// What is on its way arrives, also when the client does not wait for the answer any more.
-	answered := make(chan fakeAnswer, 1)
-	n.flight.goes(func() {
-		time.Sleep(f.there)
-		answered <- serve(ctx)
+	// A request in flight arrives even if the client has stopped waiting for it.
+	responded := make(chan fakeResponse, 1)
+	n.flight.spawn(func() {
+		time.Sleep(f.latency)
+		responded <- serve(ctx)
 	})
-	var a fakeAnswer
+	var a fakeResponse
 	select {
-	case a = <-answered:
+	case a = <-responded:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -444,7 +446,7 @@ func (n *fakeNetwork) RoundTrip(req *http.Request) (*http.Response, error) {
 		f.seen(a, sent)
 	}
 	select {
-	case <-time.After(f.back):
+	case <-time.After(f.responseLatency):
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -458,7 +460,7 @@ func (n *fakeNetwork) RoundTrip(req *http.Request) (*http.Response, error) {
 	return a.response(), nil
 }
 
-func (a *fakeAnswer) response() *http.Response {
+func (a *fakeResponse) response() *http.Response {
 	b, err := json.Marshal(a.body)
 	if err != nil {
 		panic(err)

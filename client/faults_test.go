@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// T23: an endpoint takes connections and never answers. It is left, and remembered.
-func TestSilentEndpoint(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// The client fails over from an endpoint that accepts connections and never responds, and then
+// avoids it.
+func TestSilentEndpointIsAvoided(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		asked := map[string]int{}
 		b.net.set(func(host string, _ *http.Request) fault {
 			asked[host]++
@@ -20,23 +21,23 @@ func TestSilentEndpoint(t *testing.T) {
 		c := b.client()
 		start := time.Now()
 		l := b.lock(c, "x", TTL(10*time.Second))
-		if d := time.Since(start); d != DefaultTryTimeout+minSlice {
-			t.Errorf("it took %v", d)
+		if d := time.Since(start); d != DefaultTryTimeout+minPoll {
+			t.Errorf("the acquire took an unexpected %v", d)
 		}
 		if left := l.Remaining(); left != 9400*time.Millisecond {
-			t.Errorf("the time that the silent endpoint took counts: %v remain", left)
+			t.Errorf("got %v remaining, want 9.4s: time on the silent endpoint must not count", left)
 		}
 		start = time.Now()
 		other := b.lock(c, "y")
 		if d := time.Since(start); d != 0 {
-			t.Errorf("the next request took %v", d)
+			t.Errorf("the next request took %v, want 0", d)
 		}
 		time.Sleep(20 * time.Second)
 		if l.Err() != nil || other.Err() != nil {
 			t.Error(l.Err(), other.Err())
 		}
 		if asked["a"] != 1 {
-			t.Errorf("the silent endpoint was asked %d times, the others %v", asked["a"], asked)
+			t.Errorf("the silent endpoint got %d requests, want 1; all: %v", asked["a"], asked)
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Error(err)
@@ -47,9 +48,9 @@ func TestSilentEndpoint(t *testing.T) {
 	})
 }
 
-// The place in the queue is kept when the endpoint at which the client waits falls silent.
-func TestEndpointFallsSilentWhileWaiting(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// A waiter keeps its queue position when its endpoint stops responding.
+func TestQueuePositionSurvivesSilentEndpoint(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		holder, waiter, last := b.client(), b.client(), b.client()
 		l := b.lock(holder, "x")
 		got := make(chan *Lease, 2)
@@ -71,16 +72,17 @@ func TestEndpointFallsSilentWhileWaiting(t *testing.T) {
 		}
 		first := <-got
 		if first.client != waiter {
-			t.Error("the place was lost")
+			t.Error("the first waiter lost its queue position")
 		}
 		_ = first.Unlock(t.Context())
 		_ = (<-got).Unlock(t.Context())
 	})
 }
 
-// Who tries does not wait for a server that is not there, who waits does so for as long as the wait, and without one for the patience.
-func TestRefusedEverywhere(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// During an outage, a call without a wait fails immediately, a bounded wait fails at its end, and
+// an unbounded one fails after the retry timeout.
+func TestOutageIsBoundedByWaitOrRetryTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		b.net.set(func(string, *http.Request) fault { return fault{refused: true} })
 		c := b.client(WithPatience(5 * time.Second))
 		for _, tt := range []struct {
@@ -90,22 +92,22 @@ func TestRefusedEverywhere(t *testing.T) {
 			{0, 0, []LockOption{Wait(0)}},
 			{1500 * time.Millisecond, 2 * time.Second, []LockOption{Wait(2 * time.Second)}},
 			{5 * time.Second, 6 * time.Second, nil},
-			{0, 0, []LockOption{Wait(0)}}, // although the endpoints are known to fail
+			{0, 0, []LockOption{Wait(0)}}, // even though all endpoints are in backoff
 		} {
 			start := time.Now()
 			_, err := c.Lock(t.Context(), "x", tt.options...)
 			wantErr(t, err, ErrUnavailable)
 			wantNot(t, err, ErrUnknown, context.DeadlineExceeded)
 			if d := time.Since(start); d < tt.least || d > tt.most {
-				t.Errorf("it was tried for %v, want %v to %v", d, tt.least, tt.most)
+				t.Errorf("retried for %v, want %v to %v", d, tt.least, tt.most)
 			}
 		}
 	})
 }
 
-// A server that falls silent does not make a bounded wait longer than by a second, and takes no other's turn.
-func TestSilenceInABoundedWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// Silent endpoints extend a bounded wait by at most a second, and leave time to try the others.
+func TestSilentEndpointsDoNotExtendBoundedWait(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		silence := func(hosts string) {
 			b.net.set(func(host string, req *http.Request) fault {
 				return fault{blackHole: req.Method == http.MethodPost && strings.Contains(hosts, host)}
@@ -130,13 +132,13 @@ func TestSilenceInABoundedWait(t *testing.T) {
 	})
 }
 
-// An election is no reason to fail for who tries: a server is there.
-func TestTryInAnElection(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
-		no, start := problemAnswer(503, "unavailable"), time.Now()
+// A try survives a leader election, because the server is reachable.
+func TestTryLockSurvivesElection(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		no, start := problemResponse(503, "unavailable"), time.Now()
 		b.net.set(func(string, *http.Request) fault {
 			if time.Since(start) < 1500*time.Millisecond {
-				return fault{answer: &no}
+				return fault{response: &no}
 			}
 			return fault{}
 		})
@@ -148,47 +150,48 @@ func TestTryInAnElection(t *testing.T) {
 	})
 }
 
-func TestUnavailableThenBack(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
-		no := problemAnswer(503, "unavailable")
+func TestRetryAfterIsHonoured(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		no := problemResponse(503, "unavailable")
 		start := time.Now()
 		tries := 0
 		b.net.set(func(string, *http.Request) fault {
 			if time.Since(start) < 4*time.Second {
 				tries++
-				return fault{answer: &no}
+				return fault{response: &no}
 			}
 			return fault{}
 		})
 		l := b.lock(b.client(), "x")
 		if d := time.Since(start); d > 6*time.Second {
-			t.Errorf("it took %v", d)
+			t.Errorf("the acquire took an unexpected %v", d)
 		}
 		if tries > 4*3+3 { // Retry-After is 1 s, and there are three endpoints
-			t.Errorf("%d tries in 4 s", tries)
+			t.Errorf("got %d attempts in 4 s, want at most 15", tries)
 		}
 		_ = l.Unlock(t.Context())
 	})
 }
 
-// T7: the server grants, and nobody hears of it.
-func TestGrantNobodyHearsOf(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// If every response to an acquire is lost, the client releases the lock that it may have been
+// granted.
+func TestUndeliveredGrantIsReleased(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		down := true
 		b.net.set(func(_ string, req *http.Request) fault { return fault{lost: down && req.Method == http.MethodPost} })
 		_, err := b.client().TryLock(t.Context(), "x", TTL(time.Hour))
 		wantErr(t, err, ErrUnknown)
 		wantNot(t, err, ErrUnavailable, ErrHeld)
-		time.Sleep(giveBackFor)
+		time.Sleep(releaseTimeout)
 		if b.server.holder("x") != 0 {
-			t.Error("the ghost holds the lock")
+			t.Error("the undelivered grant was not released")
 		}
 	})
 }
 
-// T8: a repetition is the same request, through whatever endpoint; copies of it do no harm.
-func TestLostAnswersAndCopies(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// Retries are idempotent across endpoints, and duplicated requests are harmless.
+func TestLostResponsesAndDuplicatesAreHarmless(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		answers := 0
 		b.net.set(func(_ string, req *http.Request) fault {
 			answers++
@@ -197,7 +200,7 @@ func TestLostAnswersAndCopies(t *testing.T) {
 		c := b.client()
 		l := b.lock(c, "x", TTL(20*time.Second))
 		if l.Token() != 1 {
-			t.Errorf("token %d after lost answers", l.Token())
+			t.Errorf("got token %d after lost responses, want 1", l.Token())
 		}
 		time.Sleep(time.Minute)
 		if err := l.Unlock(t.Context()); err != nil {
@@ -205,25 +208,25 @@ func TestLostAnswersAndCopies(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if b.server.holder("x") != 0 {
-			t.Error("a copy of the acquire has taken the lock")
+			t.Error("a duplicate of the acquire took the lock")
 		}
 		if l = b.lock(c, "x"); l.Token() != 2 {
-			t.Errorf("token %d: somebody had the lock in between", l.Token())
+			t.Errorf("got token %d, want 2: the lock was granted in between", l.Token())
 		}
 		_ = l.Unlock(t.Context())
 	})
 }
 
-// T4: every answer is late. The client must never believe what the server does not hold.
-func TestLateAnswers(t *testing.T) {
+// However late the responses are, a lease is never valid after the server has expired it.
+func TestLateResponsesNeverExtendValidity(t *testing.T) {
 	for _, late := range []float64{0.3, 0.5, 0.9, 0.98, 1.2} {
-		inBubble(t, func(t *testing.T, b *bed) {
+		inBubble(t, func(t *testing.T, b *fixture) {
 			ttl := 10 * time.Second
 			b.server.rate = 1.0099
 			start := time.Now()
 			c, other := b.client(WithTryTimeout(15*time.Second)), b.clientOf([]string{"http://z"})
 			contend := make(chan struct{})
-			go func() { // somebody takes the lock as soon as it is free
+			go func() { // a competitor acquires the lock as soon as it is free
 				defer close(contend)
 				time.Sleep(ttl / 2)
 				w, err := other.Lock(context.Background(), "x", Wait(5*time.Minute))
@@ -236,7 +239,7 @@ func TestLateAnswers(t *testing.T) {
 				if host == "z" {
 					return fault{}
 				}
-				return fault{back: time.Duration(late * float64(ttl)), blackHole: time.Now().After(start.Add(25 * time.Second))}
+				return fault{responseLatency: time.Duration(late * float64(ttl)), blackHole: time.Now().After(start.Add(25 * time.Second))}
 			})
 			l, err := c.Lock(t.Context(), "x", TTL(ttl), Wait(5*time.Minute))
 			if err != nil {
@@ -244,7 +247,7 @@ func TestLateAnswers(t *testing.T) {
 			}
 			for end := time.Now().Add(time.Minute); l != nil && l.Err() == nil && time.Now().Before(end); {
 				if held := b.server.holder("x"); held != l.Token() {
-					t.Fatalf("late by %v: believes in token %d for %v yet, but the server holds %d", late, l.Token(), l.Remaining(), held)
+					t.Fatalf("late by %v: token %d is valid for another %v, but the server's holder has token %d", late, l.Token(), l.Remaining(), held)
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
@@ -256,28 +259,28 @@ func TestLateAnswers(t *testing.T) {
 	}
 }
 
-// S2: under faults of all kinds, no two clients believe in the same lock at one moment, and the server holds it for the one that
-// does.
-func TestNoOverlaps(t *testing.T) {
+// Mutual exclusion (S2): under random faults, at most one client has a valid lease at any time, and
+// the server agrees with it.
+func TestMutualExclusionUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(12) {
-		inBubble(t, func(t *testing.T, b *bed) { overlaps(t, b, seed) })
+		inBubble(t, func(t *testing.T, b *fixture) { overlaps(t, b, seed) })
 		if t.Failed() {
 			t.Fatalf("with seed %d", seed)
 		}
 	}
 }
 
-func overlaps(t *testing.T, b *bed, seed uint64) {
+func overlaps(t *testing.T, b *fixture, seed uint64) {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	b.server.rate = 0.991 + 0.018*rnd.Float64()
-	badly := rnd.Float64() * 0.5
+	faultRate := rnd.Float64() * 0.5
 	pauses := make([]*rand.Rand, 4)
 	for i := range pauses {
 		pauses[i] = rand.New(rand.NewPCG(seed, rnd.Uint64()))
 	}
 	downUntil := map[string]time.Time{}
 	b.net.set(func(host string, _ *http.Request) fault {
-		if rnd.Float64() < 0.01 { // all at once
+		if rnd.Float64() < 0.01 { // an outage of all endpoints
 			until := time.Now().Add(time.Duration(rnd.Int64N(int64(15 * time.Second))))
 			downUntil["a"], downUntil["b"], downUntil["c"] = until, until, until
 		}
@@ -285,10 +288,10 @@ func overlaps(t *testing.T, b *bed, seed uint64) {
 			downUntil[host] = time.Now().Add(time.Duration(rnd.Int64N(int64(15 * time.Second))))
 		}
 		f := fault{
-			there: time.Duration(rnd.Int64N(int64(20 * time.Millisecond))), back: time.Duration(rnd.Int64N(int64(20 * time.Millisecond))),
+			latency: time.Duration(rnd.Int64N(int64(20 * time.Millisecond))), responseLatency: time.Duration(rnd.Int64N(int64(20 * time.Millisecond))),
 			blackHole: time.Now().Before(downUntil[host]),
 		}
-		if rnd.Float64() > badly {
+		if rnd.Float64() > faultRate {
 			return f
 		}
 		switch rnd.IntN(6) {
@@ -299,19 +302,19 @@ func overlaps(t *testing.T, b *bed, seed uint64) {
 		case 2:
 			f.muted = true
 		case 3:
-			f.back += time.Duration(rnd.Int64N(int64(6 * time.Second)))
+			f.responseLatency += time.Duration(rnd.Int64N(int64(6 * time.Second)))
 		case 4:
-			f.there += time.Duration(rnd.Int64N(int64(6 * time.Second)))
+			f.latency += time.Duration(rnd.Int64N(int64(6 * time.Second)))
 		case 5:
 			f.again = time.Duration(rnd.Int64N(int64(20 * time.Second)))
 		}
 		return f
 	})
-	j := &judge{t: t, server: b.server, clients: newGroup()}
+	j := &checker{t: t, server: b.server, clients: newGroup()}
 	until := time.Now().Add(5 * time.Minute)
 	for _, pause := range pauses {
 		c := b.client(WithPatience(30 * time.Second))
-		j.clients.goes(func() {
+		j.clients.spawn(func() {
 			for time.Now().Before(until) {
 				j.work(c, pause)
 			}
@@ -319,22 +322,22 @@ func overlaps(t *testing.T, b *bed, seed uint64) {
 	}
 	j.clients.wait()
 	if j.grants < 5 {
-		t.Errorf("only %d grants: nothing was shown", j.grants)
+		t.Errorf("got only %d grants, too few to prove anything", j.grants)
 	}
 }
 
-// judge watches what clients believe.
-type judge struct {
+// checker verifies mutual exclusion among the clients.
+type checker struct {
 	t       *testing.T
 	server  *fakeServer
 	clients *group
-	inside  *Lease // who believes; guarded by clients.mu
+	inside  *Lease // the current holder; guarded by clients.mu
 	grants  int    // guarded by clients.mu
 	newest  uint64 // guarded by clients.mu
 }
 
-// work takes the lock once, and works under it until it is lost or done.
-func (j *judge) work(c *Client, rnd *rand.Rand) {
+// work acquires the lock and holds it for a random time, or until the lease is lost.
+func (j *checker) work(c *Client, rnd *rand.Rand) {
 	l, err := c.Lock(context.Background(), "x", TTL(5*time.Second), Wait(time.Minute))
 	if err != nil {
 		return
@@ -355,11 +358,11 @@ func (j *judge) work(c *Client, rnd *rand.Rand) {
 	_ = l.Unlock(context.Background())
 }
 
-func (j *judge) enter(l *Lease) {
+func (j *checker) enter(l *Lease) {
 	j.clients.mu.Lock()
 	defer j.clients.mu.Unlock()
 	if j.inside != nil && j.inside.Err() == nil {
-		j.t.Errorf("%v begins while %v is believed in for %v", l, j.inside, j.inside.Remaining())
+		j.t.Errorf("%v was granted while %v is valid for another %v", l, j.inside, j.inside.Remaining())
 	}
 	if l.Token() <= j.newest {
 		j.t.Errorf("token %d after %d", l.Token(), j.newest)
@@ -368,7 +371,7 @@ func (j *judge) enter(l *Lease) {
 	j.grants++
 }
 
-func (j *judge) leave(l *Lease) {
+func (j *checker) leave(l *Lease) {
 	j.clients.mu.Lock()
 	defer j.clients.mu.Unlock()
 	if j.inside == l {
@@ -376,18 +379,18 @@ func (j *judge) leave(l *Lease) {
 	}
 }
 
-func (j *judge) mustHold(l *Lease) {
+func (j *checker) mustHold(l *Lease) {
 	if l.Err() != nil {
 		return
 	}
 	if held := j.server.holder("x"); held != l.Token() {
-		j.t.Errorf("%v is believed in for %v, but the server holds token %d", l, l.Remaining(), held)
+		j.t.Errorf("%v is valid for another %v, but the server's holder has token %d", l, l.Remaining(), held)
 	}
 }
 
-// Renewals are not answered by some endpoints; the lease lives on by the others.
-func TestRenewalsOverBadEndpoints(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// A lease survives as long as one endpoint responds to renewals.
+func TestRenewalsFailOver(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		b.net.set(func(host string, req *http.Request) fault {
 			return fault{blackHole: host != "b" && strings.HasSuffix(req.URL.Path, "/renew")}
 		})
@@ -400,9 +403,9 @@ func TestRenewalsOverBadEndpoints(t *testing.T) {
 	})
 }
 
-// With one endpoint whose connections hang for ever now and then, the next try gets through.
-func TestOneEndpointThatHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// A lease survives a single endpoint on which most requests hang.
+func TestRenewalsSurviveHangingRequests(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		n := 0
 		b.net.set(func(string, *http.Request) fault {
 			n++

@@ -44,7 +44,7 @@ func checkForRoute(method, target string) func(body []byte) bool {
 
 // foreignSuccess is the error for a 2xx response that is not the expected one. It counts as a lost
 // response, because whatever sent it may also have forwarded the request.
-func foreignSuccess(base string, status int, body []byte) *noAnswerError {
+func foreignSuccess(base string, status int, body []byte) *noResponseError {
 	var what string
 	switch title := pageTitle(body); {
 	case title != "":
@@ -56,7 +56,7 @@ func foreignSuccess(base string, status int, body []byte) *noAnswerError {
 	default:
 		what, _, _ = strings.Cut(http.DetectContentType(body), ";")
 	}
-	return &noAnswerError{text: fmt.Sprintf(
+	return &noResponseError{text: fmt.Sprintf(
 		"%s returned %s with %s, which is not a DoubleDutch response; check the address and any proxy in front of it",
 		base, statusLine(status), what)}
 }

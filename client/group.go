@@ -30,7 +30,7 @@ func (g *group) done() {
 	}
 }
 
-func (g *group) goes(f func()) {
+func (g *group) spawn(f func()) {
 	g.add()
 	go func() {
 		defer g.done()

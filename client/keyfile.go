@@ -18,7 +18,7 @@ type keyFile struct {
 	read time.Time
 }
 
-const keyFileFresh = time.Second
+const keyFileMaxAge = time.Second
 
 func openKeyFile(path string) (*keyFile, error) {
 	key, err := values.ReadAPIKey(path)
@@ -26,10 +26,10 @@ func openKeyFile(path string) (*keyFile, error) {
 }
 
 // current returns the key in the file, or the last valid one if the file cannot be read.
-func (f *keyFile) present() string {
+func (f *keyFile) current() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := time.Now(); now.Sub(f.read) >= keyFileFresh {
+	if now := time.Now(); now.Sub(f.read) >= keyFileMaxAge {
 		f.read = now
 		if key, err := values.ReadAPIKey(f.path); err == nil {
 			f.key = key
@@ -41,7 +41,7 @@ func (f *keyFile) present() string {
 // bearer returns the API key for the next request, or "" if there is none.
 func (c *config) bearer() string {
 	if c.apiKeyFile != nil {
-		return c.apiKeyFile.present()
+		return c.apiKeyFile.current()
 	}
 	return c.apiKey
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestKeyFileIsReadAgain: a token that is replaced before it expires does not end what it has begun.
-func TestKeyFileIsReadAgain(t *testing.T) {
+// The client picks up a rotated key, and keeps the last valid one if the file becomes invalid.
+func TestKeyFileIsReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "token")
 		write := func(key string) {
@@ -25,22 +25,22 @@ func TestKeyFileIsReadAgain(t *testing.T) {
 		sends := func(want string) {
 			t.Helper()
 			if got := c.bearer(); got != want {
-				t.Errorf("%q is sent, expected %q", got, want)
+				t.Errorf("got key %q, want %q", got, want)
 			}
 		}
 		write("second")
 		sends("first")
-		time.Sleep(keyFileFresh)
+		time.Sleep(keyFileMaxAge)
 		sends("second")
 		write("")
-		time.Sleep(keyFileFresh)
+		time.Sleep(keyFileMaxAge)
 		sends("second")
 		if err := WithAPIKey("third")(&c); err != nil {
 			t.Fatal(err)
 		}
 		sends("third")
 		if WithAPIKeyFile(path)(&c) == nil {
-			t.Error("an empty file is taken for a key")
+			t.Error("an empty key file was accepted")
 		}
 	})
 }

@@ -22,12 +22,12 @@ type Lease struct {
 	waited  time.Duration
 	locks   []grantedLock // in the order of names
 	session *Session      // nil if the lease has its own TTL
-	keeper  *keeper       // in a session, a child of the session's renewer
+	renewer *renewer      // in a session, a child of the session's renewer
 
-	usage   usage
-	release sync.Once // starts the release
-	freed   chan struct{}
-	outcome error // result of the release; valid once released is closed
+	usage    usage
+	release  sync.Once // starts the release
+	released chan struct{}
+	outcome  error // result of the release; valid once released is closed
 }
 
 // Ask is another client's request that the holder finish up and release the lock. The holder is
@@ -55,9 +55,9 @@ func (l *Lease) Token() uint64 { return l.token }
 func (l *Lease) Key() string { return l.key }
 
 // Permits returns the numbers of the semaphore permits that the lease holds, counting from 1. No
-// other holder has the same numbers, so they can select a GPU, a port or a test database. The result
-// is empty if the lock is not a semaphore or the lease holds more than 1,000 permits. For a lease on
-// several locks, see [Lease.PermitsOf].
+// other holder has the same numbers, so they can select a GPU, a port or a test database. The
+// result is empty if the lock is not a semaphore or the lease holds more than 1,000 permits. For a
+// lease on several locks, see [Lease.PermitsOf].
 func (l *Lease) Permits() []int { return l.PermitsOf(l.Name()) }
 
 // PermitsOf is like [Lease.Permits] for the named lock.
@@ -75,13 +75,13 @@ func (l *Lease) Waited() time.Duration { return l.waited }
 // cause is [ErrLost] if the lease was lost, and [ErrReleased] after Unlock. Run the protected work
 // under it. It inherits the values of the context passed to Lock, but not its cancellation; see
 // [Lease.With].
-func (l *Lease) Context() context.Context { return l.keeper.context() }
+func (l *Lease) Context() context.Context { return l.renewer.context() }
 
 // With returns a context that is cancelled when ctx is done or the lease ends. Call cancel when you
 // no longer need it.
 func (l *Lease) With(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
-	life := l.keeper.context()
+	life := l.renewer.context()
 	stop := context.AfterFunc(life, func() { end(context.Cause(life)) })
 	return ctx, func() { stop(); end(nil) }
 }
@@ -93,16 +93,16 @@ func (l *Lease) Deadline() time.Time { return time.Now().Add(l.Remaining()) }
 
 // Remaining returns the time until Deadline, or 0 once the lease has ended. It reads the clock on
 // every call, so it is correct even right after the process or the machine was paused.
-func (l *Lease) Remaining() time.Duration { return l.keeper.remaining() }
+func (l *Lease) Remaining() time.Duration { return l.renewer.remaining() }
 
 // Lost returns a channel that is closed when the lease ends for any reason other than a release.
-func (l *Lease) Lost() <-chan struct{} { return l.keeper.loss() }
+func (l *Lease) Lost() <-chan struct{} { return l.renewer.loss() }
 
 // Err returns nil as long as the lease is valid, checking the clock on every call. Afterwards it
 // returns [ErrLost], [ErrReleased] or [ErrClosed]. If an operator broke the lock, the error
 // includes a *Problem that says who did so and why.
 func (l *Lease) Err() error {
-	if err := l.keeper.believed(); err != nil {
+	if err := l.renewer.validate(); err != nil {
 		return wrap(l.String(), err)
 	}
 	return nil
@@ -110,7 +110,7 @@ func (l *Lease) Err() error {
 
 // Asked returns a channel of other clients' requests to release the lock. It buffers the newest
 // request.
-func (l *Lease) Asked() <-chan Ask { return l.keeper.asks() }
+func (l *Lease) Asked() <-chan Ask { return l.renewer.asks() }
 
 // String describes the lease without revealing its lock key.
 func (l *Lease) String() string {
@@ -141,13 +141,13 @@ func quoteNames(names []string) string {
 // Unlock waits for the server, but never to less than a second. The client retries for five
 // seconds, in the background if necessary. Further calls wait for the same result.
 func (l *Lease) Unlock(ctx context.Context) error {
-	begun := time.Now()
-	l.release.Do(l.giveBack)
+	started := time.Now()
+	l.release.Do(l.startRelease)
 	select {
-	case <-l.freed: // the usual case: released inline
+	case <-l.released: // the usual case: released inline
 	default:
-		if !heardIn(ctx, l.freed, lastWord-time.Since(begun)) {
-			return wrap("unlock "+quoteNames(l.names), both(ErrUnknown, endOf(ctx)))
+		if !awaitDoneFor(ctx, l.released, shutdownGrace-time.Since(started)) {
+			return wrap("unlock "+quoteNames(l.names), both(ErrUnknown, contextError(ctx)))
 		}
 	}
 	if l.outcome == nil {
@@ -158,27 +158,27 @@ func (l *Lease) Unlock(ctx context.Context) error {
 
 // startRelease ends the lease and sends the release: inline if a server responds quickly, and
 // otherwise in the background.
-func (l *Lease) giveBack() {
-	before := l.keeper.believed()
-	if before == nil && !l.keeper.finish(ErrReleased) {
-		before = l.keeper.believed() // lost just now
+func (l *Lease) startRelease() {
+	before := l.renewer.validate()
+	if before == nil && !l.renewer.finish(ErrReleased) {
+		before = l.renewer.validate() // lost just now
 	}
 	if errors.Is(before, ErrReleased) { // its session has ended and released it
-		close(l.freed)
+		close(l.released)
 		return
 	}
-	k := l.client.newCall(l.freeRequest().toFree(l.client), isReleased)
-	if l.session == nil && !l.keeper.isRenewed() && l.releaseHere(before, k) {
+	k := l.client.newCall(l.releaseRequest().asRelease(l.client), isReleased)
+	if l.session == nil && !l.renewer.isRunning() && l.releaseInline(before, k) {
 		return
 	}
-	started := l.client.later(func(ctx context.Context) {
-		defer close(l.freed)
-		l.keeper.wait() // wait for any renewal in progress
+	started := l.client.inBackground(func(ctx context.Context) {
+		defer close(l.released)
+		l.renewer.wait() // wait for any renewal in progress
 		res := k.run(ctx)
 		// a rejected sequence number says nothing about the lock
-		for l.session != nil && res.usedUp() {
+		for l.session != nil && res.sequenceRejected() {
 			l.session.skip()
-			res = l.client.free(ctx, l.freeRequest())
+			res = l.client.release(ctx, l.releaseRequest())
 		}
 		l.outcome = l.ended(ctx, before, res)
 	})
@@ -187,24 +187,24 @@ func (l *Lease) giveBack() {
 			k.slow.close()
 		}
 		l.outcome = ErrClosed
-		close(l.freed)
+		close(l.released)
 	}
 }
 
 // releaseInline runs the release call k in this goroutine. It returns false if the call is not
 // decided within shutdownGrace.
-func (l *Lease) releaseHere(before error, k *call) bool {
-	l.client.returning.add()
-	defer l.client.returning.done()
+func (l *Lease) releaseInline(before error, k *call) bool {
+	l.client.releases.add()
+	defer l.client.releases.done()
 	if l.client.ctx.Err() != nil {
 		return false
 	}
-	done, res := k.tryHere(context.Background(), l.client.clock.now().add(lastWord))
+	done, res := k.tryInline(context.Background(), l.client.clock.now().add(shutdownGrace))
 	if done {
-		ctx, cancel := context.WithTimeout(l.client.ctx, lastWord)
+		ctx, cancel := context.WithTimeout(l.client.ctx, shutdownGrace)
 		defer cancel()
 		l.outcome = l.ended(ctx, before, res)
-		close(l.freed)
+		close(l.released)
 	}
 	return done
 }
@@ -213,18 +213,18 @@ func (l *Lease) releaseHere(before error, k *call) bool {
 // ended releases the lock again without them.
 func (l *Lease) ended(ctx context.Context, before error, res result) error {
 	reported, invalid := l.usage.drain()
-	if reported && res.answer == nil && res.err == nil && errors.Is(res.problem, ErrRefused) {
-		invalid, res = res.problem, l.client.free(ctx, l.freeRequest())
+	if reported && res.response == nil && res.err == nil && errors.Is(res.problem, ErrRefused) {
+		invalid, res = res.problem, l.client.release(ctx, l.releaseRequest())
 	}
-	if err := givenBack(before, res); err != nil || invalid == nil {
+	if err := releaseError(before, res); err != nil || invalid == nil {
 		return err
 	}
 	return fmt.Errorf("released, but a usage report was dropped: %w", invalid)
 }
 
 // releaseRequest returns the request that releases the lease, with its usage reports.
-func (l *Lease) freeRequest() *request {
-	r := freeRequest(l.names[0], l.key)
+func (l *Lease) releaseRequest() *request {
+	r := releaseRequest(l.names[0], l.key)
 	l.usage.addTo(r)
 	if l.session != nil {
 		l.session.number(r)
@@ -233,19 +233,19 @@ func (l *Lease) freeRequest() *request {
 	return r
 }
 
-func freeRequest(name, key string) *request {
+func releaseRequest(name, key string) *request {
 	return &request{method: http.MethodDelete, path: lockPath(name), key: key}
 }
 
 // asRelease makes r retry until its context is done.
-func (r *request) toFree(c *Client) *request {
-	r.patience, r.until = -1, c.clock.now().add(giveBackFor)
+func (r *request) asRelease(c *Client) *request {
+	r.retryTimeout, r.until = -1, c.clock.now().add(releaseTimeout)
 	return r
 }
 
 // release sends a release request, retrying until ctx is done.
-func (c *Client) free(ctx context.Context, r *request) result {
-	return c.do(ctx, r.toFree(c), isReleased)
+func (c *Client) release(ctx context.Context, r *request) result {
+	return c.do(ctx, r.asRelease(c), isReleased)
 }
 
 // HandOver passes the lock to the first waiter with the given owner, ahead of the rest of the
@@ -261,7 +261,7 @@ func (l *Lease) HandOver(ctx context.Context, to string) error {
 }
 
 func (l *Lease) handOver(ctx context.Context, to string) error {
-	if err := l.keeper.believed(); err != nil {
+	if err := l.renewer.validate(); err != nil {
 		return err
 	}
 	ctx, end, err := l.client.begin(ctx)
@@ -269,19 +269,19 @@ func (l *Lease) handOver(ctx context.Context, to string) error {
 		return err
 	}
 	defer end()
-	l.keeper.leaves.Store(true)
+	l.renewer.handingOver.Store(true)
 	res := l.client.do(ctx, &request{
 		method: http.MethodPost, path: lockPath(l.names[0]) + "/handover",
-		body: toJSON(map[string]string{"key": l.key, "to": to}), patience: l.client.config.patience,
+		body: toJSON(map[string]string{"key": l.key, "to": to}), retryTimeout: l.client.config.retryTimeout,
 	}, isReleased)
-	if res.answer != nil || res.problem != nil && res.err == nil && res.unsure && errors.Is(res.problem, ErrLost) {
+	if res.response != nil || res.problem != nil && res.err == nil && res.maybeApplied && errors.Is(res.problem, ErrLost) {
 		l.release.Do(func() {
-			l.keeper.finish(ErrReleased)
-			close(l.freed)
+			l.renewer.finish(ErrReleased)
+			close(l.released)
 		})
 		return nil
 	}
-	l.keeper.leaves.Store(false)
-	l.keeper.wake() // a renewal reveals whether the handover took effect after all
-	return res.fault()
+	l.renewer.handingOver.Store(false)
+	l.renewer.wake() // a renewal reveals whether the handover took effect after all
+	return res.asError()
 }

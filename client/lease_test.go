@@ -11,68 +11,70 @@ import (
 )
 
 func TestLockRenewUnlock(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client()
 		l := b.lock(c, "jobs/nightly run", TTL(10*time.Second))
 		if l.Token() != 1 || l.Name() != "jobs/nightly run" || !isKey(l.Key()) || l.Err() != nil {
 			t.Errorf("got %v, %v", l, l.Err())
 		}
-		if left := l.Remaining(); left != 9400*time.Millisecond { // 10 s less 1 % less a twentieth
-			t.Errorf("%v remain", left)
+		// 10 s, less 1% for drift and 5% of margin
+		if left := l.Remaining(); left != 9400*time.Millisecond {
+			t.Errorf("got an unexpected remaining TTL of %v", left)
 		}
 		time.Sleep(time.Minute)
 		if l.Err() != nil || isDone(l.Context()) || b.server.holder("jobs/nightly run") != 1 {
 			t.Errorf("after a minute: %v", l.Err())
 		}
 		if n := b.server.count("POST /v1/locks/jobs%2Fnightly%20run/renew"); n < 18 || n > 21 {
-			t.Errorf("%d renewals in a minute", n)
+			t.Errorf("got %d renewals in a minute, want 18 to 21", n)
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if b.server.holder("jobs/nightly run") != 0 {
-			t.Error("it is still held")
+			t.Error("the lock is still held")
 		}
 		wantErr(t, l.Err(), ErrReleased)
 		wantErr(t, context.Cause(l.Context()), ErrReleased)
 		if l.Remaining() != 0 || isClosed(l.Lost()) {
-			t.Error("a lease that was unlocked is not lost, and nothing remains of it")
+			t.Error("after Unlock, want Remaining to be 0 and Lost to stay open")
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Errorf("the second Unlock: %v", err)
 		}
 		if n := b.server.count("DELETE"); n != 1 {
-			t.Errorf("%d releases", n)
+			t.Errorf("got %d releases, want 1", n)
 		}
 	})
 }
 
-// A grant whose answer a server is not sure of is taken back if nobody comes back for it. A renewal shows that it was heard of.
+// The server revokes a grant that it cannot confirm as delivered, so even a long lease is renewed
+// early once.
 func TestLongLeaseIsConfirmed(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x", TTL(time.Hour))
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if n := b.server.count("POST /v1/locks/x/renew"); n != 1 {
-			t.Errorf("%d renewals in ten seconds", n)
+			t.Errorf("got %d renewals in ten seconds, want 1", n)
 		}
 		time.Sleep(15 * time.Minute)
 		if n := b.server.count("POST /v1/locks/x/renew"); n != 1 {
-			t.Errorf("%d renewals in a quarter of an hour", n)
+			t.Errorf("got %d renewals in 15 minutes, want 1", n)
 		}
 		_ = l.Unlock(t.Context())
 	})
 }
 
-func TestTryLockOfAHeldLock(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestTryLockDoesNotWait(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		start := time.Now()
 		_, err := b.client().TryLock(t.Context(), "x")
 		wantErr(t, err, ErrHeld)
 		wantNot(t, err, ErrLost, ErrUnknown, ErrUnavailable, ErrRefused)
 		if time.Since(start) != 0 {
-			t.Error("a try waits")
+			t.Error("TryLock waited")
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Error(err)
@@ -80,17 +82,17 @@ func TestTryLockOfAHeldLock(t *testing.T) {
 	})
 }
 
-func TestWaitRunsOut(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestWaitTimesOut(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		start := time.Now()
 		_, err := b.client().Lock(t.Context(), "x", Wait(25*time.Second))
 		wantErr(t, err, ErrHeld)
 		if d := time.Since(start); d < 25*time.Second || d > 26*time.Second {
-			t.Errorf("it waited for %v", d)
+			t.Errorf("waited %v, want 25s", d)
 		}
 		if n := b.server.waiters("x"); n != 0 {
-			t.Errorf("%d places are left", n)
+			t.Errorf("got %d waiters, want 0", n)
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Error(err)
@@ -98,9 +100,10 @@ func TestWaitRunsOut(t *testing.T) {
 	})
 }
 
-// T5: the grant comes long after the request was sent. With slices, each has a fresh moment of sending.
-func TestLongWaitInSlices(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// A lease that is granted after a long wait still has most of its TTL, because the TTL counts from
+// the last long poll.
+func TestLongWaitUsesLongPolls(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		first := b.lock(b.client(), "x", TTL(5*time.Second))
 		time.AfterFunc(10*time.Minute, func() {
 			if err := first.Unlock(context.Background()); err != nil {
@@ -111,17 +114,17 @@ func TestLongWaitInSlices(t *testing.T) {
 		second := b.lock(b.client(), "x", TTL(5*time.Second), OnPlace(func(p Place) {
 			places++
 			if p.Position != 1 || p.QueueLength != 1 {
-				t.Errorf("place %+v", p)
+				t.Errorf("got %+v, want position 1 of 1", p)
 			}
 		}))
 		if second.Token() != 2 || b.server.holder("x") != 2 {
 			t.Errorf("got %v", second)
 		}
-		if places < 300 { // a slice is a third of the ttl
-			t.Errorf("the place was told %d times in 10 minutes", places)
+		if places < 300 { // a poll lasts a third of the TTL
+			t.Errorf("got %d position reports in 10 minutes, want at least 300", places)
 		}
 		if second.Remaining() < 3*time.Second {
-			t.Errorf("it was handed over with %v", second.Remaining())
+			t.Errorf("the new lease has %v left, want at least 3s", second.Remaining())
 		}
 		if err := second.Unlock(t.Context()); err != nil {
 			t.Error(err)
@@ -130,7 +133,7 @@ func TestLongWaitInSlices(t *testing.T) {
 }
 
 func TestContextEndsWhileWaiting(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		for _, after := range []time.Duration{0, time.Second, 15 * time.Second} {
 			ctx, cancel := context.WithTimeout(t.Context(), after)
@@ -140,11 +143,11 @@ func TestContextEndsWhileWaiting(t *testing.T) {
 			wantErr(t, err, context.DeadlineExceeded)
 			wantNot(t, err, ErrHeld, ErrUnavailable)
 			if d := time.Since(start); d != after {
-				t.Errorf("it returned after %v instead of %v", d, after)
+				t.Errorf("returned after %v, want %v", d, after)
 			}
 			time.Sleep(time.Second)
 			if n := b.server.waiters("x"); n != 0 {
-				t.Errorf("%d places are left", n)
+				t.Errorf("got %d waiters, want 0", n)
 			}
 		}
 		if err := l.Unlock(t.Context()); err != nil {
@@ -153,20 +156,20 @@ func TestContextEndsWhileWaiting(t *testing.T) {
 	})
 }
 
-func TestNotHeldIsLostAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestBrokenLeaseIsLostAtNextRenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x", TTL(30*time.Second))
 		b.server.breakHold("x")
 		start := time.Now()
 		<-l.Context().Done()
 		if d := time.Since(start); d > 10*time.Second {
-			t.Errorf("it was noticed after %v", d)
+			t.Errorf("the loss was noticed after %v, want at most 10s", d)
 		}
 		var p *Problem
 		wantErr(t, l.Err(), ErrLost)
 		wantErr(t, context.Cause(l.Context()), ErrLost)
 		if !errorsAs(l.Err(), &p) || p.Code != "broken" || p.By != "ops" || p.Reason != "it hangs" {
-			t.Errorf("the error does not say who and why: %v", l.Err())
+			t.Errorf("got %v, want it to say who broke the lock and why", l.Err())
 		}
 		if !isClosed(l.Lost()) {
 			t.Error("Lost is not closed")
@@ -176,14 +179,14 @@ func TestNotHeldIsLostAtOnce(t *testing.T) {
 }
 
 func TestLostBeforeTheServerCanGrantAgain(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
-		b.server.rate = 1.01 // its clock is fast
+	inBubble(t, func(t *testing.T, b *fixture) {
+		b.server.rate = 1.01 // the server's clock runs fast
 		l := b.lock(b.client(), "x", TTL(10*time.Second))
 		sent := time.Now()
 		b.net.set(func(string, *http.Request) fault { return fault{blackHole: true} })
 		<-l.Context().Done()
 		if held := b.server.holder("x"); held != l.Token() {
-			t.Error("the server had ended the hold before the client")
+			t.Error("the server expired the lease before the client did")
 		}
 		if d := time.Since(sent); d < 9390*time.Millisecond || d > 9400*time.Millisecond {
 			t.Errorf("the context ended after %v", d)
@@ -200,22 +203,22 @@ func TestLostBeforeTheServerCanGrantAgain(t *testing.T) {
 	})
 }
 
-// T14: the machine was suspended, and no timer ran.
-func TestSuspend(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
-		var asleep atomic.Int64
+// A lease expires during a system suspend, even though no timer has fired.
+func TestLeaseExpiresDuringSuspend(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		var suspended atomic.Int64
 		c := b.client(func(c *config) error {
-			c.asleep = func() time.Duration { return time.Duration(asleep.Load()) }
+			c.suspended = func() time.Duration { return time.Duration(suspended.Load()) }
 			return nil
 		})
 		l, other := b.lock(c, "x"), b.lock(c, "y")
 		synctest.Wait()
-		asleep.Store(int64(time.Minute))
+		suspended.Store(int64(time.Minute))
 		wantErr(t, l.Err(), ErrLost)
 		if !isDone(l.Context()) || l.Remaining() != 0 {
-			t.Error("it is believed in after the suspend")
+			t.Error("the lease is still valid after the suspend")
 		}
-		time.Sleep(1100 * time.Millisecond) // nobody asks the other one
+		time.Sleep(1100 * time.Millisecond) // nothing calls Err on the other lease
 		if !isDone(other.Context()) {
 			t.Error("the context did not end within a second after the suspend")
 		}
@@ -224,20 +227,20 @@ func TestSuspend(t *testing.T) {
 }
 
 func TestShortSuspendIsSurvived(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
-		var asleep atomic.Int64
+	inBubble(t, func(t *testing.T, b *fixture) {
+		var suspended atomic.Int64
 		c := b.client(func(c *config) error {
-			c.asleep = func() time.Duration { return time.Duration(asleep.Load()) }
+			c.suspended = func() time.Duration { return time.Duration(suspended.Load()) }
 			return nil
 		})
 		l := b.lock(c, "x")
-		asleep.Store(int64(15 * time.Second))
+		suspended.Store(int64(15 * time.Second))
 		if d := l.Remaining(); d > 15*time.Second {
-			t.Errorf("%v remain", d)
+			t.Errorf("got an unexpected remaining TTL of %v", d)
 		}
 		time.Sleep(1100 * time.Millisecond)
 		if d := l.Remaining(); d < 25*time.Second {
-			t.Errorf("it was not renewed after the suspend: %v remain", d)
+			t.Errorf("the lease was not renewed after the suspend: %v remaining", d)
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Error(err)
@@ -245,19 +248,19 @@ func TestShortSuspendIsSurvived(t *testing.T) {
 	})
 }
 
-func TestAsked(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestAskIsDeliveredOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
-		b.server.askFor("x", &askedFor{Owner: "ops", Reason: "the backup has to begin", Within: 60})
+		b.server.askFor("x", &askJSON{Owner: "ops", Reason: "the backup has to begin", Within: 60})
 		start := time.Now()
 		a := <-l.Asked()
 		if a.Owner != "ops" || a.Reason != "the backup has to begin" || a.Within != time.Minute || time.Since(start) > 10*time.Second {
-			t.Errorf("asked %+v after %v", a, time.Since(start))
+			t.Errorf("got %+v after %v, want the request from ops within 10s", a, time.Since(start))
 		}
 		time.Sleep(time.Minute)
 		select {
 		case a := <-l.Asked():
-			t.Errorf("told twice: %+v", a)
+			t.Errorf("the request was delivered twice: %+v", a)
 		default:
 		}
 		if err := l.Unlock(t.Context()); err != nil {
@@ -267,14 +270,14 @@ func TestAsked(t *testing.T) {
 }
 
 func TestUnlockWithAnEndedContext(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_ = l.Unlock(ctx)
 		synctest.Wait()
 		if b.server.holder("x") != 0 {
-			t.Error("it was not released")
+			t.Error("the lock was not released")
 		}
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Error(err)
@@ -282,8 +285,8 @@ func TestUnlockWithAnEndedContext(t *testing.T) {
 	})
 }
 
-func TestUnlockWhoseAnswerIsLost(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestUnlockSurvivesLostResponse(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		first := true
 		b.net.set(func(string, *http.Request) fault {
@@ -292,25 +295,25 @@ func TestUnlockWhoseAnswerIsLost(t *testing.T) {
 			return f
 		})
 		if err := l.Unlock(t.Context()); err != nil {
-			t.Errorf("the repeated release found nothing, and that is what it should find: %v", err)
+			t.Errorf("got %v, want nil: the first attempt released the lock", err)
 		}
 	})
 }
 
-func TestUnlockNobodyHears(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestUnlockWithoutResponseIsUnknown(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		b.net.set(func(string, *http.Request) fault { return fault{blackHole: true} })
 		start := time.Now()
 		wantErr(t, l.Unlock(t.Context()), ErrUnknown)
-		if d := time.Since(start); d != giveBackFor {
-			t.Errorf("it was tried for %v", d)
+		if d := time.Since(start); d != releaseTimeout {
+			t.Errorf("retried for %v, want releaseTimeout", d)
 		}
 	})
 }
 
-func TestClose(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestCloseEndsLeasesAndWaitsWithoutReleasing(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client()
 		l := b.lock(c, "x")
 		waits := make(chan error, 1)
@@ -326,10 +329,10 @@ func TestClose(t *testing.T) {
 		wantErr(t, l.Err(), ErrClosed)
 		wantErr(t, context.Cause(l.Context()), ErrClosed)
 		if !isClosed(l.Lost()) || l.Remaining() != 0 {
-			t.Error("the lease is believed in after Close")
+			t.Error("the lease is still valid after Close")
 		}
 		if b.server.holder("x") != l.Token() || b.server.waiters("x") != 0 {
-			t.Error("Close releases nothing, and gives up places")
+			t.Error("want Close to keep the lock held and to leave the queue")
 		}
 		wantErr(t, l.Unlock(t.Context()), ErrClosed)
 		_, err := c.TryLock(t.Context(), "y")
@@ -337,8 +340,8 @@ func TestClose(t *testing.T) {
 	})
 }
 
-func TestWith(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestWithCombinesContexts(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		type key struct{}
 		l, err := b.client().Lock(context.WithValue(t.Context(), key{}, "value"), "x")
 		if err != nil {
@@ -361,25 +364,26 @@ func TestWith(t *testing.T) {
 	})
 }
 
-func TestMarginMustLeaveSomething(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestExcessiveMarginIsRejected(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		_, err := b.client(WithMargin(time.Second)).Lock(t.Context(), "x", TTL(1500*time.Millisecond))
 		wantErr(t, err, ErrRefused)
 		time.Sleep(time.Second)
 		if b.server.holder("x") != 0 {
-			t.Error("what cannot be used is held")
+			t.Error("the unusable grant was not released")
 		}
 		l := b.lock(b.client(WithMargin(0)), "x", TTL(10*time.Second))
 		if d := l.Remaining(); d != 9900*time.Millisecond {
-			t.Errorf("%v remain", d)
+			t.Errorf("got an unexpected remaining TTL of %v", d)
 		}
 		_ = l.Unlock(t.Context())
 	})
 }
 
-// The grant comes and its time passes while the waiting client is cut off. It goes on with a new key.
-func TestGrantExpiresUnheard(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// If a grant expires while the waiting client is partitioned, the client starts over with a new
+// lock key.
+func TestExpiredUndeliveredGrantRestartsAcquire(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		first := b.lock(b.clientOf([]string{"http://z"}), "x")
 		time.AfterFunc(5500*time.Millisecond, func() { _ = first.Unlock(context.Background()) })
 		start := time.Now()
@@ -396,17 +400,17 @@ func TestGrantExpiresUnheard(t *testing.T) {
 	})
 }
 
-// Close at any moment, from any goroutine, ends everything.
-func TestCloseInTheMiddle(t *testing.T) {
+// Close stops everything, whenever it is called.
+func TestCloseDuringOperations(t *testing.T) {
 	for i := range 20 {
-		inBubble(t, func(t *testing.T, b *bed) {
+		inBubble(t, func(t *testing.T, b *fixture) {
 			b.net.set(func(string, *http.Request) fault {
-				return fault{there: 3 * time.Millisecond, back: 4 * time.Millisecond}
+				return fault{latency: 3 * time.Millisecond, responseLatency: 4 * time.Millisecond}
 			})
 			c := b.client()
 			users := newGroup()
 			for u := range 8 {
-				users.goes(func() {
+				users.spawn(func() {
 					for c.Do(context.Background(), []string{"x", "y"}[u%2], func(ctx context.Context, _ *Lease) error {
 						_ = sleep(ctx, 20*time.Millisecond)
 						return nil
@@ -422,42 +426,45 @@ func TestCloseInTheMiddle(t *testing.T) {
 			}
 			users.wait()
 			if n := b.server.waiters("x") + b.server.waiters("y"); n != 0 {
-				t.Errorf("%d places are left", n)
+				t.Errorf("got %d waiters, want 0", n)
 			}
 		})
 	}
 }
 
-func TestHandOverNobodyHearsOf(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestHandOverWithLostResponse(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		b.net.set(func(_ string, r *http.Request) fault {
 			if !strings.HasSuffix(r.URL.Path, "/handover") {
 				return fault{}
 			}
-			b.server.serve(t.Context(), http.MethodDelete, "/v1/locks/x", l.Key(), nil) // the successor has it
+			// the handover takes effect
+			b.server.serve(t.Context(), http.MethodDelete, "/v1/locks/x", l.Key(), nil)
 			return fault{lost: true}
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		wantErr(t, l.HandOver(ctx, "next"), ErrUnknown)
-		time.Sleep(maxBackoff * 3 / 2) // less than until the next renewal
+		time.Sleep(maxBackoff * 3 / 2) // before the next regular renewal
 		wantErr(t, l.Err(), ErrLost)
 	})
 }
 
-// A renewal that comes between the hand-over and its answer finds the lock gone. Nothing is lost by that.
+// A renewal between the handover and its response finds the lease gone, which must not count as a
+// loss.
 func TestRenewalDuringHandOver(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		b.net.set(func(_ string, r *http.Request) fault {
 			if !strings.HasSuffix(r.URL.Path, "/handover") {
 				return fault{}
 			}
-			b.server.serve(t.Context(), http.MethodDelete, "/v1/locks/x", l.Key(), nil) // the successor has it
-			return fault{answer: &fakeAnswer{http.StatusOK, map[string]any{"released": true}}, back: time.Second}
+			// the handover takes effect
+			b.server.serve(t.Context(), http.MethodDelete, "/v1/locks/x", l.Key(), nil)
+			return fault{response: &fakeResponse{http.StatusOK, map[string]any{"released": true}}, responseLatency: time.Second}
 		})
-		time.AfterFunc(time.Second/2, l.keeper.wake)
+		time.AfterFunc(time.Second/2, l.renewer.wake)
 		if err := l.HandOver(t.Context(), "next"); err != nil {
 			t.Error(err)
 		}

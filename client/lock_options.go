@@ -44,7 +44,7 @@ type namedLock struct {
 
 // lockOptions collects the options of one acquire.
 type lockOptions struct {
-	sessionOptions
+	commonOptions
 	body    acquireBody         // the options that are sent to the server as they are
 	perLock map[string]lockKind // overrides body.lockKind for individual locks
 	wait    time.Duration       // negative: until the context ends
@@ -174,7 +174,7 @@ func (o *lockOptions) check(names []string) error {
 			return err
 		}
 	}
-	return o.sessionOptions.check()
+	return o.commonOptions.check()
 }
 
 func (k lockKind) check(name string) error {

@@ -49,7 +49,7 @@ type Done struct {
 //   - [ErrUnsettled], as described at [AtMostOnce];
 //   - [ErrLost] if the claim was lost, in which case another client may run the task as well.
 func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Context, claim *Claim) (string, error), options ...TaskOption) (*Done, error) {
-	claim, done, err := c.begun(ctx, name, newTaskOptions(options))
+	claim, done, err := c.claimOrSkip(ctx, name, newTaskOptions(options))
 	if claim != nil {
 		done, err = claim.run(ctx, do)
 	}
@@ -61,44 +61,44 @@ func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Cont
 // instead of a claim.
 func (c *Client) Claim(ctx context.Context, name string, options ...TaskOption) (*Claim, *Done, error) {
 	o := newTaskOptions(options)
-	claim, done, err := c.begun(ctx, name, o)
+	claim, done, err := c.claimOrSkip(ctx, name, o)
 	return claim, done, wrap("task "+quoteNames([]string{name}), err)
 }
 
 // claimOrSkip returns a claim, or the result if the task is done or its run is too late to start.
-func (c *Client) begun(ctx context.Context, name string, o *taskOptions) (*Claim, *Done, error) {
+func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (*Claim, *Done, error) {
 	if err := errors.Join(checkName(name), o.check()); err != nil {
 		return nil, nil, err
 	}
-	waits := waiting{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}
+	waits := waitState{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}
 	if waits.ttl == 0 {
 		waits.ttl = DefaultTTL
 	}
-	bound := c.startBound(ctx, name, o, &waits)
+	bound := c.startDeadline(ctx, name, o, &waits)
 	claim, done, err := c.claim(ctx, name, o, &waits)
 	// a later attempt means that the task is not new
 	if claim == nil || bound == 0 || o.startWithin == 0 && claim.Attempt > 1 {
 		return claim, done, err
 	}
-	if why := claim.tooLate(ctx, bound); why != "" {
-		done, err = claim.leaveOut(ctx, why)
+	if why := claim.skipReason(ctx, bound); why != "" {
+		done, err = claim.skip(ctx, why)
 		return nil, done, err
 	}
 	return claim, nil, nil
 }
 
 // firstRunDeadline is how late the first run of a cron task may start.
-const firstStart = 15 * time.Minute
+const firstRunDeadline = 15 * time.Minute
 
 // startDeadline returns how late a run may start, or 0 for no limit. A cron task without a record
 // is assumed to have been deployed after its last scheduled time, unless its records expire.
-func (c *Client) startBound(ctx context.Context, name string, o *taskOptions, waits *waiting) time.Duration {
+func (c *Client) startDeadline(ctx context.Context, name string, o *taskOptions, waits *waitState) time.Duration {
 	if o.startWithin > 0 || o.cron == "" || o.keep >= 0 {
 		return o.startWithin
 	}
 	var task TaskInfo
-	if errors.Is(c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name), waits: waits}, "attempt", &task), ErrNoTask) {
-		return firstStart
+	if errors.Is(c.query(ctx, &request{method: http.MethodGet, path: taskPath(name), waits: waits}, "attempt", &task), ErrNoTask) {
+		return firstRunDeadline
 	}
 	return 0
 }
@@ -106,7 +106,7 @@ func (c *Client) startBound(ctx context.Context, name string, o *taskOptions, wa
 // skipReason returns why the run must be skipped, or "" if it may start. It uses the cluster's wall
 // clock. If no server responds, the run is not skipped: the deadline is meant for missed runs, not
 // for slow servers.
-func (c *Claim) tooLate(ctx context.Context, bound time.Duration) string {
+func (c *Claim) skipReason(ctx context.Context, bound time.Duration) string {
 	task, err := c.client.Task(ctx, c.name)
 	if err != nil || c.SlotStart.IsZero() {
 		return ""
@@ -115,7 +115,7 @@ func (c *Claim) tooLate(ctx context.Context, bound time.Duration) string {
 	if late <= bound {
 		return ""
 	}
-	why := fmt.Sprintf(leftOut+"%s would start %s late, and the limit is %s",
+	why := fmt.Sprintf(skippedPrefix+"%s would start %s late, and the limit is %s",
 		c.SlotStart.Format("2006-01-02 15:04 MST"), late.Round(time.Second), bound)
 	if c.LastError != "" {
 		why += "; the previous attempt failed: " + c.LastError
@@ -125,10 +125,10 @@ func (c *Claim) tooLate(ctx context.Context, bound time.Duration) string {
 
 // skippedPrefix starts the result of a skipped run. The server and all clients recognize it, so it
 // must not change.
-const leftOut = "not run: the run of "
+const skippedPrefix = "not run: the run of "
 
 // skip completes the run without doing the work, so that no other client runs it either.
-func (c *Claim) leaveOut(ctx context.Context, why string) (*Done, error) {
+func (c *Claim) skip(ctx context.Context, why string) (*Done, error) {
 	defer c.end()
 	if err := c.complete(ctx, why); err != nil {
 		return nil, err
@@ -137,12 +137,12 @@ func (c *Claim) leaveOut(ctx context.Context, why string) (*Done, error) {
 }
 
 // taskResponse is the response to a claim request.
-type taskAnswer struct {
+type taskResponse struct {
 	granted
 	TaskInfo
 }
 
-func (a *taskAnswer) UnmarshalJSON(b []byte) error {
+func (a *taskResponse) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &a.granted); err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (a *taskAnswer) UnmarshalJSON(b []byte) error {
 
 // claim polls until the task is claimed or finished. It returns the claim, the task's result or an
 // error.
-func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *waiting) (*Claim, *Done, error) {
+func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *waitState) (*Claim, *Done, error) {
 	user := ctx
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
@@ -165,27 +165,27 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 		}
 	}
 	for left := false; ; left = true {
-		a, res := c.askForTask(ctx, name, o, &body, waits)
+		a, res := c.pollTask(ctx, name, o, &body, waits)
 		switch {
-		case res.answer == nil:
-			if res.unsure || left && res.err != nil {
+		case res.response == nil:
+			if res.maybeApplied || left && res.err != nil {
 				abandon()
 			}
-			return nil, nil, res.fault()
+			return nil, nil, res.asError()
 		case a.Waiting:
 			waits.n++
 		case a.Status != "claimed":
-			if res.unsure {
+			if res.maybeApplied {
 				abandon()
 			}
 			done, err := a.outcome()
 			return nil, done, err
 		default:
-			if err := c.sameCluster(ctx, res.answer.from); err != nil {
+			if err := c.checkSameCluster(ctx, res.response.from); err != nil {
 				abandon()
 				return nil, nil, err
 			}
-			claim, err := c.claimed(ctx, user, name, body, a, res.answer.sent)
+			claim, err := c.claimed(ctx, user, name, body, a, res.response.sent)
 			if err != nil {
 				abandon()
 			}
@@ -204,42 +204,42 @@ func (c *Client) abandonTask(user context.Context, name, key string) {
 		body: toJSON(map[string]string{"key": key, "error": "the client abandoned the claim before starting the task"}),
 	}
 	place := &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": key}}
-	answered := make(chan struct{})
-	done := sync.OnceFunc(func() { close(answered) })
-	begun := c.later(func(ctx context.Context) {
+	responded := make(chan struct{})
+	done := sync.OnceFunc(func() { close(responded) })
+	started := c.inBackground(func(ctx context.Context) {
 		defer done()
 		for range 2 {
-			if res := c.do(ctx, fail.toFree(c), isTaskReport); res.err != nil || res.answer != nil {
+			if res := c.do(ctx, fail.asRelease(c), isTaskReport); res.err != nil || res.response != nil {
 				return
 			}
-			res := c.free(ctx, place)
+			res := c.release(ctx, place)
 			done()
-			if res.err != nil || res.answer != nil || !sleep(ctx, lastWord/2) {
+			if res.err != nil || res.response != nil || !sleep(ctx, shutdownGrace/2) {
 				return
 			}
 		}
 	})
-	if begun && user.Err() != nil {
-		heard(user, answered)
+	if started && user.Err() != nil {
+		awaitDone(user, responded)
 	}
 }
 
-func (c *Client) askForTask(ctx context.Context, name string, o *taskOptions, body *claimBody, waits *waiting) (a taskAnswer, res result) {
-	left, slice := waits.next()
+func (c *Client) pollTask(ctx context.Context, name string, o *taskOptions, body *claimBody, waits *waitState) (a taskResponse, res result) {
+	left, poll := waits.next()
 	b := *body
-	b.Wait, b.Poll = inSeconds(left), inSeconds(slice)
+	b.Wait, b.Poll = inSeconds(left), inSeconds(poll)
 	r := &request{
-		method: http.MethodPost, path: taskPath(name), body: toJSON(b), answerIn: answerIn(left, slice), patience: c.config.patience,
+		method: http.MethodPost, path: taskPath(name), body: toJSON(b), serverWait: serverWait(left, poll), retryTimeout: c.config.retryTimeout,
 		waits: waits,
 	}
 	res = c.do(ctx, r, func(body []byte) bool {
-		a = taskAnswer{}
+		a = taskResponse{}
 		if json.Unmarshal(body, &a) != nil {
 			return false
 		}
 		return a.Status == "claimed" && a.Key == b.Key || a.Waiting || isTaskStatus(a.Status)
 	})
-	o.keepAnswer(res.answer)
+	o.storeResponse(res.response)
 	return a, res
 }
 
@@ -255,11 +255,11 @@ func isTaskReport(body []byte) bool {
 }
 
 // outcome returns the result of Once for a task that this client did not claim.
-func (a *taskAnswer) outcome() (*Done, error) {
+func (a *taskResponse) outcome() (*Done, error) {
 	switch a.Status {
 	case TaskDone:
 		return &Done{
-			Result: a.Result, LeftOut: strings.HasPrefix(a.Result, leftOut),
+			Result: a.Result, LeftOut: strings.HasPrefix(a.Result, skippedPrefix),
 			Attempt: a.TaskInfo.Attempt, Owner: a.Owner, Token: a.TaskInfo.Token, Ended: a.Ended,
 		}, nil
 	case TaskFailed:
@@ -272,15 +272,15 @@ func (a *taskAnswer) outcome() (*Done, error) {
 	return nil, both(ErrHeld, fmt.Errorf("the task is %s, attempt %d by %q", a.Status, a.TaskInfo.Attempt, a.Owner))
 }
 
-func (c *Client) claimed(ctx, user context.Context, name string, body claimBody, a taskAnswer, sent instant) (*Claim, error) {
+func (c *Client) claimed(ctx, user context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
 		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End,
 	}
-	claim.keeper = c.newKeeper(user, claim)
-	claim.keeper.renew = claim.renew
-	claim.keeper.acknowledge(sent, &a.granted)
-	if err := claim.keeper.begin(ctx); err != nil {
+	claim.renewer = c.newRenewer(user, claim)
+	claim.renewer.renew = claim.renew
+	claim.renewer.acknowledge(sent, &a.granted)
+	if err := claim.renewer.begin(ctx); err != nil {
 		return nil, err
 	}
 	return claim, nil
@@ -291,7 +291,7 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	defer c.end()
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	life := c.keeper.context()
+	life := c.renewer.context()
 	stop := context.AfterFunc(life, func() { cancel(context.Cause(life)) })
 	defer stop()
 	returned := false

@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-func TestRealOnce(t *testing.T) {
+func TestOnceRunsOnceAndSharesResult(t *testing.T) {
 	c, ctx := open(t, client.WithOwner("replica-1")), within(t)
 	runs := make(chan struct{}, 3)
 	release := make(chan struct{})
@@ -39,7 +39,7 @@ func TestRealOnce(t *testing.T) {
 	<-runs
 	waitFor(t, func() bool { return must[*client.TaskInfo](t)(c.Task(ctx, "migrate")).QueueLength == 2 })
 	if info := must[*client.TaskInfo](t)(c.Task(ctx, "migrate")); info.Status != client.TaskRunning || info.Progress != "half" || info.Owner != "replica-1" {
-		t.Errorf("task %+v", info)
+		t.Errorf("got the unexpected task %+v", info)
 	}
 	_, err := c.Once(ctx, "migrate", work, client.Wait(0))
 	wantErr(t, err, client.ErrHeld)
@@ -55,11 +55,11 @@ func TestRealOnce(t *testing.T) {
 		}
 	}
 	if mine != 1 || len(runs) != 0 {
-		t.Errorf("it was done %d times", mine)
+		t.Errorf("got %d runs, want 1", mine)
 	}
 }
 
-func TestRealOnceFails(t *testing.T) {
+func TestOnceRecordsFailures(t *testing.T) {
 	c, ctx := open(t), within(t)
 	boom := errors.New("boom")
 	fails := func(context.Context, *client.Claim) (string, error) { return "", boom }
@@ -77,7 +77,7 @@ func TestRealOnceFails(t *testing.T) {
 	func() {
 		defer func() {
 			if recover() != "oops" {
-				t.Error("the panic is lost")
+				t.Error("the panic did not propagate")
 			}
 		}()
 		_, _ = c.Once(ctx, "p", func(context.Context, *client.Claim) (string, error) { panic("oops") })
@@ -87,7 +87,8 @@ func TestRealOnceFails(t *testing.T) {
 	}
 	_, err = c.Task(ctx, "none")
 	wantErr(t, err, client.ErrNoTask)
-	for i, result := range []string{strings.Repeat("x", 20<<10), "\x1b[1m", "\x00"} { // it is done all the same
+	// invalid results, which must not prevent completion
+	for i, result := range []string{strings.Repeat("x", 20<<10), "\x1b[1m", "\x00"} {
 		name := fmt.Sprintf("done %d", i)
 		works := func(context.Context, *client.Claim) (string, error) { return result, nil }
 		_, err = c.Once(ctx, name, works, client.AtMostOnce())
@@ -108,8 +109,9 @@ func TestRealOnceFails(t *testing.T) {
 	}
 }
 
-// TestLaterAttemptOfANewTask: two machines ask for a new task at the same moment, and the first fails. Its failure is no reason to leave the run out.
-func TestLaterAttemptOfANewTask(t *testing.T) {
+// Two machines claim a new task at the same time, and the first one fails. The second must not skip
+// the run as too late.
+func TestRetryOfFirstCronRunIsNotSkipped(t *testing.T) {
 	begun := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
 	claim := `{"name":"n","key":"k","status":"claimed","attempt":2,"token":2,"ttl":30,"expires_in":30,"waited":0,"slot":{"start":"` + begun + `","end":"2126-11-24T00:00:00Z"}}`
 	answers := map[string]string{
@@ -140,7 +142,7 @@ func TestLaterAttemptOfANewTask(t *testing.T) {
 	}
 }
 
-func TestRealSchedule(t *testing.T) {
+func TestScheduledTasksRunOncePerPeriod(t *testing.T) {
 	c, ctx := open(t), within(t)
 	n := 0
 	job := func(_ context.Context, claim *client.Claim) (string, error) {
@@ -153,22 +155,22 @@ func TestRealSchedule(t *testing.T) {
 	for range 3 {
 		_ = must[*client.Done](t)(c.Once(ctx, "nightly", job, client.Cron("30 2 * * *", "Europe/Zurich"), client.StartWithin(48*time.Hour)))
 	}
-	for range 2 { // nobody has asked for it before, and its time was long ago
+	for range 2 { // a new task whose last scheduled time is long past
 		done := must[*client.Done](t)(c.Once(ctx, "new", func(context.Context, *client.Claim) (string, error) {
-			t.Error("a new task is done for a time that has passed")
+			t.Error("a new task ran for a scheduled time that is long past")
 			return "", nil
 		}, client.Cron("0 0 29 2 *", "")))
 		if !strings.HasPrefix(done.Result, "not run: the run of ") || !done.LeftOut || done.Mine {
-			t.Errorf("it came to %+v", done)
+			t.Errorf("got the unexpected result %+v", done)
 		}
 	}
 	for range 3 {
 		_ = must[*client.Done](t)(c.Once(ctx, "hourly", job, client.Every(1000*time.Hour)))
 	}
-	// Without a record, nobody knows whether there was one.
+	// With Keep, a missing record does not mean that the task is new.
 	_ = must[*client.Done](t)(c.Once(ctx, "forgotten", job, client.Cron("0 0 29 2 *", ""), client.Keep(time.Second)))
 	if n != 3 {
-		t.Errorf("%d runs of three jobs", n)
+		t.Errorf("got %d runs of three jobs, want 3", n)
 	}
 	_, err := c.Once(ctx, "bad", job, client.Cron("whenever", ""))
 	wantErr(t, err, client.ErrRefused)

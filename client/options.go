@@ -16,18 +16,18 @@ import (
 type Option func(*config) error
 
 type config struct {
-	http        *http.Client
-	tls         *tls.Config
-	apiKey      string
-	apiKeyGiven bool
-	apiKeyFile  *keyFile // if not nil, takes precedence over apiKey
-	owner       string
-	try         time.Duration
-	patience    time.Duration
-	retryTries  bool          // the application set the retry timeout, so it applies to Try methods too
-	margin      time.Duration // negative for the default
-	logger      *slog.Logger
-	asleep      func() time.Duration
+	http         *http.Client
+	tls          *tls.Config
+	apiKey       string
+	apiKeyGiven  bool
+	apiKeyFile   *keyFile // if not nil, takes precedence over apiKey
+	owner        string
+	tryTimeout   time.Duration
+	retryTimeout time.Duration
+	retryTries   bool          // the application set the retry timeout, so it applies to Try methods too
+	margin       time.Duration // negative for the default
+	logger       *slog.Logger
+	suspended    func() time.Duration
 
 	// Why the API key and the CA certificates of the environment are not in use; empty if they are,
 	// or if the environment has none.
@@ -112,7 +112,7 @@ func WithTryTimeout(d time.Duration) Option {
 		if d <= 0 {
 			return fmt.Errorf("doubledutch: WithTryTimeout requires a positive duration, got %v", d)
 		}
-		c.try = d
+		c.tryTimeout = d
 		return nil
 	}
 }
@@ -122,10 +122,11 @@ func WithTryTimeout(d time.Duration) Option {
 // queue does not count as long as a server confirms the queue position. A negative duration retries
 // until the context ends. The default is [DefaultPatience].
 //
-// [Client.TryLock] and the other Try methods retry an unreachable server only if this option is set.
+// [Client.TryLock] and the other Try methods retry an unreachable server only if this option is
+// set.
 func WithRetryTimeout(d time.Duration) Option {
 	return func(c *config) error {
-		c.patience, c.retryTries = d, true
+		c.retryTimeout, c.retryTries = d, true
 		return nil
 	}
 }
@@ -162,7 +163,7 @@ func WithLogger(l *slog.Logger) Option {
 type LockOption interface{ applyLock(*lockOptions) }
 
 // SessionOption configures a session.
-type SessionOption interface{ applySession(*sessionOptions) }
+type SessionOption interface{ applySession(*commonOptions) }
 
 // CommonOption is an option for locks, sessions and tasks.
 type CommonOption interface {
@@ -178,45 +179,45 @@ type WaitOption interface {
 }
 
 // commonOptions are the options that locks, sessions and tasks share.
-type sessionOptions struct {
+type commonOptions struct {
 	ttl             time.Duration
 	owner, metadata string
 	key             string // the lock key, or the ID of the session to open
-	within          string // ID of a session that another process keeps alive
-	answer          *json.RawMessage
+	sessionID       string // ID of a session that another process keeps alive
+	response        *json.RawMessage
 }
 
-type commonOption func(*sessionOptions)
+type commonOption func(*commonOptions)
 
-func (f commonOption) applySession(o *sessionOptions) { f(o) }
-func (f commonOption) applyLock(o *lockOptions)       { f(&o.sessionOptions) }
-func (f commonOption) applyTask(o *taskOptions)       { f(&o.sessionOptions) }
+func (f commonOption) applySession(o *commonOptions) { f(o) }
+func (f commonOption) applyLock(o *lockOptions)      { f(&o.commonOptions) }
+func (f commonOption) applyTask(o *taskOptions)      { f(&o.commonOptions) }
 
-type claimOption func(*sessionOptions)
+type claimOption func(*commonOptions)
 
-func (f claimOption) applyLock(o *lockOptions) { f(&o.sessionOptions) }
-func (f claimOption) applyTask(o *taskOptions) { f(&o.sessionOptions) }
+func (f claimOption) applyLock(o *lockOptions) { f(&o.commonOptions) }
+func (f claimOption) applyTask(o *taskOptions) { f(&o.commonOptions) }
 
 // InSessionOf acquires the lock or task in a session that another process has opened, given its ID.
 // The lock is lost when that session ends.
 func InSessionOf(id string) WaitOption {
-	return claimOption(func(o *sessionOptions) { o.within = id })
+	return claimOption(func(o *commonOptions) { o.sessionID = id })
 }
 
 // Answer stores the server's last response as raw JSON, for fields that this package does not
 // expose; see docs/reference/http-api.md. The response contains the lock key. It is valid if the
 // call succeeds, or fails with an error that describes the state of a task.
 func Answer(into *json.RawMessage) WaitOption {
-	return claimOption(func(o *sessionOptions) { o.answer = into })
+	return claimOption(func(o *commonOptions) { o.response = into })
 }
 
 // storeResponse stores the response for [Answer]. a may be nil.
-func (o *sessionOptions) keepAnswer(a *answer) {
-	if o.answer == nil {
+func (o *commonOptions) storeResponse(a *response) {
+	if o.response == nil {
 		return
 	}
-	if *o.answer = nil; a != nil {
-		*o.answer = a.body
+	if *o.response = nil; a != nil {
+		*o.response = a.body
 	}
 }
 
@@ -224,17 +225,17 @@ func (o *sessionOptions) keepAnswer(a *answer) {
 // clients wait if this process dies. The client renews after a third of the TTL. A lock in a
 // session uses the session's TTL instead.
 func TTL(d time.Duration) CommonOption {
-	return commonOption(func(o *sessionOptions) { o.ttl = d })
+	return commonOption(func(o *commonOptions) { o.ttl = d })
 }
 
 // Owner overrides the client's owner name ([WithOwner]) for this request. It is at most 256 bytes.
 func Owner(s string) CommonOption {
-	return commonOption(func(o *sessionOptions) { o.owner = s })
+	return commonOption(func(o *commonOptions) { o.owner = s })
 }
 
 // Metadata attaches a note that other clients and operators can read, at most 4096 bytes.
 func Metadata(s string) CommonOption {
-	return commonOption(func(o *sessionOptions) { o.metadata = s })
+	return commonOption(func(o *commonOptions) { o.metadata = s })
 }
 
 // Key sets the lock key, or the ID of a session; create one with [NewKey]. A request with the same
@@ -242,7 +243,7 @@ func Metadata(s string) CommonOption {
 // key fails or is cancelled, the client releases nothing, because the application is expected to
 // retry with the key.
 func Key(key string) CommonOption {
-	return commonOption(func(o *sessionOptions) { o.key = key })
+	return commonOption(func(o *commonOptions) { o.key = key })
 }
 
 // Wait bounds the whole call by the client's clock, including both time in the queue and server
@@ -256,7 +257,7 @@ type waitOption time.Duration
 func (d waitOption) applyLock(o *lockOptions) { o.wait, o.try = time.Duration(d), false }
 func (d waitOption) applyTask(o *taskOptions) { o.wait = time.Duration(d) }
 
-func (o *sessionOptions) check() error {
+func (o *commonOptions) check() error {
 	switch {
 	case o.ttl < 0 || o.ttl > 0 && o.ttl < time.Millisecond:
 		return reject("the TTL must be at least 1ms, got %v", o.ttl)

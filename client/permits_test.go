@@ -9,31 +9,31 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// A lease has as many permits as it takes, and nobody else has them.
-func TestRealPermits(t *testing.T) {
+// A lease holds as many permit numbers as it takes, and no other lease has them.
+func TestPermitNumbers(t *testing.T) {
 	c, ctx := open(t), within(t)
 	heavy := must[*client.Lease](t)(c.Lock(ctx, "pool", client.Slots(4), client.Take(2)))
 	light := must[*client.Lease](t)(c.Lock(ctx, "pool", client.Slots(4)))
 	if !slices.Equal(heavy.Permits(), []int{1, 2}) || !slices.Equal(light.Permits(), []int{3}) {
-		t.Errorf("%v and %v", heavy.Permits(), light.Permits())
+		t.Errorf("got permits %v and %v, want [1 2] and [3]", heavy.Permits(), light.Permits())
 	}
 	_, err := c.TryLock(ctx, "pool", client.Slots(4), client.Take(2))
 	wantErr(t, err, client.ErrHeld)
 	unlock(t, heavy)
 	set := must[*client.Lease](t)(c.LockAll(ctx, []string{"plain", "pool"}, client.TakeFor(2, 4, "pool")))
 	if !slices.Equal(set.PermitsOf("pool"), []int{1, 2}) || set.PermitsOf("plain") != nil {
-		t.Errorf("%v of the set", set.PermitsOf("pool"))
+		t.Errorf("got permits %v in the multi-lock, want [1 2]", set.PermitsOf("pool"))
 	}
 	_, err = c.Lock(ctx, "pool", client.Slots(4), client.Take(5))
 	wantErr(t, err, client.ErrRefused)
 	_, err = c.TryLock(ctx, "pool", client.Slots(3))
 	if p := (*client.Problem)(nil); !errors.As(err, &p) || p.Code != "mode_mismatch" {
-		t.Errorf("with other slots: %v", err)
+		t.Errorf("different slots: got %v, want mode_mismatch", err)
 	}
 }
 
-// The permits of a rate come back by time; what a lease has not used of them comes back at once.
-func TestRealRate(t *testing.T) {
+// The permits of a rate limit return with time, and unused ones are refunded at the release.
+func TestRateLimitUsage(t *testing.T) {
 	c, ctx := open(t), within(t)
 	rate := []client.LockOption{client.Slots(10), client.Per(time.Hour), client.Take(8)}
 	first := must[*client.Lease](t)(c.Lock(ctx, "tokens", rate...))
@@ -43,14 +43,14 @@ func TestRealRate(t *testing.T) {
 	unlock(t, second)
 	_, err := c.TryLock(ctx, "tokens", rate...)
 	if p := (*client.Problem)(nil); !errors.As(err, &p) || p.Code != "held" || p.ExpectedWait < 50*time.Minute {
-		t.Errorf("all are taken for an hour: %v, %+v", err, p)
+		t.Errorf("got %v, %+v; want held for about an hour", err, p)
 	}
 	for of, n := range map[string]int{"much": 1 << 40, "misspelt": 1} {
 		l := must[*client.Lease](t)(c.Lock(ctx, "much", client.Slots(10), client.Per(time.Hour)))
 		l.Used(n, of)
 		wantErr(t, l.Unlock(ctx), client.ErrRefused)
 		if must[bool](t)(c.Verify(ctx, "much", l.Token())) {
-			t.Errorf("%d of %s: the lease stays", n, of)
+			t.Errorf("Used(%d, %q): the lock was not released", n, of)
 		}
 	}
 	_, err = c.TryLock(ctx, "tokens", client.Per(time.Hour))

@@ -11,8 +11,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// Who waits for any of several locks has the one that falls free, renews and releases it, and keeps no place for the others.
-func TestRealPool(t *testing.T) {
+// A pool waiter gets the lock that becomes free, can renew and release it, and leaves the other
+// queues.
+func TestPoolWaiterRenewsGrantedLock(t *testing.T) {
 	c, ctx := open(t), within(t)
 	phones := []string{"phone/a", "phone/b"}
 	a, b := must[*client.Lease](t)(c.LockAny(ctx, phones)), must[*client.Lease](t)(c.LockAny(ctx, phones))
@@ -32,7 +33,7 @@ func TestRealPool(t *testing.T) {
 		return
 	}
 	if !slices.Equal(l.Names(), []string{"phone/b"}) || l.Token() <= b.Token() {
-		t.Errorf("it got %v", l)
+		t.Errorf("got %v, want phone/b with a newer token", l)
 	}
 	unlock(t, a)
 	unlock(t, must[*client.Lease](t)(c.TryLock(ctx, "phone/a")))
@@ -43,8 +44,8 @@ func TestRealPool(t *testing.T) {
 	unlock(t, must[*client.Lease](t)(c.TryLockAll(ctx, phones)))
 }
 
-// A wait for any of several locks that is given up leaves no place behind.
-func TestRealPoolGivenUp(t *testing.T) {
+// A cancelled pool waiter leaves all queues.
+func TestCancelledPoolWaiterLeavesAllQueues(t *testing.T) {
 	c, ctx := open(t), within(t)
 	phones := []string{"phone/a", "phone/b"}
 	both := must[*client.Lease](t)(c.LockAll(ctx, phones))
@@ -57,7 +58,7 @@ func TestRealPoolGivenUp(t *testing.T) {
 	unlock(t, both)
 }
 
-func TestRealPoolOfSession(t *testing.T) {
+func TestSessionLockAny(t *testing.T) {
 	c, ctx := open(t), within(t)
 	s := must[*client.Session](t)(c.Open(ctx))
 	l := must[*client.Lease](t)(s.LockAny(ctx, []string{"phone/a", "phone/b", "phone/c"}, client.Count(2)))
@@ -70,7 +71,7 @@ func TestRealPoolOfSession(t *testing.T) {
 	unlock(t, must[*client.Lease](t)(c.TryLock(ctx, "phone/b")))
 }
 
-func TestRealPoolRefused(t *testing.T) {
+func TestInvalidPoolOptionsAreRejected(t *testing.T) {
 	c, ctx := open(t), within(t)
 	two := []string{"a", "b"}
 	_, shared := c.LockAny(ctx, two, client.Shared())
@@ -78,7 +79,7 @@ func TestRealPoolRefused(t *testing.T) {
 	_, noPool := c.LockAll(ctx, two, client.Count(1))
 	for _, err := range []error{shared, tooMany, noPool} {
 		if !errors.Is(err, client.ErrRefused) {
-			t.Errorf("not refused: %v", err)
+			t.Errorf("got %v, want ErrRefused", err)
 		}
 	}
 }

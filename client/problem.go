@@ -56,7 +56,7 @@ func (p *Problem) Error() string {
 
 // codeErrors maps problem codes to this package's errors. Temporary failures are not listed,
 // because their meaning depends on the earlier attempts.
-var kinds = map[string]error{
+var codeErrors = map[string]error{
 	"held":         ErrHeld,
 	"deadlock":     ErrDeadlock,
 	"not_held":     ErrLost,
@@ -70,7 +70,7 @@ var kinds = map[string]error{
 
 // Is lets errors.Is match a problem against this package's errors.
 func (p *Problem) Is(target error) bool {
-	kind, ok := kinds[p.Code]
+	kind, ok := codeErrors[p.Code]
 	if !ok && p.final() {
 		kind = ErrRefused
 	}
@@ -79,30 +79,30 @@ func (p *Problem) Is(target error) bool {
 
 // The possible effects of a request that got an error response.
 const (
-	notDone  = iota // it had no effect, and can be retried
-	notKnown        // it may have taken effect, and can be retried
-	decided         // the response is final; a retry would get the same one
+	noEffect      = iota // it had no effect, and can be retried
+	unknownEffect        // it may have taken effect, and can be retried
+	decided              // the response is final; a retry would get the same one
 )
 
-func (p *Problem) fate() int {
+func (p *Problem) effect() int {
 	switch p.Code {
 	case "unavailable", "overloaded", "disk_full", "slot_passed", "body_timeout", "too_much_text",
 		"cancelled": // the waiter is gone, or a later attempt has taken its position
-		return notDone
+		return noEffect
 	case "unknown", "internal":
-		return notKnown
+		return unknownEffect
 	}
 	switch {
 	case strings.HasPrefix(p.Code, "too_many_"):
-		return notDone
+		return noEffect
 	case p.Status >= 500 && p.Status != http.StatusNotImplemented, p.Status == http.StatusTooManyRequests,
 		p.Status == http.StatusRequestTimeout, p.Status == http.StatusTooEarly:
-		return notKnown // from a proxy, or a code that is newer than this client
+		return unknownEffect // from a proxy, or a code that is newer than this client
 	}
 	return decided
 }
 
-func (p *Problem) final() bool { return p.fate() == decided }
+func (p *Problem) final() bool { return p.effect() == decided }
 
 // newProblem decodes a response whose status is not 2xx.
 func newProblem(resp *http.Response, body []byte) *Problem {

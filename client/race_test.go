@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// lateConnection is a transport that gets its connection in the moment in which the request is cancelled, and still sends it.
+// lateConnection is a transport that gets its connection just as the request is cancelled, and
+// still sends the request.
 type lateConnection struct {
-	http.RoundTripper // takes what is not an acquire
+	http.RoundTripper // handles everything except acquires
 }
 
 func (l lateConnection) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -27,41 +28,41 @@ func (l lateConnection) RoundTrip(req *http.Request) (*http.Response, error) {
 	return nil, req.Context().Err()
 }
 
-func TestRequestThatLeavesInTheLastMoment(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestRequestSentDuringCancellationIsRolledBack(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client()
 		c.traced, c.http.Transport = true, lateConnection{b.net}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		_, err := c.TryLock(ctx, "x", TTL(time.Hour))
 		wantErr(t, err, context.Canceled, ErrUnknown)
-		time.Sleep(giveBackFor)
+		time.Sleep(releaseTimeout)
 		synctest.Wait()
 		if b.server.holder("x") != 0 {
-			t.Error("the lock is held by nobody")
+			t.Error("the cancelled acquire left the lock held")
 		}
 	})
 }
 
-// The goroutine that ends a session may stand still between the session and its leases.
-func TestLeaseIsNotBelievedInWithoutItsSession(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+// The goroutine that ends a session may be paused before it has ended the session's leases.
+func TestLeaseIsInvalidOnceItsSessionIs(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client()
-		session, lease := c.newKeeper(t.Context(), &Session{}), c.newKeeper(t.Context(), &Lease{names: []string{"x"}})
+		session, lease := c.newRenewer(t.Context(), &Session{}), c.newRenewer(t.Context(), &Lease{names: []string{"x"}})
 		session.until = never
-		if !lease.startUnder(session) || lease.believed() != nil {
-			t.Fatal("it does not begin")
+		if !lease.startUnder(session) || lease.validate() != nil {
+			t.Fatal("the lease did not start")
 		}
 		session.err = ErrLost
-		wantErr(t, lease.believed(), ErrLost)
+		wantErr(t, lease.validate(), ErrLost)
 		if !isDone(lease.context()) || lease.remaining() != 0 {
-			t.Error("it is not over")
+			t.Error("the lease outlived its session")
 		}
 	})
 }
 
-func TestUnlockRefusedEverywhere(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bed) {
+func TestUnlockDuringOutageIsUnknown(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")
 		b.net.set(func(string, *http.Request) fault { return fault{refused: true} })
 		wantErr(t, l.Unlock(t.Context()), ErrUnknown)

@@ -17,9 +17,9 @@ import (
 type Request struct {
 	Method string // such as "POST"; empty means GET
 	// including any query, such as "/v1/cluster"; escape names with [net/url.PathEscape]
-	Path   string
-	Key    string // sent as the Lock-Key header, unless empty
-	Body   any    // sent as JSON, unless nil
+	Path string
+	Key  string // sent as the Lock-Key header, unless empty
+	Body any    // sent as JSON, unless nil
 }
 
 // Call sends a request and returns the response body. If the server rejects the request, the error
@@ -39,13 +39,13 @@ func (c *Client) Call(ctx context.Context, r Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	request.patience = c.config.patience
+	request.retryTimeout = c.config.retryTimeout
 	res := c.do(ctx, request, checkForRoute(request.method, request.path))
-	if res.answer == nil {
-		res.unsure = res.unsure && request.method != http.MethodGet
-		return nil, fmt.Errorf("doubledutch: %w", res.fault())
+	if res.response == nil {
+		res.maybeApplied = res.maybeApplied && request.method != http.MethodGet
+		return nil, fmt.Errorf("doubledutch: %w", res.asError())
 	}
-	return res.answer.body, nil
+	return res.response.body, nil
 }
 
 func (r *Request) build() (*request, error) {
@@ -87,19 +87,19 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 }
 
 // openAny tries each endpoint in turn until one starts a response.
-func (c *Client) openAny(ctx context.Context, r *request) (*longAnswer, error) {
-	pause := c.config.patience
+func (c *Client) openAny(ctx context.Context, r *request) (*streamBody, error) {
+	pause := c.config.retryTimeout
 	if pause < 0 {
 		pause = math.MaxInt64
 	}
-	var all troubles
+	var all endpointErrors
 	asked := map[*endpoint]bool{}
-	for range c.pool.size() {
-		to, _ := c.pool.pick(func(e *endpoint) standing {
+	for range c.balancer.size() {
+		to, _ := c.balancer.pick(func(e *endpoint) endpointState {
 			if asked[e] {
 				return busy
 			}
-			return fresh
+			return untried
 		})
 		asked[to] = true
 		s, err := c.open(ctx, r, to, pause)
@@ -109,32 +109,32 @@ func (c *Client) openAny(ctx context.Context, r *request) (*longAnswer, error) {
 			s.pause = pause
 			return s, nil
 		case ctx.Err() != nil:
-			return nil, endOf(ctx)
+			return nil, contextError(ctx)
 		case errors.As(err, &p) && p.final():
 			return nil, p
 		}
-		c.pool.failed(to, 0)
+		c.balancer.failed(to, 0)
 		all = append(all, err)
 	}
 	return nil, both(ErrUnavailable, all)
 }
 
 // streamBody is a response body with an idle timeout.
-type longAnswer struct {
+type streamBody struct {
 	io.ReadCloser
 	from  *endpoint
 	pause time.Duration   // the idle timeout
 	alive *time.Timer     // cancels the request when it fires
-	ctx   context.Context //nolint:containedctx // of the request
+	ctx   context.Context //nolint:containedctx // bounds the lifetime of this value
 	end   context.CancelCauseFunc
 }
 
 // open sends r to one endpoint. The response must start within the given time. The caller must then
 // set the idle timeout.
-func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time.Duration) (*longAnswer, error) {
-	s := &longAnswer{from: to}
+func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time.Duration) (*streamBody, error) {
+	s := &streamBody{from: to}
 	s.ctx, s.end = context.WithCancelCause(ctx)
-	s.alive = time.AfterFunc(within, func() { s.end(errNoAnswer) })
+	s.alive = time.AfterFunc(within, func() { s.end(errTimeout) })
 	resp, err := c.send(s.ctx, r, to)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -149,11 +149,11 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	webPage := strings.HasPrefix(r.path, "/v1/") && strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html")
 	if success && !webPage {
 		s.alive.Stop()
-		c.pool.ok(to)
+		c.balancer.ok(to)
 		return s, nil
 	}
 	defer func() { _ = s.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return nil, s.explain(err)
 	}
@@ -164,7 +164,7 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 }
 
 // Read fails if no data arrives within the idle timeout. Time between calls does not count.
-func (s *longAnswer) Read(p []byte) (int, error) {
+func (s *streamBody) Read(p []byte) (int, error) {
 	s.alive.Reset(s.pause)
 	defer s.alive.Stop()
 	n, err := s.ReadCloser.Read(p)
@@ -178,7 +178,7 @@ func (s *longAnswer) Read(p []byte) (int, error) {
 }
 
 // explain describes why the endpoint did not respond.
-func (s *longAnswer) explain(err error) error {
+func (s *streamBody) explain(err error) error {
 	if cause := context.Cause(s.ctx); cause != nil {
 		err = cause
 	}
@@ -186,7 +186,7 @@ func (s *longAnswer) explain(err error) error {
 }
 
 // Close cancels the request.
-func (s *longAnswer) Close() error {
+func (s *streamBody) Close() error {
 	s.alive.Stop()
 	s.end(nil)
 	return s.ReadCloser.Close()

@@ -14,8 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// What this package has no method for can be asked in the words of the interface.
-func TestCall(t *testing.T) {
+// Call and Stream reach routes that have no method of their own.
+func TestCallAndStream(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t, client.WithPatience(-1)), within(t)
 	l := must[*client.Lease](t)(c.Lock(ctx, "a/b"))
@@ -44,8 +44,8 @@ func TestCall(t *testing.T) {
 	}
 }
 
-// A call goes to another endpoint unless it may have had its effect.
-func TestCallIsNotRepeated(t *testing.T) {
+// Call fails over only if the previous attempt had no effect, or the request is a GET.
+func TestCallDoesNotRetryPossiblyAppliedRequest(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		method, code string
@@ -65,12 +65,12 @@ func TestCallIsNotRepeated(t *testing.T) {
 			want = client.ErrUnknown
 		}
 		if wantErr(t, err, want); asked.Load() != tt.asked {
-			t.Errorf("%s, %s: asked %d times", tt.method, tt.code, asked.Load())
+			t.Errorf("%s, %s: got an unexpected %d requests", tt.method, tt.code, asked.Load())
 		}
 	}
 }
 
-func TestForeignAnswers(t *testing.T) {
+func TestForeignErrorPagesAreDescribed(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ kind, body, want string }{
 		{"text/html", "<title>\n 502 &amp; more\n</title>", "the server returned 502 Bad Gateway: & more"},
@@ -91,7 +91,7 @@ func TestForeignAnswers(t *testing.T) {
 	}
 }
 
-// A claim without a function can be ended by whoever has it.
+// A claim from Client.Claim is ended explicitly.
 func TestClaim(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t), within(t)
@@ -126,11 +126,11 @@ func TestClaim(t *testing.T) {
 	}
 }
 
-// What is acquired in the session of another program ends with it.
+// A lock in another process's session ends with that session.
 func TestInSessionOf(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t), within(t)
-	s := must[*client.Session](t)(c.Open(ctx, client.TTL(patience)))
+	s := must[*client.Session](t)(c.Open(ctx, client.TTL(hang)))
 	l := must[*client.Lease](t)(c.Lock(ctx, "x", client.InSessionOf(s.ID())))
 	if err := s.End(ctx); err != nil {
 		t.Error(err)

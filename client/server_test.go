@@ -13,12 +13,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// program is the server. It is built from the repository around this module, which must not depend on it.
+// program is the path of the server binary. It is built from the enclosing repository, which this
+// module must not import.
 var program string
 
 func TestMain(m *testing.M) {
-	if how := os.Getenv(endVariable); how != "" {
-		ending(how, os.Getenv("DDTEST_URL"))
+	if how := os.Getenv(exitVariable); how != "" {
+		runExitingApp(how, os.Getenv("DDTEST_URL"))
 		return
 	}
 	os.Exit(buildAndRun(m))
@@ -29,7 +30,7 @@ func buildAndRun(m *testing.M) int {
 		fmt.Println("skipped: these tests need the whole repository of DoubleDutch")
 		return 0
 	}
-	if built := os.Getenv("BUILT_DOUBLEDUTCH"); built != "" { // by make test
+	if built := os.Getenv("BUILT_DOUBLEDUTCH"); built != "" { // set by make test
 		program = filepath.Join(built, "doubledutch")
 		return m.Run()
 	}
@@ -48,7 +49,7 @@ func buildAndRun(m *testing.M) int {
 	return m.Run()
 }
 
-// serve starts a server on a free port of the loopback interface, and returns its address.
+// serve starts a server on a free loopback port and returns its URL.
 func serve() (url string, stop func()) {
 	cmd := exec.Command(program, "serve", "--volatile", "--listen", "127.0.0.1:0")
 	for _, v := range os.Environ() {
@@ -73,7 +74,7 @@ func serve() (url string, stop func()) {
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
-		for lines.Scan() { // it must not block on what nobody reads
+		for lines.Scan() { // drain the output, so that the server does not block
 		}
 	}()
 	return url, func() {
@@ -85,7 +86,7 @@ func serve() (url string, stop func()) {
 	}
 }
 
-// open makes a client of a server of its own.
+// open starts a server for the test and returns a client of it.
 func open(t *testing.T, options ...client.Option) *client.Client {
 	t.Helper()
 	url, stop := serve()

@@ -15,11 +15,11 @@ import (
 // the lock is released when every one of those leases has been unlocked. An acquire that would make
 // the session wait for itself fails with [ErrDeadlock]. The methods are safe for concurrent use.
 type Session struct {
-	client  *Client
-	id      string
-	keeper  *keeper
-	brought bool          // the application supplied the ID
-	numbers atomic.Uint64 // sequence number of the last request
+	client   *Client
+	id       string
+	renewer  *renewer
+	callerID bool          // the application supplied the ID
+	numbers  atomic.Uint64 // sequence number of the last request
 
 	mu     sync.Mutex // guards leases
 	leases map[*Lease]struct{}
@@ -32,7 +32,7 @@ type Session struct {
 // Open opens a session and keeps it alive. It accepts [TTL], [Owner], [Metadata], and [Key] to set
 // the session ID.
 func (c *Client) Open(ctx context.Context, options ...SessionOption) (*Session, error) {
-	var o sessionOptions
+	var o commonOptions
 	for _, f := range options {
 		f.applySession(&o)
 	}
@@ -47,7 +47,7 @@ type openBody struct {
 	Metadata string  `json:"metadata,omitempty"`
 }
 
-func (c *Client) openSession(ctx context.Context, o *sessionOptions) (*Session, error) {
+func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -64,9 +64,9 @@ func (c *Client) openSession(ctx context.Context, o *sessionOptions) (*Session, 
 		return nil, err
 	}
 	defer end()
-	s := &Session{client: c, id: body.ID, brought: o.key != "", leases: map[*Lease]struct{}{}, ended: make(chan struct{})}
-	s.keeper = c.newKeeper(user, s)
-	s.keeper.renew = s.renew
+	s := &Session{client: c, id: body.ID, callerID: o.key != "", leases: map[*Lease]struct{}{}, ended: make(chan struct{})}
+	s.renewer = c.newRenewer(user, s)
+	s.renewer.renew = s.renew
 	err = s.open(ctx, body)
 	if err != nil && o.key == "" {
 		c.abandon(user, s.endRequest())
@@ -79,16 +79,16 @@ func (c *Client) openSession(ctx context.Context, o *sessionOptions) (*Session, 
 
 func (s *Session) open(ctx context.Context, body openBody) error {
 	var g granted
-	r := &request{method: http.MethodPost, path: "/v1/sessions", body: toJSON(body), patience: s.client.config.patience}
+	r := &request{method: http.MethodPost, path: "/v1/sessions", body: toJSON(body), retryTimeout: s.client.config.retryTimeout}
 	res := s.client.do(ctx, r, func(body []byte) bool { return g.read(body) == nil && g.TTL > 0 })
-	if res.answer == nil {
-		return res.fault()
+	if res.response == nil {
+		return res.asError()
 	}
-	if err := s.client.sameCluster(ctx, res.answer.from); err != nil {
+	if err := s.client.checkSameCluster(ctx, res.response.from); err != nil {
 		return err
 	}
-	s.keeper.acknowledge(res.answer.sent, &g)
-	return s.keeper.begin(ctx)
+	s.renewer.acknowledge(res.response.sent, &g)
+	return s.renewer.begin(ctx)
 }
 
 // path returns the session's URL path. It contains the session ID, which is a secret.
@@ -101,7 +101,7 @@ func (s *Session) endRequest() *request {
 // renew renews the session, and then checks that its locks are still held.
 func (s *Session) renew(ctx context.Context, until instant, use func(instant, *granted)) result {
 	res := s.client.renewal(ctx, s.path()+"/renew", struct{}{}, until, use)
-	if res.answer != nil {
+	if res.response != nil {
 		s.review(ctx)
 	}
 	return res
@@ -118,7 +118,7 @@ func (s *Session) number(r *request) {
 	if r.header == nil {
 		r.header = map[string]string{}
 	}
-	if !s.brought {
+	if !s.callerID {
 		r.header["idempotency-key"] = strconv.FormatUint(s.numbers.Add(1), 10)
 	}
 }
@@ -129,13 +129,13 @@ func (s *Session) skip() { s.numbers.Add(s.numbers.Load()) }
 
 // take adds a lease to the session, which renews it from then on.
 func (s *Session) take(l *Lease) error {
-	if !l.keeper.startUnder(s.keeper) {
-		return s.keeper.believed()
+	if !l.renewer.startUnder(s.renewer) {
+		return s.renewer.validate()
 	}
 	s.mu.Lock()
 	s.leases[l] = struct{}{}
 	s.mu.Unlock()
-	context.AfterFunc(l.keeper.context(), func() {
+	context.AfterFunc(l.renewer.context(), func() {
 		s.mu.Lock()
 		delete(s.leases, l)
 		s.mu.Unlock()
@@ -158,27 +158,27 @@ func (s *Session) review(ctx context.Context) {
 	var now struct {
 		KeyCount int `json:"key_count"`
 		Locks    []struct {
-			Held  bool      `json:"held"`
-			Token uint64    `json:"token"`
-			Asked *askedFor `json:"asked"`
+			Held  bool     `json:"held"`
+			Token uint64   `json:"token"`
+			Asked *askJSON `json:"asked"`
 		} `json:"locks"`
 	}
-	r := &request{method: http.MethodGet, path: s.path(), patience: s.keeper.remaining() / 2}
+	r := &request{method: http.MethodGet, path: s.path(), retryTimeout: s.renewer.remaining() / 2}
 	res := s.client.do(ctx, r, func(body []byte) bool { return json.Unmarshal(body, &now) == nil && now.Locks != nil })
-	if res.answer == nil {
+	if res.response == nil {
 		return
 	}
-	asked := map[uint64]*askedFor{}
+	asked := map[uint64]*askJSON{}
 	for _, k := range now.Locks {
 		if k.Held {
 			asked[k.Token] = k.Asked
 		}
 	}
 	for _, l := range held {
-		ask, there := asked[l.token]
+		ask, listed := asked[l.token]
 		switch {
-		case there:
-			l.keeper.passOn(ask)
+		case listed:
+			l.renewer.deliverAsk(ask)
 		// otherwise the listing is truncated and may just omit the lock
 		case now.KeyCount <= len(now.Locks):
 			s.probe(ctx, l)
@@ -189,9 +189,9 @@ func (s *Session) review(ctx context.Context) {
 // probe renews one lease by its lock key to find out whether it is lost. Its absence from the
 // listing does not prove that, because the application may have unlocked it meanwhile.
 func (s *Session) probe(ctx context.Context, l *Lease) {
-	res := l.renew(ctx, s.client.clock.now().add(s.keeper.remaining()), func(instant, *granted) {})
+	res := l.renew(ctx, s.client.clock.now().add(s.renewer.remaining()), func(instant, *granted) {})
 	if res.problem != nil && res.err == nil && res.problem.Is(ErrLost) {
-		l.keeper.finish(both(ErrLost, res.problem))
+		l.renewer.finish(both(ErrLost, res.problem))
 	}
 }
 
@@ -200,14 +200,14 @@ func (s *Session) ID() string { return s.id }
 
 // Context returns a context that is cancelled when the session is lost, with the cause [ErrLost],
 // or ended.
-func (s *Session) Context() context.Context { return s.keeper.context() }
+func (s *Session) Context() context.Context { return s.renewer.context() }
 
 // Lost returns a channel that is closed when the session ends for any reason other than End.
-func (s *Session) Lost() <-chan struct{} { return s.keeper.loss() }
+func (s *Session) Lost() <-chan struct{} { return s.renewer.loss() }
 
 // Err returns nil as long as the session is valid.
 func (s *Session) Err() error {
-	if err := s.keeper.believed(); err != nil {
+	if err := s.renewer.validate(); err != nil {
 		return wrap("session", err)
 	}
 	return nil
@@ -243,22 +243,22 @@ func (s *Session) LockAny(ctx context.Context, names []string, options ...LockOp
 // End ends the session, which atomically releases all of its locks and cancels all of its waits.
 // Like [Lease.Unlock], it works even if ctx is already done.
 func (s *Session) End(ctx context.Context) error {
-	s.end.Do(s.giveBack)
-	if !heard(ctx, s.ended) {
-		return wrap("end the session", both(ErrUnknown, endOf(ctx)))
+	s.end.Do(s.startRelease)
+	if !awaitDone(ctx, s.ended) {
+		return wrap("end the session", both(ErrUnknown, contextError(ctx)))
 	}
 	return wrap("end the session", s.outcome)
 }
 
-func (s *Session) giveBack() {
-	before := s.keeper.believed()
-	if before == nil && !s.keeper.finish(ErrReleased) {
-		before = s.keeper.believed()
+func (s *Session) startRelease() {
+	before := s.renewer.validate()
+	if before == nil && !s.renewer.finish(ErrReleased) {
+		before = s.renewer.validate()
 	}
-	started := s.client.later(func(ctx context.Context) {
+	started := s.client.inBackground(func(ctx context.Context) {
 		defer close(s.ended)
-		s.keeper.wait()
-		s.outcome = givenBack(before, s.client.free(ctx, s.endRequest()))
+		s.renewer.wait()
+		s.outcome = releaseError(before, s.client.release(ctx, s.endRequest()))
 	})
 	if !started {
 		s.outcome = ErrClosed
@@ -267,16 +267,16 @@ func (s *Session) giveBack() {
 }
 
 // releaseError returns the error of a release. before is why the lease had already ended, or nil.
-func givenBack(before error, res result) error {
+func releaseError(before error, res result) error {
 	switch {
 	case before != nil:
 		return before
-	case res.answer != nil:
+	case res.response != nil:
 		return nil
-	case res.err == nil && res.unsure && errors.Is(res.problem, ErrLost):
+	case res.err == nil && res.maybeApplied && errors.Is(res.problem, ErrLost):
 		return nil // an earlier attempt released it, and its response was lost
 	case res.err != nil && !errors.Is(res.err, ErrClosed):
 		return both(ErrUnknown, res.err)
 	}
-	return res.fault()
+	return res.asError()
 }

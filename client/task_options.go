@@ -9,7 +9,7 @@ import (
 type TaskOption interface{ applyTask(*taskOptions) }
 
 type taskOptions struct {
-	sessionOptions
+	commonOptions
 	wait        time.Duration // negative: until the context is done
 	keep        time.Duration // negative: forever
 	maxAttempts int
@@ -96,7 +96,7 @@ type claimBody struct {
 func (o *taskOptions) body(owner string) claimBody {
 	b := claimBody{
 		TTL: inSeconds(o.ttl), MaxAttempts: o.maxAttempts, RetryDelay: inSeconds(o.retryDelay), AtMostOnce: o.atMostOnce,
-		Every: inSeconds(o.every), Cron: o.cron, Zone: o.zone, AtLeast: inSeconds(o.atLeast), Key: o.key, Session: o.within,
+		Every: inSeconds(o.every), Cron: o.cron, Zone: o.zone, AtLeast: inSeconds(o.atLeast), Key: o.key, Session: o.sessionID,
 		Owner: o.owner, Metadata: o.metadata,
 	}
 	if o.keep >= 0 {

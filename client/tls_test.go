@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// A TLS server with a key, as a proxy before the real one.
+// A TLS proxy that requires an API key stands in front of the real server.
 func TestTLSAndAPIKey(t *testing.T) {
 	plain, stop := serve()
 	t.Cleanup(stop)
@@ -37,7 +37,7 @@ func TestTLSAndAPIKey(t *testing.T) {
 		proxy.ServeHTTP(w, r)
 	}))
 	s.EnableHTTP2 = true
-	s.Config.ErrorLog = log.New(io.Discard, "", 0) // one client does not trust it
+	s.Config.ErrorLog = log.New(io.Discard, "", 0) // one client rejects the certificate
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	roots := x509.NewCertPool()
@@ -51,15 +51,16 @@ func TestTLSAndAPIKey(t *testing.T) {
 	}
 	_, err = dial(t, s.URL, trust).TryLock(ctx, "x")
 	wantErr(t, err, client.ErrRefused)
-	_, err = dial(t, s.URL, client.WithPatience(time.Second)).TryLock(ctx, "x") // does not trust the certificate
+	// does not trust the certificate
+	_, err = dial(t, s.URL, client.WithPatience(time.Second)).TryLock(ctx, "x")
 	wantErr(t, err, client.ErrUnavailable)
 	unlock(t, l)
 }
 
-func TestNewRefuses(t *testing.T) {
+func TestNewRejectsInvalidSettings(t *testing.T) {
 	for _, endpoints := range [][]string{{""}, {"ftp://x"}, {"http://x?y"}, {"http://user:secret@x"}, {"http://"}} {
 		if _, err := client.New(endpoints); err == nil {
-			t.Errorf("%q are no endpoints", endpoints)
+			t.Errorf("New accepted the endpoints %q", endpoints)
 		}
 	}
 	for i, o := range []client.Option{
@@ -67,10 +68,10 @@ func TestNewRefuses(t *testing.T) {
 		client.WithMargin(-1), client.WithLogger(nil),
 	} {
 		if _, err := client.New([]string{"x"}, o); err == nil {
-			t.Errorf("option %d is taken", i)
+			t.Errorf("New accepted invalid option %d", i)
 		}
 	}
 	if _, err := client.New([]string{"x"}, client.WithTLSConfig(&tls.Config{MinVersion: tls.VersionTLS12}), client.WithHTTPClient(&http.Client{})); err == nil {
-		t.Error("TLS with a client of its own is taken")
+		t.Error("New accepted WithTLSConfig together with WithHTTPClient")
 	}
 }

@@ -14,9 +14,9 @@ const maxUsed = 1_000_000_000
 // report even if the lease has been lost. Unused permits are refunded, and any excess is charged to
 // the window and delays later requests.
 //
-// For a lease on several locks, call Used once for each rate limit and pass the lock's name. A later
-// call for the same lock replaces the earlier one. Without a name, the report goes to the only lock
-// that was acquired with a weight ([Take]) or, failing that, to the only rate limit.
+// For a lease on several locks, call Used once for each rate limit and pass the lock's name. A
+// later call for the same lock replaces the earlier one. Without a name, the report goes to the
+// only lock that was acquired with a weight ([Take]) or, failing that, to the only rate limit.
 //
 // An invalid or ambiguous report makes Unlock return [ErrRefused]. The lock is still released.
 func (l *Lease) Used(n int, name ...string) {

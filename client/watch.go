@@ -49,16 +49,16 @@ type Event struct {
 }
 
 // WatchOption selects the events of [Client.Watch].
-type WatchOption func(*watching)
+type WatchOption func(*watcher)
 
 // OfLock watches one lock.
 func OfLock(name string) WatchOption {
-	return func(w *watching) { w.path, w.query = lockPath(name)+"/events", nil }
+	return func(w *watcher) { w.path, w.query = lockPath(name)+"/events", nil }
 }
 
 // OfTask watches one task.
 func OfTask(name string) WatchOption {
-	return func(w *watching) { w.path, w.query = taskPath(name)+"/events", nil }
+	return func(w *watcher) { w.path, w.query = taskPath(name)+"/events", nil }
 }
 
 // OfLocks watches all locks whose names start with prefix.
@@ -68,24 +68,24 @@ func OfLocks(prefix string) WatchOption { return ofAll("locks", prefix) }
 func OfTasks(prefix string) WatchOption { return ofAll("tasks", prefix) }
 
 func ofAll(of, prefix string) WatchOption {
-	return func(w *watching) { w.path, w.query = "/v1/events", url.Values{"of": {of}, "prefix": {prefix}} }
+	return func(w *watcher) { w.path, w.query = "/v1/events", url.Values{"of": {of}, "prefix": {prefix}} }
 }
 
 // After resumes the stream after the event with the given ID.
-func After(id string) WatchOption { return func(w *watching) { w.last = id } }
+func After(id string) WatchOption { return func(w *watcher) { w.last = id } }
 
 // watcher is one stream of events, which may span several connections.
-type watching struct {
-	client *Client
-	path   string
-	query  url.Values
-	last   string // ID of the last event
-	began  bool
-	heard  instant // when the last line arrived
+type watcher struct {
+	client   *Client
+	path     string
+	query    url.Values
+	last     string // ID of the last event
+	began    bool
+	lastRead instant // when the last line arrived
 }
 
 // streamIdleTimeout detects a dead connection. The server sends a heartbeat at least every 15 s.
-const streamPause = 20 * time.Second
+const streamIdleTimeout = 20 * time.Second
 
 // errStop means that the caller has broken out of the loop.
 var errStop = errors.New("iteration stopped")
@@ -98,7 +98,7 @@ var errStop = errors.New("iteration stopped")
 // [ErrUnavailable] if no endpoint could be reached within the retry timeout ([WithRetryTimeout]).
 // Consume events promptly, because the server disconnects a slow reader, which then sees a gap.
 func (c *Client) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[Event, error] {
-	w := watching{client: c, path: "/v1/events"}
+	w := watcher{client: c, path: "/v1/events"}
 	for _, f := range options {
 		f(&w)
 	}
@@ -115,16 +115,16 @@ func (c *Client) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[Ev
 // bound returns a context that is cancelled with ctx and when the client closes.
 func (c *Client) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(c.ending, func() { cancel(ErrClosed) })
+	stop := context.AfterFunc(c.closing, func() { cancel(ErrClosed) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-func (w *watching) run(ctx context.Context, yield func(Event, error) bool) error {
-	w.heard = w.client.clock.now()
+func (w *watcher) run(ctx context.Context, yield func(Event, error) bool) error {
+	w.lastRead = w.client.clock.now()
 	for {
-		to, pause := w.client.pool.pick(func(*endpoint) standing { return usual })
+		to, pause := w.client.balancer.pick(func(*endpoint) endpointState { return ordinary })
 		if !sleep(ctx, pause) {
-			return endOf(ctx)
+			return contextError(ctx)
 		}
 		err := w.follow(ctx, to, yield)
 		var p *Problem
@@ -132,33 +132,33 @@ func (w *watching) run(ctx context.Context, yield func(Event, error) bool) error
 		case errors.Is(err, errStop):
 			return err
 		case ctx.Err() != nil:
-			return endOf(ctx)
+			return contextError(ctx)
 		case errors.As(err, &p) && p.final():
 			return p
 		case errors.As(err, &p):
-			w.client.pool.failed(to, p.RetryAfter)
+			w.client.balancer.failed(to, p.RetryAfter)
 		default:
-			w.client.pool.failed(to, 0)
+			w.client.balancer.failed(to, 0)
 		}
 		w.client.log.Debug("doubledutch client: event stream disconnected", "error", err)
-		if patience := w.client.config.patience; patience >= 0 && w.client.clock.now().sub(w.heard) > patience+streamPause {
+		if retryTimeout := w.client.config.retryTimeout; retryTimeout >= 0 && w.client.clock.now().sub(w.lastRead) > retryTimeout+streamIdleTimeout {
 			return both(ErrUnavailable, err)
 		}
 	}
 }
 
 // follow yields the events of one connection.
-func (w *watching) follow(ctx context.Context, to *endpoint, yield func(Event, error) bool) error {
+func (w *watcher) follow(ctx context.Context, to *endpoint, yield func(Event, error) bool) error {
 	r := &request{method: http.MethodGet, path: w.path, query: w.query.Encode()}
 	if w.last != "" {
 		r.header = map[string]string{"Last-Event-Id": w.last}
 	}
-	body, err := w.client.open(ctx, r, to, w.client.config.try)
+	body, err := w.client.open(ctx, r, to, w.client.config.tryTimeout)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = body.Close() }()
-	body.pause = streamPause
+	body.pause = streamIdleTimeout
 	if first := !w.began; first || w.last == "" {
 		w.began = true
 		kind := EventBegan
@@ -176,7 +176,7 @@ func (w *watching) follow(ctx context.Context, to *endpoint, yield func(Event, e
 		if err != nil {
 			return err
 		}
-		w.heard = w.client.clock.now()
+		w.lastRead = w.client.clock.now()
 		name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
 		value = strings.TrimPrefix(value, " ")
 		switch name {

@@ -61,12 +61,12 @@ type WaitStep struct {
 
 // granted is the response to an acquire, a renewal or the opening of a session.
 type granted struct {
-	Key       string    `json:"key"`
-	Token     uint64    `json:"token"`
-	TTL       seconds   `json:"ttl"`
-	ExpiresIn seconds   `json:"expires_in"`
-	Waited    seconds   `json:"waited"`
-	Asked     *askedFor `json:"asked"`
+	Key       string   `json:"key"`
+	Token     uint64   `json:"token"`
+	TTL       seconds  `json:"ttl"`
+	ExpiresIn seconds  `json:"expires_in"`
+	Waited    seconds  `json:"waited"`
+	Asked     *askJSON `json:"asked"`
 
 	grantedLock               // of a single lock
 	Names       []grantedLock `json:"names"` // of a multi-lock or pool request
@@ -97,7 +97,7 @@ type grantedLock struct {
 // isSemaphore reports whether the lock is known to be a semaphore and not a rate limit.
 func (g *grantedLock) isSemaphore() bool { return g.Per == 0 && (g.Slots > 0 || len(g.Permits) > 0) }
 
-type askedFor struct {
+type askJSON struct {
 	Owner  string    `json:"owner"`
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"`
@@ -105,7 +105,7 @@ type askedFor struct {
 	DueIn  seconds   `json:"due_in"`
 }
 
-func (a *askedFor) ask() Ask {
+func (a *askJSON) ask() Ask {
 	return Ask{Owner: a.Owner, Reason: a.Reason, Since: a.Since, Within: a.Within.duration(), DueIn: a.DueIn.duration()}
 }
 

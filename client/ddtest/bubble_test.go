@@ -11,14 +11,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
 
-// In a bubble time is virtual: leases expire at their second, and nobody waits.
-func TestBubble(t *testing.T) {
+// In a synctest bubble, leases expire exactly on time, and without any real waiting.
+func TestLeaseExpiresInVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ddtest.Start(t, ddtest.InMemory())
 		want(t, acquire(t, s, "a", `{"key":"`+keyA+`","ttl":300}`), 200, "")
 		time.Sleep(299 * time.Second)
 		if h := s.Holders("a"); len(h) != 1 {
-			t.Errorf("after 299 s it is held by %+v", h)
+			t.Errorf("after 299 s: got the holders %+v, want one", h)
 		}
 		time.Sleep(2 * time.Second)
 		want(t, must(t, s, "POST", "/v1/locks/a/renew", `{"key":"`+keyA+`"}`), 404, "not_held")
@@ -30,7 +30,7 @@ func TestBubbleDelays(t *testing.T) {
 		s := ddtest.Start(t, ddtest.InMemory())
 		for key, c := range map[string]struct {
 			plan func(*ddtest.Plan) *ddtest.Fault
-			left float64 // of the lifetime, when the server executed the request
+			left float64 // the TTL that remains when the response arrives
 		}{
 			keyA: {func(p *ddtest.Plan) *ddtest.Fault { return p.Delay(40 * time.Second) }, 20},
 			keyB: {func(p *ddtest.Plan) *ddtest.Fault { return p.Late(40 * time.Second) }, 60},
@@ -40,24 +40,24 @@ func TestBubbleDelays(t *testing.T) {
 			r := acquire(t, s, "a", `{"key":"`+key+`","ttl":60}`)
 			want(t, r, 200, "")
 			if took := time.Since(sent).Round(time.Second); took != 40*time.Second {
-				t.Errorf("the answer came after %v", took)
+				t.Errorf("the response arrived after %v, want 40s", took)
 			}
 			if h := s.Holders("a"); len(h) != 1 || h[0].ExpiresIn.Round(time.Second).Seconds() != c.left {
-				t.Errorf("it is held by %+v, want %v s left", h, c.left)
+				t.Errorf("got the holders %+v, want %v s left", h, c.left)
 			}
 			s.Expire("a")
 		}
 	})
 }
 
-// A grant that waited is delivered although the server hung meanwhile.
+// A lock that is granted while the server hangs is delivered after Resume.
 func TestBubbleHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ddtest.Start(t, ddtest.InMemory())
 		acquire(t, s, "a", `{"ttl":10}`)
 		got := make(chan reply, 1)
 		go func() {
-			r, err := ask(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", `{"wait":60,"ttl":60}`)
+			r, err := send(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", `{"wait":60,"ttl":60}`)
 			if err != nil {
 				t.Error(err)
 			}
@@ -67,7 +67,7 @@ func TestBubbleHang(t *testing.T) {
 		s.Hang()
 		time.Sleep(20 * time.Second)
 		if len(got) != 0 {
-			t.Error("an answer came")
+			t.Error("a response arrived during the hang")
 		}
 		s.Resume()
 		want(t, <-got, 200, "")
@@ -82,10 +82,10 @@ func TestBubbleCluster(t *testing.T) {
 		old := s.Leader()
 		s.FailOver()
 		if now := s.Leader(); now == old {
-			t.Errorf("node %d leads again", now)
+			t.Errorf("node %d is still the leader", now)
 		}
 		for _, url := range s.Endpoints() {
-			r, err := ask(t.Context(), s.HTTPClient(), "POST", url+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
+			r, err := send(t.Context(), s.HTTPClient(), "POST", url+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -94,24 +94,24 @@ func TestBubbleCluster(t *testing.T) {
 		s.Advance(59 * time.Second)
 		s.FailOver()
 		if h := s.Holders("a"); len(h) != 1 || h[0].Token != mine.Token {
-			t.Errorf("it is held by %+v", h)
+			t.Errorf("got the unexpected holders %+v", h)
 		}
 		s.Advance(2 * time.Second)
 		if h := s.Holders("a"); len(h) != 0 {
-			t.Errorf("it is held by %+v", h)
+			t.Errorf("got the unexpected holders %+v", h)
 		}
 		s.HandOver()
 		want(t, acquire(t, s, "b", `{"ttl":3600}`), 200, "")
 		s.Restart()
 		if h := s.Holders("b"); len(h) != 1 {
-			t.Errorf("after the restart it is held by %+v", h)
+			t.Errorf("after the restart: got the holders %+v, want one", h)
 		}
 		s.Expire("b")
 	})
 }
 
-// Without a majority nobody gets an answer; with it again, everything is as it was.
-func TestBubbleMinority(t *testing.T) {
+// Requests fail without a quorum, and all state is intact when the quorum returns.
+func TestBubbleQuorumLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ddtest.Start(t, ddtest.InMemory(), ddtest.Nodes(3))
 		acquire(t, s, "a", `{"key":"`+keyA+`","ttl":3600}`)
@@ -121,9 +121,9 @@ func TestBubbleMinority(t *testing.T) {
 		if r := acquire(t, s, "b", `{}`); r.status != 503 {
 			t.Errorf("got %+v", r)
 		}
-		_, err := ask(t.Context(), s.HTTPClient(), "GET", s.Endpoints()[1]+"/v1/locks/a", "")
+		_, err := send(t.Context(), s.HTTPClient(), "GET", s.Endpoints()[1]+"/v1/locks/a", "")
 		if err == nil {
-			t.Error("a killed node answers")
+			t.Error("a killed node responded")
 		}
 		s.Revive(2)
 		want(t, must(t, s, "POST", "/v1/locks/a/renew", `{"key":"`+keyA+`"}`), 200, "")
@@ -132,14 +132,14 @@ func TestBubbleMinority(t *testing.T) {
 	})
 }
 
-func TestMemoryReachesNothingElse(t *testing.T) {
+func TestInMemoryClientReachesOnlyItsNodes(t *testing.T) {
 	s := ddtest.Start(t, ddtest.InMemory())
-	if _, err := ask(t.Context(), s.HTTPClient(), "GET", "http://127.0.0.1:1/", ""); err == nil {
+	if _, err := send(t.Context(), s.HTTPClient(), "GET", "http://127.0.0.1:1/", ""); err == nil {
 		t.Error("the client reached something else")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := ask(ctx, http.DefaultClient, "GET", s.URL(), ""); !errors.Is(err, context.Canceled) {
+	if _, err := send(ctx, http.DefaultClient, "GET", s.URL(), ""); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

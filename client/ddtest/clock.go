@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// clock is that of all machines: the real one (or that of the bubble) with jumps.
+// clock is shared by all nodes. It is the real clock, or the bubble's, plus the jumps of Advance.
 type clock struct {
 	mu    sync.Mutex // guards jumps
 	jumps []jump
@@ -22,7 +22,7 @@ type jump struct {
 	by time.Duration
 }
 
-// elapsed is how much time has passed since start.
+// elapsed returns the time since start, including jumps.
 func (c *clock) elapsed(start time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,7 +35,7 @@ func (c *clock) elapsed(start time.Time) time.Duration {
 	return d
 }
 
-// wall is the time of day.
+// wall returns the wall-clock time, including jumps.
 func (c *clock) wall() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,18 +47,19 @@ func (c *clock) wall() time.Time {
 }
 
 func (c *clock) jump(by time.Duration) {
-	// A leader that took office before the jump has to count it, one that took office after it must not: their moments must
-	// differ also where time stands still.
+	// A leader elected before the jump must count it, and one elected afterwards must not, so the
+	// two times must differ even in virtual time.
 	time.Sleep(time.Nanosecond)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.jumps = append(c.jumps, jump{time.Now(), by})
 }
 
-// Advance lets d pass for the servers, at once, and not for their clients: every hold, session, place and task claim has d less to
-// live, and what is due by then has ended when Advance returns. To a client it looks as if it had stood still for so long without
-// noticing, as a machine that was suspended does; the promise that a hold lasts for its lifetime is broken on purpose. The calendar
-// of scheduled tasks moves as well. Cluster time goes only forward: d must not be negative.
+// Advance instantly moves the servers' clock forward by d, but not the clients'. Every lease,
+// session, waiter and task claim has d less to live, and whatever is due has expired when Advance
+// returns. To a client, it looks as if its machine had been suspended without its noticing; this
+// deliberately violates the guarantee that a lease lasts for its TTL. The wall clock for scheduled
+// tasks moves too. d must not be negative.
 func (s *Server) Advance(d time.Duration) {
 	s.t.Helper()
 	if d < 0 {
@@ -72,27 +73,27 @@ func (s *Server) Advance(d time.Duration) {
 		}
 		now := s.now()
 		if now < target {
-			s.clock.jump(target.Sub(now)) // another leader took office at the wrong moment, and has not counted the jump
+			s.clock.jump(target.Sub(now)) // a leader elected during the jump has not counted it
 			return fmt.Errorf("cluster time is %v behind the target", target.Sub(now))
 		}
 		return nil
 	})
 }
 
-// now reads cluster time.
+// now returns the cluster time.
 func (s *Server) now() (now locktable.Time) {
 	s.t.Helper()
 	s.read("read cluster time", func(_ *locktable.Table, at locktable.Time) { now = at })
 	return now
 }
 
-// read looks at the table, with everything in it that was acknowledged.
+// read performs a linearizable read of the lock table.
 func (s *Server) read(what string, f func(t *locktable.Table, now locktable.Time)) {
 	s.t.Helper()
 	s.poll(what, func(ctx context.Context, n *node.Node) error { return n.Read(ctx, f) })
 }
 
-// touch writes an entry that changes nothing but the clock, so that everything happens that is due.
+// touch commits a no-op, which advances the lock table's clock and expires whatever is due.
 func (s *Server) touch(ctx context.Context, n *node.Node) error {
 	_, err := n.Propose(ctx, command.FromAbandon(&command.Abandon{Key: newKey()}))
 	return err

@@ -6,20 +6,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
 
-// The same in real time, over sockets.
+// Like TestBubbleCluster, but in real time and over sockets.
 func TestFailOver(t *testing.T) {
 	s := ddtest.Start(t, ddtest.Nodes(3))
 	if n := len(s.Endpoints()); n != 3 {
-		t.Fatalf("there are %d endpoints", n)
+		t.Fatalf("got %d endpoints, want 3", n)
 	}
 	mine := acquire(t, s, "a", `{"key":"`+keyA+`","ttl":3600}`)
 	s.FailOver()
 	h := s.Holders("a")
 	if len(h) != 1 || h[0].Token != mine.Token {
-		t.Errorf("it is held by %+v", h)
+		t.Errorf("got the unexpected holders %+v", h)
 	}
 	for _, url := range s.Endpoints() {
-		r, err := ask(t.Context(), s.HTTPClient(), "POST", url+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
+		r, err := send(t.Context(), s.HTTPClient(), "POST", url+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,11 +36,11 @@ func TestRestart(t *testing.T) {
 		t.Errorf("the address changed from %s to %s", url, s.URL())
 	}
 	if h := s.Holders("a"); len(h) != 1 || h[0].Token != mine.Token {
-		t.Errorf("it is held by %+v", h)
+		t.Errorf("got the unexpected holders %+v", h)
 	}
 	s.Kill(0)
-	if _, err := ask(t.Context(), s.HTTPClient(), "GET", url+"/v1/locks/a", ""); err == nil {
-		t.Error("a killed server answers")
+	if _, err := send(t.Context(), s.HTTPClient(), "GET", url+"/v1/locks/a", ""); err == nil {
+		t.Error("a killed server responded")
 	}
 	s.Revive(0)
 	want(t, must(t, s, "POST", "/v1/locks/a/renew", `{"key":"`+keyA+`"}`), 200, "")

@@ -12,49 +12,49 @@ import (
 	"syscall"
 )
 
-// memoryDomain ends the names of nodes that are reached in memory. No resolver knows it, so whoever does not use HTTPClient
-// learns it at once.
+// memoryDomain is the domain of in-memory nodes. It never resolves, so a client that does not use
+// HTTPClient fails immediately.
 const memoryDomain = ".ddtest.invalid"
 
 func listenLoopback() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
 
 func discardLog() *log.Logger { return log.New(io.Discard, "", 0) }
 
-// doorway is where clients come to a machine. It stays when the process behind it ends, so that the address stays; then whoever
-// comes is turned away.
-type doorway struct {
+// port is the address at which clients reach a machine. It outlives the machine's processes, so
+// that the address survives a restart. While no process runs, it refuses connections.
+type port struct {
 	s   *Server
 	url string
-	ln  net.Listener // nil: in memory
+	ln  net.Listener // nil for an in-memory server
 
 	mu      sync.Mutex // guards serving
-	serving *listener  // nil: no process serves
+	serving *listener  // nil while no process is running
 }
 
-func newDoorway(s *Server, ln net.Listener, url string) *doorway {
-	d := &doorway{s: s, url: url, ln: ln}
+func newPort(s *Server, ln net.Listener, url string) *port {
+	d := &port{s: s, url: url, ln: ln}
 	if ln != nil {
 		s.working.Go(d.accept)
 	}
 	return d
 }
 
-// accept passes connections on until the doorway is closed.
-func (d *doorway) accept() {
+// accept hands incoming connections to the process until the port is closed.
+func (d *port) accept() {
 	for {
 		conn, err := d.ln.Accept()
 		if err != nil {
 			return
 		}
 		if err := d.enter(conn); err != nil {
-			_ = conn.(*net.TCPConn).SetLinger(0) // a reset, as from a machine on which nothing listens
+			_ = conn.(*net.TCPConn).SetLinger(0) // send a reset, as if nothing were listening
 			_ = conn.Close()
 		}
 	}
 }
 
-// enter brings a connection to the process that serves.
-func (d *doorway) enter(conn net.Conn) error {
+// enter hands a connection to the running process.
+func (d *port) enter(conn net.Conn) error {
 	d.mu.Lock()
 	l := d.serving
 	d.mu.Unlock()
@@ -69,32 +69,32 @@ func (d *doorway) enter(conn net.Conn) error {
 	}
 }
 
-func (d *doorway) open() net.Listener {
+func (d *port) open() net.Listener {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.serving = &listener{doorway: d, conns: make(chan net.Conn), closed: make(chan struct{})}
+	d.serving = &listener{port: d, conns: make(chan net.Conn), closed: make(chan struct{})}
 	return d.serving
 }
 
-// shut turns everybody away from now on.
-func (d *doorway) shut() {
+// shut refuses new connections from now on.
+func (d *port) shut() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.serving = nil
 }
 
-func (d *doorway) close() {
+func (d *port) close() {
 	if d.ln != nil {
 		_ = d.ln.Close()
 	}
 }
 
-// listener is what one process accepts from.
+// listener is the net.Listener of one process.
 type listener struct {
-	doorway *doorway
-	conns   chan net.Conn
-	once    sync.Once
-	closed  chan struct{}
+	port   *port
+	conns  chan net.Conn
+	once   sync.Once
+	closed chan struct{}
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -111,14 +111,14 @@ func (l *listener) Close() error {
 	return nil
 }
 
-func (l *listener) Addr() net.Addr { return doorAddr(l.doorway.url) }
+func (l *listener) Addr() net.Addr { return portAddr(l.port.url) }
 
-type doorAddr string
+type portAddr string
 
-func (doorAddr) Network() string  { return "http" }
-func (a doorAddr) String() string { return strings.TrimPrefix(string(a), "http://") }
+func (portAddr) Network() string  { return "http" }
+func (a portAddr) String() string { return strings.TrimPrefix(string(a), "http://") }
 
-// newHTTPClient returns a client for all doorways.
+// newHTTPClient returns a client that can reach all nodes.
 func (s *Server) newHTTPClient() *http.Client {
 	t := &http.Transport{MaxIdleConnsPerHost: 100}
 	if s.config.inMemory {
@@ -127,7 +127,7 @@ func (s *Server) newHTTPClient() *http.Client {
 	return &http.Client{Transport: t}
 }
 
-// dialMemory connects to a node by its name.
+// dialMemory connects to an in-memory node by its host name.
 func (s *Server) dialMemory(_ context.Context, _, addr string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -136,8 +136,8 @@ func (s *Server) dialMemory(_ context.Context, _, addr string) (net.Conn, error)
 	for _, m := range s.machines {
 		if host == m.name+memoryDomain {
 			near, far := net.Pipe()
-			if err := m.doorway.enter(far); err != nil {
-				return nil, &net.OpError{Op: "dial", Net: "memory", Addr: doorAddr(addr), Err: err}
+			if err := m.port.enter(far); err != nil {
+				return nil, &net.OpError{Op: "dial", Net: "memory", Addr: portAddr(addr), Err: err}
 			}
 			return near, nil
 		}

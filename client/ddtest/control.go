@@ -8,20 +8,21 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// Hang lets everything between clients and servers stand still, in both directions, until Resume: connections can be made, but
-// requests do not arrive and answers do not come, as with a server that is frozen or a network that loses everything. Behind it
-// time goes on and leases expire; what had arrived before is executed.
+// Hang blocks all traffic between clients and servers until Resume, like a frozen server or a
+// network partition. Clients can still connect, but neither requests nor responses get through.
+// Meanwhile the servers keep running: leases expire, and requests that have already arrived are
+// executed.
 func (s *Server) Hang() { s.gate.shut() }
 
-// Resume ends Hang. What was held back arrives.
+// Resume ends Hang and delivers the traffic that was held back.
 func (s *Server) Resume() { s.gate.open() }
 
-// Kill ends the process of a node (the first is 0) at once, as kill -9 does: its connections break and it takes no new ones. What
-// was acknowledged is on its disk. To kill one that does not run changes nothing.
+// Kill stops node i (counting from 0) abruptly, like kill -9. Its connections break, and it accepts
+// no new ones. Everything that it acknowledged is on its disk. Killing a stopped node does nothing.
 func (s *Server) Kill(i int) { s.machines[i].kill() }
 
-// Revive starts the node again after Kill, with what is on its disk, and returns when it serves. A node can serve only when more
-// than half of the nodes run; if too few do, Revive ends the test.
+// Revive restarts a killed node from its disk, and returns when the node is serving. That requires
+// a quorum, a majority of the nodes; without one, Revive fails the test.
 func (s *Server) Revive(i int) {
 	s.t.Helper()
 	if s.machines[i].running() != nil {
@@ -32,8 +33,9 @@ func (s *Server) Revive(i int) {
 	}
 }
 
-// Restart kills all nodes and starts them again. Nothing that was acknowledged is lost; connections are, and waiting clients keep
-// their places if they come back with their keys within 15 seconds.
+// Restart kills all nodes and starts them again. Connections break, but nothing that was
+// acknowledged is lost. Waiters keep their queue positions if they retry with their lock keys
+// within 15 seconds.
 func (s *Server) Restart() {
 	s.t.Helper()
 	for _, m := range s.machines {
@@ -42,7 +44,8 @@ func (s *Server) Restart() {
 	s.bootAll()
 }
 
-// Leader returns which node leads (the first is 0). If none does within 30 seconds, it ends the test.
+// Leader returns the index of the leader, counting from 0. It fails the test if there is no leader
+// within 30 seconds.
 func (s *Server) Leader() int {
 	s.t.Helper()
 	leader := -1
@@ -58,8 +61,9 @@ func (s *Server) Leader() int {
 	return leader
 }
 
-// FailOver kills the leader, waits until another node leads and serves, and starts the killed one again as a follower. It needs
-// three nodes or more. Outside a synctest bubble it takes a second or two, during which no node answers.
+// FailOver kills the leader, waits until a new leader is serving, and restarts the old one as a
+// follower. It requires at least three nodes. Outside a synctest bubble it takes a second or two,
+// during which no node serves requests.
 func (s *Server) FailOver() {
 	s.t.Helper()
 	if len(s.machines) < 3 {
@@ -72,8 +76,8 @@ func (s *Server) FailOver() {
 	s.Revive(old)
 }
 
-// HandOver lets another node lead, without loss of connections, as an orderly restart of the leader begins. It needs three nodes
-// or more.
+// HandOver transfers the leadership to another node without breaking connections, as in a graceful
+// restart. It requires at least three nodes.
 func (s *Server) HandOver() {
 	s.t.Helper()
 	if len(s.machines) < 3 {

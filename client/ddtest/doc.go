@@ -1,38 +1,43 @@
-// Package ddtest runs a real DoubleDutch server inside a Go test, and lets the test decide what goes wrong with it: a lease
-// that expires while its holder works, an answer that is lost after the request was executed, a server that hangs, time that
-// passes, a leader that dies. So a program can be tested for what it does when it loses its lock:
+// Package ddtest runs a real DoubleDutch server inside a Go test, with fault injection. A test can
+// expire a lease while its holder is working, drop a response after the request was executed,
+// freeze the server, advance its clock or kill the leader, and so check what an application does
+// when it loses its lock:
 //
-//	func TestGivesUpWhenTheLockIsLost(t *testing.T) {
+//	func TestStopsWhenTheLockIsLost(t *testing.T) {
 //		s := ddtest.Start(t)
 //		done := make(chan error, 1)
-//		go func() { done <- program(s.URL()) }() // takes the lock "reports" and works under it
+//		go func() { done <- app(s.URL()) }() // works under the lock "reports"
 //		...
-//		s.Expire("reports")          // the lease is over
-//		rival := s.Take("reports")   // and somebody else has the lock
-//		...                          // the program must stop, and its next write must be refused
+//		s.Expire("reports")        // the lease expires
+//		rival := s.Take("reports") // and another client acquires the lock
+//		...                        // app must stop, and its next write must be rejected
 //	}
 //
-// The server is the one of the command doubledutch, down to the replicated log; only the disk and the channel between nodes are in
-// memory. What it promises (see docs/reference/http-api.md) holds here as well, except for what the test breaks.
+// The server is the same as in the doubledutch binary, including Raft; only the disk and the
+// network between nodes are in memory. Its guarantees (see docs/reference/http-api.md) hold here
+// too, except where the test breaks them.
 //
-//   - [Server.Expire], [Server.Break] and [Server.Take] change who holds a lock; [Server.Holders] and [Server.Waiters] look.
-//   - [Server.Advance] lets time pass for the server and not for the client.
-//   - [Server.Next] and [Server.Every] plan faults for requests: lose the request or its answer, delay either, double it, refuse it.
-//   - [Server.Hang] lets everything stand still, until [Server.Resume].
-//   - [Server.Kill], [Server.Revive] and [Server.Restart] end processes and start them again; with [Nodes] there are several, and
-//     [Server.FailOver] lets another one lead.
+//   - [Server.Expire], [Server.Break] and [Server.Take] change who holds a lock. [Server.Holders]
+//     and [Server.Waiters] inspect it.
+//   - [Server.Advance] moves the server's clock forward, but not the client's.
+//   - [Server.Next] and [Server.Every] inject faults into requests: drop or delay the request or
+//     its response, duplicate it, or reject it.
+//   - [Server.Hang] blocks all traffic until [Server.Resume].
+//   - [Server.Kill], [Server.Revive] and [Server.Restart] crash and restart nodes. With [Nodes],
+//     [Server.FailOver] forces a leader election.
 //
 // # Real time and virtual time
 //
-// Without options the server listens on a free port of the loopback interface, so any client can use it, also one in another
-// process. Then time is real: a test that waits for a lease of 30 seconds takes 30 seconds, unless it uses Advance or Expire.
+// By default, the server listens on a free loopback port, so any client can use it, even from
+// another process. Time is then real: waiting for a 30-second lease to expire takes 30 seconds,
+// unless the test calls Advance or Expire.
 //
-// With [InMemory] the server runs inside a testing/synctest bubble, a cluster of three nodes as well. There an hour passes in
-// no time, and timers of client and server fire in the right order, however slow the machine is. Start must be called inside the
-// bubble, and clients must use [Server.HTTPClient].
+// With [InMemory], the server or a whole cluster runs inside a testing/synctest bubble. An hour
+// then passes instantly, and the timers of client and server fire in the right order however slow
+// the machine is. Start must be called inside the bubble, and clients must use [Server.HTTPClient].
 //
-// # What it is not
+// # Limitations
 //
-// It does not simulate a disk that fails or a network between nodes that misbehaves, and it is not made for load: to see that an
-// application holds on real machines, run a real server. A server of this package keeps everything in memory until the end of the test.
+// The package does not simulate disk failures or network faults between nodes, and it is not meant
+// for load tests; use a real server for those. It keeps all data in memory until the test ends.
 package ddtest

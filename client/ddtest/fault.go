@@ -11,49 +11,51 @@ import (
 	"time"
 )
 
-// A Plan says which requests a fault shall meet. Choose the fault by one of its methods.
+// A Plan selects the requests for a fault. Call one of its methods to inject the fault.
 type Plan struct {
 	s     *Server
 	match Match
 	once  bool
 }
 
-// Next plans a fault for the next request that matches.
+// Next selects the next matching request.
 func (s *Server) Next(m Match) *Plan { return &Plan{s, m, true} }
 
-// Every plans a fault for all requests that match, until it is stopped.
+// Every selects all matching requests, until the fault is stopped.
 func (s *Server) Every(m Match) *Plan { return &Plan{s, m, false} }
 
-// A Fault waits for requests, or has met them. A request meets at most one fault, the one that was planned first; streams
-// of events meet none. The methods may be called from any goroutine.
+// A Fault is an injected fault. Each request is affected by at most one, the earliest that matches;
+// event streams are never affected. The methods are safe for concurrent use.
 type Fault struct {
 	faults *faults
 	match  Match
 	once   bool
-	act    act
+	action action
 
 	mu    sync.Mutex    // guards count
-	count int           // requests met
-	done  chan struct{} // closed with the first
+	count int           // number of affected requests
+	done  chan struct{} // closed when count reaches 1
 }
 
-// act does to a request what the fault says. struck must be called as soon as the server has executed what it shall execute.
-type act func(w http.ResponseWriter, r *http.Request, door http.Handler, struck func())
+// action applies a fault to a request. It must call triggered as soon as the server has executed
+// whatever the fault lets it execute.
+type action func(w http.ResponseWriter, r *http.Request, next http.Handler, triggered func())
 
-// Done is closed when the fault has met a request for the first time. If the server executes the request, it has done so by then.
+// Done returns a channel that is closed when the fault has affected its first request. If the fault
+// lets the server execute the request, that has happened by then.
 func (f *Fault) Done() <-chan struct{} { return f.done }
 
-// Count returns how many requests the fault has met.
+// Count returns how many requests the fault has affected.
 func (f *Fault) Count() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.count
 }
 
-// Stop ends the fault: it meets no further request.
+// Stop removes the fault.
 func (f *Fault) Stop() { f.faults.remove(f) }
 
-func (f *Fault) struck() {
+func (f *Fault) triggered() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.count++; f.count == 1 {
@@ -61,119 +63,124 @@ func (f *Fault) struck() {
 	}
 }
 
-// Lose cuts the connection before the server has seen the request. The client cannot know whether it was executed; it was not.
-// (Go's http.Transport sends a GET or DELETE on a reused connection again by itself.)
+// Lose breaks the connection before the server sees the request. The request is not executed, but
+// the client cannot know that. (Go's http.Transport transparently retries a GET or DELETE on a
+// reused connection.)
 func (p *Plan) Lose() *Fault {
-	return p.do(func(_ http.ResponseWriter, _ *http.Request, _ http.Handler, struck func()) {
-		struck()
+	return p.do(func(_ http.ResponseWriter, _ *http.Request, _ http.Handler, triggered func()) {
+		triggered()
 		panic(http.ErrAbortHandler)
 	})
 }
 
-// LoseAnswer lets the server execute the request, and cuts the connection instead of answering. The client cannot know whether it
-// was executed; it was.
+// LoseAnswer lets the server execute the request, and then breaks the connection instead of
+// responding. The client cannot know that the request was executed.
 func (p *Plan) LoseAnswer() *Fault {
-	return p.do(func(_ http.ResponseWriter, r *http.Request, door http.Handler, struck func()) {
-		execute(door, r)
-		struck()
+	return p.do(func(_ http.ResponseWriter, r *http.Request, next http.Handler, triggered func()) {
+		execute(next, r)
+		triggered()
 		panic(http.ErrAbortHandler)
 	})
 }
 
-// Swallow is Lose without a sign: the connection stays, and nothing comes until the client gives up.
+// Swallow black-holes the request. Unlike with Lose, the connection stays open until the client
+// times out.
 func (p *Plan) Swallow() *Fault {
-	return p.do(func(_ http.ResponseWriter, r *http.Request, _ http.Handler, struck func()) {
-		_, _ = io.Copy(io.Discard, r.Body) // who waits for the end of a connection has read what came
-		struck()
+	return p.do(func(_ http.ResponseWriter, r *http.Request, _ http.Handler, triggered func()) {
+		// net/http notices a disconnect only after the body is read
+		_, _ = io.Copy(io.Discard, r.Body)
+		triggered()
 		p.s.faults.idle(r, 0)
 		panic(http.ErrAbortHandler)
 	})
 }
 
-// SwallowAnswer is LoseAnswer without a sign: the connection stays, and nothing comes until the client gives up.
+// SwallowAnswer lets the server execute the request, and black-holes the response. Unlike with
+// LoseAnswer, the connection stays open until the client times out.
 func (p *Plan) SwallowAnswer() *Fault {
-	return p.do(func(_ http.ResponseWriter, r *http.Request, door http.Handler, struck func()) {
-		execute(door, r)
-		struck()
+	return p.do(func(_ http.ResponseWriter, r *http.Request, next http.Handler, triggered func()) {
+		execute(next, r)
+		triggered()
 		p.s.faults.idle(r, 0)
 		panic(http.ErrAbortHandler)
 	})
 }
 
-// Delay lets the server execute the request, and holds the answer back for d. What the answer says of remaining time was true when
-// it was made.
+// Delay lets the server execute the request, and delays the response by d. Any remaining TTL in the
+// response is therefore out of date when it arrives.
 func (p *Plan) Delay(d time.Duration) *Fault {
-	return p.do(func(w http.ResponseWriter, r *http.Request, door http.Handler, struck func()) {
-		answer := execute(door, r)
-		struck()
+	return p.do(func(w http.ResponseWriter, r *http.Request, next http.Handler, triggered func()) {
+		response := execute(next, r)
+		triggered()
 		if !p.s.faults.idle(r, d) {
 			panic(http.ErrAbortHandler)
 		}
-		answer.send(w)
+		response.send(w)
 	})
 }
 
-// Late lets the request arrive d later.
+// Late delays the request by d before the server sees it.
 func (p *Plan) Late(d time.Duration) *Fault {
-	return p.do(func(w http.ResponseWriter, r *http.Request, door http.Handler, struck func()) {
+	return p.do(func(w http.ResponseWriter, r *http.Request, next http.Handler, triggered func()) {
 		body, _ := io.ReadAll(r.Body)
 		if !p.s.faults.idle(r, d) {
 			panic(http.ErrAbortHandler)
 		}
-		answer := execute(door, copyOf(r.Context(), r, body))
-		struck()
-		answer.send(w)
+		response := execute(next, copyOf(r.Context(), r, body))
+		triggered()
+		response.send(w)
 	})
 }
 
-// Twice lets the request arrive twice, as from a proxy that tries again; the client gets the second answer.
+// Twice delivers the request twice, like a proxy that retries. The client gets the second response.
 func (p *Plan) Twice() *Fault {
-	return p.do(func(w http.ResponseWriter, r *http.Request, door http.Handler, struck func()) {
+	return p.do(func(w http.ResponseWriter, r *http.Request, next http.Handler, triggered func()) {
 		body, _ := io.ReadAll(r.Body)
-		execute(door, copyOf(r.Context(), r, body))
-		answer := execute(door, copyOf(r.Context(), r, body))
-		struck()
-		answer.send(w)
+		execute(next, copyOf(r.Context(), r, body))
+		response := execute(next, copyOf(r.Context(), r, body))
+		triggered()
+		response.send(w)
 	})
 }
 
-// Echo answers the request as usual, and lets a copy of it arrive d after the answer was made. Nobody gets the copy's answer.
+// Echo handles the request normally, and delivers a duplicate d after the response. The response to
+// the duplicate is discarded.
 func (p *Plan) Echo(d time.Duration) *Fault {
-	return p.do(func(w http.ResponseWriter, r *http.Request, door http.Handler, struck func()) {
+	return p.do(func(w http.ResponseWriter, r *http.Request, next http.Handler, triggered func()) {
 		body, _ := io.ReadAll(r.Body)
-		answer := execute(door, copyOf(r.Context(), r, body))
+		response := execute(next, copyOf(r.Context(), r, body))
 		ctx, again := p.s.faults.outlive(r)
 		p.s.working.Go(func() {
 			defer again()
 			late := copyOf(ctx, r, body)
 			if p.s.faults.idle(late, d) {
-				execute(door, late)
+				execute(next, late)
 			}
 		})
-		struck()
-		answer.send(w)
+		triggered()
+		response.send(w)
 	})
 }
 
-// Refuse answers with a problem document of that status and code, such as 503 and "unavailable", without asking the server.
-// Answers of 429 and 503 say Retry-After: 1.
+// Refuse responds with the given status and error code, such as 503 and "unavailable", without
+// contacting the server. Responses with status 429 or 503 have the header Retry-After: 1.
 func (p *Plan) Refuse(status int, code string) *Fault {
-	return p.do(func(w http.ResponseWriter, r *http.Request, _ http.Handler, struck func()) {
+	return p.do(func(w http.ResponseWriter, r *http.Request, _ http.Handler, triggered func()) {
 		_, _ = io.Copy(io.Discard, r.Body)
-		struck()
+		triggered()
 		problem(w, status, code)
 	})
 }
 
-func (p *Plan) do(a act) *Fault {
-	f := &Fault{faults: &p.s.faults, match: p.match, once: p.once, act: a, done: make(chan struct{})}
+func (p *Plan) do(a action) *Fault {
+	f := &Fault{faults: &p.s.faults, match: p.match, once: p.once, action: a, done: make(chan struct{})}
 	p.s.faults.add(f)
 	return f
 }
 
-// faults are those that wait for requests.
+// faults is the list of active faults.
 type faults struct {
-	ended   chan struct{} // closed with the server
+	ended   chan struct{} // closed when the server shuts down
 	endOnce sync.Once
 
 	mu  sync.Mutex // guards all
@@ -192,10 +199,10 @@ func (f *faults) remove(o *Fault) {
 	f.all = slices.DeleteFunc(f.all, func(x *Fault) bool { return x == o })
 }
 
-// end lets nobody wait any more.
+// end wakes all requests that a fault is delaying.
 func (f *faults) end() { f.endOnce.Do(func() { close(f.ended) }) }
 
-// take returns the fault that the request meets, or nil.
+// take returns the fault that affects r, or nil.
 func (f *faults) take(r *http.Request) *Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -213,7 +220,7 @@ func (f *faults) take(r *http.Request) *Fault {
 	return nil
 }
 
-// idle waits for d, or for good if d is 0. It returns false if the request ended first.
+// idle waits for d, or forever if d is 0. It returns false if the request or the server ends first.
 func (f *faults) idle(r *http.Request, d time.Duration) bool {
 	var passed <-chan time.Time
 	if d > 0 {
@@ -230,7 +237,7 @@ func (f *faults) idle(r *http.Request, d time.Duration) bool {
 	return false
 }
 
-// outlive returns a context for work that goes on when the request is over, and ends with the server.
+// outlive returns a context that outlives the request and is cancelled when the server shuts down.
 func (f *faults) outlive(r *http.Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	go func() {
@@ -243,8 +250,9 @@ func (f *faults) outlive(r *http.Request) (context.Context, context.CancelFunc) 
 	return ctx, cancel
 }
 
-// wrap puts the faults before a door, for as long as its process lives.
-func (f *faults) wrap(process context.Context, s *Server, door http.Handler) http.Handler {
+// wrap returns a handler that applies the faults before next. Its requests are cancelled when the
+// process ends.
+func (f *faults) wrap(process context.Context, s *Server, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !s.begin() {
 			panic(http.ErrAbortHandler)
@@ -255,10 +263,10 @@ func (f *faults) wrap(process context.Context, s *Server, door http.Handler) htt
 		defer context.AfterFunc(process, cancel)()
 		r = r.WithContext(ctx)
 		if o := f.take(r); o != nil {
-			o.act(w, r, door, o.struck)
+			o.action(w, r, next, o.triggered)
 			return
 		}
-		door.ServeHTTP(w, r)
+		next.ServeHTTP(w, r)
 	})
 }
 

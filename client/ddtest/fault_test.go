@@ -12,11 +12,11 @@ import (
 
 const body = `{"key":"` + keyA + `","ttl":3600}`
 
-// lost sends an acquire of the lock a that gets no answer.
+// lost sends an acquire for lock a, and checks that no response arrives.
 func lost(t *testing.T, s *ddtest.Server) {
 	t.Helper()
-	if r, err := ask(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", body); err == nil {
-		t.Errorf("an answer came: %+v", r)
+	if r, err := send(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", body); err == nil {
+		t.Errorf("got %+v, want no response", r)
 	}
 }
 
@@ -26,11 +26,11 @@ func TestLose(t *testing.T) {
 	lost(t, s)
 	<-f.Done()
 	if h := s.Holders("a"); len(h) != 0 {
-		t.Errorf("it is held by %+v", h)
+		t.Errorf("got the unexpected holders %+v", h)
 	}
 	want(t, acquire(t, s, "a", body), 200, "")
 	if f.Count() != 1 {
-		t.Errorf("it struck %d times", f.Count())
+		t.Errorf("got an unexpected Count of %d", f.Count())
 	}
 }
 
@@ -40,10 +40,10 @@ func TestLoseAnswer(t *testing.T) {
 	lost(t, s)
 	h := s.Holders("a")
 	if len(h) != 1 {
-		t.Fatalf("it is held by %+v", h)
+		t.Fatalf("got the unexpected holders %+v", h)
 	}
 	if r := acquire(t, s, "a", body); r.status != 200 || r.Token != h[0].Token {
-		t.Errorf("the repetition got %+v, want the token %d", r, h[0].Token)
+		t.Errorf("the retry got %+v, want the token %d", r, h[0].Token)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestSwallow(t *testing.T) {
 			ctx, giveUp := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() {
-				_, err := ask(ctx, s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", body)
+				_, err := send(ctx, s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", body)
 				ended <- err
 			}()
 			<-f.Done()
@@ -75,7 +75,7 @@ func TestSwallow(t *testing.T) {
 				t.Errorf("the request ended with %v", err)
 			}
 			if h := s.Holders("a"); len(h) != c.held {
-				t.Errorf("it is held by %+v", h)
+				t.Errorf("got the unexpected holders %+v", h)
 			}
 		})
 	}
@@ -95,7 +95,7 @@ func TestEcho(t *testing.T) {
 	s.Next(ddtest.Acquire).Echo(time.Millisecond)
 	want(t, acquire(t, s, "a", body), 200, "")
 	want(t, must(t, s, "DELETE", "/v1/locks/a", "", "Lock-Key", keyA), 200, "")
-	// Whenever the copy comes, the lock stays free: its key is spent.
+	// Whenever the duplicate arrives, it cannot acquire the lock, because its key is used up.
 	want(t, acquire(t, s, "a", `{"wait":5}`), 200, "")
 }
 
@@ -107,7 +107,7 @@ func TestRefuse(t *testing.T) {
 	}
 	want(t, acquire(t, s, "c", `{}`), 200, "")
 	if f.Count() != 2 {
-		t.Errorf("it struck %d times", f.Count())
+		t.Errorf("got an unexpected Count of %d", f.Count())
 	}
 	f.Stop()
 	want(t, acquire(t, s, "a%2Fb", `{}`), 200, "")
@@ -119,7 +119,7 @@ func TestHang(t *testing.T) {
 	s.Hang()
 	got := make(chan reply, 1)
 	go func() {
-		r, err := ask(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
+		r, err := send(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
 		if err != nil {
 			t.Error(err)
 		}
@@ -127,10 +127,10 @@ func TestHang(t *testing.T) {
 	}()
 	select {
 	case r := <-got:
-		t.Errorf("an answer came: %+v", r)
+		t.Errorf("got %+v, want no response", r)
 	case <-time.After(50 * time.Millisecond):
 	}
-	s.Expire("a") // time goes on behind it
+	s.Expire("a") // the server keeps running
 	s.Resume()
 	want(t, <-got, 404, "not_held")
 }
@@ -160,12 +160,12 @@ func TestMatches(t *testing.T) {
 			}
 		}
 		if !ddtest.Any(r) {
-			t.Errorf("%s is not any request", request)
+			t.Errorf("Any does not match %s", request)
 		}
 	}
 }
 
-// after returns what comes behind the first space.
+// after returns the text after the first space.
 func after(s string) string {
 	for i := range s {
 		if s[i] == ' ' {

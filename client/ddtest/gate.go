@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// gate stands between clients and servers; while it is shut nothing passes, in neither direction.
+// gate blocks the traffic between clients and servers, in both directions, while it is shut.
 type gate struct {
 	mu     sync.Mutex    // guards opened
-	opened chan struct{} // nil: open; otherwise it will be closed when the gate opens
+	opened chan struct{} // nil while the gate is open; otherwise closed when it opens
 }
 
 func (g *gate) shut() {
@@ -29,7 +29,7 @@ func (g *gate) open() {
 	}
 }
 
-// pass returns when the gate is open, or an error when closed is closed.
+// pass blocks until the gate is open. It returns an error if closed is closed first.
 func (g *gate) pass(closed <-chan struct{}) error {
 	for {
 		g.mu.Lock()
@@ -46,35 +46,35 @@ func (g *gate) pass(closed <-chan struct{}) error {
 	}
 }
 
-// isOpen tells whether everything passes.
+// isOpen reports whether traffic can pass.
 func (g *gate) isOpen() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.opened == nil
 }
 
-// gatedConn is the server's end of a connection. What the server writes while the gate is shut is taken from it, as a kernel
-// does, and sent when the gate opens.
+// gatedConn is the server's end of a connection. While the gate is shut, writes are buffered as a
+// kernel would buffer them, and they are sent when the gate opens.
 type gatedConn struct {
 	net.Conn
 	s      *Server
 	once   sync.Once
 	closed chan struct{}
 
-	mu      sync.Mutex // guards what follows
-	held    []byte     // written, and not sent yet
-	sending bool       // somebody sends what is held, and then closes the connection if that was asked for
+	mu      sync.Mutex // guards the fields below
+	held    []byte     // written but not yet sent
+	sending bool       // send is running; it also closes the connection if Close was called
 }
 
-// farewell is how long a client that does not read can keep a closed connection.
-const farewell = 10 * time.Second
+// flushTimeout is how long a client that does not read can delay the close of a connection.
+const flushTimeout = 10 * time.Second
 
 func (c *gatedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if gone := c.s.gate.pass(c.closed); gone != nil {
 		return 0, gone
 	}
-	return n, err // as they are: net/http looks at them
+	return n, err // unwrapped, because net/http inspects the error
 }
 
 func (c *gatedConn) Write(b []byte) (int, error) {
@@ -92,7 +92,7 @@ func (c *gatedConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// send waits for the gate and sends what is held.
+// send waits for the gate to open and flushes the buffered writes.
 func (c *gatedConn) send() {
 	_ = c.s.gate.pass(nil)
 	for {
@@ -105,7 +105,8 @@ func (c *gatedConn) send() {
 			break
 		}
 		c.mu.Unlock()
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(farewell)) // whatever the server had set may have passed
+		// the server's own deadline may have passed
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(flushTimeout))
 		if _, err := c.Conn.Write(b); err != nil {
 			_ = c.Conn.Close()
 		}

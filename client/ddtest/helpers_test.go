@@ -16,18 +16,18 @@ const (
 	keyB = "BBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBB"
 )
 
-// reply is what came back; status 0: nothing did.
+// reply is a decoded response. Its status is 0 if there was none.
 type reply struct {
 	status int
 	Key    string
 	Token  uint64
 	Code   string
-	Status any     // of a task; of a problem, a number
+	Status any     // a string for a task, and a number for an error
 	Left   float64 `json:"expires_in"`
 }
 
-// ask sends one JSON request, to the endpoint at url.
-func ask(ctx context.Context, c *http.Client, method, url, body string, headers ...string) (reply, error) {
+// send sends one JSON request to url.
+func send(ctx context.Context, c *http.Client, method, url, body string, headers ...string) (reply, error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader([]byte(body)))
 	if err != nil {
 		return reply{}, err
@@ -49,10 +49,10 @@ func ask(ctx context.Context, c *http.Client, method, url, body string, headers 
 	return r, json.Unmarshal(text, &r)
 }
 
-// must is ask for a request that is answered.
+// must is send for a request that must get a response.
 func must(t *testing.T, s *ddtest.Server, method, path, body string, headers ...string) reply {
 	t.Helper()
-	r, err := ask(t.Context(), s.HTTPClient(), method, s.URL()+path, body, headers...)
+	r, err := send(t.Context(), s.HTTPClient(), method, s.URL()+path, body, headers...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func acquire(t *testing.T, s *ddtest.Server, name, body string) reply {
 	return must(t, s, "POST", "/v1/locks/"+name, body)
 }
 
-// want compares status and code.
+// want checks the status and the error code of a reply.
 func want(t *testing.T, r reply, status int, code string) {
 	t.Helper()
 	if r.status != status || r.Code != code {

@@ -13,14 +13,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
 
-// makeReport writes a report of ten pages. Two at a time would mix their pages.
+// makeReport writes a ten-page report. Two concurrent runs would interleave their pages.
 func makeReport(ctx context.Context, c *client.Client, to *archive) error {
 	lease, err := c.Lock(ctx, "report", client.TTL(ttl))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = lease.Unlock(ctx) }()
-	work, cancel := lease.With(ctx) // ends with the lease
+	work, cancel := lease.With(ctx) // cancelled when the lease ends
 	defer cancel()
 	for page := range 10 {
 		if err := compute(work); err != nil {
@@ -35,7 +35,7 @@ func makeReport(ctx context.Context, c *client.Client, to *archive) error {
 
 const ttl = 9 * time.Second
 
-// compute takes ten seconds. It ends early when ctx does, and says why.
+// compute takes ten seconds, or returns the cause if ctx is done first.
 func compute(ctx context.Context) error {
 	select {
 	case <-time.After(10 * time.Second):
@@ -45,20 +45,20 @@ func compute(ctx context.Context) error {
 	}
 }
 
-// archive is where reports go. It refuses writers that are late.
+// archive stores reports. It rejects writes with a stale fencing token.
 type archive struct {
-	mu     sync.Mutex // guards all below
+	mu     sync.Mutex // guards the fields below
 	newest uint64
 	pages  []string
 }
 
-var errLate = errors.New("somebody with a newer token has written")
+var errStale = errors.New("stale fencing token")
 
 func (a *archive) write(token uint64, page string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if token < a.newest {
-		return errLate
+		return errStale
 	}
 	a.newest, a.pages = token, append(a.pages, page)
 	return nil
@@ -70,7 +70,7 @@ func (a *archive) len() int {
 	return len(a.pages)
 }
 
-// start runs makeReport against a server of the test, in virtual time.
+// start runs makeReport against an in-memory server, in virtual time.
 func start(t *testing.T, options ...ddtest.Option) (*ddtest.Server, *archive, <-chan error) {
 	t.Helper()
 	s := ddtest.Start(t, append(options, ddtest.InMemory())...)
@@ -84,13 +84,13 @@ func start(t *testing.T, options ...ddtest.Option) (*ddtest.Server, *archive, <-
 	return s, a, done
 }
 
-func TestNothingGoesWrong(t *testing.T) {
+func TestCompletesWithoutFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, a, done := start(t)
 		if err := <-done; err != nil || a.len() != 10 {
-			t.Errorf("%d pages, %v", a.len(), err)
+			t.Errorf("got %d pages and error %v, want 10 pages", a.len(), err)
 		}
-		s.Take("report") // it was given back
+		s.Take("report") // fails unless the lock was released
 	})
 }
 
@@ -101,49 +101,49 @@ func TestStopsWhenTheLeaseExpires(t *testing.T) {
 		s.Expire("report")
 		lost := time.Now()
 		if err := <-done; !errors.Is(err, client.ErrLost) {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("makeReport returned the unexpected error %v", err)
 		}
 		if a.len() != 5 || time.Since(lost) > ttl {
-			t.Errorf("it wrote %d pages, and stopped after %v", a.len(), time.Since(lost))
+			t.Errorf("wrote %d pages and stopped after %v, want 5 pages and at most one TTL", a.len(), time.Since(lost))
 		}
 	})
 }
 
-func TestWritesNothingBehindTheNextOne(t *testing.T) {
+func TestStaleWriteIsFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, a, done := start(t)
 		time.Sleep(49 * time.Second)
-		s.Every(ddtest.Renew).Swallow() // so that the program cannot know in time
+		s.Every(ddtest.Renew).Swallow() // so that the application cannot notice in time
 		s.Expire("report")
 		rival := s.Take("report")
 		if err := a.write(rival.Token, "cover"); err != nil {
 			t.Fatal(err)
 		}
-		if err := <-done; !errors.Is(err, errLate) {
-			t.Errorf("it ended with %v", err)
+		if err := <-done; !errors.Is(err, errStale) {
+			t.Errorf("makeReport returned the unexpected error %v", err)
 		}
 		if last := a.pages[len(a.pages)-1]; last != "cover" {
-			t.Errorf("behind the next one it wrote %s", last)
+			t.Errorf("wrote %s after the next holder's write", last)
 		}
 	})
 }
 
-func TestStopsInTimeWhenNoServerAnswers(t *testing.T) {
+func TestStopsInTimeWhenTheServerHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, a, done := start(t)
 		time.Sleep(51 * time.Second)
-		s.Hang() // at 60 s, when the next page is due, others can have the lock
+		s.Hang() // the lease expires before the next page is due at 60 s
 		if err := <-done; !errors.Is(err, client.ErrLost) {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("makeReport returned the unexpected error %v", err)
 		}
 		if a.len() != 5 {
-			t.Errorf("it wrote %d pages", a.len())
+			t.Errorf("wrote %d pages, want 5", a.len())
 		}
 		s.Resume()
 	})
 }
 
-func TestOutlivesSmallTroubles(t *testing.T) {
+func TestSurvivesTransientFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, a, done := start(t, ddtest.Nodes(3))
 		s.Next(ddtest.Renew).LoseAnswer()
@@ -154,7 +154,7 @@ func TestOutlivesSmallTroubles(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		s.Restart()
 		if err := <-done; err != nil || a.len() != 10 {
-			t.Errorf("%d pages, %v", a.len(), err)
+			t.Errorf("got %d pages and error %v, want 10 pages", a.len(), err)
 		}
 	})
 }

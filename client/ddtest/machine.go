@@ -16,19 +16,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// machine is where the processes of one node run, one after another. What they wrote to its disk stays.
+// machine hosts the successive processes of one node. Its disk survives restarts.
 type machine struct {
 	s          *Server
 	name, addr string
 	disk       *storage.Memory
-	doorway    *doorway
+	port       *port
 
-	mu   sync.Mutex // guards life
-	life *life      // nil: nothing runs
+	mu      sync.Mutex // guards process
+	process *process   // nil while no process is running
 }
 
-// life is one process: a node and its door.
-type life struct {
+// process is one run of a node, with its HTTP server.
+type process struct {
 	node *node.Node
 	http *http.Server
 	dead *atomic.Bool
@@ -37,36 +37,36 @@ type life struct {
 func newMachine(s *Server, i int) (*machine, error) {
 	m := &machine{s: s, name: fmt.Sprintf("n%d", i+1), addr: fmt.Sprintf("node-%d", i+1), disk: storage.NewMemory()}
 	if s.config.inMemory {
-		m.doorway = newDoorway(s, nil, "http://"+m.name+memoryDomain)
+		m.port = newPort(s, nil, "http://"+m.name+memoryDomain)
 		return m, nil
 	}
 	ln, err := listenLoopback()
 	if err != nil {
 		return nil, err
 	}
-	m.doorway = newDoorway(s, ln, "http://"+ln.Addr().String())
+	m.port = newPort(s, ln, "http://"+ln.Addr().String())
 	return m, nil
 }
 
-// running returns the node if it serves, or nil.
+// running returns the node if it is running, or nil.
 func (m *machine) running() *node.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.life == nil {
+	if m.process == nil {
 		return nil
 	}
-	return m.life.node
+	return m.process.node
 }
 
-// boot starts a process on the machine, on which none runs, and returns when it serves.
+// boot starts a process on a machine that has none, and returns when the process is serving.
 func (m *machine) boot() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), clusterTimeout)
 	defer cancel()
-	l := &life{dead: new(atomic.Bool)}
+	l := &process{dead: new(atomic.Bool)}
 	metrics := server.NewMetrics()
 	var err error
 	l.node, err = node.Open(ctx, node.Config{
-		Dir: "in memory", Logger: m.s.log, Version: version, Observer: &observer{metrics, &m.s.book}, Cluster: m.cluster(),
+		Dir: "in memory", Logger: m.s.log, Version: version, Observer: &observer{metrics, &m.s.keyIndex}, Cluster: m.cluster(),
 		Fatal: func(err error) { m.failed(l, err) },
 		Simulation: &node.Simulation{
 			Open:    func(o storage.Options) (*storage.Store, error) { return storage.OpenOn(o, m.disk.Attach(l.dead.Load)) },
@@ -77,21 +77,21 @@ func (m *machine) boot() error {
 	if err != nil {
 		return err
 	}
-	door, err := server.New(server.Config{
+	api, err := server.New(server.Config{
 		Backend: l.node, APIKey: m.s.config.apiKey, Version: version, Listen: "127.0.0.1:0", Logger: m.s.log, Metrics: metrics,
 		AllowedHosts: []string{m.name + memoryDomain},
 	})
 	if err != nil {
 		return errors.Join(err, l.node.Close())
 	}
-	m.serve(l, door.Handler())
+	m.serve(l, api.Handler())
 	return nil
 }
 
-// version is what the server says of itself.
+// version is the version that the server reports.
 const version = "ddtest"
 
-// cluster is how the node belongs to the others; nil if it is alone.
+// cluster returns the node's cluster configuration, or nil for a single node.
 func (m *machine) cluster() *node.Cluster {
 	if m.s.config.nodes == 1 {
 		return nil
@@ -103,20 +103,20 @@ func (m *machine) cluster() *node.Cluster {
 	return &node.Cluster{Name: m.name, Members: members, Listen: m.s.network.listen(m.addr)}
 }
 
-// serve opens the door of a process.
-func (m *machine) serve(l *life, door http.Handler) {
+// serve starts the HTTP server of a process.
+func (m *machine) serve(l *process, next http.Handler) {
 	var p http.Protocols
 	p.SetHTTP1(true)
 	p.SetUnencryptedHTTP2(true)
-	// A context that ends with the process, so that no request outlives it.
+	// This context is cancelled when the process ends, so that no request outlives it.
 	ctx, cancel := context.WithCancel(context.Background())
 	l.http = &http.Server{
-		Handler: m.s.faults.wrap(ctx, m.s, door), Protocols: &p, ReadHeaderTimeout: time.Minute,
+		Handler: m.s.faults.wrap(ctx, m.s, next), Protocols: &p, ReadHeaderTimeout: time.Minute,
 		ErrorLog: discardLog(),
 	}
-	ln := m.doorway.open()
+	ln := m.port.open()
 	m.mu.Lock()
-	m.life = l
+	m.process = l
 	m.mu.Unlock()
 	m.s.working.Go(func() {
 		defer cancel()
@@ -124,36 +124,38 @@ func (m *machine) serve(l *life, door http.Handler) {
 	})
 }
 
-// failed is told when the process of l would end itself. What is left of one that was killed may well find so.
-func (m *machine) failed(l *life, err error) {
+// failed is called on a fatal error of l. Such errors are expected after the process has been
+// killed.
+func (m *machine) failed(l *process, err error) {
 	if !l.dead.Load() {
 		m.s.t.Errorf("ddtest: node %s has failed: %v", m.name, err)
 	}
 }
 
-// kill ends the process at once: nothing that it does reaches its disk, another node or a client any more.
+// kill stops the process abruptly: nothing that it does from now on reaches its disk, another node
+// or a client.
 func (m *machine) kill() {
 	m.mu.Lock()
-	l := m.life
-	m.life = nil
+	l := m.process
+	m.process = nil
 	m.mu.Unlock()
 	if l == nil {
 		return
 	}
 	l.dead.Store(true)
 	m.s.network.unplug(m.addr)
-	m.doorway.shut()
+	m.port.shut()
 	_ = l.http.Close()
 	m.s.working.Go(func() { _ = l.node.Close() })
 }
 
-// observer tells the book of grants what was applied, and the metrics, too.
+// observer passes applied events to both the key index and the metrics.
 type observer struct {
 	*server.Metrics
-	book *book
+	keyIndex *keyIndex
 }
 
 func (o *observer) Applied(cmds []*command.Command, out []locktable.Outcome, events []locktable.Event) {
-	o.book.note(events)
+	o.keyIndex.note(events)
 	o.Metrics.Applied(cmds, out, events)
 }

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// A Match says which requests are meant.
+// A Match selects requests.
 type Match func(r *http.Request) bool
 
-// Matches for what clients do, in the interfaces v1, seed and classic.
+// Matches for the operations of the v1, text and classic APIs.
 var (
-	// Any is every request.
+	// Any matches every request.
 	Any Match = func(*http.Request) bool { return true }
-	// Acquire is a request for a lock, or for a set of locks.
+	// Acquire matches a request for one or several locks.
 	Acquire Match = func(r *http.Request) bool {
 		p := segments(r)
 		switch {
@@ -24,13 +24,13 @@ var (
 		}
 		return false
 	}
-	// Renew is a request that keeps a lock, a session or a claim on a task alive.
+	// Renew matches the renewal of a lease, a session or a task claim.
 	Renew Match = func(r *http.Request) bool {
 		p := segments(r)
 		return r.Method == http.MethodPost && (is(p, "v1", "holds", "renew") || is(p, "v1", "locks", "*", "renew") ||
 			is(p, "v1", "sessions", "*", "renew") || is(p, "v1", "tasks", "*", "renew"))
 	}
-	// Release is a request that gives up a lock, a place in a queue, or a session.
+	// Release matches a request that releases a lock, leaves a queue or ends a session.
 	Release Match = func(r *http.Request) bool {
 		p := segments(r)
 		if r.Method == http.MethodGet {
@@ -39,17 +39,18 @@ var (
 		return r.Method == http.MethodDelete && (is(p, "v1", "holds") || is(p, "v1", "locks", "*") || is(p, "v1", "sessions", "*") ||
 			is(p, "releaselock"))
 	}
-	// Claim is a request for a task.
+	// Claim matches a request to claim a task.
 	Claim Match = func(r *http.Request) bool { return r.Method == http.MethodPost && is(segments(r), "v1", "tasks", "*") }
-	// Report is a request that tells the end of an attempt at a task.
+	// Report matches a request that completes or fails a task.
 	Report Match = func(r *http.Request) bool {
 		p := segments(r)
 		return r.Method == http.MethodPost && (is(p, "v1", "tasks", "*", "complete") || is(p, "v1", "tasks", "*", "fail"))
 	}
 )
 
-// Of narrows a match to requests whose path names a lock, a task or a session. Requests that say what they mean only in their
-// body (sets, holds) or their query (classic) do not match.
+// Of narrows a match to requests whose path names the given lock, task or session. Requests that
+// name it only in their body (multi-lock requests), in a header (/v1/holds) or in their query (the
+// classic API) do not match.
 func (m Match) Of(name string) Match {
 	return func(r *http.Request) bool {
 		p := segments(r)
@@ -65,12 +66,12 @@ func (m Match) Of(name string) Match {
 	}
 }
 
-// segments splits the path as it was sent: a name may have slashes in it.
+// segments splits the escaped path, because a name may contain slashes.
 func segments(r *http.Request) []string {
 	return strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), "/"), "/")
 }
 
-// is compares a path; "*" stands for any segment.
+// is reports whether a path consists of the given segments. "*" matches any segment.
 func is(path []string, want ...string) bool {
 	if len(path) != len(want) {
 		return false

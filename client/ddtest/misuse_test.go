@@ -11,34 +11,34 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
 
-// victim is a test that is ended by the kit.
-type victim struct {
+// fatalRecorder is a testing.TB that records the message of Fatal.
+type fatalRecorder struct {
 	testing.TB
-	said string
+	message string
 }
 
 type fatal struct{}
 
-func (v *victim) Fatal(args ...any) {
-	v.said = fmt.Sprint(args...)
+func (v *fatalRecorder) Fatal(args ...any) {
+	v.message = fmt.Sprint(args...)
 	panic(fatal{})
 }
 
-func (v *victim) Fatalf(format string, args ...any) { v.Fatal(fmt.Sprintf(format, args...)) }
+func (v *fatalRecorder) Fatalf(format string, args ...any) { v.Fatal(fmt.Sprintf(format, args...)) }
 
-// saying returns what f ends the test of v with.
-func saying(v *victim, f func(t testing.TB)) (said string) {
+// fatalMessage runs f and returns the message with which it failed v.
+func fatalMessage(v *fatalRecorder, f func(t testing.TB)) (message string) {
 	defer func() {
 		if p := recover(); p != nil && p != any(fatal{}) {
 			panic(p)
 		}
-		said = v.said
+		message = v.message
 	}()
 	f(v)
 	return ""
 }
 
-func TestMisuseIsTold(t *testing.T) {
+func TestMisuseFailsTheTest(t *testing.T) {
 	for want, f := range map[string]func(t testing.TB){
 		"must have 1 to 9 nodes":   func(t testing.TB) { ddtest.Start(t, ddtest.Nodes(0)) },
 		"lock a: it is not held":   func(t testing.TB) { ddtest.Start(t).Expire("a") },
@@ -48,36 +48,36 @@ func TestMisuseIsTold(t *testing.T) {
 		"HandOver requires":        func(t testing.TB) { ddtest.Start(t).HandOver() },
 		"take a: the lock is held": func(t testing.TB) { s := ddtest.Start(t); s.Take("a"); s.Take("a") },
 		"with ddtest.InMemory()": func(t testing.TB) {
-			synctest.Test(t.(*victim).TB.(*testing.T), func(*testing.T) { _ = saying(t.(*victim), func(testing.TB) { ddtest.Start(t) }) })
+			synctest.Test(t.(*fatalRecorder).TB.(*testing.T), func(*testing.T) { _ = fatalMessage(t.(*fatalRecorder), func(testing.TB) { ddtest.Start(t) }) })
 		},
 	} {
-		if said := saying(&victim{TB: t}, f); !strings.Contains(said, want) {
-			t.Errorf("it said %q, want %q", said, want)
+		if message := fatalMessage(&fatalRecorder{TB: t}, f); !strings.Contains(message, want) {
+			t.Errorf("got the message %q, want %q", message, want)
 		}
 	}
 }
 
-// lines is a test whose log is kept.
-type lines struct {
+// logRecorder is a testing.TB that records its log.
+type logRecorder struct {
 	testing.TB
-	mu   sync.Mutex // guards said
-	said []string
+	mu      sync.Mutex // guards said
+	message []string
 }
 
-func (l *lines) Logf(format string, args ...any) {
+func (l *logRecorder) Logf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.said = append(l.said, fmt.Sprintf(format, args...))
+	l.message = append(l.message, fmt.Sprintf(format, args...))
 }
 
 func TestVerbose(t *testing.T) {
-	l := &lines{TB: t}
+	l := &logRecorder{TB: t}
 	t.Run("server", func(t *testing.T) {
 		l.TB = t
 		s := ddtest.Start(l, ddtest.Verbose())
 		want(t, acquire(t, s, "a", `{}`), 200, "")
 	})
-	if all := strings.Join(l.said, "\n"); !strings.Contains(all, "msg=request") || strings.HasSuffix(all, "\n") {
-		t.Errorf("it logged %q", all)
+	if all := strings.Join(l.message, "\n"); !strings.Contains(all, "msg=request") || strings.HasSuffix(all, "\n") {
+		t.Errorf("got the log %q, want request lines without trailing newlines", all)
 	}
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// rpcTimeout is how long the sender of one of Raft's messages waits for its answer.
+// rpcTimeout is how long the sender of a Raft message waits for the response.
 const rpcTimeout = 500 * time.Millisecond
 
-// network carries the messages between the nodes of a cluster.
+// network is the in-memory network between the nodes of a cluster.
 type network struct {
 	mu    sync.Mutex       // guards links
-	links map[string]*link // by address, of the nodes that run
+	links map[string]*link // the running nodes, by address
 }
 
-// link is a node's end of the network.
+// link is one node's connection to the network.
 type link struct {
 	net   *network
 	addr  string
@@ -50,7 +50,7 @@ func (w *network) listen(addr string) func(node.Hooks) (node.Transport, error) {
 	}
 }
 
-// unplug takes the node at addr out of the network.
+// unplug disconnects the node at addr.
 func (w *network) unplug(addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -67,7 +67,7 @@ func (w *network) removeLocked(l *link) {
 	}
 }
 
-// at returns the node at addr, or nil if from does not reach it.
+// at returns the node at addr, or nil if it is unreachable from the given link.
 func (w *network) at(from *link, addr string) *link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +90,8 @@ func (l *link) Close() error {
 	return l.raft.Close()
 }
 
-// Call asks the node at addr. An answer of a node that was unplugged meanwhile does not arrive.
+// Call sends a request to the node at addr. The response is lost if that node is unplugged
+// meanwhile.
 func (l *link) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	to := l.net.at(l, addr)
 	if to == nil {
@@ -100,9 +101,9 @@ func (l *link) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 	if err := to.hooks.Admit(self, self.ClusterID == ""); err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrRefusedByPeer, err)
 	}
-	answer, err := to.hooks.Handle(ctx, self, request)
+	response, err := to.hooks.Handle(ctx, self, request)
 	if err == nil && l.net.at(l, addr) != to {
 		return nil, fmt.Errorf("node at %s: the connection was lost", addr)
 	}
-	return answer, err
+	return response, err
 }

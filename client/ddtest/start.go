@@ -13,12 +13,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// patience is how long the kit waits for its own cluster. Only something that hangs, or a cluster whose majority was killed,
-// takes so long.
-const patience = 30 * time.Second
+// clusterTimeout is how long this package waits for its own cluster. Only a hang or a lost quorum
+// reaches it.
+const clusterTimeout = 30 * time.Second
 
-// Server is a DoubleDutch of one node or several inside the test process. Its methods may be called while clients use it, but
-// only from the goroutine that runs the test: when one of them cannot do its work, it ends the test with Fatal.
+// Server is a DoubleDutch server or cluster inside the test process. Its methods may be called
+// while clients use it, but only from the test's own goroutine, because they report failures with
+// Fatal.
 type Server struct {
 	t        testing.TB
 	config   config
@@ -27,16 +28,16 @@ type Server struct {
 	machines []*machine
 	network  *network
 	clock    clock
-	book     book
+	keyIndex keyIndex
 	faults   faults
 	gate     gate
-	working  sync.WaitGroup // goroutines of the kit, and requests under way
+	working  sync.WaitGroup // this package's goroutines, and requests in progress
 
 	mu     sync.Mutex // guards closed
-	closed bool       // no request begins any more
+	closed bool       // no new request may start
 }
 
-// Option changes what Start starts.
+// Option configures [Start].
 type Option func(*config)
 
 type config struct {
@@ -46,21 +47,24 @@ type config struct {
 	verbose  bool
 }
 
-// Nodes makes a cluster of n nodes, each with its own endpoint. A cluster of three survives the loss of one. It takes a second or
-// two to start, or to fail over; inside a synctest bubble that is virtual time.
+// Nodes starts a cluster of n nodes, each with its own endpoint. A three-node cluster tolerates the
+// loss of one node. Starting or failing over takes a second or two, which is virtual time in a
+// synctest bubble.
 func Nodes(n int) Option { return func(c *config) { c.nodes = n } }
 
-// InMemory lets clients reach the server only through HTTPClient, over connections in memory. Inside a testing/synctest bubble
-// there is no other way: a goroutine that waits for a socket keeps the time of the bubble from passing.
+// InMemory makes the server reachable only through [Server.HTTPClient], over in-memory connections.
+// It is required inside a testing/synctest bubble, where a goroutine that is blocked on a socket
+// would stop virtual time.
 func InMemory() Option { return func(c *config) { c.inMemory = true } }
 
-// APIKey lets the server ask for a key, as --api-key does.
+// APIKey makes the server require an API key, like --api-key.
 func APIKey(key string) Option { return func(c *config) { c.apiKey = key } }
 
-// Verbose writes what the nodes log to the log of the test.
+// Verbose writes the nodes' logs to the test log.
 func Verbose() Option { return func(c *config) { c.verbose = true } }
 
-// Start runs a server until the end of the test, and returns when it serves. If it cannot, it ends the test.
+// Start starts a server that runs until the end of the test, and returns when it is serving. If the
+// server does not start, Start fails the test.
 func Start(t testing.TB, options ...Option) *Server {
 	t.Helper()
 	c := config{nodes: 1}
@@ -79,7 +83,7 @@ func Start(t testing.TB, options ...Option) *Server {
 		log = &testLog{t: t}
 		s.log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	s.book.holds = map[string]map[string]uint64{}
+	s.keyIndex.holds = map[string]map[string]uint64{}
 	s.faults.ended = make(chan struct{})
 	t.Cleanup(func() {
 		s.close()
@@ -91,10 +95,10 @@ func Start(t testing.TB, options ...Option) *Server {
 	return s
 }
 
-// inBubble tells whether this goroutine runs in a synctest bubble, whose clock begins in the year 2000.
+// inBubble reports whether the caller is in a synctest bubble, whose clock starts in the year 2000.
 func inBubble() bool { return time.Now().Year() < 2020 }
 
-// open starts all nodes and waits until a lock can be had from each.
+// open creates and starts all nodes, and waits until they are serving.
 func (s *Server) open() {
 	s.t.Helper()
 	for i := range s.config.nodes {
@@ -108,7 +112,7 @@ func (s *Server) open() {
 	s.bootAll()
 }
 
-// bootAll starts all nodes that do not run.
+// bootAll starts all nodes that are not running.
 func (s *Server) bootAll() {
 	s.t.Helper()
 	errs := make([]error, len(s.machines))
@@ -126,7 +130,7 @@ func (s *Server) bootAll() {
 	}
 }
 
-// close ends everything that Start began, and waits for it.
+// close stops everything that Start started, and waits for it.
 func (s *Server) close() {
 	s.faults.end()
 	if s.client != nil {
@@ -136,7 +140,7 @@ func (s *Server) close() {
 		m.kill()
 	}
 	for _, m := range s.machines {
-		m.doorway.close()
+		m.port.close()
 	}
 	s.gate.open()
 	s.mu.Lock()
@@ -145,7 +149,7 @@ func (s *Server) close() {
 	s.working.Wait()
 }
 
-// begin counts a request among what is working, unless the server is closed.
+// begin registers a request in s.working. It returns false if the server is closed.
 func (s *Server) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,39 +159,40 @@ func (s *Server) begin() bool {
 	return !s.closed
 }
 
-// URL is the address of the first node, such as http://127.0.0.1:41237.
-func (s *Server) URL() string { return s.machines[0].doorway.url }
+// URL returns the address of the first node, such as http://127.0.0.1:41237.
+func (s *Server) URL() string { return s.machines[0].port.url }
 
-// Endpoints are the addresses of all nodes. They stay the same when a node is killed and started again.
+// Endpoints returns the addresses of all nodes. They do not change when a node restarts.
 func (s *Server) Endpoints() []string {
 	var urls []string
 	for _, m := range s.machines {
-		urls = append(urls, m.doorway.url)
+		urls = append(urls, m.port.url)
 	}
 	return urls
 }
 
-// HTTPClient returns a client that reaches the nodes, and nothing else if the server was started with InMemory. It is always the
-// same, and must not be changed; it has no timeout of its own.
+// HTTPClient returns an HTTP client that can reach the nodes and, with [InMemory], nothing else.
+// The client is shared and must not be modified. It has no timeout.
 func (s *Server) HTTPClient() *http.Client { return s.client }
 
-// member returns a node that runs, the leader if there is one, or nil.
+// member returns the leader if there is one, or else any running node, or nil.
 func (s *Server) member() *node.Node {
-	var any *node.Node
+	var running *node.Node
 	for _, m := range s.machines {
 		if n := m.running(); n != nil {
-			if any = n; n.Leads() {
+			if running = n; n.Leads() {
 				return n
 			}
 		}
 	}
-	return any
+	return running
 }
 
-// poll calls done until it returns nil, and ends the test with what it returned last when that takes too long.
+// poll calls done until it returns nil. After clusterTimeout, it fails the test with the last
+// error.
 func (s *Server) poll(what string, done func(ctx context.Context, n *node.Node) error) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), clusterTimeout)
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -202,17 +207,17 @@ func (s *Server) poll(what string, done func(ctx context.Context, n *node.Node) 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			s.t.Fatalf("ddtest: %s: timed out after %v: %v", what, patience, err)
+			s.t.Fatalf("ddtest: %s: timed out after %v: %v", what, clusterTimeout, err)
 		}
 	}
 }
 
 var errNoNode = errors.New("no node is running")
 
-// testLog writes lines to the log of a test until its end.
+// testLog writes lines to the test log until the test ends.
 type testLog struct {
 	mu sync.Mutex // guards t
-	t  testing.TB // nil after the end
+	t  testing.TB // nil once the test has ended
 }
 
 var _ io.Writer = (*testLog)(nil)

@@ -1,16 +1,16 @@
 package fence
 
-// A dialect is how a kind of database says what a fence needs. %s is the table.
+// A dialect holds the SQL statements for one kind of database. In each, %s is the table name.
 type dialect struct {
 	schema string
-	// raise takes resource and token. It puts the greater one of token and what is there into the row of the resource, and locks
-	// the row until the end of the transaction in either case.
+	// raise takes a resource and a fencing token, and stores the token if it is greater than the
+	// stored one. Either way, it locks the resource's row until the transaction ends.
 	raise string
-	// read takes the resource, and returns what raise has left, not what an older snapshot shows.
+	// read takes a resource and returns the token that raise left, not one from an older snapshot.
 	read string
-	// key is the resource as the database compares it: byte by byte.
+	// key converts a resource name to a type that the database compares byte by byte.
 	key func(resource string) any
-	// args are those of raise.
+	// args returns the arguments of raise.
 	args func(key any, token int64) []any
 }
 
@@ -20,9 +20,9 @@ func asBytes(resource string) any { return []byte(resource) }
 func once(key any, token int64) []any  { return []any{key, token} }
 func twice(key any, token int64) []any { return []any{key, token, token} }
 
-// PostgreSQL locks the row even if WHERE refuses the update, and WHERE sees what others have committed meanwhile. A token that is
-// there already is written again: with REPEATABLE READ, only a new version of the row tells a transaction which had to wait that its
-// snapshot is too old.
+// PostgreSQL locks the row even if the WHERE clause prevents the update, and that clause sees
+// concurrent commits. An equal token is written again: under REPEATABLE READ, only a new row
+// version tells a waiting transaction that its snapshot is stale.
 var postgres = dialect{
 	schema: `CREATE TABLE IF NOT EXISTS %s (resource text COLLATE "C" PRIMARY KEY, token bigint NOT NULL)`,
 	raise: `INSERT INTO %s AS f (resource, token) VALUES ($1, $2)
@@ -32,8 +32,9 @@ var postgres = dialect{
 	args: once,
 }
 
-// MySQL and MariaDB compare text without case or trailing spaces, so names are kept as bytes. They count only rows that changed, so the
-// token is read back: a read FOR UPDATE sees the newest version at every isolation level.
+// MySQL and MariaDB ignore case and trailing spaces when they compare text, so names are stored as
+// bytes. They count only changed rows as affected, so the token is read back; FOR UPDATE sees the
+// newest version at every isolation level.
 var mysql = dialect{
 	schema: `CREATE TABLE IF NOT EXISTS %s (resource VARBINARY(512) PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB`,
 	raise: `INSERT INTO %s (resource, token) VALUES (?, ?)
@@ -43,7 +44,7 @@ var mysql = dialect{
 	args: twice,
 }
 
-// In SQLite whoever writes first has the whole database until the end of its transaction.
+// In SQLite, the first write locks the whole database until the transaction ends.
 var sqlite = dialect{
 	schema: `CREATE TABLE IF NOT EXISTS %s (resource TEXT PRIMARY KEY, token INTEGER NOT NULL) WITHOUT ROWID`,
 	raise: `INSERT INTO %s (resource, token) VALUES (?, ?)

@@ -8,11 +8,12 @@ import (
 	"testing"
 )
 
-// Other clients fence with the statements of test/cases/fencing.json: they have to be ours, or two languages would not keep each other out.
+// The other clients use the statements in test/cases/fencing.json. Ours must be identical, so that
+// writers in different languages fence each other.
 func TestSharedStatements(t *testing.T) {
 	data, err := os.ReadFile(filepath.Join("..", "..", "test", "cases", "fencing.json"))
 	if os.IsNotExist(err) {
-		t.Skip("this test needs the whole repository of DoubleDutch")
+		t.Skip("this test needs the complete DoubleDutch repository")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +29,7 @@ func TestSharedStatements(t *testing.T) {
 		for _, pair := range [][2]string{{d.schema, shared.Schema}, {d.raise, shared.Raise}, {d.read, shared.Read}} {
 			ours := strings.ReplaceAll(strings.Join(strings.Fields(pair[0]), " "), "%s", "{table}")
 			if ours != pair[1] {
-				t.Errorf("%s: here it is\n%s\nand in the table\n%s", name, ours, pair[1])
+				t.Errorf("%s: got\n%s\nwant\n%s", name, ours, pair[1])
 			}
 		}
 	}

@@ -1,31 +1,34 @@
-// Package fence keeps late writers out of a SQL database.
+// Package fence protects a SQL database from writers that have lost their lock.
 //
-// A lock alone cannot: its holder may be suspended, lose the lock without noticing, and write when somebody else holds it. So every
-// write says with which fencing token its writer was granted the lock, and the database remembers, in a table of its own, the
-// newest token that it has seen for each resource. Who comes with an older one is refused with [ErrStale]. Because the comparison and the
-// write are one transaction, nothing fits in between:
+// A lock alone cannot do that: its holder may be paused, lose the lock without noticing, and write
+// while another client holds it. With fencing, each write carries the writer's fencing token, and
+// the database stores the highest token that it has seen for each resource in a separate table. A
+// write with a lower token fails with [ErrStale]. The check and the write are one transaction, so
+// nothing can come between them:
 //
 //	err := fence.Tx(ctx, db, "reports", lease.Token(), func(tx *sql.Tx) error {
 //		_, err := tx.ExecContext(ctx, "UPDATE reports SET total = $1 WHERE month = $2", total, month)
 //		return err
 //	})
 //	if errors.Is(err, fence.ErrStale) {
-//		return // somebody else has the lock; nothing was written
+//		return // another client has the lock; nothing was written
 //	}
 //
-// What is guaranteed: when a transaction with a token has been committed, none with an older token for that resource is
-// committed any more, in whatever order they began. Transactions of one resource run one after the other; those of different
-// resources do not see each other.
+// Once a transaction has committed, no transaction with a lower token for the same resource can
+// commit, in whatever order they started. Transactions for one resource are serialized; those for
+// different resources are independent.
 //
-// What is asked in return:
+// This guarantee has three conditions:
 //
-//   - Everybody who writes what the lock protects does it through the fence, under the same name of the resource.
-//   - What a decision is based on is read in the same transaction, too; or the token is made known with [Fence.Advance] before it is
-//     read. A fence knows nothing of a new holder that has not come yet: until then the old one still gets through.
-//   - The lock is exclusive. Of several holders at a time (shared locks, semaphores) only the newest would get through.
+//   - Every writer of the protected data goes through the fence, with the same resource name.
+//   - Data that a decision is based on is read in the same transaction, or after a call to
+//     [Fence.Advance]. Until a new holder has presented its token, the old holder can still write.
+//   - The lock is exclusive. With concurrent holders (shared locks, semaphores), only the newest
+//     could write.
 //
-// [PostgreSQL], [MySQL] (and MariaDB) and [SQLite] are told apart by the Fence; [Tx], [Advance] and [Create] are those of PostgreSQL. The
-// table is made by Create, or by a migration of your own from [Fence.Schema].
+// Choose the database with [PostgreSQL], [MySQL] (which includes MariaDB) or [SQLite]; the
+// functions [Tx], [Advance] and [Create] are shorthands for PostgreSQL. Create the table with
+// Create, or put [Fence.Schema] into your own migration.
 package fence
 
 import (
@@ -35,13 +38,14 @@ import (
 	"fmt"
 )
 
-// ErrStale says that the resource has seen a newer token: somebody else was granted the lock since. Nothing was written.
+// ErrStale means that the resource has seen a higher fencing token, so another client has been
+// granted the lock since. Nothing was written.
 var ErrStale = errors.New("the fencing token is stale")
 
-// StaleError is the error behind ErrStale.
+// StaleError is the concrete error that matches [ErrStale].
 type StaleError struct {
 	Resource string
-	// Token is the one that was refused, Newest the one that the resource has seen.
+	// Token is the rejected fencing token, and Newest the highest that the resource has seen.
 	Token, Newest uint64
 }
 
@@ -52,21 +56,22 @@ func (e *StaleError) Error() string {
 // Is makes errors.Is(err, ErrStale) true.
 func (e *StaleError) Is(target error) bool { return target == ErrStale }
 
-// DB is what begins a transaction: *sql.DB or *sql.Conn.
+// DB starts transactions. *sql.DB and *sql.Conn implement it.
 type DB interface {
 	BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error)
 }
 
-// maxToken is the greatest token that DoubleDutch gives out.
+// maxToken is the highest fencing token that DoubleDutch issues.
 const maxToken = 1<<53 - 1
 
-// Fence says in which table of which kind of database tokens are kept. It can be copied and used by any number of goroutines.
+// Fence identifies the kind of database and the table that stores the fencing tokens. It may be
+// copied, and is safe for concurrent use.
 type Fence struct {
 	dialect *dialect
 	table   string
 }
 
-// The kinds of databases. The table is doubledutch_fence; [Fence.In] names another one.
+// The supported databases. They use the table doubledutch_fence; see [Fence.In] to change it.
 var (
 	PostgreSQL = Fence{&postgres, defaultTable}
 	MySQL      = Fence{&mysql, defaultTable}
@@ -75,17 +80,18 @@ var (
 
 const defaultTable = "doubledutch_fence"
 
-// In returns the Fence that keeps its tokens in another table. The name is put into SQL as it is, with schema and quotes where it needs
-// them; it must not come from outside.
+// In returns a Fence that uses another table. The name is inserted into SQL verbatim, so it must
+// include any schema and quoting, and must not come from untrusted input.
 func (f Fence) In(table string) Fence {
 	f.table = table
 	return f
 }
 
-// Schema returns the statement that creates the table if it is not there.
+// Schema returns the statement that creates the table if it does not exist.
 func (f Fence) Schema() string { return fmt.Sprintf(f.dialect.schema, f.table) }
 
-// Create creates the table if it is not there. Call it before the first transaction, not in one.
+// Create creates the table if it does not exist. Call it before the first transaction, not inside
+// one.
 func (f Fence) Create(ctx context.Context, db *sql.DB) error {
 	if _, err := db.ExecContext(ctx, f.Schema()); err != nil {
 		return fmt.Errorf("fence: create the table: %w", err)
@@ -93,19 +99,20 @@ func (f Fence) Create(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-// Tx runs write in a transaction that is committed only if token is the newest that the resource has seen, or newer. Otherwise the
-// error is a [*StaleError], and write was not called. An error of write comes back as it is. After any error nothing is written, but
-// for one of the commit itself, after which nobody knows.
+// Tx runs write in a transaction, provided that token is at least as high as any that the resource
+// has seen. Otherwise it returns a [*StaleError] without calling write. An error from write is
+// returned unchanged. After an error nothing has been written, except that the outcome of a failed
+// commit is unknown.
 //
-// Other transactions for the resource wait until this one has ended, so write should be brief. Errors of the database, such as one
-// for a deadlock of rows, come wrapped, and say nothing of the token; the same call can be made again. With a token of 0, or one that
-// no server gives out, there is an error.
+// Other transactions for the resource wait for this one, so write should be brief. Database errors,
+// such as a deadlock between rows, are wrapped; they say nothing about the token, and the call can
+// be retried. A token of 0, or above the range that servers issue, is an error.
 func (f Fence) Tx(ctx context.Context, db DB, resource string, token uint64, write func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("fence: begin: %w", err)
 	}
-	defer func() { _ = tx.Rollback() }() // does nothing after the commit
+	defer func() { _ = tx.Rollback() }() // has no effect after the commit
 	if err := f.Take(ctx, tx, resource, token); err != nil {
 		return err
 	}
@@ -118,16 +125,17 @@ func (f Fence) Tx(ctx context.Context, db DB, resource string, token uint64, wri
 	return nil
 }
 
-// Advance makes the token known to the resource without writing anything else, so that older ones are refused from now on. Call it
-// after the grant, before reading what will be decided upon outside of Tx. Errors are those of Tx.
+// Advance stores the token without writing anything else, so that lower tokens are rejected from
+// now on. Call it after acquiring the lock and before reading, outside Tx, any data that a decision
+// depends on. It returns the same errors as Tx.
 func (f Fence) Advance(ctx context.Context, db DB, resource string, token uint64) error {
 	return f.Tx(ctx, db, resource, token, func(*sql.Tx) error { return nil })
 }
 
-// Take is the part of Tx that comes first, for transactions that somebody else begins and ends: it remembers the token, or returns a
-// [*StaleError], after which the transaction must be rolled back. It must come before every other statement whose result matters.
-// Where transactions are serializable or repeatable reads, one that has to wait here may fail with the database's own error for
-// conflicts; then begin it again.
+// Take performs the check of Tx in a transaction that the caller manages. It stores the token or
+// returns a [*StaleError], after which the caller must roll back. Call it before any other
+// statement whose result matters. At the isolation levels REPEATABLE READ and SERIALIZABLE, a
+// transaction that has to wait here may fail with the database's serialization error; retry it.
 func (f Fence) Take(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
 	if token == 0 || token > maxToken {
 		return fmt.Errorf("fence %q: %d is not a valid fencing token", resource, token)
@@ -146,7 +154,7 @@ func (f Fence) Take(ctx context.Context, tx *sql.Tx, resource string, token uint
 	return nil
 }
 
-// newest reads the token that the transaction has locked.
+// newest reads the stored token from the row that the transaction has locked.
 func (f Fence) newest(ctx context.Context, tx *sql.Tx, resource string) (uint64, error) {
 	var newest int64
 	row := tx.QueryRowContext(ctx, fmt.Sprintf(f.dialect.read, f.table), f.dialect.key(resource))
@@ -156,15 +164,15 @@ func (f Fence) newest(ctx context.Context, tx *sql.Tx, resource string) (uint64,
 	return uint64(newest), nil
 }
 
-// Create is [Fence.Create] of PostgreSQL.
+// Create is [Fence.Create] for PostgreSQL.
 func Create(ctx context.Context, db *sql.DB) error { return PostgreSQL.Create(ctx, db) }
 
-// Tx is [Fence.Tx] of PostgreSQL.
+// Tx is [Fence.Tx] for PostgreSQL.
 func Tx(ctx context.Context, db DB, resource string, token uint64, write func(tx *sql.Tx) error) error {
 	return PostgreSQL.Tx(ctx, db, resource, token, write)
 }
 
-// Advance is [Fence.Advance] of PostgreSQL.
+// Advance is [Fence.Advance] for PostgreSQL.
 func Advance(ctx context.Context, db DB, resource string, token uint64) error {
 	return PostgreSQL.Advance(ctx, db, resource, token)
 }

@@ -13,14 +13,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/fence"
 )
 
-// Real databases are asked in test/fencing. Here is shown in which order a database is asked, and what becomes of its errors.
+// These tests check the order of statements and the handling of database errors. test/fencing runs
+// against real databases.
 
-// script is a database that does as it is told, and writes down what it is asked.
+// script is a fake database that records its statements and can fail at a given step.
 type script struct {
-	newest int64  // what the fence remembers
+	newest int64  // the stored fencing token
 	fail   string // the step that fails
 	steps  []string
-	keys   []any // how the resource was given
+	keys   []any // the resource arguments, as the driver received them
 }
 
 var errScript = errors.New("the database has failed")
@@ -75,7 +76,7 @@ func (r *row) Next(dest []driver.Value) error {
 func (s *script) want(t *testing.T, steps string) {
 	t.Helper()
 	if got := strings.Join(s.steps, " "); got != steps {
-		t.Errorf("the database was asked to %s, want %s", got, steps)
+		t.Errorf("got the steps %q, want %q", got, steps)
 	}
 }
 
@@ -110,7 +111,7 @@ func TestTxWithAStaleToken(t *testing.T) {
 	s.want(t, "begin raise read rollback")
 }
 
-func TestFailuresOfTheDatabase(t *testing.T) {
+func TestDatabaseErrorsRollBack(t *testing.T) {
 	for fail, steps := range map[string]string{
 		"begin":  "begin",
 		"raise":  "begin raise rollback",
@@ -167,7 +168,7 @@ func TestTables(t *testing.T) {
 	s.want(t, "CREATE")
 }
 
-func TestNoTokens(t *testing.T) {
+func TestInvalidTokensAreRejected(t *testing.T) {
 	for _, token := range []uint64{0, 1 << 53, 1 << 63} {
 		s := &script{}
 		err := fence.Advance(t.Context(), open(t, s), "r", token)
@@ -175,7 +176,7 @@ func TestNoTokens(t *testing.T) {
 			t.Errorf("%d: %v", token, err)
 		}
 		if slices.Contains(s.steps, "raise") {
-			t.Errorf("%d was remembered", token)
+			t.Errorf("the invalid token %d was stored", token)
 		}
 	}
 }

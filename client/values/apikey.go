@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// MaxAPIKey is the length of the longest API key, in bytes. It has to fit into a header.
+// MaxAPIKey is the maximum length of an API key, in bytes, so that it fits in an HTTP header.
 const MaxAPIKey = 4096
 
-// APIKey reads an API key: visible ASCII characters without blanks. Blanks and line ends around it do not count, nor do quotes. An
-// empty text is no key and no error.
+// APIKey parses an API key: printable ASCII without spaces. Surrounding whitespace and quotes are
+// removed. Empty text means no key, and is not an error.
 func APIKey(text string) (string, error) {
 	key := Unquote(text)
 	switch {
@@ -24,7 +24,7 @@ func APIKey(text string) (string, error) {
 	return key, nil
 }
 
-// ReadAPIKey reads an API key from a file, which must hold one.
+// ReadAPIKey reads an API key from a file. An empty file is an error.
 func ReadAPIKey(path string) (string, error) {
 	text, err := ReadText(path)
 	if err != nil {

@@ -18,11 +18,11 @@ import (
 	"unicode/utf8"
 )
 
-// One case of a table in test/cases.
-type shared struct {
+// testCase is one case of a table in test/cases.
+type testCase struct {
 	Input    string
-	Hex      string // of an input that is not UTF-8
-	File     string // a text, in Encoding
+	Hex      string // the input, if it is not valid UTF-8
+	File     string // file content, to be encoded in Encoding
 	Encoding string
 	Server   string
 	Env      map[string]string
@@ -30,24 +30,24 @@ type shared struct {
 	Refused  string
 }
 
-// table reads a table into cases, and the rest of it into more.
-func table(t *testing.T, name string, more any) []shared {
+// table returns the cases of a table, and decodes its other fields into more.
+func table(t *testing.T, name string, more any) []testCase {
 	t.Helper()
 	dir := filepath.Join("..", "..", "test", "cases")
 	if _, err := os.Stat(dir); err != nil {
-		t.Skip("this test needs the whole repository of DoubleDutch")
+		t.Skip("this test needs the complete DoubleDutch repository")
 	}
 	data, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var file struct{ Cases []shared }
+	var file struct{ Cases []testCase }
 	if err := errors.Join(json.Unmarshal(data, &file), json.Unmarshal(data, more)); err != nil {
 		t.Fatal(err)
 	}
 	for i, c := range file.Cases {
 		if (c.Want == nil) == (c.Refused == "") {
-			t.Fatalf("case %d of %s wants nothing, or two things", i+1, name)
+			t.Fatalf("case %d of %s must have exactly one of want and refused", i+1, name)
 		}
 		if c.Hex != "" {
 			b, err := hex.DecodeString(c.Hex)
@@ -63,13 +63,13 @@ func table(t *testing.T, name string, more any) []shared {
 	return file.Cases
 }
 
-// check holds what came of an input against its case.
-func check[T any](t *testing.T, c shared, got T, err error) {
+// check compares a parser's result with the expectation of its case.
+func check[T any](t *testing.T, c testCase, got T, err error) {
 	t.Helper()
 	input := c.Input + c.File
 	if c.Refused != "" {
 		if err == nil {
-			t.Errorf("%.100q was read as %+v and should be refused: %s", input, got, c.Refused)
+			t.Errorf("%.100q: got %+v, want an error (%s)", input, got, c.Refused)
 		} else if strings.ContainsAny(err.Error(), "\n\r") {
 			t.Errorf("%.100q: the message has several lines: %q", input, err)
 		}
@@ -88,7 +88,7 @@ func TestServers(t *testing.T) {
 	for _, c := range table(t, "addresses.json", &struct{}{}) {
 		got, err := Servers(c.Input)
 		check(t, c, got, err)
-		for _, server := range got { // what was read reads the same again
+		for _, server := range got { // parsing is idempotent
 			again, err := Servers(server)
 			if err != nil || len(again) != 1 || again[0] != server {
 				t.Errorf("%q became %q, %v", server, again, err)
@@ -102,9 +102,9 @@ func TestAPIKey(t *testing.T) {
 		got, err := APIKey(c.Input)
 		check(t, c, got, err)
 		if err != nil && c.Input != "" && strings.Contains(err.Error(), c.Input) {
-			t.Errorf("the message repeats the key: %v", err)
+			t.Errorf("the message contains the key: %v", err)
 		}
-		// The same from a file.
+		// The same key in a file gives the same result.
 		path := filepath.Join(t.TempDir(), "key")
 		if err := os.WriteFile(path, []byte(c.Input), 0o600); err != nil {
 			t.Fatal(err)
@@ -141,7 +141,7 @@ func TestPath(t *testing.T) {
 		got, err := Path(c.Input)
 		check(t, c, got, err)
 	}
-	// What is there under the name that was given is meant.
+	// A path that exists as written is not expanded.
 	if err := os.Mkdir("$HOME", 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestPath(t *testing.T) {
 	}
 }
 
-// encode writes a text as a program does that uses this encoding.
+// encode returns text in the given encoding.
 func encode(t *testing.T, text, encoding string) []byte {
 	t.Helper()
 	var b []byte
@@ -171,7 +171,7 @@ func encode(t *testing.T, text, encoding string) []byte {
 			b = binary.LittleEndian.AppendUint32(b, uint32(r))
 		}
 	default:
-		t.Fatalf("what is %s?", encoding)
+		t.Fatalf("unknown encoding %s", encoding)
 	}
 	return b
 }
@@ -213,7 +213,8 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// The standard library looks at the variables once for each process, so that each case needs one of its own.
+// The standard library reads the proxy variables once per process, so each case runs in a process
+// of its own.
 func TestProxies(t *testing.T) {
 	if server := os.Getenv("PROXY_FOR"); server != "" {
 		r, err := http.NewRequest(http.MethodGet, server, http.NoBody)
@@ -233,7 +234,8 @@ func TestProxies(t *testing.T) {
 	}
 	for _, c := range table(t, "proxies.json", &struct{}{}) {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestProxies$")
-		cmd.Env = []string{"PROXY_FOR=" + c.Server, "GORACE=atexit_sleep_ms=0"} // or each would linger for a second under the race detector
+		// otherwise each process lingers for a second under the race detector
+		cmd.Env = []string{"PROXY_FOR=" + c.Server, "GORACE=atexit_sleep_ms=0"}
 		for name, value := range c.Env {
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}
@@ -269,10 +271,10 @@ func FuzzPEM(f *testing.F) {
 		blocks, err := PEM(data)
 		text, textErr := Text(data)
 		if textErr == nil && !utf8.ValidString(text) {
-			t.Errorf("%q is no text", text)
+			t.Errorf("%q is not valid UTF-8", text)
 		}
-		if err == nil && len(blocks) != len(pemEdge.FindAllString(text, -1))/2 {
-			t.Errorf("%q has other blocks than %d", text, len(blocks))
+		if err == nil && len(blocks) != len(pemBoundary.FindAllString(text, -1))/2 {
+			t.Errorf("%q: got %d blocks, which does not match its boundaries", text, len(blocks))
 		}
 	})
 }

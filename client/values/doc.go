@@ -1,6 +1,8 @@
-// Package values reads what people type and save: the addresses of servers, API keys, names, durations, paths, and files with text or
-// certificates. The command line, the server and the client all read them here, so that one text means one thing everywhere. The
-// tables in test/cases say what is read and what is refused; the clients in other languages are held against the same tables.
+// Package values parses user input: server addresses, API keys, lock names, durations, paths, and
+// text or PEM files. The command line, the server and the Go client all use it, so that the same
+// input means the same everywhere. The tables in test/cases specify what is accepted and rejected,
+// and the clients in other languages are tested against the same tables.
 //
-// Errors say what is wrong and how to write it instead. They never repeat a secret. Every function is safe for concurrent use.
+// Errors say what is wrong and how to fix it, and never include a secret. All functions are safe
+// for concurrent use.
 package values

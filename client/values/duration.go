@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// units are the words for units of time.
+// units maps the accepted unit names to their lengths.
 var units = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond, "ms": time.Millisecond,
 	"s": time.Second, "sec": time.Second, "second": time.Second, "seconds": time.Second,
@@ -18,7 +18,7 @@ var units = map[string]time.Duration{
 	"w": 7 * day, "week": 7 * day, "weeks": 7 * day,
 }
 
-// day is 24 hours, also when the clocks change.
+// day is always 24 hours, regardless of daylight saving time.
 const day = 24 * time.Hour
 
 var (
@@ -26,7 +26,8 @@ var (
 	durationPart = regexp.MustCompile(`([0-9]*\.?[0-9]+) *([a-zµμ]+)`)
 )
 
-// Duration reads 30s, 1.5h, 1h30m, 2d, 1w or, in seconds, a bare number. It is never negative.
+// Duration parses a non-negative duration such as 30s, 1.5h, 1h30m, 2d or 1w. A bare number means
+// seconds.
 func Duration(text string) (time.Duration, error) {
 	wrong := fmt.Errorf("%.100q is not a duration; use a value such as 30s, 5m or 2d, or a number of seconds", text)
 	trimmed := Unquote(text)

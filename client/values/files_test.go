@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// newPair returns a certificate and its key in PEM form.
+// newPair returns a certificate and its private key in PEM format.
 func newPair(t *testing.T) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

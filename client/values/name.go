@@ -9,11 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// MaxName is the length of the longest name of a lock or a task, in bytes.
+// MaxName is the maximum length of a lock or task name, in bytes.
 const MaxName = 512
 
-// CheckName returns what is wrong with the name of a lock or a task, or nil. A name is 1 to 512 bytes of UTF-8 without control
-// characters. It counts as it is, with every blank, comma and capital letter.
+// CheckName validates the name of a lock or task. A name is 1 to 512 bytes of UTF-8 without control
+// characters. Names are not normalized: spaces, commas and case are significant.
 func CheckName(name string) error {
 	switch {
 	case name == "":
@@ -32,8 +32,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Names reads what a command line takes for one lock or several: names with commas between them. A blank beside a comma is refused,
-// since it may stand in one name with a comma or between two names.
+// Names parses a comma-separated list of lock names from the command line. A space next to a comma
+// is rejected as ambiguous: it could be part of a single name, or separate two names.
 func Names(text string) ([]string, error) {
 	names := strings.Split(text, ",")
 	for i, name := range names {

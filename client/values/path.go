@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// pathVariable is a variable as shells write it.
+// pathVariable matches $NAME and ${NAME}.
 var pathVariable = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*))`)
 
-// Path reads the name of a file or directory where no shell does: ~/ at its beginning is the home directory, $NAME and ${NAME} are
-// variables of the environment, and quotes around the whole do not count. What exists under the very name that was given is meant
-// by it. An empty text stays empty.
+// Path expands a path that no shell has processed: a leading ~/ becomes the home directory, $NAME
+// and ${NAME} become the values of environment variables, and surrounding quotes are removed. A
+// path that exists exactly as written is returned unchanged, and so is an empty one.
 func Path(text string) (string, error) {
 	if _, err := os.Lstat(text); err == nil || text == "" {
 		return text, nil

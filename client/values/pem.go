@@ -11,12 +11,12 @@ import (
 	"strings"
 )
 
-// pemEdge is the first or the last line of a block.
-var pemEdge = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
+// pemBoundary matches the first or last line of a PEM block.
+var pemBoundary = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
 
-// PEM returns the blocks of a PEM file however it was saved: in any encoding that Text reads, with any line ends, indented, or with
-// blocks that were glued together without a line end between them. What stands between the blocks does not count. A block that cannot
-// be read is an error, and never left out.
+// PEM returns the blocks of a PEM file. It accepts every encoding that [Text] does, any line
+// endings, indentation, and blocks that were concatenated without a newline. Text between blocks is
+// ignored. A malformed block is an error; it is never skipped.
 func PEM(data []byte) ([]*pem.Block, error) {
 	if bytes.HasPrefix(data, []byte{0x30, 0x82}) {
 		return nil, errors.New("the file is in DER format, not PEM; convert it with: openssl x509 -inform der -in FILE -out FILE.pem")
@@ -28,10 +28,10 @@ func PEM(data []byte) ([]*pem.Block, error) {
 	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
 	var blocks []*pem.Block
 	var block strings.Builder
-	number, begun := 0, 0 // lines
+	number, begun := 0, 0 // the current line, and the first line of the open block
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
-		for _, piece := range splitEdges(strings.Trim(line, blanks+bom)) {
+		for _, piece := range splitBoundaries(strings.Trim(line, blanks+bom)) {
 			begins, ends := strings.HasPrefix(piece, "-----BEGIN "), strings.HasPrefix(piece, "-----END ")
 			if begins == (begun > 0) && (begins || ends) {
 				return nil, fmt.Errorf("the PEM block at line %d is incomplete", max(begun, number))
@@ -59,12 +59,12 @@ func PEM(data []byte) ([]*pem.Block, error) {
 	return blocks, nil
 }
 
-// ReadPEM reads a file as PEM does. Errors name the file.
+// ReadPEM applies [PEM] to a file. Errors include the path.
 func ReadPEM(path string) ([]*pem.Block, error) { return readAs(path, PEM) }
 
-// splitEdges makes lines of their own of the edges of blocks in a line.
-func splitEdges(line string) []string {
-	edges := pemEdge.FindAllStringIndex(line, -1)
+// splitBoundaries splits a line so that each PEM boundary is a piece of its own.
+func splitBoundaries(line string) []string {
+	edges := pemBoundary.FindAllStringIndex(line, -1)
 	if edges == nil {
 		return []string{line}
 	}
@@ -84,7 +84,7 @@ func splitEdges(line string) []string {
 	return pieces
 }
 
-// certificateBlocks returns the blocks with certificates, of which there must be one at least. Keys and the like are left out.
+// certificateBlocks returns the certificate blocks, of which there must be at least one.
 func certificateBlocks(data []byte) ([]*pem.Block, error) {
 	blocks, err := PEM(data)
 	if err != nil {
@@ -105,8 +105,8 @@ func certificateBlocks(data []byte) ([]*pem.Block, error) {
 	return certificates, nil
 }
 
-// Certificates returns the certificates in a PEM file, of which there must be one at least. Keys and other blocks are left out; a
-// certificate that cannot be read is an error.
+// Certificates returns the certificates in PEM data, of which there must be at least one. Other
+// blocks, such as keys, are ignored. A certificate that cannot be parsed is an error.
 func Certificates(data []byte) ([]*x509.Certificate, error) {
 	blocks, err := certificateBlocks(data)
 	if err != nil {
@@ -121,10 +121,10 @@ func Certificates(data []byte) ([]*x509.Certificate, error) {
 	return certificates, nil
 }
 
-// ReadCertificates reads a file as Certificates does. Errors name the file.
+// ReadCertificates applies [Certificates] to a file. Errors include the path.
 func ReadCertificates(path string) ([]*x509.Certificate, error) { return readAs(path, Certificates) }
 
-// ReadCertPool returns the certificates of a file as those to trust. Errors name the file.
+// ReadCertPool returns a pool of the CA certificates in a file. Errors include the path.
 func ReadCertPool(path string) (*x509.CertPool, error) {
 	certificates, err := ReadCertificates(path)
 	if err != nil {
@@ -137,8 +137,9 @@ func ReadCertPool(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// ReadKeyPair reads a certificate with its chain, and its private key, from two PEM files, which may be the same one. It does what
-// tls.LoadX509KeyPair does, for files however they were saved. Errors name the file at fault.
+// ReadKeyPair reads a certificate chain and its private key from two PEM files, which may be the
+// same. It is like tls.LoadX509KeyPair, but as tolerant as [PEM]. Errors include the path of the
+// file at fault.
 func ReadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 	blocks, err := readAs(certPath, certificateBlocks)
 	if err != nil {
@@ -146,7 +147,7 @@ func ReadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 	}
 	var chain bytes.Buffer
 	for _, block := range blocks {
-		_ = pem.Encode(&chain, block) // a buffer takes everything
+		_ = pem.Encode(&chain, block) // writing to a buffer cannot fail
 	}
 	key, err := readPrivateKey(keyPath)
 	if err != nil {

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// DefaultServer is where a server listens unless it is told otherwise.
+	// DefaultServer is the address on which a server listens by default.
 	DefaultServer = "http://127.0.0.1:7333"
-	// defaultPort is that of an address without a scheme.
+	// defaultPort is the port of an address that has neither a scheme nor a port.
 	defaultPort = 7333
 )
 
-// Servers reads the address of a server, or the addresses of all nodes of a cluster with commas between them. Blanks and line ends
-// around an address do not count, nor do quotes around the whole. There is at least one address if there is no error. Each has the
-// form scheme://host[:port][/path], without the port if it is that of the scheme, and without a slash at the end.
+// Servers parses a comma-separated list of server addresses, ignoring whitespace around each
+// address and quotes around the list. On success there is at least one result. Each is normalized
+// to scheme://host[:port][/path], without the scheme's default port and without a trailing slash.
 func Servers(text string) ([]string, error) {
 	var servers []string
 	for part := range strings.SplitSeq(Unquote(text), ",") {
@@ -46,8 +46,8 @@ func SameServer(a, b string) bool {
 
 var loopbackHost = regexp.MustCompile(`^(https?://)(?:127\.0\.0\.1|\[::1\])([:/]|$)`)
 
-// readServer reads one address. With a scheme it is a URL like any other, so without a port it means port 80 or 443. Without a
-// scheme it is a host that runs a server, with or without a port.
+// readServer parses one address. With a scheme it is an ordinary URL, whose port defaults to 80 or
+// 443. Without a scheme it is a host name, whose port defaults to 7333.
 func readServer(text string) (string, error) {
 	if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", errors.New("it contains spaces or non-ASCII characters; separate addresses with commas, and use the xn-- form of international host names")
@@ -87,11 +87,11 @@ func readServer(text string) (string, error) {
 	if path = strings.TrimRight(path, "/"); path != "" {
 		server += "/" + path
 	}
-	_, err = url.Parse(server) // wants whole percent escapes in the path
+	_, err = url.Parse(server) // rejects incomplete percent escapes in the path
 	return server, err
 }
 
-// splitPort takes the port off an authority; 0 if there is none.
+// splitPort splits host[:port]. The port is 0 if there is none.
 func splitPort(authority string) (host string, port int, err error) {
 	colon := strings.LastIndexByte(authority, ':')
 	if colon < strings.LastIndexByte(authority, ']') || colon < 0 {
@@ -106,14 +106,14 @@ func splitPort(authority string) (host string, port int, err error) {
 		return "", 0, errors.New("the port must be a number from 1 to 65535")
 	}
 	if host == "" {
-		host = "127.0.0.1" // :7333, as people write it where a server listens
+		host = "127.0.0.1" // ":7333", as in a listen address
 	}
 	return host, port, nil
 }
 
 var errHost = errors.New("the host name is invalid; use an address such as " + DefaultServer)
 
-// readHost reads a host name or an IP address and returns its usual form.
+// readHost validates and normalizes a host name or IP address.
 func readHost(host string) (string, error) {
 	if inner, ok := strings.CutPrefix(host, "["); ok {
 		inner, closed := strings.CutSuffix(inner, "]")
@@ -133,7 +133,8 @@ func readHost(host string) (string, error) {
 	if len(host) > 254 {
 		return "", errHost
 	}
-	// Systems read 38663 or 127.1 as addresses, each in its own way. They are typed by mistake, and must not be asked.
+	// Resolvers interpret hosts such as 38663 or 127.1 as IP addresses, each in its own way. These
+	// are typos, so they must not be contacted.
 	last := labels[len(labels)-1]
 	if strings.Trim(last, "0123456789") == "" || strings.HasPrefix(last, "0x") {
 		if ip, err := netip.ParseAddr(host); err != nil || !ip.Is4() {

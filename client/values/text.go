@@ -12,22 +12,24 @@ import (
 	"unicode/utf8"
 )
 
-// MaxFile is the size of the largest file that is read, in bytes. The largest bundles of certificates have less than a tenth of it.
+// MaxFile is the size limit for files, in bytes. The largest CA bundles are less than a tenth of
+// it.
 const MaxFile = 8 << 20
 
-// bom is the byte-order mark that some programs write at the beginning of a text.
+// bom is the byte-order mark that some editors write at the start of a file.
 const bom = "\ufeff"
 
-// blanks are what Trim takes away. Only these: every language has another idea of what else is blank.
+// blanks are the characters that Trim removes. The set is explicit because languages disagree about
+// what else counts as whitespace.
 const blanks = " \t\r\n"
 
-// Trim takes blanks, line ends and a byte-order mark from the ends of a text.
+// Trim removes surrounding spaces, tabs and newlines, and a leading byte-order mark.
 func Trim(text string) string {
 	return strings.Trim(strings.TrimPrefix(strings.Trim(text, blanks), bom), blanks)
 }
 
-// Unquote is Trim, and takes one pair of quotes away that stands around the whole text: files with variables have them, and not
-// everything that reads such files takes them off.
+// Unquote is like [Trim], and also removes one pair of surrounding quotes. Environment files often
+// have them, and not every tool that reads such files strips them.
 func Unquote(text string) string {
 	text = Trim(text)
 	if n := len(text); n >= 2 && text[0] == text[n-1] && (text[0] == '"' || text[0] == '\'') {
@@ -36,8 +38,8 @@ func Unquote(text string) string {
 	return text
 }
 
-// Text decodes the content of a text file: UTF-8 or UTF-16, with or without a byte-order mark, which is not part of the result. Line
-// ends stay as they are. Anything else is an error that says what it is.
+// Text decodes the content of a text file in UTF-8 or UTF-16, and removes any byte-order mark. Line
+// endings are preserved. Any other encoding is an error that names the problem.
 func Text(data []byte) (string, error) {
 	var order binary.ByteOrder
 	switch {
@@ -48,7 +50,7 @@ func Text(data []byte) (string, error) {
 	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
 		data, order = data[2:], binary.BigEndian
 	case len(data) >= 2 && data[0] != 0 && data[1] == 0:
-		order = binary.LittleEndian // without a mark, but no text in UTF-8 has a zero byte
+		order = binary.LittleEndian // no byte-order mark, but UTF-8 text never contains a NUL byte
 	case len(data) >= 2 && data[0] == 0 && data[1] != 0:
 		order = binary.BigEndian
 	}
@@ -65,7 +67,7 @@ func Text(data []byte) (string, error) {
 	return string(data), nil
 }
 
-// invalidUTF8 returns where data stops being UTF-8, or -1.
+// invalidUTF8 returns the offset of the first invalid UTF-8 sequence, or -1.
 func invalidUTF8(data []byte) int {
 	for at := 0; at < len(data); {
 		r, size := utf8.DecodeRune(data[at:])
@@ -78,9 +80,9 @@ func invalidUTF8(data []byte) int {
 }
 
 func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
-	errDamaged := errors.New("the file looks like UTF-16 but is corrupt; save it as UTF-8")
+	errCorrupt := errors.New("the file looks like UTF-16 but is corrupt; save it as UTF-8")
 	if len(data)%2 != 0 {
-		return "", errDamaged
+		return "", errCorrupt
 	}
 	units := make([]uint16, len(data)/2)
 	for i := range units {
@@ -88,15 +90,15 @@ func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
 	}
 	text := string(utf16.Decode(units))
 	if strings.ContainsRune(text, utf8.RuneError) || strings.ContainsRune(text, 0) {
-		return "", errDamaged
+		return "", errCorrupt
 	}
 	return text, nil
 }
 
-// ReadText reads a text file as Text does. Errors name the file.
+// ReadText applies [Text] to a file. Errors include the path.
 func ReadText(path string) (string, error) { return readAs(path, Text) }
 
-// readAs reads a file with parse. Errors name the file.
+// readAs reads a file and parses its content. Errors include the path.
 func readAs[T any](path string, parse func(data []byte) (T, error)) (T, error) {
 	data, err := readFile(path)
 	if err != nil {

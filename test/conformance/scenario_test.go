@@ -99,7 +99,8 @@ func (s scenario) instance(number int, form, each string) scenario {
 }
 
 // inForm rewrites a step that is about a single lock. In the form "names", a twin of the lock joins
-// each acquire, and receives the same limits and checks. In the form "any", the lock is a pool of one.
+// each acquire, and receives the same limits and checks. In the form "any", the lock is a pool of
+// one.
 func inForm(step request, form string) []request {
 	lock, isAcquire := step["lock"].(string)
 	switch {
@@ -119,7 +120,8 @@ func inForm(step request, form string) []request {
 var notInClients = map[string]string{"poll": "the clients choose their long-polling interval themselves"}
 
 // Every acquire field of the OpenAPI document must occur in a scenario, in each form that has it.
-// Because drivers fail on fields that they do not know, no client can then lack an option unnoticed.
+// Because drivers fail on fields that they do not know, no client can then lack an option
+// unnoticed.
 func TestScenariosCoverAcquireSchema(t *testing.T) {
 	used := map[string]bool{}
 	for _, s := range loadScenarios(t) {

@@ -15,24 +15,24 @@ import (
 
 // noResponseError explains why an endpoint did not respond. It deliberately has no Unwrap, so that
 // a network timeout is not mistaken for the end of the caller's context.
-type noAnswerError struct {
+type noResponseError struct {
 	text string
 	// unsent means that the endpoint certainly did not receive the request.
 	unsent bool
 	// permanent means that the address or the certificate is wrong, so a retry would fail too.
-	hopeless bool
+	permanent bool
 	// untrusted means that the server's certificate failed verification.
 	untrusted bool
 }
 
-func (e *noAnswerError) Error() string { return e.text }
+func (e *noResponseError) Error() string { return e.text }
 
 // errTimeout is the cause when the client gives up on an attempt that took too long.
-var errNoAnswer = errors.New("timed out waiting for a response")
+var errTimeout = errors.New("timed out waiting for a response")
 
 // explain turns a transport error into a message that names the endpoint and the fix. It omits the
 // request path, which can contain a session ID, a secret.
-func explain(base string, err error) *noAnswerError {
+func explain(base string, err error) *noResponseError {
 	var u *url.Error
 	if errors.As(err, &u) {
 		err = u.Err
@@ -41,30 +41,30 @@ func explain(base string, err error) *noAnswerError {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
 	switch {
-	case errors.Is(err, errNoAnswer), errors.Is(err, context.DeadlineExceeded):
-		return &noAnswerError{text: "timed out waiting for a response from " + base}
+	case errors.Is(err, errTimeout), errors.Is(err, context.DeadlineExceeded):
+		return &noResponseError{text: "timed out waiting for a response from " + base}
 	case errors.As(err, &certificate):
-		return &noAnswerError{
+		return &noResponseError{
 			text:   fmt.Sprintf("cannot verify the TLS certificate of %s: %v", base, certificate.Err),
-			unsent: true, hopeless: true, untrusted: true,
+			unsent: true, permanent: true, untrusted: true,
 		}
 	case errors.Is(err, http.ErrSchemeMismatch):
 		plain := "http://" + strings.TrimPrefix(base, "https://")
-		return &noAnswerError{text: "the server does not speak HTTPS; use " + plain, unsent: true, hopeless: true}
-	case strings.Contains(err.Error(), tlsAnswer):
-		return &noAnswerError{text: speaksTLS(base), unsent: true, hopeless: true}
+		return &noResponseError{text: "the server does not speak HTTPS; use " + plain, unsent: true, permanent: true}
+	case strings.Contains(err.Error(), tlsAlert):
+		return &noResponseError{text: speaksTLS(base), unsent: true, permanent: true}
 	case errors.Is(err, errHTTP2Only), strings.Contains(err.Error(), http2Response):
-		return &noAnswerError{text: base + " speaks only HTTP/2; enable HTTP/1.1 there, or use https", unsent: true, hopeless: true}
+		return &noResponseError{text: base + " speaks only HTTP/2; enable HTTP/1.1 there, or use https", unsent: true, permanent: true}
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return &noAnswerError{text: "cannot reach " + base + ": is the server running?", unsent: true}
+		return &noResponseError{text: "cannot reach " + base + ": is the server running?", unsent: true}
 	case errors.As(err, &dns), errors.As(err, &op) && op.Op == "dial":
-		return &noAnswerError{text: fmt.Sprintf("cannot reach %s: %v", base, err), unsent: true}
+		return &noResponseError{text: fmt.Sprintf("cannot reach %s: %v", base, err), unsent: true}
 	}
-	return &noAnswerError{text: fmt.Sprintf("lost the connection to %s: %v", base, err)}
+	return &noResponseError{text: fmt.Sprintf("lost the connection to %s: %v", base, err)}
 }
 
 // tlsAlert is part of the error from net/http when a server responds with a TLS alert.
-const tlsAnswer = `malformed HTTP response "\x15\x03`
+const tlsAlert = `malformed HTTP response "\x15\x03`
 
 // http2Response is part of the error from net/http when a server responds with an HTTP/2 frame.
 const http2Response = `malformed HTTP response "\x00\x00`
@@ -77,9 +77,9 @@ func speaksTLS(base string) string {
 }
 
 // endpointErrors combines the failures of several endpoints into one message, without duplicates.
-type troubles []error
+type endpointErrors []error
 
-func (t troubles) Error() string {
+func (t endpointErrors) Error() string {
 	var all []string
 	for _, err := range t {
 		if text := err.Error(); !slices.Contains(all, text) {
@@ -90,4 +90,4 @@ func (t troubles) Error() string {
 }
 
 // Unwrap supports errors.Is and errors.As.
-func (t troubles) Unwrap() []error { return t }
+func (t endpointErrors) Unwrap() []error { return t }

@@ -13,19 +13,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// A Holder is one who holds a lock, or has the claim on a task.
+// A Holder is a client that holds a lock.
 type Holder struct {
 	// Token is the fencing token.
 	Token uint64
-	// Owner and Metadata are what the holder said of itself.
+	// Owner and Metadata are the values that the client sent.
 	Owner, Metadata string
-	// Shared says that others may hold the lock at the same time.
+	// Shared reports whether the lock is held in shared mode.
 	Shared bool
-	// ExpiresIn is how long the hold lasts if it is not renewed.
+	// ExpiresIn is how long the lease lasts without a renewal.
 	ExpiresIn time.Duration
 }
 
-// Holders returns who holds the lock now, the oldest first; nobody if it is free.
+// Holders returns the current holders of the lock, oldest first.
 func (s *Server) Holders(name string) []Holder {
 	s.t.Helper()
 	var all []Holder
@@ -39,7 +39,7 @@ func (s *Server) Holders(name string) []Holder {
 	return all
 }
 
-// Waiters returns how many wait for the lock.
+// Waiters returns the number of clients waiting for the lock.
 func (s *Server) Waiters(name string) (n int) {
 	s.t.Helper()
 	s.read("inspect lock "+name, func(t *locktable.Table, _ locktable.Time) {
@@ -49,7 +49,8 @@ func (s *Server) Waiters(name string) (n int) {
 	return n
 }
 
-// AwaitWaiters returns when at least n wait for the lock. After 30 seconds it ends the test.
+// AwaitWaiters blocks until at least n clients are waiting for the lock. It fails the test after 30
+// seconds.
 func (s *Server) AwaitWaiters(name string, n int) {
 	s.t.Helper()
 	s.poll(fmt.Sprintf("%d waiters of %s", n, name), func(ctx context.Context, m *node.Node) error {
@@ -65,13 +66,13 @@ func (s *Server) AwaitWaiters(name string, n int) {
 	})
 }
 
-// Expire lets the leases of all present holders of the lock expire, at once, and returns when they have: their keys hold nothing
-// any more, as if they had not been renewed in time, and who waited first has the lock. A holder that took the lock in a session
-// loses the session, with all that is in it. Nobody is told: a holder finds out when it asks. Expire ends the test if nobody
-// holds the lock.
+// Expire immediately expires the leases of all current holders of the lock, as if they had not been
+// renewed in time, and the first waiter is granted the lock. A holder that acquired the lock in a
+// session loses the whole session. Holders are not notified; they find out with their next request.
+// Expire fails the test if the lock is not held.
 func (s *Server) Expire(name string) {
 	s.t.Helper()
-	s.expire("lock "+name, lockPlace(name), func(t *locktable.Table) []uint64 {
+	s.expire("lock "+name, lockID(name), func(t *locktable.Table) []uint64 {
 		l, _ := t.Lock(name, math.MaxInt)
 		return tokensOf(l.Holders)
 	}, func(key string) *command.Command {
@@ -79,10 +80,10 @@ func (s *Server) Expire(name string) {
 	})
 }
 
-// ExpireTask lets the claim on the task expire, at once, as Expire does with a lock.
+// ExpireTask immediately expires the claim on a task, like [Server.Expire].
 func (s *Server) ExpireTask(name string) {
 	s.t.Helper()
-	s.expire("task "+name, taskPlace(name), func(t *locktable.Table) []uint64 {
+	s.expire("task "+name, taskID(name), func(t *locktable.Table) []uint64 {
 		i, _ := t.Task(name)
 		if i.Status != locktable.TaskRunning {
 			return nil
@@ -93,8 +94,8 @@ func (s *Server) ExpireTask(name string) {
 	})
 }
 
-// expire gives the holds that there are the shortest possible lifetime, until they are gone.
-func (s *Server) expire(what, place string, holders func(*locktable.Table) []uint64, shorten func(key string) *command.Command) {
+// expire renews the current leases with the minimum TTL, repeatedly until they have expired.
+func (s *Server) expire(what, id string, holders func(*locktable.Table) []uint64, shorten func(key string) *command.Command) {
 	s.t.Helper()
 	var tokens []uint64
 	s.read("expire the "+what, func(t *locktable.Table, _ locktable.Time) { tokens = holders(t) })
@@ -103,12 +104,12 @@ func (s *Server) expire(what, place string, holders func(*locktable.Table) []uin
 	}
 	newest := slices.Max(tokens)
 	s.poll("expire the "+what, func(ctx context.Context, n *node.Node) error {
-		for _, key := range s.book.keys(place, newest) {
+		for _, key := range s.keyIndex.keys(id, newest) {
 			if _, err := n.Propose(ctx, shorten(key)); err != nil {
 				return err
 			}
 		}
-		time.Sleep(2 * locktable.MinTTL) // the lifetime that they have now
+		time.Sleep(2 * locktable.MinTTL) // let the new TTL pass
 		if err := s.touch(ctx, n); err != nil {
 			return err
 		}
@@ -128,8 +129,8 @@ func tokensOf(holders []locktable.HolderInfo) (tokens []uint64) {
 	return tokens
 }
 
-// Break ends all present holds of the lock by order of an operator, as `doubledutch break` does. The holders are told so when
-// they ask (409 broken, with the reason).
+// Break force-releases the lock, like "doubledutch break". The holders' next requests fail with
+// status 409, the code "broken" and the reason.
 func (s *Server) Break(name, reason string) {
 	s.t.Helper()
 	s.poll("break "+name, func(ctx context.Context, n *node.Node) error {
@@ -138,17 +139,17 @@ func (s *Server) Break(name, reason string) {
 	})
 }
 
-// A Rival is another holder of a lock, made by the test.
+// A Rival is a competing lock holder that the test controls.
 type Rival struct {
-	// Token is its fencing token.
+	// Token is the rival's fencing token.
 	Token uint64
 
 	s         *Server
 	name, key string
 }
 
-// Take acquires the lock for somebody else, who holds it until it is released, for a day of cluster time at most. If the lock is
-// held, Take ends the test; Expire or Break it first.
+// Take acquires the lock for a competing client, which holds it until Release or for one day of
+// cluster time. Take fails the test if the lock is held; call Expire or Break first.
 func (s *Server) Take(name string) *Rival {
 	s.t.Helper()
 	r := &Rival{s: s, name: name, key: newKey()}
@@ -166,7 +167,7 @@ func (s *Server) Take(name string) *Rival {
 	return r
 }
 
-// Release gives the lock back. It is harmless when the rival does not hold it any more.
+// Release releases the rival's lock. It does nothing if the rival no longer holds it.
 func (r *Rival) Release() {
 	r.s.t.Helper()
 	r.s.poll("release "+r.name, func(ctx context.Context, n *node.Node) error {

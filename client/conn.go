@@ -19,20 +19,20 @@ import (
 // connPool holds the HTTP/1.1 connections to one endpoint. Requests on them bypass net/http's
 // transport, which costs much more per request. A pool is used only for endpoints without TLS or a
 // proxy, and only if the application has not supplied its own HTTP client.
-type lines struct {
+type connPool struct {
 	host, address string // the Host header, and the address to dial
 	path          string // prefix of every request path
 	direct        func() bool
 
-	mu     sync.Mutex // guards the fields below
-	idle   []*line    // most recently used last
+	mu     sync.Mutex  // guards the fields below
+	idle   []*httpConn // most recently used last
 	closed bool
 	sweep  *time.Timer // closes connections that have been idle for too long; nil if none is idle
 }
 
 // httpConn is one connection. It is used by one request at a time.
-type line struct {
-	lines *lines
+type httpConn struct {
+	conns *connPool
 	conn  net.Conn
 	in    *bufio.Reader // reads through httpConn.Read
 	left  int           // how many more bytes the response may have
@@ -40,36 +40,36 @@ type line struct {
 	by    time.Time // the current read deadline; zero for none
 	since time.Time // when the connection became idle
 
-	raw   syscall.RawConn
-	probe func(fd uintptr) // sets healthy
-	quiet bool
+	raw     syscall.RawConn
+	probe   func(fd uintptr) // sets healthy
+	healthy bool
 }
 
 const (
-	maxIdleLines = 64
-	idleFor      = 45 * time.Second // the server closes idle connections after 60 s
+	maxIdleConns = 64
+	idleTimeout  = 45 * time.Second // the server closes idle connections after 60 s
 	// connections idle for less than this are not probed, which saves a system call
-	surelyQuiet  = time.Millisecond
-	maxHeader    = 1 << 20          // limit on the response header, in bytes
+	skipProbeWithin = time.Millisecond
+	maxHeader       = 1 << 20 // limit on the response header, in bytes
 	// Writing a larger body could block until the server reads it, so it is not done inline.
-	maxHere = 8 << 10
+	maxInlineBody = 8 << 10
 )
 
 // newConnPool returns nil if requests to base must go through net/http.
-func newLines(base string) *lines {
+func newConnPool(base string) *connPool {
 	rest, plain := strings.CutPrefix(base, "http://")
-	if !plain || !knowsQuiet {
+	if !plain || !canProbe {
 		return nil
 	}
 	host, path, _ := strings.Cut(rest, "/")
-	ls := &lines{host: host, address: host}
+	p := &connPool{host: host, address: host}
 	if path != "" {
-		ls.path = "/" + path
+		p.path = "/" + path
 	}
 	if _, _, err := net.SplitHostPort(host); err != nil {
-		ls.address = host + ":80"
+		p.address = host + ":80"
 	}
-	ls.direct = sync.OnceValue(func() bool {
+	p.direct = sync.OnceValue(func() bool {
 		r, err := http.NewRequest(http.MethodGet, base, nil)
 		if err != nil {
 			return false
@@ -77,13 +77,13 @@ func newLines(base string) *lines {
 		proxy, err := http.ProxyFromEnvironment(r)
 		return proxy == nil && err == nil
 	})
-	return ls
+	return p
 }
 
 // canSend reports whether r can be sent on this pool. Requests that net/http might reject or escape
 // are left to net/http.
-func (ls *lines) canSend(r *request, bearer string) bool {
-	if ls == nil || !strings.HasPrefix(r.path, "/") || strings.Contains(r.path, "#") || !isPrintable(r.path) || !isPrintable(r.query) || !isPrintable(r.key) || !isPrintable(bearer) {
+func (p *connPool) canSend(r *request, bearer string) bool {
+	if p == nil || !strings.HasPrefix(r.path, "/") || strings.Contains(r.path, "#") || !isPrintable(r.path) || !isPrintable(r.query) || !isPrintable(r.key) || !isPrintable(bearer) {
 		return false
 	}
 	for _, value := range r.header {
@@ -91,7 +91,7 @@ func (ls *lines) canSend(r *request, bearer string) bool {
 			return false
 		}
 	}
-	return ls.direct()
+	return p.direct()
 }
 
 func isPrintable(s string) bool {
@@ -104,146 +104,146 @@ func isPrintable(s string) bool {
 }
 
 // getIdle returns a healthy idle connection, or nil if there is none.
-func (ls *lines) open() *line {
+func (p *connPool) getIdle() *httpConn {
 	for {
-		l := ls.newest()
-		if l == nil || l.in.Buffered() == 0 && (time.Since(l.since) < surelyQuiet || l.isQuiet()) {
-			return l
+		c := p.newest()
+		if c == nil || c.in.Buffered() == 0 && (time.Since(c.since) < skipProbeWithin || c.isHealthy()) {
+			return c
 		}
-		l.close()
+		c.close()
 	}
 }
 
-func (ls *lines) newest() *line {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if len(ls.idle) == 0 {
+func (p *connPool) newest() *httpConn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == 0 {
 		return nil
 	}
-	last := len(ls.idle) - 1
-	l := ls.idle[last]
-	ls.idle[last] = nil
-	ls.idle = ls.idle[:last]
-	return l
+	last := len(p.idle) - 1
+	c := p.idle[last]
+	p.idle[last] = nil
+	p.idle = p.idle[:last]
+	return c
 }
 
 // isHealthy reports whether the idle connection is still open and has received no data.
-func (l *line) isQuiet() bool {
-	l.quiet = false
-	return l.raw.Control(l.probe) == nil && l.quiet
+func (c *httpConn) isHealthy() bool {
+	c.healthy = false
+	return c.raw.Control(c.probe) == nil && c.healthy
 }
 
 // get returns an idle connection or dials a new one.
-func (ls *lines) line(ctx context.Context) (*line, error) {
-	if l := ls.open(); l != nil {
-		return l, nil
+func (p *connPool) get(ctx context.Context) (*httpConn, error) {
+	if c := p.getIdle(); c != nil {
+		return c, nil
 	}
-	return ls.connect(ctx)
+	return p.connect(ctx)
 }
 
-func (ls *lines) connect(ctx context.Context) (*line, error) {
+func (p *connPool) connect(ctx context.Context) (*httpConn, error) {
 	d := net.Dialer{Timeout: DefaultPatience, KeepAlive: DefaultTryTimeout}
-	conn, err := d.DialContext(ctx, "tcp", ls.address)
+	conn, err := d.DialContext(ctx, "tcp", p.address)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{lines: ls, conn: conn}
-	l.in = bufio.NewReader(l)
-	l.probe = func(fd uintptr) { l.quiet = isQuiet(fd) }
-	if l.raw, err = conn.(syscall.Conn).SyscallConn(); err != nil {
-		l.close()
+	c := &httpConn{conns: p, conn: conn}
+	c.in = bufio.NewReader(c)
+	c.probe = func(fd uintptr) { c.healthy = probeIdle(fd) }
+	if c.raw, err = conn.(syscall.Conn).SyscallConn(); err != nil {
+		c.close()
 		return nil, err
 	}
-	return l, nil
+	return c, nil
 }
 
-// put returns l to the pool.
-func (ls *lines) rest(l *line) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if ls.closed || len(ls.idle) >= maxIdleLines {
-		l.close()
+// put returns c to the pool.
+func (p *connPool) put(c *httpConn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed || len(p.idle) >= maxIdleConns {
+		c.close()
 		return
 	}
-	l.since = time.Now()
-	ls.idle = append(ls.idle, l)
-	if ls.sweep == nil {
-		ls.sweep = time.AfterFunc(idleFor, ls.tidy)
+	c.since = time.Now()
+	p.idle = append(p.idle, c)
+	if p.sweep == nil {
+		p.sweep = time.AfterFunc(idleTimeout, p.closeExpired)
 	}
 }
 
 // closeExpired closes the connections that have been idle for too long.
-func (ls *lines) tidy() {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
+func (p *connPool) closeExpired() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	n := 0
-	for n < len(ls.idle) && time.Since(ls.idle[n].since) >= idleFor {
-		ls.idle[n].close()
+	for n < len(p.idle) && time.Since(p.idle[n].since) >= idleTimeout {
+		p.idle[n].close()
 		n++
 	}
-	ls.idle = append([]*line(nil), ls.idle[n:]...)
-	ls.sweep = nil
-	if len(ls.idle) > 0 && !ls.closed {
-		ls.sweep = time.AfterFunc(idleFor-time.Since(ls.idle[0].since), ls.tidy)
+	p.idle = append([]*httpConn(nil), p.idle[n:]...)
+	p.sweep = nil
+	if len(p.idle) > 0 && !p.closed {
+		p.sweep = time.AfterFunc(idleTimeout-time.Since(p.idle[0].since), p.closeExpired)
 	}
 }
 
 // end closes the idle connections now, and all others when their requests finish.
-func (ls *lines) end() {
-	if ls == nil {
+func (p *connPool) end() {
+	if p == nil {
 		return
 	}
-	ls.mu.Lock()
-	ls.closed = true
-	ls.mu.Unlock()
-	ls.dropIdle()
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.dropIdle()
 }
 
 // dropIdle closes all idle connections.
-func (ls *lines) dropIdle() {
-	if ls == nil {
+func (p *connPool) dropIdle() {
+	if p == nil {
 		return
 	}
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for _, l := range ls.idle {
-		l.close()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.idle {
+		c.close()
 	}
-	ls.idle = nil
-	if ls.sweep != nil && ls.sweep.Stop() {
-		ls.sweep = nil
+	p.idle = nil
+	if p.sweep != nil && p.sweep.Stop() {
+		p.sweep = nil
 	}
 }
 
 // closeOn closes the connection when ctx is done, unless stop is called first.
-func (l *line) until(ctx context.Context) (stop func() bool) {
+func (c *httpConn) closeOn(ctx context.Context) (stop func() bool) {
 	if ctx.Done() == nil {
 		return func() bool { return true }
 	}
-	return context.AfterFunc(ctx, l.close)
+	return context.AfterFunc(ctx, c.close)
 }
 
 // close aborts any request in progress. It may be called from any goroutine.
-func (l *line) close() { _ = l.conn.Close() }
+func (c *httpConn) close() { _ = c.conn.Close() }
 
 // Read implements io.Reader for the buffered reader, and enforces the response size limit.
-func (l *line) Read(b []byte) (int, error) {
-	if l.left <= 0 {
+func (c *httpConn) Read(b []byte) (int, error) {
+	if c.left <= 0 {
 		return 0, errors.New("the response is too large")
 	}
-	n, err := l.conn.Read(b)
-	l.left -= n
+	n, err := c.conn.Read(b)
+	c.left -= n
 	return n, err
 }
 
 // send writes the request r.
-func (l *line) send(r *request, bearer string) error {
-	b := append(l.out[:0], r.method...)
-	b = append(append(append(b, ' '), l.lines.path...), r.path...)
+func (c *httpConn) send(r *request, bearer string) error {
+	b := append(c.out[:0], r.method...)
+	b = append(append(append(b, ' '), c.conns.path...), r.path...)
 	if r.query != "" {
 		b = append(append(b, '?'), r.query...)
 	}
-	b = append(append(b, " HTTP/1.1\r\nHost: "...), l.lines.host...)
+	b = append(append(b, " HTTP/1.1\r\nHost: "...), c.conns.host...)
 	b = append(append(append(b, "\r\nUser-Agent: "...), userAgent...), "\r\n"...)
 	if r.body != nil {
 		b = append(b, "Content-Type: application/json\r\nContent-Length: "...)
@@ -261,58 +261,58 @@ func (l *line) send(r *request, bearer string) error {
 		b = append(append(append(append(b, name...), ": "...), value...), "\r\n"...)
 	}
 	b = append(append(b, "\r\n"...), r.body...)
-	if cap(b) <= 2*maxHere {
-		l.out = b
+	if cap(b) <= 2*maxInlineBody {
+		c.out = b
 	}
-	l.left = maxHeader + maxAnswer
-	_, err := l.conn.Write(b)
+	c.left = maxHeader + maxResponse
+	_, err := c.conn.Write(b)
 	return err
 }
 
 // await blocks until the first byte of a response arrives, or returns os.ErrDeadlineExceeded at the
 // time by. A zero time means no deadline.
-func (l *line) await(by time.Time) error {
-	if !by.IsZero() && (l.by.IsZero() || l.by.After(by)) {
-		l.limit(by)
+func (c *httpConn) await(by time.Time) error {
+	if !by.IsZero() && (c.by.IsZero() || c.by.After(by)) {
+		c.limit(by)
 	}
 	for {
-		_, err := l.in.Peek(1)
+		_, err := c.in.Peek(1)
 		if !errors.Is(err, os.ErrDeadlineExceeded) || !by.IsZero() && !time.Now().Before(by) {
 			return err
 		}
 		// an earlier request's deadline has fired; setting one per request is too costly
-		l.limit(by)
+		c.limit(by)
 	}
 }
 
-func (l *line) limit(by time.Time) {
-	l.by = by
-	_ = l.conn.SetReadDeadline(by)
+func (c *httpConn) limit(by time.Time) {
+	c.by = by
+	_ = c.conn.SetReadDeadline(by)
 }
 
 // receive reads a response that starts before by; see await. keep reports whether the connection
 // can be reused.
-func (l *line) receive(r *request, by time.Time) (status int, resp *http.Response, body []byte, keep bool, err error) {
-	if err := l.await(by); err != nil {
+func (c *httpConn) receive(r *request, by time.Time) (status int, resp *http.Response, body []byte, keep bool, err error) {
+	if err := c.await(by); err != nil {
 		return 0, nil, nil, false, err
 	}
-	if status, body = l.glance(); status != 0 {
+	if status, body = c.readSimple(); status != 0 {
 		return status, nil, body, true, nil
 	}
-	if b, _ := l.in.Peek(l.in.Buffered()); isHTTP2Frame(b) {
+	if b, _ := c.in.Peek(c.in.Buffered()); isHTTP2Frame(b) {
 		return 0, nil, nil, false, errHTTP2Only
 	}
-	l.limit(by)
-	if resp, body, err = l.study(r); err != nil {
+	c.limit(by)
+	if resp, body, err = c.readGeneral(r); err != nil {
 		return 0, nil, nil, false, err
 	}
-	return resp.StatusCode, resp, body, !resp.Close && len(body) < maxAnswer && resp.StatusCode != http.StatusSwitchingProtocols, nil
+	return resp.StatusCode, resp, body, !resp.Close && len(body) < maxResponse && resp.StatusCode != http.StatusSwitchingProtocols, nil
 }
 
 // readSimple parses the common case: a 2xx response that is completely buffered. For any other
 // response it returns 0 and consumes nothing.
-func (l *line) glance() (status int, body []byte) {
-	b, _ := l.in.Peek(l.in.Buffered())
+func (c *httpConn) readSimple() (status int, body []byte) {
+	b, _ := c.in.Peek(c.in.Buffered())
 	head, rest, whole := bytes.Cut(b, []byte("\r\n\r\n"))
 	if !whole || len(head) <= len("HTTP/1.1 200") || string(head[:len("HTTP/1.1 2")]) != "HTTP/1.1 2" || head[len("HTTP/1.1 200")] != ' ' {
 		return 0, nil
@@ -323,7 +323,7 @@ func (l *line) glance() (status int, body []byte) {
 		return 0, nil
 	}
 	body = bytes.Clone(rest[:length])
-	_, _ = l.in.Discard(len(head) + len("\r\n\r\n") + length)
+	_, _ = c.in.Discard(len(head) + len("\r\n\r\n") + length)
 	return status, body
 }
 
@@ -358,20 +358,20 @@ func isHeader(name []byte, want string) bool {
 }
 
 // readGeneral parses any response with net/http.
-func (l *line) study(r *request) (*http.Response, []byte, error) {
-	asked, err := http.NewRequest(r.method, "http://"+l.lines.host+l.lines.path+r.path, nil)
+func (c *httpConn) readGeneral(r *request) (*http.Response, []byte, error) {
+	asked, err := http.NewRequest(r.method, "http://"+c.conns.host+c.conns.path+r.path, nil)
 	if err != nil {
 		return nil, nil, err
 	}
 	for {
-		resp, err := http.ReadResponse(l.in, asked)
+		resp, err := http.ReadResponse(c.in, asked)
 		if err != nil {
 			return nil, nil, err
 		}
 		if resp.StatusCode/100 == 1 && resp.StatusCode != http.StatusSwitchingProtocols {
 			continue // skip informational responses
 		}
-		body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+		body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 		_ = resp.Body.Close()
 		return resp, body, err
 	}

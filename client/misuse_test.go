@@ -7,8 +7,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// What compiles and means nothing is refused, and nothing is sent.
-func TestMisuseIsRefused(t *testing.T) {
+// Options that compile but make no sense are rejected.
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t), within(t)
 	other := open(t)

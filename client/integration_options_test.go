@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// cable is a transport that can be cut.
+// cable is a transport that can be disconnected.
 type cable struct{ cut atomic.Bool }
 
 func (c *cable) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -23,7 +23,7 @@ func (c *cable) RoundTrip(req *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(req)
 }
 
-func TestRealInSession(t *testing.T) {
+func TestInSessionLeaseEndsWithSession(t *testing.T) {
 	c, ctx := open(t), within(t)
 	s := must[*client.Session](t)(c.Open(ctx))
 	l := must[*client.Lease](t)(c.Lock(ctx, "x", client.InSession(s)))
@@ -39,8 +39,8 @@ func TestRealInSession(t *testing.T) {
 	wantErr(t, err, client.ErrReleased)
 }
 
-// A program that was started anew comes back to its session.
-func TestRealSessionIsFoundAgain(t *testing.T) {
+// A restarted process resumes its session.
+func TestSessionIsResumedByID(t *testing.T) {
 	address, stop := serve()
 	t.Cleanup(stop)
 	ctx, id, key := within(t), client.NewKey(), client.NewKey()
@@ -51,7 +51,7 @@ func TestRealSessionIsFoundAgain(t *testing.T) {
 		unlock(t, must[*client.Lease](t)(s.Lock(ctx, "other")))
 		l := must[*client.Lease](t)(s.Lock(ctx, "x", client.Key(key)))
 		if token != 0 && l.Token() != token {
-			t.Errorf("token %d, then %d", token, l.Token())
+			t.Errorf("got token %d and then %d, want the same", token, l.Token())
 		}
 		token = l.Token()
 		if err := c.Close(); err != nil {
@@ -60,42 +60,43 @@ func TestRealSessionIsFoundAgain(t *testing.T) {
 	}
 }
 
-// A lock whose holder was cut off is kept from everybody for the delay. The holder knows that it is lost.
-func TestRealLockDelay(t *testing.T) {
+// When a partitioned holder loses its lease, it notices, and the lock stays blocked for the lock
+// delay.
+func TestLockDelayBlocksAfterExpiry(t *testing.T) {
 	t.Parallel()
 	address, stop := serve()
 	t.Cleanup(stop)
-	ctx, line := within(t), &cable{}
-	c := dial(t, address, client.WithHTTPClient(&http.Client{Transport: line}))
+	ctx, network := within(t), &cable{}
+	c := dial(t, address, client.WithHTTPClient(&http.Client{Transport: network}))
 	l := must[*client.Lease](t)(c.Lock(ctx, "x", client.TTL(3*time.Second), client.LockDelay(time.Hour)))
-	line.cut.Store(true)
+	network.cut.Store(true)
 	<-l.Lost()
 	wantErr(t, l.Err(), client.ErrLost)
-	line.cut.Store(false)
+	network.cut.Store(false)
 	other := dial(t, address)
 	waitFor(t, func() bool { return must[*client.LockInfo](t)(other.Get(ctx, "x")).BlockedFor > 0 })
 	_, err := other.TryLock(ctx, "x")
 	wantErr(t, err, client.ErrHeld)
 	var p *client.Problem
 	if !errors.As(err, &p) || p.BlockedFor < time.Minute {
-		t.Errorf("problem %+v", p)
+		t.Errorf("got the unexpected problem %+v", p)
 	}
 	wantErr(t, l.Unlock(ctx), client.ErrLost)
 }
 
-func TestRealAtMostOnce(t *testing.T) {
+func TestAtMostOnceAfterLostClaim(t *testing.T) {
 	t.Parallel()
 	address, stop := serve()
 	t.Cleanup(stop)
-	ctx, line := within(t), &cable{}
-	c := dial(t, address, client.WithHTTPClient(&http.Client{Transport: line}))
+	ctx, network := within(t), &cable{}
+	c := dial(t, address, client.WithHTTPClient(&http.Client{Transport: network}))
 	other := dial(t, address)
 	pays := func(ctx context.Context, claim *client.Claim) (string, error) {
-		line.cut.Store(true)
+		network.cut.Store(true)
 		<-ctx.Done()
 		wantErr(t, context.Cause(ctx), client.ErrLost)
 		wantErr(t, claim.Err(), client.ErrLost)
-		line.cut.Store(false)
+		network.cut.Store(false)
 		waitFor(t, func() bool {
 			return must[*client.TaskInfo](t)(other.Task(t.Context(), "payout")).Status == client.TaskUnknown
 		})
@@ -107,8 +108,8 @@ func TestRealAtMostOnce(t *testing.T) {
 	wantErr(t, err, client.ErrUnsettled)
 }
 
-// An error says that something may have been done, unless it says that nothing was.
-func TestRealAtMostOnceFails(t *testing.T) {
+// A failed at-most-once task has an unknown outcome, unless the function returns ErrNotDone.
+func TestAtMostOnceAfterFailure(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t), within(t)
 	oops := errors.New("oops")
@@ -133,23 +134,23 @@ func TestRealAtMostOnceFails(t *testing.T) {
 	}
 }
 
-func TestRealKeepAndDelays(t *testing.T) {
+func TestTaskRetentionAndDelays(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t), within(t)
 	n := 0
 	works := func(context.Context, *client.Claim) (string, error) { n++; return "", nil }
-	for range 2 { // nothing is kept, so it is done again
+	for range 2 { // no record is kept, so the task runs again
 		_ = must[*client.Done](t)(c.Once(ctx, "forgotten", works, client.Keep(0)))
 	}
 	if n != 2 {
-		t.Errorf("%d runs", n)
+		t.Errorf("got %d runs, want 2", n)
 	}
 	n = 0
 	for range 2 {
 		_ = must[*client.Done](t)(c.Once(ctx, "for good", works, client.Keep(-1)))
 	}
 	if n != 1 {
-		t.Errorf("what is kept for good was done %d times", n)
+		t.Errorf("got %d runs of a task that is kept forever, want 1", n)
 	}
 	boom := errors.New("boom")
 	fails := func(context.Context, *client.Claim) (string, error) { return "", boom }
@@ -163,12 +164,12 @@ func TestRealKeepAndDelays(t *testing.T) {
 		_, _ = c.Once(ctx, "seldom", works, client.Every(time.Second), client.AtLeast(time.Hour), client.Wait(0))
 	}
 	if n != 0 {
-		t.Errorf("%d runs within the hour", n)
+		t.Errorf("got %d runs within the minimum interval, want 0", n)
 	}
 }
 
-// Who gives up before the work has begun leaves nothing behind.
-func TestRealTaskGivenUp(t *testing.T) {
+// A cancelled task waiter leaves the queue.
+func TestCancelledTaskWaiterLeavesQueue(t *testing.T) {
 	c, ctx := open(t), within(t)
 	begun, stop := make(chan struct{}), make(chan struct{})
 	first := make(chan error, 1)
@@ -197,7 +198,7 @@ func TestRealTaskGivenUp(t *testing.T) {
 	}
 }
 
-func TestRealTaskEvents(t *testing.T) {
+func TestWatchTask(t *testing.T) {
 	c, ctx := open(t), within(t)
 	var last client.Event
 	for e, err := range c.Watch(ctx, client.OfTask("t")) {
@@ -212,17 +213,18 @@ func TestRealTaskEvents(t *testing.T) {
 		}
 	}
 	if last.Name != "t" || last.Status != client.TaskDone || last.Attempt != 1 || last.Result != "42" {
-		t.Errorf("event %+v", last)
+		t.Errorf("got the unexpected event %+v", last)
 	}
 }
 
-// forgetful carries every request to the server, and loses the first answer to each kind of request that asks for a change.
-type forgetful struct {
+// lossyTransport forwards every request, but drops the first response for each method and path
+// other than GET.
+type lossyTransport struct {
 	mu   sync.Mutex // guards seen
 	seen map[string]bool
 }
 
-func (f *forgetful) RoundTrip(req *http.Request) (*http.Response, error) {
+func (f *lossyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -235,12 +237,12 @@ func (f *forgetful) RoundTrip(req *http.Request) (*http.Response, error) {
 	return nil, errors.New("the answer is lost")
 }
 
-// T8: a repetition is the same request, for everything that can be asked.
-func TestRealLostAnswers(t *testing.T) {
-	c, ctx := open(t, client.WithHTTPClient(&http.Client{Transport: &forgetful{seen: map[string]bool{}}})), within(t)
+// Every kind of request is idempotent.
+func TestAllRequestsSurviveLostResponses(t *testing.T) {
+	c, ctx := open(t, client.WithHTTPClient(&http.Client{Transport: &lossyTransport{seen: map[string]bool{}}})), within(t)
 	l := must[*client.Lease](t)(c.TryLock(ctx, "x"))
 	if l.Token() != 1 {
-		t.Errorf("token %d", l.Token())
+		t.Errorf("got token %d, want 1", l.Token())
 	}
 	before := l.Deadline()
 	l.RenewNow()
@@ -253,7 +255,7 @@ func TestRealLostAnswers(t *testing.T) {
 	b := must[*client.Lease](t)(s.Lock(ctx, "y"))
 	unlock(t, a)
 	if !must[*client.LockInfo](t)(c.Get(ctx, "y")).Held {
-		t.Error("one of two was unlocked twice")
+		t.Error("a retried release ended both reentrant leases")
 	}
 	unlock(t, b)
 	if err := s.End(ctx); err != nil {
@@ -272,17 +274,17 @@ func TestRealLostAnswers(t *testing.T) {
 	_, err := c.Once(ctx, "f", func(context.Context, *client.Claim) (string, error) { return "", boom })
 	wantErr(t, err, boom)
 	if info := must[*client.TaskInfo](t)(c.Task(ctx, "f")); info.Status != client.TaskOpen || info.Attempt != 1 {
-		t.Errorf("task %+v", info)
+		t.Errorf("got the unexpected task %+v", info)
 	}
 }
 
-// A program that was started anew opens its session again, and does not know the numbers that it used before.
-func TestRealSessionOpenedAgain(t *testing.T) {
+// A restarted process reopens its session without knowing which sequence numbers it has used.
+func TestResumedSessionNeedsNoSequenceNumbers(t *testing.T) {
 	url, stop := serve()
 	t.Cleanup(stop)
 	ctx, id := within(t), client.NewKey()
 	s := must[*client.Session](t)(dial(t, url).Open(ctx, client.Key(id)))
-	for range 100 { // more than the server remembers
+	for range 100 { // more requests than the server remembers
 		unlock(t, must[*client.Lease](t)(s.Lock(ctx, "a")))
 	}
 	kept := must[*client.Lease](t)(s.Lock(ctx, "kept"))
@@ -290,10 +292,10 @@ func TestRealSessionOpenedAgain(t *testing.T) {
 	s = must[*client.Session](t)(c.Open(ctx, client.Key(id)))
 	again := must[*client.Lease](t)(s.Lock(ctx, "kept"))
 	if again.Token() != kept.Token() {
-		t.Error("it is not one session")
+		t.Error("the resumed session has a different lease")
 	}
 	unlock(t, must[*client.Lease](t)(s.Lock(ctx, "a")))
 	if info := must[*client.LockInfo](t)(c.Get(ctx, "a")); info.Held {
-		t.Error("it was not unlocked")
+		t.Error("the lock was not released")
 	}
 }

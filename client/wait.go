@@ -3,7 +3,7 @@ package client
 import "time"
 
 // waitState tracks a wait in a queue, which the client spends in a series of long polls.
-type waiting struct {
+type waitState struct {
 	clock *clock
 	ttl   time.Duration // of the lease being waited for
 	wait  time.Duration // negative for no limit
@@ -14,11 +14,11 @@ type waiting struct {
 // Polls are short relative to the TTL, so that a lease granted at the end of a poll still has most
 // of its TTL left. The first polls are shorter still, to detect an unresponsive endpoint early.
 const (
-	minSlice = time.Second
+	minPoll = time.Second
 	// The server keeps a queue position for 15 s after it last heard from the client. If the
 	// client's node is partitioned, some of that time has already passed, and the client must
 	// detect the partition and reach another node in the remainder.
-	maxSlice = 5 * time.Second
+	maxPoll = 5 * time.Second
 )
 
 // maxWait stays below the server's limit of one year for a wait.
@@ -26,7 +26,7 @@ const maxWait = 300 * 24 * time.Hour
 
 // left returns the remaining wait: -1 s if it is unlimited, and 0 once it is over. A request with a
 // wait of 0 gives up the queue position, unless the lock has been granted meanwhile.
-func (w *waiting) left() time.Duration {
+func (w *waitState) left() time.Duration {
 	if w.wait < 0 {
 		return -time.Second
 	}
@@ -38,10 +38,10 @@ func (w *waiting) left() time.Duration {
 }
 
 // finalResponseWait is the extra time for a response that is in flight when the wait ends.
-const lastAnswer = time.Second
+const finalResponseWait = time.Second
 
 // over returns when the wait ends. bounded is false if it is unlimited.
-func (w *waiting) over() (at instant, bounded bool) {
+func (w *waitState) over() (at instant, bounded bool) {
 	if w == nil || w.wait < 0 {
 		return never, false
 	}
@@ -49,7 +49,7 @@ func (w *waiting) over() (at instant, bounded bool) {
 }
 
 // next returns the remaining wait and the length of the next poll. Both are 0 if the wait is over.
-func (w *waiting) next() (left, slice time.Duration) {
+func (w *waitState) next() (left, poll time.Duration) {
 	left = w.left()
 	switch {
 	case left == 0:
@@ -57,13 +57,13 @@ func (w *waiting) next() (left, slice time.Duration) {
 	case left > maxWait:
 		left = -time.Second // unlimited as far as this poll is concerned
 	}
-	return left, min(w.ttl/3, backoff(w.n, minSlice, maxSlice))
+	return left, min(w.ttl/3, backoff(w.n, minPoll, maxPoll))
 }
 
 // serverWait returns how long the server may hold a poll.
-func answerIn(left, slice time.Duration) time.Duration {
+func serverWait(left, poll time.Duration) time.Duration {
 	if left > 0 {
-		return min(left, slice)
+		return min(left, poll)
 	}
-	return slice
+	return poll
 }

@@ -16,14 +16,14 @@ func TestExpire(t *testing.T) {
 	s.Expire("a")
 	want(t, must(t, s, "POST", "/v1/locks/a/renew", `{"key":"`+keyA+`"}`), 404, "not_held")
 	if h := s.Holders("a"); len(h) != 0 {
-		t.Errorf("it is held by %+v", h)
+		t.Errorf("got the unexpected holders %+v", h)
 	}
 	if h := s.Holders("b"); len(h) != 1 || h[0].Token != other.Token || h[0].ExpiresIn > time.Hour || h[0].ExpiresIn < time.Minute {
 		t.Errorf("the other lock is held by %+v", h)
 	}
 	rival := s.Take("a")
 	if rival.Token <= mine.Token {
-		t.Errorf("the rival has token %d, mine was %d", rival.Token, mine.Token)
+		t.Errorf("got the rival's token %d, want more than %d", rival.Token, mine.Token)
 	}
 	want(t, acquire(t, s, "a", `{}`), 409, "held")
 	rival.Release()
@@ -31,12 +31,12 @@ func TestExpire(t *testing.T) {
 	want(t, acquire(t, s, "a", `{}`), 200, "")
 }
 
-func TestExpireGivesTheLockToWhoWaits(t *testing.T) {
+func TestExpireGrantsToWaiter(t *testing.T) {
 	s := ddtest.Start(t)
 	acquire(t, s, "a", `{"ttl":3600,"owner":"first"}`)
 	got := make(chan reply, 1)
 	go func() {
-		r, err := ask(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", `{"wait":3600,"owner":"second","metadata":"why"}`)
+		r, err := send(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", `{"wait":3600,"owner":"second","metadata":"why"}`)
 		if err != nil {
 			t.Error(err)
 		}
@@ -49,17 +49,17 @@ func TestExpireGivesTheLockToWhoWaits(t *testing.T) {
 	s.Expire("a")
 	want(t, <-got, 200, "")
 	if h := s.Holders("a"); len(h) != 1 || h[0].Owner != "second" || h[0].Metadata != "why" || h[0].Shared {
-		t.Errorf("it is held by %+v", h)
+		t.Errorf("got the unexpected holders %+v", h)
 	}
 }
 
-func TestExpireOfManyKinds(t *testing.T) {
+func TestExpireSharedMultiAndSessionLocks(t *testing.T) {
 	s := ddtest.Start(t)
 	for range 3 {
 		want(t, acquire(t, s, "shared", `{"mode":"shared","ttl":3600}`), 200, "")
 	}
 	if h := s.Holders("shared"); len(h) != 3 || !h[0].Shared {
-		t.Errorf("it is held by %+v", h)
+		t.Errorf("got the unexpected holders %+v", h)
 	}
 	s.Expire("shared")
 
@@ -105,7 +105,7 @@ func TestAdvance(t *testing.T) {
 	acquire(t, s, "b", `{"ttl":7200}`)
 	s.Advance(50 * time.Second)
 	if h := s.Holders("a"); len(h) != 1 || h[0].ExpiresIn > 50*time.Second {
-		t.Errorf("after half of its lifetime it is held by %+v", h)
+		t.Errorf("after half of the TTL: got the holders %+v, want one with at most 50s left", h)
 	}
 	s.Advance(51 * time.Second)
 	want(t, must(t, s, "POST", "/v1/locks/a/renew", `{"key":"`+keyA+`"}`), 404, "not_held")
@@ -114,8 +114,8 @@ func TestAdvance(t *testing.T) {
 	}
 }
 
-func TestAdvanceMovesTheCalendar(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // where the day has just begun
+func TestAdvanceMovesWallClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // virtual time starts at midnight
 		s := ddtest.Start(t, ddtest.InMemory())
 		claim := func() any {
 			t.Helper()
@@ -127,7 +127,7 @@ func TestAdvanceMovesTheCalendar(t *testing.T) {
 		s.Advance(24 * time.Hour)
 		tomorrow := must(t, s, "POST", "/v1/tasks/daily", `{"every":86400,"ttl":60}`).Status
 		if today != "claimed" || again != "done" || tomorrow != "claimed" {
-			t.Errorf("today it is %v, then %v, tomorrow %v", today, again, tomorrow)
+			t.Errorf("got %v, %v and %v; want claimed, done and claimed", today, again, tomorrow)
 		}
 	})
 }

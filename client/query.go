@@ -67,7 +67,7 @@ func (l *LockInfo) UnmarshalJSON(b []byte) error {
 		QueueLength  int     `json:"queue_length"`
 		BlockedFor   seconds `json:"blocked_for"`
 		ExpectedWait seconds `json:"expected_wait"`
-		Asked        *askedFor
+		Asked        *askJSON
 		WaitsFor     []WaitStep `json:"waits_for"`
 		InCircle     bool       `json:"waits_in_circle"`
 	}{plain: (*plain)(l)}
@@ -87,7 +87,7 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 		return nil, err
 	}
 	var l LockInfo
-	err := c.ask(ctx, &request{method: http.MethodGet, path: lockPath(name)}, "held", &l)
+	err := c.query(ctx, &request{method: http.MethodGet, path: lockPath(name)}, "held", &l)
 	if err != nil {
 		return nil, wrap("get lock "+quoteNames([]string{name}), err)
 	}
@@ -121,7 +121,7 @@ func pages[T any](ctx context.Context, c *Client, kind, prefix string, of func(*
 				q.Set("cursor", cursor)
 			}
 			var p page
-			if err := c.ask(ctx, &request{method: http.MethodGet, path: "/v1/" + kind, query: q.Encode()}, kind, &p); err != nil {
+			if err := c.query(ctx, &request{method: http.MethodGet, path: "/v1/" + kind, query: q.Encode()}, kind, &p); err != nil {
 				yield(nil, wrap("list", err))
 				return
 			}
@@ -200,7 +200,7 @@ func (c *Client) Task(ctx context.Context, name string) (*TaskInfo, error) {
 		return nil, err
 	}
 	var t TaskInfo
-	if err := c.ask(ctx, &request{method: http.MethodGet, path: taskPath(name)}, "attempt", &t); err != nil {
+	if err := c.query(ctx, &request{method: http.MethodGet, path: taskPath(name)}, "attempt", &t); err != nil {
 		return nil, wrap("get task "+quoteNames([]string{name}), err)
 	}
 	return &t, nil
@@ -219,7 +219,7 @@ func (c *Client) Ask(ctx context.Context, name, reason string, within time.Durat
 		Within seconds `json:"within,omitempty"`
 	}{c.config.owner, reason, inSeconds(within)})
 	var ok json.RawMessage
-	err := c.ask(ctx, &request{method: http.MethodPost, path: lockPath(name) + "/ask", body: body}, "asked", &ok)
+	err := c.query(ctx, &request{method: http.MethodPost, path: lockPath(name) + "/ask", body: body}, "asked", &ok)
 	return wrap("request release of lock "+quoteNames([]string{name}), err)
 }
 
@@ -235,7 +235,7 @@ type NameToken struct {
 func (c *Client) Verify(ctx context.Context, name string, token uint64) (bool, error) {
 	var a struct{ Valid bool }
 	r := &request{method: http.MethodPost, path: "/v1/verify", body: toJSON(NameToken{name, token})}
-	err := c.ask(ctx, r, "valid", &a)
+	err := c.query(ctx, r, "valid", &a)
 	return a.Valid, wrap("verify fencing token of "+quoteNames([]string{name}), err)
 }
 
@@ -247,7 +247,7 @@ func (c *Client) VerifyAll(ctx context.Context, tokens []NameToken) ([]bool, err
 	}
 	var a struct{ Results []struct{ Valid bool } }
 	r := &request{method: http.MethodPost, path: "/v1/verify", body: toJSON(map[string][]NameToken{"tokens": tokens})}
-	if err := c.ask(ctx, r, "results", &a); err != nil {
+	if err := c.query(ctx, r, "results", &a); err != nil {
 		return nil, wrap("verify fencing tokens", err)
 	}
 	if len(a.Results) != len(tokens) {

@@ -5,11 +5,11 @@ package client
 import "syscall"
 
 // canProbe reports whether probeIdle works on this system.
-const knowsQuiet = true
+const canProbe = true
 
 // probeIdle reports whether a non-blocking socket is open and has nothing to read.
-func isQuiet(fd uintptr) bool {
+func probeIdle(fd uintptr) bool {
 	var b [1]byte
 	_, err := syscall.Read(int(fd), b[:])
-	return err == syscall.EAGAIN || err == syscall.EINTR //nolint:errorlint // as it comes from the system
+	return err == syscall.EAGAIN || err == syscall.EINTR //nolint:errorlint // an unwrapped errno
 }

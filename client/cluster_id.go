@@ -13,103 +13,103 @@ import (
 // single endpoint skips the check.
 
 // clusterProbeTimeout is how long the first grant waits for the IDs of unresponsive endpoints.
-const meetFor = time.Second
+const clusterProbeTimeout = time.Second
 
 // noClusterID marks a server that is too old to report a cluster ID.
-const unnamed = "-"
+const noClusterID = "-"
 
 // probeClusters starts fetching the cluster IDs of all endpoints, the first time it is called.
-func (c *Client) meet() {
-	if c.pool.size() == 1 {
+func (c *Client) probeClusters() {
+	if c.balancer.size() == 1 {
 		return
 	}
-	c.meeting.Do(func() {
+	c.clusterProbe.Do(func() {
 		all := newGroup()
-		c.pool.all(func(e *endpoint) bool {
+		c.balancer.all(func(e *endpoint) bool {
 			if e.cluster == "" {
 				all.add()
-				c.running.goes(func() { defer all.done(); c.askCluster(c.ctx, e) })
+				c.running.spawn(func() { defer all.done(); c.fetchClusterID(c.ctx, e) })
 			}
 			return true
 		})
-		c.running.goes(func() { all.wait(); close(c.met) })
+		c.running.spawn(func() { all.wait(); close(c.clustersKnown) })
 	})
 }
 
 // fetchClusterID records the cluster ID of e, if e responds in time.
-func (c *Client) askCluster(ctx context.Context, e *endpoint) {
-	ctx, cancel := context.WithTimeout(ctx, meetFor)
+func (c *Client) fetchClusterID(ctx context.Context, e *endpoint) {
+	ctx, cancel := context.WithTimeout(ctx, clusterProbeTimeout)
 	defer cancel()
 	got := c.try(ctx, &request{method: http.MethodGet, path: "/v1/cluster/id"}, &attempt{to: e, sent: c.clock.now()})
-	var said struct {
+	var reply struct {
 		ID string `json:"cluster_id"`
 	}
 	switch {
-	case got.answer != nil && json.Unmarshal(got.answer.body, &said) == nil && said.ID != "":
+	case got.response != nil && json.Unmarshal(got.response.body, &reply) == nil && reply.ID != "":
 	case got.problem != nil && got.problem.final():
-		said.ID = unnamed
+		reply.ID = noClusterID
 	default:
 		return
 	}
-	c.pool.join(e, said.ID)
+	c.balancer.setCluster(e, reply.ID)
 }
 
 // checkSameCluster rejects a grant from the endpoint from if the endpoints belong to different
 // clusters.
-func (c *Client) sameCluster(ctx context.Context, from *endpoint) error {
-	if c.pool.size() == 1 {
+func (c *Client) checkSameCluster(ctx context.Context, from *endpoint) error {
+	if c.balancer.size() == 1 {
 		return nil
 	}
-	c.meet()
+	c.probeClusters()
 	select {
-	case <-c.met:
+	case <-c.clustersKnown:
 	case <-ctx.Done():
-		return endOf(ctx)
+		return contextError(ctx)
 	}
-	if c.pool.clusterOf(from) == "" {
-		c.askCluster(ctx, from)
+	if c.balancer.clusterOf(from) == "" {
+		c.fetchClusterID(ctx, from)
 	}
-	if a, _ := c.pool.strangers(); a == "" {
+	if a, _ := c.balancer.conflict(); a == "" {
 		return nil
 	}
 	// A cluster may have been recreated since it reported its ID, so fetch all IDs again.
 	all := newGroup()
-	c.pool.all(func(e *endpoint) bool {
-		all.goes(func() { c.askCluster(ctx, e) })
+	c.balancer.all(func(e *endpoint) bool {
+		all.spawn(func() { c.fetchClusterID(ctx, e) })
 		return true
 	})
 	all.wait()
-	if a, b := c.pool.strangers(); a != "" {
+	if a, b := c.balancer.conflict(); a != "" {
 		return reject("%s and %s belong to different clusters and could both grant the same lock; list the nodes of one cluster only", a, b)
 	}
 	return nil
 }
 
 // setCluster records the cluster ID of e.
-func (p *pool) join(e *endpoint, cluster string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (b *balancer) setCluster(e *endpoint, cluster string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	e.cluster = cluster
 }
 
-func (p *pool) clusterOf(e *endpoint) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (b *balancer) clusterOf(e *endpoint) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	return e.cluster
 }
 
 // conflict returns two endpoints with different cluster IDs, or empty strings if there are none.
-func (p *pool) strangers() (a, b string) {
+func (b *balancer) conflict() (first, second string) {
 	var known *endpoint
-	p.all(func(e *endpoint) bool {
+	b.all(func(e *endpoint) bool {
 		switch {
-		case e.cluster == "" || e.cluster == unnamed:
+		case e.cluster == "" || e.cluster == noClusterID:
 		case known == nil:
 			known = e
-		case e.cluster != known.cluster && a == "":
-			a, b = known.base, e.base
+		case e.cluster != known.cluster && first == "":
+			first, second = known.base, e.base
 		}
 		return true
 	})
-	return a, b
+	return first, second
 }

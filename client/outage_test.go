@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// A task with a schedule needs a look at its record first, which is a part of the wait.
+// A cron task reads its record before claiming, and that read is bounded by the wait too.
 func TestScheduledTaskDoesNotWaitForAServer(t *testing.T) {
 	t.Parallel()
 	c, err := client.New([]string{"127.0.0.1:1"}, client.WithPatience(time.Hour))
@@ -21,6 +21,6 @@ func TestScheduledTaskDoesNotWaitForAServer(t *testing.T) {
 	defer cancel()
 	_, _, err = c.Claim(ctx, "nightly", client.Cron("30 2 * * *", ""), client.Wait(0))
 	if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("it came to %v", err)
+		t.Errorf("got %v, want ErrUnavailable before the deadline", err)
 	}
 }

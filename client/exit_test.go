@@ -17,11 +17,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// endVariable makes this test binary a program that takes a lock, or waits for it, and ends in the way that the variable names.
-const endVariable = "DDTEST_END"
+// exitVariable turns the test binary into an application that acquires or waits for a lock, and
+// then exits in the way that the variable describes.
+const exitVariable = "DDTEST_END"
 
-// ending is a program that is about to end. It tells that it has got as far as that, and waits for a signal if one is to end it.
-func ending(how, url string) {
+// runExitingApp is that application. It prints "ready" when it is about to exit or to wait for a
+// signal.
+func runExitingApp(how, url string) {
 	kind, way, _ := strings.Cut(how, " ")
 	ctx := context.Background()
 	if !strings.HasPrefix(way, "plain") {
@@ -35,7 +37,8 @@ func ending(how, url string) {
 	}
 	defer func() { _ = c.Close() }()
 	if kind == "waits" {
-		// It is told of its place between two requests. A client that dies in that moment is taken for one that was sent away.
+		// OnPlace is called between two long polls. Delay "ready" until the next poll is in
+		// progress, so that the server sees the connection close.
 		said := func() { fmt.Println("ready") }
 		_, err = c.Lock(ctx, "x", client.OnPlace(func(client.Place) { time.AfterFunc(time.Second/2, said) }))
 		fmt.Println(err)
@@ -61,16 +64,16 @@ func ending(how, url string) {
 		}()
 		<-done
 	default:
-		<-ctx.Done() // for ever, if nobody listens to signals
+		<-ctx.Done() // blocks forever if signals are not handled
 	}
 }
 
-// Every row of the table "When the program ends" in docs/clients/go.md.
-func TestEndOfAProgram(t *testing.T) {
+// Covers every row of the table "When the program ends" in docs/clients/go.md.
+func TestLockStateAfterProcessExit(t *testing.T) {
 	for _, tt := range []struct {
 		how    string
 		signal syscall.Signal
-		free   bool // at once; else when the ttl has passed, or the place after some seconds
+		free   bool // the lock or queue position is freed immediately, not by a timeout
 	}{
 		{"holds return", 0, true},
 		{"holds panic", 0, true},
@@ -94,7 +97,7 @@ func TestEndOfAProgram(t *testing.T) {
 				before = must[*client.Lease](t)(c.Lock(ctx, "x"))
 			}
 			program := exec.CommandContext(ctx, os.Args[0])
-			program.Env = append(os.Environ(), endVariable+"="+tt.how, "DDTEST_URL="+url)
+			program.Env = append(os.Environ(), exitVariable+"="+tt.how, "DDTEST_URL="+url)
 			out, err := program.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -102,8 +105,8 @@ func TestEndOfAProgram(t *testing.T) {
 			if err := program.Start(); err != nil {
 				t.Fatal(err)
 			}
-			if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-				t.Fatalf("it printed %q, %v", line, err)
+			if network, err := bufio.NewReader(out).ReadString('\n'); network != "ready\n" {
+				t.Fatalf("got output %q and error %v, want ready", network, err)
 			}
 			if tt.signal != 0 {
 				_ = program.Process.Signal(tt.signal)
@@ -111,16 +114,18 @@ func TestEndOfAProgram(t *testing.T) {
 			_ = program.Wait()
 			if waits {
 				if info := must[*client.LockInfo](t)(c.Get(ctx, "x")); tt.free && info.QueueLength > 0 {
-					t.Error("its place is left")
+					t.Error("the waiter is still in the queue")
 				}
 				unlock(t, before)
 			}
 			l, err := c.TryLock(ctx, "x")
-			if tt.free != (err == nil) && !(waits && err == nil) { // a place may be gone by now
-				t.Errorf("afterwards the lock is free: %v, want %v", err, tt.free)
+			// the queue position may already have timed out
+			if tt.free != (err == nil) && !(waits && err == nil) {
+				t.Errorf("TryLock after the exit: got %v, want it to succeed: %v", err, tt.free)
 			}
 			if errors.Is(err, client.ErrHeld) {
-				soon, cancel := context.WithTimeout(ctx, 11*time.Second) // 5, on a slow machine
+				// 5 s are expected; the rest is for slow machines
+				soon, cancel := context.WithTimeout(ctx, 11*time.Second)
 				defer cancel()
 				l = must[*client.Lease](t)(c.Lock(soon, "x"))
 			}

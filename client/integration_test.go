@@ -13,12 +13,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// patience is a bound that only something that hangs will miss.
-const patience = 30 * time.Second
+// hang is a timeout that only a hang reaches.
+const hang = 30 * time.Second
 
 func within(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), hang)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -46,18 +46,18 @@ func unlock(t *testing.T, leases ...*client.Lease) {
 func wantErr(t *testing.T, err, kind error) {
 	t.Helper()
 	if !errors.Is(err, kind) {
-		t.Errorf("the error is %v, which is not %q", err, kind)
+		t.Errorf("got error %v, want %q", err, kind)
 	}
 }
 
-func TestRealLocks(t *testing.T) {
+func TestLockContendAndVerify(t *testing.T) {
 	c, ctx := open(t, client.WithOwner("worker-3")), within(t)
 	l := must[*client.Lease](t)(c.Lock(ctx, "a/b c", client.Metadata("why")))
 	_, err := c.TryLock(ctx, "a/b c")
 	wantErr(t, err, client.ErrHeld)
 	var p *client.Problem
 	if !errors.As(err, &p) || p.Code != "held" || p.Holder == nil || p.Holder.Owner != "worker-3" || p.Holder.Metadata != "why" || p.Holder.ExpiresIn < time.Second {
-		t.Errorf("problem %+v", p)
+		t.Errorf("got the unexpected problem %+v", p)
 	}
 	_, err = c.Lock(ctx, "a/b c", client.Wait(50*time.Millisecond))
 	wantErr(t, err, client.ErrHeld)
@@ -76,7 +76,7 @@ func TestRealLocks(t *testing.T) {
 		t.Errorf("got %v, %v", n, n.Remaining())
 	}
 	if !must[bool](t)(c.Verify(ctx, "a/b c", n.Token())) || must[bool](t)(c.Verify(ctx, "a/b c", l.Token())) {
-		t.Error("verify")
+		t.Error("want Verify to accept the new token and reject the old one")
 	}
 	unlock(t, n)
 	_, err = c.TryLock(ctx, "x", client.TTL(1000*24*time.Hour))
@@ -87,17 +87,17 @@ func TestRealLocks(t *testing.T) {
 	}
 }
 
-// waitFor polls a condition, which is the only way to see from outside that a request has got so far.
+// waitFor polls a condition. From outside, that is the only way to see how far a request has got.
 func waitFor(t *testing.T, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(hang); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatal("it did not happen")
+			t.Fatal("timed out waiting for the condition")
 		}
 	}
 }
 
-func TestRealModes(t *testing.T) {
+func TestSharedSemaphoreAndMultiLock(t *testing.T) {
 	c, ctx := open(t), within(t)
 	lock := must[*client.Lease](t)
 	r1, r2 := lock(c.Lock(ctx, "file", client.Shared())), lock(c.TryLock(ctx, "file", client.Shared()))
@@ -116,14 +116,14 @@ func TestRealModes(t *testing.T) {
 	reader := lock(c.TryLock(ctx, "file", client.Shared()))
 	other := lock(c.TryLock(ctx, "gpu", client.Slots(2)))
 	if !slices.Equal(set.Names(), []string{"a", "file", "gpu"}) {
-		t.Errorf("names %q", set.Names())
+		t.Errorf("got the unexpected names %q", set.Names())
 	}
 	unlock(t, set, reader, other)
 	again := lock(c.TryLockAll(ctx, []string{"b", "a"}))
 	unlock(t, again)
 }
 
-func TestRealKeyIsTheSameRequest(t *testing.T) {
+func TestSameKeyReturnsSameLease(t *testing.T) {
 	url, stop := serve()
 	t.Cleanup(stop)
 	ctx, key := within(t), client.NewKey()
@@ -136,7 +136,7 @@ func TestRealKeyIsTheSameRequest(t *testing.T) {
 	wantErr(t, first.Unlock(ctx), client.ErrLost)
 }
 
-func TestRealHandOverAndAsk(t *testing.T) {
+func TestHandOverAndAsk(t *testing.T) {
 	url, stop := serve()
 	t.Cleanup(stop)
 	ctx, c := within(t), dial(t, url)
@@ -163,10 +163,10 @@ func TestRealHandOverAndAsk(t *testing.T) {
 	select {
 	case a := <-l.Asked():
 		if a.Owner != "ops" || a.Reason != "new disk" || a.Within != time.Minute {
-			t.Errorf("asked %+v", a)
+			t.Errorf("got the unexpected request %+v", a)
 		}
 	case <-ctx.Done():
-		t.Error("nobody was told")
+		t.Error("the holder did not receive the request")
 	}
 	if err := l.HandOver(ctx, "worker-8"); err != nil {
 		t.Error(err)
@@ -181,13 +181,13 @@ func TestRealHandOverAndAsk(t *testing.T) {
 	unlock(t, <-got)
 }
 
-func TestRealSession(t *testing.T) {
+func TestSessionReentrancyAndDeadlock(t *testing.T) {
 	c, ctx := open(t), within(t)
 	s := must[*client.Session](t)(c.Open(ctx, client.Owner("s")))
 	a := must[*client.Lease](t)(s.Lock(ctx, "a"))
 	again := must[*client.Lease](t)(s.TryLock(ctx, "a"))
 	if a.Token() != again.Token() {
-		t.Error("it is not one hold")
+		t.Error("reentrant leases have different tokens")
 	}
 	b := must[*client.Lease](t)(s.LockAll(ctx, []string{"b", "c"}))
 	other := must[*client.Session](t)(c.Open(ctx, client.Owner("o")))
@@ -202,22 +202,22 @@ func TestRealSession(t *testing.T) {
 	wantErr(t, err, client.ErrDeadlock)
 	var p *client.Problem
 	if !errors.As(err, &p) || len(p.Cycle) != 2 || p.Cycle[0].WaitsFor == "" {
-		t.Errorf("problem %+v", p)
+		t.Errorf("got the unexpected problem %+v", p)
 	}
 	if err := other.End(ctx); err != nil {
 		t.Error(err)
 	}
 	if err := <-waits; err == nil {
-		t.Error("who waits in a session that has ended, waits no more")
+		t.Error("the wait succeeded although its session has ended")
 	}
 	wantErr(t, d.Err(), client.ErrReleased)
 	unlock(t, again)
 	if info := must[*client.LockInfo](t)(c.Get(ctx, "a")); !info.Held {
-		t.Error("it is free although one of two leases is left")
+		t.Error("the lock is free although one of two leases remains")
 	}
 	unlock(t, a)
 	if info := must[*client.LockInfo](t)(c.Get(ctx, "a")); info.Held {
-		t.Error("it is held although both leases are unlocked")
+		t.Error("the lock is held although both leases are unlocked")
 	}
 	first := b.Deadline()
 	s.RenewNow()
@@ -228,20 +228,20 @@ func TestRealSession(t *testing.T) {
 		}
 	}
 	wantErr(t, b.Err(), client.ErrReleased)
-	unlock(t, b) // it is unlocked already
+	unlock(t, b) // already released with the session
 }
 
-func TestRealElection(t *testing.T) {
+func TestCampaignAndObserve(t *testing.T) {
 	url, stop := serve()
 	t.Cleanup(stop)
 	ctx, c := within(t), dial(t, url)
-	_, err := c.Leader(ctx, "office")
+	_, err := c.Leader(ctx, "scheduler")
 	wantErr(t, err, client.ErrNoLeader)
 	watch, enough := context.WithCancel(ctx)
 	seen := make(chan string)
 	go func() {
 		defer close(seen)
-		for l, err := range c.Observe(watch, "office") {
+		for l, err := range c.Observe(watch, "scheduler") {
 			switch {
 			case err != nil:
 				wantErr(t, err, context.Canceled)
@@ -264,36 +264,36 @@ func TestRealElection(t *testing.T) {
 		}
 	}
 	want("nobody")
-	first := must[*client.Leadership](t)(c.Campaign(ctx, "office", "http://a"))
+	first := must[*client.Leadership](t)(c.Campaign(ctx, "scheduler", "http://a"))
 	want("http://a")
 	next := make(chan *client.Leadership)
 	go func() {
-		n, err := dial(t, url).Campaign(ctx, "office", "http://b")
+		n, err := dial(t, url).Campaign(ctx, "scheduler", "http://b")
 		if err != nil {
 			t.Error(err)
 		}
 		next <- n
 	}()
-	waitFor(t, func() bool { return must[*client.LockInfo](t)(c.Get(ctx, "office")).QueueLength == 1 })
+	waitFor(t, func() bool { return must[*client.LockInfo](t)(c.Get(ctx, "scheduler")).QueueLength == 1 })
 	if err := first.Resign(ctx); err != nil {
 		t.Error(err)
 	}
 	second := <-next
 	want("http://b")
-	l := must[*client.Leader](t)(c.Leader(ctx, "office"))
+	l := must[*client.Leader](t)(c.Leader(ctx, "scheduler"))
 	if l.Value != "http://b" || l.Token != second.Token() || l.Token <= first.Token() {
-		t.Errorf("leader %+v", l)
+		t.Errorf("got the unexpected leader %+v", l)
 	}
 	if err := second.Resign(ctx); err != nil {
 		t.Error(err)
 	}
 	want("nobody")
 	enough()
-	for range seen { // until it has ended
+	for range seen { // wait for the observer to stop
 	}
 }
 
-func TestRealEvents(t *testing.T) {
+func TestWatchLocksAndResume(t *testing.T) {
 	c, ctx := open(t, client.WithOwner("me")), within(t)
 	var kinds []string
 	var last string
@@ -309,14 +309,14 @@ func TestRealEvents(t *testing.T) {
 			continue
 		}
 		if e.Name != "w/x" || e.Token == 0 || e.Owner != "me" {
-			t.Errorf("event %+v", e)
+			t.Errorf("got the unexpected event %+v", e)
 		}
 		if e.Kind == "released" {
 			break
 		}
 	}
 	if !slices.Equal(kinds, []string{"began", "granted", "released"}) {
-		t.Errorf("kinds %q", kinds)
+		t.Errorf("got the unexpected event kinds %q", kinds)
 	}
 	unlock(t, must[*client.Lease](t)(c.Lock(ctx, "w/y")))
 	for e, err := range c.Watch(ctx, client.OfLocks("w/"), client.After(last)) {
@@ -327,13 +327,13 @@ func TestRealEvents(t *testing.T) {
 			continue
 		}
 		if e.Kind != "granted" || e.Name != "w/y" {
-			t.Errorf("after %s came %+v", last, e)
+			t.Errorf("after event %s: got %+v, want the grant of w/y", last, e)
 		}
 		break
 	}
 }
 
-func TestRealList(t *testing.T) {
+func TestListLocksAndTasks(t *testing.T) {
 	c, ctx := open(t), within(t)
 	var leases []*client.Lease
 	for _, name := range []string{"l/c", "l/a", "m", "l/b"} {
@@ -347,7 +347,7 @@ func TestRealList(t *testing.T) {
 		names = append(names, l.Name)
 	}
 	if !slices.Equal(names, []string{"l/a", "l/b", "l/c"}) {
-		t.Errorf("names %q", names)
+		t.Errorf("got the unexpected names %q", names)
 	}
 	unlock(t, leases...)
 	_ = must[*client.Done](t)(c.Once(ctx, "t", func(context.Context, *client.Claim) (string, error) { return "", nil }))
@@ -358,24 +358,24 @@ func TestRealList(t *testing.T) {
 		}
 	}
 	if n != 1 {
-		t.Errorf("%d tasks", n)
+		t.Errorf("got %d tasks, want 1", n)
 	}
 }
 
-func TestRealDo(t *testing.T) {
+func TestDoUnlocksAndReturnsError(t *testing.T) {
 	c, ctx := open(t), within(t)
 	boom := errors.New("boom")
 	wantErr(t, c.Do(ctx, "x", func(ctx context.Context, l *client.Lease) error { return errors.Join(boom, ctx.Err(), l.Err()) }), boom)
 	if must[*client.LockInfo](t)(c.Get(ctx, "x")).Held {
-		t.Error("it is still held")
+		t.Error("the lock is still held")
 	}
 	if err := c.Do(ctx, "x", func(context.Context, *client.Lease) error { return nil }); err != nil {
 		t.Error(err)
 	}
 }
 
-// An operator breaks one lock of a session. The session lives on, and the lease learns of it.
-func TestRealBrokenInSession(t *testing.T) {
+// When an operator breaks one lock of a session, that lease is lost and the session continues.
+func TestBrokenLockDoesNotEndSession(t *testing.T) {
 	address, stop := serve()
 	t.Cleanup(stop)
 	ctx, c := within(t), dial(t, address)
@@ -394,15 +394,15 @@ func TestRealBrokenInSession(t *testing.T) {
 	select {
 	case <-a.Lost():
 	case <-ctx.Done():
-		t.Fatal("it was not noticed")
+		t.Fatal("the broken lease was not reported as lost")
 	}
 	var p *client.Problem
 	wantErr(t, a.Err(), client.ErrLost)
 	if !errors.As(a.Err(), &p) || p.By != "ops" || p.Reason != "it hangs" {
-		t.Errorf("the error does not say who and why: %v", a.Err())
+		t.Errorf("got %v, want it to say who broke the lock and why", a.Err())
 	}
 	if err := errors.Join(b.Err(), s.Err()); err != nil {
-		t.Errorf("more is lost than was broken: %v", err)
+		t.Errorf("got %v, want the session and its other lease to stay valid", err)
 	}
 	if err := s.End(ctx); err != nil {
 		t.Error(err)
@@ -417,7 +417,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	text := fmt.Sprintf("%v %+v %#v %s %v %+v %#v %v %#v", l, l, l, l.Err(), s, s, s, inner, inner)
 	for _, secret := range []string{l.Key(), s.ID(), inner.Key()} {
 		if strings.Contains(text, secret) {
-			t.Errorf("a secret is in %s", text)
+			t.Errorf("the output contains a secret: %s", text)
 		}
 	}
 	unlock(t, l, inner)
@@ -426,7 +426,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	}
 }
 
-func TestRealVerifyAll(t *testing.T) {
+func TestVerifyAll(t *testing.T) {
 	c, ctx := open(t), within(t)
 	a, b := must[*client.Lease](t)(c.Lock(ctx, "a")), must[*client.Lease](t)(c.Lock(ctx, "b"))
 	unlock(t, b)
@@ -440,8 +440,8 @@ func TestRealVerifyAll(t *testing.T) {
 	unlock(t, a)
 }
 
-// Two servers that know nothing of each other would both grant the same lock.
-func TestTwoClusters(t *testing.T) {
+// Two unrelated servers would both grant the same lock, so the client must not use them together.
+func TestEndpointsOfDifferentClustersAreRejected(t *testing.T) {
 	one, stop := serve()
 	t.Cleanup(stop)
 	other, stop := serve()
@@ -456,11 +456,11 @@ func TestTwoClusters(t *testing.T) {
 	_, err = c.Open(within(t))
 	wantErr(t, err, client.ErrRefused)
 	_, err = c.Once(within(t), "t", func(context.Context, *client.Claim) (string, error) {
-		t.Error("the task is done")
+		t.Error("the task ran")
 		return "", nil
 	})
 	wantErr(t, err, client.ErrRefused)
-	for _, server := range []string{one, other} { // nothing is left behind
+	for _, server := range []string{one, other} { // the client has released what it was granted
 		unlock(t, must[*client.Lease](t)(dial(t, server).Lock(within(t), "x", client.Wait(10*time.Second))))
 	}
 	same, err := client.New([]string{one, one + "/"})

@@ -8,43 +8,43 @@ import (
 	"strconv"
 )
 
-// answer is what the server would have answered, kept back.
-type answer struct {
+// response is a buffered response of the server, which a fault may delay or drop.
+type response struct {
 	header http.Header
-	status int // 0: none came
+	status int // 0 if the server sent nothing
 	body   bytes.Buffer
 }
 
-var _ http.ResponseWriter = (*answer)(nil)
+var _ http.ResponseWriter = (*response)(nil)
 
-func (a *answer) Header() http.Header { return a.header }
+func (a *response) Header() http.Header { return a.header }
 
-func (a *answer) WriteHeader(status int) {
+func (a *response) WriteHeader(status int) {
 	if a.status == 0 {
 		a.status = status
 	}
 }
 
-func (a *answer) Write(b []byte) (int, error) {
+func (a *response) Write(b []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
 	return a.body.Write(b)
 }
 
-// execute lets the server do what r asks, and returns what it answers. The server believes that the answer has arrived.
-func execute(door http.Handler, r *http.Request) *answer {
-	a := &answer{header: http.Header{}}
+// execute passes r to the server and returns the response. The server considers it delivered.
+func execute(next http.Handler, r *http.Request) *response {
+	a := &response{header: http.Header{}}
 	defer func() {
-		// The server gives up on a client that has gone. Whatever else happened is for net/http to tell.
+		// ErrAbortHandler means that the client has disconnected. Other panics are for net/http.
 		if p := recover(); p != nil && p != http.ErrAbortHandler { //nolint:errorlint // compared as net/http does
 			panic(p)
 		}
 	}()
-	door.ServeHTTP(a, r)
+	next.ServeHTTP(a, r)
 	return a
 }
 
-// send passes the answer on, or cuts the connection if there is none.
-func (a *answer) send(w http.ResponseWriter) {
+// send writes the response to w, or aborts the connection if there is none.
+func (a *response) send(w http.ResponseWriter) {
 	if a == nil || a.status == 0 {
 		panic(http.ErrAbortHandler)
 	}
@@ -53,7 +53,7 @@ func (a *answer) send(w http.ResponseWriter) {
 	_, _ = w.Write(a.body.Bytes())
 }
 
-// problem answers as the server would.
+// problem writes an error response in the server's format.
 func problem(w http.ResponseWriter, status int, code string) {
 	body, _ := json.Marshal(map[string]any{
 		"type": "about:blank", "title": http.StatusText(status), "status": status, "detail": "The test rejected this request with ddtest.Plan.Refuse.", "code": code,
