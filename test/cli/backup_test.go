@@ -237,7 +237,7 @@ func TestBackupFiles(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url, "--timeout", "0.2").check(exitcode.Unavailable, "in time")
+	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url, "--timeout", "0.2").check(exitcode.Unavailable, "timed out")
 	url, _ = fakeServer(t, respondWith(503, problemType, `{"status":503,"code":"unavailable","detail":"No majority."}`))
 	doubledutch(t, "backup", filepath.Join(dir, "bad"), "--server", url).check(exitcode.Unavailable, "No majority.")
 	url, _ = fakeServer(t, respondWith(401, problemType, `{"status":401,"code":"unauthorized","detail":"This server wants an API key."}`))
