@@ -6,7 +6,7 @@
 	<version>0.1.0</version>
 	<packaging>pom</packaging>
 	<name>DoubleDutch for Java</name>
-	<description>The client of DoubleDutch, the lock service, and what connects it to ShedLock, Spring Integration and JUnit</description>
+	<description>The Java client of the DoubleDutch distributed lock service, with adapters for ShedLock, Spring Integration and JUnit</description>
 	<url>https://github.com/doubledutch-lock/doubledutch</url>
 	<licenses>
 		<license>
@@ -37,7 +37,7 @@
 				<artifactId>maven-surefire-plugin</artifactId>
 				<version>3.6.1</version>
 			</plugin>
-			<!-- These are pinned since older ones put the time of day into what they make. -->
+			<!-- Older versions of these plugins embed timestamps, which breaks reproducible builds. -->
 			<plugin>
 				<artifactId>maven-jar-plugin</artifactId>
 				<version>3.4.2</version>
@@ -62,7 +62,8 @@
 	</build>
 	<profiles>
 		<profile>
-			<!-- With the tests, and without warnings. A newer compiler may know more of them, which must not keep anybody from building a release. -->
+			<!-- Runs the tests and treats warnings as errors. It is not the default, so that the
+			     warnings of a newer compiler cannot break a release build. -->
 			<id>check</id>
 			<modules>
 				<module>tests</module>

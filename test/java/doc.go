@@ -1,3 +1,3 @@
-// Package java tests the Java client: it runs the client's own tests, from a copy of what is in the repository, and a Spring Boot program
-// outside of it.
+// Package java tests the Java client. It runs the client's JUnit tests with Maven on a copy of the
+// sources, and then builds and runs the Spring Boot example against the installed artifacts.
 package java

@@ -19,17 +19,17 @@ import (
 
 const root = "../.."
 
-// workshop is where Maven works: a directory with a copy of what a clone of the repository would have, and a local repository of its own, so
-// that the client is installed nowhere else.
-type workshop struct {
+// A workspace is a temporary directory with a copy of the Java sources and a private Maven
+// repository, so that the test does not install the client into the user's repository.
+type workspace struct {
 	dir, program string
 }
 
-func newWorkshop(t *testing.T) *workshop {
+func newWorkspace(t *testing.T) *workspace {
 	t.Helper()
 	prereq.Tool(t, "javac")
 	prereq.Tool(t, "mvn")
-	w := &workshop{dir: t.TempDir()}
+	w := &workspace{dir: t.TempDir()}
 	w.program = filepath.Join(w.dir, "doubledutch")
 	if err := harness.Build(w.program); err != nil {
 		t.Fatal(err)
@@ -40,14 +40,14 @@ func newWorkshop(t *testing.T) *workshop {
 			xargs -0 cp --parents -t "$CLONE"
 		mkdir -p "$HOME/.m2/repository"
 		cp -al "$HOME/.m2/repository" "$M2" 2>/dev/null || cp -a "$HOME/.m2/repository" "$M2"`)
-	// What was downloaded is kept for the next time.
+	// Keep the downloaded dependencies for the next run.
 	t.Cleanup(func() {
 		w.shell(t, `rm -rf "$M2/io/github/doubledutch-lock" && cp -an "$M2/." "$HOME/.m2/repository/"`)
 	})
 	return w
 }
 
-func (w *workshop) shell(t *testing.T, script string) {
+func (w *workspace) shell(t *testing.T, script string) {
 	t.Helper()
 	cmd := exec.CommandContext(context.Background(), "bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir = root
@@ -57,11 +57,11 @@ func (w *workshop) shell(t *testing.T, script string) {
 	}
 }
 
-func (w *workshop) clone() string      { return filepath.Join(w.dir, "clone") }
-func (w *workshop) repository() string { return filepath.Join(w.dir, "m2") }
+func (w *workspace) clone() string      { return filepath.Join(w.dir, "clone") }
+func (w *workspace) repository() string { return filepath.Join(w.dir, "m2") }
 
-// maven runs Maven in a directory, and returns what it says.
-func (w *workshop) maven(t *testing.T, dir string, args ...string) (string, error) {
+// maven runs Maven in dir and returns its output.
+func (w *workspace) maven(t *testing.T, dir string, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
@@ -72,7 +72,7 @@ func (w *workshop) maven(t *testing.T, dir string, args ...string) (string, erro
 	return string(out), err
 }
 
-// report is what Maven writes about the tests of a class.
+// A report is Surefire's XML report for one test class.
 type report struct {
 	Cases []struct {
 		Class   string  `xml:"classname,attr"`
@@ -83,27 +83,28 @@ type report struct {
 	} `xml:"testcase"`
 }
 
-// TestJavaClient installs the client as its users do, which runs its tests, each as a test of its own; and then uses it elsewhere.
+// TestJavaClient runs "mvn install" with the JUnit tests, reports each of them as a subtest, and
+// then runs an application that uses the installed client.
 func TestJavaClient(t *testing.T) {
 	t.Parallel()
-	w := newWorkshop(t)
-	said, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), "-Pcheck", "install")
+	w := newWorkspace(t)
+	output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), "-Pcheck", "install")
 	files, _ := filepath.Glob(filepath.Join(w.clone(), "clients", "java", "tests", "target", "surefire-reports", "TEST-*.xml"))
 	passed := 0
 	for _, file := range files {
-		passed += reported(t, file)
+		passed += replayReport(t, file)
 	}
 	if err != nil {
-		t.Fatalf("mvn: %v\n%s", err, said)
+		t.Fatalf("mvn: %v\n%s", err, output)
 	}
 	if passed < 290 {
-		t.Errorf("only %d tests passed", passed)
+		t.Errorf("got %d passing tests, want at least 290", passed)
 	}
 	t.Run("Spring Boot", func(t *testing.T) { testSpringBoot(t, w) })
 }
 
-// reported makes a test of each that Maven reports, and returns how many have passed.
-func reported(t *testing.T, file string) (passed int) {
+// replayReport runs a subtest for each case in a Surefire report, and returns how many passed.
+func replayReport(t *testing.T, file string) (passed int) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -115,12 +116,14 @@ func reported(t *testing.T, file string) (passed int) {
 	}
 	for _, c := range r.Cases {
 		t.Run(strings.TrimPrefix(c.Class, "io.github.doubledutch.")+"/"+c.Name, func(t *testing.T) {
-			for _, trouble := range []*string{c.Failure, c.Error} {
-				if trouble != nil {
-					t.Errorf("after %.1f s: %s", c.Seconds, *trouble)
+			for _, failure := range []*string{c.Failure, c.Error} {
+				if failure != nil {
+					t.Errorf("after %.1f s: %s", c.Seconds, *failure)
 				}
 			}
-			passed++
+			if !t.Failed() {
+				passed++
+			}
 		})
 	}
 	return passed

@@ -3,14 +3,12 @@
 package java
 
 import (
-	"bytes"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,31 +17,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// runLog has what a program says.
-type runLog struct {
-	mu   sync.Mutex // guards text
-	text bytes.Buffer
-}
+// jobStarted matches the log line of a job's start, and captures the job's name.
+var jobStarted = regexp.MustCompile(`(invoices|report): started with fencing token \d+`)
 
-func (l *runLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *runLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-// began finds the runs of the jobs: which job, and its token.
-var began = regexp.MustCompile(`(invoices|report): begin, with token (\d+)`)
-
-// runs returns the jobs that have begun, in the order of their names.
-func runs(logs ...*runLog) (jobs []string) {
+// startedJobs returns the sorted names of the jobs that have started, once for each run.
+func startedJobs(logs ...*harness.Output) (jobs []string) {
 	for _, l := range logs {
-		for _, run := range began.FindAllStringSubmatch(l.String(), -1) {
+		for _, run := range jobStarted.FindAllStringSubmatch(l.String(), -1) {
 			jobs = append(jobs, run[1])
 		}
 	}
@@ -51,19 +31,20 @@ func runs(logs ...*runLog) (jobs []string) {
 	return jobs
 }
 
-// testSpringBoot builds examples/spring-boot outside of the repository and starts it twice. It has two jobs, three times a minute. One of the
-// programs is killed in the middle of a job. Each job runs once each time, on one of them.
-func testSpringBoot(t *testing.T, w *workshop) {
+// testSpringBoot builds examples/spring-boot outside the repository, starts two instances, and
+// kills one in the middle of a job. Both jobs must run exactly once per period, before and after
+// the kill.
+func testSpringBoot(t *testing.T, w *workspace) {
 	home := filepath.Join(w.dir, "elsewhere")
 	if out, err := exec.CommandContext(t.Context(), "cp", "-a", filepath.Join(w.clone(), "examples", "spring-boot"), home).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if said, err := w.maven(t, home, "package"); err != nil {
-		t.Fatalf("mvn: %v\n%s", err, said)
+	if output, err := w.maven(t, home, "package"); err != nil {
+		t.Fatalf("mvn: %v\n%s", err, output)
 	}
 	server := document.Start(t, w.program)
-	var programs []*harness.Process
-	logs := []*runLog{{}, {}}
+	var instances []*harness.Process
+	logs := []*harness.Output{{}, {}}
 	for _, l := range logs {
 		p, err := harness.Start(harness.Command{
 			Argv:   []string{"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "jobs-1.jar")},
@@ -74,37 +55,37 @@ func testSpringBoot(t *testing.T, w *workshop) {
 			t.Fatal(err)
 		}
 		t.Cleanup(p.KillAll)
-		programs = append(programs, p)
+		instances = append(instances, p)
 	}
 	await := func(what string, done func() bool) {
 		t.Helper()
 		for end := time.Now().Add(2 * time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("%s: it did not happen\n--- one\n%s\n--- two\n%s", what, logs[0], logs[1])
+				t.Fatalf("timed out waiting until %s\n--- instance 1\n%s\n--- instance 2\n%s", what, logs[0], logs[1])
 			}
 		}
 	}
-	both := func() bool { return len(runs(logs...)) >= 2 }
-	await("both jobs begin", both)
+	both := func() bool { return len(startedJobs(logs...)) >= 2 }
+	await("both jobs have started", both)
 	victim := 0
-	if strings.Contains(logs[1].String(), "invoices: begin") {
+	if strings.Contains(logs[1].String(), "invoices: started") {
 		victim = 1
 	}
-	if err := programs[victim].Signal(syscall.SIGKILL); err != nil {
+	if err := instances[victim].Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	<-programs[victim].Ended()
-	if strings.Contains(logs[victim].String(), "invoices: end") {
-		t.Fatal("it was killed too late")
+	<-instances[victim].Ended()
+	if strings.Contains(logs[victim].String(), "invoices: finished") {
+		t.Fatal("the instance finished its job before it was killed")
 	}
 	survivor := logs[1-victim]
-	first := fmt.Sprint(runs(logs...))
-	before := len(runs(survivor))
-	await("the other one goes on", func() bool {
-		return len(runs(survivor)) >= before+2 && strings.Contains(survivor.String(), "invoices: end")
+	first := fmt.Sprint(startedJobs(logs...))
+	before := len(startedJobs(survivor))
+	await("the surviving instance has run both jobs", func() bool {
+		return len(startedJobs(survivor)) >= before+2 && strings.Contains(survivor.String(), "invoices: finished")
 	})
-	if all := fmt.Sprint(runs(logs...)); first != "[invoices report]" || all != "[invoices invoices report report]" {
-		t.Errorf("at first %s ran, and then %s", first, all)
+	if all := fmt.Sprint(startedJobs(logs...)); first != "[invoices report]" || all != "[invoices invoices report report]" {
+		t.Errorf("got runs %s before the kill and %s in total, want each job once and then twice", first, all)
 	}
-	t.Logf("killed:\n%s\nthe other one:\n%s", logs[victim], survivor)
+	t.Logf("killed:\n%s\nsurvivor:\n%s", logs[victim], survivor)
 }

@@ -8,7 +8,7 @@
 	</parent>
 	<artifactId>doubledutch-ddtest</artifactId>
 	<name>DoubleDutch ddtest</name>
-	<description>A real DoubleDutch server inside a JUnit test, which loses leases on demand</description>
+	<description>Runs a real DoubleDutch server in a JUnit test and injects faults such as lost leases</description>
 	<dependencies>
 		<dependency>
 			<groupId>io.github.doubledutch-lock</groupId>

@@ -8,7 +8,7 @@
 	</parent>
 	<artifactId>doubledutch-tests</artifactId>
 	<name>DoubleDutch tests</name>
-	<description>The tests of all modules, in one JVM; go test ./test/java runs them</description>
+	<description>The tests of all modules, in one JVM. Run them with: go test -tags clients ./test/java</description>
 	<dependencies>
 		<dependency>
 			<groupId>io.github.doubledutch-lock</groupId>

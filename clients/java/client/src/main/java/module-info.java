@@ -1,4 +1,4 @@
-/** The client of DoubleDutch, the lock service. */
+/** The Java client of the DoubleDutch lock service. */
 module io.github.doubledutch {
 	requires java.net.http;
 	requires transitive java.sql;

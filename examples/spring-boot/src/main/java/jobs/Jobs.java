@@ -14,7 +14,8 @@ import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
 
 /**
- * Two jobs that run three times a minute, on one machine at a time. Start it as often as you like, beside a server:
+ * Two scheduled jobs that run every 20 seconds, each time on only one instance. Start a server,
+ * then any number of instances:
  *
  * <pre>{@code
  * doubledutch serve
@@ -33,7 +34,7 @@ public class Jobs {
 
 	@Bean
 	DoubleDutch doubleDutch() {
-		return DoubleDutch.connect(); // to DOUBLEDUTCH_SERVER, or to a server on this machine
+		return DoubleDutch.connect(); // uses DOUBLEDUTCH_SERVER, or else a local server
 	}
 
 	@Bean
@@ -41,19 +42,19 @@ public class Jobs {
 		return new DoubleDutchLockProvider(dd);
 	}
 
-	/** The lock stays for a while after the job, for machines whose clocks are late. */
+	/** {@code lockAtLeastFor} stops an instance with a slow clock from repeating the run. */
 	@Scheduled(cron = "*/20 * * * * *")
 	@SchedulerLock(name = "invoices", lockAtLeastFor = "15s")
 	void sendInvoices() throws InterruptedException {
-		LOG.info("invoices: begin, with token {}", DoubleDutchLockProvider.lease().token());
+		LOG.info("invoices: started with fencing token {}", DoubleDutchLockProvider.lease().token());
 		Thread.sleep(3000);
-		LOG.info("invoices: end");
+		LOG.info("invoices: finished");
 	}
 
 	@Scheduled(cron = "*/20 * * * * *")
 	@SchedulerLock(name = "report", lockAtLeastFor = "15s")
 	void writeReport() {
-		LOG.info("report: begin, with token {}", DoubleDutchLockProvider.lease().token());
-		LOG.info("report: end");
+		LOG.info("report: started with fencing token {}", DoubleDutchLockProvider.lease().token());
+		LOG.info("report: finished");
 	}
 }

@@ -5,13 +5,14 @@ import java.time.Duration;
 import java.time.Instant;
 
 /**
- * What somebody who wants the lock asks of its holder: finish what you can, and release. It is a request, not an order.
+ * Another client's request that the holder finish its work and release the lock. The holder is free
+ * to ignore it.
  *
- * @param since when it was asked, by the calendar of the cluster
- * @param within how much time is given, counted from {@code since}
+ * @param since when the request was made, by the cluster's wall clock
+ * @param within how long the requester is willing to wait, counted from {@code since}
  */
 public record Ask(String owner, String reason, Instant since, Duration within) {
-	static Ask of(JsonObject m) {
-		return new Ask(m.text("owner"), m.text("reason"), m.time("since"), Seconds.duration(m, "within"));
+	static Ask of(JsonObject json) {
+		return new Ask(json.text("owner"), json.text("reason"), json.time("since"), Seconds.duration(json, "within"));
 	}
 }

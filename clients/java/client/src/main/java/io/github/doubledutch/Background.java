@@ -15,7 +15,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
-/** The threads of all clients. They do not keep the program alive, and end when there is nothing to do. Where Java has virtual threads, work runs in those. */
+/**
+ * The threads that all clients share. They are daemon threads and exit when idle. Work runs on
+ * virtual threads if the JVM has them.
+ */
 final class Background {
 	private Background() {}
 
@@ -45,7 +48,9 @@ final class Background {
 		};
 	}
 
-	/** Runs something later. It must be brief: there is one timer for all. */
+	/**
+	 * Schedules work on the timer thread. The work must not block, because the thread is shared.
+	 */
 	static Future<?> after(double seconds, Runnable work) {
 		return TIMER.schedule(work, (long) (Math.min(seconds, 1e9) * 1e9), TimeUnit.NANOSECONDS);
 	}
@@ -55,8 +60,9 @@ final class Background {
 	}
 
 	/**
-	 * Does something in a thread of its own. Whoever cancels the result, or completes it otherwise, such as with {@code orTimeout}, interrupts it; what
-	 * comes of it all the same goes to {@code unwanted}.
+	 * Runs work in the background. Cancelling the future, or completing it in another way such as
+	 * {@code orTimeout}, interrupts the work. If the work still produces a result, that result is
+	 * passed to {@code onDiscarded}.
 	 */
 	static <T> CompletableFuture<T> start(Callable<T> work, Consumer<? super T> onDiscarded) {
 		CompletableFuture<T> result = new CompletableFuture<>();
@@ -78,7 +84,7 @@ final class Background {
 		return result;
 	}
 
-	/** Does something to its end, whether or not the calling thread is interrupted. */
+	/** Runs work to completion, even if the calling thread is interrupted. */
 	static <T> T runUninterruptibly(Callable<T> work) {
 		try {
 			return start(work, value -> {}).join();

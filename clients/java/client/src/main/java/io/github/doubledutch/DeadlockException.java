@@ -1,6 +1,9 @@
 package io.github.doubledutch;
 
-/** The session would wait for itself. Release what it holds and begin again, or acquire all locks at once. {@link #problem} has the cycle. */
+/**
+ * The acquire would make the session wait for itself. Release the session's locks and start again,
+ * or acquire all locks in one request. {@link #problem} contains the cycle.
+ */
 public final class DeadlockException extends RefusedException {
 	private static final long serialVersionUID = 1;
 

@@ -2,7 +2,7 @@ package io.github.doubledutch;
 
 import java.util.Optional;
 
-/** The base of all exceptions of the client, none of which is checked. */
+/** The base class of the client's exceptions, all of which are unchecked. */
 public abstract class DoubleDutchException extends RuntimeException {
 	private static final long serialVersionUID = 1;
 
@@ -13,7 +13,7 @@ public abstract class DoubleDutchException extends RuntimeException {
 		this.problem = problem;
 	}
 
-	/** Returns what the server said, if it said something. */
+	/** Returns the server's error response, if there was one. */
 	public Optional<Problem> problem() {
 		return Optional.ofNullable(problem);
 	}

@@ -4,16 +4,16 @@ import io.github.doubledutch.wire.JsonObject;
 import java.util.Map;
 
 /**
- * Something that happened.
+ * A change to a lock or a task.
  *
- * @param kind one of those in the OpenAPI document, such as {@code granted}, {@code released} or {@code task_done}; new ones may come. After
- *     {@link #MISSED}, some events may be lacking: look at the present state, and go on
- * @param name of the lock or task
- * @param token the fencing token that it is about; 0 if there is none
- * @param more everything that the server said
+ * @param kind an event type from the OpenAPI document, such as {@code granted}, {@code released} or
+ *     {@code task_done}; newer servers may add types
+ * @param name the name of the lock or task
+ * @param token the fencing token concerned, or 0
+ * @param more all fields that the server sent
  */
 public record Event(String kind, String name, long token, Map<String, Object> more) {
-	/** The kind that says that events were lost. */
+	/** The kind that signals a gap in the stream. Read the current state, then continue. */
 	public static final String MISSED = "missed";
 
 	static Event of(String kind, JsonObject data) {

@@ -8,7 +8,7 @@ import java.sql.SQLException;
 import java.sql.Statement;
 
 /**
- * Keeps late writers out of a SQL database. A table keeps the newest token that was seen for each resource:
+ * Enforces fencing tokens in a SQL database, using a table with the newest token of each resource:
  *
  * <pre>{@code
  * try (Lease lease = dd.lock("reports")) {
@@ -16,23 +16,28 @@ import java.sql.Statement;
  * }
  * }</pre>
  *
- * <p>When a transaction with a token has been committed, none with an older token for that resource is committed any more. In return, everybody who
- * writes what the lock protects does it so, under the same name of the resource, and reads what a decision is based on in the same transaction. The
- * clients for Go, Python and TypeScript use the same tables.
+ * <p>Once a transaction with some fencing token has committed, no transaction with an older token
+ * for the same resource can commit. For this to protect the data, every writer must use the fence
+ * with the same resource name, and must read the data that it depends on in the same transaction.
+ * The Go, Python and TypeScript clients use the same table.
  */
 public final class Fence {
 	private static final long MAX_TOKEN = (1L << 53) - 1;
 
 	/** For PostgreSQL. */
-	public static final Fence POSTGRESQL = new Fence("CREATE TABLE IF NOT EXISTS {table} (resource text COLLATE \"C\" PRIMARY KEY, token bigint NOT NULL)",
-			"INSERT INTO {table} AS f (resource, token) VALUES (?, ?) ON CONFLICT (resource) DO UPDATE SET token = EXCLUDED.token WHERE f.token <= EXCLUDED.token",
+	public static final Fence POSTGRESQL = new Fence(
+			"CREATE TABLE IF NOT EXISTS {table} (resource text COLLATE \"C\" PRIMARY KEY, token bigint NOT NULL)",
+			"INSERT INTO {table} AS f (resource, token) VALUES (?, ?) ON CONFLICT (resource)"
+					+ " DO UPDATE SET token = EXCLUDED.token WHERE f.token <= EXCLUDED.token",
 			"SELECT token FROM {table} WHERE resource = ? FOR UPDATE", "doubledutch_fence");
 	/** For MySQL and MariaDB. */
-	public static final Fence MYSQL = new Fence("CREATE TABLE IF NOT EXISTS {table} (resource VARBINARY(512) PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB",
+	public static final Fence MYSQL = new Fence(
+			"CREATE TABLE IF NOT EXISTS {table} (resource VARBINARY(512) PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB",
 			"INSERT INTO {table} (resource, token) VALUES (?, ?) ON DUPLICATE KEY UPDATE token = GREATEST(token, ?)",
 			"SELECT token FROM {table} WHERE resource = ? FOR UPDATE", "doubledutch_fence");
 	/** For SQLite. */
-	public static final Fence SQLITE = new Fence("CREATE TABLE IF NOT EXISTS {table} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL) WITHOUT ROWID",
+	public static final Fence SQLITE = new Fence(
+			"CREATE TABLE IF NOT EXISTS {table} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL) WITHOUT ROWID",
 			"INSERT INTO {table} (resource, token) VALUES (?, ?) ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)",
 			"SELECT token FROM {table} WHERE resource = ?", "doubledutch_fence");
 
@@ -40,7 +45,10 @@ public final class Fence {
 	final String raise;
 	final String read;
 	private final String table;
-	/** MySQL compares text without case, so that it gets bytes. And it wants the token twice. */
+	/**
+	 * MySQL ignores case in text, so it gets the resource as bytes. Its upsert takes the token
+	 * twice.
+	 */
 	private final boolean isMysql;
 
 	private Fence(String schema, String raise, String read, String table) {
@@ -51,12 +59,15 @@ public final class Fence {
 		this.table = table;
 	}
 
-	/** Returns the fence that keeps its tokens in another table. The name is put into SQL as it is: it must not come from outside. */
+	/**
+	 * Returns a fence that uses another table. The name is inserted into SQL without quoting, so it
+	 * must not come from untrusted input.
+	 */
 	public Fence in(String otherTable) {
 		return new Fence(schema, raise, read, otherTable);
 	}
 
-	/** Creates the table if it is not there. */
+	/** Creates the table if it does not exist. */
 	public void create(Connection db) throws SQLException {
 		try (Statement statement = db.createStatement()) {
 			statement.execute(schema.replace("{table}", table));
@@ -65,21 +76,24 @@ public final class Fence {
 	}
 
 	/**
-	 * What writes.
+	 * The statements of a fenced transaction.
 	 *
-	 * @param <E> what it throws
+	 * @param <E> the exception that they may throw
 	 */
 	@FunctionalInterface
 	public interface Writing<E extends Exception> {
-		/** Writes, in the transaction that has begun, and neither commits nor rolls back. */
+		/** Runs the statements in the open transaction. It must not commit or roll back. */
 		void run() throws E;
 	}
 
 	/**
-	 * Writes in a transaction that is committed only if the token is the newest that the resource has seen, or newer. After any exception nothing is
-	 * written, but for one of the commit itself, after which nobody knows. Others for the resource wait meanwhile, so it should be brief.
+	 * Runs {@code writing} in a transaction that commits only if the resource has not seen a newer
+	 * fencing token. An exception rolls the transaction back, except that a failed commit has an
+	 * unknown outcome. Other writers of the resource block meanwhile, so keep the transaction
+	 * short.
 	 *
-	 * @throws StaleTokenException if the resource has seen a newer token; then {@code writing} was not called
+	 * @throws StaleTokenException if the resource has seen a newer token; {@code writing} is not
+	 *     called
 	 */
 	public <E extends Exception> void write(Connection db, String resource, long token, Writing<E> writing) throws SQLException, E {
 		boolean wasAutoCommit = db.getAutoCommit();
@@ -92,7 +106,7 @@ public final class Fence {
 			try {
 				db.rollback();
 				db.setAutoCommit(wasAutoCommit);
-			} catch (SQLException rollbackError) { // what a lost connection has begun, the database rolls back
+			} catch (SQLException rollbackError) { // the database rolls back when a connection is lost
 				e.addSuppressed(rollbackError);
 			}
 			throw e;
@@ -101,13 +115,14 @@ public final class Fence {
 	}
 
 	/**
-	 * Begins a transaction that somebody else ends, as Spring does. It must come before every other statement whose result matters.
+	 * Fences a transaction that other code commits, such as Spring's transaction manager. Call it
+	 * before any other statement whose result matters.
 	 *
-	 * @throws StaleTokenException if the resource has seen a newer token; then the transaction must be rolled back
+	 * @throws StaleTokenException if the resource has seen a newer token; roll the transaction back
 	 */
 	public void take(Connection db, String resource, long token) throws SQLException {
-		if (token < 1 || token > MAX_TOKEN) throw new IllegalArgumentException(token + " is no fencing token");
-		if (db.getAutoCommit()) throw new IllegalStateException("the connection commits each statement by itself: set autoCommit to false");
+		if (token < 1 || token > MAX_TOKEN) throw new IllegalArgumentException("invalid fencing token " + token + ": it must be between 1 and " + MAX_TOKEN);
+		if (db.getAutoCommit()) throw new IllegalStateException("fencing needs a transaction; call setAutoCommit(false) first");
 		try (PreparedStatement statement = prepare(db, raise, resource)) {
 			statement.setLong(2, token);
 			if (isMysql) statement.setLong(3, token);

@@ -6,21 +6,21 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * Who holds a lock, as everybody may see it.
+ * The public information about a holder of a lock.
  *
- * @param metadata why, in words of the holder
- * @param token the fencing token of the hold
- * @param permits of a semaphore, the numbers that the holder has
- * @param since by the calendar of the cluster
- * @param expiresIn what was left when the server answered
+ * @param metadata the description that the holder attached
+ * @param token the fencing token of the lease
+ * @param permits the holder's permit numbers, if the lock is a semaphore
+ * @param since when the lock was granted, by the cluster's wall clock
+ * @param expiresIn the remaining TTL at the time of the response
  */
 public record Holder(String owner, String metadata, boolean shared, long token, List<Integer> permits, Instant since, Duration expiresIn) {
-	static Holder of(JsonObject m) {
-		return new Holder(m.text("owner"), m.text("metadata"), m.text("mode").equals("shared"), m.integer("token"), permits(m), m.time("since"),
-				Seconds.duration(m, "expires_in"));
+	static Holder of(JsonObject json) {
+		return new Holder(json.text("owner"), json.text("metadata"), json.text("mode").equals("shared"), json.integer("token"), permits(json), json.time("since"),
+				Seconds.duration(json, "expires_in"));
 	}
 
-	static List<Integer> permits(JsonObject m) {
-		return m.list("permits").stream().map(permit -> ((Number) permit).intValue()).toList();
+	static List<Integer> permits(JsonObject json) {
+		return json.list("permits").stream().map(permit -> ((Number) permit).intValue()).toList();
 	}
 }

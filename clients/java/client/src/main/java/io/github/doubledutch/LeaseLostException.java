@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-/** The lock is no longer ours, or cannot be shown to be ours: stop working on what it protects. */
+/** The lease has ended or could not be renewed in time. Stop using the protected resource. */
 public final class LeaseLostException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 
@@ -8,7 +8,7 @@ public final class LeaseLostException extends DoubleDutchException {
 		super(message, problem);
 	}
 
-	/** Returns the same for another caller, who has a stack of its own. */
+	/** Returns an equal exception with the stack trace of the current caller. */
 	LeaseLostException copy() {
 		return new LeaseLostException(getMessage(), problem().orElse(null));
 	}

@@ -5,21 +5,21 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * How a lock stands. Holders and waiters may be more than are listed: the counts are whole.
+ * The state of a lock. The lists of holders and waiters may be truncated; the counts are exact.
  *
- * @param more everything that the server said
+ * @param more all fields that the server sent
  */
 public record LockState(String name, boolean held, List<Holder> holders, long holderCount, List<Waiter> queue, long queueLength, Map<String, Object> more) {
 	/**
-	 * Who waits for a lock.
+	 * A client in the lock's queue.
 	 *
-	 * @param position 1 is next
+	 * @param position the queue position; 1 is next
 	 */
 	public record Waiter(String owner, String metadata, long position) {}
 
-	static LockState of(JsonObject m) {
-		List<Waiter> queue = m.objects("queue").stream().map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.integer("position"))).toList();
-		return new LockState(m.text("name"), m.flag("held"), m.objects("holders").stream().map(Holder::of).toList(), m.integer("holder_count"), queue,
-				m.integer("queue_length"), m.all());
+	static LockState of(JsonObject json) {
+		List<Waiter> queue = json.objects("queue").stream().map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.integer("position"))).toList();
+		return new LockState(json.text("name"), json.flag("held"), json.objects("holders").stream().map(Holder::of).toList(), json.integer("holder_count"), queue,
+				json.integer("queue_length"), json.all());
 	}
 }

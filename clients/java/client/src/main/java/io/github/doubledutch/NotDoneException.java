@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-/** For the work of an at-most-once task to throw: it did nothing, so that the task may be tried again. */
+/** Thrown by the work of an at-most-once task to say that it had no effect and may be retried. */
 public final class NotDoneException extends RuntimeException {
 	private static final long serialVersionUID = 1;
 

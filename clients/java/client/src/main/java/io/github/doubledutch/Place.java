@@ -4,13 +4,13 @@ import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 
 /**
- * Where somebody who waits stands in the queue.
+ * A waiter's position in the queue.
  *
- * @param position 1 is next
- * @param expectedWait a guess from earlier holds; zero if there is none
+ * @param position the queue position; 1 is next
+ * @param expectedWait an estimate based on earlier leases, or zero if there is none
  */
 public record Place(long position, long queueLength, Duration waited, Duration expectedWait) {
-	static Place of(JsonObject m) {
-		return new Place(m.integer("position"), m.integer("queue_length"), Seconds.duration(m, "waited"), Seconds.duration(m, "expected_wait"));
+	static Place of(JsonObject json) {
+		return new Place(json.integer("position"), json.integer("queue_length"), Seconds.duration(json, "waited"), Seconds.duration(json, "expected_wait"));
 	}
 }

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-/** The task is done, but its result cannot be kept: it is not JSON, or too long. */
+/** The task is done, but its result was not stored because it is not JSON or is too large. */
 public final class ResultNotKeptException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-/** The wait ran out while somebody else did the task, or before its next attempt could begin. */
+/** The wait ended while another client was running the task, or during the delay before a retry. */
 public final class TaskBusyException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 

@@ -1,6 +1,6 @@
 package io.github.doubledutch;
 
-/** The task has no attempts left. */
+/** The task has failed and has no attempts left. */
 public final class TaskFailedException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 
@@ -11,7 +11,7 @@ public final class TaskFailedException extends DoubleDutchException {
 		this.error = error;
 	}
 
-	/** Returns what went wrong in the last attempt. */
+	/** Returns the error of the last attempt. */
 	public String error() {
 		return error;
 	}

@@ -1,6 +1,9 @@
 package io.github.doubledutch;
 
-/** The claimant of a task that may be done at most once was lost: a person has to find out what happened, and settle the task. */
+/**
+ * The outcome of an at-most-once task is unknown because its claim was lost. An operator must find
+ * out what happened and run {@code doubledutch task settle}.
+ */
 public final class TaskUnknownException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 

@@ -1,6 +1,9 @@
 package io.github.doubledutch;
 
-/** No server gave a useful answer, and a request was on its way that may have taken effect. What an acquire may have got is given back. */
+/**
+ * No server confirmed the request, but it may have taken effect. After an acquire, the client
+ * releases any lock that may have been granted.
+ */
 public final class UnknownOutcomeException extends UnavailableException {
 	private static final long serialVersionUID = 1;
 

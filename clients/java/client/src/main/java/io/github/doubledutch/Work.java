@@ -1,23 +1,26 @@
 package io.github.doubledutch;
 
 /**
- * What is to be done once, and returns a result for all who ask.
+ * The work of a task. Its result is stored and returned to every client that asks for the task.
  *
- * @param <E> what it throws
+ * @param <E> the exception that it may throw
  */
 @FunctionalInterface
 public interface Work<E extends Exception> {
-	/** Does it. The result must be a String, a Boolean, a number, or a List or Map of such; or null. JSON of at most 16 KiB keeps it. */
+	/**
+	 * Runs the work. The result must be null, a String, a Boolean, a number, or a List or Map of
+	 * these, and at most 16 KiB as JSON.
+	 */
 	Object run(Claim claim) throws E;
 
 	/**
 	 * Work without a result.
 	 *
-	 * @param <E> what it throws
+	 * @param <E> the exception that it may throw
 	 */
 	@FunctionalInterface
 	interface Plain<E extends Exception> {
-		/** Does it. */
+		/** Runs the work. */
 		void run() throws E;
 	}
 }

@@ -1,2 +1,5 @@
-/** The client of DoubleDutch, the lock service. Begin with {@link io.github.doubledutch.DoubleDutch}. */
+/**
+ * The Java client of the DoubleDutch lock service. Start with
+ * {@link io.github.doubledutch.DoubleDutch}.
+ */
 package io.github.doubledutch;

@@ -18,7 +18,7 @@ import java.util.function.Function;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 
-/** The tables that all clients share. */
+/** Reads the test tables in {@code test/cases}, which all clients share. */
 public final class Cases {
 	private Cases() {}
 
@@ -37,19 +37,21 @@ public final class Cases {
 		}
 	}
 
-	/** Returns what a case has in its file. */
-	public static byte[] encoded(JsonObject one) {
-		return one.text("file").getBytes(ENCODINGS.get(one.text("encoding")));
+	/** Returns the file contents of a case, in the encoding that the case names. */
+	public static byte[] encoded(JsonObject testCase) {
+		return testCase.text("file").getBytes(ENCODINGS.get(testCase.text("encoding")));
 	}
 
-	/** Makes a test of each case: {@code read} returns what it wants, or refuses it. */
+	/**
+	 * Creates one test per case: {@code read} must return the expected value or reject the input.
+	 */
 	public static Stream<DynamicTest> check(List<JsonObject> cases, Function<JsonObject, Object> read) {
-		return cases.stream().filter(one -> !one.has("hex")).map(one -> DynamicTest.dynamicTest(one.all().toString(), () -> {
-			if (!one.has("refused")) {
-				assertEquals(one.all().get("want"), read.apply(one));
+		return cases.stream().filter(testCase -> !testCase.has("hex")).map(testCase -> DynamicTest.dynamicTest(testCase.all().toString(), () -> {
+			if (!testCase.has("refused")) {
+				assertEquals(testCase.all().get("want"), read.apply(testCase));
 				return;
 			}
-			String reason = assertThrows(IllegalArgumentException.class, () -> read.apply(one)).getMessage();
+			String reason = assertThrows(IllegalArgumentException.class, () -> read.apply(testCase)).getMessage();
 			assertFalse(reason.matches("(?s).*[\r\n].*"), reason);
 		}));
 	}

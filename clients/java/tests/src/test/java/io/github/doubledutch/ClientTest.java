@@ -16,12 +16,12 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.Test;
 
-/** What users do with locks, against a real server. */
+/** The public lock API, against a real server. */
 class ClientTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test
-	void aLockIsHeldRenewedAndReleased() throws Exception {
+	void lockIsRenewedUntilReleased() throws Exception {
 		String name = "hold/ä b,c%+";
 		Lease lease = dd.request(name).ttl(Duration.ofSeconds(3)).metadata("run 17").lock();
 		for (int renewals = 0; renewals < 3; renewals++) server.next(Call.RENEW, name).delay(Duration.ZERO).await();
@@ -39,7 +39,7 @@ class ClientTest extends SharedServer {
 	}
 
 	@Test
-	void anExceptionNamesTheLockAndItsHolder() {
+	void heldExceptionNamesTheLockAndItsHolder() {
 		try (Lease lease = dd.request("press").metadata("job 4711").lock()) {
 			lease.check();
 			HeldException held = assertThrows(HeldException.class, () -> dd.request("press").waitAtMost(Duration.ofMillis(50)).lock());
@@ -49,41 +49,41 @@ class ClientTest extends SharedServer {
 	}
 
 	@Test
-	void aWaitIsServedInOrder() throws Exception {
+	void waitersAreServedInFifoOrder() throws Exception {
 		Lease first = dd.lock("queue");
 		List<Place> places = new ArrayList<>();
 		CompletableFuture<Lease> second = dd.request("queue").onPlace(places::add).lockAsync();
 		server.awaitWaiters("queue", 1);
 		CompletableFuture<Lease> third = dd.lockAsync("queue");
 		server.awaitWaiters("queue", 2);
-		await("a place is told", () -> !places.isEmpty());
+		await("a queue position is reported", () -> !places.isEmpty());
 		assertEquals(1, places.get(0).position());
 		first.close();
-		Lease got = second.join();
-		assertTrue(got.token() > first.token() && !third.isDone());
-		got.closeAsync().join();
+		Lease granted = second.join();
+		assertTrue(granted.token() > first.token() && !third.isDone());
+		granted.closeAsync().join();
 		third.join().close();
 	}
 
 	@Test
-	void aWaitThatTimesOutLeavesTheQueue() throws Exception {
+	void timedOutFutureLeavesTheQueue() throws Exception {
 		try (Lease lease = dd.lock("hurry")) {
 			CompletableFuture<Lease> next = dd.lockAsync("hurry");
 			server.awaitWaiters("hurry", 1);
 			next.completeExceptionally(new TimeoutException()); // as orTimeout does
-			await("its place is given up", () -> dd.show("hurry").queueLength() == 0);
+			await("the waiter has left the queue", () -> dd.show("hurry").queueLength() == 0);
 			lease.check();
 		}
 	}
 
 	@Test
-	void aLeaseThatExpires() throws Exception {
+	void expiredLeaseNotifiesListenersAndThrows() throws Exception {
 		Lease lease = dd.request("fragile").ttl(Duration.ofSeconds(3)).lock();
-		CompletableFuture<LeaseLostException> told = new CompletableFuture<>();
-		lease.onLost(told::complete);
+		CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
+		lease.onLost(lost::complete);
 		server.expire("fragile");
 		Lease rival = server.take("fragile");
-		assertEquals("not_held", told.join().problem().orElseThrow().code());
+		assertEquals("not_held", lost.join().problem().orElseThrow().code());
 		assertFalse(lease.isHeld());
 		assertThrows(LeaseLostException.class, lease::check);
 		assertThrows(LeaseLostException.class, lease::close);
@@ -95,21 +95,21 @@ class ClientTest extends SharedServer {
 	}
 
 	@Test
-	void aLockThatAnOperatorBreaks() {
+	void closeReportsABrokenLease() {
 		LeaseLostException lost = assertThrows(LeaseLostException.class, () -> {
 			try (Lease lease = dd.lock("stuck")) {
 				server.breakHold("stuck", "it hangs");
-				assertTrue(lease.isHeld(), "nobody has told the client yet");
+				assertTrue(lease.isHeld(), "the client learns of the break with its next request");
 			}
 		});
 		assertEquals("it hangs", lost.problem().orElseThrow().more().get("reason"));
 	}
 
 	@Test
-	void aTtlWithoutRenewal() throws Exception {
+	void unrenewedLeaseExpires() throws Exception {
 		Lease lease = dd.request("brief").ttl(Duration.ofSeconds(2)).withoutRenewal().lock();
 		lease.renew(Duration.ofMillis(500));
-		await("it ends", () -> !lease.isHeld());
+		await("the lease expires", () -> !lease.isHeld());
 		try (Lease next = dd.lock("brief")) {
 			assertThrows(LeaseLostException.class, () -> lease.renew(Duration.ofMinutes(1)));
 			assertTrue(next.isHeld());
@@ -117,7 +117,7 @@ class ClientTest extends SharedServer {
 	}
 
 	@Test
-	void aKeyOfOnesOwn() {
+	void sameLockKeyResumesTheLease() {
 		String key = DoubleDutch.newKey();
 		Lease first = dd.request("deploy").key(key).lock();
 		Lease copy = connect().request("deploy").key(key).lock();
@@ -128,7 +128,7 @@ class ClientTest extends SharedServer {
 	}
 
 	@Test
-	void theHolderIsAskedAndHandsOver() throws Exception {
+	void holderReceivesAReleaseRequestAndHandsOver() throws Exception {
 		Lease lease = dd.request("stage").ttl(Duration.ofSeconds(3)).lock();
 		CompletableFuture<Ask> asked = new CompletableFuture<>();
 		lease.onAsked(asked::complete);
@@ -142,48 +142,48 @@ class ClientTest extends SharedServer {
 	}
 
 	@Test
-	void aCancelledWaitGivesUpItsPlace() throws Exception {
+	void cancelledFutureLeavesTheQueue() throws Exception {
 		try (Lease lease = dd.lock("cancel")) {
-			CompletableFuture<Optional<Lease>> waits = dd.request("cancel").tryLockAsync(Duration.ofMinutes(1));
+			CompletableFuture<Optional<Lease>> waiter = dd.request("cancel").tryLockAsync(Duration.ofMinutes(1));
 			server.awaitWaiters("cancel", 1);
-			waits.cancel(true);
-			await("the place is free", () -> dd.show("cancel").queueLength() == 0);
+			waiter.cancel(true);
+			await("the waiter has left the queue", () -> dd.show("cancel").queueLength() == 0);
 			lease.check();
 		}
 	}
 
 	@Test
-	void anInterruptEndsTheWaitAndNothingElse() throws Exception {
+	void interruptAbortsAWaitButNotARelease() throws Exception {
 		Lease lease = dd.lock("interrupt");
-		FutureTask<Boolean> waits = new FutureTask<>(() -> {
+		FutureTask<Boolean> waiter = new FutureTask<>(() -> {
 			assertThrows(InterruptedCallException.class, () -> dd.lock("interrupt"));
 			return Thread.interrupted();
 		});
-		Thread thread = new Thread(waits);
+		Thread thread = new Thread(waiter);
 		thread.start();
 		server.awaitWaiters("interrupt", 1);
 		thread.interrupt();
-		assertTrue(waits.get(), "the interrupt status is set");
-		await("the place is free", () -> dd.show("interrupt").queueLength() == 0);
+		assertTrue(waiter.get(), "the interrupt status is set");
+		await("the waiter has left the queue", () -> dd.show("interrupt").queueLength() == 0);
 		Thread.currentThread().interrupt();
 		lease.close();
 		assertTrue(Thread.interrupted());
-		assertFalse(dd.show("interrupt").held(), "released by an interrupted thread");
+		assertFalse(dd.show("interrupt").held(), "an interrupted thread can release");
 	}
 
 	@Test
-	void anElection() throws Exception {
+	void nextCandidateIsElectedWhenTheLeaderResigns() throws Exception {
 		assertTrue(dd.leader("scheduler").isEmpty());
-		Lease office = dd.campaign("scheduler", "http://10.0.0.7:8080");
+		Lease leadership = dd.campaign("scheduler", "http://10.0.0.7:8080");
 		assertEquals("http://10.0.0.7:8080", connect().leader("scheduler").orElseThrow().metadata());
 		CompletableFuture<Lease> next = CompletableFuture.supplyAsync(() -> dd.campaign("scheduler", "two"));
 		server.awaitWaiters("scheduler", 1);
-		office.close();
+		leadership.close();
 		next.join().close();
 	}
 
 	@Test
-	void whatIsRefusedBeforeAnythingIsSent() {
+	void invalidArgumentsAreRejected() {
 		for (String name : List.of("", "..", "a\nb", "\ud83d", "x".repeat(513))) {
 			assertThrows(IllegalArgumentException.class, () -> dd.lock(name));
 			assertThrows(IllegalArgumentException.class, () -> dd.lock("a", name));

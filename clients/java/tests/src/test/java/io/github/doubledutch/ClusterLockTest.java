@@ -12,19 +12,19 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
-/** {@code asLock} does what Java's locks do. */
+/** {@code asLock} follows the contract of {@link Lock}. */
 class ClusterLockTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test
-	void theHolderCanTakeItAgain() {
+	void lockIsReentrant() {
 		Lock lock = dd.asLock("again");
 		lock.lock();
 		assertTrue(dd.asLock("again").tryLock());
 		lock.unlock();
 		assertTrue(dd.show("again").held());
-		assertTrue(CompletableFuture.supplyAsync(() -> !dd.asLock("again").tryLock()).join(), "another thread does not get it");
-		assertTrue(connect().tryLock("again").isEmpty(), "nor does another program");
+		assertTrue(CompletableFuture.supplyAsync(() -> !dd.asLock("again").tryLock()).join(), "another thread cannot acquire the lock");
+		assertTrue(connect().tryLock("again").isEmpty(), "another client cannot acquire the lock");
 		assertTrue(dd.verify("again", dd.asLock("again").lease().token()));
 		lock.unlock();
 		assertFalse(dd.show("again").held());
@@ -33,7 +33,7 @@ class ClusterLockTest extends SharedServer {
 	}
 
 	@Test
-	void oneThreadOfAllProgramsAtATime() {
+	void excludesThreadsOfAllClients() {
 		int[] count = {0};
 		DoubleDutch other = connect();
 		CompletableFuture.allOf(IntStream.range(0, 8).mapToObj(i -> CompletableFuture.runAsync(() -> {
@@ -51,34 +51,34 @@ class ClusterLockTest extends SharedServer {
 	}
 
 	@Test
-	void waitsAndInterrupts() throws Exception {
+	void onlyLockInterruptiblyIsAbortedByAnInterrupt() throws Exception {
 		Lease lease = connect().lock("waits");
 		Lock lock = dd.asLock("waits");
 		assertFalse(lock.tryLock(50, TimeUnit.MILLISECONDS));
 		assertFalse(lock.tryLock());
-		Thread waits = new Thread(() -> assertThrows(InterruptedException.class, lock::lockInterruptibly));
-		waits.start();
+		Thread interruptible = new Thread(() -> assertThrows(InterruptedException.class, lock::lockInterruptibly));
+		interruptible.start();
 		server.awaitWaiters("waits", 1);
-		waits.interrupt();
-		waits.join();
+		interruptible.interrupt();
+		interruptible.join();
 
-		CompletableFuture<Boolean> got = new CompletableFuture<>();
-		Thread patient = new Thread(() -> {
+		CompletableFuture<Boolean> wasInterrupted = new CompletableFuture<>();
+		Thread uninterruptible = new Thread(() -> {
 			lock.lock();
-			got.complete(Thread.interrupted());
+			wasInterrupted.complete(Thread.interrupted());
 			lock.unlock();
 		});
-		await("the place is free", () -> dd.show("waits").queueLength() == 0);
-		patient.start();
+		await("the waiter has left the queue", () -> dd.show("waits").queueLength() == 0);
+		uninterruptible.start();
 		server.awaitWaiters("waits", 1);
-		patient.interrupt();
+		uninterruptible.interrupt();
 		lease.close();
-		assertTrue(got.join(), "lock() waits on, and keeps the interrupt status");
-		patient.join();
+		assertTrue(wasInterrupted.join(), "lock() keeps waiting and preserves the interrupt status");
+		uninterruptible.join();
 	}
 
 	@Test
-	void aLockThatWasLost() {
+	void unlockReportsALostLeaseAndResetsTheLock() {
 		Lock lock = dd.asLock("lost");
 		lock.lock();
 		server.expire("lost");

@@ -8,25 +8,25 @@ import io.github.doubledutch.ddtest.TestServer;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** A client with several addresses. */
+/** A client with several server addresses. */
 class ClusterTest {
 	@Test
-	void theLeaderDies() {
+	void leaseAndWaiterSurviveAFailover() {
 		try (TestServer cluster = TestServer.cluster(3)) {
 			DoubleDutch dd = DoubleDutch.connect(cluster.url());
 			Lease lease = dd.lock("failover");
-			CompletableFuture<Lease> waits = dd.lockAsync("failover");
+			CompletableFuture<Lease> waiter = dd.lockAsync("failover");
 			cluster.awaitWaiters("failover", 1);
 			cluster.failOver();
 			assertTrue(lease.isHeld());
 			lease.close();
-			assertTrue(waits.join().token() > lease.token());
-			waits.join().close();
+			assertTrue(waiter.join().token() > lease.token());
+			waiter.join().close();
 		}
 	}
 
 	@Test
-	void serversOfDifferentClusters() {
+	void serversOfDifferentClustersAreRejected() {
 		try (TestServer one = TestServer.start(); TestServer two = TestServer.start()) {
 			DoubleDutch dd = DoubleDutch.connect(one.url(), two.url());
 			assertEquals(ClusterIdCheck.DIFFERENT_CLUSTERS, assertThrows(RefusedException.class, () -> dd.lock("both")).code());

@@ -15,19 +15,19 @@ import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The variables that all clients read. */
+/** How the client reads its environment variables. */
 class EnvironmentTest {
 	private static final String HERE = "http://127.0.0.1:24011";
 
 	@TempDir
-	Path home;
+	Path directory;
 
 	private static String key(Map<String, String> variables, String... named) {
 		return DoubleDutch.builder(named).environment(variables).context().settings().apiKey().get();
 	}
 
 	@Test
-	void whatTheProgramSaysGoesFirst() {
+	void explicitSettingsOverrideTheEnvironment() {
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_SERVER", "http://a:1, http://b:2", "DOUBLEDUTCH_API_KEY", "k\r\n");
 		assertEquals("DoubleDutch at http://a:1, http://b:2", DoubleDutch.builder().environment(variables).build().toString());
 		assertEquals("DoubleDutch at http://c:1, http://e:7333", DoubleDutch.builder("c:1", "e").environment(variables).build().toString());
@@ -37,7 +37,7 @@ class EnvironmentTest {
 	}
 
 	@Test
-	void secretsOfAnotherServer() {
+	void apiKeyIsSentOnlyToTheEnvironmentsServers() {
 		Map<String, String> secret = Map.of("DOUBLEDUTCH_API_KEY", "s3cret");
 		Map<String, String> here = Map.of("DOUBLEDUTCH_SERVER", HERE + ",http://127.0.0.1:24012", "DOUBLEDUTCH_API_KEY", "s3cret");
 		assertEquals(List.of("s3cret", "s3cret", "s3cret", ""), List.of(key(secret), key(secret, HERE), key(here, HERE), key(here, "http://locks.example")));
@@ -54,8 +54,8 @@ class EnvironmentTest {
 	}
 
 	@Test
-	void aKeyFileThatIsReplaced() throws Exception {
-		Path file = Files.writeString(home.resolve("key"), "\"one\"\r\n");
+	void rotatedKeyFileIsReloaded() throws Exception {
+		Path file = Files.writeString(directory.resolve("key"), "\"one\"\r\n");
 		FakeNetwork clock = new FakeNetwork();
 		var key = DoubleDutch.builder().clock(clock).environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).context().settings().apiKey();
 		assertEquals("one", key.get());
@@ -69,8 +69,8 @@ class EnvironmentTest {
 	}
 
 	@Test
-	void certificates() throws Exception {
-		Path file = Files.writeString(home.resolve("ca.pem"), "\ufeff" + Cases.table("certificates.json").text("one"));
+	void caFileIsReadOnlyForHttps() throws Exception {
+		Path file = Files.writeString(directory.resolve("ca.pem"), "\ufeff" + Cases.table("certificates.json").text("one"));
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_CA_CERT", file.toString());
 		assertNotNull(new Environment(variables, Addresses.read("https://a"), Clock.SYSTEM).sslContext());
 		assertNull(new Environment(variables, Addresses.read("http://a"), Clock.SYSTEM).sslContext());

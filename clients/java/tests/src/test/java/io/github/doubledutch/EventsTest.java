@@ -23,7 +23,7 @@ class EventsTest extends SharedServer {
 	}
 
 	@Test
-	void theyGoOnAfterARestart() {
+	void streamResumesAfterARestart() {
 		try (Events events = dd.events("orders/ä")) {
 			dd.lock("elsewhere").close();
 			dd.lock("orders/ä 17").close();

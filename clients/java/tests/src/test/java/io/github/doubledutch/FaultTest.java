@@ -14,7 +14,7 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** What the client makes of servers and networks that fail. */
+/** The client's behaviour under network faults and server restarts. */
 @ExtendWith(WithServer.class)
 class FaultTest {
 	private static DoubleDutch connect(TestServer server) {
@@ -22,7 +22,7 @@ class FaultTest {
 	}
 
 	@Test
-	void oneRequestGoesWrong(TestServer server) throws Exception {
+	void singleFaultsAreRetriedIdempotently(TestServer server) throws Exception {
 		DoubleDutch dd = connect(server);
 		server.next(Call.ACQUIRE).loseAnswer();
 		Lease lease = dd.lock("lost answer");
@@ -38,13 +38,13 @@ class FaultTest {
 		Fault echo = server.next(Call.ACQUIRE).echo(Duration.ofMillis(50));
 		dd.lock("echo").close();
 		echo.await();
-		server.next(Call.ACQUIRE).late(Duration.ofMillis(1500)); // the client has given it up by then, and comes back
+		server.next(Call.ACQUIRE).late(Duration.ofMillis(1500)); // arrives after the client has retried
 		dd.lock("late").close();
-		SharedServer.await("nothing is left behind", () -> !dd.show("late").held() && !dd.show("echo").held());
+		SharedServer.await("no lock is left behind", () -> !dd.show("late").held() && !dd.show("echo").held());
 	}
 
 	@Test
-	void anAcquireThatIsGivenUpLeavesNothing(TestServer server) throws Exception {
+	void acquireWithUnknownOutcomeIsRolledBack(TestServer server) throws Exception {
 		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(3)).patience(Duration.ofSeconds(3)).build();
 		Fault fault = server.every(Call.ACQUIRE).swallowAnswer();
 		assertThrows(UnknownOutcomeException.class, () -> dd.lock("unknown"));
@@ -53,7 +53,7 @@ class FaultTest {
 	}
 
 	@Test
-	void whatIsSaidAtTheReleaseIsRefused(TestServer server) {
+	void rejectedUsageReportStillReleases(TestServer server) {
 		DoubleDutch dd = connect(server);
 		Lease lease = dd.request("rate").slots(10).per(Duration.ofHours(1)).lock();
 		lease.used(1);
@@ -64,20 +64,20 @@ class FaultTest {
 	}
 
 	@Test
-	void noServerAnswers(TestServer server) throws Exception {
+	void partitionedClientReportsTheLossFirst(TestServer server) throws Exception {
 		// The margin is the time that this test has for reading the holders.
 		Lease lease = DoubleDutch.builder(server.url()).margin(Duration.ofSeconds(4)).build().request("silence").ttl(Duration.ofSeconds(9)).lock();
 		CompletableFuture<Boolean> isStillHeld = new CompletableFuture<>();
 		lease.onLost(reason -> isStillHeld.complete(server.holders("silence").stream().anyMatch(holder -> holder.token() == lease.token())));
 		server.hang();
-		assertTrue(isStillHeld.join(), "the client stops before the server lets others in");
+		assertTrue(isStillHeld.join(), "the client must report the loss before the lease expires on the server");
 		assertFalse(lease.isHeld());
 		server.resume();
 		assertThrows(LeaseLostException.class, lease::close);
 	}
 
 	@Test
-	void aWaitOutlivesTheServer(TestServer server) {
+	void queueOrderSurvivesARestart(TestServer server) {
 		DoubleDutch dd = connect(server);
 		Lease lease = dd.lock("restart");
 		CompletableFuture<Lease> first = dd.lockAsync("restart");

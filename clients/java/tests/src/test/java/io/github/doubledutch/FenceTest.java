@@ -19,17 +19,17 @@ import org.junit.jupiter.api.io.TempDir;
 
 class FenceTest {
 	@TempDir
-	Path home;
+	Path directory;
 
-	/** All clients use the same tables. */
+	/** All clients must use the same table and statements. */
 	@Test
-	void statements() throws Exception {
+	void statementsMatchTheOtherClients() throws Exception {
 		JsonObject dialects = JsonObject.read(Files.readString(Path.of("../../../test/cases/fencing.json"))).object("dialects");
 		Map<String, Fence> fences = Map.of("postgresql", Fence.POSTGRESQL, "mysql", Fence.MYSQL, "sqlite", Fence.SQLITE);
 		assertEquals(dialects.all().keySet(), fences.keySet());
 		fences.forEach((name, fence) -> {
-			JsonObject wanted = dialects.object(name);
-			List<String> shared = List.of(wanted.text("schema"), wanted.text("raise").replaceAll("\\$\\d", "?"), wanted.text("read").replaceAll("\\$\\d", "?"));
+			JsonObject expected = dialects.object(name);
+			List<String> shared = List.of(expected.text("schema"), expected.text("raise").replaceAll("\\$\\d", "?"), expected.text("read").replaceAll("\\$\\d", "?"));
 			assertEquals(shared, List.of(fence.schema, fence.raise, fence.read));
 		});
 	}
@@ -41,30 +41,30 @@ class FenceTest {
 	}
 
 	@Test
-	void aLateWriterIsRefused() throws Exception {
-		try (Connection db = DriverManager.getConnection("jdbc:sqlite:" + home.resolve("db"))) {
-			execute(db, "CREATE TABLE said (word TEXT)");
+	void staleWriterIsRejected() throws Exception {
+		try (Connection db = DriverManager.getConnection("jdbc:sqlite:" + directory.resolve("db"))) {
+			execute(db, "CREATE TABLE writes (word TEXT)");
 			Fence fence = Fence.SQLITE.in("tokens");
 			db.setAutoCommit(false);
 			fence.create(db);
-			db.rollback(); // the table stays all the same
+			db.rollback(); // create has committed
 			db.setAutoCommit(true);
-			fence.write(db, "reports", 7, () -> execute(db, "INSERT INTO said VALUES ('seven')"));
-			fence.write(db, "reports", 7, () -> execute(db, "INSERT INTO said VALUES ('again')"));
-			assertThrows(StaleTokenException.class, () -> fence.write(db, "reports", 6, () -> execute(db, "INSERT INTO said VALUES ('late')")));
-			fence.write(db, "others", 6, () -> execute(db, "INSERT INTO said VALUES ('other')"));
+			fence.write(db, "reports", 7, () -> execute(db, "INSERT INTO writes VALUES ('seven')"));
+			fence.write(db, "reports", 7, () -> execute(db, "INSERT INTO writes VALUES ('again')"));
+			assertThrows(StaleTokenException.class, () -> fence.write(db, "reports", 6, () -> execute(db, "INSERT INTO writes VALUES ('late')")));
+			fence.write(db, "others", 6, () -> execute(db, "INSERT INTO writes VALUES ('other')"));
 			assertThrows(IllegalStateException.class, () -> fence.write(db, "reports", 9, () -> {
-				execute(db, "INSERT INTO said VALUES ('nine')");
+				execute(db, "INSERT INTO writes VALUES ('nine')");
 				throw new IllegalStateException("half done");
 			}));
-			fence.write(db, "reports", 8, () -> execute(db, "INSERT INTO said VALUES ('eight')"));
+			fence.write(db, "reports", 8, () -> execute(db, "INSERT INTO writes VALUES ('eight')"));
 			assertThrows(IllegalStateException.class, () -> fence.take(db, "reports", 9));
 			assertThrows(IllegalArgumentException.class, () -> fence.take(db, "reports", 0));
 			assertTrue(db.getAutoCommit());
-			try (Statement statement = db.createStatement(); ResultSet all = statement.executeQuery("SELECT group_concat(word) FROM said")) {
+			try (Statement statement = db.createStatement(); ResultSet all = statement.executeQuery("SELECT group_concat(word) FROM writes")) {
 				assertEquals("seven,again,other,eight", all.getString(1));
 			}
-			Connection lost = DriverManager.getConnection("jdbc:sqlite:" + home.resolve("db"));
+			Connection lost = DriverManager.getConnection("jdbc:sqlite:" + directory.resolve("db"));
 			assertThrows(IllegalStateException.class, () -> fence.write(lost, "reports", 9, () -> {
 				lost.close();
 				throw new IllegalStateException("the connection was lost");

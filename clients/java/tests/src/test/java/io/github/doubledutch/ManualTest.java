@@ -21,12 +21,12 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The examples of the manual print what they promise. */
+/** Runs the examples in docs/clients/java.md and compares their output with their comments. */
 class ManualTest extends SharedServer {
 	private static final Pattern BLOCK = Pattern.compile("<!-- run -->\n```java\n(.*?)\n```", Pattern.DOTALL);
-	private static final Pattern PROMISE = Pattern.compile("// → (.*)");
-	/** The program in which a block runs that is none itself. */
-	private static final String AROUND = """
+	private static final Pattern EXPECTED_OUTPUT = Pattern.compile("// → (.*)");
+	/** The class that wraps an example without a class of its own. */
+	private static final String WRAPPER = """
 			import io.github.doubledutch.*;
 			import java.net.URI;
 			import java.net.http.*;
@@ -44,32 +44,32 @@ class ManualTest extends SharedServer {
 			""";
 
 	@TempDir
-	Path home;
+	Path directory;
 
 	@TestFactory
-	Stream<DynamicTest> examples() throws IOException {
+	Stream<DynamicTest> examplesPrintTheirDocumentedOutput() throws IOException {
 		List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/clients/java.md"))).results().map(found -> found.group(1)).toList();
-		assertTrue(blocks.size() >= 4, "marks were lost");
+		assertTrue(blocks.size() >= 4, "found too few examples marked with <!-- run -->");
 		return blocks.stream().map(block -> DynamicTest.dynamicTest(block.lines().findFirst().orElseThrow(), () -> {
-			String promised = PROMISE.matcher(block).results().map((MatchResult found) -> found.group(1)).collect(Collectors.joining("\n"));
-			assertEquals(promised, run(block.contains("class ") ? block : String.format(AROUND, block)));
+			String expected = EXPECTED_OUTPUT.matcher(block).results().map((MatchResult found) -> found.group(1)).collect(Collectors.joining("\n"));
+			assertEquals(expected, run(block.contains("class ") ? block : String.format(WRAPPER, block)));
 		}));
 	}
 
 	private String run(String code) throws Exception {
 		String name = code.replaceAll("(?s).*public class (\\w+).*", "$1");
-		Path classes = Files.createTempDirectory(home, "classes");
+		Path classes = Files.createTempDirectory(directory, "classes");
 		Path source = Files.writeString(classes.resolve(name + ".java"), code.replace("http://127.0.0.1:7333", server.url()));
 		String path = System.getProperty("java.class.path");
 		assertEquals(0, ToolProvider.getSystemJavaCompiler().run(null, null, null, "-cp", path, "-d", classes.toString(), source.toString()));
 		PrintStream before = System.out;
-		ByteArrayOutputStream said = new ByteArrayOutputStream();
+		ByteArrayOutputStream output = new ByteArrayOutputStream();
 		try (URLClassLoader loader = new URLClassLoader(new URL[] {classes.toUri().toURL()})) {
-			System.setOut(new PrintStream(said, true, StandardCharsets.UTF_8));
+			System.setOut(new PrintStream(output, true, StandardCharsets.UTF_8));
 			loader.loadClass(name).getMethod("main", String[].class).invoke(null, (Object) new String[0]);
 		} finally {
 			System.setOut(before);
 		}
-		return said.toString(StandardCharsets.UTF_8).strip().replace("\r", "");
+		return output.toString(StandardCharsets.UTF_8).strip().replace("\r", "");
 	}
 }

@@ -6,7 +6,7 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
 
-/** Requests that do not go through the client under test. */
+/** Sends HTTP requests that bypass the client under test. */
 final class RawHttp {
 	private RawHttp() {}
 

@@ -13,12 +13,12 @@ class SessionTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test
-	void manyLocksWithOneLease() {
+	void locksAreReentrantAndEndWithTheSession() {
 		Session session = dd.session();
 		Lease a = session.lock("a");
 		Lease b = session.lock("b");
 		session.lock("b").close();
-		assertTrue(dd.show("b").held(), "it was acquired twice, and released once");
+		assertTrue(dd.show("b").held(), "acquired twice and released once");
 		b.close();
 		assertFalse(dd.show("b").held());
 		assertTrue(a.remaining().toSeconds() > 20);
@@ -30,42 +30,42 @@ class SessionTest extends SharedServer {
 	}
 
 	@Test
-	void aDeadlockIsRefused() {
+	void deadlockIsRejected() {
 		Session one = dd.session();
 		Session two = dd.session();
 		one.lock("left");
 		two.lock("right");
-		CompletableFuture<Lease> waits = one.request("right").lockAsync();
+		CompletableFuture<Lease> waiter = one.request("right").lockAsync();
 		server.awaitWaiters("right", 1);
 		DeadlockException deadlock = assertThrows(DeadlockException.class, () -> two.lock("left"));
 		assertTrue(deadlock.problem().orElseThrow().more().containsKey("cycle"));
 		two.close();
-		waits.join().close();
+		waiter.join().close();
 		one.close();
 	}
 
 	@Test
-	void oneOfItsLocksIsBroken() {
+	void brokenLockDoesNotEndTheSession() {
 		try (Session session = dd.session(Duration.ofSeconds(3))) {
 			Lease broken = session.lock("broken");
 			Lease kept = session.lock("kept");
-			CompletableFuture<LeaseLostException> told = new CompletableFuture<>();
-			broken.onLost(told::complete);
+			CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
+			broken.onLost(lost::complete);
 			server.breakHold("broken", "it hangs");
-			assertEquals("broken", told.join().problem().orElseThrow().code());
+			assertEquals("broken", lost.join().problem().orElseThrow().code());
 			assertTrue(kept.isHeld() && session.isHeld());
 			assertThrows(LeaseLostException.class, broken::close);
 		}
 	}
 
 	@Test
-	void itIsLostWithAllItsLocks() {
+	void expiredSessionLosesAllItsLocks() {
 		Session session = dd.session(Duration.ofSeconds(3));
-		CompletableFuture<LeaseLostException> told = new CompletableFuture<>();
+		CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
 		Lease lease = session.lock("together");
-		lease.onLost(told::complete);
+		lease.onLost(lost::complete);
 		server.expire("together");
-		told.join();
+		lost.join();
 		assertFalse(session.isHeld() || lease.isHeld());
 		assertThrows(LeaseLostException.class, () -> session.tryLock("another"));
 		assertThrows(LeaseLostException.class, session::close);

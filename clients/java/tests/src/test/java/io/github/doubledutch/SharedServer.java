@@ -8,7 +8,7 @@ import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 
-/** Tests that share a server. */
+/** The base class of tests that share one server per class. */
 public abstract class SharedServer {
 	protected static TestServer server;
 
@@ -30,14 +30,14 @@ public abstract class SharedServer {
 		return DoubleDutch.builder(server.url()).owner("worker-3");
 	}
 
-	/** Waits for something that happens soon. */
-	public static void await(String what, BooleanSupplier isTrue) throws InterruptedException {
-		for (long end = System.nanoTime() + Duration.ofSeconds(60).toNanos(); !isTrue.getAsBoolean(); Thread.sleep(2)) {
-			if (System.nanoTime() > end) throw new AssertionError("it did not happen: " + what);
+	/** Polls until the condition holds. Only a hang reaches the timeout. */
+	public static void await(String description, BooleanSupplier condition) throws InterruptedException {
+		for (long end = System.nanoTime() + Duration.ofSeconds(60).toNanos(); !condition.getAsBoolean(); Thread.sleep(2)) {
+			if (System.nanoTime() > end) throw new AssertionError("timed out waiting until " + description);
 		}
 	}
 
 	public static void await(CountDownLatch latch) throws InterruptedException {
-		if (!latch.await(60, TimeUnit.SECONDS)) throw new AssertionError("it did not happen");
+		if (!latch.await(60, TimeUnit.SECONDS)) throw new AssertionError("timed out waiting for the latch");
 	}
 }

@@ -14,18 +14,20 @@ import java.util.List;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 
-/** What is left when a program ends that holds a lock and waits for another one. */
+/** What happens to leases and waiters when the JVM shuts down. */
 class ShutdownTest extends SharedServer {
-	/** The program. Its threads do not keep it alive. */
-	static final class Program {
-		private Program() {}
+	/**
+	 * Holds one lock, waits for another, and exits. The client's threads must not keep it alive.
+	 */
+	static final class Application {
+		private Application() {}
 
 		public static void main(String[] arguments) throws Exception {
 			DoubleDutch dd = DoubleDutch.connect(arguments[0]);
 			dd.request("held " + arguments[1]).ttl(Duration.ofMinutes(10)).lock();
 			dd.lockAsync("wanted");
-			SharedServer.await("it waits", () -> dd.show("wanted").queueLength() > 0);
-			// As Spring, which lets methods come to their end.
+			SharedServer.await("the waiter is queued", () -> dd.show("wanted").queueLength() > 0);
+			// Like Spring, which lets running methods finish.
 			if (arguments[1].equals("signal")) Runtime.getRuntime().addShutdownHook(new Thread(() -> LockSupport.parkNanos(6_000_000_000L)));
 			System.out.println("ready");
 			if (arguments[1].equals("exit")) System.exit(3);
@@ -34,31 +36,31 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@Test
-	void itGivesBackWhatItHas() throws Exception {
+	void locksAndQueuePositionsAreFreedSoonAfterExit() throws Exception {
 		DoubleDutch dd = connect();
 		try (Lease wanted = dd.lock("wanted")) {
-			for (String end : List.of("return", "exit", "signal")) {
-				Process program = run(end);
-				assertEquals('r', program.getInputStream().read());
-				if (end.equals("signal")) {
+			for (String exitMode : List.of("return", "exit", "signal")) {
+				Process process = run(exitMode);
+				assertEquals('r', process.getInputStream().read());
+				if (exitMode.equals("signal")) {
 					assertTrue(dd.show("held signal").held());
-					program.destroy();
+					process.destroy();
 				}
-				program.waitFor();
-				assertTrue(dd.show("held " + end).held(), "its threads may have worked to the very last");
-				try (Lease next = dd.tryLock("held " + end, Duration.ofSeconds(20)).orElseThrow()) {
+				process.waitFor();
+				assertTrue(dd.show("held " + exitMode).held(), "the lock must not be released while threads can still run");
+				try (Lease next = dd.tryLock("held " + exitMode, Duration.ofSeconds(20)).orElseThrow()) {
 					next.check();
 				}
-				await("the place is given up", () -> dd.show("wanted").queueLength() == 0);
+				await("the waiter has left the queue", () -> dd.show("wanted").queueLength() == 0);
 			}
 			wanted.check();
 		}
 		assertFalse(dd.show("wanted").held());
 	}
 
-	private static Process run(String end) throws IOException {
+	private static Process run(String exitMode) throws IOException {
 		String java = ProcessHandle.current().info().command().orElseThrow();
-		return new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), Program.class.getName(), server.url(), end)
+		return new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), Application.class.getName(), server.url(), exitMode)
 				.redirectError(ProcessBuilder.Redirect.INHERIT).start();
 	}
 

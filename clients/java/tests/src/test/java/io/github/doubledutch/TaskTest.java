@@ -18,31 +18,31 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Test;
 
-/** What is to be done once. */
+/** Run-once tasks and schedules. */
 class TaskTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
 	@Test
-	void oneDoesItAndAllGetTheResult() throws Exception {
-		CountDownLatch going = new CountDownLatch(1);
+	void oneClientRunsTheWorkAndAllGetTheResult() throws Exception {
+		CountDownLatch proceed = new CountDownLatch(1);
 		Map<String, Object> result = Map.of("version", 42L, "tables", List.of("a", "b"));
 		CompletableFuture<Done> first = dd.task("migrate").onceAsync(claim -> {
 			claim.progress("1 of 2");
-			going.await();
+			proceed.await();
 			claim.check();
 			return result;
 		});
-		await("it runs", () -> RawHttp.get(server.url() + "/v1/tasks/migrate").contains("1 of 2"));
+		await("the task reports progress", () -> RawHttp.get(server.url() + "/v1/tasks/migrate").contains("1 of 2"));
 		assertThrows(TaskBusyException.class, () -> dd.task("migrate").waitAtMost(Duration.ZERO).once(() -> {}));
 		CompletableFuture<Done> second = CompletableFuture.supplyAsync(() -> connect().once("migrate", claim -> "never"));
-		going.countDown();
+		proceed.countDown();
 		assertTrue(first.join().mine());
 		assertFalse(second.join().mine());
 		assertEquals(List.of(result, result), List.of(first.join().result(), second.join().result()));
 	}
 
 	@Test
-	void workThatFails() throws Exception {
+	void failedWorkIsRetriedUpToMaxAttempts() throws Exception {
 		TaskRequest task = dd.task("flaky").maxAttempts(2);
 		assertEquals("no", assertThrows(IOException.class, () -> task.once(() -> {
 			throw new IOException("no");
@@ -57,7 +57,7 @@ class TaskTest extends SharedServer {
 	}
 
 	@Test
-	void atMostOnce() {
+	void atMostOnceTaskIsRetriedOnlyAfterNotDoneException() {
 		TaskRequest task = dd.task("payment").atMostOnce();
 		assertThrows(NotDoneException.class, () -> task.once(() -> {
 			throw new NotDoneException("the bank is closed");
@@ -69,7 +69,7 @@ class TaskTest extends SharedServer {
 	}
 
 	@Test
-	void aClaimThatIsLost() {
+	void lostClaimThrowsAndAllowsARetry() {
 		assertThrows(LeaseLostException.class, () -> dd.once("lost", claim -> {
 			server.expireTask("lost");
 			return "too late";
@@ -78,23 +78,23 @@ class TaskTest extends SharedServer {
 	}
 
 	@Test
-	void whatCannotBeKept() {
+	void unstorableResultStillCompletesTheTask() {
 		assertThrows(ResultNotKeptException.class, () -> dd.once("object", claim -> new Object()));
 		assertThrows(ResultNotKeptException.class, () -> dd.once("long", claim -> "ä".repeat(9000)));
 		assertNull(dd.once("long", claim -> "never").result());
 	}
 
 	@Test
-	void controlCharacters() {
+	void resultKeepsControlCharacters() {
 		String odd = "\u007f\u0085";
 		assertEquals(odd, dd.once("odd", claim -> odd).result());
 		assertEquals(odd, dd.once("odd", claim -> "never").result());
 	}
 
 	@Test
-	void theNextOneTriesANewTaskWhoseFirstAttemptHasFailed() throws Exception {
+	void firstRunLimitDoesNotApplyToRetries() throws Exception {
 		TaskRequest yearly = dd.task("first").cron("0 0 1 1 *", ZoneId.of("UTC"));
-		Fault fault = server.next(Call.CLAIM, "first").swallow(); // it has found the task to be new, and claims it again after some seconds
+		Fault fault = server.next(Call.CLAIM, "first").swallow(); // the client sees a new task, and retries its claim later
 		CompletableFuture<Done> second = yearly.onceAsync(Claim::attempt);
 		fault.await();
 		assertThrows(IllegalStateException.class, () -> dd.task("first").cron("0 0 1 1 *", ZoneId.of("UTC")).startWithin(Duration.ofDays(400)).once(() -> {
@@ -104,14 +104,14 @@ class TaskTest extends SharedServer {
 	}
 
 	@Test
-	void schedules() {
+	void scheduledTaskRunsOncePerPeriodAndSkipsOldRuns() {
 		TaskRequest hourly = dd.task("hourly").every(Duration.ofHours(1));
 		assertTrue(hourly.once(claim -> claim.slot().toString()).mine());
 		assertFalse(hourly.once(() -> {}).mine());
-		// The last first of January has passed by more than a minute, but for a minute each year.
+		// The last scheduled time is long past, except in the first 15 minutes of a year.
 		Done missed = dd.task("yearly").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).once(claim -> "never");
 		assertTrue(!missed.mine() && missed.leftOut().startsWith("not run: "), missed.toString());
-		Done forgotten = dd.task("forgotten").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1)).once(claim -> "nobody knows whether it is new");
+		Done forgotten = dd.task("forgotten").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1)).once(claim -> "ran");
 		assertTrue(forgotten.mine());
 		assertThrows(IllegalArgumentException.class, () -> dd.task("x").startWithin(Duration.ZERO).once(() -> {}));
 	}

@@ -16,19 +16,19 @@ import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A server with a certificate and an API key. */
+/** A server that requires TLS and an API key. */
 class TlsTest {
 	@TempDir
-	Path home;
+	Path directory;
 
 	private Path pem(String name, String kind, byte[] der) throws Exception {
 		String base64 = Base64.getMimeEncoder(64, new byte[] {'\n'}).encodeToString(der);
-		return Files.writeString(home.resolve(name), "-----BEGIN " + kind + "-----\n" + base64 + "\n-----END " + kind + "-----\n");
+		return Files.writeString(directory.resolve(name), "-----BEGIN " + kind + "-----\n" + base64 + "\n-----END " + kind + "-----\n");
 	}
 
 	@Test
-	void theCertificateAndTheKeyAreChecked() throws Exception {
-		Path store = home.resolve("store");
+	void certificateAndApiKeyAreVerified() throws Exception {
+		Path store = directory.resolve("store");
 		String keytool = Path.of(System.getProperty("java.home"), "bin", "keytool").toString();
 		assertEquals(0, new ProcessBuilder(keytool, "-genkeypair", "-alias", "a", "-keyalg", "EC", "-dname", "CN=test", "-ext", "san=ip:127.0.0.1", "-storepass",
 				"secret", "-keystore", store.toString()).inheritIO().start().waitFor());
@@ -39,27 +39,27 @@ class TlsTest {
 		ProcessBuilder command = new ProcessBuilder(System.getenv("DOUBLEDUTCH_PROGRAM"), "serve", "--volatile", "--listen", "127.0.0.1:0", "--tls-cert",
 				certificate.toString(), "--tls-key", key.toString());
 		command.environment().put("DOUBLEDUTCH_API_KEY", "s3cret");
-		Process server = command.redirectError(home.resolve("log").toFile()).start();
+		Process server = command.redirectError(directory.resolve("log").toFile()).start();
 		try {
-			String said = new BufferedReader(new InputStreamReader(server.getInputStream(), StandardCharsets.UTF_8)).readLine();
-			String url = said.substring(said.indexOf("https://"));
+			String banner = new BufferedReader(new InputStreamReader(server.getInputStream(), StandardCharsets.UTF_8)).readLine();
+			String url = banner.substring(banner.indexOf("https://"));
 			Map<String, String> variables = new HashMap<>(Map.of("DOUBLEDUTCH_SERVER", url));
-			assertTrue(refusal(variables, UnavailableException.class).contains("cannot trust the certificate of " + url));
+			assertTrue(errorMessage(variables, UnavailableException.class).contains("cannot trust the certificate of " + url));
 			variables.put("DOUBLEDUTCH_CA_CERT", certificate.toString());
-			assertTrue(refusal(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
+			assertTrue(errorMessage(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
 			variables.put("DOUBLEDUTCH_SERVER", url + "/other");
 			DoubleDutch named = DoubleDutch.builder(url).environment(variables).build();
 			assertTrue(assertThrows(UnavailableException.class, () -> named.lock("secure")).getMessage().contains("DOUBLEDUTCH_CA_CERT was not used"));
 			variables.put("DOUBLEDUTCH_SERVER", url.replace("https", "http"));
-			assertTrue(refusal(variables, RefusedException.class).contains("use " + url));
+			assertTrue(errorMessage(variables, RefusedException.class).contains("use " + url));
 		} finally {
 			server.destroyForcibly().waitFor();
 		}
 	}
 
-	private static String refusal(Map<String, String> variables, Class<? extends DoubleDutchException> kind) {
+	private static String errorMessage(Map<String, String> variables, Class<? extends DoubleDutchException> kind) {
 		return assertThrows(kind, () -> DoubleDutch.builder().environment(variables).build().lock("secure")).getMessage();
 	}
 }

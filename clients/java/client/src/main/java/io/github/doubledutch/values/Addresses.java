@@ -8,11 +8,11 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** Reads the addresses of servers. */
+/** Parses server addresses. */
 public final class Addresses {
 	private Addresses() {}
 
-	/** Where a server is if nobody says so. */
+	/** The address that is used if none is configured. */
 	public static final String DEFAULT = "http://127.0.0.1:7333";
 
 	private static final int DEFAULT_PORT = 7333;
@@ -20,10 +20,10 @@ public final class Addresses {
 	private static final Pattern IPV4 = Pattern.compile("((25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)(\\.(?!$)|$)){4}");
 	private static final Pattern ZEROS = Pattern.compile("\\b0(:0\\b)+");
 
-	/** Reads the address of a server, or those of all nodes of a cluster with commas between them. */
+	/** Parses one address or a comma-separated list. */
 	public static List<Endpoint> read(String text) {
 		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty()).map(Addresses::parse).toList();
-		if (found.isEmpty()) throw new IllegalArgumentException("no address of a server is given; write for example " + DEFAULT);
+		if (found.isEmpty()) throw new IllegalArgumentException("no server address was given; use one such as " + DEFAULT);
 		return found;
 	}
 
@@ -32,27 +32,28 @@ public final class Addresses {
 			return endpoint(text);
 		} catch (IllegalArgumentException e) {
 			String shown = text.contains("@") ? "…" : text.substring(0, Math.min(text.length(), 200)).replaceAll("[\\r\\n]", " ");
-			throw new IllegalArgumentException("\"" + shown + "\" is not the address of a server: " + e.getMessage(), e);
+			throw new IllegalArgumentException("invalid server address \"" + shown + "\": " + e.getMessage(), e);
 		}
 	}
 
-	/** With a scheme it is a URL like any other, so that no port means 80 or 443. Without a scheme it is a host that runs a server. */
+	/** The default port is 80 or 443 if the address has a scheme, and otherwise 7333. */
 	private static Endpoint endpoint(String text) {
-		check(text.matches("[!-~]+"), "it may only have visible ASCII characters; put a comma between two addresses, and write a name in its xn-- form");
+		check(text.matches("[!-~]+"),
+				"it may contain only printable ASCII; separate addresses with commas, and write international names in Punycode (xn--)");
 		int colon = text.indexOf("://");
 		String scheme = colon < 0 ? "http" : text.substring(0, colon).toLowerCase(Locale.ROOT);
 		String rest = colon < 0 ? text : text.substring(colon + 3);
-		check(scheme.equals("http") || scheme.equals("https"), "it must begin with http:// or https://");
-		check(!rest.matches(".*[?#\\\\].*"), "?, # and \\ are no part of it");
-		check(!rest.contains("@"), "it must not hold a user or password; the API key has a setting of its own");
+		check(scheme.equals("http") || scheme.equals("https"),"it must start with http:// or https://");
+		check(!rest.matches(".*[?#\\\\].*"),"it must not contain ?, # or \\");
+		check(!rest.contains("@"),"it must not contain a user name or password; set the API key separately");
 		int slash = rest.indexOf('/') < 0 ? rest.length() : rest.indexOf('/');
 		String path = rest.substring(slash).replaceAll("/+$", "");
-		check(!path.matches(".*%(?![0-9A-Fa-f]{2}).*"), "a percent sign in its path begins no escape");
+		check(!path.matches(".*%(?![0-9A-Fa-f]{2}).*"),"its path has an invalid percent escape");
 
 		String authority = rest.substring(0, slash);
 		int port = authority.lastIndexOf(':') > authority.lastIndexOf(']') ? authority.lastIndexOf(':') : -1;
 		String host = host(port < 0 ? authority : port == 0 ? "127.0.0.1" : authority.substring(0, port));
-		check(colon >= 0 || !host.matches("https?"), "write " + host + ":// before the host");
+		check(colon >= 0 || !host.matches("https?"),"write " + host + ":// before the host");
 		boolean secure = scheme.equals("https");
 		int defaultPort = colon < 0 ? DEFAULT_PORT : secure ? 443 : 80;
 		return new Endpoint(secure, host, port < 0 ? defaultPort : port(authority.substring(port + 1)), path);
@@ -60,31 +61,32 @@ public final class Addresses {
 
 	private static int port(String text) {
 		int port = text.matches("\\d{1,5}") ? Integer.parseInt(text) : 0;
-		check(port > 0 && port < 65536, "behind the colon stands the port, a number from 1 to 65535");
+		check(port > 0 && port < 65536, "the port must be a number from 1 to 65535");
 		return port;
 	}
 
 	private static String host(String text) {
 		String host = text.toLowerCase(Locale.ROOT);
 		if (host.startsWith("[")) return ipv6(host);
-		check(!host.contains(":"), "an IPv6 address stands in brackets, as in [::1]:7333, and there is one port");
+		check(!host.contains(":"),"it has too many colons; put an IPv6 address in brackets, as in [::1]:7333");
 		String[] labels = host.replaceFirst("\\.$", "").split("\\.", -1);
 		boolean isName = host.length() <= 254 && Stream.of(labels).allMatch(label -> LABEL.matcher(label).matches());
-		check(isName, "it has no valid host; write for example " + DEFAULT);
-		// Systems read 38663 or 127.1 as addresses, each in its own way. They are typed by mistake, and must not be asked.
+		check(isName, "it has no valid host; use an address such as " + DEFAULT);
+		// Resolvers disagree on what 38663 or 127.1 means. Such hosts are typos, so never look them
+		// up.
 		boolean isNumber = labels[labels.length - 1].matches("\\d+|0x.*");
 		check(!isNumber || IPV4.matcher(host).matches(),
-				"a host that ends with a number must be an IPv4 address of four numbers, such as 127.0.0.1; a port stands behind a colon");
+				"a host that ends with a number must be a full IPv4 address, such as 127.0.0.1; put a colon before a port");
 		return host;
 	}
 
-	/** Writes an address in brackets in its shortest form. */
+	/** Returns the shortest form of a bracketed IPv6 address. */
 	private static String ipv6(String text) {
-		String invalid = "what stands in the brackets is not an IPv6 address";
-		check(text.matches("\\[[0-9a-f:.]*:[0-9a-f:.]*]"), invalid);
+		String invalid = "the text in brackets is not an IPv6 address";
+		check(text.matches("\\[[0-9a-f:.]*:[0-9a-f:.]*]"),invalid);
 		String full;
 		try {
-			full = InetAddress.getByName(text).getHostAddress(); // in brackets it is never looked up
+			full = InetAddress.getByName(text).getHostAddress(); // a bracketed address causes no DNS lookup
 		} catch (UnknownHostException e) {
 			throw new IllegalArgumentException(invalid, e);
 		}

@@ -9,14 +9,16 @@ import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Reads the files that people name in variables, where no shell has replaced anything. */
+/** Reads files whose paths come from environment variables, where no shell has expanded them. */
 public final class Files {
 	private Files() {}
 
 	private static final int MAX_BYTES = 8 << 20;
 	private static final Pattern VARIABLE = Pattern.compile("\\$(?:\\{([A-Za-z_]\\w*)}|([A-Za-z_]\\w*))");
 
-	/** Returns the name of a file, with {@code ~} and variables replaced. A file that exists under the very name is meant by it. */
+	/**
+	 * Expands {@code ~} and environment variables in a path, unless a file has exactly that name.
+	 */
 	public static String path(String given, Map<String, String> environment) {
 		if (given.isEmpty() || java.nio.file.Files.exists(Path.of(given), LinkOption.NOFOLLOW_LINKS)) return given;
 		String name = Texts.unquote(given);
@@ -25,12 +27,12 @@ public final class Files {
 		name = VARIABLE.matcher(name).replaceAll(match -> {
 			String variable = match.group(1) != null ? match.group(1) : match.group(2);
 			String value = environment.getOrDefault(variable, startsWithHome && variable.equals("HOME") ? System.getProperty("user.home") : "");
-			if (value.isEmpty()) throw new IllegalArgumentException(given + ": the variable " + variable + " is not set");
+			if (value.isEmpty()) throw new IllegalArgumentException(given + ": the environment variable " + variable + " is not set");
 			return Matcher.quoteReplacement(value);
 		});
-		if (name.isEmpty()) throw new IllegalArgumentException("the name of a file or directory is empty");
+		if (name.isEmpty()) throw new IllegalArgumentException("the path is empty");
 		if (name.startsWith("~")) {
-			throw new IllegalArgumentException(given + ": write the home directory of another user in full, or ./" + name + " for a file of this name");
+			throw new IllegalArgumentException(given + ": ~user is not expanded; use the full path, or ./" + name + " for a file with this name");
 		}
 		return name;
 	}
@@ -39,7 +41,7 @@ public final class Files {
 	public static byte[] read(String given, Map<String, String> environment) throws IOException {
 		try (InputStream file = java.nio.file.Files.newInputStream(Path.of(path(given, environment)))) {
 			byte[] content = file.readNBytes(MAX_BYTES + 1);
-			if (content.length > MAX_BYTES) throw new IllegalArgumentException("it is larger than 8 MiB");
+			if (content.length > MAX_BYTES) throw new IllegalArgumentException("the file is larger than 8 MiB");
 			return content;
 		}
 	}

@@ -6,19 +6,22 @@ import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.util.stream.IntStream;
 
-/** Takes texts out of what editors, shells and spreadsheets put around them. */
+/** Removes the padding, quotes and encodings that editors, shells and spreadsheets add to text. */
 public final class Texts {
 	private Texts() {}
 
 	private static final String BOM = "\ufeff";
 
-	/** Takes blanks, line ends and a byte-order mark from the ends of a text. Only these: each language has its own idea of what else is blank. */
+	/**
+	 * Strips spaces, tabs, line breaks and a byte-order mark. Other whitespace is kept, because the
+	 * clients' languages disagree on what counts as whitespace.
+	 */
 	static String trim(String text) {
 		String inner = text.replaceAll("^[ \t\r\n]+|[ \t\r\n]+$", "");
 		return inner.startsWith(BOM) ? trim(inner.substring(1)) : inner;
 	}
 
-	/** Trims, and takes away one pair of quotes around the whole text, as files with variables have them. */
+	/** Trims the text and removes one pair of enclosing quotes, as found in .env files. */
 	static String unquote(String text) {
 		String inner = trim(text);
 		int last = inner.length() - 1;
@@ -26,9 +29,9 @@ public final class Texts {
 		return isQuoted ? trim(inner.substring(1, last)) : inner;
 	}
 
-	/** Decodes a file: UTF-8 or UTF-16, with or without a byte-order mark. Line ends stay as they are. */
+	/** Decodes UTF-8 or UTF-16, with or without a byte-order mark. Line endings are preserved. */
 	public static String decode(byte[] file) {
-		if (hasPrefix(file, 0xff, 0xfe, 0, 0) || hasPrefix(file, 0, 0, 0xfe, 0xff)) throw new IllegalArgumentException("it is UTF-32; save it as UTF-8");
+		if (hasPrefix(file, 0xff, 0xfe, 0, 0) || hasPrefix(file, 0, 0, 0xfe, 0xff)) throw new IllegalArgumentException("the file is UTF-32; save it as UTF-8");
 		Charset charset = StandardCharsets.UTF_8;
 		if (file.length > 1 && (hasPrefix(file, 0xff, 0xfe) || file[0] != 0 && file[1] == 0)) charset = StandardCharsets.UTF_16LE;
 		else if (file.length > 1 && (hasPrefix(file, 0xfe, 0xff) || file[0] == 0 && file[1] != 0)) charset = StandardCharsets.UTF_16BE;
@@ -36,9 +39,9 @@ public final class Texts {
 		try {
 			text = charset.newDecoder().decode(ByteBuffer.wrap(file)).toString();
 		} catch (CharacterCodingException e) {
-			throw new IllegalArgumentException("it is not " + charset + "; save it as UTF-8", e);
+			throw new IllegalArgumentException("the file is not valid " + charset + "; save it as UTF-8", e);
 		}
-		if (text.indexOf('\0') >= 0) throw new IllegalArgumentException("it is not a text: it has zero bytes");
+		if (text.indexOf('\0') >= 0) throw new IllegalArgumentException("the file is not text: it contains NUL bytes");
 		return text.startsWith(BOM) ? text.substring(1) : text;
 	}
 

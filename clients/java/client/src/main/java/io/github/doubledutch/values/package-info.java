@@ -1,7 +1,8 @@
 /**
- * Reads what people type and save: addresses, names, keys, files. The tables in {@code test/cases} say what each text means, for this client and
- * all others. What cannot be read is an {@link java.lang.IllegalArgumentException} that says why.
+ * Parses user input: addresses, names, keys and files. The tables in {@code test/cases} define the
+ * results for all clients. Invalid input causes an {@link java.lang.IllegalArgumentException} that
+ * names the cause.
  *
- * <p>It is no part of the interface of the client, and may change.
+ * <p>This package is internal and may change.
  */
 package io.github.doubledutch.values;

@@ -6,8 +6,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Reads and writes JSON (RFC 8259). An object is a {@link Map}, an array a {@link List}, and a number a {@link Long} if it is a whole one that fits,
- * else a {@link Double}.
+ * Reads and writes JSON (RFC 8259). An object is a {@link Map} and an array is a {@link List}. An
+ * integer of up to 18 digits is a {@link Long}, and any other number is a {@link Double}.
  */
 public final class Json {
 	private static final int MAX_DEPTH = 500;
@@ -20,7 +20,7 @@ public final class Json {
 		this.text = text;
 	}
 
-	/** Reads a value, and throws an {@link IllegalArgumentException} if the text is none. */
+	/** Parses a value. Throws an {@link IllegalArgumentException} if the text is not JSON. */
 	public static Object read(String text) {
 		Json json = new Json(text);
 		Object value = json.value();
@@ -28,7 +28,9 @@ public final class Json {
 		return value;
 	}
 
-	/** Writes a value, and throws an {@link IllegalArgumentException} if JSON has no form for it. */
+	/**
+	 * Serializes a value. Throws an {@link IllegalArgumentException} if JSON cannot represent it.
+	 */
 	public static String write(Object value) {
 		StringBuilder out = new StringBuilder();
 		write(value, out, 0);
@@ -36,7 +38,7 @@ public final class Json {
 	}
 
 	private static void write(Object value, StringBuilder out, int depth) {
-		if (depth > MAX_DEPTH) throw new IllegalArgumentException("it is nested too deeply, or within itself");
+		if (depth > MAX_DEPTH) throw new IllegalArgumentException("the value is cyclic or nested more than " + MAX_DEPTH + " levels deep");
 		if (value == null || value instanceof Boolean || value instanceof Long || value instanceof Integer || value instanceof Short
 				|| value instanceof Byte || value instanceof java.math.BigInteger || value instanceof java.math.BigDecimal) {
 			out.append(value);
@@ -60,7 +62,7 @@ public final class Json {
 			}
 			out.append(separator.equals("[") ? "[]" : "]");
 		} else {
-			throw new IllegalArgumentException("JSON has no form for " + (value instanceof Number ? value : "a " + value.getClass().getName()));
+			throw new IllegalArgumentException("JSON cannot represent " + (value instanceof Number ? value : "a " + value.getClass().getName()));
 		}
 	}
 
@@ -76,17 +78,17 @@ public final class Json {
 
 	private static final char END = '\uffff';
 
-	/** Returns the next character that is not blank, and stays before it. */
+	/** Skips whitespace and returns the next character without consuming it. */
 	private char peek() {
 		while (position < text.length() && " \t\r\n".indexOf(text.charAt(position)) >= 0) position++;
 		return position < text.length() ? text.charAt(position) : END;
 	}
 
 	private IllegalArgumentException syntaxError() {
-		return new IllegalArgumentException("this is not JSON, from character " + position + " on");
+		return new IllegalArgumentException("invalid JSON at offset " + position);
 	}
 
-	/** Steps over a character if it comes next. */
+	/** Consumes the next character if it is the expected one. */
 	private boolean skip(char expected) {
 		if (peek() != expected) return false;
 		position++;
@@ -167,7 +169,7 @@ public final class Json {
 		throw syntaxError();
 	}
 
-	/** Reads what a backslash begins, and stays on its last character. */
+	/** Reads an escape sequence, and leaves the position on its last character. */
 	private char escaped() {
 		position++;
 		int plain = position < text.length() ? "\"\\/bfnrt".indexOf(text.charAt(position)) : -1;

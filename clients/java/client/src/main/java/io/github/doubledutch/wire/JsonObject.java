@@ -5,20 +5,23 @@ import java.time.format.DateTimeParseException;
 import java.util.List;
 import java.util.Map;
 
-/** The members of a JSON object. One that is missing, or of another kind than expected, is empty or 0: a newer server may have changed it. */
+/**
+ * Typed access to a JSON object. A field that is missing or has an unexpected type reads as empty
+ * or 0, so that responses of newer servers remain readable.
+ */
 public record JsonObject(Map<String, Object> all) {
 	public static final JsonObject NONE = new JsonObject(Map.of());
 
-	/** Reads an object, and returns {@link #NONE} if the text is none. */
+	/** Parses an object. Returns {@link #NONE} if the text is not a JSON object. */
 	public static JsonObject read(String text) {
 		try {
 			return of(Json.read(text));
 		} catch (IllegalArgumentException e) {
-			return NONE; // a page of a proxy, say
+			return NONE; // for example, a proxy's error page
 		}
 	}
 
-	@SuppressWarnings("unchecked") // Json makes no other maps
+	@SuppressWarnings("unchecked") // all maps from Json have string keys
 	private static JsonObject of(Object value) {
 		return value instanceof Map<?, ?> map ? new JsonObject((Map<String, Object>) map) : NONE;
 	}
@@ -47,7 +50,7 @@ public record JsonObject(Map<String, Object> all) {
 		return of(all.get(name));
 	}
 
-	/** Returns the elements of an array; those that are no objects have no members. */
+	/** Returns the elements of an array. An element that is not an object reads as an empty one. */
 	public List<JsonObject> objects(String name) {
 		return list(name).stream().map(JsonObject::of).toList();
 	}
@@ -56,7 +59,7 @@ public record JsonObject(Map<String, Object> all) {
 		return all.get(name) instanceof List<?> list ? list : List.of();
 	}
 
-	/** Returns a time, or null. */
+	/** Returns a timestamp, or null if it is missing or invalid. */
 	public Instant time(String name) {
 		try {
 			return has(name) ? Instant.parse(text(name)) : null;

@@ -1,8 +1,8 @@
 package io.github.doubledutch.wire;
 
 import java.io.IOException;
-import java.nio.ByteBuffer;
 import java.net.http.HttpResponse.BodySubscribers;
+import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.BlockingQueue;

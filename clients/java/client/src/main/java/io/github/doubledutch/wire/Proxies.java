@@ -14,7 +14,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 
-/** Chooses the proxy that the variables HTTP_PROXY, HTTPS_PROXY and NO_PROXY name. Without them, Java's own settings count. */
+/** Selects a proxy from HTTP_PROXY, HTTPS_PROXY and NO_PROXY, or else from the JVM's settings. */
 public final class Proxies extends ProxySelector {
 	private final Map<String, String> environment;
 
@@ -32,10 +32,12 @@ public final class Proxies extends ProxySelector {
 
 	@Override
 	public void connectFailed(URI uri, SocketAddress address, IOException error) {
-		// The caller hears of it.
+		// The request fails with the same error.
 	}
 
-	/** Returns the proxy for a server, or null if it is reached directly, as one on this machine always is. */
+	/**
+	 * Returns the proxy for a server, or null for a direct connection. Loopback is always direct.
+	 */
 	Endpoint proxyFor(URI server) {
 		String address = value(variable(server));
 		if (address.isEmpty() || isDirect(server)) return null;
@@ -43,9 +45,9 @@ public final class Proxies extends ProxySelector {
 			Endpoint proxy = Addresses.read(address.contains("://") ? address : "http://" + address).get(0);
 			if (!proxy.secure()) return proxy;
 		} catch (IllegalArgumentException e) {
-			throw new IllegalArgumentException(variable(server) + " has no usable proxy; if none is needed, add the server to NO_PROXY", e);
+			throw new IllegalArgumentException(variable(server) + " is not a valid proxy address; to bypass the proxy, add the server to NO_PROXY", e);
 		}
-		throw new IllegalArgumentException(variable(server) + ": Java speaks to proxies over http:// only");
+		throw new IllegalArgumentException(variable(server) + ": the Java client supports only http:// proxies");
 	}
 
 	private static String variable(URI server) {
@@ -53,7 +55,8 @@ public final class Proxies extends ProxySelector {
 	}
 
 	private String value(String name) {
-		boolean isHeader = name.equals("HTTP_PROXY") && environment.containsKey("REQUEST_METHOD"); // which anybody can send to a CGI program
+		// In a CGI program, any HTTP client can set HTTP_PROXY by sending a Proxy header.
+		boolean isHeader = name.equals("HTTP_PROXY") && environment.containsKey("REQUEST_METHOD");
 		String value = isHeader ? "" : environment.getOrDefault(name, "");
 		return (value.isEmpty() ? environment.getOrDefault(name.toLowerCase(Locale.ROOT), "") : value).strip();
 	}
@@ -70,13 +73,13 @@ public final class Proxies extends ProxySelector {
 		return false;
 	}
 
-	/** Whether a host is the one that is named, or below it. */
+	/** Returns whether the host is the domain or one of its subdomains. */
 	private static boolean matchesNoProxy(String host, String domain) {
 		String name = domain.replaceFirst("^\\*?\\.", "");
 		return !name.isEmpty() && (host.endsWith("." + name) || host.equals(domain));
 	}
 
-	/** Whether an address is the one that is named, or in a network such as 10.0.0.0/8. */
+	/** Returns whether the address equals the entry or lies in its network, such as 10.0.0.0/8. */
 	private static boolean matchesNoProxy(byte[] address, String network) {
 		String[] parts = network.split("/", 2);
 		byte[] base = address(parts[0]);
@@ -93,11 +96,11 @@ public final class Proxies extends ProxySelector {
 		try {
 			return InetAddress.getByAddress(address).isLoopbackAddress();
 		} catch (UnknownHostException e) {
-			throw new AssertionError(e); // it has the length of one
+			throw new AssertionError(e); // the length is always valid
 		}
 	}
 
-	/** Reads an IP address; null if the text is none. Names are never looked up. */
+	/** Parses an IP address without a DNS lookup. Returns null if the text is not an address. */
 	private static byte[] address(String text) {
 		boolean isLiteral = text.matches("(\\d{1,3}\\.){3}\\d{1,3}") || text.matches("\\[?[0-9a-f:.]*:[0-9a-f:.]*:[0-9a-f:.]*]?");
 		try {

@@ -1,6 +1,6 @@
 /**
- * Speaks HTTP and JSON, and knows nothing of locks.
+ * HTTP transport, JSON and the clock. Nothing here knows about locks.
  *
- * <p>It is no part of the interface of the client, and may change.
+ * <p>This package is internal and may change.
  */
 package io.github.doubledutch.wire;

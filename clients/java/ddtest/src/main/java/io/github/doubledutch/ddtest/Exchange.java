@@ -16,9 +16,9 @@ import java.nio.charset.StandardCharsets;
 import java.util.Locale;
 import java.util.Set;
 
-/** A request of a client, on its way to the server. */
+/** A client's request as it passes through the proxy. */
 final class Exchange {
-	/** Headers that belong to one connection. */
+	/** Headers that a proxy must not forward. */
 	private static final Set<String> HOP_BY_HOP_HEADERS = Set.of("connection", "content-length", "host", "transfer-encoding", "upgrade", "http2-settings", "date");
 
 	private final HttpClient http;
@@ -37,7 +37,7 @@ final class Exchange {
 		return client.getRequestMethod();
 	}
 
-	/** Returns the path as it was sent. */
+	/** Returns the path, still percent-encoded. */
 	String path() {
 		return client.getRequestURI().getRawPath();
 	}
@@ -52,7 +52,7 @@ final class Exchange {
 		return new String(body, StandardCharsets.UTF_8);
 	}
 
-	/** Has the server execute the request, and returns its answer. */
+	/** Forwards the request to the server and returns the response. */
 	HttpResponse<InputStream> execute() throws IOException, InterruptedException {
 		HttpRequest.Builder request = HttpRequest.newBuilder(server.resolve(client.getRequestURI()));
 		request.method(method(), body.length == 0 ? BodyPublishers.noBody() : BodyPublishers.ofByteArray(body));
@@ -76,7 +76,7 @@ final class Exchange {
 		send(status, text.length, new ByteArrayInputStream(text));
 	}
 
-	/** Passes a body on as it comes: that of a stream of events does not end. */
+	/** Streams the body without buffering, because an event stream never ends. */
 	private void send(int status, long length, InputStream content) throws IOException {
 		client.sendResponseHeaders(status, length);
 		try (content; OutputStream out = client.getResponseBody()) {
@@ -88,7 +88,7 @@ final class Exchange {
 		}
 	}
 
-	/** Ends the connection, if the request was not answered. */
+	/** Ends the exchange. If no response was sent, this closes the connection. */
 	void close() {
 		client.close();
 	}

@@ -7,9 +7,9 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** Something that goes wrong with requests: it waits for them, or has met them. */
+/** An injected fault. A matching request triggers it. */
 public final class Fault {
-	/** What is done to a request. */
+	/** Handles a matching request in place of the proxy. */
 	interface Action {
 		void on(Exchange exchange, Runnable triggered) throws IOException, InterruptedException;
 	}
@@ -30,7 +30,7 @@ public final class Fault {
 		this.action = action;
 	}
 
-	/** Meets the request if it is one of those that are meant, and returns whether it has. */
+	/** Applies the fault if the request matches, and returns whether it did. */
 	boolean apply(Exchange exchange) throws IOException, InterruptedException {
 		boolean matches = call.matches(exchange) && (name == null || name.equals(exchange.name()));
 		if (!matches || once && !active.remove(this)) return false;
@@ -41,18 +41,21 @@ public final class Fault {
 		return true;
 	}
 
-	/** Waits until it has met a request. If the server executes the request, it has done so by then. */
+	/**
+	 * Waits until a request has triggered the fault. If the fault forwards the request, the server
+	 * has executed it by then.
+	 */
 	public void await() throws InterruptedException {
 		Duration timeout = TestServer.TIMEOUT;
-		if (!firstTrigger.await(timeout.toSeconds(), TimeUnit.SECONDS)) throw new AssertionError("no such request came within " + timeout.toSeconds() + " s");
+		if (!firstTrigger.await(timeout.toSeconds(), TimeUnit.SECONDS)) throw new AssertionError("no matching request arrived within " + timeout.toSeconds() + " s");
 	}
 
-	/** Returns how many requests it has met. */
+	/** Returns how many requests have triggered the fault. */
 	public int count() {
 		return count.get();
 	}
 
-	/** Ends it: it meets no further request. */
+	/** Removes the fault, so that it affects no further requests. */
 	public void stop() {
 		active.remove(this);
 	}

@@ -21,15 +21,15 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** A server process, and before it a door with an address that stays. */
+/** A server process behind a proxy whose address survives restarts. */
 final class Node {
 	private static final Pattern SERVES_ON = Pattern.compile("serves on (http://\\S+)");
 
 	static {
-		System.setProperty("sun.net.httpserver.nodelay", "true"); // otherwise answers wait for 40 ms
+		System.setProperty("sun.net.httpserver.nodelay", "true"); // avoids a 40 ms delay per response
 	}
 
-	/** What the door does with a request. */
+	/** The proxy's request handler. */
 	interface Handler {
 		void handle(Exchange exchange) throws IOException, InterruptedException;
 	}
@@ -50,7 +50,7 @@ final class Node {
 		this.handler = handler;
 	}
 
-	/** Starts the process, which serves when {@link #open} returns. */
+	/** Starts the process. {@link #open} then waits for it to listen, and starts the proxy. */
 	void start() throws IOException {
 		process = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.appendTo(log.toFile())).start();
 	}
@@ -79,7 +79,7 @@ final class Node {
 		try {
 			handler.handle(exchange);
 		} catch (InterruptedException e) {
-			Thread.currentThread().interrupt(); // the node has ended
+			Thread.currentThread().interrupt(); // the node was killed
 		} finally {
 			exchange.close();
 		}
@@ -89,7 +89,7 @@ final class Node {
 		return process != null && process.isAlive();
 	}
 
-	/** Ends the process at once. Its connections break, and it takes no new ones. */
+	/** Kills the process, closes the proxy's connections and stops accepting new ones. */
 	void kill() {
 		if (process != null) process.destroyForcibly().onExit().join();
 		if (listener == null) return;
@@ -98,12 +98,12 @@ final class Node {
 		listener = null;
 	}
 
-	/** Returns the address for clients. */
+	/** Returns the address of the proxy. */
 	String url() {
 		return "http://127.0.0.1:" + address.getPort();
 	}
 
-	/** Returns the address of the process, where nothing goes wrong. */
+	/** Returns the address of the process, which bypasses all faults. */
 	String direct() {
 		return server.toString();
 	}
@@ -113,16 +113,16 @@ final class Node {
 		return program == null || program.isEmpty() ? "doubledutch" : program;
 	}
 
-	/** Returns a port that nobody uses, and that the system gives to nobody else. */
+	/** Returns a free port below the ephemeral range, so that the kernel will not hand it out. */
 	static int freePort() {
 		for (int tries = 0; tries < 100; tries++) {
 			int port = ThreadLocalRandom.current().nextInt(10_000, 32_000);
 			try (var socket = new ServerSocket(port, 1, InetAddress.getLoopbackAddress())) {
 				return socket.getLocalPort();
 			} catch (IOException e) {
-				// somebody has it
+				// The port is in use.
 			}
 		}
-		throw new UncheckedIOException(new IOException("there is no free port"));
+		throw new UncheckedIOException(new IOException("found no free port"));
 	}
 }

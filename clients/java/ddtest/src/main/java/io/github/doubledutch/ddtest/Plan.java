@@ -7,7 +7,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
-/** Says which requests something shall happen to. Choose what by one of the methods. */
+/** A selection of requests. Call one of the methods to choose the fault to inject into them. */
 public final class Plan {
 	private final List<Fault> active;
 	private final Call call;
@@ -27,12 +27,18 @@ public final class Plan {
 		return fault;
 	}
 
-	/** Cuts the connection before the server has seen the request. The client cannot know whether it was executed; it was not. */
+	/**
+	 * Closes the connection without forwarding the request. The client cannot tell that it had no
+	 * effect.
+	 */
 	public Fault lose() {
 		return inject((exchange, triggered) -> triggered.run());
 	}
 
-	/** Lets the server execute the request, and cuts the connection instead of answering. The client cannot know whether it was executed; it was. */
+	/**
+	 * Forwards the request, then closes the connection instead of responding. The client cannot
+	 * tell that it took effect.
+	 */
 	public Fault loseAnswer() {
 		return inject((exchange, triggered) -> {
 			exchange.execute();
@@ -40,7 +46,7 @@ public final class Plan {
 		});
 	}
 
-	/** Loses the request without a sign: the connection stays, and nothing comes until the client gives up. */
+	/** Black-holes the request: the connection stays open and silent until the client times out. */
 	public Fault swallow() {
 		return inject((exchange, triggered) -> {
 			triggered.run();
@@ -48,7 +54,7 @@ public final class Plan {
 		});
 	}
 
-	/** Loses the answer without a sign: the connection stays, and nothing comes until the client gives up. */
+	/** Forwards the request, then black-holes the response. */
 	public Fault swallowAnswer() {
 		return inject((exchange, triggered) -> {
 			exchange.execute();
@@ -57,7 +63,7 @@ public final class Plan {
 		});
 	}
 
-	/** Lets the server execute the request, and holds the answer back for a while. */
+	/** Forwards the request, then delays the response. */
 	public Fault delay(Duration time) {
 		return inject((exchange, triggered) -> {
 			var response = exchange.execute();
@@ -67,7 +73,7 @@ public final class Plan {
 		});
 	}
 
-	/** Lets the request arrive later. */
+	/** Delays the request before forwarding it. */
 	public Fault late(Duration time) {
 		return inject((exchange, triggered) -> {
 			Thread.sleep(time.toMillis());
@@ -77,7 +83,9 @@ public final class Plan {
 		});
 	}
 
-	/** Lets the request arrive twice, as from a proxy that tries again. The client gets the second answer. */
+	/**
+	 * Forwards the request twice, like a proxy that retries. The client gets the second response.
+	 */
 	public Fault twice() {
 		return inject((exchange, triggered) -> {
 			exchange.execute();
@@ -87,7 +95,7 @@ public final class Plan {
 		});
 	}
 
-	/** Answers the request as usual, and lets a copy of it arrive later. Nobody gets the answer to the copy. */
+	/** Handles the request normally, then replays it after a delay and discards the response. */
 	public Fault echo(Duration time) {
 		return inject((exchange, triggered) -> {
 			var response = exchange.execute();
@@ -97,15 +105,15 @@ public final class Plan {
 				try {
 					exchange.execute();
 				} catch (IOException | InterruptedException e) {
-					throw new IllegalStateException(e); // the server has ended
+					throw new IllegalStateException(e); // the server has stopped
 				}
 			});
 		});
 	}
 
-	/** Answers with a problem of this status and code, such as 503 and {@code unavailable}, without asking the server. */
+	/** Responds with an error, such as 503 {@code unavailable}, without forwarding the request. */
 	public Fault refuse(int status, String code) {
-		String problem = "{\"type\":\"urn:doubledutch:problem:%s\",\"title\":\"%s\",\"status\":%d,\"code\":\"%s\",\"detail\":\"ddtest refuses it.\"}";
+		String problem = "{\"type\":\"urn:doubledutch:problem:%s\",\"title\":\"%s\",\"status\":%d,\"code\":\"%s\",\"detail\":\"Injected by ddtest.\"}";
 		return inject((exchange, triggered) -> {
 			triggered.run();
 			exchange.respond(status, String.format(problem, code, code, status, code));

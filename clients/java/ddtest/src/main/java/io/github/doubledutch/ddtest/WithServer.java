@@ -6,7 +6,9 @@ import org.junit.jupiter.api.extension.ExtensionContext.Namespace;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
 
-/** Gives a test of JUnit a {@link TestServer} of its own if it has a parameter for it. */
+/**
+ * A JUnit extension that starts a {@link TestServer} for each test with a parameter of that type.
+ */
 public final class WithServer implements ParameterResolver, AfterEachCallback {
 	private static final Namespace NAMESPACE = Namespace.create(WithServer.class);
 

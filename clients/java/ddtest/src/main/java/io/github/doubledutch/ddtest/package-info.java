@@ -1,5 +1,5 @@
 /**
- * Runs a real DoubleDutch server inside a test, and lets the test decide what goes wrong with it: see
+ * Runs a real DoubleDutch server in a test and injects faults. See
  * {@link io.github.doubledutch.ddtest.TestServer}.
  */
 package io.github.doubledutch.ddtest;

@@ -1,2 +1,2 @@
-/** Connects ShedLock to DoubleDutch: see {@link io.github.doubledutch.shedlock.DoubleDutchLockProvider}. */
+/** The ShedLock adapter. See {@link io.github.doubledutch.shedlock.DoubleDutchLockProvider}. */
 package io.github.doubledutch.shedlock;

@@ -1,2 +1,4 @@
-/** Connects Spring Integration to DoubleDutch: see {@link io.github.doubledutch.spring.DoubleDutchLockRegistry}. */
+/**
+ * The Spring Integration adapter. See {@link io.github.doubledutch.spring.DoubleDutchLockRegistry}.
+ */
 package io.github.doubledutch.spring;

@@ -16,7 +16,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 
-/** The tests that ShedLock publishes for providers. */
+/** Runs ShedLock's own test suite for providers, and tests what this provider adds. */
 class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 	private static TestServer server;
 	private static DoubleDutch dd;
@@ -37,7 +37,7 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 		return new DoubleDutchLockProvider(dd);
 	}
 
-	/** A client gives up a lock that has expired by its own clock, and the server may still be about to. The shortest lifetime of these tests is 2 ms. */
+	/** The client sees an expiry slightly before the server. The suite's shortest TTL is 2 ms. */
 	@Override
 	protected void assertUnlocked(String name) {
 		assertEquals(0, server.holders(name).stream().filter(holder -> holder.expiresIn().toMillis() > 2).count());
@@ -49,7 +49,7 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 	}
 
 	@Test
-	void theMethodKnowsItsFencingToken() {
+	void jobCanReadItsFencingToken() {
 		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").get(0).token(), DoubleDutchLockProvider.lease().token()));
 	}
 

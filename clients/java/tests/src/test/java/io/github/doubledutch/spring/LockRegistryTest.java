@@ -16,7 +16,7 @@ import org.springframework.integration.leader.Context;
 import org.springframework.integration.leader.DefaultCandidate;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
-/** What the interfaces of Spring Integration promise. */
+/** The registry follows the contracts of Spring Integration's interfaces. */
 class LockRegistryTest extends SharedServer {
 	private final DoubleDutch dd = connect();
 
@@ -25,13 +25,13 @@ class LockRegistryTest extends SharedServer {
 	}
 
 	@Test
-	void executeLocked() throws Exception {
+	void executeLockedIsExclusiveAndReentrant() throws Exception {
 		var registry = registry(dd);
 		var other = registry(connect());
 		assertEquals("done", registry.executeLocked(17, () -> {
 			assertEquals(1, server.holders("spring/17").size());
 			assertThrows(TimeoutException.class, () -> other.executeLocked(17, Duration.ofMillis(50), () -> {}));
-			assertTrue(registry.obtain(17).tryLock(), "the same thread gets it again");
+			assertTrue(registry.obtain(17).tryLock(), "the lock is reentrant");
 			registry.obtain(17).unlock();
 			return "done";
 		}));
@@ -39,7 +39,7 @@ class LockRegistryTest extends SharedServer {
 	}
 
 	@Test
-	void lifetimes() throws Exception {
+	void customTtlsAreApplied() throws Exception {
 		var registry = registry(dd);
 		registry.obtain("job").lock(Duration.ofMinutes(2));
 		assertTrue(server.holders("spring/job").get(0).expiresIn().toSeconds() > 100);
@@ -53,19 +53,19 @@ class LockRegistryTest extends SharedServer {
 	}
 
 	@Test
-	void aLeaderInitiatorGetsAndGivesUpTheOffice() throws Exception {
-		var leads = new CountDownLatch(1);
+	void leaderInitiatorIsElectedAndResigns() throws Exception {
+		var elected = new CountDownLatch(1);
 		var initiator = new LockRegistryLeaderInitiator(registry(dd), new DefaultCandidate("one", "leader") {
 			@Override
 			public void onGranted(Context context) {
-				leads.countDown();
+				elected.countDown();
 			}
 		});
 		initiator.start();
-		await(leads);
+		await(elected);
 		assertEquals(1, server.holders("spring/leader").size());
 		initiator.destroy();
-		await("the office is free", () -> server.holders("spring/leader").isEmpty());
+		await("the leader has resigned", () -> server.holders("spring/leader").isEmpty());
 	}
 
 	@Test

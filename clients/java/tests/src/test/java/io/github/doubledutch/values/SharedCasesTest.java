@@ -14,7 +14,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What people type and save is read as the tables say that all clients share. */
+/** Checks the parsers against the tables that all clients share. */
 class SharedCasesTest {
 	private static Stream<DynamicTest> check(String table, java.util.function.Function<JsonObject, Object> read) {
 		return Cases.check(Cases.table(table).objects("cases"), read);
@@ -22,39 +22,39 @@ class SharedCasesTest {
 
 	@TestFactory
 	Stream<DynamicTest> addresses() {
-		return check("addresses.json", one -> Addresses.read(one.text("input")).stream().map(Endpoint::toString).toList());
+		return check("addresses.json", testCase -> Addresses.read(testCase.text("input")).stream().map(Endpoint::toString).toList());
 	}
 
 	@TestFactory
 	Stream<DynamicTest> apiKeys() {
-		return check("keys.json", one -> Names.apiKey(one.text("input")));
+		return check("keys.json", testCase -> Names.apiKey(testCase.text("input")));
 	}
 
 	@TestFactory
 	Stream<DynamicTest> names() {
-		return check("names.json", one -> Names.check(one.text("input")));
+		return check("names.json", testCase -> Names.check(testCase.text("input")));
 	}
 
 	@TestFactory
 	Stream<DynamicTest> files() {
-		return check("files.json", one -> Texts.decode(Cases.encoded(one)));
+		return check("files.json", testCase -> Texts.decode(Cases.encoded(testCase)));
 	}
 
 	@TestFactory
 	Stream<DynamicTest> paths() {
-		return check("paths.json", one -> Files.path(one.text("input"), Map.of("HOME", "/home/me")));
+		return check("paths.json", testCase -> Files.path(testCase.text("input"), Map.of("HOME", "/home/me")));
 	}
 
 	@TestFactory
 	Stream<DynamicTest> certificates() {
 		JsonObject table = Cases.table("certificates.json");
 		Map<String, String> digests = table.object("sha256").all().entrySet().stream().collect(toMap(e -> (String) e.getValue(), Map.Entry::getKey));
-		List<JsonObject> cases = table.objects("cases").stream().map(one -> {
-			Map<String, Object> filled = new HashMap<>(one.all());
-			filled.put("file", filled(one.text("file"), table));
+		List<JsonObject> cases = table.objects("cases").stream().map(testCase -> {
+			Map<String, Object> filled = new HashMap<>(testCase.all());
+			filled.put("file", filled(testCase.text("file"), table));
 			return new JsonObject(filled);
 		}).toList();
-		return Cases.check(cases, one -> Certificates.read(Cases.encoded(one)).stream().map(certificate -> {
+		return Cases.check(cases, testCase -> Certificates.read(Cases.encoded(testCase)).stream().map(certificate -> {
 			try {
 				return digests.get(HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(certificate.getEncoded())));
 			} catch (GeneralSecurityException e) {

@@ -13,29 +13,29 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 class JsonTest {
 	@Test
-	void whatIsWrittenIsReadAgain() {
+	void valuesRoundTrip() {
 		Object value = Map.of("text \"\\\n\u0001ä🔒", Arrays.asList("", 1L, -2.5, true, false, null, 1e300, List.of(), Map.of()));
 		assertEquals(value, Json.read(Json.write(value)));
 		assertEquals("{\"a\":[1,2.0]}", Json.write(Map.of("a", List.of(1, 2f))));
 	}
 
 	@Test
-	void blanksAndEscapes() {
+	void parsesWhitespaceEscapesAndLargeNumbers() {
 		assertEquals(Map.of("a", "/\b\f\n\r\t\"\\é"), Json.read(" { \"a\" :\r\n\t\"\\/\\b\\f\\n\\r\\t\\\"\\\\\\u00e9\" } "));
 		assertEquals(12345678901234567890d, Json.read("12345678901234567890"));
 	}
 
 	@ParameterizedTest
 	@ValueSource(strings = {"", " ", "{", "[1,]", "{\"a\"}", "{a:1}", "01", "1.", "+1", "-", "NaN", "tru", "\"a", "\"\\x\"", "\"\\u12g4\"", "\"a\nb\"", "1 2", "\"\\", "[[", "]"})
-	void whatIsNoJson(String text) {
+	void rejectsInvalidJson(String text) {
 		assertThrows(IllegalArgumentException.class, () -> Json.read(text));
 	}
 
 	@Test
-	void whatJsonCannotHold() {
-		List<Object> itself = new ArrayList<>();
-		itself.add(itself);
-		for (Object value : new Object[] {Double.NaN, new Object(), itself}) assertThrows(IllegalArgumentException.class, () -> Json.write(value));
+	void rejectsUnrepresentableAndDeeplyNestedValues() {
+		List<Object> cyclic = new ArrayList<>();
+		cyclic.add(cyclic);
+		for (Object value : new Object[] {Double.NaN, new Object(), cyclic}) assertThrows(IllegalArgumentException.class, () -> Json.write(value));
 		assertThrows(IllegalArgumentException.class, () -> Json.read("[".repeat(100_000)));
 	}
 }

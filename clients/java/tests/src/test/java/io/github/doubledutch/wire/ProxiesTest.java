@@ -19,16 +19,16 @@ class ProxiesTest {
 	}
 
 	@TestFactory
-	Stream<DynamicTest> table() {
-		return Cases.check(Cases.table("proxies.json").objects("cases"), one -> {
-			Endpoint found = proxy(one.text("server"), one.object("env").all());
+	Stream<DynamicTest> matchesTheSharedTable() {
+		return Cases.check(Cases.table("proxies.json").objects("cases"), testCase -> {
+			Endpoint found = proxy(testCase.text("server"), testCase.object("env").all());
 			return found == null ? null : found.toString();
 		});
 	}
 
-	/** There the client of the web server can set HTTP_PROXY, by a header. */
+	/** Under CGI, any HTTP client can set HTTP_PROXY by sending a Proxy header. */
 	@Test
-	void cgi() {
+	void ignoresUpperCaseHttpProxyUnderCgi() {
 		Map<String, String> sent = Map.of("REQUEST_METHOD", "GET", "HTTP_PROXY", "http://evil.example");
 		assertNull(proxy("http://a:1", sent));
 		assertEquals("http://p:1", proxy("http://a:1", Map.of("REQUEST_METHOD", "GET", "http_proxy", "p:1")).toString());
