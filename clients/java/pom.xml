@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<project xmlns="http://maven.apache.org/POM/4.0.0">
+<project xmlns="http://maven.apache.org/POM/4.0.0" child.project.url.inherit.append.path="false">
 	<modelVersion>4.0.0</modelVersion>
 	<groupId>io.github.doubledutch-lock</groupId>
 	<artifactId>doubledutch-parent</artifactId>
@@ -14,6 +14,22 @@
 			<url>https://www.apache.org/licenses/LICENSE-2.0</url>
 		</license>
 	</licenses>
+	<developers>
+		<developer>
+			<name>The DoubleDutch project</name>
+			<url>https://github.com/doubledutch-lock/doubledutch</url>
+			<organization>DoubleDutch</organization>
+			<organizationUrl>https://github.com/doubledutch-lock</organizationUrl>
+		</developer>
+	</developers>
+	<!-- The attributes stop Maven from appending each module's name to the inherited URLs. -->
+	<scm child.scm.connection.inherit.append.path="false"
+			child.scm.developerConnection.inherit.append.path="false"
+			child.scm.url.inherit.append.path="false">
+		<connection>scm:git:https://github.com/doubledutch-lock/doubledutch.git</connection>
+		<developerConnection>scm:git:ssh://git@github.com/doubledutch-lock/doubledutch.git</developerConnection>
+		<url>https://github.com/doubledutch-lock/doubledutch</url>
+	</scm>
 	<modules>
 		<module>client</module>
 		<module>shedlock</module>
