@@ -125,7 +125,8 @@ public final class Driver {
 		DoubleDutch client = client(request);
 		Session session = request.containsKey("session") ? (Session) HANDLES.get(request.remove("session")) : null;
 		boolean isPool = request.containsKey("any");
-		List<?> locks = request.containsKey("lock") ? List.of(request.remove("lock")) : list(request.remove(isPool ? "any" : "names"));
+		List<?> locks = request.containsKey("lock") ? List.of(request.remove("lock"))
+				: list(request.remove(isPool ? "any" : "names"));
 		if (locks.isEmpty()) throw new IllegalArgumentException("the API cannot express a request without a name");
 		Map<String, Object> defaults = new HashMap<>(request);
 		defaults.keySet().retainAll(LOCK_OPTIONS.keySet());
@@ -138,7 +139,8 @@ public final class Driver {
 			String name = lock instanceof String text ? text : (String) options.remove("name");
 			if (built == null) {
 				List<String> others = new ArrayList<>();
-				while (lock instanceof String && i < locks.size() && locks.get(i) instanceof String) others.add((String) locks.get(i++));
+				while (lock instanceof String && i < locks.size()
+						&& locks.get(i) instanceof String) others.add((String) locks.get(i++));
 				String[] rest = others.toArray(String[]::new);
 				built = session == null ? client.request(name, rest) : session.request(name, rest);
 			} else {
@@ -152,7 +154,8 @@ public final class Driver {
 		return built;
 	}
 
-	private static void apply(Map<String, BiConsumer<LockRequest, Object>> setters, Map<String, Object> fields, LockRequest built) {
+	private static void apply(Map<String, BiConsumer<LockRequest, Object>> setters, Map<String, Object> fields,
+			LockRequest built) {
 		setters.forEach((field, setter) -> {
 			if (fields.containsKey(field)) setter.accept(built, fields.remove(field));
 		});

@@ -27,8 +27,8 @@ import java.util.concurrent.ThreadLocalRandom;
 final class Acquisition implements ShutdownHook.Resource {
 	/**
 	 * Bounds of a long poll, in seconds. The server keeps a queue position for 15 s after the last
-	 * poll, and within that time the client must notice a dead server and fail over. The first polls
-	 * are shorter, to notice it sooner.
+	 * poll, and within that time the client must notice a dead server and fail over. The first
+	 * polls are shorter, to notice it sooner.
 	 */
 	private static final double FIRST_POLL = 1;
 	private static final double MAX_POLL = 5;
@@ -104,14 +104,17 @@ final class Acquisition implements ShutdownHook.Resource {
 
 	/** Prevents the shutdown hook from releasing a grant that the application is about to use. */
 	private synchronized void markDelivered() {
-		if (state == State.ABANDONED) throw new UnavailableException("cannot acquire " + target + ": the JVM is shutting down", null);
+		if (state == State.ABANDONED) {
+			throw new UnavailableException("cannot acquire " + target + ": the JVM is shutting down", null);
+		}
 		state = State.DELIVERED;
 	}
 
 	private Grant acquire() throws InterruptedException {
 		double start = clock.now();
 		deadline = start + options.wait;
-		boolean usesRetryTimeout = options.wait == Double.POSITIVE_INFINITY || options.wait == 0 && context.settings().hasRetryTimeout();
+		boolean usesRetryTimeout = options.wait == Double.POSITIVE_INFINITY || options.wait == 0
+				&& context.settings().hasRetryTimeout();
 		window = usesRetryTimeout ? null : new RetryPolicy.WaitWindow(start, deadline);
 		double maxPoll = FIRST_POLL;
 		for (int keys = 1;;) {
@@ -126,7 +129,8 @@ final class Acquisition implements ShutdownHook.Resource {
 			} else if (problem.code().equals("no_task")) {
 				clock.sleep(0.1 * ThreadLocalRandom.current().nextDouble());
 			} else if (KEY_ENDED_CODES.contains(problem.code()) && !isUserKey && (remaining > 0 || keys < MAX_KEYS_PER_TRY)) {
-				// The key's grant or queue position ended unnoticed, for example after a lost response.
+				// The key's grant or queue position ended unnoticed, for example after a lost
+				// response.
 				key = Names.newKey();
 				clock.sleep(Math.min(0.1 * ++keys, 2) * ThreadLocalRandom.current().nextDouble());
 			} else if (problem.code().equals("held") && clock.now() < deadline) {
@@ -166,7 +170,9 @@ final class Acquisition implements ShutdownHook.Resource {
 
 	/** Grants and queue positions repeat the lock key. The state of an unclaimed task does not. */
 	private boolean isOwnResponse(JsonObject body) {
-		if (target.isTask() && !body.text("status").equals("claimed")) return body.flag("waiting") || body.has("status") && body.has("name");
+		if (target.isTask() && !body.text("status").equals("claimed")) {
+			return body.flag("waiting") || body.has("status") && body.has("name");
+		}
 		return body.text("key").equals(key) && (body.flag("waiting") || body.has("expires_in"));
 	}
 
@@ -174,7 +180,9 @@ final class Acquisition implements ShutdownHook.Resource {
 		return new RetryPolicy(options.retryTimeout, context.settings().tryTimeout()).polling(poll, window);
 	}
 
-	/** Returns the grant, or null if the request is still queued or the grant has already expired. */
+	/**
+	 * Returns the grant, or null if the request is still queued or the grant has already expired.
+	 */
 	private Grant readGrant(Response response) throws InterruptedException {
 		JsonObject body = response.body();
 		if (body.flag("waiting")) {
@@ -227,7 +235,9 @@ final class Acquisition implements ShutdownHook.Resource {
 	 */
 	private boolean cancel(double timeout) throws InterruptedException {
 		List<Request> requests = new ArrayList<>();
-		if (target.isTask()) requests.add(Routes.report(target, "fail", Map.of("key", key, "error", "cancelled before the work started")));
+		if (target.isTask()) {
+			requests.add(Routes.report(target, "fail", Map.of("key", key, "error", "cancelled before the work started")));
+		}
 		requests.add(Routes.release(key));
 		for (Request request : requests) {
 			if (context.api().call(request, new RetryPolicy(timeout, timeout)).problem() == null) return true;

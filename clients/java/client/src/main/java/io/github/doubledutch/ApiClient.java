@@ -36,7 +36,8 @@ final class ApiClient {
 
 	private static final Set<Integer> RETRYABLE_STATUSES = Set.of(408, 429, 500, 502, 503, 504, 507);
 	/** Error codes that mean the request had no effect, as do too_many_* and too_much_*. */
-	private static final Set<String> NO_EFFECT_CODES = Set.of("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout");
+	private static final Set<String> NO_EFFECT_CODES = Set.of("unavailable", "overloaded", "slot_passed", "disk_full",
+			"body_timeout");
 
 	final Settings settings;
 	private final Transport transport;
@@ -97,7 +98,8 @@ final class ApiClient {
 			double remaining = deadline - sent;
 			// Share the time among the servers that have not been tried yet.
 			if (window != null) remaining = (remaining - policy.poll()) / Math.max(servers.size() - tries + 1, 1);
-			Reply reply = sendOnce(server, request, Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT)) + policy.poll());
+			Reply reply = sendOnce(server, request,
+					Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT)) + policy.poll());
 			if (window == null) deadline += Math.min(clock.now() - sent, policy.poll());
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
 			Failure failure = classify(server, request, reply);
@@ -106,7 +108,8 @@ final class ApiClient {
 				return toResponse((Reply.Received) reply, sent, mayHaveApplied, server);
 			}
 			LOG.log(System.Logger.Level.DEBUG, failure.reason);
-			// An earlier error is more useful than the timeout of a try that the deadline cut short.
+			// An earlier error is more useful than the timeout of a try that the deadline cut
+			// short.
 			boolean hitDeadline = reply instanceof Reply.Failed && clock.now() >= deadline;
 			if (!hitDeadline || !failures.containsKey(server)) failures.put(server, failure);
 			mayHaveApplied |= failure.mayHaveApplied;
@@ -124,7 +127,9 @@ final class ApiClient {
 			if (tries >= servers.size() || failure.clusterWide) {
 				double timeLeft = Math.min(deadline, retryDeadline(failures, policy)) - clock.now();
 				// Make one last try shortly before the wait ends.
-				if (window != null && !serverSetDelay && timeLeft > 2 * MIN_TRY_TIMEOUT) delay = Math.min(delay, timeLeft - MIN_TRY_TIMEOUT);
+				if (window != null && !serverSetDelay && timeLeft > 2 * MIN_TRY_TIMEOUT) {
+					delay = Math.min(delay, timeLeft - MIN_TRY_TIMEOUT);
+				}
 				if (delay >= timeLeft || allPermanent(failures)) throw unavailable(failures, mayHaveApplied);
 			}
 			clock.sleep(delay);
@@ -194,7 +199,8 @@ final class ApiClient {
 	/** Returns whether every address failed permanently and none of them has ever worked. */
 	private boolean allPermanent(Map<Endpoint, Failure> failures) {
 		return settings.servers().stream()
-				.allMatch(server -> failures.containsKey(server) && failures.get(server).permanent && !confirmed.contains(server));
+				.allMatch(server -> failures.containsKey(server) && failures.get(server).permanent
+				&& !confirmed.contains(server));
 	}
 
 	private UnavailableException unavailable(Map<Endpoint, Failure> failures, boolean mayHaveApplied) {

@@ -34,7 +34,8 @@ final class Background {
 	private static ExecutorService workers() {
 		try {
 			MethodType type = MethodType.methodType(ExecutorService.class);
-			return (ExecutorService) MethodHandles.publicLookup().findStatic(Executors.class, "newVirtualThreadPerTaskExecutor", type).invoke();
+			return (ExecutorService) MethodHandles.publicLookup()
+					.findStatic(Executors.class, "newVirtualThreadPerTaskExecutor", type).invoke();
 		} catch (Throwable e) { // before Java 21
 			return Executors.newCachedThreadPool(daemons("doubledutch-worker"));
 		}

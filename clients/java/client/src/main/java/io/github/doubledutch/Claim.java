@@ -23,7 +23,9 @@ public final class Claim extends Kept {
 		return target.names().get(0);
 	}
 
-	/** Returns the fencing token of this attempt, which is greater than that of any earlier attempt. */
+	/**
+	 * Returns the fencing token of this attempt, which is greater than that of any earlier attempt.
+	 */
 	public long token() {
 		return grant.integer("token");
 	}

@@ -8,7 +8,9 @@ record ClientContext(Settings settings, ApiClient api, ClusterIdCheck clusterIdC
 		T call() throws InterruptedException;
 	}
 
-	/** Runs a blocking call for the application, and turns an interrupt into an unchecked exception. */
+	/**
+	 * Runs a blocking call for the application, and turns an interrupt into an unchecked exception.
+	 */
 	static <T> T interruptibly(Blocking<T> work) {
 		try {
 			return work.call();

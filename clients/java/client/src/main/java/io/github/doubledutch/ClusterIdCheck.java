@@ -43,7 +43,8 @@ final class ClusterIdCheck {
 		fetchIds(servers); // the cluster may have been re-created since the last check
 		List<Endpoint> onePerCluster = onePerCluster();
 		if (onePerCluster.size() < 2) return;
-		String reason = onePerCluster.get(0) + " and " + onePerCluster.get(1) + " belong to different clusters and would both grant the same lock;"
+		String reason = onePerCluster.get(0) + " and " + onePerCluster.get(1)
+				+ " belong to different clusters and would both grant the same lock;"
 				+ " configure only the nodes of one cluster";
 		throw RefusedException.of(new Problem(0, DIFFERENT_CLUSTERS, "different clusters", reason, Map.of()));
 	}

@@ -84,7 +84,8 @@ public final class ClusterLock implements Lock {
 
 	/** Ignores and preserves the interrupt status, as {@link #lock} and {@link #tryLock()} must. */
 	private boolean acquireUninterruptibly(LocalState local, double wait) {
-		return ClientContext.interruptibly(() -> acquireRemote(local, () -> Background.runUninterruptibly(() -> tryAcquire(wait))));
+		return ClientContext.interruptibly(() -> acquireRemote(local,
+				() -> Background.runUninterruptibly(() -> tryAcquire(wait))));
 	}
 
 	@Override
@@ -154,7 +155,9 @@ public final class ClusterLock implements Lock {
 
 	private LocalState heldState() {
 		LocalState local = locals.get(name);
-		if (local == null || !local.mutex.isHeldByCurrentThread()) throw new IllegalMonitorStateException("this thread does not hold " + this);
+		if (local == null || !local.mutex.isHeldByCurrentThread()) {
+			throw new IllegalMonitorStateException("this thread does not hold " + this);
+		}
 		return local;
 	}
 

@@ -176,7 +176,8 @@ public final class DoubleDutch implements AutoCloseable {
 
 	/** Returns whether the fencing token belongs to the lock's newest grant and is still held. */
 	public boolean verify(String name, long token) {
-		return query(Request.post("/v1/verify", Map.of("name", Names.check(name), "token", token), Request.hasField("valid"))).flag("valid");
+		return query(Request.post("/v1/verify", Map.of("name", Names.check(name), "token", token), Request.hasField("valid")))
+				.flag("valid");
 	}
 
 	/**

@@ -50,7 +50,8 @@ final class Environment {
 		this.variables = variables;
 		this.clock = clock;
 		String envServers = value(SERVER);
-		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers)) : named;
+		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers))
+				: named;
 		boolean appliesToAnyServer = envServers.isEmpty() || !value(FROM_RUN).isEmpty();
 		isLenient = !named.isEmpty() && appliesToAnyServer;
 		appliesToServers = named.isEmpty() || appliesToAnyServer || isSubset(named, envServers);
@@ -100,7 +101,9 @@ final class Environment {
 		return credential(() -> {
 			String key = value(API_KEY);
 			String file = value(API_KEY_FILE);
-			if (!key.isEmpty() && !file.isEmpty()) throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
+			if (!key.isEmpty() && !file.isEmpty()) {
+				throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
+			}
 			if (!file.isEmpty()) return new KeyFile(file);
 			String read = read(API_KEY, () -> Names.apiKey(key));
 			return () -> read;
@@ -119,7 +122,8 @@ final class Environment {
 		String variable = value(API_KEY_FILE).isEmpty() ? API_KEY : API_KEY_FILE;
 		if (value(variable).isEmpty()) return "Pass an API key to Builder.apiKey, or set " + API_KEY + ".";
 		if (appliesToServers) return "Check the API key in " + variable + ".";
-		return variable + " was not sent, because " + SERVER + " names other servers. To send the key, pass it to Builder.apiKey.";
+		return variable + " was not sent, because " + SERVER
+				+ " names other servers. To send the key, pass it to Builder.apiKey.";
 	}
 
 	/** Returns advice for a TLS failure if the configured CA was not used, and otherwise "". */
@@ -166,7 +170,8 @@ final class Environment {
 
 		private void load() {
 			loadedAt = clock.now();
-			String found = Environment.read(API_KEY_FILE + ": " + file, () -> Names.apiKey(Texts.decode(Files.read(file, variables))));
+			String found = Environment.read(API_KEY_FILE + ": " + file,
+					() -> Names.apiKey(Texts.decode(Files.read(file, variables))));
 			if (found.isEmpty()) throw new IllegalArgumentException(API_KEY_FILE + ": " + file + ": the file is empty");
 			key = found;
 		}
@@ -177,7 +182,8 @@ final class Environment {
 			try {
 				if (clock.now() - loadedAt >= RELOAD_INTERVAL) load();
 			} catch (IllegalArgumentException e) {
-				ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to reload the API key; keeping the previous one: " + e.getMessage());
+				ApiClient.LOG.log(System.Logger.Level.DEBUG,
+						"failed to reload the API key; keeping the previous one: " + e.getMessage());
 			}
 			return key;
 		}

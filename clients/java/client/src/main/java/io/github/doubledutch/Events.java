@@ -80,7 +80,8 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 		open();
 		if (!lastEventId.isEmpty()) return null;
 		// The stream broke before its first event, so there was no position to resume from.
-		return Event.of(Event.MISSED, new JsonObject(Map.of("detail", "The connection was lost, so events may have been missed.")));
+		return Event.of(Event.MISSED, new JsonObject(Map.of("detail",
+				"The connection was lost, so events may have been missed.")));
 	}
 
 	/** Parses one server-sent event. */

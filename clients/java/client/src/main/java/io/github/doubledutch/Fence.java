@@ -95,7 +95,8 @@ public final class Fence {
 	 * @throws StaleTokenException if the resource has seen a newer token; {@code writing} is not
 	 *     called
 	 */
-	public <E extends Exception> void write(Connection db, String resource, long token, Writing<E> writing) throws SQLException, E {
+	public <E extends Exception> void write(Connection db, String resource, long token, Writing<E> writing) throws SQLException,
+			E {
 		boolean wasAutoCommit = db.getAutoCommit();
 		db.setAutoCommit(false);
 		try {
@@ -121,7 +122,9 @@ public final class Fence {
 	 * @throws StaleTokenException if the resource has seen a newer token; roll the transaction back
 	 */
 	public void take(Connection db, String resource, long token) throws SQLException {
-		if (token < 1 || token > MAX_TOKEN) throw new IllegalArgumentException("invalid fencing token " + token + ": it must be between 1 and " + MAX_TOKEN);
+		if (token < 1 || token > MAX_TOKEN) {
+			throw new IllegalArgumentException("invalid fencing token " + token + ": it must be between 1 and " + MAX_TOKEN);
+		}
 		if (db.getAutoCommit()) throw new IllegalStateException("fencing needs a transaction; call setAutoCommit(false) first");
 		try (PreparedStatement statement = prepare(db, raise, resource)) {
 			statement.setLong(2, token);

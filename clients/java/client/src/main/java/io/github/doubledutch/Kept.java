@@ -73,8 +73,8 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 
 	/**
 	 * Calls {@code listener} in a background thread when it is lost, or at once if it already is. A
-	 * release does not call the listener. For example, {@code lease.onLost(e -> worker.interrupt())}
-	 * stops a worker thread.
+	 * release does not call the listener. For example,
+	 * {@code lease.onLost(e -> worker.interrupt())} stops a worker thread.
 	 */
 	public final void onLost(Consumer<LeaseLostException> listener) {
 		renewer.onLost(listener);
@@ -85,17 +85,21 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	}
 
 	/**
-	 * Releases it, at most once, by sending the requests in order until one is accepted. Returns the
-	 * last rejection, or null. Unreachable servers are not an error, because the TTL ends the lease.
+	 * Releases it, at most once, by sending the requests in order until one is accepted. Returns
+	 * the last rejection, or null. Unreachable servers are not an error, because the TTL ends the
+	 * lease.
 	 */
 	final Problem release(List<Request> requests) {
 		if (!released.compareAndSet(false, true)) return null;
 		LeaseLostException lostEarlier = lossReason();
 		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingSeconds(), 1));
 		markReleased();
-		Problem problem = Background.runUninterruptibly(() -> send(requests, new RetryPolicy(retryTimeout, context.settings().tryTimeout())));
+		Problem problem = Background.runUninterruptibly(() -> send(requests,
+				new RetryPolicy(retryTimeout, context.settings().tryTimeout())));
 		if (lostEarlier != null) throw lostEarlier.copy();
-		if (problem != null && problem.meansLost()) throw new LeaseLostException(this + " was lost before it was released: " + problem, problem);
+		if (problem != null && problem.meansLost()) {
+			throw new LeaseLostException(this + " was lost before it was released: " + problem, problem);
+		}
 		return problem;
 	}
 
@@ -110,7 +114,8 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 				ApiClient.LOG.log(System.Logger.Level.WARNING, "release of " + this + " was rejected: " + rejection);
 			}
 		} catch (UnavailableException e) {
-			ApiClient.LOG.log(System.Logger.Level.WARNING, "failed to release " + this + "; it will expire with its TTL: " + e.getMessage());
+			ApiClient.LOG.log(System.Logger.Level.WARNING,
+					"failed to release " + this + "; it will expire with its TTL: " + e.getMessage());
 			return null;
 		}
 		return rejection;

@@ -39,10 +39,10 @@ public final class Lease extends Kept implements AutoCloseable {
 	}
 
 	/**
-	 * Returns the fencing token, which is greater than the token of every earlier grant of any lock.
-	 * Send it with each write to the protected resource, and have the resource reject tokens older
-	 * than the newest it has seen. Nothing else stops a paused client from writing after its lease
-	 * has expired. The fencing token is not secret.
+	 * Returns the fencing token, which is greater than the token of every earlier grant of any
+	 * lock. Send it with each write to the protected resource, and have the resource reject tokens
+	 * older than the newest it has seen. Nothing else stops a paused client from writing after its
+	 * lease has expired. The fencing token is not secret.
 	 */
 	public long token() {
 		return token;
@@ -98,8 +98,8 @@ public final class Lease extends Kept implements AutoCloseable {
 	}
 
 	/**
-	 * Renews the lease now with a new TTL, which later renewals keep. In a session, this changes the
-	 * TTL of the whole session.
+	 * Renews the lease now with a new TTL, which later renewals keep. In a session, this changes
+	 * the TTL of the whole session.
 	 *
 	 * @throws LeaseLostException if the lease was lost
 	 */
@@ -114,21 +114,23 @@ public final class Lease extends Kept implements AutoCloseable {
 	}
 
 	/**
-	 * Hands the lock to the first waiter with the given owner, ahead of the queue. Finish all work on
-	 * the protected resource first: the successor may be running before this method returns.
+	 * Hands the lock to the first waiter with the given owner, ahead of the queue. Finish all work
+	 * on the protected resource first: the successor may be running before this method returns.
 	 *
 	 * @throws RefusedException with the code {@code no_successor} if no waiter has that owner; the
 	 *     lease then remains valid
 	 */
 	public void handOver(String owner) {
 		check();
-		Request request = Request.post("/v1/locks/" + Names.segment(name()) + "/handover", Map.of("key", key, "to", owner), Routes.RELEASED);
+		Request request = Request.post("/v1/locks/" + Names.segment(name()) + "/handover", Map.of("key", key, "to", owner),
+				Routes.RELEASED);
 		renewer.handingOver = true;
 		try {
 			Response response = ClientContext.interruptibly(() -> context.api().call(request));
 			Problem problem = response.problem();
 			// After a retry, "not held" means that the earlier attempt succeeded.
-			boolean isRejected = problem != null && !(response.retried() && problem.meansLost() && !problem.code().equals("no_successor"));
+			boolean isRejected = problem != null
+					&& !(response.retried() && problem.meansLost() && !problem.code().equals("no_successor"));
 			if (isRejected) throw RefusedException.of(problem);
 			markReleased();
 		} finally {
@@ -137,8 +139,8 @@ public final class Lease extends Kept implements AutoCloseable {
 	}
 
 	/**
-	 * Releases the lease, even if the calling thread is interrupted. Further calls do nothing. If no
-	 * server can be reached, a warning is logged and the lease expires with its TTL.
+	 * Releases the lease, even if the calling thread is interrupted. Further calls do nothing. If
+	 * no server can be reached, a warning is logged and the lease expires with its TTL.
 	 *
 	 * @throws LeaseLostException if the lease was lost, so the work may have overlapped with
 	 *     another holder's
@@ -169,13 +171,16 @@ public final class Lease extends Kept implements AutoCloseable {
 	 * application has exited by then. Further calls do nothing.
 	 *
 	 * @throws LeaseLostException if the lease was lost
-	 * @throws RefusedException if the delay exceeds the server's maximum TTL; the lease then expires
-	 *     with its current TTL
+	 * @throws RefusedException if the delay exceeds the server's maximum TTL; the lease then
+	 *     expires with its current TTL
 	 * @throws IllegalStateException if the lease belongs to a session
 	 */
 	public void closeLater(Duration delay) {
-		if (parent != null) throw new IllegalStateException("cannot delay the release of " + this + ": it has no TTL apart from its session's");
-		Problem rejection = release(List.of(Routes.renew(target.renewal(), Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
+		if (parent != null) {
+			throw new IllegalStateException("cannot delay the release of " + this + ": it has no TTL apart from its session's");
+		}
+		Problem rejection = release(List.of(Routes.renew(target.renewal(),
+				Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
 		if (rejection != null) throw RefusedException.of(rejection);
 	}
 }

@@ -20,8 +20,8 @@ import java.util.function.Consumer;
  * }
  * }</pre>
  *
- * <p>{@link #shared}, {@link #slots}, {@link #take} and {@link #per} apply to the locks named by the
- * preceding {@code request} or {@link #and} call. All other options apply to the whole request.
+ * <p>{@link #shared}, {@link #slots}, {@link #take} and {@link #per} apply to the locks named by
+ * the preceding {@code request} or {@link #and} call. All other options apply to the whole request.
  *
  * <p>A request can be sent more than once. It is not safe for concurrent use.
  */
@@ -103,13 +103,15 @@ public final class LockRequest {
 	}
 
 	/**
-	 * Sets the TTL: how long other clients wait if this process dies, and roughly how long the lease
-	 * survives an outage.
+	 * Sets the TTL: how long other clients wait if this process dies, and roughly how long the
+	 * lease survives an outage.
 	 *
 	 * @throws IllegalStateException in a session, whose TTL applies to all its locks
 	 */
 	public LockRequest ttl(Duration ttl) {
-		if (options.session != null) throw new IllegalStateException("a lock in a session has no TTL of its own; pass the TTL to session(ttl)");
+		if (options.session != null) {
+			throw new IllegalStateException("a lock in a session has no TTL of its own; pass the TTL to session(ttl)");
+		}
 		options.ttl = Seconds.positive("ttl", ttl);
 		return this;
 	}
@@ -124,15 +126,17 @@ public final class LockRequest {
 		return option("metadata", text);
 	}
 
-	/** Keeps the lock blocked for this long after the lease expires, so that stray work can finish. */
+	/**
+	 * Keeps the lock blocked for this long after the lease expires, so that stray work can finish.
+	 */
 	public LockRequest lockDelay(Duration delay) {
 		return option("lock_delay", Seconds.of("lockDelay", delay));
 	}
 
 	/**
-	 * Uses your own lock key, from {@link DoubleDutch#newKey}. Repeating the request with the same key
-	 * resumes the same lease or queue position, even after the application restarts. For that reason
-	 * the client does not clean up after a failed acquire or at shutdown; call
+	 * Uses your own lock key, from {@link DoubleDutch#newKey}. Repeating the request with the same
+	 * key resumes the same lease or queue position, even after the application restarts. For that
+	 * reason the client does not clean up after a failed acquire or at shutdown; call
 	 * {@link DoubleDutch#release} instead.
 	 */
 	public LockRequest key(String secret) {
@@ -147,15 +151,18 @@ public final class LockRequest {
 	}
 
 	/**
-	 * Limits how long {@link #lock} waits, including any time for which the servers are down. If the
-	 * lock is still held by then, it throws a {@link HeldException}.
+	 * Limits how long {@link #lock} waits, including any time for which the servers are down. If
+	 * the lock is still held by then, it throws a {@link HeldException}.
 	 */
 	public LockRequest waitAtMost(Duration time) {
 		options.wait = Seconds.of("wait", time);
 		return this;
 	}
 
-	/** Disables background renewal: the lease expires after its TTL unless you call {@link Lease#renew}. */
+	/**
+	 * Disables background renewal: the lease expires after its TTL unless you call
+	 * {@link Lease#renew}.
+	 */
 	public LockRequest withoutRenewal() {
 		options.renews = false;
 		return this;
@@ -183,12 +190,17 @@ public final class LockRequest {
 		return tryLock(Duration.ZERO);
 	}
 
-	/** Waits for at most {@code time}. Returns an empty result if the lock is still held by then. */
+	/**
+	 * Waits for at most {@code time}. Returns an empty result if the lock is still held by then.
+	 */
 	public Optional<Lease> tryLock(Duration time) {
 		return ClientContext.interruptibly(prepare(Seconds.of("wait", time))::tryAcquire);
 	}
 
-	/** Like {@link #lock}, in the background. Cancelling the future or timing it out leaves the queue. */
+	/**
+	 * Like {@link #lock}, in the background. Cancelling the future or timing it out leaves the
+	 * queue.
+	 */
 	public CompletableFuture<Lease> lockAsync() {
 		return Background.start(prepare(options.wait)::acquire, Lease::closeAsync);
 	}

@@ -9,7 +9,8 @@ import java.util.Map;
  *
  * @param more all fields that the server sent
  */
-public record LockState(String name, boolean held, List<Holder> holders, long holderCount, List<Waiter> queue, long queueLength, Map<String, Object> more) {
+public record LockState(String name, boolean held, List<Holder> holders, long holderCount, List<Waiter> queue, long queueLength,
+		Map<String, Object> more) {
 	/**
 	 * A client in the lock's queue.
 	 *
@@ -18,8 +19,10 @@ public record LockState(String name, boolean held, List<Holder> holders, long ho
 	public record Waiter(String owner, String metadata, long position) {}
 
 	static LockState of(JsonObject json) {
-		List<Waiter> queue = json.objects("queue").stream().map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.integer("position"))).toList();
-		return new LockState(json.text("name"), json.flag("held"), json.objects("holders").stream().map(Holder::of).toList(), json.integer("holder_count"), queue,
+		List<Waiter> queue = json.objects("queue").stream()
+				.map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.integer("position"))).toList();
+		return new LockState(json.text("name"), json.flag("held"), json.objects("holders").stream().map(Holder::of).toList(),
+				json.integer("holder_count"), queue,
 				json.integer("queue_length"), json.all());
 	}
 }

@@ -23,7 +23,8 @@ public record Problem(int status, String code, String title, String detail, Map<
 		if (body.text("type").startsWith("urn:doubledutch:problem:")) {
 			return new Problem(received.status(), body.text("code"), body.text("title"), body.text("detail"), body.all());
 		}
-		return new Problem(received.status(), "", "HTTP status " + received.status(), NetworkErrors.notDoubleDutch(server, received), body.all());
+		return new Problem(received.status(), "", "HTTP status " + received.status(),
+				NetworkErrors.notDoubleDutch(server, received), body.all());
 	}
 
 	Problem withDetail(String text) {

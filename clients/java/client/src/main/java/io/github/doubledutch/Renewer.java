@@ -20,7 +20,9 @@ final class Renewer implements ShutdownHook.Resource {
 	private static final double RENEW_AFTER = 1 / 3d;
 	/** Renewals are up to this fraction early, so that clients do not renew in lockstep. */
 	private static final double JITTER = 0.15;
-	/** The most seconds between ticks. Timers stop while the machine is suspended; leases do not. */
+	/**
+	 * The most seconds between ticks. Timers stop while the machine is suspended; leases do not.
+	 */
 	private static final double CHECK_INTERVAL = 1;
 	/** In seconds. A server that is unsure whether its grant arrived revokes it after 15. */
 	private static final double MAX_FIRST_RENEWAL_DELAY = 10;
@@ -107,7 +109,9 @@ final class Renewer implements ShutdownHook.Resource {
 		});
 	}
 
-	/** Schedules the next renewal after a third of the TTL, or at {@code latest} if that is sooner. */
+	/**
+	 * Schedules the next renewal after a third of the TTL, or at {@code latest} if that is sooner.
+	 */
 	private synchronized void scheduleRenewal(double latest) {
 		if (renews) due = Math.min(latest, validity.after(RENEW_AFTER * (1 - JITTER * ThreadLocalRandom.current().nextDouble())));
 		scheduleTick();
@@ -168,8 +172,8 @@ final class Renewer implements ShutdownHook.Resource {
 	}
 
 	/**
-	 * Renews with a new TTL. A shorter TTL takes effect here before the request is sent, because the
-	 * server may apply it even if no response arrives.
+	 * Renews with a new TTL. A shorter TTL takes effect here before the request is sent, because
+	 * the server may apply it even if no response arrives.
 	 */
 	void changeTtl(double ttl) throws InterruptedException {
 		double remaining = validity.remaining();
@@ -211,7 +215,9 @@ final class Renewer implements ShutdownHook.Resource {
 		if (isNew && askListener != null) notifyListener(askListener, ask);
 	}
 
-	/** Shortens the TTL instead of releasing, because threads may use the lock until the JVM halts. */
+	/**
+	 * Shortens the TTL instead of releasing, because threads may use the lock until the JVM halts.
+	 */
 	@Override
 	public void onShutdown() throws InterruptedException {
 		// With a large safety margin, a TTL of three seconds would end the lease at once.

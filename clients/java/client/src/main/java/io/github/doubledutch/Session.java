@@ -107,7 +107,8 @@ public final class Session extends Kept implements AutoCloseable {
 				else if (isComplete) lease.probe(); // the listing may be older than the lease
 			}
 		} catch (DoubleDutchException | InterruptedException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to list the session's locks; will retry after the next renewal", e);
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to list the session's locks; will retry after the next renewal",
+					e);
 		}
 	}
 

@@ -64,7 +64,8 @@ final class ShutdownHook {
 		try {
 			CompletableFuture.allOf(results).get(TIMEOUT, TimeUnit.SECONDS);
 		} catch (ExecutionException | TimeoutException | InterruptedException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "shutdown cleanup is incomplete; some leases may last for their full TTL", e);
+			ApiClient.LOG.log(System.Logger.Level.DEBUG,
+					"shutdown cleanup is incomplete; some leases may last for their full TTL", e);
 		}
 	}
 }

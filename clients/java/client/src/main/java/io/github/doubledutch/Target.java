@@ -38,6 +38,7 @@ record Target(String path, String renewal, Map<String, ?> options, List<String> 
 	/** Describes the target for messages. */
 	@Override
 	public String toString() {
-		return (isTask ? "the claim on task " : "the lease on ") + names.stream().map(Names::quote).collect(Collectors.joining(", "));
+		return (isTask ? "the claim on task " : "the lease on ")
+				+ names.stream().map(Names::quote).collect(Collectors.joining(", "));
 	}
 }

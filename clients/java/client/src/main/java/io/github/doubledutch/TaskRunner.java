@@ -56,10 +56,13 @@ record TaskRunner(ClientContext context, Target target, AcquireOptions options, 
 		try {
 			text = result == null ? "" : Json.write(result);
 			int length = text.getBytes(StandardCharsets.UTF_8).length;
-			if (length > MAX_TEXT_BYTES) throw new IllegalArgumentException("its JSON has " + length + " bytes, and the limit is " + MAX_TEXT_BYTES);
+			if (length > MAX_TEXT_BYTES) {
+				throw new IllegalArgumentException("its JSON has " + length + " bytes, and the limit is " + MAX_TEXT_BYTES);
+			}
 		} catch (IllegalArgumentException e) {
 			text = "";
-			notStored = new ResultNotKeptException("task " + Names.quote(claim.name()) + " is done, but its result was not stored: " + e.getMessage());
+			notStored = new ResultNotKeptException("task " + Names.quote(claim.name())
+					+ " is done, but its result was not stored: " + e.getMessage());
 		}
 		report(claim, text);
 		if (notStored != null) throw notStored;
@@ -126,7 +129,8 @@ record TaskRunner(ClientContext context, Target target, AcquireOptions options, 
 		}
 		double late = since == null ? 0 : (since.toEpochMilli() - claim.slot().toEpochMilli()) / 1000d;
 		if (late <= maxDelay) return "";
-		return SKIPPED_PREFIX + claim.slot() + " would start " + Math.round(late) + " s late, and the limit is " + Math.round(maxDelay) + " s";
+		return SKIPPED_PREFIX + claim.slot() + " would start " + Math.round(late) + " s late, and the limit is "
+				+ Math.round(maxDelay) + " s";
 	}
 
 	/** Returns the outcome of a task that another client ran, or throws if it is not done. */
@@ -137,13 +141,16 @@ record TaskRunner(ClientContext context, Target target, AcquireOptions options, 
 			case "done" -> {
 				String text = state.text("result");
 				boolean isSkipped = text.startsWith(SKIPPED_PREFIX);
-				return new Done(isSkipped ? null : result(text), false, (int) state.integer("attempt"), state.text("owner"), state.integer("token"), isSkipped ? text : "");
+				return new Done(isSkipped ? null : result(text), false, (int) state.integer("attempt"), state.text("owner"),
+						state.integer("token"), isSkipped ? text : "");
 			}
-			case "failed" -> throw new TaskFailedException(task + " has failed and has no attempts left: " + state.text("error"), state.text("error"));
+			case "failed" -> throw new TaskFailedException(task + " has failed and has no attempts left: " + state.text("error"),
+					state.text("error"));
 			case "unknown" -> throw new TaskUnknownException(task + " may run at most once, and " + owner
 					+ " did not report an outcome; find out what happened, then run: doubledutch task settle");
 			case "running" -> throw new TaskBusyException(task + " is being run by " + owner);
-			default -> throw new TaskBusyException(task + " cannot be claimed for another " + state.number("claimable_in") + " s");
+			default -> throw new TaskBusyException(task + " cannot be claimed for another " + state.number("claimable_in")
+					+ " s");
 		}
 	}
 

@@ -8,7 +8,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Collectors;
 
-/** Collects the actual usage of a lease's rate limits until the release. Safe for concurrent use. */
+/**
+ * Collects the actual usage of a lease's rate limits until the release. Safe for concurrent use.
+ */
 final class UsageReports {
 	/** The largest size of a rate limit. */
 	private static final int MAX_USED = 1_000_000_000;
@@ -21,7 +23,10 @@ final class UsageReports {
 		this.locks = locks;
 	}
 
-	/** A grant may omit {@code per} for a rate limit that an operator set, so that alone proves nothing. */
+	/**
+	 * A grant may omit {@code per} for a rate limit that an operator set, so that alone proves
+	 * nothing.
+	 */
 	private static boolean isSemaphore(JsonObject lock) {
 		return lock.has("permits") || lock.has("slots") && !lock.has("per");
 	}
@@ -32,7 +37,8 @@ final class UsageReports {
 		List<JsonObject> candidates = locks.stream().filter(lock -> lock.integer("take") > 1 && !isSemaphore(lock)).toList();
 		if (candidates.isEmpty()) candidates = locks.stream().filter(lock -> lock.has("per")).toList();
 		if (candidates.size() == 1) return candidates.get(0).text("name");
-		throw new IllegalArgumentException("cannot tell which of " + names() + " the usage applies to; pass its name: used(permits, name)");
+		throw new IllegalArgumentException("cannot tell which of " + names()
+				+ " the usage applies to; pass its name: used(permits, name)");
 	}
 
 	synchronized void put(String name, int permits) {
@@ -40,7 +46,9 @@ final class UsageReports {
 		JsonObject lock = locks.stream().filter(granted -> granted.text("name").equals(name)).findFirst()
 				.orElseThrow(() -> new IllegalArgumentException(prefix + "the lease covers only " + names()));
 		if (isSemaphore(lock)) throw new IllegalArgumentException(prefix + "it is a semaphore, not a rate limit");
-		if (permits < 0 || permits > MAX_USED) throw new IllegalArgumentException(prefix + permits + " is not between 0 and " + MAX_USED);
+		if (permits < 0 || permits > MAX_USED) {
+			throw new IllegalArgumentException(prefix + permits + " is not between 0 and " + MAX_USED);
+		}
 		reports.put(name, permits);
 	}
 

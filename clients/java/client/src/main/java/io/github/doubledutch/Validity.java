@@ -3,9 +3,9 @@ package io.github.doubledutch;
 /**
  * Tracks how long the client may treat a lease as valid. Safe for concurrent use.
  *
- * <p>The deadline is the time at which the last acknowledged request was <em>sent</em>, plus the TTL
- * that it returned, minus 1% for clock drift, minus the safety margin. It therefore never lies after
- * the server's deadline. Once the lease is lost, it stays lost.
+ * <p>The deadline is the time at which the last acknowledged request was <em>sent</em>, plus the
+ * TTL that it returned, minus 1% for clock drift, minus the safety margin. It therefore never lies
+ * after the server's deadline. Once the lease is lost, it stays lost.
  */
 final class Validity {
 	private static final double DRIFT = 0.01;
@@ -54,7 +54,9 @@ final class Validity {
 		return sent + ttl * fraction;
 	}
 
-	/** Records a renewal. It cannot revive a lost lease, whose loss may already have been reported. */
+	/**
+	 * Records a renewal. It cannot revive a lost lease, whose loss may already have been reported.
+	 */
 	synchronized void extend(double sentAt, double seconds) {
 		if (lost() != null || sentAt < sent) return;
 		sent = sentAt;

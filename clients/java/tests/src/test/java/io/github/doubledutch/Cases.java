@@ -24,7 +24,8 @@ public final class Cases {
 
 	private static final Path TABLES = Path.of("../../../test/cases");
 
-	private static final Map<String, Charset> ENCODINGS = Map.of("", StandardCharsets.UTF_8, "utf-16le", StandardCharsets.UTF_16LE, "utf-16be",
+	private static final Map<String, Charset> ENCODINGS = Map.of("", StandardCharsets.UTF_8, "utf-16le",
+			StandardCharsets.UTF_16LE, "utf-16be",
 			StandardCharsets.UTF_16BE, "utf-32le", Charset.forName("UTF-32LE"), "latin-1", StandardCharsets.ISO_8859_1);
 
 	public static JsonObject table(String name) {

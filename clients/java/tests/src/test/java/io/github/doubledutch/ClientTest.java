@@ -42,7 +42,8 @@ class ClientTest extends SharedServer {
 	void heldExceptionNamesTheLockAndItsHolder() {
 		try (Lease lease = dd.request("press").metadata("job 4711").lock()) {
 			lease.check();
-			HeldException held = assertThrows(HeldException.class, () -> dd.request("press").waitAtMost(Duration.ofMillis(50)).lock());
+			HeldException held = assertThrows(HeldException.class,
+					() -> dd.request("press").waitAtMost(Duration.ofMillis(50)).lock());
 			assertEquals("the lock \"press\" is held by worker-3 (job 4711)", held.getMessage());
 			assertEquals(lease.token(), held.holder().orElseThrow().token());
 		}

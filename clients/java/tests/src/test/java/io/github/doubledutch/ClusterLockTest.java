@@ -23,7 +23,8 @@ class ClusterLockTest extends SharedServer {
 		assertTrue(dd.asLock("again").tryLock());
 		lock.unlock();
 		assertTrue(dd.show("again").held());
-		assertTrue(CompletableFuture.supplyAsync(() -> !dd.asLock("again").tryLock()).join(), "another thread cannot acquire the lock");
+		assertTrue(CompletableFuture.supplyAsync(() -> !dd.asLock("again").tryLock()).join(),
+				"another thread cannot acquire the lock");
 		assertTrue(connect().tryLock("again").isEmpty(), "another client cannot acquire the lock");
 		assertTrue(dd.verify("again", dd.asLock("again").lease().token()));
 		lock.unlock();

@@ -30,7 +30,8 @@ class EnvironmentTest {
 	void explicitSettingsOverrideTheEnvironment() {
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_SERVER", "http://a:1, http://b:2", "DOUBLEDUTCH_API_KEY", "k\r\n");
 		assertEquals("DoubleDutch at http://a:1, http://b:2", DoubleDutch.builder().environment(variables).build().toString());
-		assertEquals("DoubleDutch at http://c:1, http://e:7333", DoubleDutch.builder("c:1", "e").environment(variables).build().toString());
+		assertEquals("DoubleDutch at http://c:1, http://e:7333",
+				DoubleDutch.builder("c:1", "e").environment(variables).build().toString());
 		assertEquals("DoubleDutch at http://127.0.0.1:7333", DoubleDutch.builder().environment(Map.of()).build().toString());
 		assertEquals("k", key(variables));
 		assertEquals("", DoubleDutch.builder().environment(variables).apiKey("").context().settings().apiKey().get());
@@ -39,11 +40,14 @@ class EnvironmentTest {
 	@Test
 	void apiKeyIsSentOnlyToTheEnvironmentsServers() {
 		Map<String, String> secret = Map.of("DOUBLEDUTCH_API_KEY", "s3cret");
-		Map<String, String> here = Map.of("DOUBLEDUTCH_SERVER", HERE + ",http://127.0.0.1:24012", "DOUBLEDUTCH_API_KEY", "s3cret");
-		assertEquals(List.of("s3cret", "s3cret", "s3cret", ""), List.of(key(secret), key(secret, HERE), key(here, HERE), key(here, "http://locks.example")));
+		Map<String, String> here = Map.of("DOUBLEDUTCH_SERVER", HERE + ",http://127.0.0.1:24012", "DOUBLEDUTCH_API_KEY",
+				"s3cret");
+		assertEquals(List.of("s3cret", "s3cret", "s3cret", ""),
+				List.of(key(secret), key(secret, HERE), key(here, HERE), key(here, "http://locks.example")));
 		assertEquals("s3cret", key(here, "localhost:24011", "[::1]:24012"));
 		assertEquals(List.of("", ""), List.of(key(here, "localhost:24013"), key(here, "https://localhost:24011")));
-		Map<String, String> run = Map.of("DOUBLEDUTCH_SERVER", "http://a", "DOUBLEDUTCH_SERVER_FROM_RUN", "1", "DOUBLEDUTCH_API_KEY", "s3cret");
+		Map<String, String> run = Map.of("DOUBLEDUTCH_SERVER", "http://a", "DOUBLEDUTCH_SERVER_FROM_RUN", "1",
+				"DOUBLEDUTCH_API_KEY", "s3cret");
 		assertEquals("s3cret", key(run, HERE));
 		Map<String, String> missing = Map.of("DOUBLEDUTCH_API_KEY_FILE", "/no/such/file");
 		assertEquals("", key(missing, HERE));
@@ -57,7 +61,8 @@ class EnvironmentTest {
 	void rotatedKeyFileIsReloaded() throws Exception {
 		Path file = Files.writeString(directory.resolve("key"), "\"one\"\r\n");
 		FakeNetwork clock = new FakeNetwork();
-		var key = DoubleDutch.builder().clock(clock).environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).context().settings().apiKey();
+		var key = DoubleDutch.builder().clock(clock).environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).context()
+				.settings().apiKey();
 		assertEquals("one", key.get());
 		Files.delete(file);
 		clock.sleep(1);
@@ -75,6 +80,7 @@ class EnvironmentTest {
 		assertNotNull(new Environment(variables, Addresses.read("https://a"), Clock.SYSTEM).sslContext());
 		assertNull(new Environment(variables, Addresses.read("http://a"), Clock.SYSTEM).sslContext());
 		Map<String, String> wrong = Map.of("DOUBLEDUTCH_SERVER", "https://a", "DOUBLEDUTCH_CA_CERT", "/dev/null");
-		assertTrue(assertThrows(IllegalArgumentException.class, () -> DoubleDutch.builder().environment(wrong).build()).getMessage().contains("/dev/null"));
+		assertTrue(assertThrows(IllegalArgumentException.class, () -> DoubleDutch.builder().environment(wrong).build())
+				.getMessage().contains("/dev/null"));
 	}
 }

@@ -53,7 +53,8 @@ final class FakeNetwork implements Clock, Transport {
 	static Reply success(Request request) {
 		Map<String, Object> sent = request.body() == null ? Map.of() : Map.copyOf(request.body());
 		Object ttl = sent.getOrDefault("ttl", 30);
-		return json(200, 0, Map.of("name", "x", "key", sent.getOrDefault("key", ""), "token", 7, "ttl", ttl, "expires_in", ttl, "released", true));
+		return json(200, 0, Map.of("name", "x", "key", sent.getOrDefault("key", ""), "token", 7, "ttl", ttl, "expires_in", ttl,
+				"released", true));
 	}
 
 	static Reply problem(int status, String code, double retryAfter) {

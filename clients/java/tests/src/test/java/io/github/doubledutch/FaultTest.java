@@ -25,8 +25,8 @@ class FaultTest {
 	void singleFaultsAreRetriedIdempotently(TestServer server) throws Exception {
 		DoubleDutch dd = connect(server);
 		server.next(Call.ACQUIRE).loseAnswer();
-		Lease lease = dd.lock("lost answer");
-		assertEquals(1, server.holders("lost answer").size());
+		Lease lease = dd.lock("lost response");
+		assertEquals(1, server.holders("lost response").size());
 		server.next(Call.RELEASE).loseAnswer();
 		lease.close();
 		server.next(Call.ACQUIRE).swallowAnswer();
@@ -45,7 +45,8 @@ class FaultTest {
 
 	@Test
 	void acquireWithUnknownOutcomeIsRolledBack(TestServer server) throws Exception {
-		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(3)).patience(Duration.ofSeconds(3)).build();
+		DoubleDutch dd = DoubleDutch.builder(server.url()).tryTimeout(Duration.ofSeconds(3)).retryTimeout(Duration.ofSeconds(3))
+				.build();
 		Fault fault = server.every(Call.ACQUIRE).swallowAnswer();
 		assertThrows(UnknownOutcomeException.class, () -> dd.lock("unknown"));
 		fault.stop();
@@ -66,9 +67,11 @@ class FaultTest {
 	@Test
 	void partitionedClientReportsTheLossFirst(TestServer server) throws Exception {
 		// The margin is the time that this test has for reading the holders.
-		Lease lease = DoubleDutch.builder(server.url()).margin(Duration.ofSeconds(4)).build().request("silence").ttl(Duration.ofSeconds(9)).lock();
+		Lease lease = DoubleDutch.builder(server.url()).margin(Duration.ofSeconds(4)).build().request("silence")
+				.ttl(Duration.ofSeconds(9)).lock();
 		CompletableFuture<Boolean> isStillHeld = new CompletableFuture<>();
-		lease.onLost(reason -> isStillHeld.complete(server.holders("silence").stream().anyMatch(holder -> holder.token() == lease.token())));
+		lease.onLost(reason -> isStillHeld.complete(server.holders("silence").stream()
+				.anyMatch(holder -> holder.token() == lease.token())));
 		server.hang();
 		assertTrue(isStillHeld.join(), "the client must report the loss before the lease expires on the server");
 		assertFalse(lease.isHeld());

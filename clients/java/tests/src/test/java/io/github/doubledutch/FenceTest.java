@@ -29,7 +29,8 @@ class FenceTest {
 		assertEquals(dialects.all().keySet(), fences.keySet());
 		fences.forEach((name, fence) -> {
 			JsonObject expected = dialects.object(name);
-			List<String> shared = List.of(expected.text("schema"), expected.text("raise").replaceAll("\\$\\d", "?"), expected.text("read").replaceAll("\\$\\d", "?"));
+			List<String> shared = List.of(expected.text("schema"), expected.text("raise").replaceAll("\\$\\d", "?"),
+					expected.text("read").replaceAll("\\$\\d", "?"));
 			assertEquals(shared, List.of(fence.schema, fence.raise, fence.read));
 		});
 	}
@@ -51,7 +52,8 @@ class FenceTest {
 			db.setAutoCommit(true);
 			fence.write(db, "reports", 7, () -> execute(db, "INSERT INTO writes VALUES ('seven')"));
 			fence.write(db, "reports", 7, () -> execute(db, "INSERT INTO writes VALUES ('again')"));
-			assertThrows(StaleTokenException.class, () -> fence.write(db, "reports", 6, () -> execute(db, "INSERT INTO writes VALUES ('late')")));
+			assertThrows(StaleTokenException.class,
+					() -> fence.write(db, "reports", 6, () -> execute(db, "INSERT INTO writes VALUES ('late')")));
 			fence.write(db, "others", 6, () -> execute(db, "INSERT INTO writes VALUES ('other')"));
 			assertThrows(IllegalStateException.class, () -> fence.write(db, "reports", 9, () -> {
 				execute(db, "INSERT INTO writes VALUES ('nine')");

@@ -48,10 +48,12 @@ class ManualTest extends SharedServer {
 
 	@TestFactory
 	Stream<DynamicTest> examplesPrintTheirDocumentedOutput() throws IOException {
-		List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/clients/java.md"))).results().map(found -> found.group(1)).toList();
+		List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/clients/java.md"))).results()
+				.map(found -> found.group(1)).toList();
 		assertTrue(blocks.size() >= 4, "found too few examples marked with <!-- run -->");
 		return blocks.stream().map(block -> DynamicTest.dynamicTest(block.lines().findFirst().orElseThrow(), () -> {
-			String expected = EXPECTED_OUTPUT.matcher(block).results().map((MatchResult found) -> found.group(1)).collect(Collectors.joining("\n"));
+			String expected = EXPECTED_OUTPUT.matcher(block).results().map((MatchResult found) -> found.group(1))
+					.collect(Collectors.joining("\n"));
 			assertEquals(expected, run(block.contains("class ") ? block : String.format(WRAPPER, block)));
 		}));
 	}
@@ -61,7 +63,8 @@ class ManualTest extends SharedServer {
 		Path classes = Files.createTempDirectory(directory, "classes");
 		Path source = Files.writeString(classes.resolve(name + ".java"), code.replace("http://127.0.0.1:7333", server.url()));
 		String path = System.getProperty("java.class.path");
-		assertEquals(0, ToolProvider.getSystemJavaCompiler().run(null, null, null, "-cp", path, "-d", classes.toString(), source.toString()));
+		assertEquals(0, ToolProvider.getSystemJavaCompiler()
+				.run(null, null, null, "-cp", path, "-d", classes.toString(), source.toString()));
 		PrintStream before = System.out;
 		ByteArrayOutputStream output = new ByteArrayOutputStream();
 		try (URLClassLoader loader = new URLClassLoader(new URL[] {classes.toUri().toURL()})) {

@@ -15,7 +15,8 @@ final class RawHttp {
 	}
 
 	static String post(String url, String body) {
-		return send(HttpRequest.newBuilder(URI.create(url)).header("Content-Type", "application/json").POST(BodyPublishers.ofString(body)));
+		return send(HttpRequest.newBuilder(URI.create(url)).header("Content-Type", "application/json")
+				.POST(BodyPublishers.ofString(body)));
 	}
 
 	private static String send(HttpRequest.Builder request) {

@@ -28,7 +28,9 @@ class ShutdownTest extends SharedServer {
 			dd.lockAsync("wanted");
 			SharedServer.await("the waiter is queued", () -> dd.show("wanted").queueLength() > 0);
 			// Like Spring, which lets running methods finish.
-			if (arguments[1].equals("signal")) Runtime.getRuntime().addShutdownHook(new Thread(() -> LockSupport.parkNanos(6_000_000_000L)));
+			if (arguments[1].equals("signal")) {
+				Runtime.getRuntime().addShutdownHook(new Thread(() -> LockSupport.parkNanos(6_000_000_000L)));
+			}
 			System.out.println("ready");
 			if (arguments[1].equals("exit")) System.exit(3);
 			if (arguments[1].equals("signal")) Thread.sleep(Duration.ofMinutes(1).toMillis());
@@ -60,7 +62,8 @@ class ShutdownTest extends SharedServer {
 
 	private static Process run(String exitMode) throws IOException {
 		String java = ProcessHandle.current().info().command().orElseThrow();
-		return new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), Application.class.getName(), server.url(), exitMode)
+		return new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"),
+				Application.class.getName(), server.url(), exitMode)
 				.redirectError(ProcessBuilder.Redirect.INHERIT).start();
 	}
 
@@ -74,8 +77,10 @@ class ShutdownTest extends SharedServer {
 			Thread hook = (Thread) field.get(null);
 			Class<?> type = loader.loadClass(DoubleDutch.class.getName());
 			try (var dd = (AutoCloseable) type.getMethod("connect", String[].class).invoke(null, (Object) new String[] {server.url()})) {
-				var lease = (AutoCloseable) type.getMethod("lock", String.class, String[].class).invoke(dd, "hook", new String[0]);
-				assertThrows(IllegalArgumentException.class, () -> Runtime.getRuntime().addShutdownHook(hook), "already installed");
+				var lease = (AutoCloseable) type.getMethod("lock", String.class, String[].class)
+						.invoke(dd, "hook", new String[0]);
+				assertThrows(IllegalArgumentException.class, () -> Runtime.getRuntime().addShutdownHook(hook),
+						"already installed");
 				lease.close();
 				assertFalse(Runtime.getRuntime().removeShutdownHook(hook));
 			}

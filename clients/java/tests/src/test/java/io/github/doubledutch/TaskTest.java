@@ -111,7 +111,8 @@ class TaskTest extends SharedServer {
 		// The last scheduled time is long past, except in the first 15 minutes of a year.
 		Done missed = dd.task("yearly").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).once(claim -> "never");
 		assertTrue(!missed.mine() && missed.leftOut().startsWith("not run: "), missed.toString());
-		Done forgotten = dd.task("forgotten").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1)).once(claim -> "ran");
+		Done forgotten = dd.task("forgotten").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1))
+				.once(claim -> "ran");
 		assertTrue(forgotten.mine());
 		assertThrows(IllegalArgumentException.class, () -> dd.task("x").startWithin(Duration.ZERO).once(() -> {}));
 	}
@@ -125,7 +126,8 @@ class TaskTest extends SharedServer {
 	private static Done firstCronRun(String claimedAt) {
 		FakeNetwork network = new FakeNetwork();
 		network.server = (server, sent) -> network.requests.size() == 1 ? FakeNetwork.problem(404, "no_task", 0)
-				: FakeNetwork.json(200, 0, Map.of("status", "claimed", "key", sent.body() == null ? "" : sent.body().get("key"), "attempt", 1,
+				: FakeNetwork.json(200, 0, Map.of("status", "claimed", "key", sent.body() == null ? "" : sent.body().get("key"),
+				"attempt", 1,
 						"ttl", 30, "expires_in", 30, "since", claimedAt, "slot", Map.of("start", "2030-01-01T02:00:00Z")));
 		return network.client("a").build().task("backup").cron("0 2 * * *", ZoneOffset.UTC).once(() -> {});
 	}

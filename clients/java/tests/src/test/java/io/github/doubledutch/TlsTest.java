@@ -23,20 +23,23 @@ class TlsTest {
 
 	private Path pem(String name, String kind, byte[] der) throws Exception {
 		String base64 = Base64.getMimeEncoder(64, new byte[] {'\n'}).encodeToString(der);
-		return Files.writeString(directory.resolve(name), "-----BEGIN " + kind + "-----\n" + base64 + "\n-----END " + kind + "-----\n");
+		return Files.writeString(directory.resolve(name),
+				"-----BEGIN " + kind + "-----\n" + base64 + "\n-----END " + kind + "-----\n");
 	}
 
 	@Test
 	void certificateAndApiKeyAreVerified() throws Exception {
 		Path store = directory.resolve("store");
 		String keytool = Path.of(System.getProperty("java.home"), "bin", "keytool").toString();
-		assertEquals(0, new ProcessBuilder(keytool, "-genkeypair", "-alias", "a", "-keyalg", "EC", "-dname", "CN=test", "-ext", "san=ip:127.0.0.1", "-storepass",
+		assertEquals(0, new ProcessBuilder(keytool, "-genkeypair", "-alias", "a", "-keyalg", "EC", "-dname", "CN=test", "-ext",
+				"san=ip:127.0.0.1", "-storepass",
 				"secret", "-keystore", store.toString()).inheritIO().start().waitFor());
 		KeyStore keys = KeyStore.getInstance(store.toFile(), "secret".toCharArray());
 		Path certificate = pem("cert.pem", "CERTIFICATE", keys.getCertificate("a").getEncoded());
 		Path key = pem("key.pem", "PRIVATE KEY", keys.getKey("a", "secret".toCharArray()).getEncoded());
 
-		ProcessBuilder command = new ProcessBuilder(System.getenv("DOUBLEDUTCH_PROGRAM"), "serve", "--volatile", "--listen", "127.0.0.1:0", "--tls-cert",
+		ProcessBuilder command = new ProcessBuilder(System.getenv("DOUBLEDUTCH_PROGRAM"), "serve", "--volatile", "--listen",
+				"127.0.0.1:0", "--tls-cert",
 				certificate.toString(), "--tls-key", key.toString());
 		command.environment().put("DOUBLEDUTCH_API_KEY", "s3cret");
 		Process server = command.redirectError(directory.resolve("log").toFile()).start();
@@ -51,7 +54,8 @@ class TlsTest {
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
 			variables.put("DOUBLEDUTCH_SERVER", url + "/other");
 			DoubleDutch named = DoubleDutch.builder(url).environment(variables).build();
-			assertTrue(assertThrows(UnavailableException.class, () -> named.lock("secure")).getMessage().contains("DOUBLEDUTCH_CA_CERT was not used"));
+			assertTrue(assertThrows(UnavailableException.class, () -> named.lock("secure")).getMessage()
+					.contains("DOUBLEDUTCH_CA_CERT was not used"));
 			variables.put("DOUBLEDUTCH_SERVER", url.replace("https", "http"));
 			assertTrue(errorMessage(variables, RefusedException.class).contains("use " + url));
 		} finally {

@@ -22,7 +22,8 @@ public final class Addresses {
 
 	/** Parses one address or a comma-separated list. */
 	public static List<Endpoint> read(String text) {
-		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty()).map(Addresses::parse).toList();
+		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty())
+				.map(Addresses::parse).toList();
 		if (found.isEmpty()) throw new IllegalArgumentException("no server address was given; use one such as " + DEFAULT);
 		return found;
 	}
@@ -99,7 +100,8 @@ public final class Addresses {
 			to = zeros.end();
 		}
 		if (to == 0) return "[" + full + "]";
-		return "[" + full.substring(0, from) + (from == 0 ? ":" : "") + (to == full.length() ? ":" : "") + full.substring(to) + "]";
+		return "[" + full.substring(0, from) + (from == 0 ? ":" : "") + (to == full.length() ? ":" : "") + full.substring(to)
+				+ "]";
 	}
 
 	private static void check(boolean condition, String message) {

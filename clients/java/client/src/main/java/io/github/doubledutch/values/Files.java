@@ -26,13 +26,17 @@ public final class Files {
 		if (startsWithHome) name = "${HOME}" + name.substring(1);
 		name = VARIABLE.matcher(name).replaceAll(match -> {
 			String variable = match.group(1) != null ? match.group(1) : match.group(2);
-			String value = environment.getOrDefault(variable, startsWithHome && variable.equals("HOME") ? System.getProperty("user.home") : "");
-			if (value.isEmpty()) throw new IllegalArgumentException(given + ": the environment variable " + variable + " is not set");
+			String value = environment.getOrDefault(variable,
+					startsWithHome && variable.equals("HOME") ? System.getProperty("user.home") : "");
+			if (value.isEmpty()) {
+				throw new IllegalArgumentException(given + ": the environment variable " + variable + " is not set");
+			}
 			return Matcher.quoteReplacement(value);
 		});
 		if (name.isEmpty()) throw new IllegalArgumentException("the path is empty");
 		if (name.startsWith("~")) {
-			throw new IllegalArgumentException(given + ": ~user is not expanded; use the full path, or ./" + name + " for a file with this name");
+			throw new IllegalArgumentException(given + ": ~user is not expanded; use the full path, or ./" + name
+					+ " for a file with this name");
 		}
 		return name;
 	}

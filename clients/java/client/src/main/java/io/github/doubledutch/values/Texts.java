@@ -31,10 +31,13 @@ public final class Texts {
 
 	/** Decodes UTF-8 or UTF-16, with or without a byte-order mark. Line endings are preserved. */
 	public static String decode(byte[] file) {
-		if (hasPrefix(file, 0xff, 0xfe, 0, 0) || hasPrefix(file, 0, 0, 0xfe, 0xff)) throw new IllegalArgumentException("the file is UTF-32; save it as UTF-8");
+		if (hasPrefix(file, 0xff, 0xfe, 0, 0) || hasPrefix(file, 0, 0, 0xfe, 0xff)) {
+			throw new IllegalArgumentException("the file is UTF-32; save it as UTF-8");
+		}
 		Charset charset = StandardCharsets.UTF_8;
 		if (file.length > 1 && (hasPrefix(file, 0xff, 0xfe) || file[0] != 0 && file[1] == 0)) charset = StandardCharsets.UTF_16LE;
-		else if (file.length > 1 && (hasPrefix(file, 0xfe, 0xff) || file[0] == 0 && file[1] != 0)) charset = StandardCharsets.UTF_16BE;
+		else if (file.length > 1 && (hasPrefix(file, 0xfe, 0xff) || file[0] == 0
+				&& file[1] != 0)) charset = StandardCharsets.UTF_16BE;
 		String text;
 		try {
 			text = charset.newDecoder().decode(ByteBuffer.wrap(file)).toString();

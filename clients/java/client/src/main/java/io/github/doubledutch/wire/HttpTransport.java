@@ -53,7 +53,8 @@ public final class HttpTransport implements Transport {
 	 * @param sslContext the TLS configuration, or null for the JVM's default
 	 */
 	public HttpTransport(double connectTimeout, SSLContext sslContext, ProxySelector proxies) {
-		builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(duration(connectTimeout)).proxy(proxies);
+		builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(duration(connectTimeout))
+				.proxy(proxies);
 		if (sslContext != null) builder.sslContext(sslContext);
 	}
 
@@ -73,8 +74,8 @@ public final class HttpTransport implements Transport {
 				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
 				boolean wasDiscarded = pools.get(to) != pool;
 				if (pool.isUsed) discard(to, pool);
-				// Retry immediately, but only once: the server may just have closed an idle connection,
-				// or another thread may have shut the pool down.
+				// Retry immediately, but only once: the server may just have closed an idle
+				// connection, or another thread may have shut the pool down.
 				boolean canRetry = (failed.sent() || wasDiscarded) && !NetworkErrors.isTimeout(e);
 				if (retried && !failed.sent()) return new Reply.Failed(failed.reason(), true, failed.permanent());
 				if (retried || !canRetry || Clock.SYSTEM.now() >= deadline) return failed;
@@ -112,7 +113,8 @@ public final class HttpTransport implements Transport {
 		if (request.body() != null) builder.header("Content-Type", "application/json");
 		request.headers().forEach(builder::header);
 		CompletableFuture<HttpResponse<Object>> response = http.sendAsync(builder.build(), head -> {
-			boolean isStream = request.isStream() && head.statusCode() == 200 && contentType(head.headers()).startsWith(Request.EVENT_STREAM);
+			boolean isStream = request.isStream() && head.statusCode() == 200
+					&& contentType(head.headers()).startsWith(Request.EVENT_STREAM);
 			if (isStream) return BodySubscribers.mapping(BodySubscribers.ofPublisher(), LineStream::of);
 			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> text);
 		});
@@ -139,7 +141,8 @@ public final class HttpTransport implements Transport {
 		URI uri = URI.create(to + path);
 		if (uri.getHost() != null) return uri;
 		String address = InetAddress.getByName(to.host()).getHostAddress();
-		return URI.create(new Endpoint(to.secure(), address.contains(":") ? "[" + address + "]" : address, to.port(), to.path()) + path);
+		return URI.create(new Endpoint(to.secure(), address.contains(":") ? "[" + address + "]" : address, to.port(), to.path())
+				+ path);
 	}
 
 	private static double retryAfter(HttpResponse<?> response) {

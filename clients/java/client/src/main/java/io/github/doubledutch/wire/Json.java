@@ -38,8 +38,11 @@ public final class Json {
 	}
 
 	private static void write(Object value, StringBuilder out, int depth) {
-		if (depth > MAX_DEPTH) throw new IllegalArgumentException("the value is cyclic or nested more than " + MAX_DEPTH + " levels deep");
-		if (value == null || value instanceof Boolean || value instanceof Long || value instanceof Integer || value instanceof Short
+		if (depth > MAX_DEPTH) {
+			throw new IllegalArgumentException("the value is cyclic or nested more than " + MAX_DEPTH + " levels deep");
+		}
+		if (value == null || value instanceof Boolean || value instanceof Long || value instanceof Integer
+				|| value instanceof Short
 				|| value instanceof Byte || value instanceof java.math.BigInteger || value instanceof java.math.BigDecimal) {
 			out.append(value);
 		} else if (value instanceof Number number && Double.isFinite(number.doubleValue())) {
@@ -62,7 +65,8 @@ public final class Json {
 			}
 			out.append(separator.equals("[") ? "[]" : "]");
 		} else {
-			throw new IllegalArgumentException("JSON cannot represent " + (value instanceof Number ? value : "a " + value.getClass().getName()));
+			throw new IllegalArgumentException("JSON cannot represent "
+					+ (value instanceof Number ? value : "a " + value.getClass().getName()));
 		}
 	}
 
@@ -174,7 +178,9 @@ public final class Json {
 		position++;
 		int plain = position < text.length() ? "\"\\/bfnrt".indexOf(text.charAt(position)) : -1;
 		if (plain >= 0) return "\"\\/\b\f\n\r\t".charAt(plain);
-		if (position + 5 > text.length() || !text.substring(position, position + 5).matches("u[0-9A-Fa-f]{4}")) throw syntaxError();
+		if (position + 5 > text.length() || !text.substring(position, position + 5).matches("u[0-9A-Fa-f]{4}")) {
+			throw syntaxError();
+		}
 		position += 4;
 		return (char) Integer.parseInt(text, position - 3, position + 1, 16);
 	}

@@ -26,7 +26,9 @@ public final class LineStream implements Flow.Subscriber<String> {
 		return stream;
 	}
 
-	/** Returns the next line, or throws if the stream ends or is idle for {@code timeout} seconds. */
+	/**
+	 * Returns the next line, or throws if the stream ends or is idle for {@code timeout} seconds.
+	 */
 	public String readLine(double timeout) throws IOException, InterruptedException {
 		subscription.thenAccept(source -> source.request(1));
 		Optional<String> line = lines.poll((long) (timeout * 1e9), TimeUnit.NANOSECONDS);

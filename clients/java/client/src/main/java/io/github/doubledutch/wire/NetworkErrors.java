@@ -23,7 +23,9 @@ public final class NetworkErrors {
 	 * @param sent whether any part of the request may have been sent
 	 */
 	static Reply.Failed explain(Endpoint server, IOException error, boolean sent) {
-		if (error instanceof HttpConnectTimeoutException) return new Reply.Failed("no response from " + server + " in time", false, false);
+		if (error instanceof HttpConnectTimeoutException) {
+			return new Reply.Failed("no response from " + server + " in time", false, false);
+		}
 		if (isTimeout(error)) return new Reply.Failed("no response from " + server + " in time", sent, false);
 		Throwable certificate = cause(error, CertificateException.class);
 		if (certificate != null) return permanent("cannot trust the certificate of " + server + ": " + certificate.getMessage());
@@ -38,7 +40,9 @@ public final class NetworkErrors {
 		if (cause(error, UnresolvedAddressException.class) != null || error instanceof UnknownHostException) {
 			return new Reply.Failed("cannot reach " + server + ": unknown host", false, false);
 		}
-		if (error instanceof ConnectException) return new Reply.Failed("cannot reach " + server + ": is the server running?", false, false);
+		if (error instanceof ConnectException) {
+			return new Reply.Failed("cannot reach " + server + ": is the server running?", false, false);
+		}
 		return new Reply.Failed((sent ? "lost the connection to " : "cannot reach ") + server + ": " + reason, sent, false);
 	}
 

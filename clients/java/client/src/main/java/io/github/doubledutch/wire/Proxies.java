@@ -25,7 +25,9 @@ public final class Proxies extends ProxySelector {
 	@Override
 	public List<Proxy> select(URI uri) {
 		Endpoint proxy = proxyFor(uri);
-		if (proxy != null) return List.of(new Proxy(Proxy.Type.HTTP, InetSocketAddress.createUnresolved(proxy.host(), proxy.port())));
+		if (proxy != null) {
+			return List.of(new Proxy(Proxy.Type.HTTP, InetSocketAddress.createUnresolved(proxy.host(), proxy.port())));
+		}
 		boolean usesEnvironment = !value(variable(uri)).isEmpty() || getDefault() == null;
 		return usesEnvironment ? List.of(Proxy.NO_PROXY) : getDefault().select(uri);
 	}
@@ -45,7 +47,8 @@ public final class Proxies extends ProxySelector {
 			Endpoint proxy = Addresses.read(address.contains("://") ? address : "http://" + address).get(0);
 			if (!proxy.secure()) return proxy;
 		} catch (IllegalArgumentException e) {
-			throw new IllegalArgumentException(variable(server) + " is not a valid proxy address; to bypass the proxy, add the server to NO_PROXY", e);
+			throw new IllegalArgumentException(variable(server)
+					+ " is not a valid proxy address; to bypass the proxy, add the server to NO_PROXY", e);
 		}
 		throw new IllegalArgumentException(variable(server) + ": the Java client supports only http:// proxies");
 	}
@@ -67,8 +70,11 @@ public final class Proxies extends ProxySelector {
 		if (host.equals("localhost") || address != null && isLoopback(address)) return true;
 		int port = server.getPort() > 0 ? server.getPort() : server.getScheme().equals("https") ? 443 : 80;
 		for (String part : value("NO_PROXY").toLowerCase(Locale.ROOT).split("[\\s,]+")) {
-			String entry = part.endsWith(":" + port) && address(part) == null ? part.substring(0, part.length() - (":" + port).length()) : part;
-			if (entry.equals("*") || (address == null ? matchesNoProxy(host, entry) : matchesNoProxy(address, entry))) return true;
+			String entry = part.endsWith(":" + port) && address(part) == null
+					? part.substring(0, part.length() - (":" + port).length()) : part;
+			if (entry.equals("*") || (address == null ? matchesNoProxy(host, entry) : matchesNoProxy(address, entry))) {
+				return true;
+			}
 		}
 		return false;
 	}

@@ -19,7 +19,8 @@ import java.util.Set;
 /** A client's request as it passes through the proxy. */
 final class Exchange {
 	/** Headers that a proxy must not forward. */
-	private static final Set<String> HOP_BY_HOP_HEADERS = Set.of("connection", "content-length", "host", "transfer-encoding", "upgrade", "http2-settings", "date");
+	private static final Set<String> HOP_BY_HOP_HEADERS = Set.of("connection", "content-length", "host", "transfer-encoding",
+			"upgrade", "http2-settings", "date");
 
 	private final HttpClient http;
 	private final URI server;

@@ -47,7 +47,9 @@ public final class Fault {
 	 */
 	public void await() throws InterruptedException {
 		Duration timeout = TestServer.TIMEOUT;
-		if (!firstTrigger.await(timeout.toSeconds(), TimeUnit.SECONDS)) throw new AssertionError("no matching request arrived within " + timeout.toSeconds() + " s");
+		if (!firstTrigger.await(timeout.toSeconds(), TimeUnit.SECONDS)) {
+			throw new AssertionError("no matching request arrived within " + timeout.toSeconds() + " s");
+		}
 	}
 
 	/** Returns how many requests have triggered the fault. */

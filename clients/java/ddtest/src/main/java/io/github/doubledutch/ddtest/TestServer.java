@@ -44,8 +44,8 @@ import java.util.stream.Stream;
  *     @Test
  *     void stopsWhenTheLockIsLost(TestServer server) {
  *         var report = new Report(DoubleDutch.connect(server.url())).start();
- *         server.expire("reports"); // the lease is over
- *         server.take("reports"); // and somebody else has the lock
+ *         server.expire("reports"); // the lease expires
+ *         server.take("reports"); // and another client acquires the lock
  *         ...
  *     }
  * }
@@ -85,7 +85,8 @@ public final class TestServer implements AutoCloseable {
 		List<String> peers = IntStream.range(0, count).mapToObj(i -> "127.0.0.1:" + Node.freePort()).toList();
 		String members = String.join(",", IntStream.range(0, count).mapToObj(i -> "n" + i + "=" + peers.get(i)).toList());
 		for (int i = 0; i < count; i++) {
-			List<String> command = new ArrayList<>(List.of(Node.program(), "serve", "--listen", "127.0.0.1:0", "--data-dir", directory.resolve("n" + i).toString()));
+			List<String> command = new ArrayList<>(List.of(Node.program(), "serve", "--listen", "127.0.0.1:0", "--data-dir",
+					directory.resolve("n" + i).toString()));
 			if (count > 1) command.addAll(List.of("--name", "n" + i, "--cluster-listen", peers.get(i), "--cluster", members));
 			nodes.add(new Node(command, directory.resolve("n" + i + ".log"), this::intercept));
 		}
@@ -273,7 +274,8 @@ public final class TestServer implements AutoCloseable {
 		URI uri = URI.create(nodes.stream().filter(Node::isRunning).findFirst().orElseThrow().direct() + path);
 		try {
 			HttpRequest.Builder request = HttpRequest.newBuilder(uri).timeout(TIMEOUT).header("Content-Type", "application/json");
-			HttpResponse<String> response = http.send(request.method(method, BodyPublishers.ofString(body)).build(), BodyHandlers.ofString());
+			HttpResponse<String> response = http.send(request.method(method, BodyPublishers.ofString(body)).build(),
+					BodyHandlers.ofString());
 			return response.body();
 		} catch (IOException e) {
 			return ""; // the caller polls again

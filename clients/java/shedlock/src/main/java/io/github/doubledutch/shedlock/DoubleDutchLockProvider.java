@@ -47,7 +47,9 @@ public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 	 */
 	public static Lease lease() {
 		Lease lease = LEASES.get().peekFirst();
-		if (lease == null) throw new IllegalStateException("this thread is not running a method that DoubleDutchLockProvider has locked");
+		if (lease == null) {
+			throw new IllegalStateException("this thread is not running a method that DoubleDutchLockProvider has locked");
+		}
 		return lease;
 	}
 
@@ -84,7 +86,8 @@ public final class DoubleDutchLockProvider implements ExtensibleLockProvider {
 				if (remaining.compareTo(MIN_TTL) < 0) lease.close();
 				else lease.closeLater(remaining);
 			} catch (LeaseLostException e) {
-				LOG.log(System.Logger.Level.WARNING, "job outlived its lock, so another machine may have run it too; check lockAtMostFor: " + e.getMessage());
+				LOG.log(System.Logger.Level.WARNING,
+						"job outlived its lock, so another machine may have run it too; check lockAtMostFor: " + e.getMessage());
 			}
 		}
 

@@ -50,7 +50,8 @@ class ShedLockTest extends AbstractExtensibleLockProviderIntegrationTest {
 
 	@Test
 	void jobCanReadItsFencingToken() {
-		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").get(0).token(), DoubleDutchLockProvider.lease().token()));
+		run(dd, "job", Duration.ZERO, () -> assertEquals(server.holders("job").get(0).token(),
+				DoubleDutchLockProvider.lease().token()));
 	}
 
 	@Test

@@ -22,7 +22,8 @@ class SharedCasesTest {
 
 	@TestFactory
 	Stream<DynamicTest> addresses() {
-		return check("addresses.json", testCase -> Addresses.read(testCase.text("input")).stream().map(Endpoint::toString).toList());
+		return check("addresses.json", testCase -> Addresses.read(testCase.text("input")).stream().map(Endpoint::toString)
+				.toList());
 	}
 
 	@TestFactory
@@ -48,7 +49,8 @@ class SharedCasesTest {
 	@TestFactory
 	Stream<DynamicTest> certificates() {
 		JsonObject table = Cases.table("certificates.json");
-		Map<String, String> digests = table.object("sha256").all().entrySet().stream().collect(toMap(e -> (String) e.getValue(), Map.Entry::getKey));
+		Map<String, String> digests = table.object("sha256").all().entrySet().stream()
+				.collect(toMap(e -> (String) e.getValue(), Map.Entry::getKey));
 		List<JsonObject> cases = table.objects("cases").stream().map(testCase -> {
 			Map<String, Object> filled = new HashMap<>(testCase.all());
 			filled.put("file", filled(testCase.text("file"), table));
@@ -56,7 +58,8 @@ class SharedCasesTest {
 		}).toList();
 		return Cases.check(cases, testCase -> Certificates.read(Cases.encoded(testCase)).stream().map(certificate -> {
 			try {
-				return digests.get(HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(certificate.getEncoded())));
+				return digests.get(HexFormat.of()
+						.formatHex(MessageDigest.getInstance("SHA-256").digest(certificate.getEncoded())));
 			} catch (GeneralSecurityException e) {
 				throw new AssertionError(e);
 			}
@@ -68,9 +71,11 @@ class SharedCasesTest {
 		for (String name : List.of("one", "two")) {
 			String pem = table.text(name);
 			String bare = pem.stripTrailing();
-			text = text.replace("{" + name + "}", pem).replace("{" + name + ":crlf}", pem.replace("\n", "\r\n")).replace("{" + name + ":cr}", pem.replace("\n", "\r"))
+			text = text.replace("{" + name + "}", pem).replace("{" + name + ":crlf}", pem.replace("\n", "\r\n"))
+					.replace("{" + name + ":cr}", pem.replace("\n", "\r"))
 					.replace("{" + name + ":bare}", bare).replace("{" + name + ":flat}", bare.replace("\n", " "))
-					.replace("{" + name + ":indented}", "  " + bare.replace("\n", "\n  ") + "\n").replace("{" + name + ":cut}", pem.substring(0, pem.length() - 100));
+					.replace("{" + name + ":indented}", "  " + bare.replace("\n", "\n  ") + "\n")
+					.replace("{" + name + ":cut}", pem.substring(0, pem.length() - 100));
 		}
 		return text;
 	}

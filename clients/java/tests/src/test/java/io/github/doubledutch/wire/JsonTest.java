@@ -26,7 +26,8 @@ class JsonTest {
 	}
 
 	@ParameterizedTest
-	@ValueSource(strings = {"", " ", "{", "[1,]", "{\"a\"}", "{a:1}", "01", "1.", "+1", "-", "NaN", "tru", "\"a", "\"\\x\"", "\"\\u12g4\"", "\"a\nb\"", "1 2", "\"\\", "[[", "]"})
+	@ValueSource(strings = {"", " ", "{", "[1,]", "{\"a\"}", "{a:1}", "01", "1.", "+1", "-", "NaN", "tru", "\"a", "\"\\x\"",
+			"\"\\u12g4\"", "\"a\nb\"", "1 2", "\"\\", "[[", "]"})
 	void rejectsInvalidJson(String text) {
 		assertThrows(IllegalArgumentException.class, () -> Json.read(text));
 	}
@@ -35,7 +36,9 @@ class JsonTest {
 	void rejectsUnrepresentableAndDeeplyNestedValues() {
 		List<Object> cyclic = new ArrayList<>();
 		cyclic.add(cyclic);
-		for (Object value : new Object[] {Double.NaN, new Object(), cyclic}) assertThrows(IllegalArgumentException.class, () -> Json.write(value));
+		for (Object value : new Object[] {Double.NaN, new Object(), cyclic}) {
+			assertThrows(IllegalArgumentException.class, () -> Json.write(value));
+		}
 		assertThrows(IllegalArgumentException.class, () -> Json.read("[".repeat(100_000)));
 	}
 }
