@@ -113,8 +113,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	private Grant acquire() throws InterruptedException {
 		double start = clock.now();
 		deadline = start + options.wait;
-		boolean usesRetryTimeout = options.wait == Double.POSITIVE_INFINITY || options.wait == 0
-				&& context.settings().hasRetryTimeout();
+		boolean usesRetryTimeout = options.wait == Double.POSITIVE_INFINITY
+				|| options.wait == 0 && context.settings().hasRetryTimeout();
 		window = usesRetryTimeout ? null : new RetryPolicy.WaitWindow(start, deadline);
 		double maxPoll = FIRST_POLL;
 		for (int keys = 1;;) {
@@ -129,8 +129,7 @@ final class Acquisition implements ShutdownHook.Resource {
 			} else if (problem.code().equals("no_task")) {
 				clock.sleep(0.1 * ThreadLocalRandom.current().nextDouble());
 			} else if (KEY_ENDED_CODES.contains(problem.code()) && !isUserKey && (remaining > 0 || keys < MAX_KEYS_PER_TRY)) {
-				// The key's grant or queue position ended unnoticed, for example after a lost
-				// response.
+				// The key's grant or queue position ended unnoticed, as after a lost response.
 				key = Names.newKey();
 				clock.sleep(Math.min(0.1 * ++keys, 2) * ThreadLocalRandom.current().nextDouble());
 			} else if (problem.code().equals("held") && clock.now() < deadline) {

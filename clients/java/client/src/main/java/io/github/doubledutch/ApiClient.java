@@ -98,8 +98,8 @@ final class ApiClient {
 			double remaining = deadline - sent;
 			// Share the time among the servers that have not been tried yet.
 			if (window != null) remaining = (remaining - policy.poll()) / Math.max(servers.size() - tries + 1, 1);
-			Reply reply = sendOnce(server, request,
-					Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT)) + policy.poll());
+			double timeout = Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT));
+			Reply reply = sendOnce(server, request, timeout + policy.poll());
 			if (window == null) deadline += Math.min(clock.now() - sent, policy.poll());
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
 			Failure failure = classify(server, request, reply);
@@ -108,8 +108,7 @@ final class ApiClient {
 				return toResponse((Reply.Received) reply, sent, mayHaveApplied, server);
 			}
 			LOG.log(System.Logger.Level.DEBUG, failure.reason);
-			// An earlier error is more useful than the timeout of a try that the deadline cut
-			// short.
+			// An earlier error says more than the timeout of a try that the deadline cut short.
 			boolean hitDeadline = reply instanceof Reply.Failed && clock.now() >= deadline;
 			if (!hitDeadline || !failures.containsKey(server)) failures.put(server, failure);
 			mayHaveApplied |= failure.mayHaveApplied;
@@ -198,9 +197,8 @@ final class ApiClient {
 
 	/** Returns whether every address failed permanently and none of them has ever worked. */
 	private boolean allPermanent(Map<Endpoint, Failure> failures) {
-		return settings.servers().stream()
-				.allMatch(server -> failures.containsKey(server) && failures.get(server).permanent
-				&& !confirmed.contains(server));
+		return settings.servers().stream().allMatch(server ->
+				failures.containsKey(server) && failures.get(server).permanent && !confirmed.contains(server));
 	}
 
 	private UnavailableException unavailable(Map<Endpoint, Failure> failures, boolean mayHaveApplied) {

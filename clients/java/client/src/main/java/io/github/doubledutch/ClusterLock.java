@@ -84,8 +84,8 @@ public final class ClusterLock implements Lock {
 
 	/** Ignores and preserves the interrupt status, as {@link #lock} and {@link #tryLock()} must. */
 	private boolean acquireUninterruptibly(LocalState local, double wait) {
-		return ClientContext.interruptibly(() -> acquireRemote(local,
-				() -> Background.runUninterruptibly(() -> tryAcquire(wait))));
+		Acquirer acquirer = () -> Background.runUninterruptibly(() -> tryAcquire(wait));
+		return ClientContext.interruptibly(() -> acquireRemote(local, acquirer));
 	}
 
 	@Override

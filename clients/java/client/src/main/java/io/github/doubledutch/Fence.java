@@ -95,8 +95,8 @@ public final class Fence {
 	 * @throws StaleTokenException if the resource has seen a newer token; {@code writing} is not
 	 *     called
 	 */
-	public <E extends Exception> void write(Connection db, String resource, long token, Writing<E> writing) throws SQLException,
-			E {
+	public <E extends Exception> void write(Connection db, String resource, long token, Writing<E> writing)
+			throws SQLException, E {
 		boolean wasAutoCommit = db.getAutoCommit();
 		db.setAutoCommit(false);
 		try {

@@ -18,8 +18,7 @@ public record Holder(String owner, String metadata, boolean shared, long token, 
 		Duration expiresIn) {
 	static Holder of(JsonObject json) {
 		return new Holder(json.text("owner"), json.text("metadata"), json.text("mode").equals("shared"), json.integer("token"),
-				permits(json), json.time("since"),
-				Seconds.duration(json, "expires_in"));
+				permits(json), json.time("since"), Seconds.duration(json, "expires_in"));
 	}
 
 	static List<Integer> permits(JsonObject json) {

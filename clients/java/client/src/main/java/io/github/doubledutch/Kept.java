@@ -94,8 +94,8 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		LeaseLostException lostEarlier = lossReason();
 		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingSeconds(), 1));
 		markReleased();
-		Problem problem = Background.runUninterruptibly(() -> send(requests,
-				new RetryPolicy(retryTimeout, context.settings().tryTimeout())));
+		RetryPolicy policy = new RetryPolicy(retryTimeout, context.settings().tryTimeout());
+		Problem problem = Background.runUninterruptibly(() -> send(requests, policy));
 		if (lostEarlier != null) throw lostEarlier.copy();
 		if (problem != null && problem.meansLost()) {
 			throw new LeaseLostException(this + " was lost before it was released: " + problem, problem);

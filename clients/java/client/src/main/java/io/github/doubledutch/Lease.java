@@ -179,8 +179,8 @@ public final class Lease extends Kept implements AutoCloseable {
 		if (parent != null) {
 			throw new IllegalStateException("cannot delay the release of " + this + ": it has no TTL apart from its session's");
 		}
-		Problem rejection = release(List.of(Routes.renew(target.renewal(),
-				Map.of("key", key, "ttl", Seconds.positive("delay", delay)))));
+		Request lastRenewal = Routes.renew(target.renewal(), Map.of("key", key, "ttl", Seconds.positive("delay", delay)));
+		Problem rejection = release(List.of(lastRenewal));
 		if (rejection != null) throw RefusedException.of(rejection);
 	}
 }
