@@ -234,6 +234,8 @@ type Command struct {
 	//	*Command_RemoveAccessToken
 	//	*Command_PutLimit
 	//	*Command_RemoveLimit
+	//	*Command_Conditional
+	//	*Command_Txn
 	//	*Command_ResetLock
 	//	*Command_EndSessions
 	Op            isCommand_Op `protobuf_oneof:"op"`
@@ -485,6 +487,24 @@ func (x *Command) GetRemoveLimit() *RemoveLimit {
 	return nil
 }
 
+func (x *Command) GetConditional() *Conditional {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Conditional); ok {
+			return x.Conditional
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetTxn() *Txn {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Txn); ok {
+			return x.Txn
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetResetLock() *ResetLock {
 	if x != nil {
 		if x, ok := x.Op.(*Command_ResetLock); ok {
@@ -600,6 +620,14 @@ type Command_RemoveLimit struct {
 	RemoveLimit *RemoveLimit `protobuf:"bytes,23,opt,name=remove_limit,json=removeLimit,proto3,oneof"`
 }
 
+type Command_Conditional struct {
+	Conditional *Conditional `protobuf:"bytes,24,opt,name=conditional,proto3,oneof"`
+}
+
+type Command_Txn struct {
+	Txn *Txn `protobuf:"bytes,25,opt,name=txn,proto3,oneof"`
+}
+
 type Command_ResetLock struct {
 	ResetLock *ResetLock `protobuf:"bytes,30,opt,name=reset_lock,json=resetLock,proto3,oneof"`
 }
@@ -653,6 +681,10 @@ func (*Command_RemoveAccessToken) isCommand_Op() {}
 func (*Command_PutLimit) isCommand_Op() {}
 
 func (*Command_RemoveLimit) isCommand_Op() {}
+
+func (*Command_Conditional) isCommand_Op() {}
+
+func (*Command_Txn) isCommand_Op() {}
 
 func (*Command_ResetLock) isCommand_Op() {}
 
@@ -1179,6 +1211,265 @@ func (x *Renew) GetRequestId() uint64 {
 	return 0
 }
 
+// Conditional releases or renews the lease on a lock that has the given metadata and was acquired
+// under the given identity.
+type Conditional struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Metadata string                 `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	Identity string                 `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"`
+	// Positive: renew the lease with this TTL. 0: release it.
+	Ttl int64 `protobuf:"varint,4,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	// Only with a TTL: applied instead if no lease matches. It names the same lock and does not wait.
+	IfFree        *Acquire `protobuf:"bytes,5,opt,name=if_free,json=ifFree,proto3" json:"if_free,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Conditional) Reset() {
+	*x = Conditional{}
+	mi := &file_internal_command_command_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Conditional) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Conditional) ProtoMessage() {}
+
+func (x *Conditional) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Conditional.ProtoReflect.Descriptor instead.
+func (*Conditional) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Conditional) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Conditional) GetMetadata() string {
+	if x != nil {
+		return x.Metadata
+	}
+	return ""
+}
+
+func (x *Conditional) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
+}
+
+func (x *Conditional) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
+	}
+	return 0
+}
+
+func (x *Conditional) GetIfFree() *Acquire {
+	if x != nil {
+		return x.IfFree
+	}
+	return nil
+}
+
+// Txn applies all of its changes if every lock satisfies its condition, and otherwise none.
+type Txn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Distinct, and sorted by name.
+	Locks []*TxnLock `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
+	// The owner of the new leases, and the author of forced changes.
+	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Txn) Reset() {
+	*x = Txn{}
+	mi := &file_internal_command_command_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Txn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Txn) ProtoMessage() {}
+
+func (x *Txn) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Txn.ProtoReflect.Descriptor instead.
+func (*Txn) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Txn) GetLocks() []*TxnLock {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *Txn) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+// TxnLock is a condition on one lock, and optionally a change to it.
+type TxnLock struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The expected state; see locktable.LockVersion. Absent optional fields are not compared.
+	Token     uint64  `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Holders   uint32  `protobuf:"varint,3,opt,name=holders,proto3" json:"holders,omitempty"`
+	Blocked   bool    `protobuf:"varint,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Deadline  *int64  `protobuf:"varint,5,opt,name=deadline,proto3,oneof" json:"deadline,omitempty"`
+	LastEnded *uint64 `protobuf:"varint,6,opt,name=last_ended,json=lastEnded,proto3,oneof" json:"last_ended,omitempty"`
+	// Acquires the lock exclusively. Only key, session, ttl, metadata and request_id are used. If the
+	// lock is free, a named session is opened with the TTL. If it is held, the acquire is reentrant
+	// within the holder's session or, with release, replaces the holder ahead of all waiters.
+	Acquire *Acquire `protobuf:"bytes,7,opt,name=acquire,proto3" json:"acquire,omitempty"`
+	// Positive: renew the first holder's lease with this TTL.
+	RenewTtl int64 `protobuf:"varint,8,opt,name=renew_ttl,json=renewTtl,proto3" json:"renew_ttl,omitempty"`
+	// Release this many holders, starting with the first.
+	Release uint32 `protobuf:"varint,9,opt,name=release,proto3" json:"release,omitempty"`
+	// Required to change the lease of another identity. With it, released leases count as broken.
+	ForceReason   string `protobuf:"bytes,10,opt,name=force_reason,json=forceReason,proto3" json:"force_reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TxnLock) Reset() {
+	*x = TxnLock{}
+	mi := &file_internal_command_command_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TxnLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TxnLock) ProtoMessage() {}
+
+func (x *TxnLock) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TxnLock.ProtoReflect.Descriptor instead.
+func (*TxnLock) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TxnLock) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TxnLock) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *TxnLock) GetHolders() uint32 {
+	if x != nil {
+		return x.Holders
+	}
+	return 0
+}
+
+func (x *TxnLock) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *TxnLock) GetDeadline() int64 {
+	if x != nil && x.Deadline != nil {
+		return *x.Deadline
+	}
+	return 0
+}
+
+func (x *TxnLock) GetLastEnded() uint64 {
+	if x != nil && x.LastEnded != nil {
+		return *x.LastEnded
+	}
+	return 0
+}
+
+func (x *TxnLock) GetAcquire() *Acquire {
+	if x != nil {
+		return x.Acquire
+	}
+	return nil
+}
+
+func (x *TxnLock) GetRenewTtl() int64 {
+	if x != nil {
+		return x.RenewTtl
+	}
+	return 0
+}
+
+func (x *TxnLock) GetRelease() uint32 {
+	if x != nil {
+		return x.Release
+	}
+	return 0
+}
+
+func (x *TxnLock) GetForceReason() string {
+	if x != nil {
+		return x.ForceReason
+	}
+	return ""
+}
+
 // Abandon rolls back an acquire whose client disconnected before it got the response: it removes
 // the waiter, or revokes the undelivered grant. It has no effect if a newer request has taken over
 // the key or a retry has confirmed the lease. The key is not spent.
@@ -1192,7 +1483,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_internal_command_command_proto_msgTypes[7]
+	mi := &file_internal_command_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1204,7 +1495,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[7]
+	mi := &file_internal_command_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1217,7 +1508,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{7}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Abandon) GetKey() string {
@@ -1244,7 +1535,7 @@ type Poll struct {
 
 func (x *Poll) Reset() {
 	*x = Poll{}
-	mi := &file_internal_command_command_proto_msgTypes[8]
+	mi := &file_internal_command_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1547,7 @@ func (x *Poll) String() string {
 func (*Poll) ProtoMessage() {}
 
 func (x *Poll) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[8]
+	mi := &file_internal_command_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1560,7 @@ func (x *Poll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poll.ProtoReflect.Descriptor instead.
 func (*Poll) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{8}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Poll) GetKeys() []string {
@@ -1291,7 +1582,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_internal_command_command_proto_msgTypes[9]
+	mi := &file_internal_command_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1594,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[9]
+	mi := &file_internal_command_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1607,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{9}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OpenSession) GetId() string {
@@ -1359,7 +1650,7 @@ type RenewSession struct {
 
 func (x *RenewSession) Reset() {
 	*x = RenewSession{}
-	mi := &file_internal_command_command_proto_msgTypes[10]
+	mi := &file_internal_command_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1371,7 +1662,7 @@ func (x *RenewSession) String() string {
 func (*RenewSession) ProtoMessage() {}
 
 func (x *RenewSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[10]
+	mi := &file_internal_command_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1384,7 +1675,7 @@ func (x *RenewSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewSession.ProtoReflect.Descriptor instead.
 func (*RenewSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{10}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RenewSession) GetId() string {
@@ -1417,7 +1708,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_internal_command_command_proto_msgTypes[11]
+	mi := &file_internal_command_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1720,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[11]
+	mi := &file_internal_command_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1733,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{11}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EndSession) GetId() string {
@@ -1465,7 +1756,7 @@ type EndSessions struct {
 
 func (x *EndSessions) Reset() {
 	*x = EndSessions{}
-	mi := &file_internal_command_command_proto_msgTypes[12]
+	mi := &file_internal_command_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1768,7 @@ func (x *EndSessions) String() string {
 func (*EndSessions) ProtoMessage() {}
 
 func (x *EndSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[12]
+	mi := &file_internal_command_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1781,7 @@ func (x *EndSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessions.ProtoReflect.Descriptor instead.
 func (*EndSessions) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{12}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndSessions) GetAccessToken() string {
@@ -1547,7 +1838,7 @@ type ClaimTask struct {
 
 func (x *ClaimTask) Reset() {
 	*x = ClaimTask{}
-	mi := &file_internal_command_command_proto_msgTypes[13]
+	mi := &file_internal_command_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1850,7 @@ func (x *ClaimTask) String() string {
 func (*ClaimTask) ProtoMessage() {}
 
 func (x *ClaimTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[13]
+	mi := &file_internal_command_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1863,7 @@ func (x *ClaimTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTask.ProtoReflect.Descriptor instead.
 func (*ClaimTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{13}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ClaimTask) GetName() string {
@@ -1710,7 +2001,7 @@ type FinishTask struct {
 
 func (x *FinishTask) Reset() {
 	*x = FinishTask{}
-	mi := &file_internal_command_command_proto_msgTypes[14]
+	mi := &file_internal_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +2013,7 @@ func (x *FinishTask) String() string {
 func (*FinishTask) ProtoMessage() {}
 
 func (x *FinishTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[14]
+	mi := &file_internal_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +2026,7 @@ func (x *FinishTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTask.ProtoReflect.Descriptor instead.
 func (*FinishTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{14}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FinishTask) GetName() string {
@@ -1797,7 +2088,7 @@ type RenewTask struct {
 
 func (x *RenewTask) Reset() {
 	*x = RenewTask{}
-	mi := &file_internal_command_command_proto_msgTypes[15]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +2100,7 @@ func (x *RenewTask) String() string {
 func (*RenewTask) ProtoMessage() {}
 
 func (x *RenewTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[15]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +2113,7 @@ func (x *RenewTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewTask.ProtoReflect.Descriptor instead.
 func (*RenewTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{15}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RenewTask) GetName() string {
@@ -1879,7 +2170,7 @@ type ForgetTask struct {
 
 func (x *ForgetTask) Reset() {
 	*x = ForgetTask{}
-	mi := &file_internal_command_command_proto_msgTypes[16]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +2182,7 @@ func (x *ForgetTask) String() string {
 func (*ForgetTask) ProtoMessage() {}
 
 func (x *ForgetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[16]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +2195,7 @@ func (x *ForgetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetTask.ProtoReflect.Descriptor instead.
 func (*ForgetTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{16}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ForgetTask) GetName() string {
@@ -1936,7 +2227,7 @@ type SettleTask struct {
 
 func (x *SettleTask) Reset() {
 	*x = SettleTask{}
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2239,7 @@ func (x *SettleTask) String() string {
 func (*SettleTask) ProtoMessage() {}
 
 func (x *SettleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2252,7 @@ func (x *SettleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleTask.ProtoReflect.Descriptor instead.
 func (*SettleTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SettleTask) GetName() string {
@@ -2007,7 +2298,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2310,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2323,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Ask) GetName() string {
@@ -2079,7 +2370,7 @@ type Break struct {
 
 func (x *Break) Reset() {
 	*x = Break{}
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2382,7 @@ func (x *Break) String() string {
 func (*Break) ProtoMessage() {}
 
 func (x *Break) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2395,7 @@ func (x *Break) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Break.ProtoReflect.Descriptor instead.
 func (*Break) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Break) GetName() string {
@@ -2169,7 +2460,7 @@ type AccessToken struct {
 
 func (x *AccessToken) Reset() {
 	*x = AccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2472,7 @@ func (x *AccessToken) String() string {
 func (*AccessToken) ProtoMessage() {}
 
 func (x *AccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2485,7 @@ func (x *AccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessToken.ProtoReflect.Descriptor instead.
 func (*AccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AccessToken) GetName() string {
@@ -2320,7 +2611,7 @@ type Claimed struct {
 
 func (x *Claimed) Reset() {
 	*x = Claimed{}
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2623,7 @@ func (x *Claimed) String() string {
 func (*Claimed) ProtoMessage() {}
 
 func (x *Claimed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2636,7 @@ func (x *Claimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claimed.ProtoReflect.Descriptor instead.
 func (*Claimed) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Claimed) GetName() string {
@@ -2375,7 +2666,7 @@ type PutAccessToken struct {
 
 func (x *PutAccessToken) Reset() {
 	*x = PutAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2678,7 @@ func (x *PutAccessToken) String() string {
 func (*PutAccessToken) ProtoMessage() {}
 
 func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2691,7 @@ func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAccessToken.ProtoReflect.Descriptor instead.
 func (*PutAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PutAccessToken) GetAccessToken() *AccessToken {
@@ -2427,7 +2718,7 @@ type RemoveAccessToken struct {
 
 func (x *RemoveAccessToken) Reset() {
 	*x = RemoveAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2730,7 @@ func (x *RemoveAccessToken) String() string {
 func (*RemoveAccessToken) ProtoMessage() {}
 
 func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2743,7 @@ func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessToken.ProtoReflect.Descriptor instead.
 func (*RemoveAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveAccessToken) GetName() string {
@@ -2486,7 +2777,7 @@ type PutLimit struct {
 
 func (x *PutLimit) Reset() {
 	*x = PutLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2789,7 @@ func (x *PutLimit) String() string {
 func (*PutLimit) ProtoMessage() {}
 
 func (x *PutLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2802,7 @@ func (x *PutLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimit.ProtoReflect.Descriptor instead.
 func (*PutLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PutLimit) GetName() string {
@@ -2565,7 +2856,7 @@ type RemoveLimit struct {
 
 func (x *RemoveLimit) Reset() {
 	*x = RemoveLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2868,7 @@ func (x *RemoveLimit) String() string {
 func (*RemoveLimit) ProtoMessage() {}
 
 func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2881,7 @@ func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLimit.ProtoReflect.Descriptor instead.
 func (*RemoveLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveLimit) GetName() string {
@@ -2616,7 +2907,7 @@ type ResetLock struct {
 
 func (x *ResetLock) Reset() {
 	*x = ResetLock{}
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2919,7 @@ func (x *ResetLock) String() string {
 func (*ResetLock) ProtoMessage() {}
 
 func (x *ResetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2932,7 @@ func (x *ResetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetLock.ProtoReflect.Descriptor instead.
 func (*ResetLock) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResetLock) GetName() string {
@@ -2687,7 +2978,7 @@ type HandOver struct {
 
 func (x *HandOver) Reset() {
 	*x = HandOver{}
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2699,7 +2990,7 @@ func (x *HandOver) String() string {
 func (*HandOver) ProtoMessage() {}
 
 func (x *HandOver) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2712,7 +3003,7 @@ func (x *HandOver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOver.ProtoReflect.Descriptor instead.
 func (*HandOver) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HandOver) GetName() string {
@@ -2763,7 +3054,7 @@ type Calendar struct {
 
 func (x *Calendar) Reset() {
 	*x = Calendar{}
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +3066,7 @@ func (x *Calendar) String() string {
 func (*Calendar) ProtoMessage() {}
 
 func (x *Calendar) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +3079,7 @@ func (x *Calendar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
 func (*Calendar) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Calendar) GetAt() int64 {
@@ -2815,7 +3106,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +3118,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +3131,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -2861,7 +3152,7 @@ type Raise struct {
 
 func (x *Raise) Reset() {
 	*x = Raise{}
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2873,7 +3164,7 @@ func (x *Raise) String() string {
 func (*Raise) ProtoMessage() {}
 
 func (x *Raise) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2886,7 +3177,7 @@ func (x *Raise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Raise.ProtoReflect.Descriptor instead.
 func (*Raise) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Raise) GetVersion() uint32 {
@@ -2935,7 +3226,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3238,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3251,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Settings) GetMaxTtl() int64 {
@@ -3151,7 +3442,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3454,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3467,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -3344,7 +3635,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3356,7 +3647,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3369,7 +3660,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -3440,7 +3731,7 @@ type CalendarAnchor struct {
 
 func (x *CalendarAnchor) Reset() {
 	*x = CalendarAnchor{}
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3743,7 @@ func (x *CalendarAnchor) String() string {
 func (*CalendarAnchor) ProtoMessage() {}
 
 func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3756,7 @@ func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarAnchor.ProtoReflect.Descriptor instead.
 func (*CalendarAnchor) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CalendarAnchor) GetNow() int64 {
@@ -3500,7 +3791,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +3803,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +3816,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SessionRecord) GetId() string {
@@ -3607,7 +3898,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3619,7 +3910,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3632,7 +3923,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Reply) GetRequest() uint64 {
@@ -3693,7 +3984,7 @@ type LockRecord struct {
 
 func (x *LockRecord) Reset() {
 	*x = LockRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3996,7 @@ func (x *LockRecord) String() string {
 func (*LockRecord) ProtoMessage() {}
 
 func (x *LockRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +4009,7 @@ func (x *LockRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRecord.ProtoReflect.Descriptor instead.
 func (*LockRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LockRecord) GetName() string {
@@ -3820,7 +4111,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3832,7 +4123,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3845,7 +4136,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Rate) GetPer() int64 {
@@ -3888,7 +4179,7 @@ type AskRecord struct {
 
 func (x *AskRecord) Reset() {
 	*x = AskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4191,7 @@ func (x *AskRecord) String() string {
 func (*AskRecord) ProtoMessage() {}
 
 func (x *AskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4204,7 @@ func (x *AskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRecord.ProtoReflect.Descriptor instead.
 func (*AskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AskRecord) GetOwner() string {
@@ -3992,7 +4283,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4004,7 +4295,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4017,7 +4308,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Claim) GetKey() string {
@@ -4199,7 +4490,7 @@ type Rank struct {
 
 func (x *Rank) Reset() {
 	*x = Rank{}
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4502,7 @@ func (x *Rank) String() string {
 func (*Rank) ProtoMessage() {}
 
 func (x *Rank) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4515,7 @@ func (x *Rank) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rank.ProtoReflect.Descriptor instead.
 func (*Rank) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Rank) GetTime() int64 {
@@ -4252,7 +4543,7 @@ type FirstGrant struct {
 
 func (x *FirstGrant) Reset() {
 	*x = FirstGrant{}
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4264,7 +4555,7 @@ func (x *FirstGrant) String() string {
 func (*FirstGrant) ProtoMessage() {}
 
 func (x *FirstGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4277,7 +4568,7 @@ func (x *FirstGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstGrant.ProtoReflect.Descriptor instead.
 func (*FirstGrant) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FirstGrant) GetSince() int64 {
@@ -4309,7 +4600,7 @@ type TaskTerms struct {
 
 func (x *TaskTerms) Reset() {
 	*x = TaskTerms{}
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4321,7 +4612,7 @@ func (x *TaskTerms) String() string {
 func (*TaskTerms) ProtoMessage() {}
 
 func (x *TaskTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4625,7 @@ func (x *TaskTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskTerms.ProtoReflect.Descriptor instead.
 func (*TaskTerms) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TaskTerms) GetKeep() int64 {
@@ -4420,7 +4711,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4432,7 +4723,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4445,7 +4736,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TaskRecord) GetName() string {
@@ -4640,7 +4931,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4652,7 +4943,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4665,7 +4956,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *HistoryRecord) GetHolds() []*PastHold {
@@ -4700,7 +4991,7 @@ type PastHold struct {
 
 func (x *PastHold) Reset() {
 	*x = PastHold{}
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4712,7 +5003,7 @@ func (x *PastHold) String() string {
 func (*PastHold) ProtoMessage() {}
 
 func (x *PastHold) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4725,7 +5016,7 @@ func (x *PastHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastHold.ProtoReflect.Descriptor instead.
 func (*PastHold) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PastHold) GetName() string {
@@ -4839,7 +5130,7 @@ type BrokenRecord struct {
 
 func (x *BrokenRecord) Reset() {
 	*x = BrokenRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4851,7 +5142,7 @@ func (x *BrokenRecord) String() string {
 func (*BrokenRecord) ProtoMessage() {}
 
 func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4864,7 +5155,7 @@ func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenRecord.ProtoReflect.Descriptor instead.
 func (*BrokenRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BrokenRecord) GetKey() string {
@@ -4912,7 +5203,7 @@ type ReceiptRecord struct {
 
 func (x *ReceiptRecord) Reset() {
 	*x = ReceiptRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4924,7 +5215,7 @@ func (x *ReceiptRecord) String() string {
 func (*ReceiptRecord) ProtoMessage() {}
 
 func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4937,7 +5228,7 @@ func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRecord.ProtoReflect.Descriptor instead.
 func (*ReceiptRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReceiptRecord) GetKey() string {
@@ -4991,7 +5282,7 @@ type SpentRecord struct {
 
 func (x *SpentRecord) Reset() {
 	*x = SpentRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5003,7 +5294,7 @@ func (x *SpentRecord) String() string {
 func (*SpentRecord) ProtoMessage() {}
 
 func (x *SpentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5016,7 +5307,7 @@ func (x *SpentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpentRecord.ProtoReflect.Descriptor instead.
 func (*SpentRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SpentRecord) GetKeys() []*Spent {
@@ -5036,7 +5327,7 @@ type Spent struct {
 
 func (x *Spent) Reset() {
 	*x = Spent{}
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5339,7 @@ func (x *Spent) String() string {
 func (*Spent) ProtoMessage() {}
 
 func (x *Spent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5352,7 @@ func (x *Spent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spent.ProtoReflect.Descriptor instead.
 func (*Spent) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Spent) GetKey() string {
@@ -5095,7 +5386,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5107,7 +5398,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5120,7 +5411,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotTrailer) GetSessions() uint64 {
@@ -5224,7 +5515,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x128\n" +
 	"\bcommands\x18\x03 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xae\r\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\"\xae\x0e\n" +
 	"\aCommand\x128\n" +
 	"\aacquire\x18\x01 \x01(\v2\x1c.doubledutch.command.AcquireH\x00R\aacquire\x128\n" +
 	"\arelease\x18\x02 \x01(\v2\x1c.doubledutch.command.ReleaseH\x00R\arelease\x122\n" +
@@ -5255,7 +5546,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x10put_access_token\x18\x14 \x01(\v2#.doubledutch.command.PutAccessTokenB\x04\x88\xb5\x18\x03H\x00R\x0eputAccessToken\x12^\n" +
 	"\x13remove_access_token\x18\x15 \x01(\v2&.doubledutch.command.RemoveAccessTokenB\x04\x88\xb5\x18\x03H\x00R\x11removeAccessToken\x12B\n" +
 	"\tput_limit\x18\x16 \x01(\v2\x1d.doubledutch.command.PutLimitB\x04\x88\xb5\x18\x04H\x00R\bputLimit\x12K\n" +
-	"\fremove_limit\x18\x17 \x01(\v2 .doubledutch.command.RemoveLimitB\x04\x88\xb5\x18\x04H\x00R\vremoveLimit\x12E\n" +
+	"\fremove_limit\x18\x17 \x01(\v2 .doubledutch.command.RemoveLimitB\x04\x88\xb5\x18\x04H\x00R\vremoveLimit\x12J\n" +
+	"\vconditional\x18\x18 \x01(\v2 .doubledutch.command.ConditionalB\x04\x88\xb5\x18\x05H\x00R\vconditional\x122\n" +
+	"\x03txn\x18\x19 \x01(\v2\x18.doubledutch.command.TxnB\x04\x88\xb5\x18\x05H\x00R\x03txn\x12E\n" +
 	"\n" +
 	"reset_lock\x18\x1e \x01(\v2\x1e.doubledutch.command.ResetLockB\x04\x88\xb5\x18\x05H\x00R\tresetLock\x12K\n" +
 	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessionsB\x04\n" +
@@ -5309,7 +5602,31 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\asession\x18\x04 \x01(\tR\asession\x12\x18\n" +
 	"\arequest\x18\x05 \x01(\x04R\arequest\x12#\n" +
 	"\n" +
-	"request_id\x18\x06 \x01(\x06B\x04\x88\xb5\x18\x03R\trequestId\":\n" +
+	"request_id\x18\x06 \x01(\x06B\x04\x88\xb5\x18\x03R\trequestId\"\xa2\x01\n" +
+	"\vConditional\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bmetadata\x18\x02 \x01(\tR\bmetadata\x12\x1a\n" +
+	"\bidentity\x18\x03 \x01(\tR\bidentity\x12\x10\n" +
+	"\x03ttl\x18\x04 \x01(\x03R\x03ttl\x125\n" +
+	"\aif_free\x18\x05 \x01(\v2\x1c.doubledutch.command.AcquireR\x06ifFree\"O\n" +
+	"\x03Txn\x122\n" +
+	"\x05locks\x18\x01 \x03(\v2\x1c.doubledutch.command.TxnLockR\x05locks\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xda\x02\n" +
+	"\aTxnLock\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x18\n" +
+	"\aholders\x18\x03 \x01(\rR\aholders\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\bR\ablocked\x12\x1f\n" +
+	"\bdeadline\x18\x05 \x01(\x03H\x00R\bdeadline\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"last_ended\x18\x06 \x01(\x04H\x01R\tlastEnded\x88\x01\x01\x126\n" +
+	"\aacquire\x18\a \x01(\v2\x1c.doubledutch.command.AcquireR\aacquire\x12\x1b\n" +
+	"\trenew_ttl\x18\b \x01(\x03R\brenewTtl\x12\x18\n" +
+	"\arelease\x18\t \x01(\rR\arelease\x12!\n" +
+	"\fforce_reason\x18\n" +
+	" \x01(\tR\vforceReasonB\v\n" +
+	"\t_deadlineB\r\n" +
+	"\v_last_ended\":\n" +
 	"\aAbandon\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
@@ -5690,7 +6007,7 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_internal_command_command_proto_goTypes = []any{
 	(Mode)(0),                             // 0: doubledutch.command.Mode
 	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
@@ -5701,122 +6018,130 @@ var file_internal_command_command_proto_goTypes = []any{
 	(*Release)(nil),                       // 6: doubledutch.command.Release
 	(*Usage)(nil),                         // 7: doubledutch.command.Usage
 	(*Renew)(nil),                         // 8: doubledutch.command.Renew
-	(*Abandon)(nil),                       // 9: doubledutch.command.Abandon
-	(*Poll)(nil),                          // 10: doubledutch.command.Poll
-	(*OpenSession)(nil),                   // 11: doubledutch.command.OpenSession
-	(*RenewSession)(nil),                  // 12: doubledutch.command.RenewSession
-	(*EndSession)(nil),                    // 13: doubledutch.command.EndSession
-	(*EndSessions)(nil),                   // 14: doubledutch.command.EndSessions
-	(*ClaimTask)(nil),                     // 15: doubledutch.command.ClaimTask
-	(*FinishTask)(nil),                    // 16: doubledutch.command.FinishTask
-	(*RenewTask)(nil),                     // 17: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),                    // 18: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),                    // 19: doubledutch.command.SettleTask
-	(*Ask)(nil),                           // 20: doubledutch.command.Ask
-	(*Break)(nil),                         // 21: doubledutch.command.Break
-	(*AccessToken)(nil),                   // 22: doubledutch.command.AccessToken
-	(*Claimed)(nil),                       // 23: doubledutch.command.Claimed
-	(*PutAccessToken)(nil),                // 24: doubledutch.command.PutAccessToken
-	(*RemoveAccessToken)(nil),             // 25: doubledutch.command.RemoveAccessToken
-	(*PutLimit)(nil),                      // 26: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),                   // 27: doubledutch.command.RemoveLimit
-	(*ResetLock)(nil),                     // 28: doubledutch.command.ResetLock
-	(*HandOver)(nil),                      // 29: doubledutch.command.HandOver
-	(*Calendar)(nil),                      // 30: doubledutch.command.Calendar
-	(*Configure)(nil),                     // 31: doubledutch.command.Configure
-	(*Raise)(nil),                         // 32: doubledutch.command.Raise
-	(*Settings)(nil),                      // 33: doubledutch.command.Settings
-	(*Record)(nil),                        // 34: doubledutch.command.Record
-	(*SnapshotHeader)(nil),                // 35: doubledutch.command.SnapshotHeader
-	(*CalendarAnchor)(nil),                // 36: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),                 // 37: doubledutch.command.SessionRecord
-	(*Reply)(nil),                         // 38: doubledutch.command.Reply
-	(*LockRecord)(nil),                    // 39: doubledutch.command.LockRecord
-	(*Rate)(nil),                          // 40: doubledutch.command.Rate
-	(*AskRecord)(nil),                     // 41: doubledutch.command.AskRecord
-	(*Claim)(nil),                         // 42: doubledutch.command.Claim
-	(*Rank)(nil),                          // 43: doubledutch.command.Rank
-	(*FirstGrant)(nil),                    // 44: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),                     // 45: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),                    // 46: doubledutch.command.TaskRecord
-	(*HistoryRecord)(nil),                 // 47: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),                      // 48: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),                  // 49: doubledutch.command.BrokenRecord
-	(*ReceiptRecord)(nil),                 // 50: doubledutch.command.ReceiptRecord
-	(*SpentRecord)(nil),                   // 51: doubledutch.command.SpentRecord
-	(*Spent)(nil),                         // 52: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),               // 53: doubledutch.command.SnapshotTrailer
-	(*descriptorpb.FieldOptions)(nil),     // 54: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 55: google.protobuf.EnumValueOptions
+	(*Conditional)(nil),                   // 9: doubledutch.command.Conditional
+	(*Txn)(nil),                           // 10: doubledutch.command.Txn
+	(*TxnLock)(nil),                       // 11: doubledutch.command.TxnLock
+	(*Abandon)(nil),                       // 12: doubledutch.command.Abandon
+	(*Poll)(nil),                          // 13: doubledutch.command.Poll
+	(*OpenSession)(nil),                   // 14: doubledutch.command.OpenSession
+	(*RenewSession)(nil),                  // 15: doubledutch.command.RenewSession
+	(*EndSession)(nil),                    // 16: doubledutch.command.EndSession
+	(*EndSessions)(nil),                   // 17: doubledutch.command.EndSessions
+	(*ClaimTask)(nil),                     // 18: doubledutch.command.ClaimTask
+	(*FinishTask)(nil),                    // 19: doubledutch.command.FinishTask
+	(*RenewTask)(nil),                     // 20: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),                    // 21: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),                    // 22: doubledutch.command.SettleTask
+	(*Ask)(nil),                           // 23: doubledutch.command.Ask
+	(*Break)(nil),                         // 24: doubledutch.command.Break
+	(*AccessToken)(nil),                   // 25: doubledutch.command.AccessToken
+	(*Claimed)(nil),                       // 26: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),                // 27: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil),             // 28: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),                      // 29: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),                   // 30: doubledutch.command.RemoveLimit
+	(*ResetLock)(nil),                     // 31: doubledutch.command.ResetLock
+	(*HandOver)(nil),                      // 32: doubledutch.command.HandOver
+	(*Calendar)(nil),                      // 33: doubledutch.command.Calendar
+	(*Configure)(nil),                     // 34: doubledutch.command.Configure
+	(*Raise)(nil),                         // 35: doubledutch.command.Raise
+	(*Settings)(nil),                      // 36: doubledutch.command.Settings
+	(*Record)(nil),                        // 37: doubledutch.command.Record
+	(*SnapshotHeader)(nil),                // 38: doubledutch.command.SnapshotHeader
+	(*CalendarAnchor)(nil),                // 39: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 40: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 41: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 42: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 43: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 44: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 45: doubledutch.command.Claim
+	(*Rank)(nil),                          // 46: doubledutch.command.Rank
+	(*FirstGrant)(nil),                    // 47: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 48: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 49: doubledutch.command.TaskRecord
+	(*HistoryRecord)(nil),                 // 50: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 51: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 52: doubledutch.command.BrokenRecord
+	(*ReceiptRecord)(nil),                 // 53: doubledutch.command.ReceiptRecord
+	(*SpentRecord)(nil),                   // 54: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 55: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 56: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 57: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 58: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
 	4,  // 1: doubledutch.command.Command.acquire:type_name -> doubledutch.command.Acquire
 	6,  // 2: doubledutch.command.Command.release:type_name -> doubledutch.command.Release
 	8,  // 3: doubledutch.command.Command.renew:type_name -> doubledutch.command.Renew
-	9,  // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
-	10, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
-	11, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
-	12, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
-	13, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
-	31, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
-	32, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
-	15, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
-	16, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
-	17, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
-	18, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
-	19, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
-	20, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
-	21, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
-	29, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
-	30, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
-	24, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
-	25, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
-	26, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
-	27, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
-	28, // 24: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
-	14, // 25: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
-	0,  // 26: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
-	5,  // 27: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
-	0,  // 28: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
-	7,  // 29: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
-	1,  // 30: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
-	23, // 31: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
-	22, // 32: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
-	33, // 33: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
-	35, // 34: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
-	37, // 35: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
-	39, // 36: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
-	51, // 37: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
-	53, // 38: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
-	46, // 39: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
-	47, // 40: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
-	49, // 41: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
-	50, // 42: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
-	33, // 43: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
-	36, // 44: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
-	22, // 45: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
-	38, // 46: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
-	42, // 47: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
-	42, // 48: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
-	41, // 49: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
-	40, // 50: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
-	0,  // 51: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
-	44, // 52: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
-	45, // 53: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
-	43, // 54: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
-	42, // 55: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
-	42, // 56: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
-	48, // 57: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 58: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	52, // 59: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	54, // 60: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	55, // 61: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	62, // [62:62] is the sub-list for method output_type
-	62, // [62:62] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	60, // [60:62] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	12, // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
+	13, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
+	14, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
+	15, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
+	16, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
+	34, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
+	35, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
+	18, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
+	19, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
+	20, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
+	21, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
+	22, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
+	23, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
+	24, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
+	32, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
+	33, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
+	27, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
+	28, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
+	29, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
+	30, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
+	9,  // 24: doubledutch.command.Command.conditional:type_name -> doubledutch.command.Conditional
+	10, // 25: doubledutch.command.Command.txn:type_name -> doubledutch.command.Txn
+	31, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
+	17, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
+	0,  // 28: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
+	5,  // 29: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
+	0,  // 30: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
+	7,  // 31: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
+	4,  // 32: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
+	11, // 33: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
+	4,  // 34: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
+	1,  // 35: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
+	26, // 36: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
+	25, // 37: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
+	36, // 38: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
+	38, // 39: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
+	40, // 40: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
+	42, // 41: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
+	54, // 42: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
+	56, // 43: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
+	49, // 44: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
+	50, // 45: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
+	52, // 46: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
+	53, // 47: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
+	36, // 48: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
+	39, // 49: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
+	25, // 50: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
+	41, // 51: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
+	45, // 52: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
+	45, // 53: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
+	44, // 54: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
+	43, // 55: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
+	0,  // 56: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
+	47, // 57: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
+	48, // 58: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
+	46, // 59: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
+	45, // 60: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
+	45, // 61: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
+	51, // 62: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 63: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	55, // 64: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	57, // 65: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	58, // 66: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	65, // [65:67] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }
@@ -5848,12 +6173,15 @@ func file_internal_command_command_proto_init() {
 		(*Command_RemoveAccessToken)(nil),
 		(*Command_PutLimit)(nil),
 		(*Command_RemoveLimit)(nil),
+		(*Command_Conditional)(nil),
+		(*Command_Txn)(nil),
 		(*Command_ResetLock)(nil),
 		(*Command_EndSessions)(nil),
 	}
 	file_internal_command_command_proto_msgTypes[4].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[15].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[32].OneofWrappers = []any{
+	file_internal_command_command_proto_msgTypes[9].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[18].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[35].OneofWrappers = []any{
 		(*Record_Header)(nil),
 		(*Record_Session)(nil),
 		(*Record_Lock)(nil),
@@ -5870,7 +6198,7 @@ func file_internal_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   52,
+			NumMessages:   55,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

@@ -83,6 +83,9 @@ func scriptName(file string) string {
 // scriptLevel is the level at which a script begins: 2 or 4 if its directory is about what came with that version, and otherwise 1, so
 // that what these scripts say stays as it was.
 func scriptLevel(file string) uint32 {
+	if filepath.Base(filepath.Dir(file)) == "txn" {
+		return TxnLevel
+	}
 	if slices.Contains([]string{"permits", "limited", "rates", "pools"}, filepath.Base(filepath.Dir(file))) {
 		return 4
 	}

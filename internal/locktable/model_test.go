@@ -154,6 +154,10 @@ func (m *model) run(c *command.Command) Outcome {
 	case *command.Command_Raise:
 		m.level = max(m.level, op.Raise.GetVersion())
 		return Outcome{Code: Done}
+	case *command.Command_Conditional:
+		return m.conditional(op.Conditional)
+	case *command.Command_Txn:
+		return m.txn(op.Txn)
 	case *command.Command_ClaimTask:
 		return m.claimTask(op.ClaimTask)
 	case *command.Command_FinishTask:

@@ -79,7 +79,12 @@ func showOutcome(o Outcome) string {
 		}
 	case TooFewSlots:
 		return fmt.Sprintf("there are only %d slots\n", o.Slots)
+	case Conflict:
+		return "conflict\n"
 	case Done:
+		if o.Token > 0 {
+			return fmt.Sprintf("done token=%d\n", o.Token)
+		}
 		if o.Holder != nil {
 			return fmt.Sprintf("done, asked the holder of token %d\n", o.Holder.Token)
 		}

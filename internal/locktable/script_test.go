@@ -270,6 +270,9 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 	if c := p.operatorCommand(verb, word); c != nil {
 		return c
 	}
+	if c := p.txnCommand(verb, word); c != nil {
+		return c
+	}
 	return p.taskCommand(verb, word)
 }
 

@@ -143,6 +143,10 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 		return t.putAccess(op.PutAccessToken)
 	case *command.Command_RemoveAccessToken:
 		return t.removeAccess(op.RemoveAccessToken)
+	case *command.Command_Conditional:
+		return t.conditional(op.Conditional)
+	case *command.Command_Txn:
+		return t.txn(op.Txn)
 	case *command.Command_PutLimit:
 		return t.putLimit(op.PutLimit)
 	case *command.Command_RemoveLimit:

@@ -114,6 +114,8 @@ const (
 	TooFewSlots
 	// Outdated means that a higher revision of the task, Outcome.Task.Revision, has started.
 	Outdated
+	// Conflict means that a lock did not satisfy its condition, so a Txn changed nothing.
+	Conflict
 )
 
 // Outcome is the result of one command. Fields that do not apply to the Code are zero.

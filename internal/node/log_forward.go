@@ -144,6 +144,10 @@ func isRepeatable(c *command.Command) bool {
 		return op.Release.GetRequest() != 0
 	case *command.Command_HandOver:
 		return op.HandOver.GetRequest() != 0
+	case *command.Command_Conditional:
+		return op.Conditional.GetTtl() != 0 // a second release could end a later lease with the same value
+	case *command.Command_Txn:
+		return op.Txn.Idempotent()
 	case *command.Command_Acquire, *command.Command_Renew, *command.Command_Abandon, *command.Command_Poll,
 		*command.Command_OpenSession, *command.Command_RenewSession, *command.Command_Ask,
 		*command.Command_ClaimTask, *command.Command_FinishTask, *command.Command_RenewTask,

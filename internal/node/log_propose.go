@@ -75,7 +75,10 @@ func acquiresIn(c *command.Command) []*command.Acquire {
 	if a := c.GetAcquire(); a != nil {
 		return []*command.Acquire{a}
 	}
-	return nil
+	if a := c.GetConditional().GetIfFree(); a != nil {
+		return []*command.Acquire{a}
+	}
+	return c.GetTxn().Acquires()
 }
 
 func (n *Node) propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {

@@ -1,0 +1,39 @@
+package command
+
+// FromConditional wraps c.
+func FromConditional(c *Conditional) *Command {
+	var cmd struct { // one allocation, because every Redis unlock is such a command
+		command Command
+		op      Command_Conditional
+	}
+	cmd.op.Conditional = c
+	cmd.command.Op = &cmd.op
+	return &cmd.command
+}
+
+// FromTxn wraps x.
+func FromTxn(x *Txn) *Command { return &Command{Op: &Command_Txn{Txn: x}} }
+
+// Acquires returns the acquires in x.
+func (x *Txn) Acquires() (acquires []*Acquire) {
+	for _, l := range x.GetLocks() {
+		if a := l.GetAcquire(); a != nil {
+			acquires = append(acquires, a)
+		}
+	}
+	return acquires
+}
+
+// Idempotent reports whether x gives the same result if it is applied twice. The lock table
+// recognises a retry by the keys of its acquires. Without any, only plain renewals are safe: a
+// second copy of anything else would report a conflict with the first.
+func (x *Txn) Idempotent() bool {
+	onlyRenews := true
+	for _, l := range x.GetLocks() {
+		if l.GetAcquire() != nil {
+			return true
+		}
+		onlyRenews = onlyRenews && l.GetRelease() == 0 && l.Deadline == nil
+	}
+	return onlyRenews
+}

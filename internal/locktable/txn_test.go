@@ -1,0 +1,200 @@
+package locktable
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// txnCommand parses these steps of a golden script, or returns nil:
+//
+//	conditional LOCK metadata=M [identity=I] [ttl=T] [if-free=KEY]
+//	txn LOCK... [owner=O] [identity=I] [LOCK.OPTION=VALUE]...
+//
+// The options of a lock are token, holders, blocked, deadline and last-ended for the condition, and
+// acquire, session, ttl, metadata, renew, release and force for the change. holders defaults to 1 if
+// there is a token.
+func (p *options) txnCommand(verb string, word func(int) string) *command.Command {
+	switch verb {
+	case "conditional":
+		c := &command.Conditional{Name: word(0), Metadata: p.take("metadata"), Identity: p.take("identity"), Ttl: p.seconds("ttl")}
+		if key := p.take("if-free"); key != "" {
+			c.IfFree = &command.Acquire{Name: c.Name, Key: pad(key), Ttl: c.Ttl, Metadata: c.Metadata, Owner: Verified(c.Identity, "")}
+		}
+		return command.FromConditional(c)
+	case "txn":
+		x := &command.Txn{Owner: Verified(p.take("identity"), p.take("owner"))}
+		for i := 0; word(i) != ""; i++ {
+			x.Locks = append(x.Locks, p.txnLock(word(i)))
+		}
+		return command.FromTxn(x)
+	}
+	return nil
+}
+
+func (p *options) txnLock(name string) *command.TxnLock {
+	of := name + "."
+	l := &command.TxnLock{
+		Name: name, Token: p.number(of + "token"), Holders: uint32(p.number(of + "holders")), Blocked: p.take(of+"blocked") != "",
+		RenewTtl: p.seconds(of + "renew"), Release: uint32(p.number(of + "release")), ForceReason: p.take(of + "force"),
+	}
+	if l.Token > 0 {
+		l.Holders = max(1, l.Holders)
+	}
+	if p.opt[of+"deadline"] != "" {
+		l.Deadline = new(p.seconds(of + "deadline"))
+	}
+	if p.opt[of+"last-ended"] != "" {
+		l.LastEnded = new(p.number(of + "last-ended"))
+	}
+	if key := p.take(of + "acquire"); key != "" {
+		l.Acquire = &command.Acquire{
+			Key: pad(key), Session: pad(p.take(of + "session")), Ttl: cmp.Or(p.seconds(of+"ttl"), int64(time.Minute)), Metadata: p.take(of + "metadata"),
+		}
+	}
+	return l
+}
+
+// txn draws a transaction whose conditions usually hold.
+func (g *generator) txn() *command.Command {
+	oneIn := func(n int) bool { return g.c.Intn(n) == 0 }
+	x := &command.Txn{Owner: pick(g.c, []string{"", "", "o"})}
+	for _, name := range testLocks {
+		if oneIn(2) {
+			continue
+		}
+		l := g.m.version(name).Condition(name, oneIn(3), oneIn(3))
+		x.Locks = append(x.Locks, l)
+		if oneIn(30) {
+			l.Token++
+		}
+		if oneIn(4) {
+			l.ForceReason = "why"
+		}
+		if oneIn(3) {
+			l.Release = uint32(g.c.Intn(int(l.Holders) + 1))
+		}
+		if l.Release < l.Holders && oneIn(3) {
+			l.RenewTtl = g.duration(9, 30)
+		}
+		if oneIn(2) {
+			continue
+		}
+		l.Acquire = &command.Acquire{Key: pick(g.c, testKeys), Ttl: g.duration(9, 30), Metadata: g.text(), RequestId: uint64(g.c.Intn(3))}
+		if holders := g.m.holders(name); len(holders) > 0 && l.Release == 0 {
+			if l.Acquire.Session = holders[0].session; l.Acquire.Session == "" {
+				l.Release, l.RenewTtl = 1, 0
+			}
+		} else if l.Release == 0 && oneIn(3) {
+			l.Acquire.Session = pick(g.c, testSessions)
+		}
+	}
+	return command.FromTxn(x)
+}
+
+// conditional draws a Conditional that usually names the metadata of a holder.
+func (g *generator) conditional() *command.Command {
+	c := &command.Conditional{Name: pick(g.c, testLocks), Metadata: g.text(), Ttl: g.sometimes(g.duration(9, 30))}
+	if holders := g.m.holders(c.Name); len(holders) > 0 && g.c.Intn(4) > 0 {
+		c.Metadata = pick(g.c, holders).meta
+	}
+	if c.Ttl > 0 && g.c.Intn(2) == 0 {
+		c.IfFree = &command.Acquire{Name: c.Name, Key: pick(g.c, testKeys), Ttl: c.Ttl, Metadata: c.Metadata}
+	}
+	return command.FromConditional(c)
+}
+
+// TestRandomTxn mixes transactions with all other commands, compares the table with the model, and
+// checks that a rejected transaction changes nothing.
+func TestRandomTxn(t *testing.T) {
+	t.Parallel()
+	runs := 60
+	if testing.Short() {
+		runs = 12
+	}
+	seen := map[Code]int{}
+	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {
+		w := newWorld(rand.New(rand.NewSource(seed)), false)
+		w.g.limits = seed%3 == 0
+		for w.steps = range 500 {
+			if err := w.txnStep(seen); err != nil {
+				t.Fatalf("LOCKTABLE_SEED=%d, step %d: %v", seed, w.steps, err)
+			}
+		}
+	}
+	for _, code := range []Code{Done, Conflict, Invalid, KeyInUse, ModeMismatch, Held, Released, Renewed, Granted, NotHeld} {
+		if seen[code] == 0 {
+			t.Errorf("no transaction had the outcome %d; got %v", code, seen)
+		}
+	}
+}
+
+// txnStep applies a random entry, and then a Txn or Conditional, which it sometimes sends twice.
+func (w *world) txnStep(seen map[Code]int) error {
+	compare := func(now Time, cmds ...*command.Command) ([]Outcome, error) {
+		outs, events := w.t.Apply(now, cmds)
+		wantOuts, wantEvents := w.m.Apply(now, cmds)
+		if err := cmp.Or(sameOutcomes(outs, wantOuts), sameEvents(events, wantEvents), w.t.CheckInvariants()); err != nil {
+			return nil, fmt.Errorf("%v: %w", cmds, err)
+		}
+		return outs, nil
+	}
+	if _, err := compare(w.g.now(), w.g.entry()...); err != nil {
+		return err
+	}
+	if w.steps%2 == 0 {
+		return w.sometimes()
+	}
+	cmd := pick(w.g.c, []func() *command.Command{w.g.txn, w.g.txn, w.g.conditional})()
+	for range 1 + w.g.c.Intn(4)/3 {
+		before := w.t.Hash()
+		outs, err := compare(w.t.Now(), cmd)
+		if err != nil {
+			return err
+		}
+		if seen[outs[0].Code]++; cmd.GetTxn() != nil && outs[0].Code != Done && w.t.Hash() != before {
+			return fmt.Errorf("%v changed the table, although its outcome is %s", cmd, showOutcome(outs[0]))
+		}
+	}
+	return w.sometimes()
+}
+
+// TestTxnIdentityAndQuota checks the rules that depend on access tokens, which the model lacks.
+func TestTxnIdentityAndQuota(t *testing.T) {
+	table := newTable(testSettings())
+	token := &command.AccessToken{Name: "web", Sha256: make([]byte, 32), Sha1Twice: make([]byte, 20), Rights: []string{"lock:*"}, MaxLocks: 2}
+	if outs, _ := table.Apply(0, []*command.Command{command.FromPutAccessToken(&command.PutAccessToken{AccessToken: token})}); outs[0].Code != Done {
+		t.Fatalf("creating the access token: %+v", outs[0])
+	}
+	for _, step := range []struct {
+		command string
+		want    Code
+	}{
+		{"txn a b c identity=web a.acquire=k1 b.acquire=k2 c.acquire=k3", ShareUsed},
+		{"txn a b identity=web a.acquire=k1 b.acquire=k2 a.metadata=x", Done},
+		{"txn b identity=web b.token=2 b.release=1 b.acquire=k3", Done}, // a replacement needs no spare quota
+		{"txn a identity=db a.token=1 a.release=1", Invalid},
+		{"txn a identity=db a.token=1 a.renew=5", Invalid},
+		{"conditional a metadata=x identity=db", Held},
+		{"conditional a metadata=x", Held},
+		{"conditional a metadata=x identity=web", Released},
+		{"txn b identity=db b.token=3 b.release=1 b.force=stuck", Done},
+		{"release k3 b", Broken},
+	} {
+		cmd, err := parseCommand(strings.Fields(step.command))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if outs, _ := table.Apply(0, []*command.Command{cmd}); outs[0].Code != step.want {
+			t.Errorf("%s: got %+v, want code %d", step.command, outs[0], step.want)
+		}
+		if err := table.CheckInvariants(); err != nil {
+			t.Fatalf("%s: %v", step.command, err)
+		}
+	}
+}
