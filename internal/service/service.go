@@ -18,6 +18,11 @@ import (
 type Backend interface {
 	// Propose has c applied and returns what came of it. Errors wrap the sentinels of package node, or are ctx.Err().
 	Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error)
+	// ProposeAll applies commands in order, in as few log entries as possible, and fills in their
+	// results. It assigns the request IDs of their acquires, and abandons those with unknown outcomes.
+	ProposeAll(ctx context.Context, batch []Proposal)
+	// Level returns the cluster version. It does not block.
+	Level() uint32
 	// Acquire is Propose for a command that may wait in the queue, if a asks for that, and as p says. If ctx, or that of the wait, ends first,
 	// the place or the grant is given up as by Abandon, and the error is that of the context. It sets the attachment of a.
 	Acquire(ctx context.Context, a Queued, p Policy) (locktable.Outcome, error)

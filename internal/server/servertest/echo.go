@@ -67,6 +67,18 @@ func (e *Echo) Propose(_ context.Context, c *command.Command) (locktable.Outcome
 	return locktable.Outcome{Code: locktable.Released, Released: 1}, nil
 }
 
+// ProposeAll calls Propose for each command.
+func (e *Echo) ProposeAll(ctx context.Context, batch []node.Proposal) {
+	for i := range batch {
+		if p := &batch[i]; p.Err == nil {
+			p.Outcome, p.Err = e.Propose(ctx, p.Command)
+		}
+	}
+}
+
+// Level returns the newest cluster version.
+func (*Echo) Level() uint32 { return command.Version }
+
 // Acquire implements server.Backend.
 func (e *Echo) Acquire(_ context.Context, a node.Queued, _ node.Policy) (locktable.Outcome, error) {
 	out := locktable.Outcome{Code: locktable.Granted, Token: 1}

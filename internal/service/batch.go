@@ -1,0 +1,154 @@
+package service
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+)
+
+// Proposal is one command of a batch, with its result.
+type Proposal = node.Proposal
+
+// Level returns the cluster version as this node knows it.
+func (s *Service) Level() uint32 { return s.backend.Level() }
+
+// DoAll applies the commands in order and fills in their results. They share log entries, but are
+// not atomic: each is authorized, and succeeds or fails, on its own. Elements that already have an
+// error are skipped.
+//
+// Each command is an Acquire that does not wait, a Conditional, or a Txn without force, and uses
+// keys from NewKey. Report the grants to the client with DeliverAll.
+func (s *Service) DoAll(c Client, batch []Proposal) {
+	for i := range batch {
+		if p := &batch[i]; p.Err == nil {
+			p.Err = s.admitBatched(c.Caller(), p.Command)
+		}
+	}
+	s.proposeAll(c, batch)
+}
+
+func (s *Service) proposeAll(c Client, batch []Proposal) {
+	ctx := c.Context()
+	s.backend.ProposeAll(ctx, batch)
+	for i := range batch {
+		if p := &batch[i]; p.Err != nil {
+			if _, rejected := errors.AsType[*apierr.Error](p.Err); !rejected {
+				p.Err = BackendError(ctx, p.Err)
+			}
+		}
+	}
+}
+
+func (s *Service) admitBatched(who auth.Caller, cmd *command.Command) error {
+	switch op := cmd.GetOp().(type) {
+	case *command.Command_Acquire:
+		return s.admitLock(who, &op.Acquire.Owner, op.Acquire.GetName())
+	case *command.Command_Conditional:
+		op.Conditional.Identity = s.IdentityOf(who)
+		if a := op.Conditional.GetIfFree(); a != nil {
+			return s.admitLock(who, &a.Owner, a.GetName())
+		}
+		return s.admitLock(who, nil, op.Conditional.GetName())
+	case *command.Command_Txn:
+		if !slices.ContainsFunc(op.Txn.GetLocks(), isForced) {
+			return s.admitTxn(who, op.Txn)
+		}
+	}
+	return apierr.Internal(errors.New("command cannot be part of a batch"))
+}
+
+// admitLock is admit for a command that needs the lock permission on one name.
+func (s *Service) admitLock(who auth.Caller, owner *string, name string) error {
+	return s.admit(who, owner, func() (acl.Permission, []string) { return acl.Lock, []string{name} })
+}
+
+func isForced(l *command.TxnLock) bool { return l.GetForceReason() != "" }
+
+// admitTxn checks the caller's permission on every lock, and adds its identity to the owner.
+func (s *Service) admitTxn(who auth.Caller, x *command.Txn) error {
+	for _, l := range x.GetLocks() {
+		permission := acl.Read
+		if isForced(l) {
+			permission = acl.Break
+		} else if l.GetAcquire() != nil || l.GetRenewTtl() != 0 || l.GetRelease() > 0 {
+			permission = acl.Lock
+		}
+		if err := s.Require(who, permission, l.GetName()); err != nil {
+			return err
+		}
+		if a := l.GetAcquire(); a != nil {
+			if err := s.admitLock(who, &a.Owner, l.GetName()); err != nil {
+				return err
+			}
+		}
+	}
+	x.Owner = locktable.Verified(s.IdentityOf(who), x.GetOwner())
+	return nil
+}
+
+// DoTxn applies a transaction. events describe its forced changes, and are in the audit log before
+// DoTxn returns, unless the outcome is Conflict. Report the grants to the client with DeliverAll.
+func (s *Service) DoTxn(c Client, x *command.Txn, events []*AuditEvent) (locktable.Outcome, error) {
+	err := s.admitTxn(c.Caller(), x)
+	if err == nil && len(events) > 0 {
+		err = s.auditReady()
+	}
+	if err != nil {
+		return locktable.Outcome{}, err
+	}
+	batch := []Proposal{{Command: command.FromTxn(x)}}
+	s.proposeAll(c, batch)
+	out, err := batch[0].Outcome, batch[0].Err
+	if len(events) == 0 || err == nil && out.Code == locktable.Conflict {
+		return out, err
+	}
+	result := err
+	if err == nil && out.Code != locktable.Done {
+		result = apierr.FromOutcome(&out)
+	}
+	for _, event := range events {
+		if result != nil {
+			event.Holds = 0
+		}
+		if failed := s.write(c, event, result); failed != nil {
+			err = failed
+		}
+	}
+	if result == nil && err != nil { // applied but not audited: the client is told of no grant
+		for _, a := range x.Acquires() {
+			s.backend.Abandon(a, Policy{NewKey: true})
+		}
+	}
+	return out, err
+}
+
+// Delivery is a grant whose response is in a buffer.
+type Delivery struct {
+	Grant *command.Acquire
+	End   int // the offset in the buffer at which the response ends
+}
+
+// DeliverAll writes buffered responses to the client, and revokes the grants of which it cannot have
+// learnt. After a partial write, the grants whose responses were written stay valid, because the
+// client may be using them.
+func (s *Service) DeliverAll(c *Conn, responses []byte, grants []Delivery) error {
+	// Check before writing, since a client that has its responses may disconnect.
+	disconnected := len(grants) > 0 && c.Disconnected()
+	written, err := c.Write(responses)
+	if err == nil && len(grants) > 0 && !c.MayHaveReceived(disconnected) {
+		written = 0
+	}
+	for _, d := range grants {
+		if d.End > written {
+			s.backend.Abandon(d.Grant, Policy{NewKey: true})
+			s.undelivered()
+		}
+	}
+	return err
+}
