@@ -17,7 +17,7 @@ import (
 var wholeSeconds = regexp.MustCompile(`^for \d+ seconds$`)
 
 // Extending or overwriting the key of another client is audited.
-func TestAuditOfRedis(t *testing.T) {
+func TestChangingAnotherIdentitysKeyIsAudited(t *testing.T) {
 	a := servertest.StartAudited(t, func(c *server.Config) {
 		c.Ports = []server.Port{{Name: "redis", Listen: "127.0.0.1:0", Serve: redis.New().Serve}}
 	})
@@ -42,8 +42,8 @@ func TestAuditOfRedis(t *testing.T) {
 	}
 	talk(servertest.WebSecret, "SET web/a canary-value-1 NX PX 60000")
 	for i, step := range []struct{ command, action, reason string }{
-		{"PEXPIRE web/a 90000", "renew", "the lifetime of the key was set"},
-		{"PERSIST web/a", "renew", "the lifetime of the key was set"},
+		{"PEXPIRE web/a 90000", "renew", "the TTL of the key was set"},
+		{"PERSIST web/a", "renew", "the TTL of the key was set"},
 		{"SET web/a canary-value-2 PX 60000", "break", "the key was set to another value"},
 	} {
 		talk(servertest.OpsSecret, "CLIENT SETNAME cron", step.command)

@@ -1,8 +1,6 @@
 package redis
 
 import (
-	"bufio"
-	"cmp"
 	"errors"
 	"io"
 	"strings"
@@ -15,142 +13,140 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// client is one connection.
+// client is one connection. A single goroutine executes its commands in order. Replies are
+// buffered, and sent before that goroutine waits for anything: for input, for the cluster or for a
+// lock. A client that does not read its replies blocks only that goroutine.
 type client struct {
 	frontend *Frontend
 	svc      *service.Service
 	conn     *service.Conn
-	in       *bufio.Reader
+	in       reader
 
 	name, user        string
-	certCaller        auth.Caller      // whom its certificate is for, if it has one
-	loggedIn          bool             // it has shown a password since; certified counts only then
-	topics            map[topic]func() // what ends each subscription
-	subscribeRejected bool             // a subscription was refused
-	transaction       transaction
+	certCaller        auth.Caller      // the caller before AUTH, which RESET restores
+	loggedIn          bool             // AUTH has succeeded, and certCaller is set
+	topics            map[topic]func() // the subscriptions, and the functions that end them
+	subscribeRejected bool
+	multi             multiState
 	replyMode         replyMode
-	own               own          // the newest
-	text              []byte       // of the command, as it is put together
-	flushNow          func() error // what sends the answers
+	unflushed         bool      // there are replies since the last flush
+	writeErr          error     // the first failure of flush
+	busyUntil         time.Time // until then, other tasks are assumed to share the connection
+	outageEnd         int64     // commands that start before this input offset fail with errOutage
+	inOutage          bool      // the current command is one of them
 
-	writeMu sync.Mutex // guards what follows
+	writeMu sync.Mutex // guards the fields below, which writeMessages uses too
 	out     []byte
-	version int // of the protocol: 2 or 3
+	grants  []service.Delivery // the grants that out reports
+	version int                // of the protocol: 2 or 3
 
-	messagesMu sync.Mutex           // guards what follows
-	messages   map[message]struct{} // nil: no goroutine sends them
+	messagesMu sync.Mutex           // guards messages
+	messages   map[message]struct{} // nil unless writeMessages is running
 }
 
 // Serve serves one connection until it ends.
 func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
-	c := &client{frontend: f, svc: svc, conn: conn, in: bufio.NewReaderSize(conn, 4<<10), version: 2, topics: make(map[topic]func())}
-	c.flushNow = func() error { return c.flush(false) }
-	defer func() {
-		for t := range c.topics {
-			c.unsubscribe(t)
-		}
-	}()
-	for c.flush(c.in.Buffered() > 0) == nil {
-		if c.quick() {
-			continue
-		}
-		args, err := readCommand(c.in)
-		if bad := errProtocol(""); errors.As(err, &bad) {
-			c.reply(errorReply("ERR Protocol error: " + bad))
-			_ = c.flush(false)
-			c.drain()
-			return
-		}
-		if err == errTooLong {
-			c.transaction.aborted = c.transaction.open
-			c.reply(errTooLong)
-			continue
-		}
-		if err != nil {
-			_ = c.flush(false)
-			return
-		}
-		if len(args) > 0 && !c.serve(strings.ToUpper(args[0]), args[1:]) {
+	c := &client{frontend: f, svc: svc, conn: conn, version: 2, topics: make(map[topic]func())}
+	c.in.src = c
+	defer c.unsubscribeAll()
+	defer c.flush()
+	for c.writeErr == nil && c.awaitCommand() {
+		c.inOutage = c.in.consumed < c.outageEnd
+		if !c.serveWindow() && !c.serveCommand() {
 			return
 		}
 	}
 }
 
-// drain reads what the client still sends: if the connection closed before, the last answer would be lost.
-func (c *client) drain() {
-	_ = c.conn.SetReadDeadline(time.Now().Add(time.Second))
-	_, _ = io.CopyN(io.Discard, c.in, 1<<20)
+// Read reads from the connection, after sending the buffered replies.
+func (c *client) Read(p []byte) (int, error) {
+	if c.flush(); c.writeErr != nil {
+		return 0, c.writeErr
+	}
+	return c.conn.Read(p)
 }
 
-// serve answers one command, and tells whether the client stays.
-func (c *client) serve(name string, args []string) bool {
+// awaitCommand reads until the next command is buffered, or is known not to suit the fast path. It
+// returns false if the connection has ended.
+func (c *client) awaitCommand() bool {
+	var args [maxFastArgs][]byte
+	for {
+		b := c.in.buffered()
+		if _, size := peekCommand(b, &args); size != incomplete || len(b) >= smallReadBuffer {
+			return true
+		}
+		if c.in.fill() != nil {
+			return false
+		}
+	}
+}
+
+// serveCommand reads a command and executes it on the general path. It returns false if the
+// connection should be closed.
+func (c *client) serveCommand() bool {
+	args, err := c.in.readCommand()
+	if malformed, ok := errors.AsType[protocolError](err); ok {
+		c.reply(errorReply("ERR Protocol error: " + malformed))
+		// Closing a socket with unread input resets it, and the client would lose the reply.
+		_ = c.conn.SetReadDeadline(time.Now().Add(time.Second))
+		_ = c.in.copyTo(io.Discard, 1<<20)
+		return false
+	}
+	switch {
+	case err == errTooLong:
+		c.multi.aborted = c.multi.open
+		c.reply(errTooLong)
+		return true
+	case err != nil:
+		return false
+	}
+	return len(args) == 0 || c.dispatch(strings.ToUpper(args[0]), args[1:])
+}
+
+// dispatch executes or queues a command. It returns false if the connection should be closed.
+func (c *client) dispatch(name string, args []string) bool {
 	if name == "POST" || name == "HOST:" {
-		return false // a browser: a page of another site has sent it here with commands
+		return false // an HTTP request, with which a web page could smuggle in commands
 	}
 	start := time.Now()
 	if c.replyMode == replySkipNext {
 		c.replyMode = replySkip
 	}
 	label := strings.ToLower(name)
-	s, err := lookupCommand(name, args)
-	if s.run == nil {
+	cmd, err := lookupCommand(name, args)
+	if cmd.run == nil {
 		label = "other"
 	}
-	if refused := c.admit(name, label); refused != nil {
-		err = refused
+	if denied := c.admit(name, label); denied != nil {
+		err = denied
 	}
 	var reply any
 	var grants []*command.Acquire
-	if c.transaction.open && (err != nil || s.scope != immediate) {
-		reply, err = c.queue(s, args, err)
-		c.transaction.aborted = c.transaction.aborted || err != nil
+	if c.multi.open && (err != nil || cmd.scope != immediate) {
+		reply, err = c.multi.queue(cmd, args, err)
 	} else if err == nil {
-		reply, grants, err = c.transact(s, args)
+		reply, grants, err = c.execute(cmd, args)
 	}
-	if c.transaction.over {
-		c.transaction = transaction{}
+	if c.multi.executed {
+		c.multi = multiState{}
 	}
 	if errors.Is(err, apierr.ErrGone) || errors.Is(err, io.EOF) {
-		_ = c.flush(false)
 		return false
 	}
 	if err != nil {
 		reply = toErrorReply(err)
 	}
-	if len(grants) > 0 {
-		_ = c.deliver(grants, reply)
-	} else if reply != noReply {
-		c.reply(reply)
+	if reply != noReply {
+		c.reply(reply, grants...)
 	}
 	if c.replyMode == replySkip {
 		c.replyMode = replyOn
 	}
-	c.conn.Observe(label, start, metricsError(err))
+	c.observe(label, start, err)
 	return true
 }
 
-// transact runs a command, and again whenever one of its keys has changed in between.
-func (c *client) transact(s spec, args []string) (any, []*command.Acquire, error) {
-	for range maxRuns {
-		t := &tx{c: c, keys: make(map[string]*key)}
-		reply, err := s.run(t, args)
-		if err == nil {
-			err = t.commit()
-		}
-		if err == errChanged {
-			continue
-		}
-		if err == nil {
-			if later, taken := c.stand(s, args, t); taken != nil {
-				return later, []*command.Acquire{taken}, nil
-			}
-		}
-		return reply, t.grants, err
-	}
-	return nil, nil, errorReply("BUSY the keys of this command change all the time; try again")
-}
-
-// admit refuses commands that have to wait until the client has logged in, or has ended its subscriptions.
+// admit rejects commands that require authentication first, or that a RESP2 subscriber may not use.
 func (c *client) admit(name, label string) error {
 	switch name {
 	case "AUTH", "HELLO", "QUIT", "RESET":
@@ -169,91 +165,105 @@ func (c *client) admit(name, label string) error {
 	return nil
 }
 
-// noReply is the answer of a command that has already written its answer.
-var noReply = any(status(""))
-
-// reply writes the answer to the present command.
-func (c *client) reply(a any) {
-	if c.replyMode == replyOn {
-		c.write(a)
+// observe records a finished command in the metrics.
+func (c *client) observe(label string, start time.Time, err error) {
+	if reply, ok := errors.AsType[errorReply](err); ok {
+		err = apierr.New(apierr.CodeInvalidRequest, string(reply))
 	}
+	c.conn.Observe(label, start, err)
 }
 
-func (c *client) write(a any) {
-	c.writeMu.Lock()
-	defer c.writeMu.Unlock()
-	c.out = appendReply(c.out, a, c.version)
+var errOutage = apierr.New(apierr.CodeUnavailable,
+	"The cluster did not respond to an earlier command on this connection, so this command was not executed. Retry it.")
+
+// callCluster sends the buffered replies and calls f, which waits for the cluster.
+//
+// Without a quorum, f fails only after several seconds. So that these timeouts do not add up, the
+// commands that have arrived by then fail immediately: none waits for more than one timeout.
+func (c *client) callCluster(f func() error) error {
+	if c.inOutage {
+		return errOutage
+	}
+	c.flush()
+	start := time.Now()
+	err := f()
+	if isTimeout(err) && time.Since(start) >= outageAfter {
+		_ = c.conn.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
+		for len(c.in.buffered()) < maxRequest && c.in.fill() == nil {
+		}
+		_ = c.conn.SetReadDeadline(time.Time{})
+		c.inOutage, c.outageEnd = true, c.in.consumed+int64(len(c.in.buffered()))
+	}
+	return err
 }
 
-// deliver sends the answer of a command by which the client got these holds. It takes back holds if the answer cannot have arrived.
-func (c *client) deliver(grants []*command.Acquire, a any) (err error) {
-	if len(grants) > 0 {
-		c.svc.Deliver(c.conn, grants[0], grantPolicy, func() error {
-			err = c.deliver(grants[1:], a)
-			return err
-		})
-		return err
-	}
+// isTimeout reports whether err is one that a cluster without a quorum causes.
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[*apierr.Error](err)
+	return ok && (e.Code == apierr.CodeUnavailable || e.Code == apierr.CodeUnknown)
+}
+
+// noReply is returned by a command that has written its replies itself.
+var noReply = any(suppressed{})
+
+type suppressed struct{}
+
+// reply buffers the reply to the current command. If the reply cannot be delivered, the grants are
+// revoked.
+func (c *client) reply(reply any, grants ...*command.Acquire) {
 	if c.replyMode != replyOn {
-		return nil
+		return
 	}
-	c.writeMu.Lock()
-	defer c.writeMu.Unlock()
-	c.out = appendReply(c.out, a, c.version)
-	return c.flushLocked()
+	c.unflushed = true
+	if c.write(reply, grants) >= maxBufferedReplies {
+		c.flush()
+	}
 }
 
-// flush sends the answers. If the client has sent more commands already, they go together, unless they are many.
-func (c *client) flush(more bool) error {
+// write appends to the output buffer and returns the buffer's length.
+func (c *client) write(reply any, grants []*command.Acquire) int {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
-	if len(c.out) == 0 || more && len(c.out) < maxTogether {
-		return nil
+	c.out = appendReply(c.out, reply, c.version)
+	for _, a := range grants {
+		c.grants = append(c.grants, service.Delivery{Grant: a, End: len(c.out)})
 	}
-	return c.flushLocked()
+	return len(c.out)
 }
 
-func (c *client) flushLocked() error {
-	_, err := c.conn.Write(c.out)
-	if c.out = c.out[:0]; cap(c.out) > 64<<10 {
+// flush sends the buffered replies. A failure is recorded in c.writeErr.
+func (c *client) flush() {
+	if c.unflushed {
+		c.unflushed = false
+		if err := c.send(); c.writeErr == nil {
+			c.writeErr = err
+		}
+	}
+}
+
+// send writes the output buffer to the connection.
+func (c *client) send() error {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	if len(c.out) == 0 {
+		return nil
+	}
+	err := c.svc.DeliverAll(c.conn, c.out, c.grants)
+	clear(c.grants)
+	c.out, c.grants = c.out[:0], c.grants[:0]
+	if cap(c.out) > 4*maxBufferedReplies {
 		c.out = nil
 	}
 	return err
 }
 
-// setProtocol changes the version of the protocol.
 func (c *client) setProtocol(version int) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	c.version = version
 }
 
-// toErrorReply turns an error into one of Redis.
-func toErrorReply(err error) errorReply {
-	if f := errorReply(""); errors.As(err, &f) {
-		return f
-	}
-	r := apierr.From(err)
-	switch r.Code {
-	case apierr.CodeUnauthorized:
-		return errorReply("NOAUTH Authentication required. " + r.Detail)
-	case apierr.CodeForbidden:
-		return errorReply("NOPERM " + r.Detail)
-	case apierr.CodeUnavailable: // Redis says the same while it starts, and libraries then try again
-		return errorReply("LOADING " + r.Detail)
-	}
-	return errorReply("ERR " + r.Detail)
-}
-
-// metricsError is the name of an error in the metrics.
-func metricsError(err error) error {
-	if f := errorReply(""); errors.As(err, &f) {
-		return apierr.New(apierr.CodeInvalidRequest, string(f))
-	}
-	return err
-}
-
-// owner is the owner of the client's locks in listings.
+// owner returns the name under which the client's leases are listed.
 func (c *client) owner() string {
 	owner := c.name
 	if owner == "" {
@@ -265,7 +275,5 @@ func (c *client) owner() string {
 	return strings.ToValidUTF8(owner[:min(len(owner), maxOwner)], "")
 }
 
-// successor is owner for a client that takes a lock from its holder. It differs from the owners of all others in the queue.
-func (c *client) successor() string {
-	return cmp.Or(c.owner(), "client") + " at " + c.conn.RemoteAddr().String()
-}
+// identity returns the client's authenticated identity, which decides whose leases are its own.
+func (c *client) identity() string { return c.svc.IdentityOf(c.conn.Caller()) }

@@ -27,7 +27,6 @@ func (c *client) login(user, password string) error {
 		c.certCaller, c.loggedIn = c.conn.Caller(), true
 	}
 	c.conn.SetCaller(who)
-	c.own = own{}
 	if c.user = user; user == "default" {
 		c.user = ""
 	}
@@ -37,16 +36,13 @@ func (c *client) login(user, password string) error {
 // reset implements RESET, which returns the connection to its initial state.
 func reset(t *tx, _ []string) (any, error) {
 	c := t.c
-	for t := range c.topics {
-		c.unsubscribe(t)
-	}
+	c.unsubscribeAll()
 	c.name, c.user = "", ""
-	c.transaction, c.replyMode = transaction{}, replyOn
+	c.multi, c.replyMode = multiState{}, replyOn
 	if c.loggedIn {
 		c.conn.SetCaller(c.certCaller)
 		c.loggedIn = false
 	}
-	c.own = own{}
 	c.setProtocol(2)
 	return status("RESET"), nil
 }

@@ -1,14 +1,25 @@
-// Package redis lets programs that lock with Redis keep their library and change the address only. It speaks the protocol of Redis (RESP2 and
-// RESP3) and shows each lock as a key: a client takes it with SET key value NX PX, and gives it back with a script that compares the value.
+// Package redis serves the Redis protocol (RESP2 and RESP3), so that an application can keep its
+// Redis lock library and change only the address. Each lock appears as a key, and the key's value
+// is stored in the metadata of the lease.
 //
-// A command (commands.go) reads and changes keys through a tx (keys.go, change.go), which refuses what the server would refuse. Then the changes
-// are made (commit.go), on the condition that the keys still have the holders that were read. If they do not, the command runs again. Scripts
-// (script.go) and transactions (transaction.go) are several commands in one tx. Redisson's locks are hashes (hash.go). Clients that wait for a
-// message get one when a hold ends (pubsub.go, wake.go).
+// A connection (client.go) executes its commands in order, on one of two paths:
 //
-// Nearly all requests are SET key value NX PX, or a script that deletes or prolongs a key if it has a certain value. quick.go answers these
-// with less work, and the same result.
+//   - The fast path handles the three operations that make up nearly all lock traffic: set a key if
+//     it is absent, and delete or renew it if it has a given value. They arrive as plain commands
+//     (fastpath.go) or as recognised scripts (script_patterns.go). Each becomes one lock table
+//     command and needs no read, so pipelined commands share log entries (window.go).
+//   - The general path handles everything else (commands.go). A command, a Lua script (script.go) or
+//     a MULTI block (multi.go) runs as an optimistic transaction. It reads keys and buffers its
+//     writes (tx.go, tx_write.go), and commits only if the keys that it read are unchanged
+//     (tx_commit.go). Otherwise it runs again.
 //
-// Everybody who may look at a key can read its value, as in Redis, so a value proves nothing to the server. The token of the client shows
-// who holds a key. The keys of locks that clients of other protocols hold are there and have an expiry, and nobody can change them here.
+// Both paths return the same replies.
+//
+// Redisson's locks are hashes (hash.go). Clients that wait for a message are notified when a lease
+// ends (pubsub.go, signals.go). Clients that poll are given a fair share of a lock that has a queue
+// (pollers.go).
+//
+// As in Redis, every client that may read a key can read its value, so a value proves nothing to
+// the server: the client's access token determines whose lease it is. A lock that is held through
+// another protocol appears as a key with a TTL, and cannot be changed here.
 package redis

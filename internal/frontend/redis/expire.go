@@ -11,14 +11,14 @@ import (
 const forever = 100 * 365 * 24 * time.Hour
 
 // ttlReply returns the reply to TTL or PTTL, rounded as in Redis.
-func ttlReply(v value, unit time.Duration) int64 {
+func ttlReply(k *key, unit time.Duration) int64 {
 	switch {
-	case !v.exists:
+	case !k.now.exists:
 		return -2
-	case v.ttl == 0:
+	case k.ttl() == 0:
 		return -1
 	}
-	return int64((v.ttl + unit/2) / unit)
+	return int64((k.ttl() + unit/2) / unit)
 }
 
 // parseTTL parses the TTL argument of a command that sets a key. unit is EX, PX, EXAT or PXAT.
@@ -72,7 +72,7 @@ func expire(command, unit string) func(t *tx, args []string) (any, error) {
 			return int64(0), err
 		}
 		if len(args) > 2 {
-			if does, err := expireApplies(strings.ToUpper(args[2]), k.now.ttl, ttl); err != nil || !does {
+			if does, err := expireApplies(strings.ToUpper(args[2]), k.ttl(), ttl); err != nil || !does {
 				return int64(0), err
 			}
 		}
@@ -103,7 +103,7 @@ func expireApplies(condition string, old, ttl time.Duration) (bool, error) {
 
 func persist(t *tx, args []string) (any, error) {
 	k, err := t.key(args[0])
-	if err != nil || !k.now.exists || k.now.ttl == 0 {
+	if err != nil || !k.now.exists || k.ttl() == 0 {
 		return int64(0), err
 	}
 	v := k.now

@@ -1,99 +1,140 @@
 package redis
 
 import (
-	"strings"
+	"bytes"
 	"time"
 )
 
-// quickWords is how many words a command can have that quick answers.
-const quickWords = 8
-
-// cutWords takes the first command from b, and returns the number of its words and its length. n is 0 if the command has not arrived as a
-// whole, or is unusual.
-func cutWords(b []byte, args *[quickWords][]byte) (n, size int) {
-	n, at := cutCount(b, 0, '*')
-	if n <= 0 || n > quickWords {
-		return 0, 0
-	}
-	for i := range n {
-		length, from := cutCount(b, at, '$')
-		end := from + length
-		if length < 0 || end+2 > len(b) || b[end] != '\r' || b[end+1] != '\n' {
-			return 0, 0
-		}
-		args[i], at = b[from:end], end+2
-	}
-	return n, at
+// lockOp is a command or script that one lock table command can execute. What it does depends only
+// on the state of one key.
+type lockOp struct {
+	label      string // the command's name in the metrics
+	key, value []byte
+	acquireTTL time.Duration // if positive, an absent key is set
+	renewTTL   time.Duration // if positive, a matching key is renewed
+	release    bool          // a matching key is deleted
+	replies    *repliesByState
 }
 
-// cutCount reads a line such as $12; -1: this is no such line.
-func cutCount(b []byte, at int, kind byte) (n, next int) {
-	if at >= len(b) || b[at] != kind {
-		return -1, at
+// keyState says how a key compares with the value in a command.
+type keyState int
+
+const (
+	absent keyState = iota
+	different
+	matching
+)
+
+// repliesByState holds the reply for each state in which a command finds its key.
+type repliesByState [3]any
+
+var (
+	setNXReplies    = repliesByState{absent: status("OK")}
+	setIfEqReplies  = repliesByState{matching: status("OK")}
+	deleteIfReplies = repliesByState{absent: int64(0), different: int64(0), matching: int64(1)}
+)
+
+// conditional reports whether the operation acts on a key with a matching value.
+func (op *lockOp) conditional() bool { return op.release || op.renewTTL > 0 }
+
+// parseLockOp returns the operation that a command stands for. If ok is false, the command needs
+// the general path, which also reports all errors in arguments.
+func (f *Frontend) parseLockOp(args [][]byte) (op lockOp, ok bool) {
+	switch name := args[0]; {
+	case equalFold(name, "SET"):
+		op, ok = parseSet(args[1:])
+	case equalFold(name, "EVALSHA"):
+		op, ok = f.parseEval("evalsha", args[1:])
+	case equalFold(name, "EVAL"):
+		op, ok = f.parseEval("eval", args[1:])
+	case equalFold(name, "DELEX") && len(args) == 4 && equalFold(args[2], "IFEQ"):
+		op, ok = lockOp{label: "delex", key: args[1], value: args[3], release: true, replies: &deleteIfReplies}, true
+	case equalFold(name, "DELIFEQ") && len(args) == 3:
+		op, ok = lockOp{label: "delifeq", key: args[1], value: args[2], release: true, replies: &deleteIfReplies}, true
 	}
-	for i := at + 1; i < len(b) && i < at+7; i++ {
-		switch {
-		case b[i] == '\r' && i > at+1 && i+1 < len(b) && b[i+1] == '\n':
-			return n, i + 2
-		case b[i] < '0' || b[i] > '9':
-			return -1, at
-		}
-		n = 10*n + int(b[i]-'0')
-	}
-	return -1, at
+	return op, ok && isPlainLockName(op.key) && !hasPrefix(op.value, foreignValuePrefix)
 }
 
-// isWord compares with a word in capitals.
-func isWord(b []byte, word string) bool {
+// parseSet accepts SET with a TTL and either NX, or IFEQ with the value that is being set.
+func parseSet(args [][]byte) (op lockOp, ok bool) {
+	if len(args) < 5 {
+		return op, false
+	}
+	op = lockOp{label: "set", key: args[0], value: args[1]}
+	condition, expiry := args[2:len(args)-2], args[len(args)-2:]
+	if unitOf(args[2]) != "" {
+		expiry, condition = args[2:4], args[4:]
+	}
+	ttl := fastTTL(unitOf(expiry[0]), expiry[1])
+	switch {
+	case len(condition) == 1 && equalFold(condition[0], "NX"):
+		op.acquireTTL, op.replies = ttl, &setNXReplies
+	case len(condition) == 2 && equalFold(condition[0], "IFEQ") && bytes.Equal(condition[1], op.value):
+		op.renewTTL, op.replies = ttl, &setIfEqReplies
+	}
+	return op, ttl > 0 && op.replies != nil
+}
+
+// parseEval accepts a recognised script with one key and all the arguments that it refers to.
+func (f *Frontend) parseEval(label string, args [][]byte) (op lockOp, ok bool) {
+	if len(args) < 4 || string(args[1]) != "1" {
+		return op, false
+	}
+	p, argv := f.scripts.cached(args[0], label == "evalsha"), args[3:]
+	if p == nil || p.known == nil || len(argv) < p.known.numArgs {
+		return op, false
+	}
+	s := p.known
+	op = lockOp{label: label, key: args[2], value: argv[0], release: s.release, replies: &s.replies}
+	op.acquireTTL, op.renewTTL = s.acquire.from(argv), s.renew.from(argv)
+	return op, (op.acquireTTL > 0) == s.acquire.isSet() && (op.renewTTL > 0) == s.renew.isSet()
+}
+
+// unitOf returns the expiry option of SET that arg spells, or "".
+func unitOf(arg []byte) string {
+	for _, unit := range [...]string{"PX", "EX", "PXAT", "EXAT"} {
+		if equalFold(arg, unit) {
+			return unit
+		}
+	}
+	return ""
+}
+
+// fastTTL returns a TTL in whole milliseconds, or 0 if it is invalid, over or persistent.
+func fastTTL(unit string, arg []byte) time.Duration {
+	if unit == "" {
+		return 0
+	}
+	ttl, err := parseTTL("set", unit, string(arg))
+	if err != nil || ttl <= time.Millisecond || ttl > forever {
+		return 0
+	}
+	return ttl.Truncate(time.Millisecond)
+}
+
+// equalFold reports whether b equals word, which consists of upper-case ASCII letters, in any case.
+func equalFold(b []byte, word string) bool {
 	if len(b) != len(word) {
 		return false
 	}
 	for i, x := range b {
-		if x != word[i] && x != word[i]|0x20 {
+		if x&^0x20 != word[i] {
 			return false
 		}
 	}
 	return true
 }
 
-// digits reads a number of up to ten digits; -1: this is no such number.
-func digits(b []byte) int64 {
-	if len(b) == 0 || len(b) > 10 || b[0] == '0' {
-		return -1
-	}
-	var n int64
-	for _, x := range b {
-		if x < '0' || x > '9' {
-			return -1
-		}
-		n = 10*n + int64(x-'0')
-	}
-	return n
+func hasPrefix(b []byte, prefix string) bool {
+	return len(b) >= len(prefix) && string(b[:len(prefix)]) == prefix
 }
 
-// nanoseconds reads a lifetime in a unit of that length; 0: it is invalid or unusual.
-func nanoseconds(b []byte, each time.Duration) int64 {
-	n := digits(b)
-	if n < 0 || n > 1<<30 && each > time.Millisecond {
-		return 0
-	}
-	return n * int64(each)
-}
-
-// isPlain reports whether a text can stand everywhere as it is.
-func isPlain(b []byte) bool {
-	if len(b) == 0 || b[0] == '"' || b[0] == ' ' || b[len(b)-1] == ' ' {
-		return false
-	}
-	for _, x := range b {
+// isPlainLockName reports whether a key is printable ASCII and names a lock.
+func isPlainLockName(key []byte) bool {
+	for _, x := range key {
 		if x < ' ' || x > '~' {
 			return false
 		}
 	}
-	return true
-}
-
-// isPlainName reports whether a key is a lock whose name can be taken as it is.
-func isPlainName(b []byte) bool {
-	return isPlain(b) && !(b[0] == latchPrefix[0] && strings.HasPrefix(string(b), latchPrefix)) && !(b[0] == signalPrefix[0] && strings.HasPrefix(string(b), signalPrefix))
+	return !hasPrefix(key, latchPrefix) && !hasPrefix(key, signalPrefix) && !hasPrefix(key, tokenKeyPrefix)
 }

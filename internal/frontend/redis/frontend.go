@@ -9,9 +9,11 @@ import (
 
 // Frontend holds the state that all Redis connections of one node share.
 type Frontend struct {
-	scripts scripts
-	auxKeys auxKeys
-	asking  asking
+	scripts      scripts
+	auxKeys      auxKeys
+	pollers      pollers
+	reservations reservations
+	retries      retryQueue
 
 	mu       sync.Mutex // guards the fields below
 	watches  map[string]map[*watch]struct{}

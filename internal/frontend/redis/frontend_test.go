@@ -1,333 +1,200 @@
 package redis
 
 import (
-	"bufio"
-	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"runtime"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// fixture is a server with one client of this door.
-type fixture struct {
-	t      *testing.T
-	node   *node.Node
-	svc    *service.Service
-	conn   *service.Conn
-	client net.Conn
-	in     *bufio.Reader
-
-	before func(lock string) // is called before the server acquires a lock
-}
-
-func newFixture(t *testing.T) *fixture {
-	t.Helper()
-	n, err := node.Open(t.Context(), node.Config{})
+// A client with a certificate has no password that it could send again after RESET.
+func TestResetKeepsCertificateIdentity(t *testing.T) {
+	s := newServer(t)
+	s.svc.SetAPIKey("secret")
+	caller, err := s.svc.Identify("secret")
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &fixture{t: t, node: n}
-	h.svc = service.New(meddler{n, h}, func() {})
-	ours, theirs := net.Pipe()
-	h.conn, h.client, h.in = service.NewConn(ours), theirs, bufio.NewReader(theirs)
-	t.Cleanup(func() { _ = errors.Join(theirs.Close(), ours.Close(), n.Close()) })
-	return h
-}
-
-// meddler is the node, with something that happens in between.
-type meddler struct {
-	*node.Node
-	fixture *fixture
-}
-
-func (m meddler) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
-	if l, ok := a.(*command.Acquire); ok && m.fixture.before != nil {
-		m.fixture.before(l.GetName())
-	}
-	return m.Node.Acquire(ctx, a, p)
-}
-
-func (h *fixture) open() { go New().Serve(h.svc, h.conn) }
-
-// do sends a command and returns the answer.
-func (h *fixture) do(args ...string) string {
-	h.t.Helper()
-	b := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, w := range args {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(w), w)
-	}
-	if _, err := h.client.Write(b); err != nil {
-		h.t.Fatal(err)
-	}
-	return h.reply()
-}
-
-func (h *fixture) reply() string {
-	h.t.Helper()
-	line, err := h.in.ReadString('\n')
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	n, _ := strconv.Atoi(line[1:])
-	switch {
-	case line[0] == '$' && n >= 0:
-		text := make([]byte, n+2)
-		if _, err := io.ReadFull(h.in, text); err != nil {
-			h.t.Fatal(err)
-		}
-		return string(text[:n])
-	case line[0] == '*':
-		parts := make([]string, max(0, n))
-		for i := range parts {
-			parts[i] = h.reply()
-		}
-		return "[" + strings.Join(parts, " ") + "]"
-	}
-	return line
-}
-
-func (h *fixture) expect(want string, args ...string) {
-	h.t.Helper()
-	if got := h.do(args...); !strings.HasPrefix(got, want) {
-		h.t.Errorf("%.60q: got %.200s, want %s", args, got, want)
-	}
-}
-
-// TestResetKeepsTheCertificate: a client that has one needs no password, and so cannot send one after RESET.
-func TestResetKeepsTheCertificate(t *testing.T) {
-	h := newFixture(t)
-	h.svc.SetAPIKey("secret")
-	who, err := h.svc.Identify("secret")
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.conn.SetCaller(who) // as the port does for a certificate
-	h.open()
+	c := s.connectWith(caller) // as the listener does for a certificate
 	for range 2 {
-		h.expect("+PONG", "PING")
-		h.expect("+OK", "AUTH", "secret")
-		h.expect("+RESET", "RESET")
+		c.expect("+PONG", "PING")
+		c.expect("+OK", "AUTH", "secret")
+		c.expect("+RESET", "RESET")
 	}
-	h.expect("+PONG", "PING")
+	c.expect("+PONG", "PING")
 }
 
-// TestStatusIsOneLine: a script can answer with a text that somebody else has chosen.
-func TestStatusIsOneLine(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.expect("+a  +b", "EVAL", "return redis.status_reply(ARGV[1])", "0", "a\r\n+b")
+func TestStatusReplyCannotInjectReplies(t *testing.T) {
+	newServer(t).connect().expect("+a  +b", "EVAL", "return redis.status_reply(ARGV[1])", "0", "a\r\n+b")
 }
 
-// TestNotesAreShort: these keys are in memory beside the locks, whose texts have a limit.
-func TestNotesAreShort(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.expect("+OK", "SET", latchPrefix+"{a}:1", "1", "PX", "1000")
-	h.expect("-ERR", "SET", latchPrefix+"{a}:2", strings.Repeat("x", 100_000), "PX", "1000")
-	h.expect("-ERR", "SET", latchPrefix+strings.Repeat("x", 100_000), "1", "PX", "1000")
+// phpredis returns false for an error that starts with ERR, and throws for other codes. Libraries
+// that probe for a newer command rely on ERR.
+func TestDataCommandsFailWithTheirOwnErrorCode(t *testing.T) {
+	c := newServer(t).connect()
+	for _, command := range []string{"INCR a", "INCRBY a 1", "DECRBY a 1", "ZADD a 1 x", "HMSET a f 1", "LPUSH a x", "RPUSH a x", "LLEN a", "SADD a x", "BLPOP a 1", "HINCRBY a f 5"} {
+		c.expect("-UNSUPPORTED ", strings.Fields(command)...)
+	}
+	c.expect("-UNSUPPORTED ", "EVAL", "return redis.call('incr', KEYS[1])", "1", "a")
+	for _, command := range []string{"SPUBLISH a x", "PUBSUB SHARDNUMSUB", "WAITAOF 0 0 0", "SENTINEL masters", "LOLWUT"} {
+		c.expect("-ERR unknown command", strings.Fields(command)...)
+	}
 }
 
-// TestLongTransaction: what a transaction takes grows with its length, and not with the square of it.
-func TestLongTransaction(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.expect("+OK", "MULTI")
+func TestAuxKeySizeIsLimited(t *testing.T) {
+	c := newServer(t).connect()
+	c.expect("+OK", "SET", latchPrefix+"{a}:1", "1", "PX", "1000")
+	c.expect("-ERR", "SET", latchPrefix+"{a}:2", strings.Repeat("x", 100_000), "PX", "1000")
+	c.expect("-ERR", "SET", latchPrefix+strings.Repeat("x", 100_000), "1", "PX", "1000")
+}
+
+func TestAuxKeysExpireAndAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var keys auxKeys
+		keys.write("a", value{exists: true, text: "1", ttl: 20 * time.Second})
+		keys.write("b", value{exists: true, text: "2", ttl: time.Hour})
+		time.Sleep(19 * time.Second)
+		if got, want := keys.read("a"), (value{exists: true, text: "1", ttl: time.Second}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		time.Sleep(time.Second)
+		keys.write("b", value{})
+		if expired, deleted := keys.read("a"), keys.read("b"); expired.exists || deleted.exists {
+			t.Errorf("got %+v after expiry and %+v after deletion, want neither to exist", expired, deleted)
+		}
+		for i := range 3 * maxAuxKeys {
+			keys.write(strconv.Itoa(i), value{exists: true, ttl: time.Hour})
+		}
+		if len(keys.byName) > maxAuxKeys {
+			t.Errorf("got %d keys, want at most %d", len(keys.byName), maxAuxKeys)
+		}
+	})
+}
+
+func TestMetadataRoundTrip(t *testing.T) {
+	for _, text := range []string{"", "plain", "ADDED:2026-12-18T10:00:00@host", "\x00\xff", `"quoted"`, " blanks ", "two\nlines", "ü🔒", `back\slash`} {
+		for _, v := range []value{{text: text}, {text: text, hash: true}} {
+			if got, ok := parseMetadata(v.metadata()); !ok || got != v {
+				t.Errorf("got %+v, want %+v", got, v)
+			}
+		}
+		if _, got := nameAndMetadata([]byte("a"), []byte(text)); got != (value{text: text}).metadata() {
+			t.Errorf("fast path: got %q, want %q", got, value{text: text}.metadata())
+		}
+	}
+	if _, ok := parseMetadata("something else"); ok {
+		t.Error("another protocol's metadata was accepted as a Redis value")
+	}
+}
+
+func TestMultiMemoryIsLinear(t *testing.T) {
+	c := newServer(t).connect()
+	c.expect("+OK", "MULTI")
 	const n = 1000
 	for i := range n {
-		h.expect("+QUEUED", "GET", "k"+strconv.Itoa(i))
+		c.expect("+QUEUED", "GET", "k"+strconv.Itoa(i))
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	h.expect("[", "EXEC")
+	c.expect("[", "EXEC")
 	runtime.ReadMemStats(&after)
 	if mb := (after.TotalAlloc - before.TotalAlloc) >> 20; mb > 30 {
-		t.Errorf("%d commands took %d MB", n, mb)
+		t.Errorf("%d commands allocated %d MB, want at most 30", n, mb)
 	}
 }
 
-// dumb is an audit that cannot write.
-type dumb struct{}
-
-func (dumb) Ready() error                                           { return errors.New("the disk is full") }
-func (dumb) Write(service.Client, *service.AuditEvent, error) error { return nil }
-
-// TestRefusedTransactionLeavesNothing: if the last step is refused, the client is told that nothing was changed.
-func TestRefusedTransactionLeavesNothing(t *testing.T) {
-	h := newFixture(t)
-	h.svc.SetAudit(dumb{})
-	h.hold("theirs", locktable.Verified("web", "bob"))
-	h.open()
-	h.expect("+OK", "MULTI")
-	h.expect("+QUEUED", "SET", "mine", "1", "NX", "PX", "60000")
-	h.expect("+QUEUED", "DEL", "theirs")
-	h.expect("-LOADING", "EXEC")
-	h.expect(":1", "EXISTS", "mine", "theirs")
-	// What the client had before stays its own.
-	h.hold("old", "")
-	h.expect("+OK", "MULTI")
-	h.expect("+QUEUED", "SET", "old", "1", "XX", "PX", "60000")
-	h.expect("+QUEUED", "DEL", "theirs")
-	h.expect("-LOADING", "EXEC")
-	h.expect(":1", "EXISTS", "old")
+func TestScriptSizeLimit(t *testing.T) {
+	c := newServer(t).connect()
+	largest := "return 1 --" + strings.Repeat("x", 64<<10-len("return 1 --"))
+	c.expect(":1", "EVAL", largest, "0")
+	c.expect("-ERR script has 65537 bytes", "EVAL", largest+"x", "0")
+	c.expect("-ERR script has 65537 bytes", "SCRIPT", "LOAD", largest+"x")
 }
 
-// hold has somebody take a lock as a client of Redis.
-func (h *fixture) hold(lock, owner string) {
-	h.t.Helper()
-	a := &command.Acquire{Name: lock, Key: service.NewKey(), Ttl: int64(time.Minute), Owner: owner, Metadata: stringPrefix + "x"}
-	if out, err := h.node.Acquire(h.t.Context(), a, node.Policy{}); err != nil || out.Code != locktable.Granted {
-		h.t.Fatal(out, err)
-	}
-}
-
-// TestBusyKeyIsNotSet: the client is told that the keys before this one are set.
-func TestBusyKeyIsNotSet(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.hold("a", "")
-	h.hold("b", "")
-	h.before = func(lock string) {
-		if lock == "b" { // it falls free at the last moment
-			b := &command.Break{Name: "b", UpToToken: 1 << 60, Reason: "test"}
-			if out, err := h.node.Propose(t.Context(), command.FromBreak(b)); err != nil || out.Code != locktable.Released {
-				t.Error(out, err)
-			}
-		}
-	}
-	h.expect("-BUSY", "MSET", "a", "1", "b", "2")
-	h.expect("1", "GET", "a")
-	h.expect("$-1", "GET", "b")
-}
-
-// TestHashBelowZero says what is wrong.
-func TestHashBelowZero(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.expect("-"+string(errCount), "HINCRBY", "free", "me", "-1")
-}
-
-// TestLongScript: compiling takes time that grows with the square of the length.
-func TestLongScript(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.expect("-ERR", "EVAL", "return 1 --"+strings.Repeat("x", 100_000), "0")
-	h.expect("-ERR", "SCRIPT", "LOAD", "return 1 --"+strings.Repeat("x", 100_000))
-}
-
-// TestManyKeys: they are read a page at a time.
+// More keys than fit a page of a listing, or a Txn.
 func TestManyKeys(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	for i := range 2*maxPage + 1 {
-		h.hold(fmt.Sprint("k", i), "")
+	s := newServer(t)
+	c, del := s.connect(), []string{"DEL"}
+	const n = locktable.MaxTxnLocks + 1
+	for i := range n {
+		del = append(del, fmt.Sprint("k", i))
+		s.hold(del[i+1], "")
 	}
-	h.expect(fmt.Sprintf(":%d", 2*maxPage+1), "DBSIZE")
-	if got := len(strings.Fields(h.do("KEYS", "*"))); got != 2*maxPage+1 {
-		t.Errorf("%d keys", got)
+	c.expect(fmt.Sprint(":", n), "DBSIZE")
+	if got := len(strings.Fields(c.do("KEYS", "*"))); got != n {
+		t.Errorf("KEYS returned %d keys, want %d", got, n)
 	}
+	c.expect(fmt.Sprint(":", n), del...)
+	c.expect(":0", "DBSIZE")
 }
 
-// limit lets the client in with a token that may break locks, and take and await as many as most.
-func (h *fixture) limit(most uint32) {
-	h.t.Helper()
-	k := auth.HashKey("secret")
-	a := &command.AccessToken{Name: "web", Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: []string{"lock:*", "look:*", "break:*"}, MaxLocks: most}
-	if out, err := h.node.Propose(h.t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})); err != nil || out.Code != locktable.Done {
-		h.t.Fatal(out, err)
-	}
-	h.open()
-	h.expect("+OK", "AUTH", "secret")
+// Nobody holds the key, but a multi-lock request waits for it together with another lock.
+func TestFreeKeyWithWaitingMultiLock(t *testing.T) {
+	atEachLevel(t, func(_ *testing.T, s *testServer) {
+		s.hold("other", "")
+		both := &command.Acquire{Key: service.NewKey(), Ttl: int64(time.Minute), Wait: int64(time.Minute), Set: []*command.SetMember{{Name: "free"}, {Name: "other"}}}
+		s.apply(command.FromAcquire(both), locktable.Waiting)
+		c := s.connect()
+		c.expect("-"+string(errUnavailableKey), setNXCommand("free", "1")...)
+		c.expect("-"+string(errUnavailableKey), "SET", "free", "1")
+	})
 }
 
-const shareUsed = "-ERR Your token holds and waits for as many"
-
-// TestRefusedReplacement: the client is told why it cannot have a key that somebody holds, and nothing was changed.
-func TestRefusedReplacement(t *testing.T) {
-	h := newFixture(t)
-	h.hold("job", "")
-	h.limit(1)
-	h.expect("+OK", "SET", "mine", "a", "EX", "60")
-	h.expect(shareUsed, "SET", "free", "b", "EX", "60")
-	h.expect(shareUsed, "SET", "job", "b", "EX", "60")
-	h.expect("+OK", "MULTI")
-	h.expect("+QUEUED", "EXPIRE", "mine", "600")
-	h.expect("+QUEUED", "SET", "job", "b", "EX", "60")
-	h.expect(shareUsed, "EXEC")
-	h.expect("[x :1]", "EVAL", "return {redis.call('get', 'job'), redis.call('ttl', 'mine') <= 60}", "0")
+func TestListingsSeeUncommittedWrites(t *testing.T) {
+	c := newServer(t).connect()
+	c.expect("+OK", "SET", "old", "1")
+	c.expectMulti("[+OK +OK [new] :1 [new] [0 [new]] :1 +OK [] :0 +OK]",
+		"SET new 1", "SET "+latchPrefix+"{a} 1", "KEYS n*", "DEL old", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHALL", "KEYS *", "DBSIZE", "SET last 1")
+	c.expect("[last]", "KEYS", "*")
+	c.expect("[[new last] :0]", "EVAL", `redis.call('set', 'new', 1) local all = redis.call('keys', '*') redis.call('flushdb') return {all, redis.call('dbsize')}`, "0")
+	c.expect(":0", "DBSIZE")
 }
 
-// TestPartlyRefusedReplacement: holders that have made way cannot be called back, so the client is told of them.
-func TestPartlyRefusedReplacement(t *testing.T) {
-	h := newFixture(t)
-	h.hold("a", "")
-	h.hold("b", "")
-	h.limit(1)
-	h.expect(shareUsed+" locks and tasks as it may; release some. So the key 'b' was not set, but some of the others were.", "MSET", "a", "1", "b", "2")
-	h.expect("[1 x]", "MGET", "a", "b")
+// Returning the previous holder's fencing token would let that holder's late writes through.
+func TestFencingTokenOfKeySetInSameTransaction(t *testing.T) {
+	atEachLevel(t, func(_ *testing.T, s *testServer) {
+		s.hold("job", "")
+		c := s.connect()
+		c.expect(":1", "LOCK.TOKEN", "job", "x")
+		c.expectMulti("[:1 +OK :2 +OK :3 +OK $-1 :1]",
+			"LOCK.TOKEN job x", "SET free 1", "LOCK.TOKEN free 1", "SET job 1", "LOCK.TOKEN job 1", "SET brief 1", "LOCK.TOKEN brief 1", "DEL brief")
+		c.expect(":3", "LOCK.TOKEN", "job", "1")
+		const set = "redis.call('set', 'job', 2) local token = redis.call('lock.token', 'job', 2) "
+		for _, use := range []string{"token + 1", "tostring(token)"} {
+			c.expect("-ERR script:1: "+errPendingToken, "EVAL", set+"return "+use, "0")
+		}
+		c.expect("1", "GET", "job")
+		c.expect("[:4]", "EVAL", set+"return {token}", "0")
+	})
 }
 
-// TestFreeKeyInDemand: nobody holds the key, but somebody waits for it and another one together.
-func TestFreeKeyInDemand(t *testing.T) {
-	h := newFixture(t)
-	h.hold("other", "")
-	h.open()
-	both := &command.Acquire{Key: service.NewKey(), Ttl: int64(time.Minute), Wait: int64(time.Minute), Set: []*command.SetMember{{Name: "free"}, {Name: "other"}}}
-	if out, err := h.node.Propose(t.Context(), command.FromAcquire(both)); err != nil || out.Code != locktable.Waiting {
-		t.Fatal(out, err)
-	}
-	h.expect("-"+string(errInDemand), "SET", "free", "1", "NX", "PX", "60000")
-	h.expect("-"+string(errInDemand), "SET", "free", "1")
-}
-
-// TestListingsSeeEarlierCommands of their own transaction or script.
-func TestListingsSeeEarlierCommands(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	h.expect("+OK", "SET", "old", "1")
-	h.expect("+OK", "MULTI")
-	for _, command := range []string{"SET new 1", "SET " + latchPrefix + "{a} 1", "KEYS n*", "DEL old", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHALL", "KEYS *", "DBSIZE", "SET last 1"} {
-		h.expect("+QUEUED", strings.Fields(command)...)
-	}
-	h.expect("[+OK +OK [new] :1 [new] [0 [new]] :1 +OK [] :0 +OK]", "EXEC")
-	h.expect("[last]", "KEYS", "*")
-	h.expect("[[new last] :0]", "EVAL", `redis.call('set', 'new', 1) local all = redis.call('keys', '*') redis.call('flushdb') return {all, redis.call('dbsize')}`, "0")
-	h.expect(":0", "DBSIZE")
-}
-
-// TestTokenOfTheSameTransaction: a token of the holder before would let a late writer pass.
-func TestTokenOfTheSameTransaction(t *testing.T) {
-	h := newFixture(t)
-	h.hold("job", "")
-	h.open()
-	h.expect(":1", "LOCK.TOKEN", "job", "x")
-	h.expect("+OK", "MULTI")
-	for _, command := range []string{"LOCK.TOKEN job x", "SET free 1", "LOCK.TOKEN free 1", "SET job 1", "LOCK.TOKEN job 1", "SET brief 1", "LOCK.TOKEN brief 1", "DEL brief"} {
-		h.expect("+QUEUED", strings.Fields(command)...)
-	}
-	h.expect("[:1 +OK :2 +OK :3 +OK $-1 :1]", "EXEC")
-	h.expect(":3", "LOCK.TOKEN", "job", "1")
-	h.expect("-"+string(errNoToken), "EVAL", "redis.call('set', 'job', 2) return redis.call('lock.token', 'job', 2)", "0")
-	h.expect("1", "GET", "job")
-}
-
-// TestRefusedCommandOfAScript: a script may go on after a refusal, and the refused command changes nothing.
-func TestRefusedCommandOfAScript(t *testing.T) {
-	h := newFixture(t)
-	h.open()
-	long := strings.Repeat("x", 100_000)
-	h.expect("[1 $-1]", "EVAL", "redis.call('set', 'a', 1) redis.pcall('mset', 'a', 2, 'b', 2, 'c', ARGV[1]) return redis.call('mget', 'a', 'b')", "0", long)
-	h.expect("[1 $-1]", "MGET", "a", "b")
+func TestRedissonFencedLockReturnsFencingToken(t *testing.T) {
+	const lock = `
+		if redis.call('exists', KEYS[1]) == 1 and redis.call('hexists', KEYS[1], ARGV[1]) == 0 then return 'held' end
+		local token = redis.call('incr', KEYS[2])
+		redis.call('hincrby', KEYS[1], ARGV[1], 1)
+		redis.call('pexpire', KEYS[1], 60000)
+		return {-1, token}`
+	atEachLevel(t, func(_ *testing.T, s *testServer) {
+		s.hold("unrelated", "")
+		c, counter := s.connect(), tokenKeyPrefix+"{a}"
+		c.expect("$-1", "GET", counter)
+		c.expect("[:-1 :2]", "EVAL", lock, "2", "a", counter, "me")
+		c.expect("[:-1 :2]", "EVAL", lock, "2", "a", counter, "me") // reentrant
+		c.expect("held", "EVAL", lock, "2", "a", counter, "you")
+		c.expect("2", "GET", counter)
+		c.expect(":1", "DEL", "a", counter)
+		c.expect("2", "GET", counter)
+		c.expect("[:-1 :3]", "EVAL", lock, "2", "a", counter, "you")
+		c.expect("[:-1 :4]", "EVAL", lock, "2", "{b}:c", tokenKeyPrefix+"{b}:c", "me")
+		c.expect("[:-1 :5]", "EVAL", lock, "2", "{d}", tokenKeyPrefix+"{d}", "me")
+		c.expect("5", "GET", tokenKeyPrefix+"{d}")
+	})
 }

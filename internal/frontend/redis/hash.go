@@ -43,10 +43,10 @@ func hincrby(t *tx, args []string) (any, error) {
 		return nil, errOneField
 	}
 	v.count += int(n)
-	touched := k.touched
+	renewed := k.renewed
 	err = t.put(args[0], k, v)
-	k.touched = touched // HINCRBY does not reset the TTL
+	k.renewed = renewed // HINCRBY does not reset the TTL
 	return int64(v.count), err
 }
 
-var errOneField = errorReply("ERR this server keeps only hashes with one field, as Redisson's RLock has")
+var errOneField = errorReply("UNSUPPORTED a hash can have only one field, as in Redisson's RLock")

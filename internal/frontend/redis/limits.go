@@ -2,35 +2,84 @@ package redis
 
 import "time"
 
+// Limits of the protocol.
 const (
-	maxRequest          = 256 << 10 // bytes of a command, where a word counts argOverhead more
-	argOverhead         = 16
-	protoMaxArgs        = 1 << 20   // of a command that is refused, and
-	protoMaxBulk        = 512 << 20 // of a word in it; longer ones end the connection, as in Redis
-	maxKeys             = 256       // that one command changes
-	maxOwner            = 128       // bytes of a client's name that listings show
-	maxScripts          = 1000      // that the server remembers
-	maxScript           = 16 << 10  // bytes of one; the time to compile it grows with their square
-	maxInstructions     = 1_000_000 // of one run of a script
-	maxString           = 64 << 10  // bytes of a text that a script makes
-	bytesPerInstruction = 64        // that a script makes count as one instruction: so all of them together have a bound, too
-	maxRuns             = 20        // of a command whose keys change while it runs
-	maxAtOnce           = 500       // keys that are changed at the same time
-	maxQueued           = 10_000    // commands of a transaction
-	maxPage             = 1000      // locks that are read in one step of a listing
-	maxListed           = 100_000   // keys in an answer
-	maxChannels         = 1000      // of one connection
-	maxTogether         = 16 << 10  // bytes of answers to commands that came together
-	maxPendingMessages  = 10_000    // for a client that does not read them
-	maxAuxKeys          = 10_000
-	maxAuxKeyBytes      = 4 << 10 // bytes of one, with its name
-	maxAsking           = 10_000  // clients whose place is remembered
+	maxRequest   = 256 << 10 // bytes in a command, counting argOverhead per argument
+	argOverhead  = 16
+	maxInline    = 4 << 10   // bytes in an inline command
+	protoMaxArgs = 1 << 20   // as in Redis, more arguments close the connection
+	protoMaxBulk = 512 << 20 // and so does a longer argument
+)
 
-	maxAuxKeyTTL = time.Minute
-	askedAgain   = 5 * time.Second        // so long at least, a client can come back to its place
-	firstStay    = 50 * time.Millisecond  // in a queue, of a client that has not asked before
-	headStart    = 15 * time.Millisecond  // so much longer than it has, a client counts as waiting: it soon goes away, and then misses turns
-	longestStay  = 250 * time.Millisecond // of one that comes again and again
-	stayOfTTL    = 40                     // a client stands in a queue for a fortieth of the lifetime at most: some libraries give up after a twentieth
-	replaceWait  = 10 * time.Second       // until a holder has made way, which takes as long as a command does
+// Limits of a connection.
+const (
+	smallReadBuffer    = 4 << 10
+	largeReadBuffer    = 32 << 10 // while the client pipelines
+	shrinkAfter        = 64       // consecutive small reads, after which the large buffer is dropped
+	maxWindow          = 512      // commands that are proposed together
+	maxBufferedReplies = 16 << 10 // bytes, beyond which replies are sent before the next command
+	maxOwner           = 128      // bytes of the client's name that are shown as the owner
+	maxChannels        = 1000
+	maxPendingMessages = 10_000 // pub/sub messages that the client has not read
+
+	// outageAfter is how long a request must have waited for the cluster before its failure also
+	// fails the commands that are queued behind it.
+	outageAfter = time.Second
+)
+
+// Limits of a transaction: one command, one script or one MULTI block.
+const (
+	maxKeys       = 256     // keys that it declares, watches or acquires
+	maxQueued     = 10_000  // commands in a MULTI block
+	maxListed     = 100_000 // keys that it lists
+	maxPage       = 1000    // locks that a listing reads at a time
+	maxConcurrent = 500     // concurrent writes of a sequential commit
+	maxAttempts   = 1000
+
+	// retryTimeout is how long a transaction is retried while it conflicts with others.
+	retryTimeout = 5 * time.Second
+	// handOverWait bounds the wait for a hand-over, which normally takes one log entry.
+	handOverWait = 10 * time.Second
+)
+
+// Limits of Lua scripts.
+const (
+	maxScript           = 64 << 10 // bytes of source; compile time grows quadratically
+	maxScripts          = 1000     // cached scripts
+	maxScriptBytes      = 16 << 20 // total source of cached scripts
+	maxInstructions     = 1_000_000
+	bytesPerInstruction = 64       // allocated bytes that are charged as one instruction
+	maxString           = 64 << 10 // bytes in a string that a script builds
+	maxScriptReply      = 16 << 20 // bytes, counting argOverhead per value
+	maxReplyDepth       = 8
+)
+
+// Limits of auxiliary keys.
+const (
+	maxAuxKeys     = 10_000
+	maxAuxKeyBytes = 4 << 10 // name and value together
+	maxAuxKeyTTL   = time.Minute
+)
+
+// Limits for clients that poll.
+const (
+	maxPollers      = 10_000 // per generation of remembered pollers
+	maxReservations = 1000
+
+	// pollerMemory is the minimum time for which a poller's seniority is remembered.
+	pollerMemory = 5 * time.Second
+	// A rejected acquire waits in the queue for minQueueTime on its first attempt, and for up to
+	// maxQueueTime on later ones.
+	minQueueTime = 50 * time.Millisecond
+	maxQueueTime = 250 * time.Millisecond
+	// It also waits for at most this fraction of its TTL: some libraries time out after a twentieth.
+	queueTimeDivisor = 40
+	// pollerHeadStart is added to a poller's seniority, because it misses turns between attempts.
+	pollerHeadStart = 15 * time.Millisecond
+	// busyFor is how long a connection counts as shared after a command has interrupted a wait.
+	busyFor = time.Second
+	// maxReserved is the longest time for which a free lock is kept for the next poll.
+	maxReserved = 2*maxQueueTime + minQueueTime
+	// reservationTTL ends a reservation whose node has failed.
+	reservationTTL = 2 * time.Second
 )

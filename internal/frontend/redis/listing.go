@@ -24,14 +24,14 @@ func (t *tx) eachKey(pattern string, f func(name string) error) error {
 	for {
 		var page []locktable.LockInfo
 		var now locktable.Time
-		err := t.c.svc.Read(t.c.conn, func(table *locktable.Table, at locktable.Time) {
+		read := func(table *locktable.Table, at locktable.Time) {
 			now = at
 			page = service.Page(t.c.svc, t.c.conn.Caller(), prefix, after, maxPage, func(l *locktable.LockInfo) string { return l.Name },
 				func(prefix, after string, limit int) []locktable.LockInfo {
 					return table.Locks(prefix, after, limit, 1)
 				})
-		})
-		if err != nil {
+		}
+		if err := t.c.callCluster(func() error { return t.c.svc.Read(t.c.conn, read) }); err != nil {
 			return err
 		}
 		for i := range page {
@@ -53,8 +53,8 @@ func (t *tx) eachKey(pattern string, f func(name string) error) error {
 func (t *tx) matchingKeys(pattern string) ([]any, error) {
 	found := []any{}
 	err := t.eachKey(pattern, func(name string) error {
-		if len(found) == maxListed {
-			return errorReply("ERR more than " + strconv.Itoa(maxListed) + " keys match; ask for fewer at once")
+		if t.listed++; t.listed > maxListed {
+			return errorReply("ERR more than " + strconv.Itoa(maxListed) + " keys match; use a narrower pattern")
 		}
 		found = append(found, name)
 		return nil
@@ -124,6 +124,8 @@ func flush(t *tx, args []string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	// On a busy server, some key would always change before an atomic commit.
+	t.sequential = true
 	for _, name := range names {
 		name := name.(string)
 		k, err := t.key(name)

@@ -1,134 +1,169 @@
 package redis
 
 import (
+	"context"
 	"math/rand/v2"
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Clients of Redis poll a lock that somebody holds. Clients of other protocols, which wait in its queue, would always get the lock before
-// them. So a command that finds such a lock held also stands in the queue for a moment. If the client comes back with the same value, it gets its
-// place back.
+// Redis clients poll a held lock, whereas clients of other protocols wait in its queue and get it
+// the moment that it is released. Pollers would starve, so a rejected acquire of a contended lock
+// joins the queue, with a seniority that counts from the client's first attempt:
+//
+//   - On an otherwise idle connection, the command waits briefly before it fails.
+//   - On a connection that other tasks share, waiting would hold up their commands. The command
+//     fails immediately, and a reservation waits in its place (reservations.go).
 
-// asking remembers the clients that have polled locks and did not get them. It forgets one that does not come back within some seconds.
-type asking struct {
-	mu           sync.Mutex // guards what follows
-	newer, older map[wanted]polled
-	turned       time.Time // newer began
+// pollers remembers the recent attempts to acquire contended locks. It keeps two generations, and
+// drops the older one when the newer one is full or pollerMemory has passed.
+type pollers struct {
+	mu           sync.Mutex // guards the fields below
+	newer, older map[pollerID]pollTimes
+	rotated      time.Time
 }
 
-type wanted struct{ lock, value string }
+// pollerID identifies a poller by the metadata that it tries to set. With empty metadata, it stands
+// for all pollers of the lock.
+type pollerID struct{ lock, metadata string }
 
-// polled says when a client asked first, and when it was refused last.
-type polled struct{ first, refused time.Time }
+type pollTimes struct{ first, rejected time.Time }
 
-// take returns since when a client has polled and for how long it was away, and forgets it: if several clients have the same value, only one gets
-// the place.
-func (a *asking) take(w wanted) (first time.Time, away time.Duration) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, known := range []map[wanted]polled{a.newer, a.older} {
-		if p, ok := known[w]; ok {
-			delete(known, w)
-			return p.first, time.Since(p.refused)
+// take returns the time of a poller's first attempt, and how long ago its last one was rejected (0
+// for a new poller). It forgets the poller, so that only one of several clients with the same value
+// inherits the seniority.
+func (p *pollers) take(id pollerID) (first time.Time, pause time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, generation := range []map[pollerID]pollTimes{p.newer, p.older} {
+		if times, ok := generation[id]; ok {
+			delete(generation, id)
+			return times.first, max(1, time.Since(times.rejected))
 		}
 	}
 	return time.Now(), 0
 }
 
-func (a *asking) keep(w wanted, first time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if time.Since(a.turned) > askedAgain || len(a.newer) >= maxAsking {
-		a.newer, a.older, a.turned = make(map[wanted]polled), a.newer, time.Now()
+// put records that a poller's attempt was rejected.
+func (p *pollers) put(id pollerID, first time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.rotated) > pollerMemory || len(p.newer) >= maxPollers {
+		p.newer, p.older, p.rotated = make(map[pollerID]pollTimes), p.newer, time.Now()
 	}
-	a.newer[w] = polled{first, time.Now()}
+	p.newer[id] = pollTimes{first, time.Now()}
 }
 
-// stay returns how long a client stands in the queue that was away for so long before. Locks fall free while a client is away, and each time if its
-// pauses are in step with the holds of others. So it stays for longer than it was away, and not always equally long.
-func stay(away time.Duration) time.Duration {
-	if away <= 0 {
-		return firstStay
+// queueTime returns how long a poller waits in the queue after the given pause. The time exceeds the
+// pause and is randomised, because otherwise a poller whose pauses are in step with other clients'
+// leases would miss every release.
+func queueTime(pause time.Duration) time.Duration {
+	if pause <= 0 {
+		return minQueueTime
 	}
-	return min(max(firstStay, away+away/2+rand.N(away)), longestStay)
+	return min(max(minQueueTime, pause+pause/2+rand.N(pause)), maxQueueTime)
 }
 
-// isContended reports whether clients that ask again and again would hardly get a lock that has a holder with this metadata.
+// seniority returns Acquire.Asked for a poller. The lock table triples it, to compensate clients
+// that are absent most of the time. These pollers are in the queue for more than half of it.
+func seniority(first time.Time) int64 {
+	return int64(((pollerHeadStart + time.Since(first)) / 2).Truncate(time.Millisecond))
+}
+
+// isContended reports whether pollers risk starving on a lock whose holder has this metadata.
 func isContended(waiters int, metadata string) bool {
 	_, ours := parseMetadata(metadata)
 	return waiters > 0 || !ours
 }
 
-// stand is for a command that has changed nothing because another client holds its only key. It runs the command again as if the key were
-// free. If the command would take the key, the client waits for it for a moment. taken is nil if it did not get the key.
-func (c *client) stand(s spec, args []string, t *tx) (reply any, taken *command.Acquire) {
-	name := t.inVain()
-	if name == "" || c.transaction.open || c.in.Buffered() > 0 {
-		return nil, nil
-	}
-	free := &tx{c: c, keys: map[string]*key{name: {}}}
-	reply, err := s.run(free, args)
-	if err != nil || len(free.keys) != 1 {
-		return nil, nil
-	}
-	v := free.keys[name].now
-	if !v.exists || v.hash {
-		return nil, nil
-	}
-	a, err := free.newAcquire(name, v)
-	if err != nil || !c.waitBriefly(a) {
-		return nil, nil
-	}
-	return reply, a
-}
-
-// inVain returns the only key that was read, if it is a contended lock and stays as it is, or "".
-func (t *tx) inVain() string {
-	for name, k := range t.keys {
-		if len(t.keys) == 1 && k.contended && k.before.exists && k.now == k.before && !k.touched {
-			return name
+// poll handles an acquire that was rejected because the lock is contended. It returns the grant if
+// the client gets the lock after all. last is false if later commands of the connection have already
+// been applied, in which case the rejection is final.
+func (c *client) poll(rejected *command.Acquire, last bool) (granted *command.Acquire, token uint64) {
+	a := &command.Acquire{Name: rejected.GetName(), Key: service.NewKey(), Ttl: rejected.GetTtl(), Owner: c.owner(), Metadata: rejected.GetMetadata()}
+	id, history := pollerID{a.Name, a.Metadata}, &c.frontend.pollers
+	first, pause := history.take(id)
+	if last {
+		if token := c.tryReservation(a); token != 0 {
+			return a, token
 		}
 	}
-	return ""
+	busy := !last || len(c.in.buffered()) > 0 || time.Now().Before(c.busyUntil)
+	if !busy {
+		queued := proto.CloneOf(a)
+		queued.Key, queued.Asked = service.NewKey(), seniority(first)
+		queued.Wait = min(int64(queueTime(pause)), a.Ttl/queueTimeDivisor)
+		if token := c.waitInQueue(queued); token != 0 {
+			return queued, token
+		}
+		if busy = len(c.in.buffered()) > 0; busy {
+			c.busyUntil = time.Now().Add(busyFor)
+		}
+	}
+	history.put(id, first)
+	if busy {
+		c.reserve(a, first)
+	}
+	return nil, 0
 }
 
-// waitBriefly acquires a lock if it falls free in a moment. It ends at once when the client sends something, since several programs may
-// share the connection.
-func (c *client) waitBriefly(a *command.Acquire) bool {
-	w := wanted{a.Name, a.Metadata}
-	first, away := c.frontend.asking.take(w)
-	// The table counts the time threefold, for clients that are away for most of it. Ours stand in the queue for more than half.
-	asked := ((headStart + time.Since(first)) / 2).Truncate(time.Millisecond)
-	a.Wait, a.Asked = min(int64(stay(away)), a.Ttl/stayOfTTL), int64(asked)
-	hush := func() {}
-	out, err := c.svc.Acquire(c.conn, a, service.Policy{NewKey: true, Placed: func() { hush = c.interruptible() }})
-	hush()
-	if err == nil && out.Code == locktable.Granted {
-		return true
+// waitInQueue returns the fencing token if a is granted, and otherwise 0. It gives up as soon as
+// the client sends more input.
+func (c *client) waitInQueue(a *command.Acquire) uint64 {
+	c.flush()
+	out, err := c.svc.Acquire(untilInput{c.conn, &c.in}, a, grantPolicy)
+	if err != nil || out.Code != locktable.Granted {
+		return 0
 	}
-	if err == nil || err == apierr.ErrGone { // otherwise an older server may not know such places
-		c.frontend.asking.keep(w, first)
-	}
-	return false
+	return out.Token
 }
 
-// interruptible ends the present wait when the client sends something, until hush is called.
-func (c *client) interruptible() (hush func()) {
-	over := make(chan struct{})
+// untilInput is a service.Client whose waits end when input arrives or the connection closes.
+type untilInput struct {
+	*service.Conn
+	in *reader // not used by others during a wait
+}
+
+func (u untilInput) Wait() (ctx context.Context, end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
-		defer close(over)
-		_, _ = c.in.Peek(1)
-		c.conn.Interrupt()
+		defer cancel()
+		_ = u.in.fill()
 	}()
-	return func() {
-		_ = c.conn.SetReadDeadline(time.Unix(1, 0))
-		<-over
-		_ = c.conn.SetReadDeadline(time.Time{})
+	return ctx, func() {
+		_ = u.SetReadDeadline(time.Unix(1, 0))
+		<-ctx.Done()
+		_ = u.SetReadDeadline(time.Time{})
 	}
+}
+
+// pollKey is poll for the general path. It applies if t has used a single key, found it contended
+// and left it unchanged. To learn whether the command is an acquire, pollKey runs it again as if the
+// key were absent. The reply is valid only if there is a grant.
+func (c *client) pollKey(cmd spec, args []string, t *tx) (reply any, granted *command.Acquire) {
+	if len(t.keys) != 1 || c.multi.open || cmd.scope == immediate {
+		return nil, nil
+	}
+	for name, k := range t.keys {
+		if !k.contended || !k.before.exists || k.now != k.before || k.renewed {
+			break
+		}
+		free, trial := &key{}, newTx(c)
+		trial.keys[name] = free
+		reply, err := cmd.run(trial, args)
+		if err != nil || len(trial.keys) != 1 || !free.now.exists || free.now.hash {
+			break
+		}
+		if a, err := trial.newAcquire(name, free.now); err == nil {
+			granted, free.token = c.poll(a, true)
+			return reply, granted
+		}
+	}
+	return nil, nil
 }

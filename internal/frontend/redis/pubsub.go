@@ -51,7 +51,7 @@ func (c *client) listen(t topic) (stop func(), err error) {
 		}
 	}
 	stop = c.frontend.watchReleases(c.svc, watch{name: lock, wake: wake})
-	if inner := strings.TrimSuffix(strings.TrimPrefix(lock, "{"), "}"); "{"+inner+"}" == lock {
+	if inner, ok := unbrace(lock); ok {
 		stopLiteral := stop
 		stopInner := c.frontend.watchReleases(c.svc, watch{name: inner, wake: wake})
 		stop = func() { stopLiteral(); stopInner() }
@@ -109,6 +109,12 @@ func unsubscription(pattern bool) spec {
 	}, standalone}
 }
 
+func (c *client) unsubscribeAll() {
+	for t := range c.topics {
+		c.unsubscribe(t)
+	}
+}
+
 func (c *client) unsubscribe(t topic) {
 	if stop := c.topics[t]; stop != nil {
 		stop()
@@ -143,11 +149,11 @@ func (c *client) writeMessages() {
 		c.messagesMu.Unlock()
 		for n := range messages {
 			if n.pattern != "" {
-				c.write(push{"pmessage", n.pattern, n.channel, n.text})
+				c.write(push{"pmessage", n.pattern, n.channel, n.text}, nil)
 			} else {
-				c.write(push{"message", n.channel, n.text})
+				c.write(push{"message", n.channel, n.text}, nil)
 			}
 		}
-		_ = c.flush(false)
+		_ = c.send()
 	}
 }

@@ -28,14 +28,13 @@ func TestReleaseRightAfterSubscribing(t *testing.T) {
 	} {
 		t.Run(library, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				holder, waiter := newFixture(t), newFixture(t)
-				waiter.svc = service.New(slowToListen{holder.node}, func() {})
-				holder.open()
-				waiter.open()
+				s := newServer(t)
+				s.svc = service.New(slowToListen{s.Node}, func() {})
+				holder, waiter := s.connect(), s.connect()
 				holder.expect("+OK", "SET", "r:job", "a", "NX", "PX", "60000")
 				waiter.expect("[", c.command, c.topic)
 				holder.expect(":1", "DEL", "r:job")
-				if err := waiter.client.SetReadDeadline(time.Now().Add(500 * time.Millisecond)); err != nil {
+				if err := waiter.conn.SetReadDeadline(time.Now().Add(500 * time.Millisecond)); err != nil {
 					t.Fatal(err)
 				}
 				if got := waiter.reply(); got != c.message {

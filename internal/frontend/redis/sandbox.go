@@ -28,34 +28,35 @@ func compile(text string) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	knownScript := classify(chunk)
+	known := classify(chunk)
 	rewrite(reflect.ValueOf(chunk))
-	p, err := lua.Compile(chunk, "script")
+	proto, err := lua.Compile(chunk, "script")
 	if err != nil {
 		return nil, err
 	}
-	return &program{p, stringConstants(p, nil), knownScript}, nil
+	constants := appendConstants(nil, proto)
+	slices.Sort(constants)
+	return &program{proto, slices.Compact(constants), known}, nil
 }
 
 // program is a compiled script.
 type program struct {
-	proto *lua.FunctionProto
-	// its string constants, which include the names of the globals that it uses
-	constants   []string
-	knownScript *knownScript // nil unless the script was recognised
+	proto     *lua.FunctionProto
+	constants []string     // its strings, which include the names of the globals that it uses
+	known     *knownScript // nil unless the script was recognised
 }
 
-// stringConstants appends the distinct string constants of p and its nested functions.
-func stringConstants(p *lua.FunctionProto, texts []string) []string {
+// appendConstants appends the string constants of p and its nested functions.
+func appendConstants(constants []string, p *lua.FunctionProto) []string {
 	for _, v := range p.Constants {
-		if s, ok := v.(lua.LString); ok && !slices.Contains(texts, string(s)) {
-			texts = append(texts, string(s))
+		if s, ok := v.(lua.LString); ok {
+			constants = append(constants, string(s))
 		}
 	}
 	for _, inner := range p.FunctionPrototypes {
-		texts = stringConstants(inner, texts)
+		constants = appendConstants(constants, inner)
 	}
-	return texts
+	return constants
 }
 
 // rewrite applies the transformations of compile to the syntax tree below v.

@@ -6,6 +6,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,8 +17,10 @@ import (
 // scripts is the node's script cache. A client that names an unknown script gets NOSCRIPT, and
 // sends the source again.
 type scripts struct {
-	mu     sync.RWMutex        // guards the fields below
-	byHash map[string]*program // indexed by source as well, since a valid script is never a hash
+	mu       sync.RWMutex // guards the fields below
+	byHash   map[string]*program
+	bySource map[string]*program
+	bytes    int // the length of all sources
 }
 
 // hashOf returns the SHA-1 that names a script. It has no security purpose, so FIPS 140 does not
@@ -32,63 +35,61 @@ func hashOf(text string) string {
 func (s *scripts) count() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.byHash) / 2
+	return len(s.byHash)
 }
 
-// load compiles and caches a script, unless it is cached already.
-func (s *scripts) load(text string) (string, *program, error) {
-	hash := hashOf(text)
-	if p := s.find(hash); p != nil {
-		return hash, p, nil
+// load compiles and caches a script, unless it is cached already. A full cache is emptied.
+func (s *scripts) load(source string) (*program, error) {
+	if p := s.cached([]byte(source), false); p != nil {
+		return p, nil
 	}
-	if len(text) > maxScript {
-		return "", nil, errorReply("ERR this server takes scripts of " + strconv.Itoa(maxScript>>10) + " kB at most")
+	if len(source) > maxScript {
+		return nil, errorReply(fmt.Sprintf("ERR script has %d bytes, and the limit is %d", len(source), maxScript))
 	}
-	p, err := compile(text)
+	p, err := compile(source)
 	if err != nil {
-		return "", nil, errorReply("ERR Error compiling script: " + err.Error())
+		return nil, errorReply("ERR Error compiling script: " + err.Error())
 	}
+	hash := hashOf(source)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byHash == nil || len(s.byHash) >= 2*maxScripts {
-		s.byHash = make(map[string]*program)
+	if s.byHash == nil || len(s.byHash) >= maxScripts || s.bytes+len(source) > maxScriptBytes {
+		s.byHash, s.bySource, s.bytes = make(map[string]*program), make(map[string]*program), 0
 	}
-	s.byHash[hash], s.byHash[text] = p, p
-	return hash, p, nil
+	s.byHash[hash], s.bySource[source] = p, p
+	s.bytes += len(source)
+	return p, nil
 }
 
-// known returns a cached script by its hash or source, or nil.
-func (s *scripts) known(hashOrText []byte) *program {
+// cached returns a script by its lower-case hash or by its source, or nil.
+func (s *scripts) cached(script []byte, isHash bool) *program {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.byHash[string(hashOrText)]
+	if isHash {
+		return s.byHash[string(script)]
+	}
+	return s.bySource[string(script)]
 }
 
-func (s *scripts) find(hash string) *program {
-	if len(hash) != 2*sha1.Size {
-		return nil
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.byHash[strings.ToLower(hash)]
-}
+// find returns a script by its hash in either case, or nil.
+func (s *scripts) find(hash string) *program { return s.cached([]byte(strings.ToLower(hash)), true) }
 
 // flush empties the cache.
 func (s *scripts) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.byHash = nil
+	s.byHash, s.bySource = nil, nil
 }
 
 func scriptCommand(t *tx, args []string) (any, error) {
-	known := &t.c.frontend.scripts
+	cache := &t.c.frontend.scripts
 	switch strings.ToUpper(args[0]) {
 	case "LOAD":
 		if len(args) != 2 {
 			return nil, errArity("script|load")
 		}
-		hash, _, err := known.load(args[1])
-		return hash, err
+		_, err := cache.load(args[1])
+		return hashOf(args[1]), err
 	case "EXISTS":
 		if len(args) < 2 {
 			return nil, errArity("script|exists")
@@ -96,7 +97,7 @@ func scriptCommand(t *tx, args []string) (any, error) {
 		found := make([]any, len(args)-1)
 		for i, hash := range args[1:] {
 			found[i] = int64(0)
-			if known.find(hash) != nil {
+			if cache.find(hash) != nil {
 				found[i] = int64(1)
 			}
 		}
@@ -105,14 +106,14 @@ func scriptCommand(t *tx, args []string) (any, error) {
 		if len(args) > 2 || len(args) == 2 && !strings.EqualFold(args[1], "SYNC") && !strings.EqualFold(args[1], "ASYNC") {
 			return nil, errorReply("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
-		known.flush()
+		cache.flush()
 		return status("OK"), nil
 	}
 	return nil, errUnknown("script|" + args[0])
 }
 
 func eval(t *tx, args []string) (any, error) {
-	_, p, err := t.c.frontend.scripts.load(args[0])
+	p, err := t.c.frontend.scripts.load(args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -138,11 +139,17 @@ func (t *tx) script(p *program, args []string) (any, error) {
 	case n > int64(len(args)-1):
 		return nil, errorReply("ERR Number of keys can't be greater than number of args")
 	case n > maxKeys:
-		return nil, errTooMany
+		return nil, errTooManyKeys
 	}
-	t.scripted, t.declared = true, args[1:n+1]
+	t.declare(args[1 : n+1]...)
+	t.scripted = true
 	defer func() { t.scripted = false }()
-	return vmPool.Get().(*vm).run(t, p, args[1:n+1], args[n+1:])
+	m := vmPool.Get().(*vm)
+	reply, err := m.run(t, p, args[1:n+1], args[n+1:])
+	if !m.lua.IsClosed() {
+		vmPool.Put(m)
+	}
+	return reply, err
 }
 
 // budget is a context that stops a script after a number of instructions. gopher-lua calls Done
@@ -245,12 +252,8 @@ func (t *tx) call(l *lua.LState, raise bool) int {
 	}
 	reply, err := t.command(args)
 	if err != nil {
-		f := errorReply("")
-		if !errors.As(err, &f) {
-			f = toErrorReply(err)
-		}
 		table := l.NewTable()
-		table.RawSetString("err", lua.LString(f))
+		table.RawSetString("err", lua.LString(toErrorReply(err)))
 		if raise {
 			l.Error(table, 0)
 		}
@@ -277,27 +280,56 @@ func (t *tx) command(args []string) (any, error) {
 	return t.runAtomically(s, args[1:])
 }
 
+// toLua converts a command's reply into a Lua value, as Redis does.
 func toLua(l *lua.LState, reply any) lua.LValue {
-	switch a := reply.(type) {
+	switch r := reply.(type) {
 	case string:
-		return lua.LString(a)
+		return lua.LString(r)
 	case int64:
-		return lua.LNumber(a)
+		return lua.LNumber(r)
 	case status:
 		t := l.NewTable()
-		t.RawSetString("ok", lua.LString(a))
+		t.RawSetString("ok", lua.LString(r))
 		return t
 	case []any:
 		t := l.NewTable()
-		for _, v := range a {
+		for _, v := range r {
 			t.Append(toLua(l, v))
 		}
 		return t
+	case pendingToken:
+		return newPlaceholder(l, r)
 	}
 	return lua.LFalse
 }
 
-func fromLua(v lua.LValue, depth int) (any, error) {
+const errPendingToken = "a new fencing token is assigned when the script commits, so the script can only return it"
+
+// newPlaceholder wraps a pending fencing token in a value that a script can return, but not use.
+func newPlaceholder(l *lua.LState, token pendingToken) lua.LValue {
+	fail := l.NewFunction(func(l *lua.LState) int {
+		l.RaiseError(errPendingToken)
+		return 0
+	})
+	metatable := l.NewTable()
+	for _, event := range strings.Fields("add sub mul div mod pow unm lt le tostring") {
+		metatable.RawSetString("__"+event, fail)
+	}
+	return &lua.LUserData{Value: token, Metatable: metatable}
+}
+
+var (
+	errReplyTooDeep  = errorReply("ERR script reply is nested more than " + strconv.Itoa(maxReplyDepth) + " levels deep")
+	errReplyTooLarge = errorReply("ERR script reply is larger than " + strconv.Itoa(maxScriptReply>>20) + " MiB")
+)
+
+// fromLua converts a script's result into a reply, as Redis does. It deducts the reply's size from
+// budget: tables that refer to each other can stand for an exponentially larger reply.
+func fromLua(v lua.LValue, depth int, budget *int) (any, error) {
+	text, _ := v.(lua.LString)
+	if *budget -= len(text) + argOverhead; *budget < 0 {
+		return nil, errReplyTooLarge
+	}
 	switch v := v.(type) {
 	case lua.LString:
 		return string(v), nil
@@ -307,23 +339,26 @@ func fromLua(v lua.LValue, depth int) (any, error) {
 		if v {
 			return int64(1), nil
 		}
+	case *lua.LUserData:
+		return v.Value, nil
 	case *lua.LTable:
 		if text, ok := v.RawGetString("err").(lua.LString); ok {
 			return nil, errorReply(text)
 		}
 		if text, ok := v.RawGetString("ok").(lua.LString); ok {
+			*budget -= len(text)
 			return status(text), nil
 		}
-		if depth > 8 {
-			return nil, errorReply("ERR the answer of the script is too deep")
+		if depth > maxReplyDepth {
+			return nil, errReplyTooDeep
 		}
 		list := []any{}
 		for i := 1; v.RawGetInt(i) != lua.LNil; i++ {
-			a, err := fromLua(v.RawGetInt(i), depth+1)
+			element, err := fromLua(v.RawGetInt(i), depth+1, budget)
 			if err != nil {
 				return nil, err
 			}
-			list = append(list, a)
+			list = append(list, element)
 		}
 		return list, nil
 	}

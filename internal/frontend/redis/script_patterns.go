@@ -8,132 +8,150 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// Nearly all scripts that libraries send do one of two things, each in its own words: if a key has the value ARGV[1], they delete it or
-// begin its lifetime anew. learn recognises them. It follows a script three times: for a missing key, for another value, and for this
-// value. If nothing else matters to the script, it need not run (quick.go).
+// Most lock libraries use scripts that do the same few things in different words: set KEYS[1] to
+// ARGV[1] if it is absent, or delete or renew it if it has that value. classify recognises them by
+// executing the script symbolically, once for each keyState. If nothing else can influence the
+// script, the fast path replaces it with one lock table command.
+//
+// The analysis must be conservative: it gives up on any construct whose result it cannot be sure
+// of, and the interpreter then runs the script.
 
-// knownScript is what such a script does with its only key.
+// knownScript describes a recognised script.
 type knownScript struct {
-	extends int           // the argument with the new lifetime; 0: the script deletes the key
-	each    time.Duration // the unit of that
-	replies [3]any        // by standing: int64 or nil
+	numArgs int    // it refers to ARGV up to this index; with fewer arguments, it is interpreted
+	acquire ttlArg // if set, it sets an absent key
+	renew   ttlArg // if set, it renews a matching key
+	release bool   // it deletes a matching key
+	replies repliesByState
 }
 
-// keyState says how the value of a key compares with ARGV[1].
-type keyState int
+// ttlArg locates a TTL among a script's arguments.
+type ttlArg struct {
+	index int    // in ARGV, from 1
+	unit  string // EX, PX, EXAT or PXAT
+}
 
-const (
-	absent keyState = iota
-	another
-	same
-)
+func (a ttlArg) isSet() bool { return a.index > 0 }
 
-// What a script handles while learn goes through it: nil, bool, int64 and string as they are, and:
+// from returns the TTL as fastTTL does, or 0 if a is not set.
+func (a ttlArg) from(argv [][]byte) time.Duration {
+	if !a.isSet() {
+		return 0
+	}
+	return fastTTL(a.unit, argv[a.index-1])
+}
+
+// A symbolic value is nil, a bool, an int64, a string, or one of these.
 type (
-	keyName  struct{}
-	argument int      // ARGV[n]
-	stranger struct{} // a text that is not ARGV[1]
+	keyName    struct{} // KEYS[1]
+	argument   int      // ARGV[n]
+	otherValue struct{} // an unknown string that differs from ARGV[1]
+	okTable    struct{} // the result of a successful SET
 )
 
-// classify returns what the script does, or nil if it is not usual.
+// classify returns what a script does, or nil if it is not recognised.
 func classify(chunk []ast.Stmt) *knownScript {
-	u := &knownScript{}
-	for s := absent; s <= same; s++ {
-		l := &trace{key: s, locals: make(map[string]any)}
-		reply, _ := l.run(chunk)
-		switch reply {
-		case true:
-			reply = int64(1)
-		case false:
-			reply = nil
-		}
-		if _, parseInt := reply.(int64); l.lost || reply != nil && !parseInt || l.done != (s == same) {
+	s := &knownScript{numArgs: 1}
+	var wrote [3]bool
+	for state := absent; state <= matching; state++ {
+		t := &trace{script: s, state: state, locals: make(map[string]any)}
+		result, _ := t.run(chunk)
+		reply, ok := symbolicReply(result)
+		if t.failed || !ok {
 			return nil
 		}
-		u.replies[s], u.extends, u.each = reply, l.extends, l.each
+		s.replies[state], wrote[state] = reply, t.wrote
 	}
-	return u
+	switch {
+	case wrote[absent] != s.acquire.isSet(), wrote[absent] && s.release:
+		return nil
+	case !wrote[matching] && (!wrote[absent] || s.replies[different] != s.replies[matching]):
+		return nil // a plain acquire cannot tell these two states apart
+	}
+	return s
 }
 
-// trace is one way through a script.
+// symbolicReply converts a script's result as fromLua does, if it is a constant.
+func symbolicReply(result any) (reply any, ok bool) {
+	switch result {
+	case nil, false:
+		return nil, true
+	case true:
+		return int64(1), true
+	case okTable{}:
+		return status("OK"), true
+	}
+	_, ok = result.(int64)
+	return result, ok
+}
+
+// trace is one symbolic execution of a script.
 type trace struct {
-	key     keyState
-	locals  map[string]any
-	done    bool // the key was changed, as extends and each say
-	extends int
-	each    time.Duration
-	lost    bool // the script does or reads something else
+	script *knownScript
+	state  keyState // of the key, including the script's own write
+	locals map[string]any
+	wrote  bool // the script has made its only write
+	failed bool // the script did something that the analysis does not cover
 }
 
-func (l *trace) giveUp() any {
-	l.lost = true
+func (t *trace) giveUp() any {
+	t.failed = true
 	return nil
 }
 
-// run goes through a block, whose variables end with it.
-func (l *trace) run(block []ast.Stmt) (reply any, returned bool) {
-	var own []string
-	defer func() {
-		for _, name := range own {
-			delete(l.locals, name)
-		}
-	}()
+// run executes a block, and ends the scope of its local variables.
+func (t *trace) run(block []ast.Stmt) (result any, returned bool) {
 	for _, s := range block {
-		if l.lost {
+		if t.failed {
 			return nil, true
 		}
 		switch s := s.(type) {
 		case *ast.LocalAssignStmt:
-			if len(s.Names) != 1 || len(s.Exprs) != 1 {
-				return l.giveUp(), true
+			if len(s.Names) != 1 || len(s.Exprs) != 1 || !t.declare(s.Names[0], t.eval(s.Exprs[0])) {
+				return t.giveUp(), true
 			}
-			v := l.eval(s.Exprs[0])
-			if !l.declare(s.Names[0], v) {
-				return nil, true
-			}
-			own = append(own, s.Names[0])
+			defer delete(t.locals, s.Names[0])
 		case *ast.AssignStmt:
-			if !l.assign(s) {
-				return l.giveUp(), true
+			if !t.assign(s) {
+				return t.giveUp(), true
 			}
 		case *ast.FuncCallStmt:
-			l.eval(s.Expr)
+			t.eval(s.Expr)
 		case *ast.IfStmt:
 			branch := s.Else
-			if truth(l.eval(s.Condition)) {
+			if isTruthy(t.eval(s.Condition)) {
 				branch = s.Then
 			}
-			if reply, returned = l.run(branch); returned {
-				return reply, true
+			if result, returned = t.run(branch); returned {
+				return result, true
 			}
 		case *ast.GenericForStmt:
-			if reply, returned = l.forKeys(s); returned {
-				return reply, true
+			if result, returned = t.forKeys(s); returned {
+				return result, true
 			}
 		case *ast.ReturnStmt:
 			if len(s.Exprs) != 1 {
-				return l.giveUp(), true
+				return t.giveUp(), true
 			}
-			return l.eval(s.Exprs[0]), true
+			return t.eval(s.Exprs[0]), true
 		default:
-			return l.giveUp(), true
+			return t.giveUp(), true
 		}
 	}
 	return nil, false
 }
 
-// declare makes a variable. One that hides another, or what scripts are given, is nothing usual.
-func (l *trace) declare(name string, v any) bool {
-	_, known := l.locals[name]
-	if known || strings.Contains(" redis KEYS ARGV ipairs ", " "+name+" ") {
-		l.lost = true
+// declare creates a local variable. It fails if that would shadow another variable or a global that
+// the analysis relies on.
+func (t *trace) declare(name string, v any) bool {
+	if _, shadows := t.locals[name]; shadows || name == "redis" || name == "KEYS" || name == "ARGV" || name == "ipairs" {
 		return false
 	}
-	l.locals[name] = v
+	t.locals[name] = v
 	return true
 }
 
-func (l *trace) assign(s *ast.AssignStmt) bool {
+func (t *trace) assign(s *ast.AssignStmt) bool {
 	if len(s.Lhs) != 1 || len(s.Rhs) != 1 {
 		return false
 	}
@@ -141,27 +159,25 @@ func (l *trace) assign(s *ast.AssignStmt) bool {
 	if !ok {
 		return false
 	}
-	if _, ok = l.locals[name.Value]; ok {
-		l.locals[name.Value] = l.eval(s.Rhs[0])
+	if _, ok = t.locals[name.Value]; ok {
+		t.locals[name.Value] = t.eval(s.Rhs[0])
 	}
 	return ok
 }
 
-// forKeys is a loop over the only key.
-func (l *trace) forKeys(s *ast.GenericForStmt) (reply any, returned bool) {
+// forKeys executes "for i, key in ipairs(KEYS)" for the only key.
+func (t *trace) forKeys(s *ast.GenericForStmt) (result any, returned bool) {
 	if len(s.Exprs) != 1 || len(s.Names) != 2 {
-		return l.giveUp(), true
+		return t.giveUp(), true
 	}
 	f, ok := s.Exprs[0].(*ast.FuncCallExpr)
-	if !ok || f.Receiver != nil || len(f.Args) != 1 || !isIdent(f.Func, "ipairs") || !isIdent(f.Args[0], "KEYS") {
-		return l.giveUp(), true
+	if !ok || f.Receiver != nil || len(f.Args) != 1 || !isIdent(f.Func, "ipairs") || !isIdent(f.Args[0], "KEYS") ||
+		!t.declare(s.Names[0], int64(1)) || !t.declare(s.Names[1], keyName{}) {
+		return t.giveUp(), true
 	}
-	if !l.declare(s.Names[0], int64(1)) || !l.declare(s.Names[1], keyName{}) {
-		return nil, true
-	}
-	defer delete(l.locals, s.Names[0])
-	defer delete(l.locals, s.Names[1])
-	return l.run(s.Stmts)
+	defer delete(t.locals, s.Names[0])
+	defer delete(t.locals, s.Names[1])
+	return t.run(s.Stmts)
 }
 
 func isIdent(e ast.Expr, name string) bool {
@@ -169,9 +185,17 @@ func isIdent(e ast.Expr, name string) bool {
 	return ok && i.Value == name
 }
 
-func truth(v any) bool { return v != nil && v != false }
+func isTruthy(v any) bool { return v != nil && v != false }
 
-func (l *trace) eval(e ast.Expr) any {
+// exactInt returns n if a Lua number represents it exactly, with a wide margin.
+func (t *trace) exactInt(n int64) any {
+	if int64(int32(n)) != n {
+		return t.giveUp()
+	}
+	return n
+}
+
+func (t *trace) eval(e ast.Expr) any {
 	switch e := e.(type) {
 	case *ast.NilExpr:
 		return nil
@@ -182,111 +206,152 @@ func (l *trace) eval(e ast.Expr) any {
 	case *ast.StringExpr:
 		return e.Value
 	case *ast.NumberExpr:
-		if n, err := strconv.ParseInt(e.Value, 10, 32); err == nil {
-			return n
+		if n, err := strconv.ParseInt(e.Value, 10, 64); err == nil {
+			return t.exactInt(n)
 		}
 	case *ast.UnaryMinusOpExpr:
-		if n, ok := l.eval(e.Expr).(int64); ok {
+		if n, ok := t.eval(e.Expr).(int64); ok {
 			return -n
 		}
 	case *ast.UnaryNotOpExpr:
-		return !truth(l.eval(e.Expr))
+		return !isTruthy(t.eval(e.Expr))
+	case *ast.UnaryLenOpExpr:
+		if isIdent(e.Expr, "KEYS") {
+			return int64(1)
+		}
 	case *ast.IdentExpr:
-		if v, ok := l.locals[e.Value]; ok {
+		if v, ok := t.locals[e.Value]; ok {
 			return v
 		}
 	case *ast.ArithmeticOpExpr:
-		a, ok := l.eval(e.Lhs).(int64)
-		b, ok2 := l.eval(e.Rhs).(int64)
+		a, ok := t.eval(e.Lhs).(int64)
+		b, ok2 := t.eval(e.Rhs).(int64)
 		if ok && ok2 && e.Operator == "+" {
-			return a + b
+			return t.exactInt(a + b)
 		}
 	case *ast.LogicalOpExpr:
-		a := l.eval(e.Lhs)
-		if truth(a) == (e.Operator == "or") {
+		a := t.eval(e.Lhs)
+		if isTruthy(a) == (e.Operator == "or") {
 			return a
 		}
-		return l.eval(e.Rhs)
+		return t.eval(e.Rhs)
 	case *ast.RelationalOpExpr:
-		return l.compare(e.Operator, l.eval(e.Lhs), l.eval(e.Rhs))
+		a, b := t.eval(e.Lhs), t.eval(e.Rhs)
+		if (e.Operator == "==" || e.Operator == "~=") && isDecidable(a, b) && isDecidable(b, a) {
+			return (a == b) == (e.Operator == "==")
+		}
 	case *ast.AttrGetExpr:
-		return l.element(e)
+		return t.element(e)
 	case *ast.FuncCallExpr:
-		return l.call(e)
+		return t.call(e)
 	}
-	return l.giveUp()
+	return t.giveUp()
 }
 
-// element is KEYS[1] or ARGV[n].
-func (l *trace) element(e *ast.AttrGetExpr) any {
-	n, ok := l.eval(e.Key).(int64)
+// element evaluates KEYS[1] or ARGV[n].
+func (t *trace) element(e *ast.AttrGetExpr) any {
+	n, ok := t.eval(e.Key).(int64)
 	switch {
 	case ok && n == 1 && isIdent(e.Object, "KEYS"):
 		return keyName{}
-	case ok && n > 0 && n < quickWords-2 && isIdent(e.Object, "ARGV"):
+	case ok && n > 0 && isIdent(e.Object, "ARGV"):
+		t.script.numArgs = max(t.script.numArgs, int(n))
 		return argument(n)
 	}
-	return l.giveUp()
+	return t.giveUp()
 }
 
-// compare returns only results that are certain.
-func (l *trace) compare(operator string, a, b any) any {
-	if operator != "==" && operator != "~=" || !comparable(a, b) || !comparable(b, a) {
-		return l.giveUp()
-	}
-	return (a == b) == (operator == "==")
-}
-
-// comparable reports whether the result of a == b is certain, even if a is an unknown text.
-func comparable(a, b any) bool {
+// isDecidable reports whether comparing the symbolic values a and b gives the same result as
+// comparing the real ones, whatever a stands for.
+func isDecidable(a, b any) bool {
 	switch a := a.(type) {
 	case keyName:
-		return !isText(b)
-	case stranger:
-		return !isText(b) || b == argument(1)
+		return !isString(b)
+	case otherValue:
+		return !isString(b) || b == argument(1)
 	case argument:
-		return !isText(b) || a == b || a == 1 && b == stranger{}
+		return !isString(b) || a == b || a == 1 && b == otherValue{}
+	case okTable:
+		return a != b
 	}
 	return true
 }
 
-func isText(v any) bool {
+func isString(v any) bool {
 	switch v.(type) {
-	case string, keyName, stranger, argument:
+	case string, keyName, otherValue, argument:
 		return true
 	}
 	return false
 }
 
-// call is redis.call or redis.pcall about the key, which is changed once at most.
-func (l *trace) call(e *ast.FuncCallExpr) any {
+var expireUnits = map[string]string{"EXPIRE": "EX", "PEXPIRE": "PX", "EXPIREAT": "EXAT", "PEXPIREAT": "PXAT"}
+
+// call evaluates redis.call or redis.pcall on the key.
+func (t *trace) call(e *ast.FuncCallExpr) any {
 	f, ok := e.Func.(*ast.AttrGetExpr)
 	if !ok || e.Receiver != nil || !isIdent(f.Object, "redis") || len(e.Args) < 2 {
-		return l.giveUp()
+		return t.giveUp()
 	}
-	if name := l.eval(f.Key); name != "call" && name != "pcall" {
-		return l.giveUp()
+	if name := t.eval(f.Key); name != "call" && name != "pcall" {
+		return t.giveUp()
 	}
-	word, _ := l.eval(e.Args[0]).(string)
-	if l.eval(e.Args[1]) != (keyName{}) || l.done {
-		return l.giveUp()
+	args := make([]any, len(e.Args))
+	for i, arg := range e.Args {
+		args[i] = t.eval(arg)
+		if word, ok := args[i].(string); ok {
+			args[i] = strings.ToUpper(word)
+		}
 	}
-	word = strings.ToUpper(word)
-	switch {
-	case len(e.Args) == 2 && word == "GET":
-		return [...]any{false, stranger{}, argument(1)}[l.key]
-	case len(e.Args) == 2 && word == "EXISTS":
-		return [...]any{int64(0), int64(1), int64(1)}[l.key]
-	case len(e.Args) == 2 && l.key == same && (word == "DEL" || word == "UNLINK"):
-		l.done = true
+	name, _ := args[0].(string)
+	if args[1] != (keyName{}) {
+		return t.giveUp()
+	}
+	switch args = args[2:]; {
+	case name == "GET" && len(args) == 0:
+		return [...]any{absent: false, different: otherValue{}, matching: argument(1)}[t.state]
+	case name == "EXISTS" && len(args) == 0:
+		return [...]int64{absent: 0, different: 1, matching: 1}[t.state]
+	case t.wrote: // one write at most
+	case name == "SET":
+		return t.set(args)
+	case t.state != matching:
+	case (name == "DEL" || name == "UNLINK") && len(args) == 0:
+		t.wrote, t.state, t.script.release = true, absent, true
 		return int64(1)
-	case len(e.Args) == 3 && l.key == same && (word == "PEXPIRE" || word == "EXPIRE"):
-		if n, ok := l.eval(e.Args[2]).(argument); ok {
-			if l.done, l.extends, l.each = true, int(n), time.Second; word == "PEXPIRE" {
-				l.each = time.Millisecond
-			}
+	case expireUnits[name] != "" && len(args) == 1:
+		if n, ok := args[0].(argument); ok {
+			t.wrote, t.script.renew = true, ttlArg{int(n), expireUnits[name]}
 			return int64(1)
 		}
 	}
-	return l.giveUp()
+	return t.giveUp()
+}
+
+// set evaluates SET with the value ARGV[1], a TTL from ARGV, and optionally NX.
+func (t *trace) set(args []any) any {
+	nx := len(args) == 4
+	switch {
+	case nx && args[1] == "NX":
+		args = []any{args[0], args[2], args[3]}
+	case nx && args[3] != "NX", !nx && len(args) != 3:
+		return t.giveUp()
+	}
+	unit, _ := args[1].(string)
+	n, ok := args[2].(argument)
+	ttl := ttlArg{int(n), unitOf([]byte(unit))}
+	if args[0] != argument(1) || !ok || ttl.unit == "" {
+		return t.giveUp()
+	}
+	switch {
+	case t.state == absent:
+		t.wrote, t.state, t.script.acquire = true, matching, ttl
+		return okTable{}
+	case nx && ttl == t.script.acquire: // another TTL could be invalid, which raises an error
+		return false
+	case !nx && t.state == matching:
+		t.wrote, t.script.renew = true, ttl
+		return okTable{}
+	}
+	return t.giveUp()
 }

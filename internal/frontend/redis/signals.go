@@ -15,22 +15,24 @@ import (
 // returns when the lock befree free on any node and through any protocol.
 const signalPrefix = "lock-signal:"
 
-// pushOrPublish implements LPUSH and PUBLISH, which libraries use to wake waiting clients. In a
-// script, any channel or list other than a signal is accepted and ignored, because the release
+// notify returns the handler for LPUSH or PUBLISH, which libraries use to wake waiting clients. In a
+// script, any list or channel other than a signal is accepted and ignored, because the release
 // itself wakes the waiters.
-func pushOrPublish(t *tx, args []string) (any, error) {
-	if !strings.HasPrefix(args[0], signalPrefix) {
-		if t.scripted {
-			return int64(0), nil
+func notify(command string) func(t *tx, args []string) (any, error) {
+	return func(t *tx, args []string) (any, error) {
+		if !strings.HasPrefix(args[0], signalPrefix) {
+			if t.scripted {
+				return int64(0), nil
+			}
+			return nil, errDataCommand(command)
 		}
-		return nil, errUnsupported("lists and messages")
+		k, err := t.key(args[0])
+		if err != nil {
+			return nil, err
+		}
+		n := k.length() + len(args) - 1
+		return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
 	}
-	k, err := t.key(args[0])
-	if err != nil {
-		return nil, err
-	}
-	n := k.length() + len(args) - 1
-	return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
 }
 
 // length returns the number of elements in a signal list. The elements themselves are not stored.
@@ -41,7 +43,7 @@ func (k *key) length() int {
 
 func llen(t *tx, args []string) (any, error) {
 	if !strings.HasPrefix(args[0], signalPrefix) {
-		return nil, errUnsupported("lists")
+		return nil, errDataCommand("LLEN")
 	}
 	k, err := t.key(args[0])
 	if err != nil {
@@ -54,7 +56,7 @@ func llen(t *tx, args []string) (any, error) {
 func blpop(t *tx, args []string) (any, error) {
 	name, ok := strings.CutPrefix(args[0], signalPrefix)
 	if len(args) != 2 || !ok {
-		return nil, errUnsupported("lists")
+		return nil, errDataCommand("BLPOP")
 	}
 	timeout, ok := service.ParseWait(args[1])
 	if ok && timeout < 0 {
@@ -66,7 +68,7 @@ func blpop(t *tx, args []string) (any, error) {
 	if timeout == 0 {
 		timeout = 24 * time.Hour
 	}
-	if err := t.c.flush(false); err != nil {
+	if t.c.flush(); t.c.writeErr != nil {
 		return nil, apierr.ErrGone
 	}
 	free, err := t.c.awaitFree("lock:"+name, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
@@ -97,9 +99,8 @@ func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool
 		var blocked time.Duration // the remaining lock delay, whose end produces no event
 		free := false
 		err := c.svc.ReadLock(c.conn, lock, func(t *locktable.Table, now locktable.Time) {
-			k := &key{}
-			k.read(t, lock, now)
-			if free = !k.before.exists; k.lock == "" {
+			k := readKey(t, lock, now)
+			if free = !k.before.exists; k.version.Blocked {
 				blocked = k.before.ttl
 			}
 		})

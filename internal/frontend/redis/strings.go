@@ -17,6 +17,11 @@ func (v value) kind() status {
 }
 
 func get(t *tx, args []string) (any, error) {
+	if lock, err := t.fencedLock(args[0]); err != nil {
+		return nil, err
+	} else if lock != nil {
+		return lock.newestToken(), nil
+	}
 	k, err := t.key(args[0])
 	if err != nil || !k.now.exists {
 		return nil, err
@@ -25,6 +30,7 @@ func get(t *tx, args []string) (any, error) {
 }
 
 func mget(t *tx, args []string) (any, error) {
+	t.declare(args...)
 	values := make([]any, len(args))
 	for i, name := range args {
 		k, err := t.key(name)
@@ -63,6 +69,7 @@ func getRange(t *tx, args []string) (any, error) {
 }
 
 func exists(t *tx, args []string) (any, error) {
+	t.declare(args...)
 	var n int64
 	for _, name := range args {
 		k, err := t.key(name)
@@ -137,7 +144,7 @@ func set(t *tx, args []string) (any, error) {
 		return old, nil
 	}
 	if o.keep {
-		o.ttl = k.now.ttl
+		o.ttl = k.ttl()
 	}
 	if err := t.put(args[0], k, value{text: args[1], ttl: o.ttl}); err != nil || o.get {
 		return old, err
@@ -169,6 +176,7 @@ func mset(t *tx, args []string) (any, error) {
 	if len(args)%2 != 0 {
 		return nil, errArity("mset")
 	}
+	t.declare(args...)
 	for i := 0; i < len(args); i += 2 {
 		k, err := t.key(args[i])
 		if err != nil {
@@ -186,6 +194,7 @@ func msetNX(t *tx, args []string) (any, error) {
 	if len(args)%2 != 0 {
 		return nil, errArity("msetnx")
 	}
+	t.declare(args...)
 	for i := 0; i < len(args); i += 2 {
 		if k, err := t.key(args[i]); err != nil || k.now.exists {
 			return int64(0), err
@@ -196,6 +205,7 @@ func msetNX(t *tx, args []string) (any, error) {
 }
 
 func del(t *tx, args []string) (any, error) {
+	t.declare(args...)
 	var n int64
 	for _, name := range args {
 		k, err := t.key(name)

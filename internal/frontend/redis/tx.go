@@ -1,158 +1,172 @@
 package redis
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// value is what a key has: a string, or a hash with one field, whose name is the text and whose value is a count.
+// tx is one attempt to run a command, a script or a MULTI block. It reads each key on first use,
+// and buffers its writes until commit.
+type tx struct {
+	c           *client
+	keys        map[string]*key // the keys that it has used
+	declared    []string        // keys that it is likely to use, which the next read fetches too
+	prefetched  map[string]*key // the result of that
+	reads       int             // how often it has read the lock table
+	listed      int             // keys that its listings have returned
+	replyBudget int             // bytes that its scripts may still return
+	scripted    bool            // a script is running
+	sequential  bool            // commit key by key, even if the cluster supports transactions
+	// undo has the previous state of the keys that the current command of a script or a MULTI block
+	// has changed. It is nil outside of those.
+	undo map[string]key
+	// grants are the leases that the commit has acquired.
+	grants []*command.Acquire
+}
+
+// value is the content of a key: a string, or a hash with one field, whose name is text and whose
+// value is count.
 type value struct {
 	exists bool
 	hash   bool
 	text   string
 	count  int
-	ttl    time.Duration // of its lifetime; 0: it has none
+	ttl    time.Duration // the remaining time; 0 if the key is persistent
 }
 
-// key is a lock as a command sees it.
+// key is a lock as a transaction sees it.
 type key struct {
 	before, now value
-	touched     bool // a command has set the lifetime, so that it counts from now
-	// Of the hold behind it:
-	foreign   bool   // a client of another protocol has it, or a delay blocks it
-	contended bool   // see isContended
-	lock      string // the key that stands for the hold
-	session   string // of a hash: its holds, as many as it counts, share a session
-	token     uint64
-	group     int    // how many keys were taken together, by a server of an older version
-	holder    string // the identity of the client that has it
-}
+	renewed     bool // a command has set the TTL
 
-// tx is one run of a command, of a script or of a transaction. It reads keys when they are first asked for, and changes them in the end.
-type tx struct {
-	c        *client
-	keys     map[string]*key
-	scripted bool     // a script runs the commands
-	declared []string // the keys that the script has named
-	// In a transaction or script: the keys that its present command has changed, as they were before. Otherwise nil.
-	kept map[string]key
-	// What was taken, until the answer is delivered.
-	grants []*command.Acquire
+	version locktable.LockVersion // when it was read
+	ttlRead bool                  // the transaction depends on the remaining TTL
+	watched bool                  // the transaction must notice every change, even one that was undone
+
+	// The lease behind the key:
+	foreign   bool   // it is held through another protocol, or a lock delay blocks the lock
+	contended bool   // see isContended
+	lockKey   string // the lease's secret
+	session   string // for a hash, the session that holds the lock count times
+	token     uint64 // the fencing token; commit updates it
+	setSize   int    // how many keys an older server acquired together with it
+	holder    string // the holder's identity
 }
 
 var (
 	errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
-	errForeign   = errorReply("LOCKED a client of another protocol holds this lock; only that client can change it, or an operator (doubledutch break)")
-	// errChanged: a key has another holder by now. The command runs again.
-	errChanged = errors.New("a key has changed")
+	errForeign   = errorReply("LOCKED this lock is held through another protocol; only its holder or an operator (doubledutch break) can change it")
 )
 
-// isAuxKey reports whether a key is not a lock, but a note that this node keeps for a while.
+func newTx(c *client) *tx { return &tx{c: c, keys: make(map[string]*key), replyBudget: maxScriptReply} }
+
+// isAuxKey reports whether a key is stored in auxKeys rather than as a lock.
 func isAuxKey(name string) bool {
 	return strings.HasPrefix(name, latchPrefix) || strings.HasPrefix(name, signalPrefix)
 }
 
-// key returns a key that the command reads.
-func (t *tx) key(name string) (*key, error) {
+// declare announces keys that the transaction is about to use. They are then read together, which
+// saves a round trip to the leader for each.
+func (t *tx) declare(names ...string) { t.declared = append(t.declared, names...) }
+
+// key returns a key, and adds it to the keys that the commit depends on.
+func (t *tx) key(name string) (k *key, err error) {
 	if k := t.keys[name]; k != nil {
 		return k, nil
 	}
 	if isAuxKey(name) {
-		k := &key{before: t.c.frontend.auxKeys.read(name)}
-		k.now = k.before
-		t.keys[name] = k
-		return k, nil
-	}
-	if err := t.c.svc.CheckName(t.c.conn, name); err != nil {
+		v := t.c.frontend.auxKeys.read(name)
+		k = &key{before: v, now: v}
+	} else if k, err = t.fetch(name); err != nil {
 		return nil, err
 	}
-	k := &key{}
-	err := t.c.svc.ReadLock(t.c.conn, name, func(table *locktable.Table, now locktable.Time) {
-		k.read(table, name, now)
-		t.readDeclared(table, now)
-	})
-	if err != nil {
-		return nil, err
-	}
-	k.now = k.before
 	t.keys[name] = k
 	return k, nil
 }
 
-// readDeclared reads the other keys that a script has named, since each reading may take a question to the leader.
-func (t *tx) readDeclared(table *locktable.Table, now locktable.Time) {
-	canRead := t.c.svc.CanRead(t.c.conn.Caller())
-	for _, name := range t.declared {
-		if t.keys[name] == nil && !isAuxKey(name) && canRead(name) {
-			k := &key{}
-			k.read(table, name, now)
-			k.now = k.before
-			t.keys[name] = k
+func (t *tx) fetch(name string) (*key, error) {
+	c, k := t.c, t.prefetched[name]
+	check := func() error {
+		if err := c.svc.CheckName(c.conn, name); err != nil {
+			return err
 		}
+		return c.svc.Require(c.conn.Caller(), acl.Read, name)
+	}
+	if k != nil {
+		return k, check()
+	}
+	err := c.callCluster(func() error {
+		if err := check(); err != nil {
+			return err
+		}
+		return c.svc.ReadLock(c.conn, name, func(table *locktable.Table, now locktable.Time) {
+			t.reads++
+			k = readKey(table, name, now)
+			t.prefetch(table, now, name)
+		})
+	})
+	return k, err
+}
+
+// prefetch reads the declared keys other than skip.
+func (t *tx) prefetch(table *locktable.Table, now locktable.Time, skip string) {
+	for _, name := range t.declared {
+		if name == skip || t.keys[name] != nil || t.prefetched[name] != nil {
+			continue
+		}
+		if t.prefetched == nil {
+			t.prefetched = make(map[string]*key, len(t.declared))
+		}
+		t.prefetched[name] = readKey(table, name, now)
 	}
 	t.declared = nil
 }
 
-func (k *key) read(t *locktable.Table, name string, now locktable.Time) {
-	g := t.Summary(name)
-	k.contended = isContended(g.Waiters, g.Metadata)
-	if g.Holders == 0 {
-		if k.foreign = g.BlockedUntil > now; k.foreign {
-			k.before = value{exists: true, ttl: g.BlockedUntil.Sub(now)}
+func readKey(table *locktable.Table, name string, now locktable.Time) *key {
+	lock := table.Summary(name)
+	k := &key{version: table.Version(name, now), contended: isContended(lock.Waiters, lock.Metadata)}
+	switch {
+	case k.version.Blocked:
+		k.foreign, k.before = true, value{exists: true, ttl: lock.BlockedUntil.Sub(now)}
+	case k.version.Holders > 0:
+		v, ours := parseMetadata(lock.Metadata)
+		if v.exists = true; v.hash {
+			v.count = lock.Holders
 		}
-		return
+		if !isPersistent(lock.TTL) {
+			v.ttl = lock.Deadline.Sub(now)
+		}
+		k.before, k.foreign = v, !ours || v.hash != (lock.Session != "")
+		k.lockKey, k.session, k.token, k.setSize = lock.Key.Reveal(), lock.Session, lock.Token, lock.Set
+		k.holder, _ = locktable.SplitOwner(lock.Owner)
 	}
-	if g.Deadline <= now {
-		return
-	}
-	v, ours := parseMetadata(g.Metadata)
-	if k.before = v; v.hash {
-		k.before.count = g.Holders
-	}
-	if k.before.exists = true; !isPersistent(g.TTL) {
-		k.before.ttl = g.Deadline.Sub(now)
-	}
-	k.lock, k.session, k.token, k.group = g.Key.Reveal(), g.Session, g.Token, g.Set
-	k.holder, _ = locktable.SplitOwner(g.Owner)
-	k.foreign = !ours || v.hash != (k.session != "")
+	k.now = k.before
+	return k
 }
 
-// hasValue reports whether text is the value of the key. A client that knows it counts as the one that has set it.
+// ttl returns the key's remaining TTL, and makes a concurrent renewal conflict with the transaction.
+func (k *key) ttl() time.Duration {
+	k.ttlRead = true
+	return k.now.ttl
+}
+
+// hasValue reports whether the key is a string with the given value.
 func (k *key) hasValue(text string) bool {
 	return k.now.exists && !k.foreign && !k.now.hash && k.now.text == text
 }
 
-// displayValue is the value that everybody may read. For a lock of another protocol, or a hash, it is a text that proves nothing.
+const foreignValuePrefix = "held with the token "
+
+// displayValue returns the value that GET shows. For a hash or another protocol's lease it is a
+// description, which no conditional command accepts as the value.
 func (k *key) displayValue() string {
 	if k.now.exists && (k.foreign || k.now.hash) {
-		return "held with the token " + strconv.FormatUint(k.token, 10)
+		return foreignValuePrefix + strconv.FormatUint(k.token, 10)
 	}
 	return k.now.text
-}
-
-// The metadata of a hold begins with these words. Then comes the value, in quotes if it is not plain text.
-const stringPrefix, hashPrefix = "redis value ", "redis holder "
-
-func (v value) metadata() string {
-	prefix := stringPrefix
-	if v.hash {
-		prefix = hashPrefix
-	}
-	if isPlainText(v.text) {
-		return prefix + v.text
-	}
-	return prefix + quote(v.text)
-}
-
-func parseMetadata(metadata string) (v value, ours bool) {
-	if text, ok := strings.CutPrefix(metadata, stringPrefix); ok {
-		return value{text: unquote(text)}, true
-	}
-	text, ok := strings.CutPrefix(metadata, hashPrefix)
-	return value{text: unquote(text), hash: ok}, ok
 }

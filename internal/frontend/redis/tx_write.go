@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 
@@ -9,10 +10,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Commands change what a tx knows of its keys, and commit carries that out. They refuse here what the server would refuse later, when other
-// keys may have changed already.
+// Writes are buffered in the transaction. They check permissions and arguments immediately, so that
+// an error belongs to the command that caused it rather than to the commit.
 
-// put gives a key a value.
+var errAuxKeyTooLong = errorReply("ERR the name and value of this key exceed the limit of " + strconv.Itoa(maxAuxKeyBytes) + " bytes")
+
+// put sets a key.
 func (t *tx) put(name string, k *key, v value) error {
 	v.exists = true
 	if v.ttl > forever {
@@ -22,61 +25,107 @@ func (t *tx) put(name string, k *key, v value) error {
 		if len(name)+len(v.text) > maxAuxKeyBytes {
 			return errAuxKeyTooLong
 		}
-		t.keep(name, k)
-		k.now = v
-		return nil
+	} else {
+		if err := t.checkWritable(name, k); err != nil {
+			return err
+		}
+		if _, err := t.newAcquire(name, v); err != nil {
+			return err
+		}
 	}
-	if err := t.checkWritable(name, k); err != nil {
-		return err
-	}
-	if _, err := t.newAcquire(name, v); err != nil {
-		return err
-	}
-	t.keep(name, k)
-	k.now, k.touched = v, true
+	t.saveUndo(name, k)
+	k.now, k.renewed = v, true
 	return nil
 }
 
-var errAuxKeyTooLong = errorReply("ERR this server keeps " + strconv.Itoa(maxAuxKeyBytes) + " bytes of such a key at most, with its name")
-
+// remove deletes a key.
 func (t *tx) remove(name string, k *key) error {
 	if !isAuxKey(name) {
 		if err := t.checkWritable(name, k); err != nil {
 			return err
 		}
 	}
-	t.keep(name, k)
+	t.saveUndo(name, k)
 	k.now = value{}
 	return nil
 }
 
-// checkWritable refuses a client that may not change a key. Since everybody can read the values, they prove nothing here: a client needs the
-// right to break locks to end or prolong the hold of a client with another token.
+// runAtomically runs one command of a script or a MULTI block. If the command fails, its writes are
+// rolled back.
+func (t *tx) runAtomically(cmd spec, args []string) (any, error) {
+	outer := t.undo // not nil for a command of a script within MULTI
+	t.undo = make(map[string]key)
+	reply, err := cmd.run(t, args)
+	undo := t.undo
+	t.undo = outer
+	for name, old := range undo {
+		if k := t.keys[name]; err != nil {
+			k.now, k.renewed = old.now, old.renewed
+		} else {
+			t.saveUndo(name, &old)
+		}
+	}
+	return reply, err
+}
+
+// saveUndo records the state of a key before the current command first changes it.
+func (t *tx) saveUndo(name string, k *key) {
+	if _, saved := t.undo[name]; t.undo != nil && !saved {
+		t.undo[name] = *k
+	}
+}
+
+// checkWritable returns an error unless the client may change the key. Knowing the value is not
+// enough, since anyone can read it: changing the lease of another identity requires the break
+// permission.
 func (t *tx) checkWritable(name string, k *key) error {
 	if k.foreign {
 		return errForeign
 	}
-	if o := t.order(name, k, service.ActionBreak, ""); o != nil {
-		return t.c.svc.RequireAudited(t.c.conn, acl.Break, o)
+	if event := t.auditEvent(name, k, service.ActionBreak, ""); event != nil {
+		return t.c.svc.RequireAudited(t.c.conn, acl.Break, event)
 	}
 	return t.c.svc.Require(t.c.conn.Caller(), acl.Lock, name)
 }
 
-// heldByOther reports whether another client holds the key, as far as the server can tell clients apart.
-func (t *tx) heldByOther(k *key) bool {
-	return k.before.exists && k.holder != t.c.svc.IdentityOf(t.c.conn.Caller())
+// heldByOther reports whether the key is held under another identity than the client's.
+func (t *tx) heldByOther(k *key) bool { return k.before.exists && k.holder != t.c.identity() }
+
+// The reasons that the audit log and the lease history give for changing another identity's lease.
+const (
+	reasonDeleted  = "the key was deleted"
+	reasonReplaced = "the key was set to another value"
+	reasonRenewed  = "the TTL of the key was set"
+)
+
+// auditEvent returns the audit event for changing a key of another identity, and otherwise nil.
+func (t *tx) auditEvent(name string, k *key, action, reason string) *service.AuditEvent {
+	if !t.heldByOther(k) {
+		return nil
+	}
+	detail := "tokens up to " + strconv.FormatUint(k.token, 10)
+	return &service.AuditEvent{Action: action, Name: name, Detail: detail, Owner: t.c.owner(), Reason: reason}
 }
 
-// newAcquire returns the command that takes a key with this value.
+// renewalEvent is auditEvent for a renewal.
+func (t *tx) renewalEvent(name string, k *key, ttl time.Duration) *service.AuditEvent {
+	event := t.auditEvent(name, k, service.ActionRenew, reasonRenewed)
+	if event != nil {
+		event.Detail = "for " + service.SecondsText(ttl.Round(time.Millisecond)) + " seconds"
+	}
+	return event
+}
+
+// newAcquire returns the command that acquires a key with the value v.
 func (t *tx) newAcquire(name string, v value) (*command.Acquire, error) {
 	ttl, err := t.leaseTTL(v.ttl)
 	if err != nil {
 		return nil, err
 	}
 	a := &command.Acquire{Name: name, Key: service.NewKey(), Ttl: int64(ttl), Owner: t.c.owner(), Metadata: v.metadata()}
-	err = t.c.svc.Check(t.c.conn, func(set *command.Settings) error {
-		if len(a.Metadata) > int(set.GetMaxMetadata()) {
-			return errorReply("ERR this server keeps values of " + strconv.Itoa(int(set.GetMaxMetadata())-len(hashPrefix)) + " bytes at most")
+	err = t.c.svc.Check(t.c.conn, func(settings *command.Settings) error {
+		if limit := int(settings.GetMaxMetadata()); len(a.Metadata) > limit {
+			return errorReply(fmt.Sprintf("ERR value is too long: it takes %d bytes of lock metadata, and the limit is %d", len(a.Metadata), limit))
 		}
 		return nil
 	})
@@ -86,21 +135,22 @@ func (t *tx) newAcquire(name string, v value) (*command.Acquire, error) {
 	return a, t.c.svc.CheckAcquire(t.c.conn, a)
 }
 
-// parseTTL returns the lifetime for a client that asks for left. 0 means without end, for which it gets the longest that the server grants.
+// leaseTTL converts a key's TTL into that of its lease. A persistent key gets the longest TTL that
+// the server allows.
 func (t *tx) leaseTTL(ttl time.Duration) (time.Duration, error) {
-	most, err := t.c.svc.MaxTTL(t.c.conn)
+	limit, err := t.c.svc.MaxTTL(t.c.conn)
 	if err != nil || ttl == 0 {
-		return persistentTTL(most), err
+		return persistentTTL(limit), err
 	}
-	if ttl > most {
-		return 0, errorReply("ERR invalid expire time: this server keeps a lock for " + service.SecondsText(most) + " seconds at most (--max-ttl)")
+	if ttl > limit {
+		return 0, errorReply("ERR invalid expire time: " + service.SecondsText(ttl) + " seconds exceeds the server's limit of " +
+			service.SecondsText(limit) + " seconds (--max-ttl)")
 	}
 	return max(time.Millisecond, ttl.Truncate(time.Millisecond)), nil
 }
 
-// Lifetimes that clients ask for are whole milliseconds. A hold without end, as its client sees it, is marked by a lifetime that is a
-// nanosecond shorter.
-
-func persistentTTL(most time.Duration) time.Duration { return most.Truncate(time.Millisecond) - 1 }
+// persistentTTL returns the TTL that marks the lease of a persistent key. Clients ask for whole
+// milliseconds, and this is one nanosecond less.
+func persistentTTL(limit time.Duration) time.Duration { return limit.Truncate(time.Millisecond) - 1 }
 
 func isPersistent(ttl time.Duration) bool { return ttl%time.Millisecond == time.Millisecond-1 }

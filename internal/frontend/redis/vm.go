@@ -25,7 +25,7 @@ func newVM() *vm {
 	return m
 }
 
-// run runs a script within t, and returns the interpreter to the pool unless the script failed.
+// run runs a script within t. If the script raises an error, the interpreter is closed.
 func (m *vm) run(t *tx, p *program, keys, arguments []string) (any, error) {
 	l := m.lua
 	m.tx = t
@@ -39,10 +39,9 @@ func (m *vm) run(t *tx, p *program, keys, arguments []string) (any, error) {
 		l.Close()
 		return nil, scriptError(err)
 	}
-	reply, err := fromLua(l.Get(-1), 0)
+	reply, err := fromLua(l.Get(-1), 0, &t.replyBudget)
 	l.SetTop(0)
 	m.tx = nil
-	vmPool.Put(m)
 	return reply, err
 }
 

@@ -1,146 +1,168 @@
 package redis
 
 import (
-	"strings"
+	"sync"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Nearly all requests are SET key value NX PX ms, or a usual script (usual.go). This file answers them without a tx, if the whole command
-// is in the buffer and nothing about it is special. All others, and most errors, take the general way, which starts again from the
-// beginning.
+// A window is the run of fast-path commands at the head of a connection's read buffer. Its commands
+// are proposed together, so they share log entries, and are answered with one write.
+//
+//  1. Log order and reply order are the order of arrival. A window is not atomic.
+//  2. Any other command ends the window and runs after it. There are no windows within MULTI, on a
+//     subscribed connection, or while replies are turned off.
+//  3. A conditional command that finds its value under another identity runs again on the general
+//     path, which checks permissions and writes the audit log. The window therefore ends before a
+//     later command for the same key. The outcome of a plain acquire is final, so its key may recur.
+//  4. A rejected acquire waits in the lock's queue only if no command follows it.
+//  5. Permissions, rate limits and errors apply per command.
+//  6. If the write fails, only the grants whose replies were not written are revoked: the client
+//     may be using the others.
+type window struct {
+	entries   []windowEntry
+	proposals []service.Proposal // one for each entry
+	// conditional has the keys of the conditional commands, for rule 3.
+	conditional map[string]struct{}
+}
 
-// own is a hold that this client has got. A request with its value can act on it without first asking who has the lock.
-type own struct{ name, value, key string }
+type windowEntry struct {
+	size    int // bytes in the read buffer
+	label   string
+	acquire *command.Acquire // nil unless the command sets an absent key
+	replies *repliesByState
+}
 
-// quick answers the next command if it can, and tells whether it has.
-func (c *client) quick() bool {
-	if c.transaction.open || c.replyMode != replyOn || len(c.topics) > 0 {
+// windows are pooled so that an idle connection does not keep one.
+var windows = sync.Pool{New: func() any { return &window{conditional: make(map[string]struct{})} }}
+
+// serveWindow executes the window at the head of the read buffer. It returns false if the next
+// command needs the general path.
+func (c *client) serveWindow() bool {
+	if c.multi.open || c.replyMode != replyOn || len(c.topics) > 0 {
 		return false
 	}
-	if _, err := c.in.Peek(1); err != nil {
-		return false // the general way will find the same error
-	}
-	b, _ := c.in.Peek(c.in.Buffered())
-	var args [quickWords][]byte
-	n, size := cutWords(b, &args)
-	if n < 5 {
+	w := windows.Get().(*window)
+	defer w.recycle()
+	if c.fillWindow(w); len(w.entries) == 0 {
 		return false
 	}
-	start, label := time.Now(), "set"
-	var grant *command.Acquire
-	var reply any
-	var done bool
-	switch {
-	case n == 6 && isWord(args[0], "SET"):
-		reply, grant, done = c.quickSet(args[1:6])
-	case isWord(args[0], "EVALSHA"):
-		label = "evalsha"
-		reply, done = c.quickScript(c.frontend.scripts.known(args[1]), args[2:n])
-	case isWord(args[0], "EVAL"):
-		label = "eval"
-		reply, done = c.quickScript(c.frontend.scripts.known(args[1]), args[2:n])
+	start := time.Now()
+	if c.inOutage {
+		for i := range w.proposals {
+			w.proposals[i].Err = errOutage
+		}
 	}
-	if !done {
-		return false
+	_ = c.callCluster(func() error {
+		c.svc.DoAll(c.conn, w.proposals)
+		for i := range w.proposals {
+			if err := w.proposals[i].Err; isTimeout(err) {
+				return err
+			}
+		}
+		return nil
+	})
+	for i := range w.entries {
+		c.finish(&w.entries[i], &w.proposals[i], start, i == len(w.entries)-1)
 	}
-	_, _ = c.in.Discard(size)
-	c.write(reply)
-	if grant != nil {
-		c.svc.Deliver(c.conn, grant, grantPolicy, c.flushNow)
-	}
-	err, _ := reply.(error)
-	c.conn.Observe(label, start, metricsError(err))
 	return true
 }
 
-// quickSet is SET with NX and a lifetime. The answer counts only if done is true.
-func (c *client) quickSet(w [][]byte) (reply any, grant *command.Acquire, done bool) {
-	unit, number := w[2], w[3]
-	if isWord(w[2], "NX") {
-		unit, number = w[3], w[4]
-	} else if !isWord(w[4], "NX") {
-		return nil, nil, false
+func (w *window) recycle() {
+	clear(w.entries)
+	clear(w.proposals)
+	w.entries, w.proposals = w.entries[:0], w.proposals[:0]
+	if len(w.conditional) > 0 {
+		clear(w.conditional)
 	}
-	each := time.Second
-	if isWord(unit, "PX") {
-		each = time.Millisecond
-	} else if !isWord(unit, "EX") {
-		return nil, nil, false
-	}
-	ttl := nanoseconds(number, each)
-	if ttl == 0 || !isPlainName(w[0]) || !isPlain(w[1]) {
-		return nil, nil, false
-	}
-	c.text = append(append(append(c.text[:0], w[0]...), stringPrefix...), w[1]...)
-	text, name := string(c.text), len(w[0])
-	a := &command.Acquire{Name: text[:name], Key: service.NewKey(), Ttl: ttl, Owner: c.owner(), Metadata: text[name:]}
-	out, err := c.svc.Acquire(c.conn, a, grantPolicy)
-	switch {
-	case err != nil:
-		return toErrorReply(err), nil, true
-	case out.Code == locktable.Granted:
-		c.own = own{a.Name, text[name+len(stringPrefix):], a.Key}
-		return status("OK"), a, true
-	}
-	return nil, nil, out.Code == locktable.Held && (out.Holder == nil || !isContended(out.Holder.Waiters, out.Holder.Metadata))
+	windows.Put(w)
 }
 
-// quickScript runs a usual script with one key. w is what comes after the script.
-func (c *client) quickScript(p *program, w [][]byte) (reply any, done bool) {
-	if p == nil || p.knownScript == nil || len(w) < 3 || len(w[0]) != 1 || w[0][0] != '1' || !isPlainName(w[1]) || !isPlain(w[2]) {
-		return nil, false
+// fillWindow adds commands to w without consuming them.
+func (c *client) fillWindow(w *window) {
+	var buf [maxFastArgs][]byte
+	input, owner, upgraded := c.in.buffered(), c.owner(), c.svc.Level() >= locktable.TxnLevel
+	if c.inOutage {
+		input = input[:min(int64(len(input)), c.outageEnd-c.in.consumed)]
 	}
-	u, mine := p.knownScript, c.own
-	if len(w) < 2+u.extends {
-		return nil, false
-	}
-	if mine.name != string(w[1]) || mine.value != string(w[2]) {
-		var stands keyState
-		if mine, stands, done = c.readHold(string(w[1]), w[2]); !done || stands != same {
-			return u.replies[stands], done
+	for len(w.entries) < maxWindow {
+		args, size := peekCommand(input, &buf)
+		if size <= 0 {
+			return
 		}
-	}
-	c.own = own{}
-	cmd, want := command.FromRelease(&command.Release{Name: mine.name, Key: mine.key}), locktable.Released
-	if u.extends > 0 {
-		ttl := nanoseconds(w[1+u.extends], u.each)
-		if ttl == 0 {
-			return nil, false
+		op, ok := c.frontend.parseLockOp(args)
+		if !ok || op.conditional() && !upgraded {
+			return
 		}
-		cmd, want = command.FromRenew(&command.Renew{Name: mine.name, Key: mine.key, Ttl: ttl}), locktable.Renewed
+		if _, repeated := w.conditional[string(op.key)]; repeated {
+			return
+		}
+		name, metadata := nameAndMetadata(op.key, op.value)
+		if input = input[size:]; op.conditional() && len(input) > 0 {
+			w.conditional[name] = struct{}{}
+		}
+		e := windowEntry{size: size, label: op.label, replies: op.replies}
+		var cmd *command.Command
+		if op.acquireTTL > 0 {
+			e.acquire = &command.Acquire{Name: name, Key: service.NewKey(), Ttl: int64(op.acquireTTL), Owner: owner, Metadata: metadata}
+			cmd = c.claimReservation(e.acquire)
+		}
+		switch {
+		case cmd != nil:
+		case op.conditional():
+			cmd = command.FromConditional(&command.Conditional{Name: name, Metadata: metadata, Ttl: int64(op.renewTTL), IfFree: e.acquire})
+		default:
+			cmd = command.FromAcquire(e.acquire)
+		}
+		w.entries, w.proposals = append(w.entries, e), append(w.proposals, service.Proposal{Command: cmd})
 	}
-	out, err := c.svc.Do(c.conn, cmd)
-	switch {
-	case err != nil:
-		return toErrorReply(err), true
-	case out.Code != want:
-		return nil, false
-	case u.extends > 0:
-		c.own = mine
-	}
-	return u.replies[same], true
 }
 
-// readHold finds out who has a lock. done is false if the holder is special: a client of another protocol or with another token, or a hash.
-func (c *client) readHold(name string, value []byte) (mine own, stands keyState, done bool) {
-	var g locktable.LockSummary
-	var now locktable.Time
-	if err := c.svc.ReadLock(c.conn, name, func(t *locktable.Table, at locktable.Time) { g, now = t.Summary(name), at }); err != nil {
-		return mine, absent, false
+// finish consumes a command of the window and buffers its reply.
+func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, last bool) {
+	out, err := &p.Outcome, p.Err
+	if err == nil && needsGeneralPath(p.Command, out) {
+		c.serveCommand()
+		return
 	}
-	if g.Holders == 0 || g.Deadline <= now {
-		return mine, absent, g.BlockedUntil <= now
+	c.in.discard(e.size)
+	switch {
+	case err != nil:
+	case out.Code == locktable.Granted || out.Code == locktable.Done:
+		c.reply(e.replies[absent], e.acquire)
+	case out.Code == locktable.NotHeld:
+		c.reply(e.replies[absent])
+	case out.Code == locktable.Released || out.Code == locktable.Renewed:
+		c.reply(e.replies[matching])
+	case isFreeButUnavailable(out):
+		err = errUnavailableKey
+	case out.Code == locktable.Held && e.acquire != nil && isContended(out.Holder.Waiters, out.Holder.Metadata):
+		if granted, _ := c.poll(e.acquire, last); granted != nil {
+			c.reply(e.replies[absent], granted)
+		} else {
+			c.reply(e.replies[different])
+		}
+	case out.Code == locktable.Held || out.Code == locktable.ModeMismatch || out.Code == locktable.Conflict:
+		c.reply(e.replies[different])
+	default:
+		err = apierr.FromOutcome(out)
 	}
-	text, ours := strings.CutPrefix(g.Metadata, stringPrefix)
-	if holder, _ := locktable.SplitOwner(g.Owner); !ours || g.Session != "" || g.Set > 1 || holder != c.svc.IdentityOf(c.conn.Caller()) {
-		return mine, absent, false
+	if err != nil {
+		c.reply(toErrorReply(err))
 	}
-	if text != string(value) {
-		return mine, another, true
+	c.observe(e.label, start, err)
+}
+
+// needsGeneralPath reports whether a command changed nothing and must run again: either it exceeds
+// a limit, which the general path explains in Redis's terms, or rule 3 applies.
+func needsGeneralPath(cmd *command.Command, out *locktable.Outcome) bool {
+	if out.Code == locktable.Invalid {
+		return true
 	}
-	return own{name, text, g.Key.Reveal()}, same, true
+	conditional := cmd.GetConditional()
+	return conditional != nil && out.Code == locktable.Held && out.Holder.Metadata == conditional.GetMetadata()
 }

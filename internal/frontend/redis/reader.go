@@ -1,0 +1,205 @@
+package redis
+
+import (
+	"bytes"
+	"io"
+	"strconv"
+	"strings"
+)
+
+// reader parses the commands of a connection. Its buffer grows while the client pipelines, so that
+// one read yields a full window, and shrinks again afterwards.
+type reader struct {
+	src        io.Reader
+	buf        []byte
+	start, end int   // buf[start:end] is unread
+	consumed   int64 // bytes consumed since the connection was opened
+	filled     bool  // the last read filled the buffer
+	smallReads int   // consecutive reads that a small buffer would have held
+}
+
+// protocolError is malformed input. As in Redis, it closes the connection.
+type protocolError string
+
+func (e protocolError) Error() string { return string(e) }
+
+var errTooLong = errorReply("ERR command is larger than the limit of " + strconv.Itoa(maxRequest>>10) + " KiB")
+
+// buffered returns the unread bytes, which are valid until the next read.
+func (r *reader) buffered() []byte { return r.buf[r.start:r.end] }
+
+// discard consumes n buffered bytes.
+func (r *reader) discard(n int) {
+	r.start += n
+	r.consumed += int64(n)
+}
+
+// fill reads from the connection once. If the buffer is full of unread bytes, it doubles.
+func (r *reader) fill() error {
+	unread, size := r.buffered(), max(len(r.buf), smallReadBuffer)
+	switch {
+	case r.filled && size < largeReadBuffer:
+		size = largeReadBuffer
+	case len(unread) == size:
+		size *= 2
+	case len(unread) == 0 && r.smallReads >= shrinkAfter:
+		size = smallReadBuffer
+	case len(unread) == 0:
+		size = min(size, largeReadBuffer)
+	}
+	if size != len(r.buf) {
+		r.buf = make([]byte, size)
+	}
+	r.start, r.end = 0, copy(r.buf, unread)
+	n, err := r.src.Read(r.buf[r.end:])
+	r.end += n
+	r.filled = r.end == len(r.buf)
+	if r.smallReads++; r.end >= smallReadBuffer {
+		r.smallReads = 0
+	}
+	if n > 0 {
+		return nil // the next read returns the error again
+	}
+	return err
+}
+
+// readCommand reads a command, which is an array of bulk strings or an inline command. A command
+// that is too large is consumed without being stored, and reported as errTooLong.
+func (r *reader) readCommand() ([]string, error) {
+	line, err := r.readLine()
+	if err != nil || line == "" {
+		return nil, err
+	}
+	if line[0] != '*' {
+		return strings.Fields(line), nil
+	}
+	n, err := strconv.Atoi(line[1:])
+	if err != nil || n > protoMaxArgs {
+		return nil, protocolError("invalid multibulk length")
+	}
+	args, budget := make([]string, 0, max(0, min(n, 16))), maxRequest
+	for range n {
+		size, err := r.readBulkLength()
+		if err != nil {
+			return nil, err
+		}
+		if budget -= size + argOverhead; budget < 0 {
+			if err := r.copyTo(io.Discard, size+2); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		var arg strings.Builder
+		arg.Grow(size + 2)
+		if err := r.copyTo(&arg, size+2); err != nil {
+			return nil, err
+		}
+		args = append(args, arg.String()[:size])
+	}
+	if budget < 0 {
+		return nil, errTooLong
+	}
+	return args, nil
+}
+
+func (r *reader) readBulkLength() (int, error) {
+	line, err := r.readLine()
+	if err != nil {
+		return 0, err
+	}
+	if line == "" || line[0] != '$' {
+		return 0, protocolError("expected '$'")
+	}
+	size, err := strconv.Atoi(line[1:])
+	if err != nil || size < 0 || size > protoMaxBulk {
+		return 0, protocolError("invalid bulk length")
+	}
+	return size, nil
+}
+
+func (r *reader) readLine() (string, error) {
+	for {
+		b := r.buffered()
+		if i := bytes.IndexByte(b[:min(len(b), maxInline)], '\n'); i >= 0 {
+			r.discard(i + 1)
+			return string(bytes.TrimRight(b[:i], "\r")), nil
+		}
+		if len(b) >= maxInline {
+			return "", protocolError("too big inline request")
+		}
+		if err := r.fill(); err != nil {
+			return "", err
+		}
+	}
+}
+
+// copyTo consumes n bytes and writes them to w, which must not fail.
+func (r *reader) copyTo(w io.Writer, n int) error {
+	for {
+		b := r.buffered()
+		b = b[:min(len(b), n)]
+		_, _ = w.Write(b)
+		r.discard(len(b))
+		if n -= len(b); n == 0 {
+			return nil
+		}
+		if err := r.fill(); err != nil {
+			return err
+		}
+	}
+}
+
+// maxFastArgs is the most arguments that a command on the fast path has, including its name.
+const maxFastArgs = 8
+
+// Results of peekCommand other than a command's length.
+const (
+	incomplete  = 0
+	unsupported = -1
+)
+
+// peekCommand parses the command at the start of b without copying it, and returns its arguments
+// and its length in bytes. Malformed and inline commands, and those with more than maxFastArgs
+// arguments, are unsupported: readCommand deals with them.
+func peekCommand(b []byte, buf *[maxFastArgs][]byte) (args [][]byte, size int) {
+	n, at := peekLength(b, 0, '*')
+	if at <= 0 {
+		return nil, at
+	}
+	if n == 0 || n > maxFastArgs {
+		return nil, unsupported
+	}
+	for i := range n {
+		length, from := peekLength(b, at, '$')
+		end := from + length
+		switch {
+		case from <= 0:
+			return nil, from
+		case end+2 > len(b):
+			return nil, incomplete
+		}
+		buf[i], at = b[from:end], end+2
+	}
+	return buf[:n], at
+}
+
+// peekLength parses a line such as "$12" at b[at:], with up to five digits. next is the position
+// after the line, or else incomplete or unsupported.
+func peekLength(b []byte, at int, kind byte) (n, next int) {
+	if at < len(b) && b[at] != kind {
+		return 0, unsupported
+	}
+	for i := at + 1; i+1 < len(b); i++ {
+		switch {
+		case b[i] == '\r' && b[i+1] == '\n' && i > at+1:
+			return n, i + 2
+		case b[i] < '0' || b[i] > '9' || i > at+5:
+			return 0, unsupported
+		}
+		n = 10*n + int(b[i]-'0')
+	}
+	if bytes.HasSuffix(b[at:], []byte("\n")) {
+		return 0, unsupported // a complete line that lacks its carriage return
+	}
+	return 0, incomplete
+}

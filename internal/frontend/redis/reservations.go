@@ -1,0 +1,165 @@
+package redis
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// A reservation waits in a lock's queue on behalf of pollers that cannot wait themselves. Once it
+// is granted, it keeps the lock for up to maxReserved, and the next acquire under the same identity
+// on this node replaces it. If none comes, it is revoked.
+//
+// A reservation is a lease of its own that carries no client's value. A client whose acquire was
+// rejected therefore never finds its value in the key.
+type reservation struct {
+	expires time.Time // when the next poll is overdue
+	token   uint64    // 0 while it waits
+}
+
+const reservationMetadata = "redis reservation for a polling client"
+
+type reservationID struct{ lock, identity string }
+
+// reservations holds the reservations of one node.
+type reservations struct {
+	count atomic.Int32 // len(byID), so that acquires need not take mu while there are none
+	mu    sync.Mutex   // guards byID and its elements
+	byID  map[reservationID]*reservation
+}
+
+// reserve starts or extends a reservation after a was rejected. It does so only for a lock that is
+// being polled repeatedly, since a client that tries once would not come back for it.
+func (c *client) reserve(a *command.Acquire, first time.Time) {
+	anyPoller, f := pollerID{lock: a.GetName()}, c.frontend
+	_, interval := f.pollers.take(anyPoller)
+	f.pollers.put(anyPoller, first)
+	if interval == 0 || interval > pollerMemory || c.svc.Level() < locktable.TxnLevel {
+		return
+	}
+	// Cover the time around the next expected poll.
+	margin := min(interval, maxQueueTime)
+	id := reservationID{a.GetName(), c.identity()}
+	r := f.reservations.extend(id, time.Now().Add(interval+margin+minQueueTime))
+	if r == nil {
+		return
+	}
+	svc, caller, owner, ttl := c.svc, backgroundClient{c.conn.Caller()}, c.owner(), min(a.GetTtl(), int64(reservationTTL))
+	go func() {
+		defer f.reservations.remove(id, r)
+		time.Sleep(interval - margin)
+		for wait := f.reservations.remaining(r); wait > 0; wait = f.reservations.remaining(r) {
+			placeholder := &command.Acquire{
+				Name: id.lock, Key: service.NewKey(), Ttl: ttl, Owner: owner, Metadata: reservationMetadata,
+				Wait: int64(min(wait, locktable.MaxAskingWait)), Asked: seniority(first),
+			}
+			out, err := svc.Acquire(caller, placeholder, grantPolicy)
+			if err == nil && out.Code == locktable.Granted {
+				f.reservations.granted(r, out.Token)
+				time.Sleep(min(f.reservations.remaining(r), maxReserved))
+				f.reservations.remove(id, r)
+				svc.Revoke(caller, placeholder) // has no effect if the reservation was claimed
+			}
+			if err != nil || out.Code != locktable.Held {
+				return
+			}
+		}
+	}()
+}
+
+// claimReservation returns the command that replaces a granted reservation by a, or nil if there is
+// no such reservation.
+func (c *client) claimReservation(a *command.Acquire) *command.Command {
+	rs := &c.frontend.reservations
+	if rs.count.Load() == 0 {
+		return nil
+	}
+	token := rs.claim(reservationID{a.GetName(), c.identity()})
+	if token == 0 {
+		return nil
+	}
+	lock := &command.TxnLock{Name: a.GetName(), Token: token, Holders: 1, Release: 1, Acquire: a}
+	return command.FromTxn(&command.Txn{Owner: c.owner(), Locks: []*command.TxnLock{lock}})
+}
+
+// tryReservation replaces a granted reservation by a and returns the new fencing token, or 0.
+func (c *client) tryReservation(a *command.Acquire) uint64 {
+	cmd := c.claimReservation(a)
+	if cmd == nil {
+		return 0
+	}
+	c.flush()
+	if out, err := c.svc.DoTxn(c.conn, cmd.GetTxn(), nil); err == nil && out.Code == locktable.Done {
+		return out.Token
+	}
+	return 0
+}
+
+// extend sets the expiry of a reservation. If it had to create the reservation, it returns it.
+func (rs *reservations) extend(id reservationID, expires time.Time) (created *reservation) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.byID[id]; r != nil {
+		r.expires = expires
+		return nil
+	}
+	if len(rs.byID) >= maxReservations {
+		return nil
+	}
+	if rs.byID == nil {
+		rs.byID = make(map[reservationID]*reservation)
+	}
+	rs.byID[id] = &reservation{expires: expires}
+	rs.count.Add(1)
+	return rs.byID[id]
+}
+
+func (rs *reservations) remaining(r *reservation) time.Duration {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return time.Until(r.expires)
+}
+
+func (rs *reservations) granted(r *reservation, token uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.token = token
+}
+
+// claim removes a granted reservation and returns its fencing token, or 0.
+func (rs *reservations) claim(id reservationID) uint64 {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.byID[id]
+	if r == nil || r.token == 0 {
+		return 0
+	}
+	delete(rs.byID, id)
+	rs.count.Add(-1)
+	return r.token
+}
+
+// remove removes r, unless it has been claimed.
+func (rs *reservations) remove(id reservationID, r *reservation) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.byID[id] == r {
+		delete(rs.byID, id)
+		rs.count.Add(-1)
+	}
+}
+
+// backgroundClient is a service.Client that acts for a caller without using its connection.
+type backgroundClient struct{ caller auth.Caller }
+
+func (b backgroundClient) Caller() auth.Caller           { return b.caller }
+func (backgroundClient) Context() context.Context        { return context.Background() }
+func (backgroundClient) Wait() (context.Context, func()) { return context.Background(), func() {} }
+func (backgroundClient) Disconnected() bool              { return false }
+func (backgroundClient) MayHaveReceived(bool) bool       { return true }

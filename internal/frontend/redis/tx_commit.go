@@ -1,0 +1,287 @@
+package redis
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// Transactions are optimistic and serializable:
+//
+//   - One that writes commits a single Txn command, which lists the version of every key that it
+//     used. The lock table applies all of its writes or none.
+//   - One that only reads took effect when it read the lock table. If it read more than once, a
+//     final read confirms that all keys are still as it saw them.
+//   - After a conflict, it runs again. Retries that share a key take turns on their node, so that
+//     each round has a winner that does not disturb the next.
+
+var (
+	// errConflict means that a key changed after it was read, and that nothing was written.
+	errConflict = errors.New("transaction conflict")
+
+	errBusy           = errorReply("BUSY other clients kept changing the keys of this command, so it was not executed; retry it")
+	errUnavailableKey = errorReply("BUSY the key is free but cannot be acquired now: a multi-lock request is ahead in its queue, or its limit is used up; retry later")
+	errTooManyKeys    = errorReply("ERR a command can declare or acquire at most " + strconv.Itoa(maxKeys) + " keys")
+	errCount          = errorReply("UNSUPPORTED a hash field is a reentrancy count: it can change by one at a time, and must stay positive")
+	errReplaceHash    = errorReply("ERR a hash cannot replace or be replaced by another value in one step; delete the key with a separate command first")
+	errPartOfSet      = errorReply("ERR this key was acquired together with others; delete all of them in one command")
+)
+
+// execute runs a command on the general path, and returns its reply and the leases it acquired.
+func (c *client) execute(cmd spec, args []string) (any, []*command.Acquire, error) {
+	t := newTx(c)
+	reply, err := t.run(cmd, args)
+	if err == errConflict {
+		t, reply, err = c.retry(cmd, args, t)
+	}
+	if err != nil {
+		return nil, t.grants, err
+	}
+	if reply, granted := c.pollKey(cmd, args, t); granted != nil {
+		return reply, []*command.Acquire{granted}, nil
+	}
+	return reply, t.grants, nil
+}
+
+// retry runs a command until it no longer conflicts. failed is its first attempt.
+func (c *client) retry(cmd spec, args []string, failed *tx) (t *tx, reply any, err error) {
+	defer c.frontend.retries.enter(slices.Collect(maps.Keys(failed.keys)), retryTimeout)()
+	deadline := time.Now().Add(retryTimeout)
+	for range maxAttempts {
+		t = newTx(c)
+		if reply, err = t.run(cmd, args); err != errConflict {
+			return t, reply, err
+		}
+		if time.Now().After(deadline) {
+			break
+		}
+	}
+	return t, nil, errBusy
+}
+
+// run runs a command and commits it.
+func (t *tx) run(cmd spec, args []string) (any, error) {
+	reply, err := cmd.run(t, args)
+	if err != nil {
+		if t.validate() == errConflict { // an inconsistent view may have caused the error
+			return nil, errConflict
+		}
+		return nil, err
+	}
+	if err := t.commit(); err != nil {
+		return nil, err
+	}
+	for name, k := range t.keys {
+		if isAuxKey(name) && k.now != k.before {
+			t.c.frontend.auxKeys.write(name, k.now)
+		}
+	}
+	return reply, nil
+}
+
+// write is the change that a transaction makes to one lock.
+type write struct {
+	name    string
+	key     *key
+	acquire bool // start a lease, or increment the count of a hash
+	renew   bool
+	release int // how many of the lock's holds end
+}
+
+// replaces reports whether the key passes from one value to another.
+func (w write) replaces() bool { return w.acquire && w.release > 0 }
+
+// newLease reports whether the write starts a lease with a new fencing token.
+func (w write) newLease() bool { return w.acquire && (!w.key.before.exists || w.replaces()) }
+
+func (w write) isNoOp() bool { return !w.acquire && !w.renew && w.release == 0 }
+
+// writeOf compares the final state of a key with the state that was read.
+func writeOf(name string, k *key) (write, error) {
+	w, was, is := write{name: name, key: k}, k.before, k.now
+	if was.exists && is.exists && was.text == is.text && was.hash == is.hash {
+		delta := is.count - was.count
+		if delta < -1 || delta > 1 {
+			return w, errCount
+		}
+		w.acquire, w.release = delta == 1, max(0, -delta)
+		w.renew = k.renewed && (!is.hash || is.count > 0)
+		return w, nil
+	}
+	if was.exists {
+		w.release = max(1, was.count)
+	}
+	if w.acquire = is.exists; is.hash && is.count != 1 {
+		return w, errCount
+	}
+	if w.replaces() && (is.hash || w.release > 1) {
+		return w, errReplaceHash
+	}
+	return w, nil
+}
+
+// writes returns an element for every lock that the transaction has used, sorted by name.
+func (t *tx) writes() ([]write, error) {
+	var writes []write
+	acquires, setMembers := 0, map[string]int{}
+	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
+		if isAuxKey(name) {
+			continue
+		}
+		w, err := writeOf(name, t.keys[name])
+		if err != nil {
+			return nil, err
+		}
+		if w.acquire {
+			acquires++
+		} else if w.release > 0 && w.key.setSize > 1 {
+			setMembers[w.key.lockKey]++
+		}
+		writes = append(writes, w)
+	}
+	if acquires > maxKeys {
+		return nil, errTooManyKeys
+	}
+	// Older servers acquired several keys as one multi-lock, which can only end as a whole.
+	for _, w := range writes {
+		if w.release > 0 && w.key.setSize > 1 && setMembers[w.key.lockKey] < w.key.setSize {
+			return nil, errPartOfSet
+		}
+	}
+	return writes, nil
+}
+
+// commit applies the transaction's writes to locks.
+func (t *tx) commit() error {
+	writes, err := t.writes()
+	switch {
+	case err != nil:
+		return err
+	case !slices.ContainsFunc(writes, func(w write) bool { return !w.isNoOp() }):
+		return t.validate()
+	case t.sequential || len(writes) > locktable.MaxTxnLocks || t.c.svc.Level() < locktable.TxnLevel:
+		return t.c.callCluster(func() error { return t.commitSequentially(writes) })
+	}
+	return t.c.callCluster(func() error { return t.commitAtomically(writes) })
+}
+
+func (t *tx) commitAtomically(writes []write) error {
+	txn := &command.Txn{Owner: t.c.owner()}
+	var events []*service.AuditEvent
+	for _, w := range writes {
+		lock, event, err := t.txnLock(w)
+		if err != nil {
+			return err
+		}
+		txn.Locks = append(txn.Locks, lock)
+		if event != nil {
+			events = append(events, event)
+		}
+	}
+	out, err := t.c.svc.DoTxn(t.c.conn, txn, events)
+	if err == nil && out.Code == locktable.KeySpent { // it was resent after a failover, and must not run again
+		return apierr.FromOutcome(&out)
+	}
+	if err := outcomeError(&out, err, locktable.Done); err != nil {
+		return err
+	}
+	token := out.Token // new leases get consecutive fencing tokens
+	for i, w := range writes {
+		if w.acquire {
+			t.grants = append(t.grants, txn.Locks[i].GetAcquire())
+		}
+		if w.newLease() {
+			w.key.token = token
+			token++
+		}
+	}
+	return nil
+}
+
+// txnLock converts a write, and returns its audit event if it changes another identity's lease.
+func (t *tx) txnLock(w write) (lock *command.TxnLock, event *service.AuditEvent, err error) {
+	k := w.key
+	lock = k.condition(w.name)
+	lock.Release = uint32(w.release)
+	if w.acquire {
+		if lock.Acquire, err = t.newAcquire(w.name, k.now); err != nil {
+			return nil, nil, err
+		}
+		if !w.newLease() {
+			lock.Acquire.Session = k.session
+		} else if k.now.hash {
+			lock.Acquire.Session = service.NewKey()
+		}
+	}
+	ttl := k.now.ttl
+	if w.renew {
+		if ttl, err = t.leaseTTL(ttl); err != nil {
+			return nil, nil, err
+		}
+		lock.RenewTtl = int64(ttl)
+	}
+	switch {
+	case w.isNoOp() || !t.heldByOther(k):
+		return lock, nil, nil
+	case w.replaces():
+		event = t.auditEvent(w.name, k, service.ActionBreak, reasonReplaced)
+	case w.release > 0:
+		event = t.auditEvent(w.name, k, service.ActionBreak, reasonDeleted)
+	default:
+		event = t.renewalEvent(w.name, k, ttl)
+	}
+	event.Holds, lock.ForceReason = w.release, event.Reason
+	return lock, event, nil
+}
+
+// condition returns the condition that the key is as the transaction has seen it.
+func (k *key) condition(name string) *command.TxnLock {
+	return k.version.Condition(name, k.ttlRead || k.watched, k.watched)
+}
+
+// validate returns errConflict unless the keys that the transaction has read form a snapshot.
+func (t *tx) validate() error {
+	if t.reads <= 1 {
+		return nil
+	}
+	unchanged := true
+	err := t.c.callCluster(func() error {
+		return t.c.svc.Read(t.c.conn, func(table *locktable.Table, now locktable.Time) {
+			for name, k := range t.keys {
+				unchanged = unchanged && (isAuxKey(name) || table.Version(name, now).Satisfies(k.condition(name)))
+			}
+		})
+	})
+	if err == nil && !unchanged {
+		return errConflict
+	}
+	return err
+}
+
+// outcomeError returns nil if the outcome is want, and errConflict if it shows that a key changed.
+func outcomeError(out *locktable.Outcome, err error, want locktable.Code) error {
+	switch {
+	case err != nil || out.Code == want:
+		return err
+	case isFreeButUnavailable(out):
+		return errUnavailableKey
+	}
+	switch out.Code {
+	case locktable.Conflict, locktable.Held, locktable.Cancelled, locktable.NotHeld, locktable.KeySpent,
+		locktable.NoSession, locktable.NoSuccessor, locktable.Broken:
+		return errConflict
+	}
+	return apierr.FromOutcome(out)
+}
+
+// isFreeButUnavailable reports whether an acquire was rejected although its key does not exist.
+func isFreeButUnavailable(out *locktable.Outcome) bool {
+	return out.Code == locktable.Held && out.Holder != nil && out.Holder.Holders == 0 && apierr.BlockedFor(out) == 0
+}
