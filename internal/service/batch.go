@@ -18,6 +18,10 @@ type Proposal = node.Proposal
 // Level returns the cluster version as this node knows it.
 func (s *Service) Level() uint32 { return s.backend.Level() }
 
+// CachedSettings returns the last known settings without blocking. They may be stale, are all zero
+// before the first request that needs them, and must not be modified.
+func (s *Service) CachedSettings() *command.Settings { return s.settings.Load().settings }
+
 // DoAll applies the commands in order and fills in their results. They share log entries, but are
 // not atomic: each is authorized, and succeeds or fails, on its own. Elements that already have an
 // error are skipped.
@@ -27,7 +31,7 @@ func (s *Service) Level() uint32 { return s.backend.Level() }
 func (s *Service) DoAll(c Client, batch []Proposal) {
 	for i := range batch {
 		if p := &batch[i]; p.Err == nil {
-			p.Err = s.admitBatched(c.Caller(), p.Command)
+			p.Err = s.authorizeBatched(c.Caller(), p.Command)
 		}
 	}
 	s.proposeAll(c, batch)
@@ -45,33 +49,33 @@ func (s *Service) proposeAll(c Client, batch []Proposal) {
 	}
 }
 
-func (s *Service) admitBatched(who auth.Caller, cmd *command.Command) error {
+func (s *Service) authorizeBatched(caller auth.Caller, cmd *command.Command) error {
 	switch op := cmd.GetOp().(type) {
 	case *command.Command_Acquire:
-		return s.admitLock(who, &op.Acquire.Owner, op.Acquire.GetName())
+		return s.authorizeLock(caller, &op.Acquire.Owner, op.Acquire.GetName())
 	case *command.Command_Conditional:
-		op.Conditional.Identity = s.IdentityOf(who)
+		op.Conditional.Identity = s.IdentityOf(caller)
 		if a := op.Conditional.GetIfFree(); a != nil {
-			return s.admitLock(who, &a.Owner, a.GetName())
+			return s.authorizeLock(caller, &a.Owner, a.GetName())
 		}
-		return s.admitLock(who, nil, op.Conditional.GetName())
+		return s.authorizeLock(caller, nil, op.Conditional.GetName())
 	case *command.Command_Txn:
 		if !slices.ContainsFunc(op.Txn.GetLocks(), isForced) {
-			return s.admitTxn(who, op.Txn)
+			return s.authorizeTxn(caller, op.Txn)
 		}
 	}
 	return apierr.Internal(errors.New("command cannot be part of a batch"))
 }
 
-// admitLock is admit for a command that needs the lock permission on one name.
-func (s *Service) admitLock(who auth.Caller, owner *string, name string) error {
-	return s.admit(who, owner, func() (acl.Permission, []string) { return acl.Lock, []string{name} })
+// authorizeLock is authorize for a command that needs the lock permission on one name.
+func (s *Service) authorizeLock(caller auth.Caller, owner *string, name string) error {
+	return s.authorize(caller, owner, func() (acl.Permission, []string) { return acl.Lock, []string{name} })
 }
 
 func isForced(l *command.TxnLock) bool { return l.GetForceReason() != "" }
 
-// admitTxn checks the caller's permission on every lock, and adds its identity to the owner.
-func (s *Service) admitTxn(who auth.Caller, x *command.Txn) error {
+// authorizeTxn checks the caller's permission on every lock, and adds its identity to the owner.
+func (s *Service) authorizeTxn(caller auth.Caller, x *command.Txn) error {
 	for _, l := range x.GetLocks() {
 		permission := acl.Read
 		if isForced(l) {
@@ -79,23 +83,23 @@ func (s *Service) admitTxn(who auth.Caller, x *command.Txn) error {
 		} else if l.GetAcquire() != nil || l.GetRenewTtl() != 0 || l.GetRelease() > 0 {
 			permission = acl.Lock
 		}
-		if err := s.Require(who, permission, l.GetName()); err != nil {
+		if err := s.Require(caller, permission, l.GetName()); err != nil {
 			return err
 		}
 		if a := l.GetAcquire(); a != nil {
-			if err := s.admitLock(who, &a.Owner, l.GetName()); err != nil {
+			if err := s.authorizeLock(caller, &a.Owner, l.GetName()); err != nil {
 				return err
 			}
 		}
 	}
-	x.Owner = locktable.Verified(s.IdentityOf(who), x.GetOwner())
+	x.Owner = locktable.Verified(s.IdentityOf(caller), x.GetOwner())
 	return nil
 }
 
 // DoTxn applies a transaction. events describe its forced changes, and are in the audit log before
 // DoTxn returns, unless the outcome is Conflict. Report the grants to the client with DeliverAll.
 func (s *Service) DoTxn(c Client, x *command.Txn, events []*AuditEvent) (locktable.Outcome, error) {
-	err := s.admitTxn(c.Caller(), x)
+	err := s.authorizeTxn(c.Caller(), x)
 	if err == nil && len(events) > 0 {
 		err = s.auditReady()
 	}

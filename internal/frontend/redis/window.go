@@ -102,6 +102,9 @@ func (c *client) fillWindow(w *window) {
 			return
 		}
 		name, metadata := nameAndMetadata(op.key, op.value)
+		if !c.withinLimits(name, owner, metadata, max(op.acquireTTL, op.renewTTL)) {
+			return
+		}
 		if input = input[size:]; op.conditional() && len(input) > 0 {
 			w.conditional[name] = struct{}{}
 		}
@@ -120,6 +123,20 @@ func (c *client) fillWindow(w *window) {
 		}
 		w.entries, w.proposals = append(w.entries, e), append(w.proposals, service.Proposal{Command: cmd})
 	}
+}
+
+// withinLimits reports whether the lock table would accept a command's arguments. Other commands take
+// the general path, which explains the limit in Redis's terms.
+func (c *client) withinLimits(name, owner, metadata string, ttl time.Duration) bool {
+	s := c.svc.CachedSettings()
+	if s.GetMaxTtl() == 0 { // not loaded yet
+		if c.callCluster(func() error { _, err := c.svc.MaxTTL(c.conn); return err }) != nil {
+			return false
+		}
+		s = c.svc.CachedSettings()
+	}
+	return int64(ttl) <= s.GetMaxTtl() && len(owner) <= int(s.GetMaxOwner()) && len(metadata) <= int(s.GetMaxMetadata()) &&
+		locktable.CheckName(s, name) == nil
 }
 
 // finish consumes a command of the window and buffers its reply.
@@ -157,8 +174,8 @@ func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, la
 	c.observe(e.label, start, err)
 }
 
-// needsGeneralPath reports whether a command changed nothing and must run again: either it exceeds
-// a limit, which the general path explains in Redis's terms, or rule 3 applies.
+// needsGeneralPath reports whether a command changed nothing and must run again: either a limit was
+// lowered after withinLimits had checked it, or rule 3 applies.
 func needsGeneralPath(cmd *command.Command, out *locktable.Outcome) bool {
 	if out.Code == locktable.Invalid {
 		return true
