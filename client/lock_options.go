@@ -79,7 +79,7 @@ func Per(d time.Duration) LockOption {
 // For gives one lock of a multi-lock or pool request its own [Shared], [Slots], [Take] and [Per]
 // options. For that lock they replace the request-wide ones, which apply to every other lock.
 //
-//	c.LockAll(ctx, []string{"llm/requests", "llm/tokens"}, client.For("llm/tokens", client.Take(2000)))
+//	c.LockAll(ctx, []string{"requests", "tokens"}, client.For("tokens", client.Take(2000)))
 func For(name string, options ...LockOption) LockOption {
 	return forEach([]string{name}, options...)
 }

@@ -10,8 +10,8 @@ import (
 // keyIndex records the lock keys of current leases and task claims, which no API reveals. Every
 // node reports the events that it applies, so an event may arrive several times, and late.
 type keyIndex struct {
-	mu    sync.Mutex                   // guards holds
-	holds map[string]map[string]uint64 // fencing tokens, by lockID or taskID and then by lock key
+	mu     sync.Mutex                   // guards tokens
+	tokens map[string]map[string]uint64 // fencing tokens, by lockID or taskID and then by lock key
 }
 
 // Locks and tasks have separate namespaces.
@@ -38,19 +38,19 @@ func (b *keyIndex) note(events []locktable.Event) {
 }
 
 func (b *keyIndex) beginLocked(id string, e *locktable.Event) {
-	if b.holds[id] == nil {
-		b.holds[id] = map[string]uint64{}
+	if b.tokens[id] == nil {
+		b.tokens[id] = map[string]uint64{}
 	}
-	b.holds[id][e.Key.Reveal()] = e.Token
+	b.tokens[id][e.Key.Reveal()] = e.Token
 }
 
 // endLocked removes a lease, unless its key has been granted a newer one since.
 func (b *keyIndex) endLocked(id string, e *locktable.Event) {
-	if key := e.Key.Reveal(); b.holds[id][key] <= e.Token {
-		delete(b.holds[id], key)
+	if key := e.Key.Reveal(); b.tokens[id][key] <= e.Token {
+		delete(b.tokens[id], key)
 	}
-	if len(b.holds[id]) == 0 {
-		delete(b.holds, id)
+	if len(b.tokens[id]) == 0 {
+		delete(b.tokens, id)
 	}
 }
 
@@ -59,7 +59,7 @@ func (b *keyIndex) keys(id string, upTo uint64) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var keys []string
-	for key, token := range b.holds[id] {
+	for key, token := range b.tokens[id] {
 		if token <= upTo {
 			keys = append(keys, key)
 		}

@@ -44,7 +44,7 @@ func TestExpireGrantsToWaiter(t *testing.T) {
 	}()
 	s.AwaitWaiters("a", 1)
 	if n := s.Waiters("a"); n != 1 {
-		t.Errorf("the lock has %d waiters", n)
+		t.Errorf("got %d waiters, want 1", n)
 	}
 	s.Expire("a")
 	want(t, <-got, 200, "")

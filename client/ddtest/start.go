@@ -83,7 +83,7 @@ func Start(t testing.TB, options ...Option) *Server {
 		log = &testLog{t: t}
 		s.log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	s.keyIndex.holds = map[string]map[string]uint64{}
+	s.keyIndex.tokens = map[string]map[string]uint64{}
 	s.faults.ended = make(chan struct{})
 	t.Cleanup(func() {
 		s.close()

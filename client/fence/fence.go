@@ -7,7 +7,7 @@
 // nothing can come between them:
 //
 //	err := fence.Tx(ctx, db, "reports", lease.Token(), func(tx *sql.Tx) error {
-//		_, err := tx.ExecContext(ctx, "UPDATE reports SET total = $1 WHERE month = $2", total, month)
+//		_, err := tx.ExecContext(ctx, "UPDATE reports SET total = $1", total)
 //		return err
 //	})
 //	if errors.Is(err, fence.ErrStale) {

@@ -50,7 +50,7 @@ var documents = []struct {
 	{"docs/operate/tls.md", map[string]int{"sh": 1}},
 	{"docs/reference/http-api.md", map[string]int{"sh": 7}},
 	{"docs/reference/text-api.md", map[string]int{"sh": 1}},
-	{"docs/clients/go.md", map[string]int{"go": 7}},
+	{"docs/clients/go.md", map[string]int{"go": 8}},
 	{"docs/concepts/fencing.md", map[string]int{"sh": 2}},
 	{"docs/guides/semaphores.md", map[string]int{"sh": 3}},
 	{"docs/guides/tasks.md", map[string]int{"sh": 3}},
