@@ -87,6 +87,9 @@ func TestLockStateAfterProcessExit(t *testing.T) {
 		{"waits plain", syscall.SIGKILL, false},
 	} {
 		t.Run(fmt.Sprint(tt.how, " ", tt.signal), func(t *testing.T) {
+			if testing.Short() && !tt.free {
+				t.Skip("waits in real time for the server to notice")
+			}
 			t.Parallel()
 			url, stop := serve()
 			t.Cleanup(stop)

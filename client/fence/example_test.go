@@ -16,7 +16,7 @@ func saveTotal(ctx context.Context, db *sql.DB, token uint64, month string, tota
 		return err
 	})
 	if errors.Is(err, fence.ErrStale) {
-		return fmt.Errorf("the lock was lost, so nothing was written: %w", err)
+		return fmt.Errorf("lock lost: %w", err)
 	}
 	return err
 }
@@ -30,6 +30,6 @@ func Example() {
 	fmt.Println(saveTotal(ctx, db, 34, "2026-11", 200))
 	fmt.Println(saveTotal(ctx, db, 33, "2026-11", 100))
 	// Output:
-	// <nil> the lock was lost, so nothing was written: fence "reports": token 33 is stale, the
-	// newest is 34
+	// <nil>
+	// lock lost: fence "reports": token 33 is stale, the newest is 34
 }
