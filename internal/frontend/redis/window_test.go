@@ -132,7 +132,7 @@ func TestWindowRerunsReleaseOfAnotherIdentityInOrder(t *testing.T) {
 
 func TestWindowChecksEachCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newServer(t).connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:web/*"}, MaxRequests: 4})
+		c := newServer(t).connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:web/*"}, MaxRequests: 3})
 		tooLong := []string{"SET", "web/long", "x", "NX", "EX", "999999999"}
 		got := c.pipeline(setNXCommand("web/a", "x"), setNXCommand("db/a", "x"), tooLong, setNXCommand("web/b", "x"), setNXCommand("web/c", "x"),
 			[]string{"DELEX", "web/a", "IFEQ", "x"})
