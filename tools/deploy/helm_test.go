@@ -164,7 +164,7 @@ func TestChartRules(t *testing.T) {
 	if len(r.Spec.Groups) != 2 || r.Labels["release"] != "stack" || get[monitoringv1.ServiceMonitor](t, all, "ServiceMonitor/doubledutch").Labels["release"] != "stack" {
 		t.Errorf("%d groups, labels %v", len(r.Spec.Groups), r.Labels)
 	}
-	if text := r.Spec.Groups[0].Rules[0].Annotations["summary"]; text != "{{ $labels.instance }} takes no requests" {
+	if text := r.Spec.Groups[0].Rules[0].Annotations["summary"]; text != "{{ $labels.instance }} is down or not ready" {
 		t.Errorf("a summary is %q", text)
 	}
 }
