@@ -16,17 +16,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// Main runs the program and exits.
+// Main runs the command line and exits. version is the release version, or empty if unknown.
 func Main(version string) {
 	cmdutil.BuildVersion = version
 	if code, is := supervise.Guardian(); is {
-		os.Exit(code) // this process was started by run, to watch over a command
+		os.Exit(code) // this process was the guardian of a "run" command
 	}
-	serve.RaiseTimerSlack(startsServer, os.Args[1:]) // before the program reads any input: it may start again
+	// may re-execute the binary, so it must precede any input
+	serve.RaiseTimerSlack(startsServer, os.Args[1:])
 	os.Exit(execute(os.Args[1:], &cmdutil.Console{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 }
 
-// startsServer reports whether args start a server. The first of them that names a verb decides, also if it is the value of a flag.
+// startsServer reports whether args run "serve". It goes by the first argument that is the name of
+// a command, even if that argument is the value of a flag.
 func startsServer(args []string) bool {
 	for _, arg := range args {
 		if _, is := commandField(arg); is {
@@ -36,12 +38,12 @@ func startsServer(args []string) bool {
 	return false
 }
 
-// execute does what args ask for and returns the exit code.
+// execute runs the command in args and returns the exit code.
 func execute(args []string, c *cmdutil.Console) int {
 	normalizeEnvironment()
 	args = translateAliases(args)
 	parser := newParser(grammarFor(args), c)
-	kongplete.Complete(parser, predictors()...) // a shell that asks for completions gets them, and the program ends here
+	kongplete.Complete(parser, predictors()...) // exits if a shell is asking for completions
 	args, c.Command = run.SplitCommand(args, parser.Model)
 
 	ctx, err := parser.Parse(args)
@@ -58,23 +60,24 @@ func execute(args []string, c *cmdutil.Console) int {
 	return exitcode.OK
 }
 
-// normalizeEnvironment makes an empty environment variable the same as none, because compose files and service managers pass on empty ones for
-// settings that nobody made. And it takes away the line ends that files saved on Windows leave.
+// normalizeEnvironment unsets empty DOUBLEDUTCH_ variables, which Compose files and service
+// managers pass for settings without a value. It also strips the line endings that files saved on
+// Windows leave in values.
 func normalizeEnvironment() {
 	for _, v := range os.Environ() {
 		name, value, _ := strings.Cut(v, "=")
-		tidy := strings.TrimRight(value, "\r\n")
+		trimmed := strings.TrimRight(value, "\r\n")
 		switch {
 		case !strings.HasPrefix(name, cmdutil.EnvPrefix+"_"):
-		case tidy == "":
-			_ = os.Unsetenv(name) // it fails only for malformed names, as Setenv does
-		case tidy != value:
-			_ = os.Setenv(name, tidy)
+		case trimmed == "":
+			_ = os.Unsetenv(name) // like Setenv, fails only for malformed names
+		case trimmed != value:
+			_ = os.Setenv(name, trimmed)
 		}
 	}
 }
 
-// printError prints err as one sentence, with a pointer to the help if the command line was at fault.
+// printError prints err on one line, followed by any hints, and returns code.
 func printError(c *cmdutil.Console, err error, code int) int {
 	_, _ = fmt.Fprintf(c.Err, "doubledutch: %s\n", cmdutil.Printable(strings.ReplaceAll(err.Error(), "\n", "; ")))
 	var h *hintedError
@@ -88,7 +91,7 @@ func printError(c *cmdutil.Console, err error, code int) int {
 	return code
 }
 
-// helpTarget is the command whose help fits the error.
+// helpTarget returns the command whose help is relevant to err.
 func helpTarget(err *kong.ParseError) string {
 	if err.Context == nil || err.Context.Selected() == nil {
 		return "doubledutch"

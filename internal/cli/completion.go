@@ -8,13 +8,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// completionCmd prints the lines that teach a shell to complete this program's commands and flags. The shell then asks
-// the program itself, so the completions are always those of the installed version.
+// completionCmd prints a shell completion script. The script calls the binary for candidates, so
+// they always match the installed version.
 type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-// Help shows where the script goes.
 func (*completionCmd) Help() string {
 	return `Examples:
 
@@ -23,7 +22,6 @@ func (*completionCmd) Help() string {
     doubledutch completion fish > ~/.config/fish/completions/doubledutch.fish`
 }
 
-// Run prints the script.
 func (s *completionCmd) Run(c *cmdutil.Console) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -34,7 +32,7 @@ func (s *completionCmd) Run(c *cmdutil.Console) error {
 }
 
 var completionScripts = map[string]string{
-	// Bash ends a word at a colon, unless COMP_WORDBREAKS says otherwise, and then wants only the part behind it.
+	// By default Bash splits words at colons, and then expects only the part after the last one.
 	"bash": `__doubledutch_complete() {
     local word=${COMP_LINE:0:COMP_POINT} IFS=$'\n'
     word=${word##* }

@@ -16,12 +16,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// configFile is the name of a JSON file with values for flags. A key is the name of a flag without its dashes. At the top it counts for
-// every command that has the flag, and in an object named after a command for that one. The object of a group of commands has objects for
-// its commands in turn. The value nearest to the command counts.
+// configFile is the path of a JSON file with flag values, keyed by flag name. A top-level key
+// applies to every command that has the flag. An object named after a command, or a group of
+// commands, applies to those commands only, and objects can be nested. The most specific value
+// wins.
 type configFile string
 
-// BeforeResolve reads the file. Its values count for flags that are neither on the command line nor in the environment.
+// BeforeResolve reads the file. The command line and the environment take precedence over it.
 func (c configFile) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
 	name, ok := ctx.FlagValue(trace.Flag).(configFile)
 	if !ok || name == "" {
@@ -39,15 +40,15 @@ func (c configFile) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
 	return nil
 }
 
-// config is a configuration file whose keys are known to be flags.
+// config is a validated configuration file.
 type config struct {
 	path string
-	// The values for a command, for a group of commands, and for all, by the name of the flag.
+	// values maps each command, group or the root to its values by flag name.
 	values map[*kong.Node]map[string]jsontext.Value
 }
 
-// readConfig reads the file and refuses keys that no command of app knows and values of the wrong type, whichever
-// command is about to run.
+// readConfig reads a configuration file. It rejects unknown keys and invalid values for all
+// commands, not only for the one that is about to run.
 func readConfig(path string, app *kong.Application) (*config, error) {
 	text, err := values.ReadText(path)
 	if err != nil {
@@ -59,7 +60,7 @@ func readConfig(path string, app *kong.Application) (*config, error) {
 // parseConfig is readConfig for the text of the file at path.
 func parseConfig(path, text string, app *kong.Application) (*config, error) {
 	if values.Trim(text) == "" {
-		return nil, fmt.Errorf("--config: %s is empty; without any values, write {}", path)
+		return nil, fmt.Errorf("--config: %s is empty; for no settings, write {}", path)
 	}
 	c := &config{path: path, values: map[*kong.Node]map[string]jsontext.Value{}}
 	if err := c.read(app.Node, "", jsontext.Value(text)); err != nil {
@@ -73,7 +74,8 @@ func parseConfig(path, text string, app *kong.Application) (*config, error) {
 	return c, nil
 }
 
-// read sorts the members of an object into values for node and objects for the commands below it. key is where the object stands.
+// read splits an object into values for node and nested objects for its subcommands. key is the
+// object's path in the file, for errors.
 func (c *config) read(node *kong.Node, key string, object jsontext.Value) error {
 	var members map[string]jsontext.Value
 	if err := json.Unmarshal(object, &members); err != nil || members == nil {
@@ -86,7 +88,7 @@ func (c *config) read(node *kong.Node, key string, object jsontext.Value) error 
 		c.values[node] = map[string]jsontext.Value{}
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		// "cluster" is a flag of serve, and a group of commands.
+		// A name can be both: "cluster" is a flag of serve and a group of commands.
 		command, value := cmdutil.FindCommand(node, name), members[name]
 		if command == nil || value.Kind() != jsontext.KindBeginObject && len(flagsBelow(node, name)) > 0 {
 			c.values[node][name] = value
@@ -99,7 +101,7 @@ func (c *config) read(node *kong.Node, key string, object jsontext.Value) error 
 	return nil
 }
 
-// flagsBelow returns the flags of this name that node and the commands below it have.
+// flagsBelow returns the flags of node and its subcommands that have this name or alias.
 func flagsBelow(node *kong.Node, name string) []*kong.Flag {
 	var flags []*kong.Flag
 	if node.Parent != nil { // the file cannot set --config
@@ -115,7 +117,7 @@ func flagsBelow(node *kong.Node, name string) []*kong.Flag {
 	return flags
 }
 
-// check tries each value for node on every flag that it is for.
+// check validates each value for node against every flag that it applies to.
 func (c *config) check(node *kong.Node) error {
 	for _, name := range slices.Sorted(maps.Keys(c.values[node])) {
 		key := name
@@ -135,10 +137,11 @@ func (c *config) check(node *kong.Node) error {
 	return nil
 }
 
-// Validate has nothing left to do: the file was checked as it was read.
+// Validate implements kong.Resolver. The file was already validated when it was read.
 func (*config) Validate(*kong.Application) error { return nil }
 
-// Resolve answers with the file's value for flag, or nil if it has none or the environment has one.
+// Resolve returns the file's value for flag, or nil if there is none or the environment overrides
+// it.
 func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (any, error) {
 	if parent.Command == nil || cmdutil.EnvIsSet(flag) {
 		return nil, nil
@@ -153,7 +156,7 @@ func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (a
 	return nil, nil
 }
 
-// tryValue reads raw as flag would, without setting it.
+// tryValue parses raw as a value of flag, without setting the flag.
 func tryValue(flag *kong.Flag, raw jsontext.Value) error {
 	text, err := flagText(flag, raw)
 	if err != nil {
@@ -173,8 +176,8 @@ func tryValue(flag *kong.Flag, raw jsontext.Value) error {
 	return nil
 }
 
-// flagText is raw as it would be written on the command line. The JSON type must suit the flag: true or false for a
-// switch, a number or a string for numbers, durations and sizes, a list of strings for a flag that can be repeated.
+// flagText converts raw to its command-line form. The JSON type must suit the flag: a boolean for a
+// switch, a number or a string for numbers, durations and sizes, and an array for a list.
 func flagText(flag *kong.Flag, raw jsontext.Value) (string, error) {
 	var list []string
 	var text string
@@ -211,21 +214,21 @@ func flagText(flag *kong.Flag, raw jsontext.Value) (string, error) {
 	}
 }
 
-// jsonCause is the useful part of a decoding error, with the line.
+// jsonCause reduces a decoding error to its line number and cause.
 func jsonCause(text string, err error) error {
 	var syntax *jsontext.SyntacticError
 	if !errors.As(err, &syntax) {
-		return errors.New("it must begin with { and end with }")
+		return errors.New("it must start with { and end with }")
 	}
 	cause := strings.TrimPrefix(syntax.Err.Error(), "jsontext: ")
 	if syntax.Err == jsontext.ErrDuplicateName {
-		cause = fmt.Sprintf("%q is there twice", syntax.JSONPointer.LastToken())
+		cause = fmt.Sprintf("duplicate key %q", syntax.JSONPointer.LastToken())
 	}
 	at := min(int(syntax.ByteOffset), len(text))
 	return fmt.Errorf("line %d: %s", 1+strings.Count(text[:at], "\n"), cause)
 }
 
-// isNumeric reports whether a JSON number is a sensible way to write flag's value.
+// isNumeric reports whether the flag accepts a JSON number.
 func isNumeric(flag *kong.Flag) bool {
 	return flag.Target.Kind() != reflect.String && flag.Target.Kind() != reflect.Slice
 }

@@ -20,48 +20,49 @@ import (
 
 // grammar is the whole command line.
 type grammar struct {
-	Config configFile `placeholder:"FILE" help:"JSON file with values for flags; keys are flag names, alone or grouped by command."`
+	Config configFile `placeholder:"FILE" help:"JSON file with flag values, keyed by flag name and optionally grouped by command."`
 
 	Serve      serve.Cmd         `cmd:"" help:"Run the lock server."`
-	Run        run.Cmd           `cmd:"" help:"Run a command while holding a lock, or once over all machines."`
-	Acquire    locks.AcquireCmd  `cmd:"" help:"Acquire a lock and print its key."`
-	Renew      locks.RenewCmd    `cmd:"" help:"Start the lifetime of a held lock anew."`
-	Release    locks.ReleaseCmd  `cmd:"" help:"Release a lock, or give up a place in its queue."`
-	Ls         locks.LsCmd       `cmd:"" help:"List the locks that are held or waited for."`
-	Show       locks.ShowCmd     `cmd:"" help:"Show who holds a lock and who waits for it."`
-	Watch      locks.WatchCmd    `cmd:"" help:"Print what happens to locks or tasks, as it happens."`
-	Verify     locks.VerifyCmd   `cmd:"" help:"Ask whether a fencing token still holds a lock."`
-	Task       locks.TaskCmd     `cmd:"" help:"Things to be done once, or once per slot of a schedule."`
-	Elect      locks.ElectCmd    `cmd:"" help:"Campaign for an election, and stay leader until a signal."`
-	Leader     locks.LeaderCmd   `cmd:"" help:"Tell who leads an election."`
-	History    locks.HistoryCmd  `cmd:"" help:"Show who held a lock before, or at some time."`
-	Ask        locks.AskCmd      `cmd:"" help:"Ask the holders of a lock to make way."`
-	Break      locks.BreakCmd    `cmd:"" help:"End the holds of a lock by order."`
-	Handover   locks.HandoverCmd `cmd:"" help:"Hand a held lock over to one who waits for it."`
-	Limit      locks.LimitCmd    `cmd:"" help:"How many clients a lock lets in at a time."`
-	Token      admin.TokenCmd    `cmd:"" help:"Who may use the server, and for what: tokens of teams and programs."`
-	Ping       admin.PingCmd     `cmd:"" help:"Ask whether the server is ready (for health checks)."`
-	Cluster    admin.ClusterCmd  `cmd:"" help:"Look after a cluster: its members, its leader, its certificates."`
-	Bench      bench.Cmd         `cmd:"" help:"Put load on a server, and measure its speed and costs."`
-	Backup     admin.BackupCmd   `cmd:"" help:"Write a backup of everything, from a running server or a stopped one's data directory."`
-	Restore    admin.RestoreCmd  `cmd:"" help:"Make the data directory of a new cluster out of a backup."`
+	Run        run.Cmd           `cmd:"" help:"Run a command while holding a lock, or once across all hosts."`
+	Acquire    locks.AcquireCmd  `cmd:"" help:"Acquire a lock and print its lock key."`
+	Renew      locks.RenewCmd    `cmd:"" help:"Renew a lease, which restarts its TTL."`
+	Release    locks.ReleaseCmd  `cmd:"" help:"Release a lock, or leave its queue."`
+	Ls         locks.LsCmd       `cmd:"" help:"List locks that have holders or waiters."`
+	Show       locks.ShowCmd     `cmd:"" help:"Show the holders and waiters of a lock."`
+	Watch      locks.WatchCmd    `cmd:"" help:"Stream lock or task events."`
+	Verify     locks.VerifyCmd   `cmd:"" help:"Check whether a fencing token is still valid."`
+	Task       locks.TaskCmd     `cmd:"" help:"Manage tasks that run once, or once per scheduled time."`
+	Elect      locks.ElectCmd    `cmd:"" help:"Campaign in a leader election, and lead until interrupted."`
+	Leader     locks.LeaderCmd   `cmd:"" help:"Show the leader of an election."`
+	History    locks.HistoryCmd  `cmd:"" help:"Show the past holders of a lock."`
+	Ask        locks.AskCmd      `cmd:"" help:"Ask the holders of a lock to release it."`
+	Break      locks.BreakCmd    `cmd:"" help:"Force-release a lock that another client holds."`
+	Handover   locks.HandoverCmd `cmd:"" help:"Hand a lock over to a specific waiter."`
+	Limit      locks.LimitCmd    `cmd:"" help:"Manage concurrency limits and rate limits."`
+	Token      admin.TokenCmd    `cmd:"" help:"Manage access tokens."`
+	Ping       admin.PingCmd     `cmd:"" help:"Check whether the server is ready."`
+	Cluster    admin.ClusterCmd  `cmd:"" help:"Manage cluster membership, leadership and certificates."`
+	Bench      bench.Cmd         `cmd:"" help:"Benchmark a server."`
+	Backup     admin.BackupCmd   `cmd:"" help:"Back up a running server or the data directory of a stopped one."`
+	Restore    admin.RestoreCmd  `cmd:"" help:"Create the data directory of a new cluster from a backup."`
 	Version    versionCmd        `cmd:"" help:"Print the version."`
 	Completion completionCmd     `cmd:"" help:"Print the completion script for a shell."`
 	Man        manCmd            `cmd:"" hidden:"" help:"Write the manual pages to a directory."`
 }
 
-// commandField finds the field of grammar for a command.
+// commandField returns the field of grammar for the named command.
 func commandField(name string) (reflect.StructField, bool) {
 	f, found := reflect.TypeFor[grammar]().FieldByNameFunc(func(field string) bool { return strings.ToLower(field) == name })
 	_, is := f.Tag.Lookup("cmd")
 	return f, found && is
 }
 
-// grammarFor returns what args need of the grammar: to build the parser of all commands takes longer than most commands take. Help and the
-// configuration file are about all of them, and a server knows which variables belong to none.
+// grammarFor returns the part of the grammar that args need, because building the parser for all
+// commands takes longer than most commands run. The whole grammar is needed for help, to validate a
+// configuration file, and for serve to detect unknown environment variables.
 func grammarFor(args []string) any {
 	if len(args) == 0 {
-		return &grammar{} // also when a shell asks for completions
+		return &grammar{} // this includes shell completion
 	}
 	command, found := commandField(args[0])
 	aboutAll := func(arg string) bool {
@@ -78,7 +79,7 @@ func grammarFor(args []string) any {
 	return reflect.New(reflect.StructOf([]reflect.StructField{config, command})).Interface()
 }
 
-// newParser returns the parser that fills g, a *grammar or what grammarFor returns. Everything that it prints goes to c.
+// newParser returns a parser that fills g, which is a *grammar or a result of grammarFor.
 func newParser(g any, c *cmdutil.Console) *kong.Kong {
 	return kong.Must(g, append(
 		cmdutil.ParserOptions(),
@@ -90,18 +91,18 @@ func newParser(g any, c *cmdutil.Console) *kong.Kong {
 	)...)
 }
 
-// description is the text of `doubledutch --help` above the list of commands.
+// description returns the introduction of "doubledutch --help".
 func description() string {
 	var b strings.Builder
-	b.WriteString(`A lock service: whoever acquires a lock has it alone until it is released or its lifetime ends.
+	b.WriteString(`DoubleDutch is a distributed lock service. Every lock is a lease, which expires unless it is renewed.
 
-    doubledutch serve                          run a server in this directory
-    KEY=$(doubledutch acquire --wait 1m db)    take the lock "db", waiting up to a minute
-    doubledutch release db "$KEY"              give it back
-    doubledutch run db -- ./migrate            or all of it in one, with a command
+    doubledutch serve                          start a server in this directory
+    KEY=$(doubledutch acquire --wait 1m db)    acquire the lock "db", waiting up to a minute
+    doubledutch release db "$KEY"              release it
+    doubledutch run db -- ./migrate            hold it while a command runs
 
-A flag can also be set by its environment variable or in the file named by --config. The command
-line goes before the environment, the environment before the file, the file before the default.
+Flags can also be set with environment variables, or in the file named by --config. The command
+line takes precedence over the environment, and the environment over the file.
 
 Exit codes:
 `)

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// translateAliases replaces arguments that other programs have by those that mean the same here.
+// translateAliases rewrites "help" and "--version", which users know from other programs.
 func translateAliases(args []string) []string {
 	switch {
 	case len(args) > 0 && args[0] == "help":
@@ -21,15 +21,16 @@ func translateAliases(args []string) []string {
 	return args
 }
 
-// verbHints are for words that people try as a command, although this program has no such command.
+// verbHints maps commands that users may try, but that do not exist, to advice.
 var verbHints = map[string]string{
 	"lock": `To run a command under a lock:  doubledutch run db -- ./migrate
-To take a lock and keep it:     KEY=$(doubledutch acquire db)`,
-	"unlock": `To give a lock back:  doubledutch release db "$KEY", with the key that acquire printed
-If the key is lost:   doubledutch break db --reason "..."`,
+To acquire a lock and keep it:  KEY=$(doubledutch acquire db)`,
+	"unlock": `To release a lock:     doubledutch release db "$KEY", with the lock key that acquire printed
+Without the lock key:  doubledutch break db --reason "..."`,
 	"status": `All locks:   doubledutch ls
 One lock:    doubledutch show db
-The server:  doubledutch ping, and of a cluster: doubledutch cluster status`,
+The server:  doubledutch ping
+A cluster:   doubledutch cluster status`,
 	"force-release": `To force-release a lock: doubledutch break db --reason "..."`,
 	"force-unlock":  `To force-release a lock: doubledutch break db --reason "..."`,
 	"task resolve":  "To resolve a task: doubledutch task settle NAME done|failed|retry --token N",
@@ -38,29 +39,29 @@ The server:  doubledutch ping, and of a cluster: doubledutch cluster status`,
 	"token delete":  "To delete an access token: doubledutch token revoke NAME",
 	"limit delete":  "To delete a limit: doubledutch limit rm NAME",
 	"list":          "To list all locks: doubledutch ls",
-	"get":           "To see who has a lock: doubledutch show db",
+	"get":           "To see who holds a lock: doubledutch show db",
 	"start":         "To start a server: doubledutch serve",
 	"server":        "To start a server: doubledutch serve",
 	"exec":          "To run a command under a lock: doubledutch run db -- ./migrate",
 }
 
-// flagHints are for flags of flock, consul lock and etcdctl lock that run does not have.
+// flagHints maps flags of flock, consul lock and etcdctl lock that run lacks to advice.
 var flagHints = map[string]string{
-	"-o": "Instead of flock's -o, say --leftover=leave.", "--close": "Instead of flock's --close, say --leftover=leave.",
-	"-F": "Leave -F out: run stays to end the command if the lock is lost.", "--no-fork": "Leave --no-fork out: run stays to end the command if the lock is lost.",
-	"-u": "Leave -u out: the lock is released when the command has ended.", "--unlock": "Leave --unlock out: the lock is released when the command has ended.",
-	"--try": "Instead of consul's -try, say --wait.", "--name": "Instead of consul's -name, say --reason.",
-	"--child-exit-code": "Leave -child-exit-code out: the exit code is always that of the command.",
-	"--pass-stdin":      "Leave -pass-stdin out: the command always has the standard input.",
-	"--shell":           "Leave -shell out: there is no shell, unless you give a line to -c.",
-	"--monitor-retry":   "Leave -monitor-retry out: the lock is renewed until --ttl has passed.",
-	"--http-addr":       "Instead of consul's -http-addr, say --server.",
-	"--token":           "Instead of consul's -token, say --api-key-file.",
-	"--ca-file":         "Instead of consul's -ca-file, say --ca-cert.",
-	"--endpoints":       "Instead of etcdctl's --endpoints, say --server.",
+	"-o": "Instead of flock's -o, use --leftover=leave.", "--close": "Instead of flock's --close, use --leftover=leave.",
+	"-F": "Omit -F: run must keep running to stop the command if the lock is lost.", "--no-fork": "Omit --no-fork: run must keep running to stop the command if the lock is lost.",
+	"-u": "Omit -u: the lock is released when the command exits.", "--unlock": "Omit --unlock: the lock is released when the command exits.",
+	"--try": "Instead of consul's -try, use --wait.", "--name": "Instead of consul's -name, use --reason.",
+	"--child-exit-code": "Omit -child-exit-code: run always exits with the command's exit code.",
+	"--pass-stdin":      "Omit -pass-stdin: the command always inherits standard input.",
+	"--shell":           "Omit -shell: run uses a shell only with -c.",
+	"--monitor-retry":   "Omit -monitor-retry: run retries renewals until --ttl has passed.",
+	"--http-addr":       "Instead of consul's -http-addr, use --server.",
+	"--token":           "Instead of consul's -token, use --api-key-file.",
+	"--ca-file":         "Instead of consul's -ca-file, use --ca-cert.",
+	"--endpoints":       "Instead of etcdctl's --endpoints, use --server.",
 }
 
-// hintedError is an error of a command line, with advice.
+// hintedError is a usage error with advice.
 type hintedError struct {
 	error
 	hint string
@@ -68,13 +69,13 @@ type hintedError struct {
 
 func (h *hintedError) Unwrap() error { return h.error }
 
-// Error leaves out the guess of the parser.
+// Error omits the parser's own suggestion.
 func (h *hintedError) Error() string {
 	text, _, _ := strings.Cut(h.error.Error(), ", did you mean")
 	return text
 }
 
-// withHint adds advice to an error of the parser, if there is some for args.
+// withHint adds advice to a parse error, if there is any for args.
 func withHint(args []string, err error) error {
 	var parse *kong.ParseError
 	if !errors.As(err, &parse) {
@@ -102,11 +103,11 @@ func withHint(args []string, err error) error {
 
 func runHint(args []string, message string) string {
 	if strings.HasPrefix(message, "unexpected argument") {
-		return "Before --, only the lock is named; all of the command comes after it: doubledutch run db -- git pull"
+		return "Put only the lock name before --, and the whole command after it: doubledutch run db -- git pull"
 	}
 	for _, arg := range args {
 		if n, is := strings.CutPrefix(arg, "-n="); is {
-			return "Instead of consul's -n, say --slots " + n + "."
+			return "Instead of consul's -n, use --slots " + n + "."
 		}
 		name, _, _ := strings.Cut(arg, "=")
 		if text := flagHints[name]; text != "" {
@@ -116,17 +117,17 @@ func runHint(args []string, message string) string {
 	return ""
 }
 
-// tokenHint is for people who know the HTTP interface, where the member is called rights.
+// tokenHint helps users of the HTTP API, where the field is called "rights".
 func tokenHint(args []string) string {
 	for _, arg := range args {
 		if name, _, _ := strings.Cut(arg, "="); name == "--rights" || name == "--right" {
-			return "Instead of " + name + ", say --allow, once for each right."
+			return "Instead of " + name + ", use --allow, once for each permission."
 		}
 	}
 	return ""
 }
 
-// serveHint is for people who try to set a port.
+// serveHint helps users who try --port.
 func serveHint(args []string) string {
 	for i, arg := range args {
 		name, port, given := strings.Cut(arg, "=")
@@ -139,7 +140,7 @@ func serveHint(args []string) string {
 		if port == "" || strings.Trim(port, "0123456789") != "" {
 			port = "8080"
 		}
-		return "Instead of a port, say --listen 127.0.0.1:" + port + "."
+		return "To set the port, use --listen 127.0.0.1:" + port + "."
 	}
 	return ""
 }

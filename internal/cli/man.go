@@ -11,12 +11,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// manCmd writes the manual pages, for those who make packages.
+// manCmd writes the manual pages, for packagers.
 type manCmd struct {
 	Dir string `arg:"" help:"Directory to write to."`
 }
 
-// Run writes one page for the program and one for each command.
 func (m *manCmd) Run(c *cmdutil.Console) error {
 	app := newParser(&grammar{}, c).Model
 	pages := map[string]string{"doubledutch": manPage(app.Node)}
@@ -41,12 +40,12 @@ func manName(n *kong.Node) string {
 	return strings.ReplaceAll(strings.TrimSpace("doubledutch "+strings.TrimPrefix(n.Path(), "doubledutch")), " ", "-")
 }
 
-// manPage is the page of a command, in the language of man(7).
+// manPage returns the page of a command in man(7) format.
 func manPage(n *kong.Node) string {
 	var b strings.Builder
 	summary, detail := n.Help, n.Detail
 	if n.Type == kong.ApplicationNode {
-		summary, detail = "a lock server, and its command line", n.Help
+		summary, detail = "distributed lock service and its command-line client", n.Help
 	}
 	fmt.Fprintf(&b, ".TH %s 1 \"\" \"doubledutch %s\"\n", strings.ToUpper(manName(n)), cmdutil.Version())
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", manName(n), roff(strings.TrimSuffix(summary, ".")))
@@ -85,7 +84,7 @@ func manPage(n *kong.Node) string {
 	return b.String()
 }
 
-// manText keeps indented lines as they are, and has the others filled.
+// manText converts help text, keeping indented lines verbatim.
 func manText(text string) string {
 	var b strings.Builder
 	indented := false
@@ -107,7 +106,7 @@ func manText(text string) string {
 	return b.String()
 }
 
-// roff protects a line from the formatter.
+// roff escapes a line for the formatter.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", " ").Replace(text)
 	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "'") {

@@ -13,13 +13,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// A shell that completes a word waits for it.
+// The user's shell blocks while completions are fetched, so keep that short.
 const (
 	predictTimeout = time.Second
 	predictLimit   = "200"
 )
 
-// predictors complete the names of locks and tasks with those that the server knows.
+// predictors complete lock and task names from the server.
 func predictors() []kongplete.Option {
 	return []kongplete.Option{
 		kongplete.WithPredictor("lock", predictNames("locks")),
@@ -27,7 +27,8 @@ func predictors() []kongplete.Option {
 	}
 }
 
-// predictNames asks the server that the command line, the environment or the configuration file names.
+// predictNames lists names from the server that the command line, the environment or the
+// configuration file selects.
 func predictNames(what string) complete.PredictFunc {
 	return func(a complete.Args) []string {
 		var g grammar
@@ -46,7 +47,8 @@ func predictNames(what string) complete.PredictFunc {
 		}
 		var names []string
 		for _, found := range append(page.Locks, page.Tasks...) {
-			if cmdutil.ShellQuote(strings.ReplaceAll(found.Name, ":", "")) == strings.ReplaceAll(found.Name, ":", "") { // otherwise the shell would change it
+			// omit names that would need quoting
+			if cmdutil.ShellQuote(strings.ReplaceAll(found.Name, ":", "")) == strings.ReplaceAll(found.Name, ":", "") {
 				names = append(names, found.Name)
 			}
 		}
@@ -54,7 +56,7 @@ func predictNames(what string) complete.PredictFunc {
 	}
 }
 
-// serverArgs returns the arguments that say which server to ask, and how.
+// serverArgs returns the arguments that select the server and the credentials.
 func serverArgs(args []string) []string {
 	var kept []string
 	for i, arg := range args {

@@ -8,12 +8,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// versionCmd prints the version.
 type versionCmd struct {
-	JSON bool `name:"json" help:"Print JSON, for programs."`
+	JSON bool `name:"json" help:"Print the version as JSON."`
 }
 
-// Run prints what this program is and what it was built with.
 func (v *versionCmd) Run(c *cmdutil.Console) error {
 	platform := runtime.GOOS + "/" + runtime.GOARCH
 	if v.JSON {
@@ -23,7 +21,7 @@ func (v *versionCmd) Run(c *cmdutil.Console) error {
 	return err
 }
 
-// revision is the commit that the program was built from, if the build knows.
+// revision returns the commit that the binary was built from, or "" if it is unknown.
 func revision() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

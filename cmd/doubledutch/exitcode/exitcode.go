@@ -1,92 +1,97 @@
-// Package exitcode names the numbers with which the doubledutch program ends, so that scripts, service managers and tests
-// can tell outcomes apart. A number never changes its meaning.
+// Package exitcode defines the exit codes of the doubledutch command, for scripts, service managers
+// and tests. A code never changes its meaning.
 package exitcode
 
 import "errors"
 
-// What the client verbs and every other run can end with.
+// Exit codes of all commands except run.
 const (
-	// OK: what was asked for was done.
+	// OK means success.
 	OK = 0
-	// Failure: anything that has no number of its own.
+	// Failure is any error without a code of its own.
 	Failure = 1
-	// Usage: the command line, an environment variable or the configuration file is wrong. Nothing was tried.
+	// Usage means that a flag, an environment variable or the configuration file is invalid.
+	// Nothing was changed.
 	Usage = 2
-	// Held: the lock was not acquired because others hold it, or the wait for it ran out.
+	// Held means that the lock was not acquired because it is held, or because the wait timed out.
 	Held = 3
-	// NotHeld: release, renew or hand over with a key that does not hold the lock; ask or break where nobody holds it.
+	// NotHeld means that the lock key does not hold the lock or, for ask and break, that the lock
+	// has no holder.
 	NotHeld = 4
-	// Unavailable: the server cannot be reached, is not ready, or is too full to take the request now.
+	// Unavailable means that the server is unreachable, not ready or overloaded.
 	Unavailable = 5
-	// TaskDone: the task was not claimed because it is done.
+	// TaskDone means that the task was not claimed because it is done.
 	TaskDone = 6
-	// TaskFailed: the task was not claimed because it has failed, or because nobody knows how it ended.
+	// TaskFailed means that the task was not claimed because it has failed or its outcome is
+	// unknown.
 	TaskFailed = 7
-	// Interrupted: a signal ended the program before it was done.
+	// Interrupted means that a signal stopped the command.
 	Interrupted = 130
 )
 
-// Further codes of run. All others come from its command, as in a shell: 128+n for the signal n.
+// Exit codes of run. Any other code is the command's own, or 128+n if signal n ended it.
 const (
-	// NotAcquired: others have the lock, or do the task. It is Failure too, as with flock(1), and can be set with a flag.
+	// NotAcquired means that another client holds the lock or the task. It equals Failure, as with
+	// flock(1), unless --conflict-exit-code changes it.
 	NotAcquired = 1
-	// RunTaskFailed: the task has failed before, or nobody knows how it ended.
+	// RunTaskFailed means that the task has already failed, or that its outcome is unknown.
 	RunTaskFailed = 122
-	// RunLost: the lock could not be kept, and the command was ended.
+	// RunLost means that the lease was lost and the command was terminated.
 	RunLost = 123
-	// RunUnavailable: no server could be reached, or none could grant anything.
+	// RunUnavailable means that no server was reachable or able to grant the lock.
 	RunUnavailable = 124
-	// RunFailed: run itself failed: the server refused the request, or the guardian of the command was killed.
+	// RunFailed means that the server rejected the request, or that the guardian was killed.
 	RunFailed = 125
-	// RunNotExecutable and RunNotFound are those of a shell for the command.
+	// RunNotExecutable and RunNotFound have the same meaning as in a shell.
 	RunNotExecutable = 126
 	RunNotFound      = 127
 )
 
-// What serve, and what else uses a data directory, can end with besides. None of these is cured by a restart alone, except StorageFailed and StorageHung when
-// the disk recovers.
+// Exit codes of the commands that use a data directory. A restart does not fix them, except for
+// StorageFailed and StorageHung after the disk has recovered.
 const (
-	// StorageFailed: a write or a sync failed. Nothing was acknowledged after it.
+	// StorageFailed means that a write or sync failed. Nothing was acknowledged after the failure.
 	StorageFailed = 10
-	// StorageHung: a write or a sync did not return within --hang-timeout.
+	// StorageHung means that a write or sync took longer than --hang-timeout.
 	StorageHung = 11
-	// StorageDamaged: the data directory, or a backup, cannot be trusted. Serve refuses to start, or stopped at what it cannot
-	// read; restore has touched nothing.
+	// StorageDamaged means that the data directory or the backup is corrupt or from a newer
+	// version. A restore has changed nothing.
 	StorageDamaged = 12
-	// DataDirInUse: another server has the data directory.
+	// DataDirInUse means that another process has locked the data directory.
 	DataDirInUse = 13
-	// Removed: the node was removed from its cluster. It can come back with an empty data directory and --join.
+	// Removed means that the node was removed from its cluster. It can rejoin with an empty data
+	// directory and --join.
 	Removed = 14
 )
 
-// Meanings lists every code with the words that --help prints, in the order of the numbers.
+// Meanings lists the exit codes in ascending order, with their descriptions for --help.
 var Meanings = []struct {
 	Code int
 	Text string
 }{
-	{OK, "done"},
+	{OK, "success"},
 	{Failure, "any other failure"},
-	{Usage, "wrong flag, variable or configuration file; nothing was tried"},
-	{Held, "acquire, task claim: others hold it, or the wait is over"},
-	{NotHeld, "the key does not hold the lock; ask, break: nobody holds it"},
-	{Unavailable, "the server cannot be reached, is not ready or is overloaded"},
+	{Usage, "invalid flag, environment variable or configuration file"},
+	{Held, "acquire, task claim: held by another client, or the wait timed out"},
+	{NotHeld, "the lock key does not hold the lock; ask, break: the lock is not held"},
+	{Unavailable, "the server is unreachable, not ready or overloaded"},
 	{TaskDone, "task claim: the task is done"},
-	{TaskFailed, "task claim: the task has failed, or nobody knows how it ended"},
+	{TaskFailed, "task claim: the task has failed, or its outcome is unknown"},
 	{StorageFailed, "serve, backup, restore: a write or sync to disk failed"},
-	{StorageHung, "serve: the disk did not answer within --hang-timeout"},
-	{StorageDamaged, "serve, backup, restore: damaged data or backup, or from a newer version"},
-	{DataDirInUse, "serve, backup, restore: another server uses the data directory"},
+	{StorageHung, "serve: the disk stalled for longer than --hang-timeout"},
+	{StorageDamaged, "serve, backup, restore: the data is corrupt or from a newer version"},
+	{DataDirInUse, "serve, backup, restore: another process is using the data directory"},
 	{Removed, "serve: this node was removed from its cluster"},
-	{RunTaskFailed, "run: the task has failed, or nobody knows how it ended"},
-	{RunLost, "run: the lock could not be kept, and the command was ended"},
-	{RunUnavailable, "run: the server cannot be reached, is not ready or is overloaded"},
-	{RunFailed, "run: run itself failed"},
+	{RunTaskFailed, "run: the task has failed, or its outcome is unknown"},
+	{RunLost, "run: the lease was lost, and the command was terminated"},
+	{RunUnavailable, "run: the server is unreachable, not ready or overloaded"},
+	{RunFailed, "run: the server rejected the request, or the guardian was killed"},
 	{RunNotExecutable, "run: the command cannot be executed"},
-	{RunNotFound, "run: there is no such command"},
-	{Interrupted, "a signal ended the program"},
+	{RunNotFound, "run: the command was not found"},
+	{Interrupted, "interrupted by a signal"},
 }
 
-// Error is an error that decides with which code the program ends.
+// Error is an error with an exit code.
 type Error struct {
 	Code int
 	Err  error
@@ -97,7 +102,7 @@ func (e *Error) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// With returns err with a code, or nil if err is nil.
+// With attaches an exit code to err. It returns nil if err is nil.
 func With(code int, err error) error {
 	if err == nil {
 		return nil
@@ -105,7 +110,7 @@ func With(code int, err error) error {
 	return &Error{Code: code, Err: err}
 }
 
-// Of returns the code that err carries: OK for nil, Failure for an error without one.
+// Of returns the exit code of err: OK for nil, and Failure if none is attached.
 func Of(err error) int {
 	var e *Error
 	switch {

@@ -18,25 +18,25 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// BackupCmd writes a backup of a running cluster, or of a stopped node.
+// BackupCmd writes a backup of a running cluster or of a stopped node.
 type BackupCmd struct {
-	File    string `arg:"" type:"file-name" help:"File to write; - is standard output."`
-	DataDir string `name:"data-dir" env:"DOUBLEDUTCH_BACKUP_DATA_DIR" type:"file-name" placeholder:"DIR" help:"Back up the data directory of a stopped server, instead of asking a running one."`
-	Force   bool   `help:"Replace FILE if it exists."`
+	File    string `arg:"" type:"file-name" help:"File to write, or - for standard output."`
+	DataDir string `name:"data-dir" env:"DOUBLEDUTCH_BACKUP_DATA_DIR" type:"file-name" placeholder:"DIR" help:"Back up the data directory of a stopped server instead of a running server."`
+	Force   bool   `help:"Overwrite the file if it exists."`
 	cmdutil.ClientFlags
 }
 
-// Help says what is in the file and when it is needed.
 func (*BackupCmd) Help() string {
-	return `The backup contains everything that was acknowledged before it began. The server keeps running, and any node of a cluster
-can be asked. FILE is checked, and appears only when it is complete, with mode 0600.
+	return `The backup contains every write that was acknowledged before it started. The server
+keeps running, and any node of a cluster can provide the backup. The file is verified, has mode
+0600, and appears only when it is complete.
 
-FILE CONTAINS THE KEYS OF ALL LOCKS: anybody who can read it can release them. Protect it like the data directory. A server
-without an API key gives backups only to clients on its own machine.
+A BACKUP CONTAINS ALL LOCK KEYS: it is enough to release any lock. Protect it like the data
+directory. A server without an API key provides backups only to clients on the same host.
 
-With --data-dir, the backup is made from the disk of a stopped node, where nothing changes. Use this when a majority of a cluster is
-permanently lost. If several nodes are left, take the one with the highest term and, among equals, the highest log entry; both are
-printed.
+With --data-dir, the backup is read from the disk of a stopped node, which is not modified. Use this
+when a cluster has permanently lost its quorum. If several nodes survive, choose the one with the
+highest term, and among those the highest log entry. Both numbers are printed.
 
 Examples:
 
@@ -45,28 +45,29 @@ Examples:
     doubledutch backup - | age -r age1... > locks.backup.age
     doubledutch backup --data-dir /var/lib/doubledutch last.backup
 
-"doubledutch restore --check FILE" shows what a backup contains, "doubledutch restore FILE" starts a new cluster from it.`
+"doubledutch restore --check FILE" shows what a backup contains, and "doubledutch restore FILE"
+creates a new cluster from it.`
 }
 
-// AfterApply ignores a data-dir of the configuration file, which is there for serve. It does not mean that the server is stopped. For the
-// same reason, backup has a variable of its own.
+// AfterApply ignores a data-dir from the configuration file. That setting is meant for serve, and
+// does not imply that the server is stopped. For the same reason, the flag has its own environment
+// variable.
 func (b *BackupCmd) AfterApply(ctx *kong.Context) error {
 	if cmdutil.NewSources(ctx).From["data-dir"] == cmdutil.FromFile {
 		b.DataDir = ""
 	}
-	return b.APIKeyFlags.AfterApply(ctx) // the parser calls only one AfterApply for each command
+	return nil
 }
 
-// backupReport describes a backup.
+// backupReport is the output of "backup --json".
 type backupReport struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
 	backup.Header
 }
 
-// Run writes the file.
 func (b *BackupCmd) Run(c *cmdutil.Console) error {
-	cmdutil.SecureProcess(cmdutil.NewLogger(c.Err, "warn", "auto")) // keys pass through
+	cmdutil.SecureProcess(cmdutil.NewLogger(c.Err, "warn", "auto")) // the backup contains lock keys
 	t, err := newOutputFile(c, b.File, b.Force)
 	if err != nil {
 		return err
@@ -87,7 +88,7 @@ func (b *BackupCmd) Run(c *cmdutil.Console) error {
 	return b.printResult(t.messages, &r)
 }
 
-// fromDir reads the data directory of a stopped server. A signal ends it at the next write, and the file is removed.
+// fromDir backs up the data directory of a stopped server. A signal aborts it at the next write.
 func (b *BackupCmd) fromDir(c *cmdutil.Console, to io.Writer) (backup.Header, int64, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -99,7 +100,7 @@ func (b *BackupCmd) fromDir(c *cmdutil.Console, to io.Writer) (backup.Header, in
 	return i.Header(), n, err
 }
 
-// interruptible is a writer that fails once a signal came.
+// interruptible is a writer that fails once its context is cancelled.
 type interruptible struct {
 	ctx context.Context //nolint:containedctx // of the one call that writes
 	w   io.Writer
@@ -112,7 +113,7 @@ func (i *interruptible) Write(p []byte) (int, error) {
 	return i.w.Write(p)
 }
 
-// fromServer gets a backup from a server, and checks it.
+// fromServer downloads a backup and verifies it on the way.
 func (b *BackupCmd) fromServer(c *cmdutil.Console, to io.Writer) (h backup.Header, size int64, err error) {
 	err = b.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		body, err := server.Stream(ctx, cmdutil.Request{Path: "/v1/cluster/backup"})
@@ -127,14 +128,13 @@ func (b *BackupCmd) fromServer(c *cmdutil.Console, to io.Writer) (h backup.Heade
 		case ctx.Err() != nil:
 			return cmdutil.ErrInterrupted
 		case errors.Is(err, backup.ErrDamaged), errors.Is(err, dd.ErrUnavailable):
-			return exitcode.With(exitcode.Unavailable, fmt.Errorf("the backup from %s arrived incomplete and was not kept: %w", b.Server, err))
+			return exitcode.With(exitcode.Unavailable, fmt.Errorf("the backup from %s is incomplete and was discarded: %w", b.Server, err))
 		}
 		return err
 	})
 	return h, size, err
 }
 
-// printResult prints the report.
 func (b *BackupCmd) printResult(w io.Writer, r *backupReport) error {
 	if b.JSON {
 		return cmdutil.PrintJSON(w, r)
@@ -143,16 +143,16 @@ func (b *BackupCmd) printResult(w io.Writer, r *backupReport) error {
 	return err
 }
 
-// contents says in words what is in a backup.
+// contents summarizes the state in a backup.
 func contents(h *backup.Header) string {
-	return fmt.Sprintf("%d locks (%d holds, %d waiting), %d sessions", h.Locks, h.Holds, h.Waiters, h.Sessions)
+	return fmt.Sprintf("%d locks (%d leases, %d waiting), %d sessions", h.Locks, h.Holds, h.Waiters, h.Sessions)
 }
 
-// origin says in words where a backup is from.
+// origin describes where and when a backup was taken.
 func origin(h *backup.Header) string {
 	entry := fmt.Sprintf("log entry %d", h.Index)
 	if h.Term > 0 {
 		entry = fmt.Sprintf("log entry %d of term %d", h.Index, h.Term)
 	}
-	return fmt.Sprintf("%s, token epoch %d, cluster %s, by %s at %s", entry, h.Epoch, h.ClusterID, cmdutil.Cell(h.Node), h.Made)
+	return fmt.Sprintf("%s, fencing token epoch %d, cluster %s, by %s at %s", entry, h.Epoch, h.ClusterID, cmdutil.Cell(h.Node), h.Made)
 }

@@ -11,21 +11,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// outputFile is a file that appears whole or not at all, or standard output.
+// outputFile is either standard output or a file that is created atomically.
 type outputFile struct {
 	io.Writer
 	path  string
 	force bool
-	file  *os.File // nil: standard output, or done with
-	// messages is for messages to a person, which must not mix with the content.
+	file  *os.File // nil for standard output, and after commit or discard
+	// messages receives status messages, which must not mix with the content.
 	messages io.Writer
 }
 
-// newOutputFile begins a file at path; - is standard output. A file that is there already is refused, unless force is set.
+// newOutputFile starts writing to path, or to standard output if path is "-". It fails if the file
+// exists, unless force is set.
 func newOutputFile(c *cmdutil.Console, path string, force bool) (*outputFile, error) {
 	if path == "-" {
 		if cmdutil.IsTerminal(c.Out) {
-			return nil, errors.New("a backup is not readable text, and contains keys: redirect standard output, or name a file")
+			return nil, errors.New("a backup is binary and contains lock keys, so it is not written to a terminal; redirect standard output or name a file")
 		}
 		return &outputFile{Writer: c.Out, messages: c.Err}, nil
 	}
@@ -34,7 +35,7 @@ func newOutputFile(c *cmdutil.Console, path string, force bool) (*outputFile, er
 		return nil, err
 	}
 	var err error
-	// In the same directory, because it is renamed in the end. CreateTemp makes it 0600.
+	// The temporary file (mode 0600) is in the same directory, so that it can be renamed.
 	if t.file, err = os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp"); err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func newOutputFile(c *cmdutil.Console, path string, force bool) (*outputFile, er
 	return t, nil
 }
 
-// mayReplace refuses a path that is taken.
+// mayReplace returns an error if something that must not be overwritten exists at the path.
 func (t *outputFile) mayReplace() error {
 	info, err := os.Lstat(t.path)
 	switch {
@@ -51,14 +52,14 @@ func (t *outputFile) mayReplace() error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is not a file; for standard output write -", t.path)
+		return fmt.Errorf("%s is not a regular file; use - for standard output", t.path)
 	case !t.force:
-		return fmt.Errorf("%s exists; choose another name, or replace it with --force", t.path)
+		return fmt.Errorf("%s already exists; choose another name, or overwrite it with --force", t.path)
 	}
 	return nil
 }
 
-// commit puts the file in its place, on disk.
+// commit syncs the file and renames it into place.
 func (t *outputFile) commit() error {
 	if t.file == nil {
 		return nil
@@ -66,7 +67,7 @@ func (t *outputFile) commit() error {
 	if err := t.file.Sync(); err != nil {
 		return err
 	}
-	if err := t.mayReplace(); err != nil { // somebody may have created it meanwhile
+	if err := t.mayReplace(); err != nil { // the file may have been created in the meantime
 		return err
 	}
 	if err := os.Rename(t.file.Name(), t.path); err != nil {
@@ -77,7 +78,7 @@ func (t *outputFile) commit() error {
 	return errors.Join(err, syncDir(filepath.Dir(t.path)))
 }
 
-// discard removes a file that was not committed.
+// discard removes the file unless it has been committed.
 func (t *outputFile) discard() {
 	if t.file != nil {
 		_ = t.file.Close()

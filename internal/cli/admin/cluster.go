@@ -11,18 +11,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// ClusterCmd has the commands for a cluster.
+// ClusterCmd groups the "cluster" commands.
 type ClusterCmd struct {
-	Status   clusterStatusCmd   `cmd:"" help:"Show the members and how they are."`
-	Wait     clusterWaitCmd     `cmd:"" help:"Wait until every member is there and up to date."`
-	Add      clusterAddCmd      `cmd:"" help:"Take a node that waits for it into the cluster."`
-	Remove   clusterRemoveCmd   `cmd:"" help:"Take a member out of the cluster."`
-	Promote  clusterPromoteCmd  `cmd:"" help:"Let a member vote without waiting for it to catch up."`
-	Transfer clusterTransferCmd `cmd:"" help:"Hand leadership to another member."`
-	Certs    clusterCertsCmd    `cmd:"" help:"Make certificates for the nodes."`
+	Status   clusterStatusCmd   `cmd:"" help:"Show the members and their health."`
+	Wait     clusterWaitCmd     `cmd:"" help:"Wait until every member is reachable and up to date."`
+	Add      clusterAddCmd      `cmd:"" help:"Add a node that was started with --join wait."`
+	Remove   clusterRemoveCmd   `cmd:"" help:"Remove a member from the cluster."`
+	Promote  clusterPromoteCmd  `cmd:"" help:"Make a member a voter without waiting for it to catch up."`
+	Transfer clusterTransferCmd `cmd:"" help:"Transfer leadership to another member."`
+	Certs    clusterCertsCmd    `cmd:"" help:"Create or renew TLS certificates for the nodes."`
 }
 
-// ClusterResponse is what the server says of its cluster.
+// ClusterResponse is the response of GET /v1/cluster.
 type ClusterResponse struct {
 	ID       string           `json:"cluster_id"`
 	Name     string           `json:"name"`
@@ -32,7 +32,6 @@ type ClusterResponse struct {
 	Members  []memberResponse `json:"members"`
 }
 
-// memberResponse is one member.
 type memberResponse struct {
 	Name         string  `json:"name"`
 	Address      string  `json:"address"`
@@ -46,14 +45,12 @@ type memberResponse struct {
 	KnowsLevel   uint32  `json:"knows_level"`
 }
 
-// clusterStatusCmd shows the cluster.
 type clusterStatusCmd struct {
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*clusterStatusCmd) Help() string {
-	return `Any node answers, also one that reaches no majority: then it says what it knows.
+	return `Any node can respond. A node without a quorum reports its own, possibly stale, view.
 
 Examples:
 
@@ -61,20 +58,19 @@ Examples:
     doubledutch cluster status --server http://host2:7333 --json`
 }
 
-// Run asks one node.
 func (s *clusterStatusCmd) Run(c *cmdutil.Console) error {
 	var a ClusterResponse
 	return s.Show(c, cmdutil.Request{Path: "/v1/cluster"}, &a, func() error { return printCluster(c.Out, &a) })
 }
 
-// printCluster prints one line for each member.
+// printCluster prints a summary line and one row for each member.
 func printCluster(w io.Writer, a *ClusterResponse) error {
 	t := cmdutil.NewTable(w)
 	leader := "no leader known"
 	if a.Leader != "" {
 		leader = "leader " + cmdutil.Printable(a.Leader)
 	}
-	t.Line(fmt.Sprintf("cluster %s, %s, level %d (asked %s)", cmdutil.Cell(a.ID), leader, a.Level, cmdutil.Cell(a.Name)))
+	t.Line(fmt.Sprintf("cluster %s, %s, cluster version %d (reported by %s)", cmdutil.Cell(a.ID), leader, a.Level, cmdutil.Cell(a.Name)))
 	if why := a.upgradeStatus(); why != "" {
 		t.Line(why)
 	}
@@ -94,7 +90,8 @@ func printCluster(w io.Writer, a *ClusterResponse) error {
 	return t.Done()
 }
 
-// upgradeStatus says why the cluster has not reached the newest level that a member knows, or nothing.
+// upgradeStatus explains why the cluster version is below the highest version that a member
+// supports. It returns "" if it is not.
 func (a *ClusterResponse) upgradeStatus() string {
 	newest := a.Level
 	for i := range a.Members {
@@ -110,9 +107,9 @@ func (a *ClusterResponse) upgradeStatus() string {
 		return ""
 	}
 	if len(behind) == 0 {
-		return fmt.Sprintf("all nodes know level %d, which begins in a moment", newest)
+		return fmt.Sprintf("all nodes support cluster version %d, which takes effect shortly", newest)
 	}
-	return fmt.Sprintf("level %d begins when these nodes run a version that knows it: %s", newest, strings.Join(behind, ", "))
+	return fmt.Sprintf("cluster version %d takes effect when these nodes have been upgraded: %s", newest, strings.Join(behind, ", "))
 }
 
 func (m *memberResponse) role() string {
@@ -137,25 +134,23 @@ func (m *memberResponse) state() string {
 	}
 }
 
-// clusterAddCmd adds a node.
 type clusterAddCmd struct {
 	Name    string `arg:"" help:"Name of the node."`
-	Address string `arg:"" help:"Where it waits: its --cluster-advertise or --cluster-listen."`
+	Address string `arg:"" help:"Peer address of the node: its --cluster-advertise or --cluster-listen."`
 	cmdutil.ClientFlags
 }
 
-// Help says what has to be started first.
 func (*clusterAddCmd) Help() string {
-	return `The node has to wait for it: start it with an empty data directory and --join wait. It gets the log first, and votes when it
-has caught up. A node that is started with the address of a member instead (--join host1:7334) needs no add.
+	return `First start the node with an empty data directory and --join wait. It receives the Raft
+log, and becomes a voter when it has caught up. A node that is started with the address of a member
+(--join host1:7334) adds itself, and does not need this command.
 
-Example, first on the new machine and then anywhere:
+Example (the first command on the new host, the second anywhere):
 
     doubledutch serve --name n4 --cluster-listen host4:7334 --join wait
     doubledutch cluster add n4 host4:7334`
 }
 
-// Run adds the node.
 func (a *clusterAddCmd) Run(c *cmdutil.Console) error {
 	if err := checkNodeName(a.Name); err != nil {
 		return err
@@ -165,26 +160,23 @@ func (a *clusterAddCmd) Run(c *cmdutil.Console) error {
 	}
 	body := map[string]string{"add": a.Name, "address": a.Address}
 	return change(&a.ClientFlags, c, cmdutil.Request{Method: "POST", Path: "/v1/cluster/members", Body: body},
-		a.Name+" is a member, and votes when it has caught up")
+		a.Name+" is a member, and becomes a voter when it has caught up")
 }
 
-// clusterRemoveCmd removes a member.
 type clusterRemoveCmd struct {
 	Name string `arg:"" help:"Name of the node."`
 	cmdutil.ClientFlags
 }
 
-// Help says what becomes of the node.
 func (*clusterRemoveCmd) Help() string {
-	return `The node stops when it learns of it (exit code 14). To have it back, or to replace one that has lost its disk, remove
-it, then start it with an empty data directory and --join.
+	return `The removed node exits with code 14. To add it again, or to replace a node that has lost
+its disk, remove it and then start it with an empty data directory and --join.
 
 Example:
 
     doubledutch cluster remove n3`
 }
 
-// Run removes the node.
 func (r *clusterRemoveCmd) Run(c *cmdutil.Console) error {
 	if err := checkNodeName(r.Name); err != nil {
 		return err
@@ -192,38 +184,34 @@ func (r *clusterRemoveCmd) Run(c *cmdutil.Console) error {
 	return change(&r.ClientFlags, c, cmdutil.Request{Method: "DELETE", Path: cmdutil.Name(r.Name).Path("cluster/members")}, r.Name+" is no longer a member")
 }
 
-// clusterPromoteCmd makes a voter.
 type clusterPromoteCmd struct {
 	Name string `arg:"" help:"Name of the node."`
 	cmdutil.ClientFlags
 }
 
-// Help says when it is needed.
 func (*clusterPromoteCmd) Help() string {
-	return `A node that joined votes automatically once it has caught up, so this is seldom needed.
+	return `A new member becomes a voter automatically when it has caught up, so this command is
+rarely needed.
 
 Example:
 
     doubledutch cluster promote n4`
 }
 
-// Run promotes the node.
 func (p *clusterPromoteCmd) Run(c *cmdutil.Console) error {
 	if err := checkNodeName(p.Name); err != nil {
 		return err
 	}
-	return change(&p.ClientFlags, c, cmdutil.Request{Method: "POST", Path: "/v1/cluster/members", Body: map[string]string{"promote": p.Name}}, p.Name+" votes")
+	return change(&p.ClientFlags, c, cmdutil.Request{Method: "POST", Path: "/v1/cluster/members", Body: map[string]string{"promote": p.Name}}, p.Name+" is a voter")
 }
 
-// clusterTransferCmd hands leadership over.
 type clusterTransferCmd struct {
-	Name string `arg:"" optional:"" help:"Name of the node that shall lead (default: the one that is most up to date)."`
+	Name string `arg:"" optional:"" help:"Name of the new leader (default: the most up-to-date member)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows examples.
 func (*clusterTransferCmd) Help() string {
-	return `A leader that is stopped with SIGTERM hands leadership over automatically.
+	return `A leader that receives SIGTERM transfers leadership automatically.
 
 Examples:
 
@@ -231,21 +219,20 @@ Examples:
     doubledutch cluster transfer n2`
 }
 
-// Run hands leadership over.
 func (t *clusterTransferCmd) Run(c *cmdutil.Console) error {
-	body, said := map[string]string{}, "leadership was handed over"
+	body, message := map[string]string{}, "leadership was transferred"
 	if t.Name != "" {
 		if err := checkNodeName(t.Name); err != nil {
 			return err
 		}
-		body["to"], said = t.Name, t.Name+" leads"
+		body["to"], message = t.Name, t.Name+" is the leader"
 	}
-	return change(&t.ClientFlags, c, cmdutil.Request{Method: "POST", Path: "/v1/cluster/transfer", Body: body}, said)
+	return change(&t.ClientFlags, c, cmdutil.Request{Method: "POST", Path: "/v1/cluster/transfer", Body: body}, message)
 }
 
-// change makes a request that changes the cluster and prints what was done.
-func change(f *cmdutil.ClientFlags, c *cmdutil.Console, r cmdutil.Request, said string) error {
-	return f.Report(c, r, &struct{}{}, func() string { return said })
+// change sends a request, and prints message if it succeeds.
+func change(f *cmdutil.ClientFlags, c *cmdutil.Console, r cmdutil.Request, message string) error {
+	return f.Report(c, r, &struct{}{}, func() string { return message })
 }
 
 func checkNodeName(name string) error {

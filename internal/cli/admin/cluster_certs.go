@@ -26,11 +26,15 @@ type clusterCertsCmd struct {
 }
 
 func (*clusterCertsCmd) Help() string {
-	return `Creates a certificate authority (ca.pem, ca-key.pem) unless the directory has one, and a certificate and private key for each node (NAME.pem, NAME-key.pem). Copy a node's two files and ca.pem to that node. Keep ca-key.pem off the nodes: it is enough to add a node to the cluster.
+	return `Creates a certificate authority (ca.pem, ca-key.pem) unless the directory has one, and a
+certificate and private key for each node (NAME.pem, NAME-key.pem). Copy a node's two files and
+ca.pem to that node. Keep ca-key.pem off the nodes: it is enough to add a node to the cluster.
 
-A certificate works on both the peer port and the client port. Clients accept it for the node's name, for localhost, and for the hosts in --host. They need ca.pem to verify it.
+A certificate works on both the peer port and the client port. Clients accept it for the node's
+name, for localhost, and for the hosts in --host. They need ca.pem to verify it.
 
-Certificates are valid for two years. To renew them, run the command again. Running nodes reload changed files.
+Certificates are valid for two years. To renew them, run the command again. Running nodes reload
+changed files.
 
 Example:
 

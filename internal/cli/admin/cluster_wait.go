@@ -11,22 +11,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// clusterWaitCmd is for scripts that restart one node after the other.
+// clusterWaitCmd lets a rolling restart wait before it stops the next node.
 type clusterWaitCmd struct {
-	Within cmdutil.Duration `default:"5m" placeholder:"DURATION" help:"For how long to wait at most (default ${default})."`
-	Linger cmdutil.Duration `placeholder:"DURATION" help:"Once they are there, wait for so long before success."`
+	Within cmdutil.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait (default ${default})."`
+	Linger cmdutil.Duration `placeholder:"DURATION" help:"Additional time to wait after all members are up to date."`
 	cmdutil.ClientFlags
 }
 
-// clusterPollInterval is the time between two looks at the members.
 const clusterPollInterval = 500 * time.Millisecond
 
-// Help shows examples.
 func (*clusterWaitCmd) Help() string {
-	return `Every member has to answer, to vote, and to know what the asked node knew at the beginning. The exit code is 5 if one does not in time.
+	return `Succeeds when every member is reachable, is a voter, and has applied everything that the
+queried node had applied at the start. The exit code is 5 if that does not happen in time.
 
-In Kubernetes each pod runs this before it stops, so that an update does not take the majority away while another pod is missing. Pods that
-all stop at once see each other for as long as they --linger, and do not wait.
+In Kubernetes, each pod runs this command before it stops, so that a rolling update does not lose
+the quorum while another pod is down. Pods that all stop at once stay visible to each other for the
+--linger time, so none of them blocks.
 
 Examples:
 
@@ -34,7 +34,6 @@ Examples:
     doubledutch cluster wait --within 1h --linger 5s`
 }
 
-// Run asks one node again and again.
 func (w *clusterWaitCmd) Run(c *cmdutil.Console) error {
 	return w.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		if err := w.await(ctx, server); err != nil {
@@ -47,7 +46,8 @@ func (w *clusterWaitCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// await returns nil when every member votes, and has applied the log up to where the first answer saw it.
+// await polls until every member is a voter and has applied the Raft log up to the index in the
+// first response.
 func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) error {
 	inTime, cancel := context.WithTimeout(ctx, w.Within.Value())
 	defer cancel()
@@ -56,7 +56,7 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 		a := &ClusterResponse{}
 		err := server.Get(inTime, "/v1/cluster", a)
 		if err != nil && exitcode.Of(err) != exitcode.Unavailable {
-			return err // asking again would not help
+			return err // a retry would not help
 		}
 		if err == nil {
 			if first == nil {
@@ -69,15 +69,16 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 		if cmdutil.Sleep(inTime, clusterPollInterval) == nil {
 			continue
 		}
-		if ctx.Err() != nil { // a signal
+		if ctx.Err() != nil { // interrupted by a signal
 			return ctx.Err()
 		}
 		return exitcode.With(exitcode.Unavailable, err)
 	}
 }
 
-// ownAppliedIndex returns how far the node that answered was, as it says it among the members. The applied_index of the whole answer also counts the
-// entry with which a leader begins, and the members do not: without work they never get there.
+// ownAppliedIndex returns the applied index of the responding node, from its entry in the member
+// list. The top-level applied_index is unsuitable: it includes a new leader's no-op entry, which
+// the members' indexes do not, so they would never reach it in an idle cluster.
 func (a *ClusterResponse) ownAppliedIndex() uint64 {
 	for i := range a.Members {
 		if m := &a.Members[i]; m.Name == a.Name {
@@ -87,7 +88,8 @@ func (a *ClusterResponse) ownAppliedIndex() uint64 {
 	return 0
 }
 
-// checkCaughtUp returns an error that names the members that do not answer, have not applied the log up to index, or do not vote yet.
+// checkCaughtUp returns an error that lists the members that are unreachable, have not applied
+// index, or are not voters yet.
 func (a *ClusterResponse) checkCaughtUp(index uint64) error {
 	var missing []string
 	for i := range a.Members {
@@ -96,8 +98,8 @@ func (a *ClusterResponse) checkCaughtUp(index uint64) error {
 			missing = append(missing, cmdutil.Cell(m.Name)+" is unreachable")
 		case m.AppliedIndex < index:
 			missing = append(missing, cmdutil.Cell(m.Name)+" is not up to date")
-		case !m.Voter: // no member stays so: each gets its vote when it has caught up
-			missing = append(missing, cmdutil.Cell(m.Name)+" does not vote yet")
+		case !m.Voter: // temporary: every member is promoted when it has caught up
+			missing = append(missing, cmdutil.Cell(m.Name)+" is not a voter yet")
 		}
 	}
 	if missing == nil {

@@ -2,5 +2,5 @@
 
 package admin
 
-// keepOwner has nothing to do: files belong to their directory's owner.
-func keepOwner(string) (give func() error) { return func() error { return nil } }
+// keepOwner does nothing on this system, where files inherit the permissions of their directory.
+func keepOwner(string) (chown func() error) { return func() error { return nil } }

@@ -10,9 +10,10 @@ import (
 	"syscall"
 )
 
-// keepOwner is for root, working in the data directory of the user who runs the server. The function that it returns gives this user all
-// files that were written since. If the directory does not exist yet, the owner of the directory around it counts.
-func keepOwner(dir string) (give func() error) {
+// keepOwner lets root write to the data directory of another user. The returned function transfers
+// all files created in the meantime to the owner of dir or, if dir does not exist yet, of its
+// nearest ancestor.
+func keepOwner(dir string) (chown func() error) {
 	nothing := func() error { return nil }
 	uid, gid, err := ownerOf(dir)
 	if os.Geteuid() != 0 || err != nil || uid == 0 {
@@ -30,7 +31,7 @@ func keepOwner(dir string) (give func() error) {
 	}
 }
 
-// ownerOf returns the owner of dir or, if it does not exist, of the nearest directory around it.
+// ownerOf returns the owner of dir or, if it does not exist, of its nearest ancestor.
 func ownerOf(dir string) (uid, gid int, err error) {
 	dir, err = filepath.Abs(dir)
 	if err != nil {
@@ -49,7 +50,8 @@ func ownerOf(dir string) (uid, gid int, err error) {
 	return 0, 0, errors.ErrUnsupported
 }
 
-// walkRootOwned calls f for each file in dir, and dir itself, that belongs to root. It follows no link out of dir.
+// walkRootOwned calls f for dir and each file below it that belongs to root. It does not follow
+// symbolic links out of dir.
 func walkRootOwned(dir string, f func(r *os.Root, name string) error) error {
 	r, err := os.OpenRoot(dir)
 	if errors.Is(err, fs.ErrNotExist) {

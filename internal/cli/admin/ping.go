@@ -11,25 +11,23 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// ReadyPath is where a server says in plain words whether it is ready.
+// ReadyPath is the path of the server's readiness probe.
 const ReadyPath = "/readyz"
 
-// PingCmd asks whether the server is ready. The Docker image uses it as its health check.
+// PingCmd checks whether the server is ready. The container image uses it as its health check.
 type PingCmd struct {
 	cmdutil.ClientFlags
 	InsecureSkipVerify bool `aliases:"any-certificate" env:"DOUBLEDUTCH_INSECURE_SKIP_VERIFY,DOUBLEDUTCH_ANY_CERTIFICATE" help:"Do not verify the server's certificate, and switch to TLS at an http:// address if the server requires it. No API key is sent. Intended for local health checks. Alias: --any-certificate."`
 }
 
-// Help shows an example.
 func (*PingCmd) Help() string {
-	return `The exit code is 0 if the server is ready for requests, and 5 if it is not.
+	return `The exit code is 0 if the server is ready to serve requests, and 5 if it is not.
 
 Example:
 
     until doubledutch ping; do sleep 1; done`
 }
 
-// Run asks once.
 func (p *PingCmd) Run(c *cmdutil.Console) error {
 	if p.InsecureSkipVerify {
 		p.Transport = insecureTransport{&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // as asked
@@ -42,7 +40,8 @@ func (p *PingCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// insecureTransport accepts any certificate, and uses TLS if the server wants it. It never sends the API key.
+// insecureTransport retries a request over TLS if the server rejects plain HTTP. It never sends the
+// API key, because the server is not verified.
 type insecureTransport struct{ http.RoundTripper }
 
 func (t insecureTransport) RoundTrip(r *http.Request) (*http.Response, error) {

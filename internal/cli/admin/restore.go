@@ -14,25 +14,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// RestoreCmd makes the data directory of a new cluster out of a backup.
+// RestoreCmd creates the data directory of a new cluster from a backup.
 type RestoreCmd struct {
-	File       string `arg:"" type:"file-name" help:"The backup; - is standard input."`
-	DataDir    string `name:"data-dir" type:"file-name" default:"doubledutch-data" placeholder:"DIR" help:"Data directory to create (default ${default}); it must be empty or missing."`
-	Name       string `placeholder:"NAME" help:"Name of the node (default: from the host name)."`
-	TokenEpoch uint64 `name:"token-epoch" placeholder:"N" help:"Lowest epoch for new tokens. Needed if this backup, or an older one, was restored before: give one more than was printed then."`
-	Check      bool   `help:"Only check FILE and show what it contains."`
-	JSON       bool   `name:"json" help:"Print what was done as JSON, for programs."`
+	File       string `arg:"" type:"file-name" help:"Backup file, or - for standard input."`
+	DataDir    string `name:"data-dir" type:"file-name" default:"doubledutch-data" placeholder:"DIR" help:"Data directory to create (default ${default}). It must be empty or not exist."`
+	Name       string `placeholder:"NAME" help:"Name of the node (default: derived from the host name)."`
+	TokenEpoch uint64 `name:"token-epoch" placeholder:"N" help:"Minimum epoch of new fencing tokens. If this backup or an older one has been restored before, pass one more than the epoch that was printed then."`
+	Check      bool   `help:"Only verify the backup and show what it contains."`
+	JSON       bool   `name:"json" help:"Print the result as JSON."`
 }
 
-// Help says what comes before and after.
 func (*RestoreCmd) Help() string {
-	return `FILE is checked completely before anything is created. The new directory is that of a single node, which starts a new
-cluster. Before you start it with "doubledutch serve", make sure that no node of the old cluster is running. To add nodes, start them
-with empty directories and --join.
+	return `The backup is verified before anything is created. The new directory belongs to a single
+node, which bootstraps a new cluster. Before you start it with "doubledutch serve", make sure that
+no node of the old cluster is running. To add nodes, start them with empty data directories and
+--join.
 
-The lifetimes of holds and sessions start again, and clients keep their places in queues. Holds that were released after the backup
-come back until they expire. Holds that were granted after the backup are lost. New tokens are higher than all tokens of the old
-cluster, so resources that compare tokens refuse clients that have lost their hold.
+The TTLs of leases and sessions restart, and waiters keep their queue positions. Leases that were
+released after the backup reappear until they expire. Leases that were granted after the backup are
+lost. New fencing tokens are higher than all those of the old cluster, so resources that check them
+reject the holders of lost leases.
 
 Examples:
 
@@ -41,10 +42,10 @@ Examples:
     age -d locks.backup.age | doubledutch restore - --data-dir /var/lib/doubledutch`
 }
 
-// AfterApply refuses what cannot work before anything is read.
+// AfterApply validates the flags before the backup is read.
 func (r *RestoreCmd) AfterApply() error {
 	if r.DataDir == "" {
-		return errors.New("--data-dir is empty: name a directory")
+		return errors.New("--data-dir is empty; pass the path of a directory")
 	}
 	if r.Name != "" {
 		if err := node.CheckName(r.Name); err != nil {
@@ -52,12 +53,12 @@ func (r *RestoreCmd) AfterApply() error {
 		}
 	}
 	if r.TokenEpoch > locktable.MaxEpoch {
-		return fmt.Errorf("--token-epoch: the last epoch is %d", locktable.MaxEpoch)
+		return fmt.Errorf("--token-epoch: the maximum is %d", locktable.MaxEpoch)
 	}
 	return nil
 }
 
-// restoreReport describes a restore.
+// restoreReport is the output of "restore --json".
 type restoreReport struct {
 	Backup    backup.Header `json:"backup"`
 	DataDir   string        `json:"data_dir,omitempty"`
@@ -66,10 +67,9 @@ type restoreReport struct {
 	Epoch     uint64        `json:"token_epoch,omitempty"`
 }
 
-// Run reads the backup and makes the directory.
 func (r *RestoreCmd) Run(c *cmdutil.Console) error {
 	log := cmdutil.NewLogger(c.Err, "warn", "auto")
-	cmdutil.SecureProcess(log) // before the first file is made
+	cmdutil.SecureProcess(log) // before the first file is created
 	i, err := r.read(c)
 	if err != nil {
 		return err
@@ -78,10 +78,10 @@ func (r *RestoreCmd) Run(c *cmdutil.Console) error {
 	if r.Check {
 		return r.printResult(c, &report)
 	}
-	give := keepOwner(r.DataDir)
+	chown := keepOwner(r.DataDir)
 	p, err := i.Bootstrap(node.Planting{Dir: r.DataDir, Name: r.Name, Epoch: r.TokenEpoch, Logger: log})
-	if given := give(); err == nil {
-		err = given
+	if chownErr := chown(); err == nil {
+		err = chownErr
 	}
 	if err != nil {
 		return r.explain(err)
@@ -90,7 +90,7 @@ func (r *RestoreCmd) Run(c *cmdutil.Console) error {
 	return r.printResult(c, &report)
 }
 
-// read reads and checks the whole backup.
+// read reads and verifies the whole backup.
 func (r *RestoreCmd) read(c *cmdutil.Console) (*node.Image, error) {
 	in, name := c.In, "standard input"
 	if r.File != "-" {
@@ -98,7 +98,7 @@ func (r *RestoreCmd) read(c *cmdutil.Console) (*node.Image, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = f.Close() }() // it was only read
+		defer func() { _ = f.Close() }()
 		in, name = io.Reader(f), r.File
 	}
 	i, err := node.ReadBackup(in)
@@ -111,26 +111,25 @@ func (r *RestoreCmd) read(c *cmdutil.Console) (*node.Image, error) {
 	return i, nil
 }
 
-// explain says why no directory was made.
+// explain adds advice and an exit code to the error of a failed restore.
 func (r *RestoreCmd) explain(err error) error {
 	if errors.Is(err, storage.ErrHasData) {
 		return fmt.Errorf("%s holds data already and was not changed: a restore needs a new directory; "+
-			"move the old one away (keep it until all is well), or name another with --data-dir", r.DataDir)
+			"move the old one aside (keep it until the restore has succeeded), or choose another with --data-dir", r.DataDir)
 	}
 	return exitcode.With(cmdutil.StorageExitCode(err), fmt.Errorf("restore to %s: %w", r.DataDir, err))
 }
 
-// printResult prints what was found, and done.
 func (r *RestoreCmd) printResult(c *cmdutil.Console, report *restoreReport) error {
 	if r.JSON {
 		return cmdutil.PrintJSON(c.Out, report)
 	}
 	h := &report.Backup
 	if r.Check {
-		_, err := fmt.Fprintf(c.Out, "a whole backup of %s: %s\n", contents(h), origin(h))
+		_, err := fmt.Fprintf(c.Out, "a valid backup of %s: %s\n", contents(h), origin(h))
 		return err
 	}
-	_, err := fmt.Fprintf(c.Out, "restored %s to %s: node %s of the new cluster %s, token epoch %d\n"+
+	_, err := fmt.Fprintf(c.Out, "restored %s to %s: node %s of the new cluster %s, fencing token epoch %d\n"+
 		"Start it with \"doubledutch serve --data-dir %s\" when no node of the old cluster is running.\n",
 		contents(h), report.DataDir, report.Name, report.ClusterID, report.Epoch, report.DataDir)
 	return err

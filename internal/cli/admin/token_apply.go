@@ -16,26 +16,25 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// tokenApplyCmd makes the tokens those of a file.
 type tokenApplyCmd struct {
-	File   string `arg:"" type:"file-name" help:"File in YAML or JSON, or - for standard input."`
-	Prune  bool   `help:"Revoke the tokens that the file does not list."`
-	DryRun bool   `help:"Only print what would be done."`
+	File   string `arg:"" type:"file-name" help:"YAML or JSON file, or - for standard input."`
+	Prune  bool   `help:"Revoke access tokens that the file does not list."`
+	DryRun bool   `help:"Print the changes without making them."`
 	cmdutil.ClientFlags
 }
 
-// Help shows a file.
 func (*tokenApplyCmd) Help() string {
-	return `Creates the tokens that are missing, and changes those that differ. A repetition does nothing. The secrets of new tokens are
-printed behind their names, once; a file has none. A duration in expires counts from the creation of the token on.
+	return `Creates missing access tokens and updates those that differ. Applying the same file
+again changes nothing. The file contains no secrets: the secret of each new access token is printed
+once, after its name. A duration in "expires" is measured from the creation of the access token.
 
-Example of a file:
+Example file:
 
     tokens:
       - name: ann
         rights: [admin]
       - name: ci-web
-        rights: ["lock:web/*", "look:*"]
+        rights: ["lock:web/*", "read:*"]
         expires: 2027-01-31
         max_locks: 100
       - name: ci-app
@@ -50,19 +49,18 @@ Examples:
     doubledutch token apply tokens.yaml --prune`
 }
 
-// step is one thing to do about a token.
+// step is the change to one access token.
 type step struct {
 	Name   string   `json:"name"`
 	Done   string   `json:"done"` // created, changed, replaced or revoked
 	What   []string `json:"changed,omitempty"`
 	Secret string   `json:"secret,omitempty"`
 
-	// Lower ones come first.
+	// Steps are applied in ascending order.
 	order    int
 	requests []cmdutil.Request
 }
 
-// Run compares the tokens, and changes those that differ.
 func (t *tokenApplyCmd) Run(c *cmdutil.Console) error {
 	wanted, err := readTokens(t.File, c.In)
 	if err != nil {
@@ -78,7 +76,7 @@ func (t *tokenApplyCmd) Run(c *cmdutil.Console) error {
 		for _, s := range steps {
 			if !t.DryRun {
 				if err = t.apply(ctx, server, s); err != nil {
-					err = exitcode.With(exitcode.Of(err), fmt.Errorf("the token %q: %w", s.Name, err))
+					err = exitcode.With(exitcode.Of(err), fmt.Errorf("access token %q: %w", s.Name, err))
 					break
 				}
 			}
@@ -89,13 +87,13 @@ func (t *tokenApplyCmd) Run(c *cmdutil.Console) error {
 				}
 			}
 		}
-		// Also after an error, since the secrets are printed nowhere else.
+		// Printed even after an error, because this is the only copy of the new secrets.
 		if t.JSON {
 			if failed := cmdutil.PrintJSON(c.Out, map[string]any{"tokens": done}); err == nil {
 				err = failed
 			}
 		} else if len(steps) == 0 {
-			_, err = fmt.Fprintln(c.Err, "nothing to do: the tokens are as the file says")
+			_, err = fmt.Fprintln(c.Err, "nothing to do: the access tokens already match the file")
 		}
 		return err
 	})
@@ -128,7 +126,7 @@ func (t *tokenApplyCmd) apply(ctx context.Context, server *cmdutil.Client, s *st
 		}
 		s.Secret = a.Secret
 		if key, err := t.LoadAPIKey(); err == nil && key == "" && slices.Contains(a.Rights, string(acl.Admin)) {
-			t.APIKey = cmdutil.Secret(a.Secret) // the server was open to all before
+			t.APIKey = cmdutil.Secret(a.Secret) // the server accepted anonymous requests until now
 			now, err := t.Open()
 			if err != nil {
 				return err
@@ -140,12 +138,13 @@ func (t *tokenApplyCmd) apply(ctx context.Context, server *cmdutil.Client, s *st
 	return nil
 }
 
-// plan compares the tokens of the server with the wanted ones. It creates administrators first, and takes rights away last, so that
-// somebody can always continue. The token of the caller itself comes at the very end.
+// plan returns the steps that turn the server's access tokens into the wanted ones. Administrators
+// are created first and tokens are revoked last, so that an interrupted run never locks everyone
+// out. The caller's own token is changed at the very end.
 func (t *tokenApplyCmd) plan(ctx context.Context, server *cmdutil.Client, wanted []fileToken) ([]*step, error) {
 	var self struct {
 		tokenResponse
-		APIKey *bool `json:"api_key"` // nil: the server does not say
+		APIKey *bool `json:"api_key"` // nil if the server does not report it
 	}
 	var list struct{ Tokens []tokenResponse }
 	for path, into := range map[string]any{"/v1/tokens/self": &self, "/v1/tokens": &list} {
@@ -154,7 +153,7 @@ func (t *tokenApplyCmd) plan(ctx context.Context, server *cmdutil.Client, wanted
 		}
 	}
 	var steps []*step
-	most := len(list.Tokens) // at a time, since those to be revoked go last
+	peak := len(list.Tokens) // the peak, because revocations come last
 	listed := map[string]bool{}
 	for i := range wanted {
 		w := &wanted[i]
@@ -163,9 +162,9 @@ func (t *tokenApplyCmd) plan(ctx context.Context, server *cmdutil.Client, wanted
 		at := slices.IndexFunc(list.Tokens, func(a tokenResponse) bool { return a.Name == w.Name })
 		if at < 0 {
 			if until := w.Expires.at; !until.IsZero() && until.Before(time.Now()) {
-				return nil, fmt.Errorf("nothing is changed: the token %q would have expired at %s", w.Name, until.Format(time.RFC3339))
+				return nil, fmt.Errorf("nothing was changed: access token %q would have expired at %s", w.Name, until.Format(time.RFC3339))
 			}
-			most++
+			peak++
 			steps = append(steps, &step{Name: w.Name, Done: "created", order: w.order(1), requests: []cmdutil.Request{{Method: "POST", Path: path, Body: w.body()}}})
 			continue
 		}
@@ -178,12 +177,12 @@ func (t *tokenApplyCmd) plan(ctx context.Context, server *cmdutil.Client, wanted
 			steps = append(steps, &step{Name: name, Done: "revoked", order: 3, requests: []cmdutil.Request{{Method: "DELETE", Path: cmdutil.Name(name).Path("tokens")}}})
 		}
 	}
-	if most > locktable.MaxAccessTokens {
-		return nil, fmt.Errorf("nothing is changed: there would be %d tokens at a time, and %d are as many as can be", most, locktable.MaxAccessTokens)
+	if peak > locktable.MaxAccessTokens {
+		return nil, fmt.Errorf("nothing was changed: there would be %d access tokens at a time, and the maximum is %d", peak, locktable.MaxAccessTokens)
 	}
 	if self.APIKey != nil && !*self.APIKey && len(steps) > 0 && !t.keepsAdmin(wanted, list.Tokens) {
-		return nil, errors.New("nothing is changed: this server has no API key, and with these tokens nobody could manage it permanently. " +
-			"List one with the right admin, a secret and no expiry, or start the server with an API key")
+		return nil, errors.New("nothing was changed: the server has no API key, and would have no permanent administrator; " +
+			"list an access token with the admin permission, a secret and no expiry, or start the server with an API key")
 	}
 	for _, s := range steps {
 		if s.Name == self.Name {
@@ -194,8 +193,8 @@ func (t *tokenApplyCmd) plan(ctx context.Context, server *cmdutil.Client, wanted
 	return steps, nil
 }
 
-// keepsAdmin reports whether somebody can manage tokens permanently after the changes. The server refuses to lose the last such token, but
-// only when all other changes are made.
+// keepsAdmin reports whether a permanent administrator remains after the changes. The server also
+// protects the last one, but would reject the step only after all other changes had been made.
 func (t *tokenApplyCmd) keepsAdmin(wanted []fileToken, present []tokenResponse) bool {
 	if slices.ContainsFunc(wanted, func(w fileToken) bool { return w.order(1) == 0 }) {
 		return true
@@ -206,7 +205,7 @@ func (t *tokenApplyCmd) keepsAdmin(wanted []fileToken, present []tokenResponse) 
 	})
 }
 
-// order is 0 for a token that can manage others permanently, which has to be created first, and usual for all others.
+// order returns 0 for a permanent administrator, which must be created first, and otherwise usual.
 func (t *fileToken) order(usual int) int {
 	if slices.Contains(t.Rights, permission(acl.Admin)) && t.Issuer == "" && t.Certificate == "" && t.Expires.in == 0 && t.Expires.at.IsZero() {
 		return 0
@@ -214,7 +213,7 @@ func (t *fileToken) order(usual int) int {
 	return usual
 }
 
-// compare returns the step that turns the present token into the wanted one, or nil.
+// compare returns the step that turns the existing token into the wanted one, or nil if they match.
 func (t *fileToken) compare(a *tokenResponse, path string) *step {
 	if (t.Issuer == "") != (a.Issuer == "") || (t.Certificate == "") != (a.Certificate == "") {
 		return &step{Name: t.Name, Done: "replaced", order: 2, requests: []cmdutil.Request{
@@ -260,7 +259,7 @@ func (t *fileToken) compare(a *tokenResponse, path string) *step {
 
 func sorted(list []string) []string { return slices.Sorted(slices.Values(list)) }
 
-// since returns when a token expires that was created at some time; the zero time: never.
+// since returns the expiry time of a token created at the given time, or the zero time for never.
 func (e *expiry) since(created time.Time) time.Time {
 	if e.in > 0 {
 		return created.Add(e.in).Truncate(time.Millisecond)

@@ -21,12 +21,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// fileToken is a token as a file lists it.
+// fileToken is an access token in a token file.
 type fileToken struct {
 	Name      string     `yaml:"name"`
 	Allow     stringList `yaml:"rights"`
 	tokenSpec `yaml:",inline"`
-	// Other members that "token ls --json" prints. They are ignored.
+	// Ignored accepts the other fields that "token ls --json" prints.
 	Ignored struct {
 		ExpiresIn any `yaml:"expires_in"`
 		Created   any `yaml:"created"`
@@ -34,7 +34,7 @@ type fileToken struct {
 	} `yaml:",inline"`
 }
 
-// readTokens reads the tokens that a file in YAML or JSON lists; - is standard input.
+// readTokens reads a token file in YAML or JSON from path, or from in if path is "-".
 func readTokens(path string, in io.Reader) ([]fileToken, error) {
 	text, err := "", error(nil)
 	if path == "-" {
@@ -68,7 +68,7 @@ func parseTokens(text string) ([]fileToken, error) {
 		}
 	}
 	if file.Tokens == nil {
-		return nil, errors.New(`it has no list "tokens"; to have none, write tokens: []`)
+		return nil, errors.New(`the list "tokens" is missing; for no access tokens, write tokens: []`)
 	}
 	seen := map[string]bool{}
 	for i := range *file.Tokens {
@@ -76,37 +76,38 @@ func parseTokens(text string) ([]fileToken, error) {
 		t.Name = values.Trim(t.Name)
 		switch {
 		case t.Name == "":
-			return nil, fmt.Errorf("the token number %d has no name", i+1)
+			return nil, fmt.Errorf("access token number %d has no name", i+1)
 		case seen[t.Name]:
-			return nil, fmt.Errorf("the token %q is there twice", t.Name)
+			return nil, fmt.Errorf("access token %q is listed twice", t.Name)
 		case len(t.Allow) == 0:
-			return nil, fmt.Errorf("the token %q has no rights", t.Name)
+			return nil, fmt.Errorf("access token %q has no permissions; list them under \"rights\"", t.Name)
 		case slices.ContainsFunc(t.texts(), isQuoted):
-			return nil, fmt.Errorf(`the token %q has typographic quotes; write "plain ones"`, t.Name)
+			return nil, fmt.Errorf(`access token %q contains typographic quotes; replace them with "plain quotes"`, t.Name)
 		case t.Issuer == "" && (t.Audience != "" || len(t.Claims) > 0):
-			return nil, fmt.Errorf("the token %q has no issuer, which audience and claims need", t.Name)
+			return nil, fmt.Errorf("access token %q has an audience or claims, but no issuer", t.Name)
 		}
 		seen[t.Name] = true
 		for _, text := range t.Allow {
 			var right permission
 			if err := right.UnmarshalText([]byte(text)); err != nil {
-				return nil, fmt.Errorf("the token %q: %w", t.Name, err)
+				return nil, fmt.Errorf("access token %q: %w", t.Name, err)
 			}
 			t.Rights = append(t.Rights, right)
 		}
 		if err := locktable.CheckAccessToken(t.accessToken()); err != nil {
-			return nil, fmt.Errorf("the token %q: %w", t.Name, err)
+			return nil, fmt.Errorf("access token %q: %w", t.Name, err)
 		}
 		if t.Issuer != "" {
 			if err := oidc.CheckIssuer(t.Issuer); err != nil {
-				return nil, fmt.Errorf("the token %q: %w", t.Name, err)
+				return nil, fmt.Errorf("access token %q: %w", t.Name, err)
 			}
 		}
 	}
 	return *file.Tokens, nil
 }
 
-// joinSurrogates replaces characters that JSON spells as two halves, as many libraries do for emoji. YAML does not know this notation.
+// joinSurrogates replaces the escaped UTF-16 surrogate pairs in JSON text by their characters. Many
+// JSON libraries write emoji that way, and YAML does not support it.
 func joinSurrogates(text string) string {
 	if !strings.Contains(text, `\u`) || !jsontext.Value(text).IsValid() {
 		return text
@@ -132,7 +133,7 @@ func joinSurrogates(text string) string {
 	return b.String() + text
 }
 
-// escapedUnit returns the half of a character that a text begins with, as in \ud83d, or 0.
+// escapedUnit returns the UTF-16 code unit of a leading escape such as \ud83d, or 0.
 func escapedUnit(text string) rune {
 	if len(text) < 6 || text[:2] != `\u` {
 		return 0
@@ -141,19 +142,19 @@ func escapedUnit(text string) rune {
 	return rune(n)
 }
 
-// accessToken is the token in the form that the server checks.
+// accessToken converts the token to the form that the server validates.
 func (t *fileToken) accessToken() *command.AccessToken {
 	a := &command.AccessToken{Name: t.Name, Rights: t.Allow, Issuer: t.Issuer, Audience: t.Audience, Certificate: t.Certificate}
 	for name, list := range t.Claims {
 		a.Claims = append(a.Claims, &command.Claimed{Name: name, Values: list})
 	}
-	if t.Issuer == "" && t.Certificate == "" { // the server will make a secret
+	if t.Issuer == "" && t.Certificate == "" { // the server will generate a secret
 		a.Sha256, a.Sha1Twice = make([]byte, sha256.Size), make([]byte, sha1.Size)
 	}
 	return a
 }
 
-// texts are all texts in which typographic quotes would stay, since YAML does not know them.
+// texts returns the values in which YAML would keep typographic quotes as ordinary characters.
 func (t *fileToken) texts() []string {
 	all := append(slices.Clone(t.Allow), t.Name, t.Issuer, t.Audience, t.Certificate)
 	for name, list := range t.Claims {
@@ -168,19 +169,19 @@ func isQuoted(text string) bool {
 
 var yamlWords = strings.NewReplacer("!!seq", "a list", "!!map", "an object", "!!str ", "", "!!int ", "", "!!null", "nothing", "!!bool ", "", "!!float ", "", "!!timestamp ", "")
 
-// notYAML is an error of the parser, mostly about a tab.
+// notYAML is the parser's message for an illegal character, which is usually a tab.
 const notYAML = "found character that cannot start any token"
 
-// yamlCause is the useful part of a decoding error, with the line.
+// yamlCause reduces a decoding error to its line number and cause.
 func yamlCause(err error) error {
 	var e *yaml.LoadError
 	if !errors.As(err, &e) {
 		return err
 	}
-	text, _, _ := strings.Cut(strings.Replace(e.Message, notYAML, "a tab or another character that cannot stand here", 1), " in type ")
+	text, _, _ := strings.Cut(strings.Replace(e.Message, notYAML, "a tab or another character that YAML does not allow here", 1), " in type ")
 	if what, ok := strings.CutPrefix(text, "cannot construct "); ok {
 		what, _, _ = strings.Cut(what, " into ")
-		text = yamlWords.Replace(what) + " does not belong here"
+		text = yamlWords.Replace(what) + " is not allowed here"
 	}
 	if e.Mark.Line == 0 {
 		return errors.New(text)

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// tokenResponse is what the server says of a token.
+// tokenResponse is an access token in the HTTP API.
 type tokenResponse struct {
 	Name        string              `json:"name"`
 	Identity    string              `json:"identity"`
@@ -29,7 +29,7 @@ type tokenResponse struct {
 	Secret      string              `json:"secret"`
 }
 
-// expires says how long the token is still good.
+// expires describes when the token expires.
 func (a *tokenResponse) expires() string {
 	switch {
 	case a.Expires.IsZero():
@@ -40,7 +40,7 @@ func (a *tokenResponse) expires() string {
 	return "in " + cmdutil.FormatSeconds(a.ExpiresIn)
 }
 
-// credential says how callers prove that they are this token.
+// credential describes how clients authenticate as this token.
 func (a *tokenResponse) credential() string {
 	switch {
 	case a.Certificate != "":
@@ -51,14 +51,13 @@ func (a *tokenResponse) credential() string {
 	return "secret"
 }
 
-// tokenLsCmd lists tokens.
 type tokenLsCmd struct {
 	cmdutil.ClientFlags
 }
 
-// Help shows examples.
 func (*tokenLsCmd) Help() string {
-	return `Secrets are not shown. With --json, the answer is a file for "doubledutch token apply".
+	return `Secrets are not shown. The output of --json is a valid file for "doubledutch token
+apply".
 
 Examples:
 
@@ -66,7 +65,6 @@ Examples:
     doubledutch token ls --json >tokens.json`
 }
 
-// Run lists the tokens.
 func (t *tokenLsCmd) Run(c *cmdutil.Console) error {
 	var list struct{ Tokens []tokenResponse }
 	return t.Show(c, cmdutil.Request{Path: "/v1/tokens"}, &list, func() error {
@@ -80,15 +78,13 @@ func (t *tokenLsCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// tokenShowCmd shows a token.
 type tokenShowCmd struct {
-	Name cmdutil.Name `arg:"" optional:"" help:"Name of the token (default: your own)."`
+	Name cmdutil.Name `arg:"" optional:"" help:"Name of the access token (default: your own)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows examples.
 func (*tokenShowCmd) Help() string {
-	return `Without a name, it shows what you may do yourself, which needs no right.
+	return `Without a name, shows your own permissions. Any client may do that.
 
 Examples:
 
@@ -96,7 +92,6 @@ Examples:
     doubledutch token show ci-web`
 }
 
-// Run shows the token.
 func (t *tokenShowCmd) Run(c *cmdutil.Console) error {
 	path := "/v1/tokens/self"
 	if t.Name != "" {
@@ -109,7 +104,7 @@ func (t *tokenShowCmd) Run(c *cmdutil.Console) error {
 func (a *tokenResponse) print(c *cmdutil.Console) error {
 	t := cmdutil.NewTable(c.Out, cmdutil.LastColumn)
 	rows := [][2]string{{"TOKEN", a.Name}, {"IDENTITY", a.Identity}, {"ALLOWS", strings.Join(a.Rights, " ")}, {"EXPIRES", a.expires()}}
-	if !a.Created.IsZero() { // to the token itself, the server says less
+	if !a.Created.IsZero() { // /v1/tokens/self omits these fields
 		rows = append(rows, [2]string{"PROOF", a.credential()}, [2]string{"AUDIENCE", a.Audience})
 		for _, name := range slices.Sorted(maps.Keys(a.Claims)) {
 			rows = append(rows, [2]string{"CLAIM", name + "=" + strings.Join(a.Claims[name], " or ")})

@@ -15,24 +15,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// permission is a right in its usual spelling.
+// permission is a permission in its canonical spelling.
 type permission string
 
-// UnmarshalText reads a right.
+// UnmarshalText parses a permission.
 func (a *permission) UnmarshalText(text []byte) error {
 	g, err := acl.Parse(values.Unquote(string(text)))
 	*a = permission(g.String())
 	return err
 }
 
-// expiry is when a token expires; the zero value means that it was not given.
+// expiry is the expiry of an access token. The zero value means that none was given.
 type expiry struct {
 	never bool
-	in    time.Duration // from now on; in a file, from the creation of the token on
+	in    time.Duration // from now or, in a file, from the creation of the token
 	at    time.Time
 }
 
-// UnmarshalText reads a duration, a date, a time or the word never.
+// UnmarshalText parses a duration, a date, an RFC 3339 time or "never".
 func (e *expiry) UnmarshalText(text []byte) error {
 	s := values.Unquote(string(text))
 	if s == "never" {
@@ -47,13 +47,13 @@ func (e *expiry) UnmarshalText(text []byte) error {
 	}
 	in, err := values.Duration(s)
 	if err != nil || in == 0 {
-		return fmt.Errorf("%.100q is not when a token can expire; write for example 90d, 2027-01-31 or never", s)
+		return fmt.Errorf("%.100q is not a valid expiry; use a value such as 90d, 2027-01-31 or never", s)
 	}
 	*e = expiry{in: in}
 	return nil
 }
 
-// field is the expiry as the server reads it.
+// field returns the request field for the expiry, or an empty name if none was given.
 func (e *expiry) field() (name string, value any) {
 	switch {
 	case e.never:
@@ -66,20 +66,20 @@ func (e *expiry) field() (name string, value any) {
 	return "", nil
 }
 
-// quota is a limit; 0: none.
+// quota is a quota of an access token. Zero means unlimited.
 type quota uint32
 
-// UnmarshalText reads a whole number, also one that a file has in quotes.
+// UnmarshalText parses a decimal number, which may be quoted.
 func (b *quota) UnmarshalText(text []byte) error {
 	n, err := cmdutil.ParseNumber(values.Unquote(string(text)), math.MaxUint32)
 	*b = quota(n)
 	return err
 }
 
-// claims are the claims that the token of an issuer must have.
+// claims maps each required JWT claim to its accepted values.
 type claims map[string]stringList
 
-// Decode adds a claim of the command line.
+// Decode adds one --claim flag.
 func (c *claims) Decode(ctx *kong.DecodeContext) error {
 	text, err := cmdutil.PopText(ctx)
 	if err != nil {
@@ -87,7 +87,7 @@ func (c *claims) Decode(ctx *kong.DecodeContext) error {
 	}
 	name, value, ok := strings.Cut(text, "=")
 	if !ok || name == "" {
-		return fmt.Errorf("%.100q is not a claim; write for example repository=acme/web", text)
+		return fmt.Errorf("%.100q is not a claim; use NAME=VALUE, such as repository=acme/web", text)
 	}
 	if *c == nil {
 		*c = claims{}
@@ -96,10 +96,10 @@ func (c *claims) Decode(ctx *kong.DecodeContext) error {
 	return nil
 }
 
-// stringList is a list of texts. In a file, a single text may stand for a list.
+// stringList is a list of strings. In a file, a single string stands for a list of one.
 type stringList []string
 
-// UnmarshalYAML reads a list or a text.
+// UnmarshalYAML accepts a string or a list of strings.
 func (t *stringList) UnmarshalYAML(n *yaml.Node) error {
 	items := []*yaml.Node{n}
 	if n = resolveAlias(n); n.Kind == yaml.SequenceNode {
@@ -108,14 +108,14 @@ func (t *stringList) UnmarshalYAML(n *yaml.Node) error {
 	*t = stringList{}
 	for _, item := range items {
 		if item = resolveAlias(item); item.Kind != yaml.ScalarNode {
-			return errors.New("must be a text, or a list of texts; a colon stands without a blank behind it, as in lock:web/*")
+			return errors.New("must be a string or a list of strings; write permissions without a space after the colon, as in lock:web/*")
 		}
 		*t = append(*t, item.Value)
 	}
 	return nil
 }
 
-// resolveAlias returns what an alias stands for.
+// resolveAlias returns the node that n refers to if it is an alias, and otherwise n.
 func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias

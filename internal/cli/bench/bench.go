@@ -5,18 +5,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
-// Cmd measures a server.
+// Cmd groups the "bench" commands, one for each workload.
 type Cmd struct {
-	Pairs   pairsCmd   `cmd:"" help:"Acquire and release free locks."`
-	Handoff handoffCmd `cmd:"" help:"Pass one lock around among many waiting clients."`
-	Hold    holdCmd    `cmd:"" help:"Hold many locks, and renew them."`
-	Wait    waitCmd    `cmd:"" help:"Have many clients wait for one lock."`
+	Pairs   pairsCmd   `cmd:"" help:"Acquire and release uncontended locks."`
+	Handoff handoffCmd `cmd:"" help:"Pass one lock around among many waiters."`
+	Hold    holdCmd    `cmd:"" help:"Hold and renew many locks."`
+	Wait    waitCmd    `cmd:"" help:"Keep many clients waiting for one lock."`
 }
 
-// Help says what is common to all of them.
 func (*Cmd) Help() string {
-	return `Puts load on a server and prints its speed and costs. Each run uses its own names and releases its locks at the end. Ctrl-C ends
-it early and prints the figures so far.
+	return `Generates load, and prints throughput, latency and CPU usage. Each run uses its own lock
+names, and releases its locks at the end. Ctrl-C stops it early and prints the results so far.
 
 Examples:
 
@@ -25,19 +24,18 @@ Examples:
     doubledutch bench handoff --connections 32 --json`
 }
 
-// pairsCmd is the workload of free locks.
 type pairsCmd struct {
-	Names int     `default:"1000000" placeholder:"N" help:"Number of names, divided among the connections (default ${default})."`
-	Slots int     `placeholder:"N" help:"Give each lock N slots, and take one of them (default: no semaphore)."`
-	Rate  float64 `placeholder:"N" help:"Begin N pairs a second in total, even if earlier ones have not ended (default: as fast as the server answers)."`
+	Names int     `default:"1000000" placeholder:"N" help:"Number of lock names, divided among the connections (default ${default})."`
+	Slots int     `placeholder:"N" help:"Use each lock as a semaphore with N permits, and take one (default: a mutex)."`
+	Rate  float64 `placeholder:"N" help:"Start N cycles per second in total, even if earlier ones are still running (default: as fast as the server responds)."`
 	cycleFlags
 	commonFlags
 }
 
-// Help shows examples.
 func (*pairsCmd) Help() string {
-	return `A pair is an acquire and a release of a lock that nobody else wants. Without --rate each connection begins the next pair when the
-one before has ended, so that a slow server is asked less. With --rate a pair counts from when it should have begun.
+	return `A pair is one acquire/release cycle on an uncontended lock. Without --rate, each
+connection starts a cycle when its previous one has ended, so a slow server receives less load. With
+--rate, latency is measured from a cycle's scheduled start, which avoids coordinated omission.
 
 Examples:
 
@@ -48,7 +46,6 @@ Examples:
     doubledutch bench pairs --metadata-size 1000 --server-pid "$(pidof doubledutch)"`
 }
 
-// Run measures.
 func (b *pairsCmd) Run(c *cmdutil.Console) error {
 	plan := b.plan(loadgen.Pairs)
 	plan.Names, plan.Slots, plan.Rate = b.Names, b.Slots, b.Rate
@@ -56,16 +53,14 @@ func (b *pairsCmd) Run(c *cmdutil.Console) error {
 	return b.measure(c, plan)
 }
 
-// handoffCmd is the workload of one lock that everybody wants.
 type handoffCmd struct {
 	cycleFlags
 	commonFlags
 }
 
-// Help shows examples.
 func (*handoffCmd) Help() string {
-	return `Each connection waits for the same lock, releases it at once and waits again. A hand-off is the time from when its holder begins to
-release it to when the next one knows that it has it.
+	return `Every connection waits for the same lock, releases it immediately, and waits again. A
+handoff is the time from the start of a release until the next holder receives its grant.
 
 Examples:
 
@@ -73,23 +68,21 @@ Examples:
     doubledutch bench handoff --connections 1000 --duration 30s`
 }
 
-// Run measures.
 func (b *handoffCmd) Run(c *cmdutil.Console) error {
 	plan := b.plan(loadgen.Handoff)
 	b.warm(&plan)
 	return b.measure(c, plan)
 }
 
-// holdCmd is the workload of many held locks.
 type holdCmd struct {
-	Locks int     `default:"10000" placeholder:"N" help:"How many locks are held (default ${default})."`
-	Rate  float64 `placeholder:"N" help:"Renewals a second, in all (default: each lock when a third of its lifetime has passed)."`
+	Locks int     `default:"10000" placeholder:"N" help:"Number of locks to hold (default ${default})."`
+	Rate  float64 `placeholder:"N" help:"Renewals per second, in total (default: each lock after a third of its TTL)."`
 	commonFlags
 }
 
-// Help shows examples.
 func (*holdCmd) Help() string {
-	return `It takes the locks, renews each of them at even distances during --duration, and releases them. A renewal counts from when it was due.
+	return `Acquires the locks, renews them at regular intervals for --duration, and releases them.
+The latency of a renewal is measured from its scheduled time.
 
 Examples:
 
@@ -98,22 +91,19 @@ Examples:
     doubledutch bench hold --locks 10000 --rate 20000`
 }
 
-// Run measures.
 func (b *holdCmd) Run(c *cmdutil.Console) error {
 	plan := b.plan(loadgen.Hold)
 	plan.Locks, plan.Rate = b.Locks, b.Rate
 	return b.measure(c, plan)
 }
 
-// waitCmd is the workload of many waiters.
 type waitCmd struct {
 	commonFlags
 }
 
-// Help shows examples.
 func (*waitCmd) Help() string {
-	return `Every connection waits for one lock, which is held for --duration once they all stand in its queue. Then the lock goes round once.
-What the waiting costs is seen with --server-pid.
+	return `Every connection waits for the same lock. Once all are queued, the lock stays held for
+--duration, and then passes to each waiter once. Use --server-pid to see what the waiters cost.
 
 Examples:
 
@@ -121,5 +111,4 @@ Examples:
     doubledutch bench wait --connections 10000 --server-pid "$(pidof doubledutch)"`
 }
 
-// Run measures.
 func (b *waitCmd) Run(c *cmdutil.Console) error { return b.measure(c, b.plan(loadgen.Wait)) }

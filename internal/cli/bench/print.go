@@ -15,10 +15,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
-// progress is the line on a terminal that shows how far a run is.
+// progress is the status line on a terminal.
 type progress struct {
 	enabled bool
-	mu      sync.Mutex // guards out, and what is on the line
+	mu      sync.Mutex // guards out
 	out     io.Writer
 }
 
@@ -26,7 +26,7 @@ func newProgress(c *cmdutil.Console) *progress {
 	return &progress{enabled: cmdutil.IsTerminal(c.Err), out: c.Err}
 }
 
-// show writes the line anew.
+// show redraws the line.
 func (p *progress) show(m loadgen.Moment) {
 	text := m.Phase + " " + wholeSeconds(m.Elapsed)
 	if m.Planned > 0 {
@@ -43,7 +43,7 @@ func (p *progress) show(m loadgen.Moment) {
 // clear removes the line.
 func (p *progress) clear() { p.write("\r\x1b[K") }
 
-// println tells the person at the terminal something, and begins the line anew.
+// println replaces the line by a message.
 func (p *progress) println(text string) { p.write("\r\x1b[K" + text + "\n") }
 
 func (p *progress) write(text string) {
@@ -55,10 +55,9 @@ func (p *progress) write(text string) {
 	_, _ = io.WriteString(p.out, text)
 }
 
-// wholeSeconds is a duration in whole seconds.
 func wholeSeconds(d time.Duration) string { return d.Round(time.Second).String() }
 
-// formatLatency is a time in seconds with three digits that matter: 850ns, 83.1µs, 1.24ms, 12.3s.
+// formatLatency formats seconds with three significant digits: 850ns, 83.1µs, 1.24ms, 12.3s.
 func formatLatency(seconds float64) string {
 	for _, unit := range []struct {
 		name string
@@ -71,10 +70,10 @@ func formatLatency(seconds float64) string {
 	return strconv.FormatFloat(seconds*1e9, 'f', 0, 64) + "ns"
 }
 
-// digitsOf is how many digits n has before the point.
+// digitsOf returns the number of digits before the decimal point.
 func digitsOf(n float64) int { return len(strconv.FormatFloat(n, 'f', 0, 64)) }
 
-// grouped is a whole number with commas between its thousands.
+// grouped formats a whole number with thousands separators.
 func grouped(n float64) string {
 	text := strconv.FormatFloat(n, 'f', 0, 64)
 	for at := len(text) - 3; at > 0 && text[at-1] != '-'; at -= 3 {
@@ -83,7 +82,7 @@ func grouped(n float64) string {
 	return text
 }
 
-// printReport prints a report for people.
+// printReport prints the results as tables.
 func printReport(w io.Writer, r *loadgen.Report) error {
 	t := cmdutil.NewTable(w)
 	t.Line(fmt.Sprintf("%s, %d connections to %s (%s)", r.Workload, r.Connections, strings.Join(r.Endpoints, ", "), underTest(r)))
@@ -116,12 +115,12 @@ func printReport(w io.Writer, r *loadgen.Report) error {
 		t.Flush()
 	}
 	if r.Left > 0 {
-		t.Line(fmt.Sprintf("\n%s locks could not be given back; they expire within %s", grouped(float64(r.Left)), cmdutil.FormatSeconds(r.Settings.TTL)))
+		t.Line(fmt.Sprintf("\n%s locks could not be released; they expire within %s", grouped(float64(r.Left)), cmdutil.FormatSeconds(r.Settings.TTL)))
 	}
 	return t.Done()
 }
 
-// label names a row. The phases of a workload may measure the same thing.
+// label names a row. Several phases of a workload may measure the same operation.
 func label(r *loadgen.Report, p *loadgen.Phase, of string) string {
 	if len(r.Phases) == 1 || p.Name == of {
 		return of
@@ -129,27 +128,27 @@ func label(r *loadgen.Report, p *loadgen.Phase, of string) string {
 	return p.Name + ": " + of
 }
 
-// underTest says what was measured.
+// underTest describes the server that was measured.
 func underTest(r *loadgen.Report) string {
 	text := "DoubleDutch " + cmdutil.Cell(r.Server.Version) + ", one node"
 	if r.Server.Nodes > 1 {
 		text = fmt.Sprintf("DoubleDutch %s, %d nodes", cmdutil.Cell(r.Server.Version), r.Server.Nodes)
 	}
 	if r.Server.Volatile {
-		text += ", volatile"
+		text += ", in memory"
 	}
 	return text + ", interface " + r.Interface
 }
 
-// remarks are the figures of a phase other than its latencies.
+// remarks returns the results of a phase other than its latencies.
 func remarks(r *loadgen.Report, p *loadgen.Phase) [][2]string {
 	rows := [][2]string{{"time", formatLatency(p.Seconds)}, {"errors", failures(p.Errors)}}
 	if p.MostServed > 0 && r.Connections > 1 {
-		rows = append(rows, [2]string{"fairness", fmt.Sprintf("%s operations of the connection served most, %s of the one served least", grouped(float64(p.MostServed)), grouped(float64(p.LeastServed)))})
+		rows = append(rows, [2]string{"fairness", fmt.Sprintf("%s operations on the busiest connection, %s on the least busy", grouped(float64(p.MostServed)), grouped(float64(p.LeastServed)))})
 	}
 	client := cost(p.ClientCPU, p)
 	if p.ClientCPU > 0.7*p.Seconds*float64(runtime.NumCPU()) {
-		client += "; this client itself may be what limits the figures"
+		client += "; the load generator may be the bottleneck"
 	}
 	rows = append(rows, [2]string{"client CPU", client})
 	if p.ServerCPU != nil {
@@ -162,16 +161,16 @@ func remarks(r *loadgen.Report, p *loadgen.Phase) [][2]string {
 
 func megabytes(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
 
-// cost is CPU time as a share of the phase and of each operation.
+// cost formats CPU time in total, in cores, and per operation.
 func cost(cpu float64, p *loadgen.Phase) string {
 	text := fmt.Sprintf("%s (%.2f cores)", formatLatency(cpu), cpu/p.Seconds)
-	if p.Operations > 0 && cpu > 0 && p.Name != "stay" { // where clients only wait
+	if p.Operations > 0 && cpu > 0 && p.Name != "stay" { // in this phase, clients only wait
 		text += ", " + formatLatency(cpu/float64(p.Operations)) + " per operation"
 	}
 	return text
 }
 
-// failures lists errors by their codes.
+// failures lists the error counts by error code.
 func failures(errors map[string]int64) string {
 	var all []string
 	for _, code := range slices.Sorted(maps.Keys(errors)) {

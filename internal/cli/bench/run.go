@@ -16,27 +16,27 @@ import (
 
 // commonFlags are the flags of all workloads.
 type commonFlags struct {
-	Connections  int                      `short:"c" default:"64" placeholder:"N" help:"How many work at a time, each with a connection of its own (default ${default})."`
-	Duration     cmdutil.PositiveDuration `short:"d" default:"10s" placeholder:"DURATION" help:"How long to measure (default ${default})."`
-	TTL          cmdutil.PositiveDuration `name:"ttl" default:"30s" placeholder:"DURATION" help:"Lifetime of the locks, at least 1s (default ${default})."`
-	OwnerSize    int                      `placeholder:"BYTES" help:"Size of the owner that each acquire brings (default 0)."`
-	MetadataSize int                      `placeholder:"BYTES" help:"Size of the metadata that each acquire brings (default 0)."`
-	Prefix       cmdutil.NonEmpty         `default:"bench" placeholder:"TEXT" help:"What the names of the locks begin with (default ${default})."`
-	ServerPID    []int                    `name:"server-pid" placeholder:"PID" help:"Process of a server on this machine (Linux), whose CPU time and memory are wanted; can be repeated."`
+	Connections  int                      `short:"c" default:"64" placeholder:"N" help:"Number of concurrent clients, each with its own connection (default ${default})."`
+	Duration     cmdutil.PositiveDuration `short:"d" default:"10s" placeholder:"DURATION" help:"Duration of the measurement (default ${default})."`
+	TTL          cmdutil.PositiveDuration `name:"ttl" default:"30s" placeholder:"DURATION" help:"TTL of the locks, at least 1s (default ${default})."`
+	OwnerSize    int                      `placeholder:"BYTES" help:"Size of the owner in each acquire (default 0)."`
+	MetadataSize int                      `placeholder:"BYTES" help:"Size of the metadata in each acquire (default 0)."`
+	Prefix       cmdutil.NonEmpty         `default:"bench" placeholder:"TEXT" help:"Prefix of the lock names (default ${default})."`
+	ServerPID    []int                    `name:"server-pid" placeholder:"PID" help:"Also report the CPU time and memory of this server process (Linux, same host). Can be repeated."`
 	cmdutil.ClientFlags
 }
 
-// cycleFlags are the flags of the workloads that go round and round.
+// cycleFlags are the flags of the workloads that repeat a cycle.
 type cycleFlags struct {
-	WarmUp    cmdutil.Duration `default:"1s" placeholder:"DURATION" help:"What to leave out at the beginning (default ${default})."`
-	Interface string           `enum:"v1,seed" default:"v1" help:"v1, or seed: GET /getLock and GET /releaseLock (default ${default})."`
+	WarmUp    cmdutil.Duration `default:"1s" placeholder:"DURATION" help:"Initial period to exclude from the results (default ${default})."`
+	Interface string           `enum:"v1,seed" default:"v1" help:"API to use: v1, or seed for the text API with /getLock and /releaseLock (default ${default})."`
 }
 
 func (b *cycleFlags) warm(p *loadgen.Plan) {
 	p.WarmUp, p.Interface = b.WarmUp.Value(), b.Interface
 }
 
-// plan takes the flags that all workloads have.
+// plan returns a plan with the settings that all workloads share.
 func (b *commonFlags) plan(workload string) loadgen.Plan {
 	return loadgen.Plan{
 		Workload: workload, Interface: loadgen.V1, Connections: b.Connections, Duration: b.Duration.Value(),
@@ -44,7 +44,7 @@ func (b *commonFlags) plan(workload string) loadgen.Plan {
 	}
 }
 
-// measure checks that the servers are ready, carries out the plan and prints the report.
+// measure checks that the servers are ready, runs the plan and prints the report.
 func (b *commonFlags) measure(c *cmdutil.Console, plan loadgen.Plan) error {
 	if err := b.addEndpoints(&plan); err != nil {
 		return exitcode.With(exitcode.Usage, err)
@@ -56,13 +56,13 @@ func (b *commonFlags) measure(c *cmdutil.Console, plan loadgen.Plan) error {
 	if err != nil {
 		return err
 	}
-	cmdutil.IgnoreSIGPIPE() // if nobody reads the figures, the locks are to be released
+	cmdutil.IgnoreSIGPIPE() // the locks must be released even if the output is closed
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	line := newProgress(c)
 	context.AfterFunc(ctx, func() {
-		stop() // the next signal ends the program at once
-		line.println("stopping, and releasing what is held")
+		stop() // a second signal ends the process immediately
+		line.println("stopping and releasing the locks")
 	})
 	options := loadgen.Options{Server: *server, PIDs: b.ServerPID}
 	if line.enabled {
@@ -79,7 +79,6 @@ func (b *commonFlags) measure(c *cmdutil.Console, plan loadgen.Plan) error {
 	return reportError(report)
 }
 
-// printResult prints the report.
 func (b *commonFlags) printResult(c *cmdutil.Console, r *loadgen.Report) error {
 	if b.JSON {
 		return cmdutil.PrintJSON(c.Out, r)
@@ -87,20 +86,20 @@ func (b *commonFlags) printResult(c *cmdutil.Console, r *loadgen.Report) error {
 	return printReport(c.Out, r)
 }
 
-// reportError is the error of a run that was interrupted, or in which nothing succeeded.
+// reportError returns an error if the run was interrupted, or if no operation of a phase succeeded.
 func reportError(r *loadgen.Report) error {
 	if r.Interrupted {
-		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; these are the figures so far"))
+		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; the results are partial"))
 	}
 	for i := range r.Phases {
 		if p := &r.Phases[i]; p.Operations == 0 {
-			return fmt.Errorf("not one operation of the phase %q succeeded", p.Name)
+			return fmt.Errorf("no operation of phase %q succeeded", p.Name)
 		}
 	}
 	return nil
 }
 
-// addEndpoints reads --server, which may name several, and how to trust them.
+// addEndpoints adds the servers and their credentials to the plan.
 func (b *commonFlags) addEndpoints(p *loadgen.Plan) error {
 	key, err := b.LoadAPIKey()
 	if err != nil {
@@ -125,7 +124,7 @@ func (b *commonFlags) addEndpoints(p *loadgen.Plan) error {
 	return nil
 }
 
-// probeServers asks every server whether it is ready, and for its version.
+// probeServers checks that all servers are ready and belong to one cluster, and describes it.
 func (b *commonFlags) probeServers(c *cmdutil.Console) (*loadgen.Server, error) {
 	var first *admin.ClusterResponse
 	servers, err := b.Servers()
@@ -144,7 +143,7 @@ func (b *commonFlags) probeServers(c *cmdutil.Console) (*loadgen.Server, error) 
 			first = &a
 		}
 		if a.ID != first.ID {
-			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("%s is no node of the cluster that %s belongs to: their locks have nothing to do with each other", server, servers[0]))
+			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("%s and %s belong to different clusters; list only nodes of one cluster in --server", server, servers[0]))
 		}
 	}
 	s := &loadgen.Server{Nodes: max(1, len(first.Members)), Volatile: first.Volatile}
@@ -156,7 +155,7 @@ func (b *commonFlags) probeServers(c *cmdutil.Console) (*loadgen.Server, error) 
 	return s, nil
 }
 
-// probe asks a server whether it is ready, and then for its cluster.
+// probe checks that a server is ready, and reads its cluster status.
 func probe(ctx context.Context, s *cmdutil.Client, a *admin.ClusterResponse) error {
 	if _, err := s.Do(ctx, cmdutil.Request{Path: admin.ReadyPath}); err != nil {
 		return err

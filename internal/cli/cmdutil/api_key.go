@@ -8,10 +8,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// APIKeyFlags is the pair of flags by which an API key is given.
+// APIKeyFlags are the two ways to pass an API key.
 type APIKeyFlags struct {
-	APIKey     Secret `name:"api-key" placeholder:"KEY" help:"API key. Other users of this machine can see command lines: prefer the variable or the file (${env})."`
-	APIKeyFile string `name:"api-key-file" type:"file-name" placeholder:"FILE" help:"File that holds the API key."`
+	APIKey     Secret `name:"api-key" placeholder:"KEY" help:"API key or access token. Other users of this host can see command lines, so prefer ${env} or --api-key-file."`
+	APIKeyFile string `name:"api-key-file" type:"file-name" placeholder:"FILE" help:"File that contains the API key or access token."`
 }
 
 // LoadAPIKey returns the API key, or "" if none is set.
@@ -27,7 +27,7 @@ func (a *APIKeyFlags) LoadAPIKey() (Secret, error) {
 	return Secret(key), err
 }
 
-// AfterApply decides which of the two counts if both were given.
+// AfterApply picks one of the flags if both are set.
 func (a *APIKeyFlags) AfterApply(ctx *kong.Context) error {
 	return NewSources(ctx).PickOne("api-key", "api-key-file")
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// FindCommand finds a command by its name below node, such as "serve" or "task claim"; nil if there is none.
+// FindCommand returns the command below node with a name such as "serve" or "task claim", or nil.
 func FindCommand(node *kong.Node, name string) *kong.Node {
 	for _, word := range strings.Fields(name) {
 		at := slices.IndexFunc(node.Children, func(child *kong.Node) bool { return child.Name == word })
@@ -19,7 +19,8 @@ func FindCommand(node *kong.Node, name string) *kong.Node {
 	return node
 }
 
-// VerbOf is the first argument that is neither a flag nor the value of the one flag that can stand before a verb.
+// VerbOf returns the command name in args: the first argument that is neither a flag nor the value
+// of --config.
 func VerbOf(args []string) string {
 	for i, a := range args {
 		if !strings.HasPrefix(a, "-") && (i == 0 || args[i-1] != "--config") {

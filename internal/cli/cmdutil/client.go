@@ -16,26 +16,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// ClientFlags are the flags of all commands that ask a server and print its answer.
+// ClientFlags are the flags of all commands that call a server and print its response.
 type ClientFlags struct {
 	ServerFlags
-	JSON bool `name:"json" help:"Print the answer as JSON, for programs."`
+	JSON bool `name:"json" help:"Print the response as JSON."`
 }
 
-// ServerFlags say which server to talk to, and how.
+// ServerFlags select the server and the credentials.
 type ServerFlags struct {
-	Server  string   `default:"http://127.0.0.1:7333" placeholder:"URL" help:"The server to talk to, or several of one cluster with commas between them: one that does not answer is replaced by the next (default ${default})."`
-	CACert  string   `name:"ca-cert" type:"file-name" placeholder:"FILE" help:"PEM file with the certificates to trust instead of the system's."`
-	Timeout Duration `default:"10s" placeholder:"DURATION" help:"How long to wait for the server, on top of the wait for a lock (default ${default})."`
+	Server  string   `default:"http://127.0.0.1:7333" placeholder:"URL" help:"Server address, or the comma-separated addresses of one cluster for failover (default ${default})."`
+	CACert  string   `name:"ca-cert" type:"file-name" placeholder:"FILE" help:"PEM file with the CA certificates to trust instead of the system's."`
+	Timeout Duration `default:"10s" placeholder:"DURATION" help:"Time to wait for the server, in addition to any wait for a lock (default ${default})."`
 	APIKeyFlags
 
-	TLSClientCert string `name:"tls-client-cert" type:"file-name" placeholder:"FILE" help:"PEM file with a certificate to show to the server, which may take the place of an API key."`
-	TLSClientKey  string `name:"tls-client-key" type:"file-name" placeholder:"FILE" help:"PEM file with that certificate's key."`
+	TLSClientCert string `name:"tls-client-cert" type:"file-name" placeholder:"FILE" help:"PEM file with a client certificate, which can replace an API key."`
+	TLSClientKey  string `name:"tls-client-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of the client certificate."`
 
-	Transport http.RoundTripper `kong:"-"` // nil: the client's own
+	Transport http.RoundTripper `kong:"-"` // optional replacement for the client's transport
 }
 
-// Servers are the addresses in --server.
+// Servers returns the addresses in --server.
 func (f *ServerFlags) Servers() ([]string, error) {
 	servers, err := values.Servers(f.Server)
 	if err != nil {
@@ -44,7 +44,7 @@ func (f *ServerFlags) Servers() ([]string, error) {
 	return servers, nil
 }
 
-// Open checks the flags and returns a client. It sends nothing yet.
+// Open validates the flags and returns a client. It does not connect yet.
 func (f *ServerFlags) Open() (*Client, error) {
 	servers, err := f.Servers()
 	if err != nil {
@@ -59,7 +59,7 @@ func (f *ServerFlags) Open() (*Client, error) {
 		return nil, err
 	}
 	options := []dd.Option{dd.WithAPIKey(key.Reveal()), dd.WithPatience(f.Timeout.Value())}
-	if f.APIKeyFile != "" { // the file may be replaced while the program runs
+	if f.APIKeyFile != "" { // the file may be rotated while the command runs
 		options = append(options, dd.WithAPIKeyFile(f.APIKeyFile))
 	}
 	switch {
@@ -68,7 +68,7 @@ func (f *ServerFlags) Open() (*Client, error) {
 	case trust != nil:
 		options = append(options, dd.WithTLSConfig(trust))
 	}
-	if len(servers) == 1 && f.Timeout > 0 { // no other could answer sooner
+	if len(servers) == 1 && f.Timeout > 0 { // there is no other server to fail over to
 		options = append(options, dd.WithTryTimeout(f.Timeout.Value()))
 	}
 	c, err := dd.New(servers, options...)
@@ -87,7 +87,7 @@ func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
 	}
 	switch {
 	case (f.TLSClientCert == "") != (f.TLSClientKey == ""):
-		return nil, errors.New("--tls-client-cert and --tls-client-key go together; one of them is missing")
+		return nil, errors.New("--tls-client-cert and --tls-client-key must be used together")
 	case f.TLSClientCert != "":
 		pair, err := values.ReadKeyPair(f.TLSClientCert, f.TLSClientKey)
 		if err != nil {
@@ -100,12 +100,12 @@ func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
 	return config, nil
 }
 
-// Client is the Go client. The errors of its own methods are worded for people, and have exit codes.
+// Client wraps the Go client. The errors of Do and Get have passed through Explain.
 type Client struct{ *dd.Client }
 
 type Request = dd.Request
 
-// Do makes a request of the HTTP interface, and returns the answer in JSON.
+// Do sends a request to the HTTP API and returns the JSON response.
 func (c *Client) Do(ctx context.Context, r Request) (json.RawMessage, error) {
 	got, err := c.Call(ctx, r)
 	if err != nil {
@@ -114,7 +114,7 @@ func (c *Client) Do(ctx context.Context, r Request) (json.RawMessage, error) {
 	return got, checkResponse(r, got)
 }
 
-// Get reads what is at a path.
+// Get decodes the response to a GET request into into.
 func (c *Client) Get(ctx context.Context, path string, into any) error {
 	got, err := c.Do(ctx, Request{Path: path})
 	if err != nil {
@@ -123,8 +123,8 @@ func (c *Client) Get(ctx context.Context, path string, into any) error {
 	return Decode(got, into)
 }
 
-// Connect opens a client and calls do with a context that SIGINT and SIGTERM end. A program that asked for JSON gets the
-// problem document of a refusal on standard output.
+// Connect opens a client and calls do with a context that SIGINT and SIGTERM cancel. With --json,
+// the problem document of a rejected request is printed on standard output.
 func (f *ClientFlags) Connect(c *Console, do func(ctx context.Context, server *Client) error) error {
 	server, err := f.Open()
 	if err != nil {
@@ -150,7 +150,8 @@ func (f *ServerFlags) AddCredentialHint(err error) error {
 	return Reword(err, "the server requires an API key or access token; pass it with --api-key-file or in DOUBLEDUTCH_API_KEY")
 }
 
-// Show makes a request, and prints the answer as it came if JSON is wanted. Otherwise it decodes the answer into into, and calls print.
+// Show sends a request and prints the response. With --json it prints the response unchanged.
+// Otherwise it decodes the response into into and calls print.
 func (f *ClientFlags) Show(c *Console, r Request, into any, print func() error) error {
 	return f.Connect(c, func(ctx context.Context, server *Client) error {
 		got, err := server.Do(ctx, r)
@@ -171,7 +172,7 @@ func (f *ClientFlags) Print(c *Console, got json.RawMessage, into any, print fun
 	return print()
 }
 
-// Report is show for answers that a sentence describes.
-func (f *ClientFlags) Report(c *Console, r Request, into any, say func() string) error {
-	return f.Show(c, r, into, c.PrintLine(say))
+// Report is like Show for a response that one line describes.
+func (f *ClientFlags) Report(c *Console, r Request, into any, line func() string) error {
+	return f.Show(c, r, into, c.PrintLine(line))
 }

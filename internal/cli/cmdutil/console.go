@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// PrintLine returns a function that prints a sentence.
-func (c *Console) PrintLine(say func() string) func() error {
+// PrintLine returns a function that prints the result of line on standard output.
+func (c *Console) PrintLine(line func() string) func() error {
 	return func() error {
-		_, err := fmt.Fprintln(c.Out, say())
+		_, err := fmt.Fprintln(c.Out, line())
 		return err
 	}
 }
 
-// EnvPrefix starts the name of the environment variable that stands for a flag.
+// EnvPrefix is the prefix of all environment variables.
 const EnvPrefix = "DOUBLEDUTCH"
 
-// Sleep waits for d, or returns the error with which an interrupted verb ends.
+// Sleep waits for d. It returns ErrInterrupted if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -29,15 +29,15 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Console has the standard input, output and error of a command.
+// Console holds the standard streams of a command.
 type Console struct {
 	In       io.Reader
 	Out, Err io.Writer
-	Command  []string // the arguments after -- of run
+	Command  []string // for "run", the command to execute
 }
 
-// ErrSilent is for exit codes that need no message, because there was one already.
-var ErrSilent = errors.New("the exit code says it")
+// ErrSilent carries an exit code without printing a message.
+var ErrSilent = errors.New("no message")
 
 // LeaseVariables are the environment variables, without EnvPrefix, that describe the leases of the
 // innermost "run". A nested run does not pass them on.

@@ -13,10 +13,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// ErrInterrupted is the end of a verb that a signal has ended.
+// ErrInterrupted is returned by a command that a signal has stopped.
 var ErrInterrupted = exitcode.With(exitcode.Interrupted, errors.New("interrupted"))
 
-// rewordedError is an error in words for people.
+// rewordedError replaces the message of an error, and keeps its identity.
 type rewordedError struct {
 	text string
 	error
@@ -29,7 +29,8 @@ func (w *rewordedError) Error() string { return w.text }
 
 func (w *rewordedError) Unwrap() error { return w.error }
 
-// Explain words an error of the client for a person, and gives it the exit code of all verbs but run.
+// Explain gives an error of the Go client a message for users and an exit code. "run" overrides the
+// exit code.
 func Explain(err error) error {
 	if err == nil {
 		return nil
@@ -37,7 +38,6 @@ func Explain(err error) error {
 	return exitcode.With(exitCode(err), Reword(err, Message(err)))
 }
 
-// exitCode is the exit code of a command for an error of the client.
 func exitCode(err error) int {
 	var p *dd.Problem
 	switch {
@@ -47,7 +47,7 @@ func exitCode(err error) int {
 		return problemExitCode(p)
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown), errors.Is(err, context.DeadlineExceeded):
 		return exitcode.Unavailable
-	case errors.Is(err, dd.ErrRefused): // by the client itself
+	case errors.Is(err, dd.ErrRefused): // rejected by the client before it was sent
 		return exitcode.Usage
 	}
 	return exitcode.Failure
@@ -67,7 +67,7 @@ func problemExitCode(p *dd.Problem) int {
 	return exitcode.Failure
 }
 
-// Message returns the text of an error of the client for people, without the names of errors in Go.
+// Message describes an error of the Go client without the text of its sentinel errors.
 func Message(err error) string {
 	var p *dd.Problem
 	switch {
@@ -82,7 +82,8 @@ func Message(err error) string {
 	if _, why, is := strings.Cut(text, dd.ErrRefused.Error()+": "); is {
 		return why
 	}
-	return strings.Replace(text, dd.ErrHeld.Error()+": the task", "the task", 1) // the rest says what is held
+	// the rest of the message is specific enough
+	return strings.Replace(text, dd.ErrHeld.Error()+": the task", "the task", 1)
 }
 
 // UnknownOutcomeNote returns a clause to append to the message of err if a request may have taken
@@ -94,10 +95,10 @@ func UnknownOutcomeNote(err error) string {
 	return ""
 }
 
-// TrimProgramName is the text of an error without "doubledutch: ", which this program prints before every message.
+// TrimProgramName returns the message of err without the prefix that the CLI adds to every error.
 func TrimProgramName(err error) string { return strings.TrimPrefix(err.Error(), "doubledutch: ") }
 
-// causes says why no server could do it. It names each reason once.
+// causes returns the distinct reasons why no server completed a request.
 func causes(err error) (all []string) {
 	if p, is := err.(*dd.Problem); is { //nolint:errorlint // this walks the tree itself
 		return []string{problemText(p)}
@@ -122,37 +123,37 @@ func causes(err error) (all []string) {
 	return all
 }
 
-// addFlagHints adds the names of flags to the advice of the client.
+// addFlagHints adds the relevant flags to the advice in an error message of the Go client.
 func addFlagHints(text string) string {
 	if strings.HasPrefix(text, "cannot verify the TLS certificate") {
 		text += " (see --ca-cert)"
 	}
 	return strings.NewReplacer(
-		"is the server running?", `is the server running? Start one with "doubledutch serve", or say where it is with --server`,
+		"is the server running?", `is the server running? Start one with "doubledutch serve", or pass its address with --server`,
 		"; use http", "; use --server http",
 		"use that address", "use that address with --server",
 	).Replace(text)
 }
 
-// problemText is a refusal of a server in words for people.
+// problemText describes a server's rejection.
 func problemText(p *dd.Problem) string {
-	said := cmp.Or(p.Detail, p.Title, p.Code)
+	text := cmp.Or(p.Detail, p.Title, p.Code)
 	switch {
 	case p.Holder != nil || p.BlockedFor > 0:
 		return heldText(p)
 	case len(p.Cycle) > 0:
 		return deadlockText(p.Cycle)
 	case p.Code == "forbidden":
-		return strings.TrimSuffix(said, ".") + "; \"doubledutch token show\" says what it allows"
+		return strings.TrimSuffix(text, ".") + "; \"doubledutch token show\" lists your permissions"
 	case p.Code == "":
-		return addFlagHints(said)
+		return addFlagHints(text)
 	}
-	return said
+	return text
 }
 
-// heldText says who has the lock.
+// heldText explains why a lock is not available.
 func heldText(p *dd.Problem) string {
-	who := fmt.Sprintf("the lock is blocked for another %s, since its last hold expired or was broken", FormatSeconds(p.BlockedFor.Seconds()))
+	who := fmt.Sprintf("the lock is blocked by a lock delay for another %s", FormatSeconds(p.BlockedFor.Seconds()))
 	if p.Holder != nil {
 		who = "the lock is held"
 		if p.Name != "" {
@@ -167,20 +168,20 @@ func heldText(p *dd.Problem) string {
 		if p.Holder.Metadata != "" {
 			who += fmt.Sprintf(" (%s)", p.Holder.Metadata)
 		}
-		who += "; the hold expires in " + FormatSeconds(p.Holder.ExpiresIn.Seconds()) + " unless renewed"
+		who += "; the lease expires in " + FormatSeconds(p.Holder.ExpiresIn.Seconds()) + " unless renewed"
 	}
 	if p.QueueLength > 0 {
 		who += fmt.Sprintf("; waiting: %d", p.QueueLength)
 	}
 	if p.ExpectedWait > 0 {
-		who += "; a new client may have to wait about " + FormatSeconds(p.ExpectedWait.Seconds())
+		who += "; expected wait: " + FormatSeconds(p.ExpectedWait.Seconds())
 	}
 	return who
 }
 
-// deadlockText is the cycle of a deadlock for a person.
+// deadlockText describes a deadlock cycle.
 func deadlockText(cycle []dd.WaitStep) string {
-	text := "this would be a deadlock"
+	text := "the request would cause a deadlock"
 	for _, w := range cycle {
 		how := "held by"
 		if w.Queued {

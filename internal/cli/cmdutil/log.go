@@ -10,11 +10,11 @@ import (
 	"golang.org/x/term"
 )
 
-// NewLogger returns the logger that serve and everything below it writes to: text where a person reads it, JSON where a
-// program does.
+// NewLogger returns the server's logger. The format "auto" selects text on a terminal and JSON
+// elsewhere.
 func NewLogger(w io.Writer, level, format string) *slog.Logger {
 	var l slog.Level
-	_ = l.UnmarshalText([]byte(level)) // one of the words that the flag allows
+	_ = l.UnmarshalText([]byte(level)) // validated by the flag
 	options := &slog.HandlerOptions{Level: l, ReplaceAttr: readableDuration}
 	inJSON := format == "json" || format == "auto" && !IsTerminal(w)
 	to := func(w io.Writer) *slog.Logger {
@@ -26,12 +26,12 @@ func NewLogger(w io.Writer, level, format string) *slog.Logger {
 	return to(newLogWriter(w, func(lines int64) []byte {
 		var b bytes.Buffer
 		log := to(&b)
-		log.Warn("nobody took the log for a while; lines are missing", "lines", lines)
+		log.Warn("dropped log lines because stderr was blocked", "lines", lines)
 		return b.Bytes()
 	}))
 }
 
-// readableDuration writes a duration as 12.4ms; in JSON it would otherwise be a number of nanoseconds.
+// readableDuration formats durations as 12.4ms. In JSON they would otherwise be nanoseconds.
 func readableDuration(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindDuration {
 		a.Value = slog.StringValue(threeDigits(a.Value.Duration()).String())
@@ -39,7 +39,7 @@ func readableDuration(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// threeDigits rounds d to three digits, but never by more than half a second.
+// threeDigits rounds d to three significant digits, or to seconds if that is more precise.
 func threeDigits(d time.Duration) time.Duration {
 	unit := time.Duration(1)
 	for d.Abs()/unit >= 1000 && unit < time.Second {

@@ -8,18 +8,19 @@ import (
 )
 
 const (
-	// How long a line may hold up whoever logs it. Usually it is written by then, so that a process that ends has said why.
+	// logWriteTimeout is how long a caller waits for its line to be written. Writes are normally
+	// synchronous, so that a process that exits has logged why.
 	logWriteTimeout = 100 * time.Millisecond
-	// How many lines wait for a reader that does not read.
+	// logBacklog is the number of lines that are buffered while the output is blocked.
 	logBacklog = 4096
 )
 
-// logWriter writes log lines to something that may stand still, such as the pipe of a stopped pager or of a busy log collector. That must not
-// stop the server: lines that nobody takes are counted and dropped.
+// logWriter keeps a blocked output, such as the pipe to a busy log collector, from stalling the
+// server. Lines that do not fit in the backlog are counted and dropped.
 type logWriter struct {
 	lines   chan logLine
-	blocked atomic.Bool  // a line was not written in time, and nobody waits for the next ones
-	dropped atomic.Int64 // lines
+	blocked atomic.Bool  // a write has timed out, so callers no longer wait
+	dropped atomic.Int64 // lines dropped since the last report
 }
 
 type logLine struct {
@@ -27,7 +28,7 @@ type logLine struct {
 	written chan struct{}
 }
 
-// newLogWriter returns a writer for w. lost makes the line that says how many are missing.
+// newLogWriter returns a writer for w. lost formats the line that reports dropped lines.
 func newLogWriter(w io.Writer, lost func(lines int64) []byte) *logWriter {
 	l := &logWriter{lines: make(chan logLine, logBacklog)}
 	go func() {
@@ -46,7 +47,7 @@ func newLogWriter(w io.Writer, lost func(lines int64) []byte) *logWriter {
 	return l
 }
 
-// Write takes one line. It never fails.
+// Write logs one line. It never fails.
 func (l *logWriter) Write(p []byte) (int, error) {
 	line := logLine{bytes.Clone(p), make(chan struct{})}
 	select {

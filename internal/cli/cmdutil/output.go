@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ShellQuote protects a path from the shell.
+// ShellQuote quotes s for a POSIX shell, if necessary.
 func ShellQuote(s string) string {
 	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-") == "" {
 		return s
@@ -19,13 +19,13 @@ func ShellQuote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// Caller is a client: Owner is the name that it gives itself, Identity what the server has verified.
+// Caller identifies a client. The client chooses Owner, and the server has verified Identity.
 type Caller struct {
 	Owner    string `json:"owner"`
 	Identity string `json:"identity"`
 }
 
-// Label is a client as people read it: ann (ci-web).
+// Label returns text such as "ann (ci-web)".
 func (w *Caller) Label() string {
 	if w.Owner == "" || w.Identity == "" {
 		return w.Owner + w.Identity
@@ -33,10 +33,10 @@ func (w *Caller) Label() string {
 	return w.Owner + " (" + w.Identity + ")"
 }
 
-// FormatTime is a time of day on this machine, to the second, with the date.
+// FormatTime formats t in the local time zone, to the second.
 func FormatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }
 
-// FormatTimeNear is clock, without the date if other is on the same day.
+// FormatTimeNear is like FormatTime, but omits the date if other is on the same day.
 func FormatTimeNear(t, other time.Time) string {
 	if t.Local().Format(time.DateOnly) == other.Local().Format(time.DateOnly) {
 		return t.Local().Format(time.TimeOnly)
@@ -44,10 +44,10 @@ func FormatTimeNear(t, other time.Time) string {
 	return FormatTime(t)
 }
 
-// OwnerName is an owner in a sentence.
+// OwnerName returns owner, or a placeholder if it is empty.
 func OwnerName(owner string) string {
 	if owner == "" {
-		return "somebody"
+		return "an unnamed client"
 	}
 	return owner
 }
@@ -60,26 +60,26 @@ func PrintJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// PrintRawJSON prints a JSON answer as the server gave it, indented.
+// PrintRawJSON prints a JSON response unchanged, apart from indentation.
 func PrintRawJSON(w io.Writer, raw []byte) error {
 	var b bytes.Buffer
 	if err := json.Indent(&b, bytes.TrimSpace(raw), "", "  "); err != nil {
-		return fmt.Errorf("the server's answer is not JSON: %w", err)
+		return fmt.Errorf("the server's response is not JSON: %w", err)
 	}
 	b.WriteByte('\n')
 	_, err := w.Write(b.Bytes())
 	return err
 }
 
-// Decode reads an answer. It ignores members that this program does not know: the server may be newer.
+// Decode decodes a response. It ignores unknown fields, because the server may be newer.
 func Decode(raw []byte, into any) error {
 	if err := json.Unmarshal(raw, into); err != nil {
-		return fmt.Errorf("cannot read the server's answer: %w", err)
+		return fmt.Errorf("cannot decode the server's response: %w", err)
 	}
 	return nil
 }
 
-// FormatSeconds is a number of seconds as a person reads it: 350ms, 12s, 3m05s, 2h10m, 5d3h.
+// FormatSeconds formats a duration compactly: 350ms, 12s, 3m05s, 2h10m, 5d3h.
 func FormatSeconds(seconds float64) string {
 	d := time.Duration(math.Max(seconds, 0) * float64(time.Second))
 	switch {
@@ -96,7 +96,7 @@ func FormatSeconds(seconds float64) string {
 	}
 }
 
-// Cell is text as a table shows it: on one line, without control characters, and a dash for nothing.
+// Cell returns text in printable form for a table, or a dash if it is empty.
 func Cell(text string) string {
 	if text == "" {
 		return "-"
@@ -104,8 +104,8 @@ func Cell(text string) string {
 	return Printable(text)
 }
 
-// Printable replaces the control characters in a text, since a text of other clients must not control the terminal. Persian and many emoji need the
-// two that join letters or keep them apart.
+// Printable replaces control characters, so that text from other clients cannot control the
+// terminal. It keeps the zero-width joiner and non-joiner, which Persian and many emoji need.
 func Printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if strconv.IsPrint(r) || r == '\u200c' || r == '\u200d' {

@@ -4,11 +4,11 @@ package cmdutil
 
 import "log/slog"
 
-// SecureProcess has nothing to do where files are private to their user by default.
+// SecureProcess does nothing on this system, where files are private by default.
 func SecureProcess(*slog.Logger) {}
 
-// IgnoreSIGPIPE has nothing to do: there is no signal for a broken pipe.
+// IgnoreSIGPIPE does nothing on this system, which has no SIGPIPE.
 func IgnoreSIGPIPE() {}
 
-// RaiseFileLimit returns 0: there is no limit to raise.
+// RaiseFileLimit returns 0, because this system has no limit on open files.
 func RaiseFileLimit(*slog.Logger) uint64 { return 0 }

@@ -8,20 +8,21 @@ import (
 	"syscall"
 )
 
-// SecureProcess makes sure that nothing this process creates can be read by other users, and that a crash leaves no copy
-// of its memory, keys included, on disk. It must run before the first file is created.
+// SecureProcess makes new files unreadable for other users, and disables core dumps, which would
+// contain lock keys. It must be called before the first file is created.
 func SecureProcess(log *slog.Logger) {
 	syscall.Umask(0o077)
 	if err := syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}); err != nil {
-		log.Warn("cannot turn core dumps off", "error", err)
+		log.Warn("cannot disable core dumps", "error", err)
 	}
 }
 
-// IgnoreSIGPIPE keeps the process alive when the program that reads its output ends, such as a log shipper that restarts. From then on,
-// writes fail with EPIPE, and their text is lost.
+// IgnoreSIGPIPE keeps the process alive when the reader of its output exits, such as a log shipper
+// that restarts. Writes then fail with EPIPE.
 func IgnoreSIGPIPE() { signal.Ignore(syscall.SIGPIPE) }
 
-// RaiseFileLimit raises the number of files that the process may have open to the hard limit, and returns it.
+// RaiseFileLimit raises the limit on open files to the hard limit, and returns the resulting limit,
+// or 0 if it is unknown.
 func RaiseFileLimit(log *slog.Logger) uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// source says where the value of a flag comes from. A greater one counts before a smaller one.
+// source is the origin of a flag's value, in ascending order of precedence.
 type source int
 
 const (
@@ -18,13 +18,13 @@ const (
 	FromCommandLine
 )
 
-// Sources says where the flags of one command line have their values from.
+// Sources records the origin of each flag's value.
 type Sources struct {
 	flags map[string]*kong.Flag
 	From  map[string]source
 }
 
-// NewSources looks at a context whose values have been applied.
+// NewSources inspects a context whose values have been applied.
 func NewSources(ctx *kong.Context) *Sources {
 	s := &Sources{flags: map[string]*kong.Flag{}, From: map[string]source{}}
 	for _, f := range ctx.Flags() {
@@ -45,7 +45,7 @@ func NewSources(ctx *kong.Context) *Sources {
 	return s
 }
 
-// EnvIsSet reports whether the environment gives f a value.
+// EnvIsSet reports whether an environment variable of f is set.
 func EnvIsSet(f *kong.Flag) bool {
 	for _, name := range f.Envs {
 		if _, ok := os.LookupEnv(name); ok {
@@ -55,8 +55,8 @@ func EnvIsSet(f *kong.Flag) bool {
 	return false
 }
 
-// PickOne decides between flags of which only one can count. The one from the stronger source wins and the others lose
-// their values; two from the same source contradict each other, unless it is the default.
+// PickOne resolves mutually exclusive flags. The flag from the source with the highest precedence
+// keeps its value, and the others are reset. Two flags from the same source are an error.
 func (s *Sources) PickOne(names ...string) error {
 	winner := ""
 	for _, name := range names {
@@ -65,7 +65,7 @@ func (s *Sources) PickOne(names ...string) error {
 		case winner == "":
 			winner = name
 		case s.From[name] == s.From[winner]:
-			return fmt.Errorf("%s and %s contradict each other: give one of them", s.describe(winner), s.describe(name))
+			return fmt.Errorf("%s and %s contradict each other; use only one of them", s.describe(winner), s.describe(name))
 		case s.From[name] > s.From[winner]:
 			winner = name
 		}
@@ -79,7 +79,7 @@ func (s *Sources) PickOne(names ...string) error {
 	return nil
 }
 
-// describe names a flag in the way in which its value was given.
+// describe names a flag the way the user has set it.
 func (s *Sources) describe(name string) string {
 	switch s.From[name] {
 	case FromEnv:

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// StorageExitCode is the exit code for a failure of the node or its storage.
+// StorageExitCode returns the exit code for a failure of the node or its storage.
 func StorageExitCode(err error) int {
 	var failed *storage.FailedError
 	var damaged *storage.CorruptError

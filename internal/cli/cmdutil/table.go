@@ -14,27 +14,29 @@ import (
 	"golang.org/x/term"
 )
 
-// Table prints aligned columns and remembers the first error. On a terminal, it cuts names and wraps the last column, to fit the width.
-// Elsewhere nothing is cut, since a program may read the table.
+// Table prints aligned columns, and remembers the first write error. On a terminal, it truncates or
+// wraps flexible columns to fit the width. Other output is never shortened, because a program may
+// read it.
 type Table struct {
 	out      *bufio.Writer
 	tab      *tabwriter.Writer
 	rows     [][]string
-	flexible []int // columns that may be cut or wrapped
-	width    int   // 0: any
+	flexible []int // columns that may be truncated or wrapped
+	width    int   // of the terminal; 0 if unlimited
 	err      error
 
-	streaming bool  // passOn has printed a part of it
-	widest    []int // of the columns of a long table, in characters
+	streaming bool  // FlushIfLarge has printed some rows
+	widest    []int // column widths so far, in characters, while streaming
 }
 
-// NewTable begins a table. texts are the columns in which long texts can stand, counted from 0, or lastColumn.
-func NewTable(w io.Writer, texts ...int) *Table {
+// NewTable starts a table. flexible lists the columns that may be shortened, counting from 0; see
+// also LastColumn.
+func NewTable(w io.Writer, flexible ...int) *Table {
 	out := bufio.NewWriter(w)
-	return &Table{out: out, tab: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), flexible: texts, width: terminalWidth(w)}
+	return &Table{out: out, tab: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), flexible: flexible, width: terminalWidth(w)}
 }
 
-// terminalWidth is 0 if w is no terminal.
+// terminalWidth returns 0 if w is not a terminal.
 func terminalWidth(w io.Writer) int {
 	if !IsTerminal(w) {
 		return 0
@@ -45,10 +47,10 @@ func terminalWidth(w io.Writer) int {
 	return 80
 }
 
-// Row adds a row; its cells hold no tabs or newlines.
+// Row adds a row. Cells must not contain tabs or newlines.
 func (t *Table) Row(cells ...string) { t.rows = append(t.rows, cells) }
 
-// More says how many rows were left out.
+// More reports that n rows were omitted, if n is positive.
 func (t *Table) More(n int) {
 	if n > 0 {
 		t.Flush()
@@ -56,7 +58,7 @@ func (t *Table) More(n int) {
 	}
 }
 
-// Flush prints the rows so far; later ones are aligned anew.
+// Flush prints the pending rows. Later rows are aligned separately.
 func (t *Table) Flush() {
 	rows := fit(t.rows, t.flexible, t.width)
 	if t.streaming {
@@ -73,7 +75,7 @@ func (t *Table) Flush() {
 	}
 }
 
-// FlushIfLarge prints the rows of a long table once there are many. Columns never become narrower again.
+// FlushIfLarge prints the pending rows if there are many. Columns do not shrink in later rows.
 func (t *Table) FlushIfLarge() error {
 	if len(t.rows) >= manyRows {
 		t.streaming = true
@@ -82,7 +84,7 @@ func (t *Table) FlushIfLarge() error {
 	return t.err
 }
 
-// keepWidths fills up the cells of the first row to the widths that the columns had before.
+// keepWidths pads the first row to the widths that the columns have had so far.
 func (t *Table) keepWidths(rows [][]string) {
 	for _, cells := range rows {
 		for i, cell := range cells[:max(0, len(cells)-1)] {
@@ -110,7 +112,7 @@ func (t *Table) Line(text string) {
 	}
 }
 
-// Done prints what is left and returns the first error.
+// Done prints the pending rows and returns the first error.
 func (t *Table) Done() error {
 	t.Flush()
 	return t.err
@@ -119,19 +121,19 @@ func (t *Table) Done() error {
 const (
 	manyRows   = 1000
 	columnGap  = 2
-	minColumn  = 12 // a text is not cut to less
+	minColumn  = 12 // flexible columns are not shortened below this
 	LastColumn = -1
 )
 
-// fit shortens texts until the rows are no wider than width, as far as possible.
-func fit(rows [][]string, texts []int, width int) [][]string {
-	if width == 0 || len(rows) == 0 || len(texts) == 0 {
+// fit shortens the flexible columns until the rows fit in width, as far as possible.
+func fit(rows [][]string, flexible []int, width int) [][]string {
+	if width == 0 || len(rows) == 0 || len(flexible) == 0 {
 		return rows
 	}
-	texts = slices.Clone(texts)
-	for i := range texts {
-		if texts[i] == LastColumn {
-			texts[i] = len(rows[0]) - 1
+	flexible = slices.Clone(flexible)
+	for i := range flexible {
+		if flexible[i] == LastColumn {
+			flexible[i] = len(rows[0]) - 1
 		}
 	}
 	widths := columnWidths(rows)
@@ -140,8 +142,8 @@ func fit(rows [][]string, texts []int, width int) [][]string {
 		excess += w
 	}
 	for ; excess > 0; excess-- {
-		widest := texts[0]
-		for _, i := range texts {
+		widest := flexible[0]
+		for _, i := range flexible {
 			if widths[i] > widths[widest] {
 				widest = i
 			}
@@ -153,7 +155,7 @@ func fit(rows [][]string, texts []int, width int) [][]string {
 	}
 	var fitting [][]string
 	for _, cells := range rows {
-		fitting = append(fitting, fitRow(cells, texts, widths)...)
+		fitting = append(fitting, fitRow(cells, flexible, widths)...)
 	}
 	return fitting
 }
@@ -168,12 +170,12 @@ func columnWidths(rows [][]string) []int {
 	return widths
 }
 
-// fitRow cuts the texts of a row, and wraps the last column into more rows.
-func fitRow(cells []string, texts, widths []int) [][]string {
+// fitRow truncates the flexible cells of a row, and wraps the last one into additional rows.
+func fitRow(cells []string, flexible, widths []int) [][]string {
 	cells = slices.Clone(cells)
 	last := len(cells) - 1
 	rest := []string{cells[last]}
-	for _, i := range texts {
+	for _, i := range flexible {
 		switch {
 		case i < last:
 			cells[i] = truncate(cells[i], widths[i])
@@ -191,7 +193,7 @@ func fitRow(cells []string, texts, widths []int) [][]string {
 	return rows
 }
 
-// truncate shortens a text that is longer than n characters.
+// truncate shortens text to n characters.
 func truncate(text string, n int) string {
 	runes := []rune(text)
 	if len(runes) <= n {
@@ -200,7 +202,7 @@ func truncate(text string, n int) string {
 	return string(runes[:n-1]) + "…"
 }
 
-// wrap breaks a text into lines of at most n characters, between words where it can.
+// wrap breaks text into lines of at most n characters, at spaces where possible.
 func wrap(text string, n int) []string {
 	var lines []string
 	for runes := []rune(text); ; {

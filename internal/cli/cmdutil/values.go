@@ -15,10 +15,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// Duration is a duration that a person writes as 30s, 1.5m or, in seconds, as a bare number. It is never negative.
+// Duration is a non-negative duration, written as 30s, 1.5m or a number of seconds.
 type Duration time.Duration
 
-// UnmarshalText reads a duration.
+// UnmarshalText parses a duration.
 func (s *Duration) UnmarshalText(text []byte) error {
 	d, err := values.Duration(string(text))
 	if err != nil {
@@ -30,17 +30,17 @@ func (s *Duration) UnmarshalText(text []byte) error {
 
 func (s Duration) Value() time.Duration { return time.Duration(s) }
 
-// Seconds is the duration as the server reads it: seconds, with decimals.
+// Seconds returns the duration in the unit of the HTTP API.
 func (s Duration) Seconds() float64 { return time.Duration(s).Seconds() }
 
-// PositiveDuration is a duration that cannot be 0. It is 0 if it was not given.
+// PositiveDuration is a Duration that rejects 0, so its zero value means that it was not given.
 type PositiveDuration time.Duration
 
-// UnmarshalText reads a duration.
+// UnmarshalText parses a duration.
 func (l *PositiveDuration) UnmarshalText(text []byte) error {
 	d, err := values.Duration(string(text))
 	if err == nil && d == 0 {
-		err = fmt.Errorf("%q is no time at all; write for example 30s, 5m or a number of seconds", text)
+		err = fmt.Errorf("%q must be greater than zero; use a duration such as 30s or 5m", text)
 	}
 	if err != nil {
 		return err
@@ -51,26 +51,27 @@ func (l *PositiveDuration) UnmarshalText(text []byte) error {
 
 func (l PositiveDuration) Value() time.Duration { return time.Duration(l) }
 
-// Seconds is the duration as the server reads it: seconds, with decimals.
+// Seconds returns the duration in the unit of the HTTP API.
 func (l PositiveDuration) Seconds() float64 { return time.Duration(l).Seconds() }
 
-// NonEmpty is a text that must not be empty: if a script gives an empty one by mistake, that must not mean the default.
+// NonEmpty is a string that rejects "", so that an unset shell variable does not select the
+// default.
 type NonEmpty string
 
-// Decode reads the text.
+// Decode implements kong.MapperValue.
 func (f *NonEmpty) Decode(ctx *kong.DecodeContext) error {
 	text, err := PopText(ctx)
 	if err == nil && text == "" {
-		err = errors.New("it is empty")
+		err = errors.New("must not be empty")
 	}
 	*f = NonEmpty(text)
 	return err
 }
 
-// Name is the name of a lock, a task or a token.
+// Name is a validated name of a lock, a task or an access token.
 type Name string
 
-// Decode reads the name.
+// Decode implements kong.MapperValue.
 func (r *Name) Decode(ctx *kong.DecodeContext) error {
 	text, err := PopText(ctx)
 	if err == nil {
@@ -80,11 +81,13 @@ func (r *Name) Decode(ctx *kong.DecodeContext) error {
 	return err
 }
 
-// Path is where it is among "locks", "tasks" and so on. Everything in the name but unreserved characters is percent-encoded, so that a slash
-// stays a part of it.
-func (r Name) Path(among string) string { return "/v1/" + among + "/" + url.PathEscape(string(r)) }
+// Path returns the URL path of the name in a collection such as "locks". The name is
+// percent-encoded, including any slashes.
+func (r Name) Path(collection string) string {
+	return "/v1/" + collection + "/" + url.PathEscape(string(r))
+}
 
-// Split returns the names in it if acquire would read it as several names with commas, and nil otherwise.
+// Split returns the parts of the name if acquire would read it as a list, and otherwise nil.
 func (r Name) Split() []string {
 	if names, err := values.Names(string(r)); err == nil && len(names) > 1 {
 		return names
@@ -92,8 +95,8 @@ func (r Name) Split() []string {
 	return nil
 }
 
-// PopText returns a value byte for byte. The parser itself would replace invalid UTF-8, so that different names or files would become the
-// same.
+// PopText returns the next value unchanged. The parser's own decoder replaces invalid UTF-8, which
+// would make different names equal.
 func PopText(ctx *kong.DecodeContext) (string, error) {
 	token, err := ctx.Scan.PopValue("string")
 	if err != nil {
@@ -101,22 +104,22 @@ func PopText(ctx *kong.DecodeContext) (string, error) {
 	}
 	text, ok := token.Value.(string)
 	if !ok {
-		return "", errors.New("must be a text")
+		return "", errors.New("must be a string")
 	}
 	return text, nil
 }
 
-// decodeString reads all flags and arguments that are plain texts.
+// decodeString decodes all string flags and arguments.
 func decodeString(ctx *kong.DecodeContext, target reflect.Value) error {
 	text, err := PopText(ctx)
 	target.SetString(text)
 	return err
 }
 
-// WaitDuration is how long an acquire may stand in the queue. Negative: as long as it takes.
+// WaitDuration is a Duration that also accepts "forever", which is stored as a negative value.
 type WaitDuration time.Duration
 
-// UnmarshalText reads a duration or the word forever.
+// UnmarshalText parses a duration or "forever".
 func (w *WaitDuration) UnmarshalText(text []byte) error {
 	if string(text) == "forever" {
 		*w = -1
@@ -132,16 +135,16 @@ func (w *WaitDuration) UnmarshalText(text []byte) error {
 
 func (w WaitDuration) Value() time.Duration { return time.Duration(w) }
 
-// ByteSize is a number of bytes that a person writes as 64MiB, 1GB or 4096.
+// ByteSize is a size, written as 64MiB, 1GB or a number of bytes.
 type ByteSize int64
 
-// UnmarshalText reads a size.
+// UnmarshalText parses a size.
 func (b *ByteSize) UnmarshalText(text []byte) error {
 	digits := strings.TrimRight(string(text), "kKMGTiB")
 	unit, known := byteUnits[string(text[len(digits):])]
 	n, err := ParseNumber(digits, math.MaxInt64)
 	if err != nil || !known || int64(n) > math.MaxInt64/unit {
-		return fmt.Errorf("%q is not a size; write for example 64MiB, 1GB or a number of bytes", text)
+		return fmt.Errorf("%q is not a size; use a value such as 64MiB, 1GB or a number of bytes", text)
 	}
 	*b = ByteSize(int64(n) * unit)
 	return nil
@@ -155,10 +158,10 @@ var byteUnits = map[string]int64{
 	"T": 1 << 40, "TiB": 1 << 40, "TB": 1e12,
 }
 
-// Secret is a value that must not reach a log or a help text.
+// Secret is a string that is redacted when it is printed or logged.
 type Secret string
 
-// String hides the secret.
+// String redacts the secret.
 func (s Secret) String() string {
 	if s == "" {
 		return ""
@@ -166,17 +169,17 @@ func (s Secret) String() string {
 	return "(secret)"
 }
 
-// GoString hides the secret.
+// GoString redacts the secret.
 func (s Secret) GoString() string { return s.String() }
 
-// LogValue hides the secret.
+// LogValue redacts the secret.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// Reveal returns the secret in clear.
+// Reveal returns the secret itself.
 func (s Secret) Reveal() string { return string(s) }
 
-// decodePath reads flags and arguments that name a file or directory, and replaces ~ and variables in them. No shell does that for values
-// from the environment or the configuration file, nor for ~ after --flag=.
+// decodePath decodes a file name, and expands ~ and environment variables in it. The shell does not
+// do that for values from the environment or the configuration file, or for ~ after --flag=.
 func decodePath(ctx *kong.DecodeContext, target reflect.Value) error {
 	text, err := PopText(ctx)
 	if err != nil {
@@ -187,7 +190,7 @@ func decodePath(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// notInHeader reports whether r cannot be part of a bearer token.
+// notInHeader reports whether r is invalid in a bearer token.
 func notInHeader(r rune) bool { return r <= ' ' || r > '~' }
 
 // ParserOptions returns the parser options that all commands rely on: an environment variable for

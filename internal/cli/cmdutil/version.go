@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// BuildVersion is set by the linker in a release build; otherwise the version comes from the module's build information.
+// BuildVersion is the version of a release build. If it is empty, Version uses the module's build
+// information.
 var BuildVersion string
 
-// Version is the version of this program: never empty, without a leading v.
+// Version returns the version of this binary, without a leading v. It is never empty.
 func Version() string {
 	if BuildVersion != "" {
 		return strings.TrimPrefix(BuildVersion, "v")

@@ -8,33 +8,31 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// AskCmd asks the holders of a lock to make way.
+// AskCmd asks the holders of a lock to release it.
 type AskCmd struct {
 	Name   cmdutil.Name             `arg:"" predictor:"lock" help:"Name of the lock."`
-	Reason string                   `required:"" placeholder:"TEXT" help:"Why, for the holder and for everybody who looks at the lock."`
-	Owner  string                   `placeholder:"TEXT" help:"Who asks (default: user@host)."`
-	Within cmdutil.PositiveDuration `default:"60s" placeholder:"DURATION" help:"How soon the holder is asked to release the lock (default ${default})."`
+	Reason string                   `required:"" placeholder:"TEXT" help:"Reason for the request, shown to the holder and in \"show\"."`
+	Owner  string                   `placeholder:"TEXT" help:"Your name, as shown to the holder (default: user@host)."`
+	Within cmdutil.PositiveDuration `default:"60s" placeholder:"DURATION" help:"Time within which the holder should release the lock (default ${default})."`
 	cmdutil.ClientFlags
 }
 
-// Help says what the holder does.
 func (*AskCmd) Help() string {
-	return `The holder learns of it at its next renewal, or at once if it follows the events of the lock. What it does then is up to the
-holder. Repeating the same request changes nothing. If nobody holds the lock, the exit code is 4.
+	return `The holder receives the request at its next renewal, or immediately if it watches the
+lock's events. It is free to ignore the request. Repeating the same request has no effect. If the
+lock is not held, the exit code is 4.
 
 Example:
 
     doubledutch ask backups --reason "the disk is to be replaced" --within 5m`
 }
 
-// askRequest is the body of the request.
 type askRequest struct {
 	Owner  string  `json:"owner,omitempty"`
 	Reason string  `json:"reason"`
 	Within float64 `json:"within"`
 }
 
-// Run asks.
 func (a *AskCmd) Run(c *cmdutil.Console) error {
 	body := &askRequest{Owner: cmp.Or(a.Owner, DefaultOwner()), Reason: a.Reason, Within: a.Within.Seconds()}
 	var asked struct {
@@ -49,7 +47,7 @@ func (a *AskCmd) Run(c *cmdutil.Console) error {
 		if asked.HolderCount > 1 {
 			who += fmt.Sprintf(" and %d more", asked.HolderCount-1)
 		}
-		return fmt.Sprintf("asked %s to make way within %s", who, cmdutil.FormatSeconds(a.Within.Seconds()))
+		return fmt.Sprintf("asked %s to release the lock within %s", who, cmdutil.FormatSeconds(a.Within.Seconds()))
 	})
 	if exitcode.Of(err) == exitcode.NotHeld {
 		warnIfList(c, a.Name)

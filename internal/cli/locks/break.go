@@ -15,22 +15,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// BreakCmd ends the holds of a lock.
+// BreakCmd force-releases a lock.
 type BreakCmd struct {
 	Name   cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
-	Reason string       `required:"" placeholder:"TEXT" help:"Why, for the holder, the history of the lock and the server's log."`
-	Owner  string       `placeholder:"TEXT" help:"Who orders it (default: user@host)."`
-	Token  uint64       `env:"DOUBLEDUTCH_BREAK_TOKEN" placeholder:"N" help:"Break only holds with this token or an older one (default: the holds that are shown)."`
+	Reason string       `required:"" placeholder:"TEXT" help:"Reason, recorded for the holder, the lock's history and the server log."`
+	Owner  string       `placeholder:"TEXT" help:"Your name, recorded with the reason (default: user@host)."`
+	Token  uint64       `env:"DOUBLEDUTCH_BREAK_TOKEN" placeholder:"N" help:"Break only leases with this fencing token or an older one (default: the leases that are shown)."`
 	Yes    bool         `short:"y" help:"Do not ask for confirmation."`
 	cmdutil.ClientFlags
 }
 
-// Help warns.
 func (*BreakCmd) Help() string {
-	return `Shows who holds the lock and asks for confirmation. Without a terminal, --yes is needed. Only the holds that were shown are
-broken, never a later one. The next waiting client gets the lock at once or, if the hold had a lock delay, after that delay.
-The old holder is not stopped: it learns of the break at its next renewal. Unless the protected resource checks tokens, make sure
-that the old holder has stopped. If nobody holds the lock, the exit code is 4.
+	return `Shows the holders and asks for confirmation. Without a terminal, --yes is required. Only
+the leases that were shown are broken, never a later one. The next waiter acquires the lock
+immediately, or after the lock delay if the lease has one. If the lock is not held, the exit code is
+4.
+
+The previous holder is not stopped, and learns of the break only at its next renewal. Unless the
+protected resource checks fencing tokens, make sure that the holder has stopped first.
 
 Examples:
 
@@ -38,10 +40,9 @@ Examples:
     doubledutch break backups --reason "worker-3 hangs" --token 41 --yes`
 }
 
-// Run shows the holders, asks back and breaks their holds.
 func (b *BreakCmd) Run(c *cmdutil.Console) error {
 	if !b.Yes && !isInteractive(c.In) {
-		return exitcode.With(exitcode.Usage, errors.New("there is no terminal to ask for confirmation: say --yes"))
+		return exitcode.With(exitcode.Usage, errors.New("cannot ask for confirmation without a terminal; pass --yes"))
 	}
 	return b.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		if err := b.showAndConfirm(ctx, c, server); err != nil {
@@ -55,14 +56,15 @@ func (b *BreakCmd) Run(c *cmdutil.Console) error {
 		var broken struct{ Broken int }
 		return b.Print(c, got, &broken, c.PrintLine(func() string {
 			if broken.Broken == 1 {
-				return fmt.Sprintf("broke the hold of %q", b.Name)
+				return fmt.Sprintf("broke the lease on %q", b.Name)
 			}
-			return fmt.Sprintf("broke %d holds of %q", broken.Broken, b.Name)
+			return fmt.Sprintf("broke %d leases on %q", broken.Broken, b.Name)
 		}))
 	})
 }
 
-// showAndConfirm shows the lock, finds the newest token that is shown, unless one was given, and asks back.
+// showAndConfirm shows the lock and asks for confirmation. Unless --token is set, it sets Token to
+// the newest fencing token shown, so that no later lease is broken.
 func (b *BreakCmd) showAndConfirm(ctx context.Context, c *cmdutil.Console, server *cmdutil.Client) error {
 	if b.Yes && b.Token > 0 {
 		return nil
@@ -73,7 +75,7 @@ func (b *BreakCmd) showAndConfirm(ctx context.Context, c *cmdutil.Console, serve
 	}
 	if len(lock.Holders) == 0 {
 		warnIfList(c, b.Name)
-		return exitcode.With(exitcode.NotHeld, errors.New("nobody holds this lock"))
+		return exitcode.With(exitcode.NotHeld, errors.New("the lock is not held"))
 	}
 	if b.Token == 0 {
 		for i := range lock.Holders {
@@ -88,23 +90,24 @@ func (b *BreakCmd) showAndConfirm(ctx context.Context, c *cmdutil.Console, serve
 	if b.Yes {
 		return nil
 	}
-	return confirm(ctx, c.In, c.Err, fmt.Sprintf("\nBreak the holds up to token %d? Their owners may still be working. [y/N] ", b.Token))
+	return confirm(ctx, c.In, c.Err, fmt.Sprintf("\nBreak all leases up to fencing token %d? Their holders may still be running. [y/N] ", b.Token))
 }
 
-// confirm asks a person. A signal, which ends ctx, means no; then a goroutine that reads from in stays behind.
+// confirm asks a yes/no question. Cancelling ctx means no, and leaves a goroutine reading from in.
 func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) error {
 	if _, err := io.WriteString(out, question); err != nil {
 		return err
 	}
-	answer := make(chan string, 1)
+	response := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(io.LimitReader(in, 4096)).ReadString('\n') // an answer that cannot be read means no
-		answer <- line
+		// a read error means no
+		line, _ := bufio.NewReader(io.LimitReader(in, 4096)).ReadString('\n')
+		response <- line
 	}()
 	select {
 	case <-ctx.Done():
 		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; nothing was broken"))
-	case line := <-answer:
+	case line := <-response:
 		switch strings.ToLower(strings.TrimSpace(line)) {
 		case "y", "yes":
 			return nil
@@ -113,7 +116,7 @@ func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) 
 	return exitcode.With(exitcode.Failure, errors.New("nothing was broken"))
 }
 
-// isInteractive reports whether a person sits at in.
+// isInteractive reports whether in is a terminal.
 func isInteractive(in io.Reader) bool {
 	w, ok := in.(io.Writer)
 	return ok && cmdutil.IsTerminal(w)

@@ -12,20 +12,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// ElectCmd campaigns for an office, which is a lock, and keeps it.
+// ElectCmd campaigns in a leader election, which is a lock, and renews the lease while it leads.
 type ElectCmd struct {
 	Name  cmdutil.Name             `arg:"" predictor:"lock" help:"Name of the election."`
-	Value string                   `placeholder:"TEXT" help:"Any text about the leader for others to see, such as its address."`
-	Owner string                   `placeholder:"TEXT" help:"Who campaigns, for others to see (default: user@host)."`
-	TTL   cmdutil.PositiveDuration `name:"ttl" default:"10s" placeholder:"DURATION" help:"How long after its last renewal a dead leader is replaced (default ${default})."`
+	Value string                   `placeholder:"TEXT" help:"Value to publish while leading, such as the leader's address."`
+	Owner string                   `placeholder:"TEXT" help:"Name of the candidate, as shown to other clients (default: user@host)."`
+	TTL   cmdutil.PositiveDuration `name:"ttl" default:"10s" placeholder:"DURATION" help:"Time after its last renewal at which a failed leader is replaced (default ${default})."`
 	cmdutil.ClientFlags
 }
 
-// Help shows how a script uses it.
 func (*ElectCmd) Help() string {
-	return `Waits until it is elected, prints the fencing token on standard output, and stays leader until it gets a signal. Then it
-resigns, and the exit code is 0. If it is no longer the leader, the exit code is 4, and the process that works as the leader must
-stop. An election is a lock: "show", "watch" and "break" work with its name.
+	return `Waits until it is elected, prints the fencing token on standard output, and remains the
+leader until it receives SIGINT or SIGTERM. It then resigns and exits with 0. If it loses
+leadership, it exits with 4, and the process that acts as the leader must stop. An election is a
+lock, so "show", "watch" and "break" accept its name.
 
 Examples:
 
@@ -33,46 +33,44 @@ Examples:
     doubledutch leader scheduler --watch`
 }
 
-// Run campaigns, serves and resigns.
 func (e *ElectCmd) Run(c *cmdutil.Console) error {
 	return e.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		var answer json.RawMessage
+		var response json.RawMessage
 		request := &Request{Options: &Options{Owner: e.Owner, names: []string{string(e.Name)}}, Console: c, Server: server, Timeout: -1}
-		office, err := request.Acquire(ctx, dd.TTL(e.TTL.Value()), dd.Metadata(e.Value), dd.Answer(&answer))
+		lease, err := request.Acquire(ctx, dd.TTL(e.TTL.Value()), dd.Metadata(e.Value), dd.Answer(&response))
 		if err != nil {
 			return err
 		}
-		text := strconv.FormatUint(office.Token(), 10)
-		if err := e.Print(c, answer, &struct{}{}, c.PrintLine(func() string { return text })); err != nil {
-			return errors.Join(err, e.resign(ctx, office))
+		text := strconv.FormatUint(lease.Token(), 10)
+		if err := e.Print(c, response, &struct{}{}, c.PrintLine(func() string { return text })); err != nil {
+			return errors.Join(err, e.resign(ctx, lease))
 		}
 		select {
 		case <-ctx.Done():
-			return e.resign(ctx, office)
-		case <-office.Lost():
-			return exitcode.With(exitcode.NotHeld, fmt.Errorf("%q is lost: %s", e.Name, cmdutil.Message(office.Err())))
+			return e.resign(ctx, lease)
+		case <-lease.Lost():
+			return exitcode.With(exitcode.NotHeld, fmt.Errorf("lost the leadership of %q: %s", e.Name, cmdutil.Message(lease.Err())))
 		}
 	})
 }
 
-func (e *ElectCmd) resign(ctx context.Context, office *dd.Lease) error {
-	if err := office.Unlock(ctx); err != nil && !errors.Is(err, dd.ErrLost) {
-		return fmt.Errorf("could not resign; the next leader can begin in %s: %w", cmdutil.FormatSeconds(e.TTL.Seconds()), cmdutil.Explain(err))
+func (e *ElectCmd) resign(ctx context.Context, lease *dd.Lease) error {
+	if err := lease.Unlock(ctx); err != nil && !errors.Is(err, dd.ErrLost) {
+		return fmt.Errorf("cannot resign, so the next leader is elected within %s: %w", cmdutil.FormatSeconds(e.TTL.Seconds()), cmdutil.Explain(err))
 	}
 	return nil
 }
 
-// LeaderCmd shows who leads.
+// LeaderCmd shows the leader of an election.
 type LeaderCmd struct {
 	Name  cmdutil.Name `arg:"" predictor:"lock" help:"Name of the election."`
 	Watch bool         `help:"Keep running and print each change."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*LeaderCmd) Help() string {
-	return `Prints the token, owner and value of the leader, separated by tabs. If there is no leader, the exit code is 4; --watch prints
-a line with a dash instead.
+	return `Prints the leader's fencing token, owner and value, separated by tabs. If there is no
+leader, the exit code is 4; with --watch, a line with a dash is printed instead.
 
 Examples:
 
@@ -80,13 +78,12 @@ Examples:
     doubledutch leader scheduler --watch`
 }
 
-// Run tells who leads, once or at each change.
 func (l *LeaderCmd) Run(c *cmdutil.Console) error {
 	return l.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		if !l.Watch {
 			h, err := l.leader(ctx, server)
 			if err == nil && h == nil {
-				return exitcode.With(exitcode.NotHeld, fmt.Errorf("nobody leads %q", l.Name))
+				return exitcode.With(exitcode.NotHeld, fmt.Errorf("election %q has no leader", l.Name))
 			}
 			if err != nil {
 				return err
@@ -105,7 +102,7 @@ func (l *LeaderCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// leader is nil if nobody leads.
+// leader returns nil if there is no leader.
 func (l *LeaderCmd) leader(ctx context.Context, server *cmdutil.Client) (*holderResponse, error) {
 	var lock lockResponse
 	if err := server.Get(ctx, l.Name.Path("locks"), &lock); err != nil || len(lock.Holders) == 0 {
@@ -118,7 +115,6 @@ func sameTerm(a, b *holderResponse) bool {
 	return a == nil && b == nil || a != nil && b != nil && a.Token == b.Token
 }
 
-// printResult prints who leads.
 func (l *LeaderCmd) printResult(c *cmdutil.Console, h *holderResponse) error {
 	text := "-"
 	switch {

@@ -8,9 +8,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// lockDetails is what the server says of a lock, except its holders and its queue.
+// lockDetails holds the diagnostic fields of a lockResponse.
 type lockDetails struct {
-	Expected  *float64        `json:"expected_wait"` // seconds, for a client that comes now
+	Expected  *float64        `json:"expected_wait"` // seconds, for a new waiter
 	Asked     *releaseRequest `json:"asked"`
 	WaitsFor  []dd.WaitStep   `json:"waits_for"`
 	InCircle  bool            `json:"waits_in_circle"`
@@ -23,7 +23,7 @@ type lockDetails struct {
 	} `json:"attention"`
 }
 
-// releaseRequest is a request to the holders.
+// releaseRequest is a request from "ask" that the holders release the lock.
 type releaseRequest struct {
 	cmdutil.Caller
 	Reason string    `json:"reason"`
@@ -32,14 +32,14 @@ type releaseRequest struct {
 	DueIn  float64   `json:"due_in"` // seconds
 }
 
-// queuePosition is the caller's own place in the queue.
+// queuePosition is the caller's own position in the queue.
 type queuePosition struct {
 	Position  int      `json:"position"`
 	Expected  *float64 `json:"expected_wait"` // seconds
 	GivesUpIn *float64 `json:"gives_up_in"`   // seconds
 }
 
-// estimate is a guess in seconds as a person reads it, or a dash for none.
+// estimate formats an estimated duration, or returns a dash if there is none.
 func estimate(seconds *float64) string {
 	if seconds == nil {
 		return "-"
@@ -47,14 +47,15 @@ func estimate(seconds *float64) string {
 	return "~" + cmdutil.FormatSeconds(*seconds)
 }
 
-// remarks say what the tables do not show. mine: the caller has sent a key.
+// remarks returns the lines that follow the tables of "show". mine is true if the caller has passed
+// a lock key.
 func (e *lockDetails) remarks(mine bool) []string {
 	var out []string
 	for _, a := range e.Attention {
 		out = append(out, "Attention: "+a.Text+" "+a.Advice)
 	}
 	if e.Expected != nil {
-		out = append(out, fmt.Sprintf("A new client may have to wait about %s, judging by earlier holds.", cmdutil.FormatSeconds(*e.Expected)))
+		out = append(out, fmt.Sprintf("Expected wait for a new client, based on past leases: %s.", cmdutil.FormatSeconds(*e.Expected)))
 	}
 	if a := e.Asked; a != nil {
 		out = append(out, a.summary())
@@ -64,9 +65,9 @@ func (e *lockDetails) remarks(mine bool) []string {
 	}
 	switch {
 	case e.InCircle:
-		out = append(out, "They wait for each other: one of them has to give up.")
+		out = append(out, "This is a deadlock: one of these clients has to give up.")
 	case e.WaitsMore:
-		out = append(out, "... and so on")
+		out = append(out, "... (the chain continues)")
 	}
 	if mine {
 		out = append(out, e.ownStatus())
@@ -75,36 +76,36 @@ func (e *lockDetails) remarks(mine bool) []string {
 }
 
 func (a *releaseRequest) summary() string {
-	return fmt.Sprintf("%s asked for the lock at %s, within %s (%s left): %s", cmdutil.OwnerName(a.Label()), cmdutil.FormatTime(a.Since), cmdutil.FormatSeconds(a.Within), cmdutil.FormatSeconds(a.DueIn), a.Reason)
+	return fmt.Sprintf("%s asked at %s for the lock to be released within %s (%s left): %s", cmdutil.OwnerName(a.Label()), cmdutil.FormatTime(a.Since), cmdutil.FormatSeconds(a.Within), cmdutil.FormatSeconds(a.DueIn), a.Reason)
 }
 
 func waitStepText(w *dd.WaitStep) string {
 	text := fmt.Sprintf("%s waits for %q", cmdutil.OwnerName(w.Owner), w.WaitsFor)
 	switch {
 	case w.WaitsFor == "":
-		return "somebody waits for a lock that you may not see"
+		return "a client waits for a lock that you have no permission to read"
 	case w.Queued:
 		return text + ", behind " + cmdutil.OwnerName(w.HeldBy) + " in the queue"
 	case w.Token == 0:
-		return text + ", which nobody holds yet"
+		return text + ", which has no holder yet"
 	}
-	return fmt.Sprintf("%s, held by %s (token %d)", text, cmdutil.OwnerName(w.HeldBy), w.Token)
+	return fmt.Sprintf("%s, held by %s (fencing token %d)", text, cmdutil.OwnerName(w.HeldBy), w.Token)
 }
 
-// ownStatus describes the caller's own hold or place.
+// ownStatus describes the caller's own lease or queue position.
 func (e *lockDetails) ownStatus() string {
 	switch {
 	case e.Hold != nil:
-		return fmt.Sprintf("You hold it (token %d) since %s; the hold expires in %s unless renewed.", e.Hold.Token, cmdutil.FormatTime(e.Hold.Since), cmdutil.FormatSeconds(e.Hold.ExpiresIn))
+		return fmt.Sprintf("You hold it (fencing token %d) since %s; the lease expires in %s unless renewed.", e.Hold.Token, cmdutil.FormatTime(e.Hold.Since), cmdutil.FormatSeconds(e.Hold.ExpiresIn))
 	case e.Place == nil:
-		return "Your key neither holds this lock nor waits for it."
+		return "Your lock key neither holds this lock nor waits for it."
 	}
-	text := fmt.Sprintf("Your place in the queue is %d", e.Place.Position)
+	text := fmt.Sprintf("Your queue position is %d", e.Place.Position)
 	if e.Place.Expected != nil {
-		text += ", for about another " + cmdutil.FormatSeconds(*e.Place.Expected)
+		text += ", with an expected wait of " + cmdutil.FormatSeconds(*e.Place.Expected)
 	}
 	if e.Place.GivesUpIn != nil {
-		text += "; your wait runs out in " + cmdutil.FormatSeconds(*e.Place.GivesUpIn)
+		text += "; your request times out in " + cmdutil.FormatSeconds(*e.Place.GivesUpIn)
 	}
 	return text + "."
 }

@@ -10,18 +10,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// HistoryCmd shows past holds.
+// HistoryCmd shows the past leases of a lock.
 type HistoryCmd struct {
 	Name  cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
-	At    dayTime      `placeholder:"TIME" help:"Show only who held it at this time: 02:03, \"2026-11-24 02:03\" (both in this machine's time zone) or 2026-11-24T02:03:00Z."`
-	Limit uint         `placeholder:"N" help:"Show at most N past holds (default: 100)."`
+	At    dayTime      `placeholder:"TIME" help:"Show only the holders at this time: 02:03 or \"2026-11-24 02:03\" in the local time zone, or 2026-11-24T02:03:00Z."`
+	Limit uint         `placeholder:"N" help:"Show at most N past leases (default: 100)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*HistoryCmd) Help() string {
-	return `The newest hold comes first. Times are those of the cluster's calendar, shown in this machine's time zone.
-The server remembers the last 32 holds of each lock, for a week.
+	return `The newest lease comes first. Times are taken from the cluster's wall clock, and shown
+in the local time zone. The server keeps the last 32 leases of each lock for a week.
 
 Examples:
 
@@ -29,10 +28,10 @@ Examples:
     doubledutch history backups --at 02:03`
 }
 
-// dayTime is a moment as a person writes it; zero: none.
+// dayTime is the value of --at. It is zero if the flag is not set.
 type dayTime time.Time
 
-// UnmarshalText reads a time of day, which is today's or, if that is yet to come, yesterday's.
+// UnmarshalText parses a time. A time without a date means its most recent occurrence.
 func (d *dayTime) UnmarshalText(text []byte) error {
 	t, err := parseDayTime(string(text), time.Now())
 	*d = dayTime(t)
@@ -59,10 +58,10 @@ func parseDayTime(text string, now time.Time) (time.Time, error) {
 		}
 		return at, nil
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time; write for example 02:03, \"2026-11-24 02:03\" or 2026-11-24T02:03:00Z", text)
+	return time.Time{}, fmt.Errorf("%q is not a time; use a value such as 02:03, \"2026-11-24 02:03\" or 2026-11-24T02:03:00Z", text)
 }
 
-// historyResponse is what the server says of the holds of a lock.
+// historyResponse is the response of GET /v1/locks/{name}/history.
 type historyResponse struct {
 	Name            string           `json:"name"`
 	Holders         []holderResponse `json:"holders"`
@@ -71,7 +70,6 @@ type historyResponse struct {
 	RememberedSince *time.Time       `json:"remembered_since"`
 }
 
-// pastLease is one past hold.
 type pastLease struct {
 	cmdutil.Caller
 	Token   uint64    `json:"token"`
@@ -85,7 +83,6 @@ type pastLease struct {
 	Reason  string    `json:"reason"`
 }
 
-// Run shows the past holds.
 func (h *HistoryCmd) Run(c *cmdutil.Console) error {
 	at := time.Time(h.At)
 	q := url.Values{}
@@ -95,16 +92,16 @@ func (h *HistoryCmd) Run(c *cmdutil.Console) error {
 	if h.Limit > 0 {
 		q.Set("limit", strconv.FormatUint(uint64(h.Limit), 10))
 	}
-	var answer historyResponse
-	return h.Show(c, cmdutil.Request{Path: h.Name.Path("locks") + "/history?" + q.Encode()}, &answer, func() error {
-		if len(answer.Holders)+len(answer.Holds) == 0 {
+	var response historyResponse
+	return h.Show(c, cmdutil.Request{Path: h.Name.Path("locks") + "/history?" + q.Encode()}, &response, func() error {
+		if len(response.Holders)+len(response.Holds) == 0 {
 			warnIfList(c, h.Name)
 		}
-		return answer.print(c.Out, at)
+		return response.print(c.Out, at)
 	})
 }
 
-// print prints present and past holds. asked is the moment that they are about, or zero.
+// print prints the current and past leases. asked is the time in --at, or zero.
 func (a *historyResponse) print(w io.Writer, asked time.Time) error {
 	t := cmdutil.NewTable(w, 0, cmdutil.LastColumn)
 	if len(a.Holders)+len(a.Holds) == 0 {
@@ -114,7 +111,7 @@ func (a *historyResponse) print(w io.Writer, asked time.Time) error {
 	t.Row("OWNER", "MODE", "TOKEN", "SINCE", "UNTIL", "HELD FOR", "WAITED", "END")
 	for i := range a.Holders {
 		h := &a.Holders[i]
-		t.Row(cmdutil.Cell(h.Label()), cmdutil.Cell(h.Mode), strconv.FormatUint(h.Token, 10), h.since(), "-", cmdutil.FormatSeconds(h.HeldFor), "-", "holds it now")
+		t.Row(cmdutil.Cell(h.Label()), cmdutil.Cell(h.Mode), strconv.FormatUint(h.Token, 10), h.since(), "-", cmdutil.FormatSeconds(h.HeldFor), "-", "still held")
 	}
 	t.More(a.HolderCount - len(a.Holders))
 	for i := range a.Holds {
@@ -124,19 +121,19 @@ func (a *historyResponse) print(w io.Writer, asked time.Time) error {
 	return t.Done()
 }
 
-// emptyText says that no hold is known.
+// emptyText returns the message for a history without leases.
 func (a *historyResponse) emptyText(asked time.Time) string {
-	text := cmdutil.Cell(a.Name) + ": no hold is remembered"
+	text := cmdutil.Cell(a.Name) + ": no leases on record"
 	if !asked.IsZero() {
-		text = cmdutil.Cell(a.Name) + ": nobody is remembered to have held it at " + cmdutil.FormatTime(asked)
+		text = cmdutil.Cell(a.Name) + ": no holder on record at " + cmdutil.FormatTime(asked)
 	}
 	if a.RememberedSince != nil {
-		text += "; the oldest hold that is remembered began at " + cmdutil.FormatTime(*a.RememberedSince)
+		text += "; the history starts at " + cmdutil.FormatTime(*a.RememberedSince)
 	}
 	return text
 }
 
-// end says how the hold ended.
+// end describes how the lease ended.
 func (p *pastLease) end() string {
 	text := p.End
 	switch {

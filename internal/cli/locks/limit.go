@@ -40,9 +40,11 @@ type limitSetCmd struct {
 }
 
 func (*limitSetCmd) Help() string {
-	return `The limit overrides the --slots and --per of clients, and remains while the lock is unused. Only the settings that you pass are changed.
+	return `The limit overrides the --slots and --per of clients, and remains while the lock is
+unused. Only the settings that you pass are changed.
 
-Raising a limit admits waiters immediately. Lowering it does not affect current holders: new clients wait until enough permits are free. With a limit of 0, holders continue and waiters stay queued.
+Raising a limit admits waiters immediately. Lowering it does not affect current holders: new clients
+wait until enough permits are free. With a limit of 0, holders continue and waiters stay queued.
 
 Examples:
 
@@ -106,7 +108,9 @@ type limitResetCmd struct {
 }
 
 func (*limitResetCmd) Help() string {
-	return `Makes all permits of the window available again, for example after a client has reported too much with --used. A limit that an operator has set remains. An idle rate limit that a client has defined is deleted, and no longer counts towards any quota.
+	return `Makes all permits of the window available again, for example after a client has reported
+too much with --used. A limit that an operator has set remains. An idle rate limit that a client has
+defined is deleted, and no longer counts towards any quota.
 
 Examples:
 
@@ -158,7 +162,8 @@ type limitRmCmd struct {
 }
 
 func (*limitRmCmd) Help() string {
-	return `The lock keeps its number of permits until it is unused. After that, the first client to acquire it sets the number.
+	return `The lock keeps its number of permits until it is unused. After that, the first client to
+acquire it sets the number.
 
 Example:
 

@@ -15,12 +15,11 @@ import (
 
 // LsCmd lists locks.
 type LsCmd struct {
-	Prefix string `arg:"" optional:"" predictor:"lock" help:"Only locks whose names begin with this."`
+	Prefix string `arg:"" optional:"" predictor:"lock" help:"List only locks whose names start with this prefix."`
 	Limit  uint32 `placeholder:"N" help:"List at most N locks (default: all)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*LsCmd) Help() string {
 	return `Examples:
 
@@ -28,7 +27,6 @@ func (*LsCmd) Help() string {
     doubledutch ls jobs/ --json`
 }
 
-// Run lists them.
 func (l *LsCmd) Run(c *cmdutil.Console) error {
 	t := cmdutil.NewTable(c.Out, 0, 1)
 	t.Row("LOCK", "HOLDER", "MODE", "TOKEN", "HELD FOR", "EXPIRES IN", "WAITING")
@@ -43,15 +41,16 @@ func prefixQuery(prefix string) url.Values {
 	return url.Values{"prefix": {prefix}}
 }
 
-// maxPage is how many items one request asks for.
+// maxPage is the page size of listings.
 const maxPage = 1000
 
-// list prints what the server lists, with the cells of each item as a row of t. It prints each page when it arrives, since there can be
-// millions of items. most is how many are wanted; 0: all.
-func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, of string, q url.Values, most int, t *cmdutil.Table, cells func(*T) []string) error {
+// list prints a collection such as "locks", with cells making a row of t from each item. It prints
+// each page as it arrives, because there can be millions of items. If limit is positive, it stops
+// after that many.
+func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, collection string, q url.Values, limit int, t *cmdutil.Table, cells func(*T) []string) error {
 	return f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		array := jsonArray{out: bufio.NewWriter(c.Out), name: of}
-		err := eachPage(ctx, server, of, q, most, func(items []json.RawMessage) error {
+		array := jsonArray{out: bufio.NewWriter(c.Out), name: collection}
+		err := eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
 			if f.JSON {
 				return array.add(items)
 			}
@@ -74,30 +73,30 @@ func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, of string, q url.Va
 	})
 }
 
-// eachPage calls do with each page, until there were enough items.
-func eachPage(ctx context.Context, server *cmdutil.Client, of string, q url.Values, most int, do func(items []json.RawMessage) error) error {
-	for left := most; ; {
+// eachPage calls do with each page of a collection, up to limit items if limit is positive.
+func eachPage(ctx context.Context, server *cmdutil.Client, collection string, q url.Values, limit int, do func(items []json.RawMessage) error) error {
+	for left := limit; ; {
 		q.Set("limit", strconv.Itoa(maxPage))
-		if most > 0 {
+		if limit > 0 {
 			q.Set("limit", strconv.Itoa(min(left, maxPage)))
 		}
 		var page map[string]json.RawMessage
-		if err := server.Get(ctx, "/v1/"+of+"?"+q.Encode(), &page); err != nil {
+		if err := server.Get(ctx, "/v1/"+collection+"?"+q.Encode(), &page); err != nil {
 			return err
 		}
 		var items []json.RawMessage
 		cursor := ""
-		if err := errors.Join(decodeField(page, of, &items), decodeField(page, "cursor", &cursor)); err != nil {
+		if err := errors.Join(decodeField(page, collection, &items), decodeField(page, "cursor", &cursor)); err != nil {
 			return err
 		}
-		if most > 0 {
+		if limit > 0 {
 			items = items[:min(left, len(items))]
 			left -= len(items)
 		}
 		if err := do(items); err != nil {
 			return err
 		}
-		if cursor == "" || cursor == q.Get("cursor") || most > 0 && left == 0 {
+		if cursor == "" || cursor == q.Get("cursor") || limit > 0 && left == 0 {
 			return nil
 		}
 		q.Set("cursor", cursor)
@@ -111,7 +110,7 @@ func decodeField(object map[string]json.RawMessage, name string, into any) error
 	return cmdutil.Decode(object[name], into)
 }
 
-// jsonArray prints {"NAME": […]} like printJSON, but item by item.
+// jsonArray prints {"NAME": […]} like cmdutil.PrintJSON, but incrementally.
 type jsonArray struct {
 	out     *bufio.Writer
 	name    string
@@ -143,7 +142,7 @@ func (a *jsonArray) end() error {
 	return a.out.Flush()
 }
 
-// cells are the lock's columns in a list.
+// cells returns the lock's row in "ls".
 func (l *lockResponse) cells() []string {
 	waiting := strconv.Itoa(l.QueueLength)
 	mode := "-"

@@ -10,10 +10,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// outerKeysVariable lists the key files of the outer runs. DOUBLEDUTCH_KEY_FILE is that of the innermost.
+// outerKeysVariable lists the key files of the enclosing runs other than the innermost, whose file
+// is in DOUBLEDUTCH_KEY_FILE.
 const outerKeysVariable = "DOUBLEDUTCH_OUTER_KEY_FILES"
 
-// OuterKeyFiles are the key files of all runs around this process.
+// OuterKeyFiles returns the key files of all runs that enclose this process.
 func OuterKeyFiles() []string {
 	var files []string
 	for _, file := range append([]string{os.Getenv("DOUBLEDUTCH_KEY_FILE")}, filepath.SplitList(os.Getenv(outerKeysVariable))...) {
@@ -24,7 +25,7 @@ func OuterKeyFiles() []string {
 	return files
 }
 
-// IsOuterTask reports whether a run around this process is doing the task.
+// IsOuterTask reports whether the run that encloses this process holds the claim on the task.
 func IsOuterTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) bool {
 	var a taskResponse
 	return string(name) == os.Getenv("DOUBLEDUTCH_TASK") && server.Get(ctx, name.Path("tasks"), &a) == nil && a.Status == "running" &&

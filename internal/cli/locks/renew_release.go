@@ -12,30 +12,31 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// leaseArgs has the arguments of renew and release.
+// leaseArgs are the arguments of renew and release.
 type leaseArgs struct {
 	Name cmdutil.Name   `arg:"" predictor:"lock" help:"Name of the lock."`
-	Key  cmdutil.Secret `arg:"" optional:"" env:"DOUBLEDUTCH_KEY" help:"The key that acquire printed, or - to read it from standard input. Other users of this machine can see command lines: prefer the variable or -."`
+	Key  cmdutil.Secret `arg:"" optional:"" env:"DOUBLEDUTCH_KEY" help:"Lock key that acquire printed, or - to read it from standard input. Other users of this host can see command lines, so prefer - or the environment variable."`
 }
 
-// key returns the key, reading it from in if the argument says so.
+// key returns the lock key. If the argument is "-", it reads the key from in.
 func (h *leaseArgs) key(in io.Reader) (string, error) {
 	if h.Key.Reveal() == "-" {
 		key, err := cmdutil.ReadLockKey("-", in)
 		if err != nil {
-			return "", fmt.Errorf("the key on standard input: %w", err)
+			return "", fmt.Errorf("reading the lock key from standard input: %w", err)
 		}
 		return key, nil
 	}
 	key, err := cmdutil.ParseLockKey(h.Key.Reveal())
 	if err == nil && key == "" {
-		err = exitcode.With(exitcode.Usage, errors.New("no key: give it as an argument, in DOUBLEDUTCH_KEY or, with -, on standard input"))
+		err = exitcode.With(exitcode.Usage, errors.New("no lock key; pass it as an argument, in DOUBLEDUTCH_KEY, or on standard input with -"))
 	}
 	return key, err
 }
 
-// send sends r, whose path begins below the lock. The name may be several names with commas, as for acquire: then the key counts under each
-// of them. But a lock whose own name has a comma goes first.
+// send sends r, whose path is relative to the lock. If the name is a comma-separated list, as
+// acquire accepts, send tries the whole text as one name first, and then each name until it finds a
+// lock that the key holds.
 func (h *leaseArgs) send(ctx context.Context, server *cmdutil.Client, r cmdutil.Request) (json.RawMessage, error) {
 	below := r.Path
 	r.Path = h.Name.Path("locks") + below
@@ -51,16 +52,15 @@ func (h *leaseArgs) send(ctx context.Context, server *cmdutil.Client, r cmdutil.
 	return got, err
 }
 
-// RenewCmd renews a hold.
+// RenewCmd renews a lease.
 type RenewCmd struct {
 	leaseArgs
-	TTL cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"New lifetime (default: the one it has)."`
+	TTL cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"New TTL (default: unchanged)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows how a script uses it.
 func (*RenewCmd) Help() string {
-	return `If the key no longer holds the lock, the exit code is 4.
+	return `If the lock key no longer holds the lock, the exit code is 4.
 
 Examples:
 
@@ -68,7 +68,6 @@ Examples:
     DOUBLEDUTCH_KEY=$KEY doubledutch renew --ttl 5m backups`
 }
 
-// Run renews the hold.
 func (r *RenewCmd) Run(c *cmdutil.Console) error {
 	key, err := r.key(c.In)
 	if err != nil {
@@ -97,25 +96,28 @@ func (r *RenewCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// ReleaseCmd releases a hold or a place in the queue.
+// ReleaseCmd releases a lock, or leaves its queue.
 type ReleaseCmd struct {
 	leaseArgs
 	Used perLockCount `placeholder:"[NAME=]N" help:"Actual usage of a rate limit. Unused permits are refunded, and any excess is charged. Repeat it with NAME= for several rate limits (default: the permits that were taken)."`
 	cmdutil.ClientFlags
 }
 
-// Help shows how a script uses it.
 func (*ReleaseCmd) Help() string {
-	return `If the key does not hold the lock, or no longer, the exit code is 4.
+	return `If the lock key does not hold the lock, the exit code is 4. Usage that is reported for
+an expired lease still counts, as long as its permits are in the rate-limit window.
+
+--used without NAME= applies to the lock that you name. For a list, it applies to the only rate
+limit that was acquired with --take, or else to the only rate limit.
 
 Examples:
 
     doubledutch release backups "$KEY"
     doubledutch release --used 731 llm/tokens "$KEY"
+    doubledutch release --used llm/in=512 --used llm/out=219 llm/in,llm/out "$KEY"
     echo "$KEY" | doubledutch release backups -`
 }
 
-// Run releases the hold.
 func (r *ReleaseCmd) Run(c *cmdutil.Console) error {
 	key, err := r.key(c.In)
 	if err != nil {

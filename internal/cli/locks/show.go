@@ -7,12 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/alecthomas/kong"
-
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// lockResponse is what the server says of a lock.
+// lockResponse is a lock in the HTTP API.
 type lockResponse struct {
 	Name        string           `json:"name"`
 	Slots       uint32           `json:"slots"`
@@ -37,7 +35,6 @@ func getLock(ctx context.Context, server *cmdutil.Client, name, key string) (*lo
 	return &l, cmdutil.Decode(got, &l)
 }
 
-// holderResponse is one holder.
 type holderResponse struct {
 	cmdutil.Caller
 	permitsResponse
@@ -49,12 +46,11 @@ type holderResponse struct {
 	ExpiresIn float64   `json:"expires_in"` // seconds
 }
 
-// since is when the hold began, with the date if that was on another day.
+// since formats the start of the lease, with the date unless it is today.
 func (h *holderResponse) since() string {
 	return cmdutil.FormatTimeNear(h.Since, h.Since.Add(time.Duration(h.HeldFor*float64(time.Second))))
 }
 
-// waiterResponse is one place in the queue.
 type waiterResponse struct {
 	cmdutil.Caller
 	permitsResponse
@@ -65,21 +61,18 @@ type waiterResponse struct {
 	Expected *float64 `json:"expected_wait"` // seconds
 }
 
-// ShowCmd shows one lock.
+// ShowCmd shows the holders and waiters of a lock.
 type ShowCmd struct {
 	Name cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
 	cmdutil.LockKeyFlags
 	cmdutil.ClientFlags
 }
 
-// AfterApply decides which of two flags counts.
-func (*ShowCmd) AfterApply(ctx *kong.Context) error { return cmdutil.ResolveKeyFlags(ctx) }
-
-// Help shows an example.
 func (*ShowCmd) Help() string {
-	return `Shows who holds the lock, since when and why; which clients wait, and how long that may take; whether somebody has asked
-the holder for the lock; and what the holder itself waits for. With your key, it also shows your own place. Keys are never shown.
-A lock that nobody uses is free, even if it was never used before.
+	return `Shows the holders, the waiters with their expected waits, any pending request to release
+the lock, and the locks that the holder itself is waiting for. With a lock key, it also shows your
+own lease or queue position. Lock keys are never shown. Locks need not be created, so an unknown
+name is shown as free.
 
 Examples:
 
@@ -88,7 +81,6 @@ Examples:
     doubledutch show --json backups`
 }
 
-// Run shows who holds the lock and who waits for it.
 func (s *ShowCmd) Run(c *cmdutil.Console) error {
 	key, err := s.LoadLockKey(c.In)
 	if err != nil {
@@ -103,14 +95,15 @@ func (s *ShowCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// warnIfList says that an empty answer is about one lock, though its name looks like several.
+// warnIfList warns that a name that looks like a list has been treated as a single lock.
 func warnIfList(c *cmdutil.Console, name cmdutil.Name) {
 	if names := name.Split(); names != nil {
-		_, _ = fmt.Fprintf(c.Err, "doubledutch: %q counts as one name here; if you mean several locks, ask for each, such as %q\n", name, names[0])
+		_, _ = fmt.Fprintf(c.Err, "doubledutch: %q is treated as a single lock name here; for several locks, run the command for each, such as %q\n", name, names[0])
 	}
 }
 
-// printLock prints one lock: its state, its holders, its queue, and remarks. mine: the caller has sent a key.
+// printLock prints the state, holders, waiters and diagnostics of a lock. mine is true if the
+// caller has passed a lock key.
 func printLock(w io.Writer, l *lockResponse, mine bool) error {
 	t := cmdutil.NewTable(w, 0, cmdutil.LastColumn)
 	t.Line(cmdutil.Cell(l.Name) + ": " + l.state())
@@ -126,7 +119,7 @@ func printLock(w io.Writer, l *lockResponse, mine bool) error {
 	if len(l.Queue) > 0 {
 		t.Flush()
 		t.Line("")
-		t.Row("WAITER", "MODE", "PLACE", "WAITING FOR", "EXPECTED", "METADATA")
+		t.Row("WAITER", "MODE", "POSITION", "WAITING FOR", "EXPECTED", "METADATA")
 	}
 	for _, q := range l.Queue {
 		t.Row(cmdutil.Cell(q.Label()), l.mode(q.Mode, &q.permitsResponse), strconv.Itoa(q.Position), cmdutil.FormatSeconds(q.Waited), estimate(q.Expected), cmdutil.Cell(q.Metadata))
@@ -142,7 +135,7 @@ func printLock(w io.Writer, l *lockResponse, mine bool) error {
 	return t.Done()
 }
 
-// mode is how a holder has the lock, or a waiter wants it.
+// mode returns the MODE cell of a holder or waiter.
 func (l *lockResponse) mode(mode string, p *permitsResponse) string {
 	if l.hasPermits() {
 		return p.String()
@@ -150,7 +143,7 @@ func (l *lockResponse) mode(mode string, p *permitsResponse) string {
 	return cmdutil.Cell(mode)
 }
 
-// state says in a few words how the lock stands.
+// state summarizes the lock in a few words.
 func (l *lockResponse) state() string {
 	switch {
 	case l.paused():
@@ -160,7 +153,7 @@ func (l *lockResponse) state() string {
 	case l.HolderCount > 0:
 		return fmt.Sprintf("held, %d waiting", l.QueueLength)
 	case l.BlockedFor > 0:
-		return fmt.Sprintf("blocked for %s after an expiry or a break, %d waiting", cmdutil.FormatSeconds(l.BlockedFor), l.QueueLength)
+		return fmt.Sprintf("blocked by a lock delay for %s, %d waiting", cmdutil.FormatSeconds(l.BlockedFor), l.QueueLength)
 	default:
 		return "free"
 	}

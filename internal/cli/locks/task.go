@@ -10,19 +10,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// TaskCmd has the commands for tasks.
+// TaskCmd groups the "task" commands.
 type TaskCmd struct {
-	Claim    taskClaimCmd    `cmd:"" help:"Ask for permission to do a task, and print the key."`
-	Complete taskCompleteCmd `cmd:"" help:"Report that a task is done."`
-	Fail     taskFailCmd     `cmd:"" help:"Report that an attempt failed."`
-	Renew    taskRenewCmd    `cmd:"" help:"Start the lifetime of a claim anew, and tell how far it is."`
-	Show     taskShowCmd     `cmd:"" help:"Show how a task stands."`
+	Claim    taskClaimCmd    `cmd:"" help:"Claim a task and print the claim's lock key."`
+	Complete taskCompleteCmd `cmd:"" help:"Mark a claimed task as done."`
+	Fail     taskFailCmd     `cmd:"" help:"Report that an attempt has failed."`
+	Renew    taskRenewCmd    `cmd:"" help:"Renew a task claim, and optionally report progress."`
+	Show     taskShowCmd     `cmd:"" help:"Show the state of a task."`
 	Ls       taskLsCmd       `cmd:"" help:"List tasks."`
-	Forget   taskForgetCmd   `cmd:"" help:"Forget the record of a task, so that it can be done again."`
-	Settle   taskSettleCmd   `cmd:"" help:"Decide about a task that is unknown or failed."`
+	Forget   taskForgetCmd   `cmd:"" help:"Delete the record of a task, so that it can run again."`
+	Settle   taskSettleCmd   `cmd:"" help:"Resolve a task that has failed or whose outcome is unknown."`
 }
 
-// taskResponse is what the server says of a task.
+// taskResponse is a task in the HTTP API.
 type taskResponse struct {
 	cmdutil.Caller
 	Name        string   `json:"name"`
@@ -54,7 +54,8 @@ func (a *taskResponse) state() string {
 	return a.Status
 }
 
-// asExit returns the state of the task as an error with an exit code.
+// asExit returns nil if the caller has claimed the task, and otherwise an error that describes its
+// state.
 func (a *taskResponse) asExit() error {
 	text := a.summary()
 	switch a.Status {
@@ -68,7 +69,7 @@ func (a *taskResponse) asExit() error {
 	return exitcode.With(exitcode.Held, errors.New(text))
 }
 
-// summary says how the task stands.
+// summary describes the state of the task in one line.
 func (a *taskResponse) summary() string {
 	who := ""
 	if by := a.Label(); by != "" {
@@ -92,7 +93,7 @@ func (a *taskResponse) summary() string {
 	case "failed":
 		return fmt.Sprintf("the task has failed after %d attempts: %s", a.Attempt, cmdutil.Cell(a.Error))
 	case "unknown":
-		return "the claimant of the task was lost" + who + ", and nobody knows how far it got; see \"doubledutch task settle\""
+		return "the outcome of the task is unknown, because the claim" + who + " was lost; resolve it with \"doubledutch task settle\""
 	case "open":
 		text := "the task is open"
 		if a.ClaimableIn != nil {
@@ -106,14 +107,12 @@ func (a *taskResponse) summary() string {
 	return "the task is " + a.Status
 }
 
-// taskShowCmd shows one task.
 type taskShowCmd struct {
 	Name   cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
-	Result bool         `help:"Print the result alone; the exit code is that of claim if the task is not done."`
+	Result bool         `help:"Print only the result. If the task is not done, exit as \"task claim\" would."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*taskShowCmd) Help() string {
 	return `Examples:
 
@@ -121,7 +120,6 @@ func (*taskShowCmd) Help() string {
     RESULT=$(doubledutch task show --result migrate-42)`
 }
 
-// Run shows the task.
 func (t *taskShowCmd) Run(c *cmdutil.Console) error {
 	var a taskResponse
 	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks")}, &a, func() error {
@@ -136,7 +134,7 @@ func (t *taskShowCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// printTask prints all that the server says of a task.
+// printTask prints all fields of a task.
 func printTask(w io.Writer, a *taskResponse) error {
 	t := cmdutil.NewTable(w, cmdutil.LastColumn)
 	t.Line(cmdutil.Cell(a.Name) + ": " + cmdutil.Printable(a.summary()))
@@ -158,18 +156,16 @@ func printTask(w io.Writer, a *taskResponse) error {
 		}
 	}
 	if a.Slot != nil {
-		t.Row("SLOT", cmdutil.Cell(a.Slot.Start+" to "+a.Slot.End))
+		t.Row("PERIOD", cmdutil.Cell(a.Slot.Start+" to "+a.Slot.End))
 	}
 	return t.Done()
 }
 
-// taskLsCmd lists tasks.
 type taskLsCmd struct {
-	Prefix string `arg:"" optional:"" predictor:"task" help:"Only tasks whose names begin with this."`
+	Prefix string `arg:"" optional:"" predictor:"task" help:"List only tasks whose names start with this prefix."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*taskLsCmd) Help() string {
 	return `Examples:
 
@@ -177,7 +173,6 @@ func (*taskLsCmd) Help() string {
     doubledutch task ls nightly/ --json`
 }
 
-// Run lists the tasks.
 func (t *taskLsCmd) Run(c *cmdutil.Console) error {
 	tab := cmdutil.NewTable(c.Out, 0, 3)
 	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING")

@@ -7,26 +7,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// TaskFlags are the flags of run and task claim about the task and its schedule.
+// TaskFlags are the task and schedule flags of both "run" and "task claim".
 type TaskFlags struct {
-	Keep        cmdutil.WaitDuration     `default:"forever" placeholder:"DURATION" help:"How long the task counts as done (default ${default})."`
-	Every       cmdutil.PositiveDuration `placeholder:"DURATION" help:"Once in each period of this length."`
-	Cron        cmdutil.NonEmpty         `placeholder:"EXPRESSION" help:"Once for each time of this cron expression, by the cluster's calendar."`
+	Keep        cmdutil.WaitDuration     `default:"forever" placeholder:"DURATION" help:"Retention: how long a completed task is remembered as done (default ${default})."`
+	Every       cmdutil.PositiveDuration `placeholder:"DURATION" help:"Run once in each period of this length."`
+	Cron        cmdutil.NonEmpty         `placeholder:"EXPRESSION" help:"Run once at each time that this cron expression matches, by the cluster's wall clock."`
 	Timezone    cmdutil.NonEmpty         `aliases:"zone" env:"DOUBLEDUTCH_TIMEZONE,DOUBLEDUTCH_ZONE" placeholder:"NAME" help:"Time zone of the cron expression, such as Europe/Zurich (default: UTC). Alias: --zone."`
-	StartWithin cmdutil.PositiveDuration `placeholder:"DURATION" help:"With --every or --cron: leave out a run that would begin later than this after its time (default: until the next time; without --keep, the first run of a cron expression: a minute)."`
-	MaxAttempts uint32                   `placeholder:"N" help:"Most attempts, over all machines (default: no limit)."`
+	StartWithin cmdutil.PositiveDuration `placeholder:"DURATION" help:"Starting deadline: skip a scheduled run that would start later than this (default: until the next scheduled time; 15m for the first run of a --cron job without --keep)."`
+	MaxAttempts uint32                   `placeholder:"N" help:"Maximum number of attempts across all hosts (default: no limit)."`
 }
 
-// Scheduled reports whether the task is done once in each slot of a schedule.
+// Scheduled reports whether the task has a schedule.
 func (t *TaskFlags) Scheduled() bool { return t.Every > 0 || t.Cron != "" }
 
-// CheckSchedule refuses flags that need others.
+// CheckSchedule rejects flags that need a schedule if there is none.
 func (t *TaskFlags) CheckSchedule() error {
 	switch {
 	case t.Timezone != "" && t.Cron == "":
 		return errors.New("--timezone (--zone) needs --cron")
 	case t.StartWithin > 0 && !t.Scheduled():
-		return errors.New("--start-within needs a schedule: give --every or --cron as well")
+		return errors.New("--start-within needs a schedule; add --every or --cron")
 	}
 	return nil
 }

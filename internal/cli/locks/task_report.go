@@ -7,29 +7,27 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// claimArgs has the arguments of commands that need the key of a claim.
+// claimArgs are the arguments of the commands that act on a task claim.
 type claimArgs struct {
 	Name cmdutil.Name   `arg:"" predictor:"task" help:"Name of the task."`
-	Key  cmdutil.Secret `arg:"" optional:"" env:"DOUBLEDUTCH_KEY" help:"The key that claim printed, or - to read it from standard input. Other users of this machine can see command lines: prefer the variable or -."`
+	Key  cmdutil.Secret `arg:"" optional:"" env:"DOUBLEDUTCH_KEY" help:"Lock key that \"task claim\" printed, or - to read it from standard input. Other users of this host can see command lines, so prefer - or the environment variable."`
 	cmdutil.ClientFlags
 }
 
-// post sends body and the key to one of the task's resources.
-func (h *claimArgs) post(c *cmdutil.Console, what string, body map[string]any, say func(*taskResponse) string) (err error) {
+// post sends body and the claim's lock key to a path below the task, and prints the result.
+func (h *claimArgs) post(c *cmdutil.Console, what string, body map[string]any, line func(*taskResponse) string) (err error) {
 	if body["key"], err = (&leaseArgs{Key: h.Key}).key(c.In); err != nil {
 		return err
 	}
 	var a taskResponse
-	return h.Report(c, cmdutil.Request{Method: "POST", Path: h.Name.Path("tasks") + what, Body: body}, &a, func() string { return say(&a) })
+	return h.Report(c, cmdutil.Request{Method: "POST", Path: h.Name.Path("tasks") + what, Body: body}, &a, func() string { return line(&a) })
 }
 
-// taskCompleteCmd reports the end.
 type taskCompleteCmd struct {
 	claimArgs
-	Result string `placeholder:"TEXT" help:"What came of it, for those who wait or ask later."`
+	Result string `placeholder:"TEXT" help:"Result to store for clients that wait for the task or query it later."`
 }
 
-// Help shows how a script uses it.
 func (*taskCompleteCmd) Help() string {
 	return `If the claim was lost, nothing changes and the exit code is 4.
 
@@ -38,18 +36,15 @@ Examples:
     doubledutch task complete migrate-42 "$KEY" --result "schema is at 42"`
 }
 
-// Run reports it.
 func (t *taskCompleteCmd) Run(c *cmdutil.Console) error {
 	return t.post(c, "/complete", map[string]any{"result": t.Result}, func(*taskResponse) string { return fmt.Sprintf("completed %q", t.Name) })
 }
 
-// taskFailCmd reports a failed attempt.
 type taskFailCmd struct {
 	claimArgs
-	Error string `placeholder:"TEXT" help:"What went wrong."`
+	Error string `placeholder:"TEXT" help:"Error message to store."`
 }
 
-// Help shows how a script uses it.
 func (*taskFailCmd) Help() string {
 	return `If the claim was lost, nothing changes and the exit code is 4.
 
@@ -58,7 +53,6 @@ Examples:
     doubledutch task fail migrate-42 "$KEY" --error "the database is read-only"`
 }
 
-// Run reports it.
 func (t *taskFailCmd) Run(c *cmdutil.Console) error {
 	return t.post(c, "/fail", map[string]any{"error": t.Error}, func(a *taskResponse) string {
 		text := fmt.Sprintf("failed %q: it is %s now", t.Name, a.Status)
@@ -69,23 +63,20 @@ func (t *taskFailCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// taskRenewCmd renews a claim.
 type taskRenewCmd struct {
 	claimArgs
-	TTL      cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"New lifetime (default: the one it has)."`
-	Progress *string                  `placeholder:"TEXT" help:"How far the task is, for others to see."`
+	TTL      cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"New TTL (default: unchanged)."`
+	Progress *string                  `placeholder:"TEXT" help:"Progress text that other clients can see."`
 }
 
-// Help shows how a script uses it.
 func (*taskRenewCmd) Help() string {
-	return `If the claim was lost, the exit code is 4: stop working.
+	return `If the claim was lost, the exit code is 4, and you must stop working on the task.
 
 Examples:
 
     doubledutch task renew migrate-42 "$KEY" --progress "3 of 7 tables"`
 }
 
-// Run renews the claim.
 func (t *taskRenewCmd) Run(c *cmdutil.Console) error {
 	body := map[string]any{}
 	if t.TTL > 0 {
@@ -99,21 +90,18 @@ func (t *taskRenewCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// taskForgetCmd forgets a record.
 type taskForgetCmd struct {
 	Name  cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
-	Token uint64       `env:"DOUBLEDUTCH_FORGET_TOKEN" placeholder:"TOKEN" help:"Forget it only if this is its newest token. Needed for a running task."`
+	Token uint64       `env:"DOUBLEDUTCH_FORGET_TOKEN" placeholder:"TOKEN" help:"Delete the record only if this is its newest fencing token. Required for a running task."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*taskForgetCmd) Help() string {
 	return `Examples:
 
     doubledutch task forget migrate-42`
 }
 
-// Run forgets it.
 func (t *taskForgetCmd) Run(c *cmdutil.Console) error {
 	path := t.Name.Path("tasks")
 	if t.Token != 0 {
@@ -122,24 +110,21 @@ func (t *taskForgetCmd) Run(c *cmdutil.Console) error {
 	return t.Report(c, cmdutil.Request{Method: "DELETE", Path: path}, &struct{}{}, func() string { return fmt.Sprintf("forgot %q", t.Name) })
 }
 
-// taskSettleCmd decides about a task.
 type taskSettleCmd struct {
 	Name    cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
-	Verdict string       `arg:"" enum:"done,failed,retry" help:"done, failed or retry (the task can be claimed again)."`
-	Token   uint64       `required:"" env:"DOUBLEDUTCH_SETTLE_TOKEN" placeholder:"TOKEN" help:"The token of the attempt, as \"task show\" prints it."`
-	Result  string       `placeholder:"TEXT" help:"With done: the result."`
-	Error   string       `placeholder:"TEXT" help:"With failed or retry: what went wrong."`
+	Verdict string       `arg:"" enum:"done,failed,retry" help:"done, failed, or retry to let the task be claimed again."`
+	Token   uint64       `required:"" env:"DOUBLEDUTCH_SETTLE_TOKEN" placeholder:"TOKEN" help:"Fencing token of the attempt, as printed by \"task show\"."`
+	Result  string       `placeholder:"TEXT" help:"Result to store, with done."`
+	Error   string       `placeholder:"TEXT" help:"Error message to store, with failed or retry."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*taskSettleCmd) Help() string {
 	return `Examples:
 
     doubledutch task settle payout-17 done --token 42 --result "seen in the bank statement"`
 }
 
-// Run settles it.
 func (t *taskSettleCmd) Run(c *cmdutil.Console) error {
 	body := map[string]any{"verdict": t.Verdict, "token": t.Token}
 	if t.Result != "" {

@@ -15,18 +15,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// WatchCmd prints what happens.
+// WatchCmd streams events.
 type WatchCmd struct {
 	Name   string `arg:"" optional:"" predictor:"lock" help:"Name of the lock, or of the task with --tasks (default: all)."`
-	Prefix bool   `help:"All whose names begin with this."`
-	Tasks  bool   `help:"Tasks instead of locks."`
+	Prefix bool   `help:"Watch all names that start with <name>."`
+	Tasks  bool   `help:"Watch tasks instead of locks."`
 	cmdutil.ClientFlags
 }
 
-// Help shows an example.
 func (*WatchCmd) Help() string {
-	return `Prints a line for each event from now on, until it is interrupted. After a lost connection it continues where it stopped. A
-line with "missed" means that some events are lost.
+	return `Prints one line for each new event until it is interrupted. After a lost connection, it
+resumes where it stopped. A "missed" line means that some events could not be delivered.
 
 Examples:
 
@@ -35,7 +34,6 @@ Examples:
     doubledutch watch --tasks --prefix nightly/ --json`
 }
 
-// Run follows the events.
 func (w *WatchCmd) Run(c *cmdutil.Console) error {
 	one, all := dd.OfLock, dd.OfLocks
 	if w.Tasks {
@@ -44,7 +42,7 @@ func (w *WatchCmd) Run(c *cmdutil.Console) error {
 	what := all(w.Name)
 	switch {
 	case w.Name == "" && w.Prefix:
-		return exitcode.With(exitcode.Usage, errors.New("--prefix needs a name to begin with"))
+		return exitcode.With(exitcode.Usage, errors.New("--prefix needs a name to use as the prefix"))
 	case w.Name != "" && !w.Prefix:
 		if err := values.CheckName(w.Name); err != nil {
 			return exitcode.With(exitcode.Usage, err)
@@ -69,7 +67,8 @@ func (w *WatchCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-// follow calls do with each event, also with the first, EventBegan. If no server answers at the beginning, it fails at once.
+// follow calls do with each event, starting with EventBegan. It fails immediately if no server is
+// reachable at the start.
 func follow(ctx context.Context, c *cmdutil.Client, what dd.WatchOption, do func(*dd.Event) error) error {
 	if _, err := c.Do(ctx, cmdutil.Request{Path: "/v1/cluster/id"}); exitcode.Of(err) == exitcode.Unavailable {
 		return err
@@ -85,7 +84,7 @@ func follow(ctx context.Context, c *cmdutil.Client, what dd.WatchOption, do func
 	return nil
 }
 
-// eventLine is an event as a person reads it.
+// eventLine formats an event as one line.
 func eventLine(e *dd.Event) string {
 	at := e.At
 	if at.IsZero() {
@@ -93,7 +92,7 @@ func eventLine(e *dd.Event) string {
 	}
 	words := []string{at.UTC().Format("15:04:05.000"), cmdutil.Cell(e.Kind)}
 	if e.Kind == dd.EventMissed {
-		return strings.Join(append(words, "some events are lost; look at the present state"), "  ")
+		return strings.Join(append(words, "some events were not delivered; check the current state"), "  ")
 	}
 	words = append(words, cmdutil.Cell(e.Name))
 	if e.Token != 0 {

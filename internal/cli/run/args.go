@@ -11,13 +11,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// consulFlags are the flags of consul lock, which have one dash.
+// consulFlags are the long flags of consul lock, which are written with a single dash.
 var consulFlags = []string{
 	"timeout", "verbose", "try", "name", "child-exit-code", "pass-stdin", "shell", "monitor-retry", "http-addr", "token", "ca-file",
 }
 
-// SplitCommand splits the command line of run into its own arguments and the command, which the parser must not see. The command comes after
-// --. Without a -- it begins after the name of the lock, as with flock, consul lock and etcdctl lock.
+// SplitCommand separates the arguments of "run" from the command to execute, which the parser must
+// not see. The command follows "--". Without "--", it follows the lock name, as with flock, consul
+// lock and etcdctl lock. Other commands' arguments are returned unchanged.
 func SplitCommand(args []string, app *kong.Application) (ours, command []string) {
 	end := slices.Index(args, "--")
 	marked := end >= 0 && cmdutil.VerbOf(args[:end]) == "run"
@@ -36,16 +37,17 @@ func SplitCommand(args []string, app *kong.Application) (ours, command []string)
 	_, task := given["once"]
 	_, shell := given["command"]
 	switch {
-	case shell: // the line of -c is the whole command
+	case shell: // -c provides the whole command
 		return likeFlock(ours, given), nil
-	case task || begin == len(ours): // with a task, the name of a lock is optional: the first word could be either
+	// with --once the lock name is optional, so the first word would be ambiguous
+	case task || begin == len(ours):
 		return ours, nil
 	}
 	return likeFlock(ours[:begin:begin], given), ours[begin:]
 }
 
-// likeFlock lets --timeout also bound the wait for the lock, as flock does. This holds only for command lines that flock would accept:
-// before a --, the flag is only about the server.
+// likeFlock makes --timeout also bound the wait for the lock, as it does for flock. It applies only
+// to command lines without "--", which flock would accept.
 func likeFlock(args []string, given map[string]string) []string {
 	for _, bound := range []string{"wait", "nonblock", "if-busy"} {
 		if _, is := given[bound]; is {
@@ -58,13 +60,13 @@ func likeFlock(args []string, given map[string]string) []string {
 	return args
 }
 
-// flagSet has the flags of a command line, by their names.
+// flagSet indexes flags by their long and short names.
 type flagSet struct {
 	long  map[string]*kong.Flag
 	short map[string]*kong.Flag
 }
 
-// runFlags are the flags that can stand on a command line of run.
+// runFlags returns the flags that "run" accepts.
 func runFlags(app *kong.Application) *flagSet {
 	s := &flagSet{long: map[string]*kong.Flag{}, short: map[string]*kong.Flag{}}
 	all := app.Flags
@@ -85,8 +87,9 @@ func runFlags(app *kong.Application) *flagSet {
 	return s
 }
 
-// scan reads a command line of run. The command begins at the third argument that is no flag, after the verb and the name of the
-// lock, for which --any can stand; given has the flags before it, with their values. The long flags of consul, which have one dash, get their second one.
+// scan finds the start of the command in args, and returns the flags before it with their values.
+// The command is the first positional argument after "run" and the lock name, which --any and
+// --lock replace. scan also adds a second dash to consul's long flags in args.
 func (s *flagSet) scan(args []string) (begin int, given map[string]string) {
 	given = map[string]string{}
 	words, before := 0, 2
@@ -110,8 +113,8 @@ func (s *flagSet) scan(args []string) (begin int, given map[string]string) {
 	return len(args), given
 }
 
-// read puts the flags in args[0] into given, and returns 1 if args[1] is the value of one. It leaves unknown flags to the parser, which
-// reports them.
+// read records the flags in args[0] in given, and returns 1 if it has consumed args[1] as a value.
+// Unknown flags are left for the parser to report.
 func (s *flagSet) read(args []string, given map[string]string) (more int) {
 	take := func(f *kong.Flag, value string, has bool) int {
 		if !has && !f.IsBool() && len(args) > 1 {
@@ -141,7 +144,7 @@ func (s *flagSet) read(args []string, given map[string]string) (more int) {
 	return 0
 }
 
-// shellCommand is the command that runs a line in the user's shell, as flock does.
+// shellCommand returns the command that runs line in the user's shell, as flock -c does.
 func shellCommand(line string) []string {
 	if runtime.GOOS == "windows" {
 		return []string{"cmd.exe", "/c", line}

@@ -11,68 +11,68 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// runCommand runs the command, and returns when all its processes have ended.
-func (r *job) runCommand(signals *supervise.Signals) error {
-	lease := newLeaseGroup(r.leases())
+// runCommand runs the command, and returns when all its processes have exited.
+func (j *job) runCommand(signals *supervise.Signals) error {
+	lease := newLeaseGroup(j.leases())
 	defer lease.stop()
-	if r.lock != nil {
-		go r.printReleaseRequests(r.lock.Asked(), lease.end)
+	if j.lock != nil {
+		go j.printReleaseRequests(j.lock.Asked(), lease.end)
 	}
 	out, err := supervise.Run(&supervise.Options{
-		Argv: r.console.Command, Env: r.environment(), Lease: lease,
-		Grace: r.cmd.grace(), Reserve: r.cmd.reserve(), Poll: min(r.cmd.TTL.Value()/50, time.Second),
-		Files: r.files(), OnLost: supervise.OnLost(r.cmd.OnLost), Leftover: supervise.Leftover(r.cmd.Leftover), Say: r.print,
+		Argv: j.console.Command, Env: j.environment(), Lease: lease,
+		Grace: j.cmd.grace(), Reserve: j.cmd.reserve(), Poll: min(j.cmd.TTL.Value()/50, time.Second),
+		Files: j.files(), OnLost: supervise.OnLost(j.cmd.OnLost), Leftover: supervise.Leftover(j.cmd.Leftover), Say: j.print,
 	}, signals)
-	r.commandStarted = out.Begun
-	r.reportUsage(out.Collected)
+	j.commandStarted = out.Begun
+	j.reportUsage(out.Collected)
 	if err != nil {
 		return exitcode.With(exitcode.RunFailed, err)
 	}
-	if why := lease.lossCause(); why != nil {
-		r.print(cmdutil.TrimProgramName(why))
+	if cause := lease.lossCause(); cause != nil {
+		j.print(cmdutil.TrimProgramName(cause))
 	}
 	if out.Lost {
-		return exitcode.With(exitcode.RunLost, errors.New("the lock could not be kept, so the command was ended"))
+		return exitcode.With(exitcode.RunLost, errors.New("the lease was lost, so the command was terminated"))
 	}
-	r.verbose(fmt.Sprintf("the command ended with %d", out.Code))
+	j.verbose(fmt.Sprintf("the command exited with code %d", out.Code))
 	if out.Code == 0 {
 		return nil
 	}
 	return exitcode.With(out.Code, cmdutil.ErrSilent)
 }
 
-// printReleaseRequests prints the requests of other clients for the lock, until end.
-func (r *job) printReleaseRequests(asked <-chan dd.Ask, end <-chan struct{}) {
+// printReleaseRequests prints other clients' requests to release the lock, until end is closed.
+func (j *job) printReleaseRequests(asked <-chan dd.Ask, end <-chan struct{}) {
 	for {
 		select {
 		case a := <-asked:
-			r.print(fmt.Sprintf("%s asks for the lock within %s: %s", cmdutil.OwnerName(a.Owner), cmdutil.FormatSeconds(a.DueIn.Seconds()), a.Reason))
+			j.print(fmt.Sprintf("%s asks for the lock to be released within %s: %s", cmdutil.OwnerName(a.Owner), cmdutil.FormatSeconds(a.DueIn.Seconds()), a.Reason))
 		case <-end:
 			return
 		}
 	}
 }
 
-// leases are the lock and the claim, which the command must not outlive.
-func (r *job) leases() []renewable {
+// leases returns the leases that the command must not outlive.
+func (j *job) leases() []renewable {
 	var all []renewable
-	if r.lock != nil {
-		all = append(all, r.lock)
+	if j.lock != nil {
+		all = append(all, j.lock)
 	}
-	if r.claim != nil {
-		all = append(all, r.claim)
+	if j.claim != nil {
+		all = append(all, j.claim)
 	}
 	return all
 }
 
-// renewable is a lease of the client.
+// renewable is a lock lease or a task claim.
 type renewable interface {
 	Remaining() time.Duration
 	Lost() <-chan struct{}
 	Err() error
 }
 
-// leaseGroup is all leases of the command together. It ends with the first of them.
+// leaseGroup combines leases into a supervise.Lease that ends when the first of them does.
 type leaseGroup struct {
 	all  []renewable
 	lost chan struct{}
@@ -101,7 +101,7 @@ func newLeaseGroup(all []renewable) *leaseGroup {
 	return l
 }
 
-// Remaining is part of supervise.Lease.
+// Remaining implements supervise.Lease.
 func (l *leaseGroup) Remaining() time.Duration {
 	least := l.all[0].Remaining()
 	for _, part := range l.all[1:] {
@@ -110,10 +110,10 @@ func (l *leaseGroup) Remaining() time.Duration {
 	return least
 }
 
-// Lost is part of supervise.Lease.
+// Lost implements supervise.Lease.
 func (l *leaseGroup) Lost() <-chan struct{} { return l.lost }
 
-// lossCause says why a lease was lost; nil if none was.
+// lossCause returns the error of a lost lease, or nil if none was lost.
 func (l *leaseGroup) lossCause() error {
 	for _, part := range l.all {
 		if err := part.Err(); err != nil && errors.Is(err, dd.ErrLost) {

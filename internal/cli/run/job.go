@@ -16,101 +16,102 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// job is one run of a command.
+// job is one invocation of "run".
 type job struct {
 	cmd     *Cmd
 	console *cmdutil.Console
 	server  *cmdutil.Client
 	start   time.Time
 
-	lock           *dd.Lease  // nil: there is none
+	lock           *dd.Lease  // nil without a lock
 	rateLimits     []string   // the locks of the lease that are rate limits
-	claim          *taskClaim // nil: there is none
-	commandStarted bool       // the command was started, or may have been
+	claim          *taskClaim // nil without a task
+	commandStarted bool       // also true if that is uncertain
 }
 
-// print prints a line for a person.
-func (r *job) print(text string) {
-	_, _ = fmt.Fprintf(r.console.Err, "doubledutch: %s\n", cmdutil.Printable(strings.ReplaceAll(text, "\n", "; ")))
+// print prints a message on standard error.
+func (j *job) print(text string) {
+	_, _ = fmt.Fprintf(j.console.Err, "doubledutch: %s\n", cmdutil.Printable(strings.ReplaceAll(text, "\n", "; ")))
 }
 
-// verbose prints a line if --verbose is set.
-func (r *job) verbose(text string) {
-	if r.cmd.Verbose {
-		r.print(text)
+// verbose prints a message if --verbose is set.
+func (j *job) verbose(text string) {
+	if j.cmd.Verbose {
+		j.print(text)
 	}
 }
 
-// printSkipped says why there was nothing to do. If that is expected, it does so only at a terminal or with --verbose: cron would send each line as
-// a mail.
-func (r *job) printSkipped(text string) {
-	expected := r.cmd.IfBusy == "skip" || r.cmd.Scheduled()
-	if !expected || r.cmd.Verbose || cmdutil.IsTerminal(r.console.Err) {
-		r.print(text)
+// printSkipped explains why the command was not run. If the user has asked for skipping, it prints
+// only to a terminal or with --verbose, because cron mails any output.
+func (j *job) printSkipped(text string) {
+	expected := j.cmd.IfBusy == "skip" || j.cmd.Scheduled()
+	if !expected || j.cmd.Verbose || cmdutil.IsTerminal(j.console.Err) {
+		j.print(text)
 	}
 }
 
-// reason says why the lock is held. It leaves out the arguments of the command, which may be secrets.
-func (r *job) reason() string {
-	if r.cmd.Reason != "" {
-		return r.cmd.Reason
+// reason returns the metadata of the lease. The default omits the command's arguments, which may
+// contain secrets.
+func (j *job) reason() string {
+	if j.cmd.Reason != "" {
+		return j.cmd.Reason
 	}
-	name := strings.ToValidUTF8(filepath.Base(r.console.Command[0]), "\uFFFD")
+	name := strings.ToValidUTF8(filepath.Base(j.console.Command[0]), "\uFFFD")
 	return cmdutil.Printable(name)
 }
 
-// run acquires the lock and the task, runs the command, and releases them.
-func (r *job) run(signals *supervise.Signals) (err error) {
+// run acquires the lock, claims the task, runs the command, and releases both.
+func (j *job) run(signals *supervise.Signals) (err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	interrupted := signals.Until(cancel)
-	if r.cmd.HasLock() {
-		r.lock, err = r.acquireLock(ctx)
+	if j.cmd.HasLock() {
+		j.lock, err = j.acquireLock(ctx)
 		switch {
 		case err != nil && interrupted():
 			return cmdutil.ErrInterrupted
 		case err != nil:
-			return r.acquireError(err)
+			return j.acquireError(err)
 		}
-		defer r.release()
-		r.verbose(fmt.Sprintf("acquired %q after %s: token %d", locks.JoinNames(r.lock), cmdutil.FormatSeconds(time.Since(r.start).Seconds()), r.lock.Token()))
+		defer j.release()
+		j.verbose(fmt.Sprintf("acquired %q after %s: fencing token %d", locks.JoinNames(j.lock), cmdutil.FormatSeconds(time.Since(j.start).Seconds()), j.lock.Token()))
 	}
 	switch {
-	case r.cmd.task() != "":
-		return r.runOnce(ctx, interrupted, signals)
+	case j.cmd.task() != "":
+		return j.runOnce(ctx, interrupted, signals)
 	case interrupted():
 		return cmdutil.ErrInterrupted
 	}
-	return r.runCommand(signals)
+	return j.runCommand(signals)
 }
 
-func (r *job) acquireLock(ctx context.Context) (*dd.Lease, error) {
+func (j *job) acquireLock(ctx context.Context) (*dd.Lease, error) {
 	var grant json.RawMessage
-	request := &locks.Request{Options: &r.cmd.Options, Console: r.console, Server: r.server, Timeout: r.remainingWait(), Verbose: r.cmd.Verbose}
-	lease, err := request.Acquire(ctx, dd.TTL(r.cmd.TTL.Value()), dd.Metadata(r.reason()), dd.Answer(&grant))
+	request := &locks.Request{Options: &j.cmd.Options, Console: j.console, Server: j.server, Timeout: j.remainingWait(), Verbose: j.cmd.Verbose}
+	lease, err := request.Acquire(ctx, dd.TTL(j.cmd.TTL.Value()), dd.Metadata(j.reason()), dd.Answer(&grant))
 	if err == nil {
-		r.rateLimits = locks.RateLimits(lease, grant)
+		j.rateLimits = locks.RateLimits(lease, grant)
 	}
 	return lease, err
 }
 
-// remainingWait is the rest of the wait. Negative: there is no limit.
-func (r *job) remainingWait() time.Duration {
-	limit := r.cmd.waitLimit()
+// remainingWait returns how much of the wait limit is left. It is negative if there is no limit.
+func (j *job) remainingWait() time.Duration {
+	limit := j.cmd.waitLimit()
 	if limit <= 0 {
 		return limit
 	}
-	return max(limit-time.Since(r.start), 0)
+	return max(limit-time.Since(j.start), 0)
 }
 
-// acquireError returns how the program ends without the lock or the task.
-func (r *job) acquireError(err error) error {
+// acquireError maps a failure to get the lock or the task to the exit status of "run".
+func (j *job) acquireError(err error) error {
 	switch {
-	case errors.Is(err, dd.ErrHeld) && r.cmd.IfBusy == "skip":
-		r.printSkipped(err.Error() + "; skipped")
+	case errors.Is(err, dd.ErrHeld) && j.cmd.IfBusy == "skip":
+		j.printSkipped(err.Error() + "; skipped")
 		return nil
 	case errors.Is(err, dd.ErrHeld):
-		return exitcode.With(int(r.cmd.ConflictExitCode), err)
+		return exitcode.With(int(j.cmd.ConflictExitCode), err)
 	case errors.Is(err, dd.ErrFailed), errors.Is(err, dd.ErrUnsettled):
 		return exitcode.With(exitcode.RunTaskFailed, err)
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown):
@@ -119,29 +120,29 @@ func (r *job) acquireError(err error) error {
 	return exitcode.With(exitcode.RunFailed, err)
 }
 
-// lostReleaseTimeout is how long the release of a lost lock may take.
+// lostReleaseTimeout bounds the attempt to release a lease that has been lost.
 const lostReleaseTimeout = time.Second
 
-// release releases the lock. It prints nothing about a lock that was lost, since run has already said so.
-func (r *job) release() {
-	if !r.commandStarted { // for example because the task was already done
-		for _, name := range r.rateLimits {
-			r.lock.Used(0, name)
+// release releases the lock. It is silent about a lost lease, which has already been reported.
+func (j *job) release() {
+	if !j.commandStarted { // refund the permits, for example if the task was already done
+		for _, name := range j.rateLimits {
+			j.lock.Used(0, name)
 		}
 	}
-	within := r.cmd.Timeout.Value()
-	if r.lock.Err() != nil {
-		within = lostReleaseTimeout
+	timeout := j.cmd.Timeout.Value()
+	if j.lock.Err() != nil {
+		timeout = lostReleaseTimeout
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	err := r.lock.Unlock(ctx)
+	err := j.lock.Unlock(ctx)
 	switch {
 	case err == nil:
-		r.verbose(fmt.Sprintf("released %q after %s", locks.JoinNames(r.lock), cmdutil.FormatSeconds(time.Since(r.start).Seconds())))
-	case errors.Is(err, dd.ErrRefused) && len(r.rateLimits) > 0:
-		r.print("usage was not reported: " + cmdutil.Message(err))
-	case !errors.Is(err, dd.ErrLost) && within != lostReleaseTimeout:
-		r.print(fmt.Sprintf("the lock could not be released and stays held for up to %s: %s", cmdutil.FormatSeconds(r.cmd.TTL.Seconds()), cmdutil.TrimProgramName(err)))
+		j.verbose(fmt.Sprintf("released %q after %s", locks.JoinNames(j.lock), cmdutil.FormatSeconds(time.Since(j.start).Seconds())))
+	case errors.Is(err, dd.ErrRefused) && len(j.rateLimits) > 0:
+		j.print("usage was not reported: " + cmdutil.Message(err))
+	case !errors.Is(err, dd.ErrLost) && timeout != lostReleaseTimeout:
+		j.print(fmt.Sprintf("cannot release the lock, so it stays held for up to %s: %s", cmdutil.FormatSeconds(j.cmd.TTL.Seconds()), cmdutil.TrimProgramName(err)))
 	}
 }

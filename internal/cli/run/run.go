@@ -14,38 +14,39 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// Cmd runs a command that holds a lock, has a task, or both.
+// Cmd runs a command while holding a lock, a task claim, or both.
 type Cmd struct {
-	Name     string           `arg:"" optional:"" predictor:"lock" help:"Name of the lock, or several names separated by commas, to hold all of them. Optional with --once. Not with --any."`
-	Command  cmdutil.NonEmpty `short:"c" placeholder:"LINE" help:"Run this line in the shell, instead of a command."`
-	Nonblock bool             `short:"n" aliases:"nb" help:"Do not wait: the same as --if-busy=fail."`
-	// nil: not given, which matters with --if-busy. Without it, run waits forever, as flock does.
-	Wait             *cmdutil.WaitDuration `short:"w" placeholder:"SECONDS" help:"Longest time to wait for the lock or the task (default: no limit)."`
-	IfBusy           string                `enum:"wait,skip,fail" default:"wait" help:"What to do if others hold the lock: wait, skip (exit code 0) or fail. With -w, this happens when that time is over."`
-	ConflictExitCode uint8                 `short:"E" default:"1" placeholder:"CODE" help:"Exit code if others hold the lock (default ${default})."`
+	Name     string           `arg:"" optional:"" predictor:"lock" help:"Name of the lock, or a comma-separated list of locks to acquire atomically. Optional with --once."`
+	Command  cmdutil.NonEmpty `short:"c" placeholder:"LINE" help:"Run this line with the shell, instead of a command after --."`
+	Nonblock bool             `short:"n" aliases:"nb" help:"Do not wait. Equivalent to --if-busy=fail."`
+	// Wait is nil if it was not given. --if-busy then decides whether to wait forever or not at
+	// all.
+	Wait             *cmdutil.WaitDuration `short:"w" placeholder:"SECONDS" help:"Maximum time to wait for the lock or the task, such as 30, 5m or forever (default: no limit)."`
+	IfBusy           string                `enum:"wait,skip,fail" default:"wait" help:"What to do if the lock is not available: wait, skip (exit with 0) or fail. With --wait, skip and fail apply after that time."`
+	ConflictExitCode uint8                 `short:"E" default:"1" placeholder:"CODE" help:"Exit code if the lock is not available (default ${default})."`
 	locks.Options
 
-	Once cmdutil.NonEmpty `placeholder:"KEY" help:"Run the command as the task KEY: once over all machines, and never again after it has succeeded. With --every or --cron, the name of the lock is enough."`
+	Once cmdutil.NonEmpty `placeholder:"NAME" help:"Run the command as the task NAME: on one host at a time, and never again after it has succeeded. With --every or --cron, the default is the lock name."`
 	locks.TaskFlags
 
-	TTL      cmdutil.PositiveDuration `name:"ttl" default:"30s" placeholder:"DURATION" help:"How long the lock stays held if this machine dies (default ${default})."`
-	Grace    *cmdutil.Duration        `placeholder:"DURATION" help:"If the lock cannot be kept: time between TERM and KILL (default: a sixth of --ttl)."`
-	OnLost   string                   `enum:"kill,signal,warn" default:"kill" help:"If the lock cannot be kept: kill the command in time (TERM, then KILL), signal (TERM only) or warn."`
-	Leftover string                   `enum:"wait,kill,leave" default:"wait" help:"Processes that the command leaves running: wait for them, kill them (TERM, then KILL), or leave those that have left its process group."`
-	Reason   string                   `placeholder:"TEXT" help:"Why the lock is held, for others to see (default: the name of the command)."`
+	TTL      cmdutil.PositiveDuration `name:"ttl" default:"30s" placeholder:"DURATION" help:"TTL of the lease: how long the lock stays held if this host fails (default ${default})."`
+	Grace    *cmdutil.Duration        `placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL if the lease cannot be renewed (default: a sixth of --ttl)."`
+	OnLost   string                   `enum:"kill,signal,warn" default:"kill" help:"What to do if the lease cannot be renewed: kill (SIGTERM, then SIGKILL before it expires), signal (SIGTERM only) or warn."`
+	Leftover string                   `enum:"wait,kill,leave" default:"wait" help:"What to do with processes that outlive the command: wait for them, kill them, or leave those that are outside its process group."`
+	Reason   string                   `placeholder:"TEXT" help:"Why the lock is held, as shown to other clients (default: the name of the command)."`
 	Verbose  bool                     `help:"Report each step on standard error."`
 	cmdutil.ServerFlags
 
-	lineGiven bool // -c is on the command line, so that a command after -- contradicts it
+	lineGiven bool // -c is on the command line, not in the environment or the configuration file
 }
 
-// Help shows how a script uses it.
 func (*Cmd) Help() string {
 	return `    doubledutch run NAME [flags] -- COMMAND
 
-The command runs without a shell. It has the standard input, output and error of run, and run ends with its exit code. The
-lock is released when the command and all processes that it has started have ended. If the lock cannot be kept, because no server can
-be reached, all of them are killed before another client can get the lock. Short flags mean the same as those of flock(1).
+The command runs without a shell and inherits the standard streams, and run exits with its exit
+code. The lock is released when the command and all its descendants have exited. If the lease cannot
+be renewed, they are killed before another client can acquire the lock. The short flags match those
+of flock(1).
 
 Examples:
 
@@ -54,19 +55,28 @@ Examples:
     doubledutch run -w 60 -E 75 accounts/alice,accounts/bob -- ./transfer
     doubledutch run --slots 3 --ttl 10s gpu -- ./render scene-17
     doubledutch run --any phone/a,phone/b -- sh -c './test-on "$DOUBLEDUTCH_LOCK"'
+    doubledutch run llm/requests,llm/tokens --take llm/tokens=2000 -- ./summarize
     doubledutch run --once migrate-42 -- ./migrate
     doubledutch run nightly --cron "30 2 * * *" --start-within 2h --if-busy=skip -- ./nightly-job
 
-The command finds in its environment: DOUBLEDUTCH_LOCK, DOUBLEDUTCH_TOKEN (for fencing), DOUBLEDUTCH_KEY_FILE and
-DOUBLEDUTCH_SERVER; with --slots also DOUBLEDUTCH_PERMIT, the number of its slot; for a task also DOUBLEDUTCH_TASK and its token and key file; and the descriptors DOUBLEDUTCH_EXPIRES_FD and
-DOUBLEDUTCH_LOST_FD, which say until when the lock is held, and when it is lost.`
+The command's environment:
+
+    DOUBLEDUTCH_LOCK           names of the locks
+    DOUBLEDUTCH_FENCING_TOKEN  fencing token (also in DOUBLEDUTCH_TOKEN)
+    DOUBLEDUTCH_KEY_FILE       file with the lock key
+    DOUBLEDUTCH_SERVER         addresses of the servers
+    DOUBLEDUTCH_PERMIT         semaphore permit numbers (by lock in DOUBLEDUTCH_PERMITS)
+    DOUBLEDUTCH_USAGE_FILE     file in which to report the actual usage of rate limits
+    DOUBLEDUTCH_TASK           name of the task (see the manual for its other variables)
+    DOUBLEDUTCH_EXPIRES_FD     descriptor from which to read the lease's deadline
+    DOUBLEDUTCH_LOST_FD        descriptor that becomes readable when the lease is lost`
 }
 
-// AfterApply decides between flags that say the same thing in different ways.
+// AfterApply resolves mutually exclusive flags, and validates the rest.
 func (r *Cmd) AfterApply(ctx *kong.Context) error {
 	s := cmdutil.NewSources(ctx)
-	for _, rivals := range [][]string{{"shared", "exclusive"}, {"nonblock", "wait"}, {"every", "cron"}} {
-		if err := s.PickOne(rivals...); err != nil {
+	for _, exclusive := range [][]string{{"shared", "exclusive"}, {"nonblock", "wait"}, {"every", "cron"}} {
+		if err := s.PickOne(exclusive...); err != nil {
 			return err
 		}
 	}
@@ -76,7 +86,7 @@ func (r *Cmd) AfterApply(ctx *kong.Context) error {
 	return r.check(s)
 }
 
-// check refuses what contradicts itself.
+// check rejects contradictory flags.
 func (r *Cmd) check(s *cmdutil.Sources) error {
 	r.lineGiven = s.From["command"] == cmdutil.FromCommandLine
 	task := r.task()
@@ -85,15 +95,15 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 	}
 	switch {
 	case r.Nonblock && s.From["if-busy"] == s.From["nonblock"] && r.IfBusy != "fail":
-		return errors.New("--nonblock and --if-busy contradict each other: give one of them")
+		return errors.New("--nonblock and --if-busy contradict each other; use only one of them")
 	case r.Once == "" && r.Scheduled() && r.IsPool():
-		return errors.New("name the task with --once: it cannot have the names of --any")
+		return errors.New("a scheduled task cannot be named after a pool; pass its name with --once")
 	case !r.HasLock() && task == "":
 		return errors.New("name a lock, or a task with --once")
 	case task == "" && (r.MaxAttempts > 0 || r.Keep != -1):
-		return errors.New("--keep and --max-attempts need a task: give --once, --every or --cron as well")
+		return errors.New("--keep and --max-attempts need a task; add --once, --every or --cron")
 	case r.grace() > r.TTL.Value()/3:
-		return fmt.Errorf("--grace can be at most a third of --ttl, or one failed renewal would end the command; for a grace of %s, give --ttl %s",
+		return fmt.Errorf("--grace must not exceed a third of --ttl, or one failed renewal would stop the command; a grace period of %s needs --ttl %s",
 			cmdutil.FormatSeconds(r.grace().Seconds()), cmdutil.FormatSeconds(3*r.grace().Seconds()))
 	}
 	if r.Nonblock {
@@ -102,7 +112,7 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 	return r.CheckSchedule()
 }
 
-// grace is the time between TERM and KILL.
+// grace returns the time between SIGTERM and SIGKILL.
 func (r *Cmd) grace() time.Duration {
 	if r.Grace == nil {
 		return r.TTL.Value() / 6
@@ -110,10 +120,11 @@ func (r *Cmd) grace() time.Duration {
 	return r.Grace.Value()
 }
 
-// reserve is how long before the end of the lease the command is killed. The client's own margin comes on top of it.
+// reserve returns how long before the end of the lease the command is killed, in addition to the
+// client's own safety margin.
 func (r *Cmd) reserve() time.Duration { return min(r.TTL.Value()/8, 2*time.Second) }
 
-// task is the name of the task, or "".
+// task returns the name of the task, or "" if there is none.
 func (r *Cmd) task() string {
 	if r.Once == "" && r.Scheduled() {
 		return r.List()
@@ -121,7 +132,7 @@ func (r *Cmd) task() string {
 	return string(r.Once)
 }
 
-// waitLimit is how long to wait. Negative: as long as it takes.
+// waitLimit returns the maximum time to wait. It is negative if there is no limit.
 func (r *Cmd) waitLimit() time.Duration {
 	switch {
 	case r.Wait != nil:
@@ -132,22 +143,21 @@ func (r *Cmd) waitLimit() time.Duration {
 	return 0
 }
 
-// Run acquires, runs the command, and releases.
 func (r *Cmd) Run(c *cmdutil.Console) error {
 	switch {
 	case r.lineGiven && len(c.Command) > 0:
-		return exitcode.With(exitcode.Usage, errors.New("give one command: the line of -c, or a command of its own"))
+		return exitcode.With(exitcode.Usage, errors.New("-c and a command contradict each other; use only one of them"))
 	case r.Command != "" && len(c.Command) == 0:
 		c.Command = shellCommand(string(r.Command))
 	case len(c.Command) == 0:
-		return exitcode.With(exitcode.Usage, errors.New(`no command: write it after --, as in "doubledutch run db -- ./migrate"`))
+		return exitcode.With(exitcode.Usage, errors.New(`no command; put it after --, as in "doubledutch run db -- ./migrate"`))
 	}
 	if !supervise.Supported() {
 		return exitcode.With(exitcode.RunFailed, supervise.ErrUnsupported)
 	}
 	if code, err := supervise.Check(c.Command); err != nil {
 		if code == exitcode.RunNotFound && len(c.Command) == 1 && strings.Contains(c.Command[0], " ") {
-			err = fmt.Errorf("%w; to have the shell run a line, give it to -c", err)
+			err = fmt.Errorf("%w; to run a line with the shell, give it to -c", err)
 		}
 		return exitcode.With(code, err)
 	}
@@ -157,10 +167,12 @@ func (r *Cmd) Run(c *cmdutil.Console) error {
 		return exitcode.With(exitcode.Usage, err)
 	}
 	err = (&job{cmd: r, console: c, server: server, start: time.Now()}).run(signals)
-	if exitcode.Of(err) != exitcode.RunLost { // after a loss, no request is worth waiting for
+	// after a loss, the server is probably unreachable, and Close would block
+	if exitcode.Of(err) != exitcode.RunLost {
 		_ = server.Close()
 	}
-	if err == nil || errors.Is(err, cmdutil.ErrSilent) || errors.Is(err, cmdutil.ErrInterrupted) { // other errors have to be told
+	// other errors still have to be printed
+	if err == nil || errors.Is(err, cmdutil.ErrSilent) || errors.Is(err, cmdutil.ErrInterrupted) {
 		signals.Follow()
 	}
 	return r.AddCredentialHint(err)

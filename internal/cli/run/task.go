@@ -14,67 +14,68 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// runOnce runs the command as a task: it claims the task, runs the command unless another machine has done so, and reports the result.
-func (r *job) runOnce(ctx context.Context, interrupted func() bool, signals *supervise.Signals) error {
-	name := cmdutil.Name(r.cmd.task())
-	if r.cmd.waitLimit() != 0 && locks.IsOuterTask(ctx, r.server, name) {
-		return exitcode.With(int(r.cmd.ConflictExitCode), fmt.Errorf("the run that has started this command is doing the task %q: it would wait for itself", name))
+// runOnce claims the task, runs the command unless the task is already done, and reports the
+// outcome.
+func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *supervise.Signals) error {
+	name := cmdutil.Name(j.cmd.task())
+	if j.cmd.waitLimit() != 0 && locks.IsOuterTask(ctx, j.server, name) {
+		return exitcode.With(int(j.cmd.ConflictExitCode), fmt.Errorf("the run that started this command has claimed task %q, so it would wait for itself", name))
 	}
-	begun := false
+	claimed := false
 	var end error
-	stop := locks.ReportProgress(r.console, r.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return locks.TaskStatus(ctx, r.server, name) })
-	done, err := r.server.Once(ctx, string(name), func(work context.Context, claim *dd.Claim) (string, error) {
+	stop := locks.ReportProgress(j.console, j.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return locks.TaskStatus(ctx, j.server, name) })
+	done, err := j.server.Once(ctx, string(name), func(work context.Context, claim *dd.Claim) (string, error) {
 		_ = stop(nil)
-		begun = true
-		r.claim = &taskClaim{claim, work.Done()}
-		r.verbose(fmt.Sprintf("claimed the task %q: token %d, attempt %d", claim.Name(), claim.Token(), claim.Attempt))
+		claimed = true
+		j.claim = &taskClaim{claim, work.Done()}
+		j.verbose(fmt.Sprintf("claimed task %q: fencing token %d, attempt %d", claim.Name(), claim.Token(), claim.Attempt))
 		if end = cmdutil.ErrInterrupted; !interrupted() {
-			end = r.runCommand(signals)
+			end = j.runCommand(signals)
 		}
-		if !r.commandStarted {
-			r.rollBackAttempt(ctx)
+		if !j.commandStarted {
+			j.rollBackAttempt(ctx)
 		}
-		return "", r.attemptError(end)
-	}, r.taskOptions()...)
+		return "", j.attemptError(end)
+	}, j.taskOptions()...)
 	err = stop(err)
 	switch {
-	case !begun && interrupted():
+	case !claimed && interrupted():
 		return cmdutil.ErrInterrupted
-	case !begun && err != nil:
-		return r.acquireError(err)
-	case !begun && done.LeftOut:
-		r.printSkipped(done.Result)
+	case !claimed && err != nil:
+		return j.acquireError(err)
+	case !claimed && done.LeftOut:
+		j.printSkipped(done.Result)
 		return nil
-	case !begun:
+	case !claimed:
 		text := "the task is done by " + done.Owner
 		if done.Result != "" {
 			text += ": " + done.Result
 		}
-		r.printSkipped(text)
+		j.printSkipped(text)
 		return nil
 	case end != nil:
 		return end
 	case errors.Is(err, dd.ErrLost):
-		return exitcode.With(exitcode.RunLost, fmt.Errorf("the command has succeeded, but the task was lost before its end and may be done again: %w", err))
+		return exitcode.With(exitcode.RunLost, fmt.Errorf("the command succeeded, but the task claim had been lost, so the task may run again: %w", err))
 	case err != nil:
 		return exitcode.With(exitcode.RunUnavailable,
-			fmt.Errorf("the command has succeeded, but no server could record it, so it may be run again: %w", err))
+			fmt.Errorf("the command succeeded, but no server could record that, so the task may run again: %w", err))
 	}
 	return nil
 }
 
-// rollBackAttempt undoes an attempt in which the command did not begin. The servers can do that only by forgetting the task, so a later attempt is
-// not taken back.
-func (r *job) rollBackAttempt(ctx context.Context) {
-	if r.claim.Attempt > 1 {
+// rollBackAttempt undoes an attempt whose command never started. The only way to do that is to
+// delete the task, so it is done only for the first attempt, which has no history to lose.
+func (j *job) rollBackAttempt(ctx context.Context) {
+	if j.claim.Attempt > 1 {
 		return
 	}
-	path := cmdutil.Name(r.claim.Name()).Path("tasks") + "?token=" + strconv.FormatUint(r.claim.Token(), 10)
-	_, _ = r.server.Do(context.WithoutCancel(ctx), cmdutil.Request{Method: "DELETE", Path: path})
+	path := cmdutil.Name(j.claim.Name()).Path("tasks") + "?token=" + strconv.FormatUint(j.claim.Token(), 10)
+	_, _ = j.server.Do(context.WithoutCancel(ctx), cmdutil.Request{Method: "DELETE", Path: path})
 }
 
-// attemptError is the error to report for a command that ended with end.
-func (r *job) attemptError(end error) error {
+// attemptError returns the error to record for an attempt whose command ended with end.
+func (j *job) attemptError(end error) error {
 	switch {
 	case end == nil:
 		return nil
@@ -84,20 +85,20 @@ func (r *job) attemptError(end error) error {
 	return end
 }
 
-func (r *job) taskOptions() []dd.TaskOption {
-	c := r.cmd
-	options := append(c.TaskOptions(), dd.TTL(c.TTL.Value()), dd.Owner(cmp.Or(c.Owner, locks.DefaultOwner())), dd.Metadata(r.reason()))
-	if left := r.remainingWait(); left >= 0 {
+func (j *job) taskOptions() []dd.TaskOption {
+	c := j.cmd
+	options := append(c.TaskOptions(), dd.TTL(c.TTL.Value()), dd.Owner(cmp.Or(c.Owner, locks.DefaultOwner())), dd.Metadata(j.reason()))
+	if left := j.remainingWait(); left >= 0 {
 		options = append(options, dd.Wait(left))
 	}
 	return options
 }
 
-// taskClaim is a claim as a runLeaser.
+// taskClaim adapts a claim to the renewable interface.
 type taskClaim struct {
 	*dd.Claim
 	lost <-chan struct{}
 }
 
-// Lost is part of runLeaser. While the command runs, the claim ends only by being lost.
+// Lost implements renewable. While the command runs, only a loss ends the claim's context.
 func (c *taskClaim) Lost() <-chan struct{} { return c.lost }

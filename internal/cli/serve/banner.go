@@ -12,23 +12,23 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// banner is what serve tells a person when the server can be used.
+// banner is the summary that serve prints when the server is ready.
 type banner struct {
 	address string // host:port, as bound
-	dataDir string // absolute; empty: volatile
-	tlsCert string // absolute; empty: TLS is off
+	dataDir string // absolute; empty in in-memory mode
+	tlsCert string // absolute; empty without TLS
 	apiKey  bool
 
-	// What was found in the data directory.
+	// The state that was recovered from the data directory.
 	stats  locktable.Stats
 	clock  time.Duration
-	tokens int // of callers
+	tokens int // access tokens
 
-	members []node.MemberStatus // empty: a single server
-	ports   []boundPort         // for other protocols
+	members []node.MemberStatus // empty for a single server
+	ports   []boundPort         // of other protocols
 }
 
-// banner returns what the flags say; the rest comes from recover.
+// banner returns a banner with the settings from the flags. readState adds the rest.
 func (s *Cmd) banner(address string, key cmdutil.Secret) *banner {
 	b := &banner{address: address, apiKey: key != "", tlsCert: absolute(s.TLSCert)}
 	if !s.Volatile {
@@ -37,19 +37,19 @@ func (s *Cmd) banner(address string, key cmdutil.Secret) *banner {
 	return b
 }
 
-// staleReader is the part of a node that the banner asks.
+// staleReader is the part of a node that the banner reads.
 type staleReader interface {
 	ReadStale(f func(t *locktable.Table, index uint64, age time.Duration))
 }
 
-// readState looks at what the server starts with. It does not ask the others: one of them may have gone just now.
+// readState reads the local state. A linearizable read could block, if a peer has just failed.
 func (b *banner) readState(r staleReader) {
 	r.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
 		b.stats, b.clock, b.tokens = t.Stats(), time.Duration(t.Now()), len(t.AccessToken().All)
 	})
 }
 
-// text is the block for the terminal.
+// text formats the banner for a terminal.
 func (b *banner) text() string {
 	var t strings.Builder
 	_, _ = fmt.Fprintf(&t, "DoubleDutch %s serves on %s%s\n", cmdutil.Version(), b.url(b.address), b.scope())
@@ -66,15 +66,15 @@ func (b *banner) text() string {
 	return t.String()
 }
 
-// tokenCount says how many tokens there are.
+// tokenCount formats the number of access tokens, if there are any.
 func (b *banner) tokenCount() string {
 	if b.tokens == 0 {
 		return ""
 	}
-	return fmt.Sprintf("  tokens  %d", b.tokens)
+	return fmt.Sprintf("  access tokens  %d", b.tokens)
 }
 
-// attrs is the banner for the log.
+// attrs returns the banner as log attributes.
 func (b *banner) attrs() []any {
 	attrs := []any{
 		"version", cmdutil.Version(), "address", b.address, "data_dir", b.dataDir, "volatile", b.dataDir == "",
@@ -100,7 +100,7 @@ func (b *banner) url(hostport string) string {
 	return "http://" + hostport
 }
 
-// scope says whether the server listens on all addresses.
+// scope returns a note if the server listens on all addresses.
 func (b *banner) scope() string {
 	if host, _ := b.split(); anyAddress(host) {
 		return " (all addresses)"
@@ -115,7 +115,7 @@ func (b *banner) data() string {
 	return b.dataDir
 }
 
-// cluster says who this node is, and who the others are.
+// cluster names this node, the members and the leader.
 func (b *banner) cluster() string {
 	self, leader := "not a member yet", "no leader known"
 	names := make([]string, 0, len(b.members))
@@ -131,17 +131,17 @@ func (b *banner) cluster() string {
 	return fmt.Sprintf("%s of %s (%s)", self, strings.Join(names, ", "), leader)
 }
 
-// found says what was in the data directory.
+// found summarizes the recovered state.
 func (b *banner) found() string {
 	if b.stats == (locktable.Stats{}) {
 		return "nothing yet"
 	}
-	return fmt.Sprintf("%d locks held, %d waiting, %d sessions, last token %d, clock at %s",
+	return fmt.Sprintf("%d locks held, %d waiting, %d sessions, last fencing token %d, clock at %s",
 		b.stats.Held, b.stats.Waiters, b.stats.Sessions, b.stats.LastToken, b.clock.Round(time.Second))
 }
 
-// curl is a command that works when it is pasted into another terminal of this machine. It names the variable of the API key, which belongs
-// on no screen.
+// curl returns a command that can be pasted into another terminal on this host. It refers to the
+// API key by its environment variable, so that the key is not printed.
 func (b *banner) curl() string {
 	host, port := b.split()
 	if anyAddress(host) {
@@ -174,7 +174,7 @@ func (b *banner) split() (host, port string) {
 	return host, port
 }
 
-// anyAddress reports whether a server bound to host listens on all addresses of the machine.
+// anyAddress reports whether host is a wildcard address.
 func anyAddress(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
@@ -194,7 +194,7 @@ func onOff(on bool) string {
 	return "off"
 }
 
-// absolute makes a path one that works from every directory; an empty one stays empty.
+// absolute returns the absolute form of path, or "" if path is empty.
 func absolute(path string) string {
 	if path == "" {
 		return ""

@@ -7,7 +7,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// certificateName is a name by which the certificate in file can be checked: host itself if it is one, else its first.
+// certificateName returns a name for which the certificate in file is valid, preferably host or
+// localhost.
 func certificateName(file, host string) string {
 	leaf, err := readCertificate(file)
 	switch {
@@ -20,12 +21,13 @@ func certificateName(file, host string) string {
 	}
 }
 
-// certificateHosts are the host names that the certificate in file is for, with www for a star. They need no --allowed-host: under any
-// other name, the certificate already keeps pages of other sites out.
+// certificateHosts returns the DNS names of the certificate in file, with "www" for a wildcard.
+// They need no --allowed-host, because a browser rejects the certificate under any other name,
+// which prevents DNS rebinding.
 func certificateHosts(file string) []string {
 	leaf, err := readCertificate(file)
 	if err != nil {
-		return nil // there is none, or the server itself will report the error
+		return nil // there is no certificate, or the server will report the error
 	}
 	hosts := make([]string, 0, len(leaf.DNSNames))
 	for _, name := range leaf.DNSNames {

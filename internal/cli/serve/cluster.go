@@ -11,33 +11,33 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
 
-// clusterFlags are the flags of serve for a node of a cluster. Without --cluster-listen the server is a single one.
+// clusterFlags configure a cluster node. Without --cluster-listen, the server runs standalone.
 type clusterFlags struct {
-	Name             string     `placeholder:"NAME" help:"Name of this node in its cluster; kept in the data directory (default: from the host name)."`
-	ClusterListen    string     `placeholder:"ADDRESS" help:"Address and port for the other nodes; makes this server a node of a cluster."`
-	ClusterAdvertise string     `placeholder:"ADDRESS" help:"Where the other nodes reach this one (default: its address in --cluster, or --cluster-listen)."`
-	Cluster          memberList `placeholder:"NAME=ADDRESS,..." help:"All nodes of a cluster that shall begin, the same on each of them; ignored once this one is a member."`
-	Join             string     `placeholder:"ADDRESS" help:"--cluster-listen of any node of a running cluster that this one shall join, or wait: until 'doubledutch cluster add' adds it; ignored once it is a member."`
-	ClusterCert      string     `name:"cluster-cert" type:"file-name" placeholder:"FILE" help:"PEM file with this node's certificate (see doubledutch cluster certs)."`
-	ClusterKey       string     `name:"cluster-key" type:"file-name" placeholder:"FILE" help:"PEM file with the certificate's key."`
-	ClusterCA        string     `name:"cluster-ca" type:"file-name" placeholder:"FILE" help:"PEM file with the certificates of the CA that all nodes trust."`
-	ClusterTiming    string     `enum:"lan,wan" default:"lan" help:"lan, or wan for nodes that are up to 200 ms apart; the same on all nodes (default ${default})."`
+	Name             string     `placeholder:"NAME" help:"Name of this node, which is stored in the data directory (default: derived from the host name)."`
+	ClusterListen    string     `placeholder:"ADDRESS" help:"Address and port to listen on for peers. Makes this server a cluster node."`
+	ClusterAdvertise string     `placeholder:"ADDRESS" help:"Address at which peers reach this node (default: its address in --cluster, or --cluster-listen)."`
+	Cluster          memberList `placeholder:"NAME=ADDRESS,..." help:"Bootstrap a cluster of these nodes. Pass the same list to each of them. Ignored once this node is a member."`
+	Join             string     `placeholder:"ADDRESS" help:"Join a running cluster through the peer address of any member, or \"wait\" for \"doubledutch cluster add\". Ignored once this node is a member."`
+	ClusterCert      string     `name:"cluster-cert" type:"file-name" placeholder:"FILE" help:"PEM file with this node's certificate for the peer port (see \"doubledutch cluster certs\")."`
+	ClusterKey       string     `name:"cluster-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of --cluster-cert."`
+	ClusterCA        string     `name:"cluster-ca" type:"file-name" placeholder:"FILE" help:"PEM file with the CA certificates that all nodes trust."`
+	ClusterTiming    string     `enum:"lan,wan" default:"lan" help:"Raft timeouts: lan, or wan for round trips of up to 200 ms. Must be the same on all nodes (default ${default})."`
 }
 
-// joinWait, in place of an address in --join, means that the node waits until the cluster adds it.
+// joinWait is the value of --join that makes the node wait for "cluster add".
 const joinWait = "wait"
 
-// memberList is what --cluster says: names with addresses, as in n1=host1:7334,n2=host2:7334.
+// memberList is the value of --cluster, such as n1=host1:7334,n2=host2:7334.
 type memberList string
 
-// UnmarshalText reads a list.
+// UnmarshalText validates the list.
 func (m *memberList) UnmarshalText(text []byte) error {
 	*m = memberList(text)
 	_, err := m.members()
 	return err
 }
 
-// members takes the list apart. Names and addresses are valid, and none of them is there twice.
+// members maps the node names to their addresses. Both must be valid and unique.
 func (m memberList) members() (map[string]string, error) {
 	if m == "" {
 		return nil, nil
@@ -46,23 +46,23 @@ func (m memberList) members() (map[string]string, error) {
 	for part := range strings.SplitSeq(string(m), ",") {
 		name, addr, found := strings.Cut(strings.TrimSpace(part), "=")
 		if !found {
-			return nil, fmt.Errorf("%q is not a node; write for example n1=host1:7334,n2=host2:7334,n3=host3:7334", part)
+			return nil, fmt.Errorf("%q is not NAME=ADDRESS; use a list such as n1=host1:7334,n2=host2:7334,n3=host3:7334", part)
 		}
 		if err := errors.Join(node.CheckName(name), node.CheckAddress(addr)); err != nil {
 			return nil, err
 		}
 		if _, twice := members[name]; twice {
-			return nil, fmt.Errorf("the node %s is there twice", name)
+			return nil, fmt.Errorf("node %s is listed twice", name)
 		}
 		if other, twice := owners[addr]; twice {
-			return nil, fmt.Errorf("the nodes %s and %s have the same address", other, name)
+			return nil, fmt.Errorf("nodes %s and %s have the same address", other, name)
 		}
 		members[name], owners[addr] = addr, name
 	}
 	return members, nil
 }
 
-// check refuses flags that contradict each other.
+// check rejects contradictory flags.
 func (f *clusterFlags) check() error {
 	if f.ClusterListen == "" {
 		return f.checkSingle()
@@ -74,18 +74,18 @@ func (f *clusterFlags) check() error {
 	_, listed := members[f.Name]
 	switch {
 	case f.Cluster != "" && f.Join != "":
-		return errors.New("--cluster and --join contradict each other: the first begins a cluster, the second joins one that runs")
+		return errors.New("--cluster and --join contradict each other: --cluster bootstraps a new cluster, and --join joins a running one")
 	case f.Cluster != "" && f.Name == "":
-		return errors.New("--cluster needs --name, which says which of the nodes this one is")
+		return errors.New("--cluster needs --name, to identify this node in the list")
 	case f.Cluster != "" && !listed:
-		return fmt.Errorf("--cluster does not list this node, %s: it names all nodes, and is the same on each of them", f.Name)
+		return fmt.Errorf("--cluster does not list this node, %s; it must list all nodes, and be the same on each of them", f.Name)
 	case listed && f.ClusterAdvertise != "" && f.ClusterAdvertise != members[f.Name]:
 		return fmt.Errorf("--cluster-advertise contradicts --cluster, where the address of %s is %s", f.Name, members[f.Name])
 	}
 	return errors.Join(f.checkName(), f.checkAddresses(), f.checkFiles())
 }
 
-// checkSingle refuses flags that are only for nodes of a cluster.
+// checkSingle rejects cluster flags on a standalone server.
 func (f *clusterFlags) checkSingle() error {
 	for _, flag := range []struct{ name, value string }{
 		{"cluster", string(f.Cluster)},
@@ -97,7 +97,7 @@ func (f *clusterFlags) checkSingle() error {
 		{"cluster-ca", f.ClusterCA},
 	} {
 		if flag.value != "" {
-			return fmt.Errorf("--%s needs --cluster-listen, the address for the other nodes", flag.name)
+			return fmt.Errorf("--%s needs --cluster-listen, the address to listen on for peers", flag.name)
 		}
 	}
 	return nil
@@ -115,7 +115,7 @@ func (f *clusterFlags) checkName() error {
 
 func (f *clusterFlags) checkAddresses() error {
 	if _, _, err := net.SplitHostPort(f.ClusterListen); err != nil {
-		return fmt.Errorf("--cluster-listen: %q is not an address; write for example 10.0.0.1:7334", f.ClusterListen)
+		return fmt.Errorf("--cluster-listen: %q is not HOST:PORT; use an address such as 10.0.0.1:7334", f.ClusterListen)
 	}
 	for _, flag := range []struct{ name, value string }{{"cluster-advertise", f.ClusterAdvertise}, {"join", f.Join}} {
 		if flag.value == "" || flag.name == "join" && flag.value == joinWait {
@@ -136,17 +136,17 @@ func (f *clusterFlags) checkFiles() error {
 		}
 	}
 	if given != 0 && given != 3 {
-		return errors.New("--cluster-cert, --cluster-key and --cluster-ca go together: give all three or none")
+		return errors.New("--cluster-cert, --cluster-key and --cluster-ca must be used together")
 	}
 	return nil
 }
 
-// cluster is the configuration of the node, or nil for a single server.
+// cluster returns the cluster configuration, or nil for a standalone server.
 func (f *clusterFlags) cluster(insecure bool, log *slog.Logger) *node.Cluster {
 	if f.ClusterListen == "" {
 		return nil
 	}
-	members, _ := f.Cluster.members() // checked
+	members, _ := f.Cluster.members() // validated by check
 	channel := peer.Config{Listen: f.ClusterListen, Advertise: f.advertise(members), Insecure: insecure, Logger: log}
 	if f.ClusterCert != "" {
 		channel.TLS = &peer.TLSFiles{Cert: f.ClusterCert, Key: f.ClusterKey, CA: f.ClusterCA}
@@ -164,7 +164,7 @@ func (f *clusterFlags) cluster(insecure bool, log *slog.Logger) *node.Cluster {
 	}
 }
 
-// advertise is the address for the other nodes. Empty: the one that is bound.
+// advertise returns the address that peers should dial, or "" for the bound address.
 func (f *clusterFlags) advertise(members map[string]string) string {
 	if f.ClusterAdvertise != "" {
 		return f.ClusterAdvertise

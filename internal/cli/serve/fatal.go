@@ -11,15 +11,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// die ends the process at once, after a failure of the disk or the cluster. Whatever the node still acknowledged might not be on disk.
+// die exits immediately after a fatal storage or cluster error. If the node kept running, it might
+// acknowledge writes that are not on disk.
 func die(log *slog.Logger, err error) {
 	code := cmdutil.StorageExitCode(err)
-	log.Error("the server stops at once: "+err.Error(), "exit_code", code)
+	log.Error("server stopping after a fatal error: "+err.Error(), "exit_code", code)
 	os.Exit(code)
 }
 
-// startError explains why the node did not open, and gives the error its exit code. If a signal stopped the start, that is no error; but an
-// error on the way down is.
+// startError adds an exit code to the error from opening the node. Cancellation by a signal is not
+// an error, but a failure during the resulting shutdown is.
 func startError(err error) error {
 	if err = withoutCancel(err); err == nil {
 		return nil
@@ -27,7 +28,7 @@ func startError(err error) error {
 	return exitcode.With(cmdutil.StorageExitCode(err), fmt.Errorf("cannot start: %w", err))
 }
 
-// withoutCancel takes those parts out of a joined error that are context.Canceled.
+// withoutCancel removes context.Canceled from a tree of joined errors.
 func withoutCancel(err error) error {
 	if !errors.Is(err, context.Canceled) {
 		return err

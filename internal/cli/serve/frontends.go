@@ -7,18 +7,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// frontendFlags are the addresses for clients of other protocols. Each is off until its flag is set.
+// frontendFlags enable the frontends for other protocols, which are off by default.
 type frontendFlags struct {
-	MySQLListen string `name:"mysql-listen" placeholder:"ADDRESS" help:"Address and port for clients that lock with MySQL's GET_LOCK, such as 127.0.0.1:3306 (default: none)."`
-	Terraform   bool   `help:"Lock for Terraform and OpenTofu at /terraform/NAME."`
-	RedisListen string `placeholder:"ADDRESS" help:"Address and port for clients that lock with a library for Redis, such as 127.0.0.1:6379 (default: none)."`
+	MySQLListen string `name:"mysql-listen" placeholder:"ADDRESS" help:"Address and port for MySQL clients that use GET_LOCK, such as 127.0.0.1:3306 (default: none)."`
+	Terraform   bool   `help:"Enable state locking for Terraform and OpenTofu at /terraform/NAME."`
+	RedisListen string `placeholder:"ADDRESS" help:"Address and port for Redis lock libraries, such as 127.0.0.1:6379 (default: none)."`
 }
 
-// ports returns the doors that the flags open.
-func (f *frontendFlags) ports(member *node.Node) []server.Port {
+// ports returns the additional ports that the flags enable.
+func (f *frontendFlags) ports(nd *node.Node) []server.Port {
 	var ports []server.Port
 	if f.MySQLListen != "" {
-		ports = append(ports, server.Port{Name: "mysql", Listen: f.MySQLListen, LateTLS: true, Serve: mysql.New(member).Serve})
+		ports = append(ports, server.Port{Name: "mysql", Listen: f.MySQLListen, LateTLS: true, Serve: mysql.New(nd).Serve})
 	}
 	if f.RedisListen != "" {
 		ports = append(ports, server.Port{Name: "redis", Listen: f.RedisListen, Serve: redis.New().Serve})
@@ -26,14 +26,14 @@ func (f *frontendFlags) ports(member *node.Node) []server.Port {
 	return ports
 }
 
-// boundPort is where clients of another protocol find the server.
+// boundPort is the address of another protocol's frontend.
 type boundPort struct{ name, address string }
 
-// bound returns the addresses that the doors have got.
-func (f *frontendFlags) bound(door *server.Server) []boundPort {
+// bound returns the addresses that the additional ports are listening on.
+func (f *frontendFlags) bound(srv *server.Server) []boundPort {
 	var ports []boundPort
 	for _, name := range []string{"mysql", "redis"} {
-		if addr := door.PortAddr(name); addr != nil {
+		if addr := srv.PortAddr(name); addr != nil {
 			ports = append(ports, boundPort{name, addr.String()})
 		}
 	}

@@ -18,7 +18,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
 )
 
-// Run brings the server up from the bottom, serves until a signal or a failure, and takes it down from the top.
+// Run starts the node and the server, serves until a signal or a failure, and stops them in reverse
+// order.
 func (s *Cmd) Run(c *cmdutil.Console) error {
 	log := cmdutil.NewLogger(c.Err, s.LogLevel, s.LogFormat)
 	cmdutil.IgnoreSIGPIPE()
@@ -31,9 +32,10 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 		return exitcode.With(exitcode.Usage, err)
 	}
 	if len(s.unknownVariables) > 0 {
-		log.Warn("the server has no flags for these environment variables, and ignores them", "variables", strings.Join(s.unknownVariables, ", "))
+		log.Warn("ignoring unknown environment variables", "variables", strings.Join(s.unknownVariables, ", "))
 	}
-	// Wrong settings of the door are reported before the node replays a long log.
+	// The server is configured before the node is opened, so that invalid settings are reported
+	// without waiting for a long log replay.
 	tracer, err := tracing.New(context.Background(), cmdutil.Version(), log)
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
@@ -41,43 +43,43 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = tracer.Close(ctx) // spans that the collector does not take now are lost
+		_ = tracer.Close(ctx) // spans that cannot be exported in time are dropped
 	}()
 	metrics := server.NewMetrics()
-	member := s.newNode(log, metrics)
-	config := s.serverConfig(member, key, log, metrics)
+	nd := s.newNode(log, metrics)
+	config := s.serverConfig(nd, key, log, metrics)
 	config.Tracer = tracer
-	door, err := server.New(config)
+	srv, err := server.New(config)
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	go s.reloadOnSignal(hangups, log, door, member)
+	go s.reloadOnSignal(hangups, log, srv, nd)
 	ctx, stop := untilSignal(log)
 	defer stop()
 	exitAfter(ctx, s.ShutdownTimeout.Value(), log)
 
 	served := make(chan error, 1)
-	if up, err := s.open(ctx, log, member, door, served); !up {
+	if up, err := s.open(ctx, log, nd, srv, served); !up {
 		return err
 	}
-	if err := s.announce(ctx, c, log, door, member, key); err != nil {
-		log.Warn("cannot print the start-up block", "error", err)
+	if err := s.announce(ctx, c, log, srv, nd, key); err != nil {
+		log.Warn("cannot print the start-up banner", "error", err)
 	}
 	if fewer > 0 && fewer < wanted/2 {
 		level := slog.LevelInfo
 		if fewer < fewConnections {
 			level = slog.LevelWarn
 		}
-		log.Log(ctx, level, "the system's limit on open files allows fewer connections than --max-connections", "max_connections", fewer)
+		log.Log(ctx, level, "lowered --max-connections to fit the limit on open files", "max_connections", fewer)
 	}
-	go feedWatchdog(func() { _ = member.Status() })
+	go feedWatchdog(func() { _ = nd.Status() })
 
 	err = s.wait(ctx, served)
-	stop() // also if serving ended without a signal: from here on, the time for the shutdown runs
-	return errors.Join(err, s.shutDown(log, door, member))
+	stop() // starts the shutdown timeout, even if there was no signal
+	return errors.Join(err, s.shutDown(log, srv, nd))
 }
 
-// newNode returns the member of the cluster, which has yet to be opened.
+// newNode returns the node, not yet opened.
 func (s *Cmd) newNode(log *slog.Logger, metrics *server.Metrics) *node.Node {
 	dir := s.DataDir
 	if s.Volatile {
@@ -98,67 +100,69 @@ func (s *Cmd) newNode(log *slog.Logger, metrics *server.Metrics) *node.Node {
 	})
 }
 
-// open opens the node and the door. A single server opens its door last, so that every client that can connect is served, and nothing
-// is answered before everything acknowledged is back. A node of a cluster may have to wait for the others, and a supervisor must see that
-// it is alive: its door opens first, and answers 503. If a signal stops the server before it is up, that is no error.
-func (s *Cmd) open(ctx context.Context, log *slog.Logger, member *node.Node, door *server.Server, served chan<- error) (up bool, err error) {
+// open opens the node and starts listening.
+//
+// A standalone server listens last, so that it serves every client that can connect, and only after
+// it has recovered all acknowledged writes. A cluster node may have to wait for its peers while a
+// supervisor checks that it is alive, so it listens first and responds with 503. If a signal
+// arrives during start-up, up is false and err is nil.
+func (s *Cmd) open(ctx context.Context, log *slog.Logger, nd *node.Node, srv *server.Server, served chan<- error) (up bool, err error) {
 	open := func() error {
-		if err := door.Listen(); errors.Is(err, syscall.EADDRINUSE) {
-			return fmt.Errorf("%w. Is a server running already? Another port goes with --%slisten 127.0.0.1:PORT", err, portPrefix(err))
+		if err := srv.Listen(); errors.Is(err, syscall.EADDRINUSE) {
+			return fmt.Errorf("%w; stop the process that uses the port, or choose another with --%slisten 127.0.0.1:PORT", err, portPrefix(err))
 		} else if err != nil {
 			return err
 		}
-		go func() { served <- door.Serve() }()
+		go func() { served <- srv.Serve() }()
 		return nil
 	}
 	if s.ClusterListen != "" {
 		if err := open(); err != nil {
 			return false, err
 		}
-		log.Info("answering 503 until the other nodes are found", "address", door.Addr().String())
+		log.Info("waiting for cluster peers; responding with 503 until then", "address", srv.Addr().String())
 	}
 	var exposed error
-	err = member.Open(ctx, func(known *locktable.AccessTokens) error {
-		exposed = door.MayOpen(known)
+	err = nd.Open(ctx, func(known *locktable.AccessTokens) error {
+		exposed = srv.MayOpen(known)
 		return exposed
 	})
 	if err != nil {
-		s.closeServer(door)
+		s.closeServer(srv)
 		if exposed != nil {
 			return false, exitcode.With(exitcode.Usage, err)
 		}
-		if errors.Is(err, syscall.EADDRINUSE) { // the door's port is free, or not asked for yet
-			err = fmt.Errorf("%w. Is a node running already? Another port goes with --cluster-listen", err)
+		if errors.Is(err, syscall.EADDRINUSE) { // the client port is either bound or not tried yet
+			err = fmt.Errorf("%w; stop the process that uses the port, or choose another with --cluster-listen", err)
 		}
 		return false, startError(s.withOwner(err))
 	}
 	if s.ClusterListen == "" {
 		if err := open(); err != nil {
-			return false, errors.Join(err, member.Close())
+			return false, errors.Join(err, nd.Close())
 		}
 	}
 	return true, nil
 }
 
-// portPrefix is how the flag begins for the port that an error of Listen is about.
+// portPrefix returns the prefix of the --listen flag that an error from Listen refers to.
 func portPrefix(err error) string {
-	if door, _, _ := strings.Cut(err.Error(), ":"); door == "redis" || door == "mysql" {
-		return door + "-"
+	if srv, _, _ := strings.Cut(err.Error(), ":"); srv == "redis" || srv == "mysql" {
+		return srv + "-"
 	}
 	return ""
 }
 
-// closeServer closes a door that never had a node: no client waits there for long.
-func (s *Cmd) closeServer(door *server.Server) {
+// closeServer shuts down a server whose node never opened, so it has no long requests to drain.
+func (s *Cmd) closeServer(srv *server.Server) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.ShutdownTimeout.Value()/4)
 	defer cancel()
-	_ = door.Shutdown(ctx)
+	_ = srv.Shutdown(ctx)
 }
 
-// serverConfig is the configuration of the door.
-func (s *Cmd) serverConfig(member *node.Node, key cmdutil.Secret, log *slog.Logger, metrics *server.Metrics) server.Config {
+func (s *Cmd) serverConfig(nd *node.Node, key cmdutil.Secret, log *slog.Logger, metrics *server.Metrics) server.Config {
 	return server.Config{
-		Backend:             member,
+		Backend:             nd,
 		APIKey:              key.Reveal(),
 		ServerName:          s.ServerName,
 		Version:             cmdutil.Version(),
@@ -176,12 +180,12 @@ func (s *Cmd) serverConfig(member *node.Node, key cmdutil.Secret, log *slog.Logg
 		MaxConnectionsPerIP: s.MaxConnectionsPerIP,
 		Logger:              log,
 		Metrics:             metrics,
-		Ports:               s.ports(member),
+		Ports:               s.ports(nd),
 	}
 }
 
-// issuerKeys is the file with the keys of OpenID Connect issuers. The server writes it when the first client shows such a token: the data
-// directory exists by then.
+// issuerKeys returns the file that caches the signing keys of OIDC issuers. It is written when the
+// first OIDC token arrives, by which time the data directory exists.
 func (s *Cmd) issuerKeys() string {
 	if s.Volatile {
 		return ""
@@ -189,17 +193,17 @@ func (s *Cmd) issuerKeys() string {
 	return filepath.Join(s.DataDir, "issuers.json")
 }
 
-// announce tells the person at the terminal and the service manager that the server can be used.
-func (s *Cmd) announce(ctx context.Context, c *cmdutil.Console, log *slog.Logger, door *server.Server, member *node.Node, key cmdutil.Secret) error {
-	b := s.banner(door.Addr().String(), key)
-	b.ports = s.bound(door)
-	b.readState(member)
+// announce reports readiness to the log, the service manager and standard output.
+func (s *Cmd) announce(ctx context.Context, c *cmdutil.Console, log *slog.Logger, srv *server.Server, nd *node.Node, key cmdutil.Secret) error {
+	b := s.banner(srv.Addr().String(), key)
+	b.ports = s.bound(srv)
+	b.readState(nd)
 	if s.ClusterListen != "" {
-		b.members = member.Members(ctx)
+		b.members = nd.Members(ctx)
 	}
 	log.Info("serving", b.attrs()...)
 	if err := notifyManager("READY=1"); err != nil {
-		log.Warn("cannot tell the service manager that the server is ready", "error", err)
+		log.Warn("cannot notify the service manager of readiness", "error", err)
 	}
 	if s.Quiet {
 		return nil
@@ -208,35 +212,36 @@ func (s *Cmd) announce(ctx context.Context, c *cmdutil.Console, log *slog.Logger
 	return err
 }
 
-// wait returns nil when a signal came, or the error that ended serving.
+// wait returns nil after a signal, or the error that ended serving.
 func (s *Cmd) wait(ctx context.Context, served <-chan error) error {
 	select {
 	case <-ctx.Done():
 		return nil
 	case err := <-served:
-		return fmt.Errorf("serving ended: %w", err)
+		return fmt.Errorf("server stopped unexpectedly: %w", err)
 	}
 }
 
-// shutDown stops the door first, so that no client gets a promise that the node cannot keep. Then the node finishes its work and closes the
-// disk.
-func (s *Cmd) shutDown(log *slog.Logger, door *server.Server, member *node.Node) error {
+// shutDown stops the server before the node, so that clients receive no response that the node
+// cannot back up.
+func (s *Cmd) shutDown(log *slog.Logger, srv *server.Server, nd *node.Node) error {
 	_ = notifyManager("STOPPING=1")
-	ctx, cancel := context.WithTimeout(context.Background(), s.ShutdownTimeout.Value()*3/4) // the rest is the node's
+	// the last quarter is for the node
+	ctx, cancel := context.WithTimeout(context.Background(), s.ShutdownTimeout.Value()*3/4)
 	defer cancel()
-	if err := door.Shutdown(ctx); err != nil {
-		log.Warn("some requests were cut off", "error", err)
+	if err := srv.Shutdown(ctx); err != nil {
+		log.Warn("shutdown aborted requests that were still running", "error", err)
 	}
-	if err := member.Close(); err != nil {
+	if err := nd.Close(); err != nil {
 		return fmt.Errorf("closing the data directory: %w", err)
 	}
 	log.Info("stopped")
 	return nil
 }
 
-// fitConnections lowers --max-connections to what the system's limit on open files leaves room for, and returns the new
-// bound if it is lower. A server that runs out of files refuses connections anyhow, but then it also fails to open the
-// next file of its log.
+// fitConnections lowers --max-connections to fit the limit on open files. It returns the new value,
+// or 0 if it is unchanged. A server that ran out of file descriptors would not only refuse
+// connections, but also fail to open its next WAL segment.
 func (s *Cmd) fitConnections(log *slog.Logger) int {
 	files := cmdutil.RaiseFileLimit(log)
 	if files == 0 || files >= uint64(s.MaxConnections)+filesBesideConnections {
@@ -246,8 +251,9 @@ func (s *Cmd) fitConnections(log *slog.Logger) int {
 	return s.MaxConnections
 }
 
-// fewConnections: below this number, the operator gets a warning.
+// fewConnections is the connection limit below which the message is a warning.
 const fewConnections = 1000
 
-// filesBesideConnections is a generous guess at how many files the log, the snapshots and the runtime have open.
+// filesBesideConnections is a generous estimate of the descriptors that the WAL, snapshots and the
+// runtime need.
 const filesBesideConnections = 128

@@ -10,8 +10,8 @@ import (
 	"strconv"
 )
 
-// withOwner explains an error about a file that this process may not use: it says who owns the file, and what to do. Mostly the server was
-// once started with sudo.
+// withOwner adds the file's owner and a fix to a permission error. The usual cause is that the
+// server was once started with sudo.
 func (s *Cmd) withOwner(err error) error {
 	path := (*fs.PathError)(nil)
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &path) {
@@ -23,9 +23,9 @@ func (s *Cmd) withOwner(err error) error {
 		case ok && owner == me:
 			return err
 		case ok && !exists(s.DataDir):
-			return fmt.Errorf("%w: %s belongs to %s, and this server runs as %s; make the directory for it: install -d -o %s %s", err, at, userName(owner), userName(me), userName(me), s.DataDir)
+			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; create the directory with: install -d -o %s %s", err, at, userName(owner), userName(me), userName(me), s.DataDir)
 		case ok:
-			return fmt.Errorf("%w: %s belongs to %s, and this server runs as %s; give it the files: chown -R %s %s", err, at, userName(owner), userName(me), userName(me), s.DataDir)
+			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; fix the ownership with: chown -R %s %s", err, at, userName(owner), userName(me), userName(me), s.DataDir)
 		case at == filepath.Dir(at):
 			return err
 		}

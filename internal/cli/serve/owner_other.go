@@ -2,5 +2,5 @@
 
 package serve
 
-// owners knows no users here.
+// owners is not supported on this system.
 func owners(string) (owner, me uint32, ok bool) { return 0, 0, false }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// owners returns to which user a file belongs, and as which one this process runs.
+// owners returns the user IDs of the file's owner and of this process.
 func owners(path string) (owner, me uint32, ok bool) {
 	info, err := os.Stat(path)
 	if err != nil {

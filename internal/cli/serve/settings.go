@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Vars are the default limits of the lock table, for the help of their flags.
+// Vars returns the lock table's default limits, which the flag tags refer to.
 func Vars() kong.Vars {
 	s := locktable.DefaultSettings()
 	decimal := func(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
@@ -22,8 +22,7 @@ func Vars() kong.Vars {
 	}
 }
 
-// settings are the limits of the lock table that the flags ask for: the defaults, except where a flag says otherwise. They count from this
-// start on, whatever the data directory was used with before.
+// settings returns the lock table's limits. They replace the ones stored in the data directory.
 func (s *Cmd) settings() *command.Settings {
 	limits := locktable.DefaultSettings()
 	limits.MaxTtl = int64(s.MaxTTL)

@@ -13,12 +13,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// sameRequest: the same signal again within this time is the same request, since timeout(1) and others, which signal a whole process group,
-// reach some of its processes twice.
+// duplicateSignalWindow is the time within which a repeated signal is ignored. Tools such as
+// timeout(1) signal both a process and its group, so the signal can arrive twice.
 const duplicateSignalWindow = time.Second
 
-// untilSignal returns a context that ends with the first SIGINT or SIGTERM, or when stop is called. A signal after that
-// ends the process at once, unless it is the first one again within sameRequest.
+// untilSignal returns a context that is cancelled by the first SIGINT or SIGTERM, or by stop. A
+// further signal exits the process immediately, unless it is a duplicate of the first.
 func untilSignal(log *slog.Logger) (ctx context.Context, stop context.CancelFunc) {
 	ctx, stop = context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
@@ -30,7 +30,8 @@ func untilSignal(log *slog.Logger) (ctx context.Context, stop context.CancelFunc
 	return ctx, stop
 }
 
-// handleSignals calls stop at the first signal, and returns at the next request.
+// handleSignals calls stop at the first signal, and returns at the next one that is not a
+// duplicate.
 func handleSignals(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, stop func()) {
 	var first os.Signal
 	var at time.Time
@@ -41,25 +42,27 @@ func handleSignals(ctx context.Context, signals <-chan os.Signal, log *slog.Logg
 			log.Info("stopping", "signal", s.String())
 			stop()
 		case s == first && time.Since(at) < duplicateSignalWindow:
-			log.Debug("the same signal again", "signal", s.String())
+			log.Debug("ignoring a duplicate signal", "signal", s.String())
 		default:
-			log.Warn("another signal: the server stops at once", "signal", s.String())
+			log.Warn("received a second signal; stopping immediately", "signal", s.String())
 			return
 		}
 	}
 }
 
-// exitAfter ends the process if it still runs when limit has passed since the end of ctx, because a start or a shutdown hangs.
+// exitAfter exits the process if it is still running limit after ctx has ended, which means that
+// start-up or shutdown hangs.
 func exitAfter(ctx context.Context, limit time.Duration, log *slog.Logger) {
 	context.AfterFunc(ctx, func() {
 		time.AfterFunc(limit, func() {
-			log.Error("the shutdown took longer than --shutdown-timeout and was cut short; everything acknowledged is on disk")
+			log.Error("shutdown exceeded --shutdown-timeout; exiting with all acknowledged writes on disk")
 			os.Exit(exitcode.Failure)
 		})
 	})
 }
 
-// feedWatchdog tells systemd again and again that the process is alive, if its unit has WatchdogSec=. alive returns if that is so.
+// feedWatchdog sends keep-alive messages to systemd, if the unit sets WatchdogSec=. Each message is
+// sent only after alive has returned.
 func feedWatchdog(alive func()) {
 	micros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
 	if pid := os.Getenv("WATCHDOG_PID"); err != nil || micros <= 0 || pid != "" && pid != strconv.Itoa(os.Getpid()) {
@@ -67,12 +70,12 @@ func feedWatchdog(alive func()) {
 	}
 	for range time.Tick(time.Duration(micros) * time.Microsecond / 3) {
 		alive()
-		_ = notifyManager("WATCHDOG=1") // if the message is lost, systemd restarts the server
+		_ = notifyManager("WATCHDOG=1") // if it is lost, systemd restarts the server
 	}
 }
 
-// notifyManager passes a state on to systemd, if it started this process and wants to know (Type=notify). The protocol is
-// one datagram to the socket named by NOTIFY_SOCKET; see sd_notify(3).
+// notifyManager sends a state to systemd, if the unit has Type=notify. The protocol is one datagram
+// to NOTIFY_SOCKET; see sd_notify(3).
 func notifyManager(state string) error {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {

@@ -9,19 +9,21 @@ import (
 )
 
 const (
-	// How late the kernel may wake a thread of the server from a sleep, in nanoseconds: see docs/adr/0017.
+	// serverSlack is how late the kernel may wake a sleeping thread of the server, in nanoseconds.
+	// See docs/adr/0017.
 	serverSlack = 1_000_000
-	// The default of Linux. Any other value was set on purpose, for example by TimerSlackNSec= of systemd.
+	// defaultSlack is the Linux default. Any other value was set deliberately, for example with
+	// systemd's TimerSlackNSec=.
 	defaultSlack = 50_000
 )
 
-// RaiseTimerSlack gives the process a timer slack of serverSlack, if such is true of args. Each thread has its own slack, and the runtime
-// has already started its monitor. So the program executes itself anew, and all its threads inherit the slack. Where that fails, nothing
-// changes.
-func RaiseTimerSlack(such func(args []string) bool, args []string) {
-	runtime.LockOSThread() // whose slack is set, and asked for
+// RaiseTimerSlack sets the timer slack to serverSlack if isServer(args) is true. The slack is per
+// thread, and the Go runtime has already started threads, so the process re-executes itself to make
+// all threads inherit it. If that fails, nothing changes.
+func RaiseTimerSlack(isServer func(args []string) bool, args []string) {
+	runtime.LockOSThread() // the slack is per thread
 	defer runtime.UnlockOSThread()
-	if slack() != defaultSlack || !such(args) { // the slack differs, too, after the program was executed anew
+	if slack() != defaultSlack || !isServer(args) { // this also ends the recursion after the re-exec
 		return
 	}
 	program, err := os.Executable()
@@ -35,7 +37,7 @@ func RaiseTimerSlack(such func(args []string) bool, args []string) {
 	_ = setSlack(defaultSlack)
 }
 
-// slack returns the timer slack of this thread in nanoseconds, and -1 where there is none.
+// slack returns the timer slack of this thread in nanoseconds, or -1 if it is unknown.
 func slack() int {
 	n, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package serve
 
-// RaiseTimerSlack has nothing to do: other systems have no timer slack.
+// RaiseTimerSlack does nothing on this system, which has no timer slack.
 func RaiseTimerSlack(func([]string) bool, []string) {}
