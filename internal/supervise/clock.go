@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// instant is a moment of the boot clock, in nanoseconds: the same for all processes of the machine, and counted also while the machine is
-// suspended.
+// instant is a reading of the boot clock, in nanoseconds. All processes share that clock, and it
+// keeps running while the system is suspended.
 type instant int64
 
 func (i instant) add(d time.Duration) instant { return i + instant(d) }
 
-// String is the moment as /proc/uptime tells it, in seconds, always 20 characters long.
+// String formats the instant in seconds, like /proc/uptime, and always with 20 characters.
 func (i instant) String() string {
 	return fmt.Sprintf("%010d.%09d", i/1e9, i%1e9)
 }

@@ -7,15 +7,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func now() instant { return read(unix.CLOCK_MONOTONIC) } // which goes on while a Mac sleeps
+func now() instant { return read(unix.CLOCK_MONOTONIC) } // keeps running during sleep
 
-// uncounted is for how long the machine has been suspended since it was booted, which the clock of the lease does not know.
-func uncounted() time.Duration { return time.Duration(now() - read(unix.CLOCK_UPTIME_RAW)) }
+// uncountedSuspend returns the total time that the system has been suspended, which the lease's
+// clock does not count.
+func uncountedSuspend() time.Duration { return time.Duration(now() - read(unix.CLOCK_UPTIME_RAW)) }
 
 func read(clock int32) instant {
 	var t unix.Timespec
 	if err := unix.ClockGettime(clock, &t); err != nil {
-		panic(fmt.Sprintf("there is no clock: %v", err)) // since macOS 10.12 there is
+		panic(fmt.Sprintf("clock_gettime: %v", err)) // available since macOS 10.12
 	}
 	return instant(t.Nano())
 }

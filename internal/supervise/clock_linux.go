@@ -10,10 +10,10 @@ import (
 func now() instant {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		panic(fmt.Sprintf("there is no clock: %v", err)) // since Linux 2.6.39 there is
+		panic(fmt.Sprintf("clock_gettime: %v", err)) // available since Linux 2.6.39
 	}
 	return instant(t.Nano())
 }
 
-// uncounted is 0: the clock of the lease counts suspensions, too.
-func uncounted() time.Duration { return 0 }
+// uncountedSuspend returns 0, because on Linux the lease's clock counts suspended time.
+func uncountedSuspend() time.Duration { return 0 }

@@ -1,35 +1,47 @@
-// Package supervise runs a command that must not outlive a lease. [Run] starts it, passes signals and the terminal on to it, and
-// returns when it and everything that it has started are gone; the caller releases the lease then, not sooner. When the lease
-// comes near its end without a renewal, the command is told (TERM) and, before the lease can be somebody else's, killed with
-// all its descendants.
+// Package supervise runs a command that must not outlive a lease.
 //
-// Three processes take part:
+// [Run] starts the command, forwards signals and the terminal to it, and returns when the command
+// and all its descendants have exited. Only then may the caller release the lease. If the lease is
+// about to expire, the processes receive SIGTERM, and then SIGKILL before another client can
+// acquire the lock.
 //
-//	wrapper ──▶ guardian ──▶ command ──▶ whatever it starts
+// # Processes
 //
-// The wrapper, which called Run, has the lease and tells the guardian how long it lasts. The guardian is this program
-// again (see [Guardian]), does nothing but wait, and is the one that kills. So:
+//	wrapper ──▶ guardian ──▶ command ──▶ descendants
 //
-//   - If the wrapper is killed, the guardian sees the end of its socket and ends the command.
-//   - If the wrapper is stopped (or hangs, or starves), no later deadline comes, and the guardian ends the command in time.
-//   - If the guardian is killed, the kernel kills the command (parent-death signal), the rest falls to the wrapper, which
-//     kills it and tells when it is gone.
-//   - If the guardian is stopped, the wrapper kills everything when the deadline is there, and the guardian last. If the wrapper is killed
-//     meanwhile, the kernel continues the guardian.
+// The wrapper is the process that called Run. It holds the lease, and sends each new deadline to
+// the guardian. The guardian is the same binary (see [Guardian]), and does nothing but enforce the
+// deadline. Each covers the failure of the other:
 //
-// Both are subreapers: whatever a descendant does to detach itself (new process groups, new sessions, parents that end),
-// it stays a descendant, is found, and is killed. That nothing is left is not concluded from a list of processes, which could
-// be incomplete, but from the kernel's word that the guardian has no child any more (ECHILD).
+//   - If the wrapper is killed, the guardian reads EOF from its socket and terminates the command.
+//   - If the wrapper is stopped or hangs, no new deadline arrives, and the guardian terminates the
+//     command at the last one.
+//   - If the guardian is killed, the kernel kills the command with the parent-death signal. The
+//     wrapper inherits the remaining descendants and kills them.
+//   - If the guardian is stopped, the wrapper kills all processes at the deadline, the guardian
+//     last. If the wrapper is killed first, the kernel continues the guardian.
 //
-// What is not guaranteed: processes that others start on behalf of the command (a container engine, a service manager, cron,
-// another machine) are no descendants. What has other rights than this program (behind sudo, say) cannot be killed by it.
-// A process in an uninterruptible system call dies when that call ends. When both wrapper and guardian are stopped, or the
-// whole machine is, the command may do something in the moment after it goes on and before it is killed. When both are killed at
-// once, the kernel kills the command, but not what has detached itself from it. Against all of these only a fencing token helps.
+// Both processes are subreapers, so a descendant cannot escape by changing its process group or
+// session, or by double-forking. A process list can be incomplete, so the proof that no descendant
+// is left is that wait4 fails with ECHILD. Deadlines use a clock that keeps running while the
+// system is suspended.
 //
-// Deadlines are counted by a clock that goes on while the machine is suspended.
+// # Limits
 //
-// That is Linux. macOS has neither subreapers nor parent-death signals: both processes remember the descendants that they have seen, so one that
-// detaches itself at once can get away, and if both are killed, the command stays. Windows needs no guardian: a job object ends the command, with
-// all that it has started, together with the wrapper. There a wrapper that is suspended does not keep the deadline.
+// Only a fencing token protects against these cases:
+//
+//   - Processes that a container engine, a service manager, cron or another host starts for the
+//     command are not descendants.
+//   - Processes with other privileges, for example under sudo, cannot be killed.
+//   - A process in an uninterruptible system call dies only when the call returns.
+//   - If the wrapper and the guardian are both stopped, or the whole system is, the command can run
+//     briefly after it resumes.
+//   - If both are killed at once, the kernel kills the command, but not its detached descendants.
+//
+// # Other systems
+//
+// macOS has neither subreapers nor parent-death signals. Both processes scan for descendants
+// instead, so one that detaches immediately can escape, and the command survives if both are
+// killed. Windows needs no guardian, because a job object kills the process tree when the wrapper
+// exits. A suspended wrapper does not enforce the deadline there.
 package supervise

@@ -16,20 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Supported tells whether Run works on this system.
+// Supported reports whether Run works on this system.
 func Supported() bool { return true }
 
-// Check tells whether Run could begin a command now. Nothing of the command is run. The code is that of a shell if there is an error.
+// Check reports whether Run could start the command, without running any of its code. If not, code
+// is the exit code that a shell would use.
 func Check(argv []string) (code int, err error) {
 	path, err := find(argv[0])
 	if err == nil {
-		err = explain(path, rehearse(path, argv))
+		err = explain(path, preflightExec(path, argv))
 	}
 	return codeOf(err), err
 }
 
-// execute starts a program, or has the shell run it if it is a script that does not name its interpreter, as shells and
-// execvp(3) do.
+// execute starts a program. Like execvp(3), it passes a script without a #! line to the shell.
 func execute(path string, argv []string, attr *os.ProcAttr) (*os.Process, error) {
 	p, err := os.StartProcess(path, argv, attr)
 	if errors.Is(err, unix.ENOEXEC) && isText(path) {
@@ -38,8 +38,8 @@ func execute(path string, argv []string, attr *os.ProcAttr) (*os.Process, error)
 	return p, err
 }
 
-// head is the beginning of the first line of a file, without its end, and whether that is a carriage return and a line feed.
-func head(path string) (line []byte, windows bool) {
+// firstLine returns the start of a file's first line, and whether that line ends with CRLF.
+func firstLine(path string) (line []byte, windows bool) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, false
@@ -50,15 +50,16 @@ func head(path string) (line []byte, windows bool) {
 	return bytes.CutSuffix(line, []byte("\r"))
 }
 
-// isText tells whether a file can be a script.
+// isText reports whether a file could be a script.
 func isText(path string) bool {
-	line, _ := head(path)
+	line, _ := firstLine(path)
 	return bytes.IndexByte(line, 0) < 0
 }
 
-// explain says why a program that is there could not be started. The system's own word for most reasons is that there is no such file.
+// explain says why an existing program could not be started. For most causes, the kernel only
+// reports ENOENT.
 func explain(path string, err error) error {
-	line, windows := head(path)
+	line, windows := firstLine(path)
 	script, isScript := strings.CutPrefix(string(line), "#!")
 	interpreter := strings.Fields(script + " ?")[0]
 	cause := err
@@ -68,16 +69,16 @@ func explain(path string, err error) error {
 	}
 	switch {
 	case isScript && windows && (errors.Is(err, fs.ErrNotExist) || err == nil && filepath.Base(interpreter) == "env"):
-		return fmt.Errorf(`%s has Windows line ends, and there is no interpreter "%s\r"; to convert it: sed -i 's/\r$//' %s%w`,
-			path, strings.TrimSpace(script), path, hidden{fs.ErrNotExist})
+		return fmt.Errorf(`%s has Windows line ends, so its interpreter is "%s\r", which does not exist; convert it with: sed -i 's/\r$//' %s%w`,
+			path, strings.TrimSpace(script), path, silentError{fs.ErrNotExist})
 	case err == nil:
 		return nil
 	case isScript && errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s needs the interpreter %s, which is not there%w", path, interpreter, hidden{fs.ErrNotExist})
+		return fmt.Errorf("%s needs the interpreter %s, which does not exist%w", path, interpreter, silentError{fs.ErrNotExist})
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s needs a dynamic loader that is not there: it was built for another system%w", path, hidden{fs.ErrNotExist})
+		return fmt.Errorf("%s needs a dynamic loader that does not exist; it was built for another system%w", path, silentError{fs.ErrNotExist})
 	case errors.Is(err, unix.ENOEXEC):
-		return fmt.Errorf("%s was built for another kind of processor or system%w", path, hidden{unix.ENOEXEC})
+		return fmt.Errorf("%s was built for another kind of processor or system%w", path, silentError{unix.ENOEXEC})
 	}
 	return fmt.Errorf("%s cannot be executed: %w", path, cause)
 }

@@ -16,18 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stubborn is a script whose processes want to stay: they ignore TERM, leave the group and the session, and lose their parents. Each
-// writes its process id to a file. Parents end after SEEN seconds: where there are no subreapers, a process has to be seen before.
+// stubborn is a script whose processes resist termination: they ignore SIGTERM, leave the process
+// group and the session, and lose their parents. Each writes its PID to a file. Parents exit only
+// after $SEEN seconds, so that systems without subreapers have time to see their children.
 const stubborn = `trap '' TERM INT HUP
 (trap '' TERM; echo $BASHPID > member; while :; do sleep 0.05; done) &
 setsid bash -c 'trap "" TERM; echo $$ > session; (setsid bash -c "trap \"\" TERM; echo \$\$ > orphan; while :; do sleep 0.05; done" & sleep $SEEN); while :; do sleep 0.05; done' &
 echo $$ > leader
 while :; do sleep 0.05; done`
 
-// aWhile is how long a lease lasts that is to end in a test. On a busy machine, the command needs some of it to begin.
-const aWhile = "6s"
+// shortTTL is the TTL of a lease that a test lets expire. It leaves the command time to start on a
+// busy machine.
+const shortTTL = "6s"
 
-// pids are those of a stubborn command.
+// pids returns the PIDs of the stubborn script's processes.
 func (w *wrapped) pids() map[string]int {
 	pids := map[string]int{}
 	for _, name := range []string{"leader", "member", "session", "orphan"} {
@@ -36,13 +38,20 @@ func (w *wrapped) pids() map[string]int {
 	return pids
 }
 
-func (w *wrapped) nothingIsLeft(pids map[string]int) {
+func (w *wrapped) assertAllDead(pids map[string]int) {
 	w.t.Helper()
 	for name, pid := range pids {
-		if isThere(pid) {
-			w.t.Errorf("%s is still there", name)
+		if isRunning(pid) {
+			w.t.Errorf("process %q is still running", name)
 			_ = unix.Kill(pid, unix.SIGKILL)
 		}
+	}
+}
+
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("waits for a lease to expire in real time")
 	}
 }
 
@@ -53,62 +62,63 @@ func touch(t *testing.T, path string) {
 	}
 }
 
-// A lease that is not renewed any more takes everything with it, the stubborn too.
-func TestDeadlineKillsAll(t *testing.T) {
+func TestDeadlineKillsAllDescendants(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	w := wrap(t, stubborn, "-ttl", aWhile, "-renewed", "renewed", "-grace", "300ms")
+	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed", "-grace", "300ms")
 	touch(t, w.file("renewed"))
 	pids := w.start().pids()
 	if err := os.Remove(w.file("renewed")); err != nil {
 		t.Fatal(err)
 	}
 	if code := w.code(); code != 123 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
-	w.nothingIsLeft(pids)
+	w.assertAllDead(pids)
 }
 
-// Who reacts to TERM is not killed, but its lease was lost all the same.
+// A command that exits on SIGTERM is not killed, but the run still counts as lost.
 func TestTermComesBeforeKill(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, toIdle+`trap 'cat <&$DOUBLEDUTCH_LOST_FD > told; cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > line; exit 0' TERM; `+idle,
 		"-ttl", "500ms", "-grace", "60s").start()
 	if code := w.code(); code != 123 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
-	// It began when there was less than the grace left.
-	if _, err := os.Stat(w.file("told")); err == nil || !strings.Contains(w.stderr.String(), "before the command could begin") {
-		t.Error("it was begun")
+	// Less than the grace period was left at the start.
+	if _, err := os.Stat(w.file("told")); err == nil || !strings.Contains(w.stderr.String(), "before the command could start") {
+		t.Error("the command was started")
 	}
 	w = wrap(t, toIdle+`trap 'cat <&$DOUBLEDUTCH_LOST_FD > told; cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > line; exit 0' TERM; echo > up; `+idle,
 		"-ttl", "62s", "-grace", "60s").start()
 	if code := w.code(); code != 123 || w.await("told") != "lost" {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	if line := w.await("line"); !regexp.MustCompile(`^lost \d{10}\.\d{9}$`).MatchString(line) {
-		t.Errorf("the deadline is told as %q", line)
+		t.Errorf("got the deadline line %q", line)
 	}
 }
 
-// On a busy machine, the guardian may be too slow to begin before the lease ends. Somebody has to say why nothing was done.
-func TestNoTimeForTheGuardian(t *testing.T) {
+// On a busy machine, the guardian may start too late. The user must learn why nothing ran.
+func TestCommandNotStartedIfLeaseIsAboutToExpire(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, "echo > up", "-ttl", "1ms").start()
-	if code := w.code(); code != 123 || !strings.Contains(w.stderr.String(), "before the command could begin") {
-		t.Errorf("ended with %d", code)
+	if code := w.code(); code != 123 || !strings.Contains(w.stderr.String(), "before the command could start") {
+		t.Errorf("unexpected exit code %d", code)
 	}
 	if _, err := os.Stat(w.file("up")); err == nil {
-		t.Error("it was begun")
+		t.Error("the command was started")
 	}
 }
 
-func TestDeadlineIsTold(t *testing.T) {
+func TestCommandCanReadTheDeadline(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, `cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > first; until [ "$(cat first)" != "$(cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD)" ]; do sleep 0.01; done
 cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > second; cut -d ' ' -f 1 /proc/uptime > uptime`, "-renewed", "renewed", "-ttl", "1h")
 	touch(t, w.file("renewed"))
 	if code := w.start().code(); code != 0 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	var first, second, uptime float64
 	for name, into := range map[string]*float64{"first": &first, "second": &second, "uptime": &uptime} {
@@ -116,22 +126,26 @@ cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > second; cut -d ' ' -f 1 /proc/uptime > upt
 			t.Fatal(err)
 		}
 	}
-	if second <= first || second <= uptime || second > uptime+3600.01 { // uptime is cut to hundredths
-		t.Errorf("the deadlines were told as %f and %f at %f", first, second, uptime)
+	// uptime is truncated to hundredths
+	if second <= first || second <= uptime || second > uptime+3600.01 {
+		t.Errorf("got the deadlines %f and %f at uptime %f", first, second, uptime)
 	}
 }
 
-func TestOtherWaysToLose(t *testing.T) {
+func TestOnLostPolicies(t *testing.T) {
 	t.Parallel()
 	const obeying = `trap 'exit 4' TERM; echo > up; read x <&$DOUBLEDUTCH_LOST_FD; [ "$x" = lost ] && echo told > told; sleep 0.5; exit 6`
 	for _, tt := range []struct {
 		onLost string
-		lost   bool // at once, not by the deadline
+		lost   bool // lost suddenly, rather than by reaching the deadline
 		want   int
 	}{{"signal", false, 123}, {"signal", true, 123}, {"warn", false, 6}, {"warn", true, 6}, {"kill", true, 123}} {
 		t.Run(fmt.Sprint(tt.onLost, tt.lost), func(t *testing.T) {
+			if !tt.lost {
+				skipIfShort(t)
+			}
 			t.Parallel()
-			w := wrap(t, obeying, "-on-lost", tt.onLost, "-lost", "lost", "-ttl", aWhile, "-renewed", "renewed")
+			w := wrap(t, obeying, "-on-lost", tt.onLost, "-lost", "lost", "-ttl", shortTTL, "-renewed", "renewed")
 			touch(t, w.file("renewed"))
 			w.start().await("up")
 			if tt.lost {
@@ -140,10 +154,10 @@ func TestOtherWaysToLose(t *testing.T) {
 				t.Fatal(err)
 			}
 			if code := w.code(); code != tt.want {
-				t.Errorf("ended with %d, want %d", code, tt.want)
+				t.Errorf("got exit code %d, want %d", code, tt.want)
 			}
 			if tt.onLost == "warn" && w.await("told") != "told" {
-				t.Error("it was not told")
+				t.Error("the command was not notified")
 			}
 		})
 	}
@@ -159,7 +173,7 @@ func (w *wrapped) hasKeyFile() bool {
 func TestWrapperKilledAtStartupLeavesNoKeyFile(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, "exec sleep 300").start()
-	for end := time.Now().Add(patience); !w.hasKeyFile(); {
+	for end := time.Now().Add(hangTimeout); !w.hasKeyFile(); {
 		if time.Now().After(end) {
 			t.Fatal("the key file was never created")
 		}
@@ -176,16 +190,15 @@ func TestKeyFileExistsOnlyWhileTheCommandRuns(t *testing.T) {
 	}
 }
 
-// The wrapper is killed: nothing stays behind.
-func TestKilledWrapper(t *testing.T) {
+func TestKilledWrapperLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, stubborn, "-grace", "200ms").start()
 	pids := w.pids()
 	_ = w.cmd.Process.Kill()
 	eventually(t, "the key file is removed", func() bool { return !w.hasKeyFile() })
-	eventually(t, "nothing is left", func() bool {
+	eventually(t, "all processes have exited", func() bool {
 		for _, pid := range pids {
-			if isThere(pid) {
+			if isRunning(pid) {
 				return false
 			}
 		}
@@ -193,31 +206,31 @@ func TestKilledWrapper(t *testing.T) {
 	})
 }
 
-// The wrapper is killed before it has read the last report of the guardian.
-func TestKilledBeforeItHearsOfTheEnd(t *testing.T) {
+func TestKeyFileRemovedBeforeWrapperReadsFinalReport(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, "echo $$ > leader; exec sleep 300").start()
 	leader := number(t, w.await("leader"))
 	guardian := w.guardian(leader)
 	_ = w.cmd.Process.Signal(unix.SIGSTOP)
 	_ = unix.Kill(leader, unix.SIGKILL)
-	eventually(t, "the guardian has ended", func() bool { return !isThere(guardian) })
+	eventually(t, "the guardian has ended", func() bool { return !isRunning(guardian) })
 	_ = w.cmd.Process.Kill()
 	if w.hasKeyFile() {
 		t.Error("the key file was not removed")
 	}
 }
 
-// The wrapper is stopped: the guardian keeps the deadline, and the wrapper hears of it when it goes on.
+// The guardian enforces the deadline, and the wrapper learns of it when it continues.
 func TestStoppedWrapper(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	w := wrap(t, stubborn, "-ttl", aWhile, "-renewed", "renewed")
+	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed")
 	touch(t, w.file("renewed"))
 	pids := w.start().pids()
 	_ = w.cmd.Process.Signal(unix.SIGSTOP)
-	eventually(t, "nothing is left", func() bool {
+	eventually(t, "all processes have exited", func() bool {
 		for _, pid := range pids {
-			if isThere(pid) {
+			if isRunning(pid) {
 				return false
 			}
 		}
@@ -225,36 +238,37 @@ func TestStoppedWrapper(t *testing.T) {
 	})
 	_ = w.cmd.Process.Signal(unix.SIGCONT)
 	if code := w.code(); code != 123 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
-// guardian is the process between the wrapper and the command.
+// guardian returns the PID of the process between the wrapper and the command.
 func (w *wrapped) guardian(leader int) int {
 	w.t.Helper()
-	p, err := look(leader)
+	p, err := readProcess(leader)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	return p.parent
 }
 
-// The guardian is killed: the wrapper sees to the rest before it returns.
+// The wrapper kills the remaining processes before it returns.
 func TestKilledGuardian(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, stubborn).start()
 	pids := w.pids()
 	_ = unix.Kill(w.guardian(pids["leader"]), unix.SIGKILL)
 	if code := w.code(); code != 125 || !strings.Contains(w.stderr.String(), "the guardian") {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	if w.hasKeyFile() {
 		t.Error("the key file was not removed")
 	}
-	w.nothingIsLeft(pids)
+	w.assertAllDead(pids)
 }
 
-// A shell that has children and is replaced by the wrapper (exec) leaves it children that are not the command's.
+// If a shell with children execs the wrapper, the wrapper inherits children that are not the
+// command's.
 func TestInheritedChildrenAreSpared(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, "")
@@ -264,32 +278,33 @@ func TestInheritedChildrenAreSpared(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.cmd.Path, w.cmd.Args = "/bin/bash", []string{"bash", "-c", strings.ReplaceAll(inner, "/proc/self/exe.link", self)}
-	w.cmd.WaitDelay = time.Millisecond // what is spared has the output
+	w.cmd.WaitDelay = time.Millisecond // the spared child keeps the output open
 	w.start()
 	inherited := number(t, w.await("inherited"))
 	defer func() { _ = unix.Kill(inherited, unix.SIGKILL) }()
 	_ = unix.Kill(w.guardian(number(t, w.await("leader"))), unix.SIGKILL)
-	if code := w.code(); code != 125 || !isThere(inherited) {
-		t.Errorf("ended with %d; the inherited child is there: %v", code, isThere(inherited))
+	if code := w.code(); code != 125 || !isRunning(inherited) {
+		t.Errorf("got exit code %d; inherited child running: %v", code, isRunning(inherited))
 	}
 }
 
-// Once the command has ended, signals are for what it has left behind, wherever that is.
-func TestSignalsEndWhatIsLeft(t *testing.T) {
+// After the command has exited, signals go to its leftover processes, even in other sessions.
+func TestSignalsReachLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, `setsid bash -c 'echo $$ > away; exec sleep 300' & until [ -s away ]; do sleep 0.01; done; sleep $SEEN; echo $$ > leader; exit 5`).start()
 	away, leader := number(t, w.await("away")), number(t, w.await("leader"))
-	eventually(t, "the command has ended", func() bool { _, err := look(leader); return err != nil })
+	eventually(t, "the command has ended", func() bool { _, err := readProcess(leader); return err != nil })
 	_ = w.cmd.Process.Signal(unix.SIGTERM)
-	if code := w.code(); code != 5 || isThere(away) {
-		t.Errorf("ended with %d", code)
+	if code := w.code(); code != 5 || isRunning(away) {
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
-// The guardian is stopped, and the lease ends: the wrapper kills it, and everything else.
+// At the deadline, the wrapper kills the command's processes and the guardian.
 func TestStoppedGuardian(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	w := wrap(t, stubborn, "-ttl", aWhile, "-renewed", "renewed", "-reserve", "1s")
+	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed", "-reserve", "1s")
 	touch(t, w.file("renewed"))
 	pids := w.start().pids()
 	_ = unix.Kill(w.guardian(pids["leader"]), unix.SIGSTOP)
@@ -297,36 +312,37 @@ func TestStoppedGuardian(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := w.code(); code != 123 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
-	w.nothingIsLeft(pids)
+	w.assertAllDead(pids)
 }
 
-// The wrapper is killed while it ends the command in the place of a guardian that is stopped: the rest is the guardian's when it goes on.
-func TestKilledInTheGuardiansPlace(t *testing.T) {
+// The wrapper is killed while it is doing a stopped guardian's work. The guardian finishes the job
+// when it continues.
+func TestWrapperKilledDuringTakeOver(t *testing.T) {
 	t.Parallel()
-	if glance > 0 {
-		t.Skip("SKIP: on systems without subreapers a guardian that is stopped too soon has not seen what the command has started")
+	if scanInterval > 0 {
+		t.Skip("without subreapers, a guardian that is stopped early has not seen the descendants")
 	}
 	w := wrap(t, stubborn, "-lost", "lost", "-reserve", "1s")
 	pids := w.start().pids()
 	guardian := w.guardian(pids["leader"])
 	_ = unix.Kill(guardian, unix.SIGSTOP)
 	touch(t, w.file("lost"))
-	for end := time.Now().Add(patience); isThere(pids["leader"]) && time.Now().Before(end); {
+	for end := time.Now().Add(hangTimeout); isRunning(pids["leader"]) && time.Now().Before(end); {
 		time.Sleep(100 * time.Microsecond)
 	}
 	_ = w.cmd.Process.Kill()
 	_ = unix.Kill(guardian, unix.SIGCONT)
-	defer w.nothingIsLeft(pids) // a failure is not to leave it, either
-	eventually(t, "nothing is left", func() bool { return !slices.ContainsFunc(slices.Collect(maps.Values(pids)), isThere) })
+	defer w.assertAllDead(pids) // cleans up even after a failure
+	eventually(t, "all processes have exited", func() bool { return !slices.ContainsFunc(slices.Collect(maps.Values(pids)), isRunning) })
 }
 
-// The wrapper is killed while the guardian is stopped. An outer guardian takes it in, like the first process of a container.
-func TestKilledBesideAStoppedGuardian(t *testing.T) {
+// An outer guardian adopts the stopped guardian, as the init process of a container would.
+func TestWrapperKilledWhileGuardianIsStopped(t *testing.T) {
 	t.Parallel()
-	if glance > 0 {
-		t.Skip("SKIP: on systems without subreapers, no outer guardian takes in the inner one")
+	if scanInterval > 0 {
+		t.Skip("without subreapers, the outer guardian cannot adopt the inner one")
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -337,31 +353,32 @@ func TestKilledBesideAStoppedGuardian(t *testing.T) {
 	_ = unix.Kill(guardian, unix.SIGSTOP)
 	_ = unix.Kill(w.guardian(guardian), unix.SIGKILL)
 	if code := w.code(); code != 9 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
-// A guardian that was stopped for a while finds the later deadlines before it looks at the time. The lease is long, so that a machine that is
-// slow meanwhile does not end it.
-func TestGuardianThatSleptKillsNobody(t *testing.T) {
+// A guardian that was stopped must read the newer deadlines before it checks the clock. The TTL is
+// long, so that a slow machine does not let the lease expire.
+func TestResumedGuardianHonoursRenewals(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, `echo $$ > leader; until [ -e enough ]; do sleep 0.02; done; exit 9`, "-ttl", "6s", "-renewed", "renewed", "-grace", "10ms")
 	touch(t, w.file("renewed"))
 	guardian := w.start().guardian(number(t, w.await("leader")))
 	_ = unix.Kill(guardian, unix.SIGSTOP)
-	time.Sleep(6200 * time.Millisecond) // so long that its old deadline has passed for certain
+	time.Sleep(6200 * time.Millisecond) // until its last known deadline has certainly passed
 	_ = unix.Kill(guardian, unix.SIGCONT)
 	touch(t, w.file("enough"))
 	if code := w.code(); code != 9 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
-// Processes that are started faster than they can be listed.
-func TestFlightIsOfNoUse(t *testing.T) {
+// The processes fork and exit faster than they can be listed.
+func TestRapidForkingCannotEscape(t *testing.T) {
 	t.Parallel()
-	if glance > 0 {
-		t.Skip("SKIP: on systems without subreapers a process can get away like this")
+	if scanInterval > 0 {
+		t.Skip("without subreapers, a process can escape this way")
 	}
 	w := wrap(t, `trap '' TERM; hop() { echo $BASHPID > here; sleep 0.01; ( hop & ) ; exit; }; ( hop & ); echo > up; sleep 300`,
 		"-lost", "lost")
@@ -369,7 +386,7 @@ func TestFlightIsOfNoUse(t *testing.T) {
 	w.await("here")
 	touch(t, w.file("lost"))
 	if code := w.code(); code != 123 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	gone := w.whenGone()
 	info, err := os.Stat(w.file("here"))
@@ -378,6 +395,6 @@ func TestFlightIsOfNoUse(t *testing.T) {
 	}
 	last := now() - instant(time.Since(info.ModTime()))
 	if last > gone {
-		t.Errorf("it lived %v after its end", time.Duration(last-gone))
+		t.Errorf("a process was alive %v after Run returned", time.Duration(last-gone))
 	}
 }

@@ -52,7 +52,7 @@ func createFiles(files []File, dirs []string, p *printer) *fileSet {
 		s.remove()
 		errs = append(errs, err)
 	}
-	p.say("cannot create the lock key file, so the command runs without it: " + errors.Join(errs...).Error())
+	p.println("cannot create the lock key file, so the command runs without it: " + errors.Join(errs...).Error())
 	return &fileSet{}
 }
 

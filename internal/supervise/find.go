@@ -9,7 +9,7 @@ import (
 	"os/exec"
 )
 
-// Codes with which a shell tells that a command could not be run.
+// The exit codes of a shell for a command that cannot be run.
 const (
 	notExecutable = 126
 	notFound      = 127
@@ -20,24 +20,24 @@ func find(command string) (string, error) {
 	path, err := exec.LookPath(command)
 	switch {
 	case errors.Is(err, exec.ErrDot):
-		return path, nil // PATH says so, and so did whoever set it
+		return path, nil // the user has put the current directory in PATH
 	case errors.Is(err, exec.ErrNotFound):
-		return "", fmt.Errorf("there is no command %q%w", command, hidden{exec.ErrNotFound})
+		return "", fmt.Errorf("command %q not found%w", command, silentError{exec.ErrNotFound})
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("there is no file %q%w", command, hidden{fs.ErrNotExist})
+		return "", fmt.Errorf("there is no file %q%w", command, silentError{fs.ErrNotExist})
 	case err != nil:
 		return "", fmt.Errorf("%s cannot be executed: %w", command, errors.Unwrap(err))
 	}
 	return path, nil
 }
 
-// hidden is an error that is there for errors.Is alone.
-type hidden struct{ error }
+// silentError makes an error visible to errors.Is without adding to the message.
+type silentError struct{ error }
 
-func (hidden) Error() string   { return "" }
-func (h hidden) Unwrap() error { return h.error }
+func (silentError) Error() string   { return "" }
+func (h silentError) Unwrap() error { return h.error }
 
-// codeOf is the code for an error of finding or executing a command.
+// codeOf returns the shell's exit code for an error from finding or executing a command.
 func codeOf(err error) int {
 	switch {
 	case err == nil:

@@ -12,22 +12,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Service managers and CI servers send TERM to every process of a job, and the wrapper would pass its own on: the command would get two, and
-// some programs take the second for an order to stop at once. A signal that the guardian has got as well went to all of them, and is not
-// passed on.
+// Service managers and CI systems send SIGTERM to every process of a job. If the wrapper's copy
+// were forwarded, the command would receive two, and some programs treat the second as a request to
+// exit immediately. So a signal that the guardian has also received counts as a broadcast, and is
+// not forwarded.
 
 const (
-	// signalledAll is how long after the wrapper the guardian may get a signal that was sent to all.
-	signalledAll = 100 * time.Millisecond
-	// sameSignal is how long before.
-	sameSignal = time.Second
+	// broadcastWait is how much later than the wrapper the guardian may receive a broadcast.
+	broadcastWait = 100 * time.Millisecond
+	// broadcastLookback is how much earlier it may receive one.
+	broadcastLookback = time.Second
 )
 
-// direct knows when this process got each signal last.
-type direct [65]atomic.Int64
+// signalTimes records when this process last received each signal.
+type signalTimes [65]atomic.Int64
 
-// note catches the signals.
-func (d *direct) note(signals []os.Signal) {
+// record catches the signals and records their arrival.
+func (d *signalTimes) record(signals []os.Signal) {
 	got := make(chan os.Signal, 16)
 	signal.Notify(got, signals...)
 	go func() {
@@ -39,46 +40,46 @@ func (d *direct) note(signals []os.Signal) {
 	}()
 }
 
-// held is a signal that is passed on at a moment, unless it went to all.
-type held struct {
+// pendingSignal is a signal to forward at a given time, unless it turns out to be a broadcast.
+type pendingSignal struct {
 	signal unix.Signal
 	at     instant
 }
 
-// hold passes a signal on to the command. One that asks it to end waits until it is known whether the command has it already.
-func (g *guard) hold(s unix.Signal) {
+// queueSignal forwards a signal to the command. Termination signals are delayed by broadcastWait.
+func (g *guard) queueSignal(s unix.Signal) {
 	switch s {
 	case unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT:
-		g.held = append(g.held, held{s, now().add(signalledAll)})
+		g.pending = append(g.pending, pendingSignal{s, now().add(broadcastWait)})
 	case unix.SIGTSTP:
-		g.strays = strays{}
+		g.scan = stoppedProcs{}
 		g.forward(s)
 	default:
 		g.forward(s)
 	}
 }
 
-// passOn passes on what is due at t.
-func (g *guard) passOn(t instant) {
-	for len(g.held) > 0 && t >= g.held[0].at {
-		h := g.held[0]
-		g.held = g.held[1:]
-		if sent := instant(g.direct[h.signal].Load()); sent == 0 || sent < h.at.add(-signalledAll-sameSignal) {
+// forwardDue forwards the pending signals that are due at t.
+func (g *guard) forwardDue(t instant) {
+	for len(g.pending) > 0 && t >= g.pending[0].at {
+		h := g.pending[0]
+		g.pending = g.pending[1:]
+		if sent := instant(g.received[h.signal].Load()); sent == 0 || sent < h.at.add(-broadcastWait-broadcastLookback) {
 			g.forward(h.signal)
 			if g.ended {
-				g.forward(unix.SIGCONT) // what is left may have been stopped, because it has wanted the terminal
+				g.forward(unix.SIGCONT) // leftover processes may have been stopped by SIGTTIN
 			}
 		}
 	}
 }
 
-// wakeAt is when there is something to do; 0 is never.
+// wakeAt returns when the loop next has work to do, or 0 for never.
 func (g *guard) wakeAt() instant {
 	at := g.next()
-	if len(g.held) > 0 && (at == 0 || g.held[0].at < at) {
-		at = g.held[0].at
+	if len(g.pending) > 0 && (at == 0 || g.pending[0].at < at) {
+		at = g.pending[0].at
 	}
-	if s := g.strays.at; s != 0 && (at == 0 || s < at) {
+	if s := g.scan.at; s != 0 && (at == 0 || s < at) {
 		at = s
 	}
 	return at

@@ -9,25 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// abandoned is for the end of the wrapper: nobody renews any more, and nobody would notice if the command went on.
-func (g *guard) abandoned() {
-	if g.stage == dying {
+// onWrapperExit terminates the command, because the lease is no longer being renewed.
+func (g *guard) onWrapperExit() {
+	if g.stage == killing {
 		return
 	}
-	g.print.say("the wrapper is gone: ending the command, which is killed in " + soon(g.order.Grace))
-	g.notice.tellLost(g.killAt)
-	g.dieAt = now().add(g.order.Grace)
-	g.end()
+	g.print.println("the run process has exited: sending SIGTERM to the command, and SIGKILL in " + roundDuration(g.config.Grace))
+	g.lease.setLost(g.killAt)
+	g.forceKillAt = now().add(g.config.Grace)
+	g.terminate()
 }
 
-// forward passes a signal on to the command's group; once the command itself has ended, to everything that it has left behind. A shell
-// without job control has what it starts in the background ignore INT and QUIT: such a process gets TERM instead.
+// forward sends a signal to the command's process group or, after the command has exited, to all
+// leftover processes. A shell without job control starts background processes with SIGINT and
+// SIGQUIT ignored, so those receive SIGTERM instead.
 func (g *guard) forward(sig unix.Signal) {
 	if !g.ended {
 		g.signalGroup(sig)
 		return
 	}
-	left, _ := g.family.list()
+	left, _ := g.tree.list()
 	g.out.Interrupted = g.out.Interrupted || sig == unix.SIGINT
 	for _, p := range left {
 		if (sig == unix.SIGINT || sig == unix.SIGQUIT) && p.ignored&(1<<(sig-1)) != 0 {
@@ -38,9 +39,9 @@ func (g *guard) forward(sig unix.Signal) {
 	}
 }
 
-// left lists what is there of the command and its descendants.
+// left returns the PIDs of the command and its descendants that still exist.
 func (g *guard) left() ([]int, error) {
-	all, err := g.family.list()
+	all, err := g.tree.list()
 	pids := make([]int, 0, len(all))
 	for _, p := range all {
 		pids = append(pids, p.pid)
@@ -48,11 +49,11 @@ func (g *guard) left() ([]int, error) {
 	return pids, err
 }
 
-// askToEnd sends TERM to everything. What is stopped is continued, or it could not end.
-func (g *guard) askToEnd() {
+// sendTerm sends SIGTERM to all processes. It also continues stopped ones, so that they can exit.
+func (g *guard) sendTerm() {
 	g.signalGroup(unix.SIGTERM)
 	g.signalGroup(unix.SIGCONT)
-	left, _ := g.family.list()
+	left, _ := g.tree.list()
 	for _, p := range left {
 		if p.group != g.leader {
 			_ = signalProcess(p, unix.SIGTERM)
@@ -62,18 +63,18 @@ func (g *guard) askToEnd() {
 
 func (g *guard) kill() {
 	g.signalGroup(unix.SIGKILL)
-	_, protected := g.family.kill()
+	_, protected := g.tree.kill()
 	for _, p := range protected {
 		if !g.protected[p.pid] {
 			g.protected[p.pid] = true
-			g.print.say(fmt.Sprintf("there is no right to kill process %d", p.pid))
+			g.print.println(fmt.Sprintf("no permission to kill process %d", p.pid))
 		}
 	}
 }
 
-// group lists those descendants that are in the command's process group.
+// group returns the descendants that are in the command's process group.
 func (g *guard) group() []process {
-	all, _ := g.family.list()
+	all, _ := g.tree.list()
 	members := all[:0]
 	for _, p := range all {
 		if p.group == g.leader {
@@ -83,12 +84,12 @@ func (g *guard) group() []process {
 	return members
 }
 
-// signalGroup signals the command's process group. Once the command itself was reaped, its group's id could be somebody else's,
-// and its members are signalled one by one.
+// signalGroup signals the command's process group. After the command has been reaped, the group ID
+// could be reused, so the members are signalled individually.
 func (g *guard) signalGroup(sig unix.Signal) {
 	if !g.ended {
 		if err := unix.Kill(-g.leader, sig); err != nil && !errors.Is(err, unix.ESRCH) {
-			g.print.say(fmt.Sprintf("cannot signal the command: %v", err))
+			g.print.println(fmt.Sprintf("cannot signal the command: %v", err))
 		}
 		return
 	}

@@ -17,12 +17,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guardianName is the name under which a guardian is started, for those who list processes, and for itself.
-// Whoever looks for this program by name finds the wrapper alone.
+// guardianName is the guardian's argv[0] and process name. It differs from the binary's name, so
+// that "pkill doubledutch" hits only the wrapper.
 const guardianName = "dd-guardian"
 
-// Guardian tells whether this process was started as a guardian, and then does the work of one; code is what the process is to
-// end with. A program that uses Run calls it first of all, before anything else is done.
+// Guardian runs the guardian if this process was started as one, and returns its exit code. A
+// program that uses Run must call Guardian first thing in main.
 func Guardian() (code int, is bool) {
 	if len(os.Args) < 3 || os.Args[0] != guardianName {
 		return 0, false
@@ -32,7 +32,7 @@ func Guardian() (code int, is bool) {
 		return notExecutable, true
 	}
 	unix.CloseOnExec(fd)
-	out, err := guardOver(wire(fd), os.Args[2:])
+	out, err := runGuardian(controlSocket(fd), os.Args[2:])
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "doubledutch: %v\n", err)
 		return notExecutable, true
@@ -40,52 +40,56 @@ func Guardian() (code int, is bool) {
 	return out.Code, true
 }
 
-// guard is the guardian at work. It is one loop on one thread, which waits for its descriptors.
+// guard is the state of the guardian, a single-threaded event loop. Each iteration reads the clock,
+// handles the wrapper's instructions, reaps children, performs due actions and sleeps, in that
+// order.
 type guard struct {
-	wire   wire
-	order  start
+	socket controlSocket
+	config startConfig
 	term   *terminal
-	notice *notice
+	lease  *leaseStatus
 	print  *printer
 
-	bell   *bell
-	family family
+	waker *waker
+	tree  processTree
 
-	leader   int // the command: its process id, and that of its group
-	ended    bool
-	status   unix.WaitStatus // once it has ended
-	gone     bool            // nothing is left
-	orphaned bool            // the wrapper is gone
-	stage    stage
-	killAt   instant // the deadline of the lease, less the reserve
-	dieAt    instant // when dying begins on other grounds; 0: never
-	sayAt    instant // when a person is told what is waited for; 0: never
-	lost     bool
-	out      Outcome
-	resumed  int // how many times the wrapper has said Resume
+	leader      int // PID and process group of the command
+	ended       bool
+	status      unix.WaitStatus // valid once ended is set
+	gone        bool            // no process is left
+	orphaned    bool            // the wrapper has exited
+	stage       stage
+	killAt      instant // the end of the lease minus the reserve
+	forceKillAt instant // when to start killing for another reason; 0 for never
+	warnAt      instant // when to report leftover processes; 0 for never
+	lost        bool
+	out         Outcome
+	resumed     int // number of Resume instructions received
 
-	protected map[int]bool // processes that cannot be killed, and of which that was said
+	protected map[int]bool // unkillable processes that have been reported
 
-	direct direct // signals that this process got itself
-	held   []held // signals to be passed on
-	strays strays
+	received signalTimes     // signals that this process has received itself
+	pending  []pendingSignal // signals to forward
+	scan     stoppedProcs
 }
 
-// guardOver runs the command, and returns when nothing of it is left.
-func guardOver(w wire, argv []string) (*Outcome, error) {
-	_ = os.WriteFile("/proc/self/comm", []byte("dd-guardian"), 0) // on Linux, for those who list processes; it would be "exe"
-	// The parent-death signal is for the end of the thread that started the command: it must not end before the process.
+// runGuardian runs the command, and returns when none of its processes is left.
+func runGuardian(w controlSocket, argv []string) (*Outcome, error) {
+	// otherwise ps shows "exe" on Linux
+	_ = os.WriteFile("/proc/self/comm", []byte("dd-guardian"), 0)
+	// The parent-death signal fires when the thread that started the command exits, so that thread
+	// must live as long as the process.
 	runtime.LockOSThread()
-	if err := adopt(); err != nil {
+	if err := becomeSubreaper(); err != nil {
 		return nil, err
 	}
-	g := &guard{wire: w, term: openTerminal(), protected: map[int]bool{}, print: newPrinter(func(line string) { fmt.Fprintln(os.Stderr, "doubledutch: "+line) })}
+	g := &guard{socket: w, term: openTerminal(), protected: map[int]bool{}, print: newPrinter(func(line string) { fmt.Fprintln(os.Stderr, "doubledutch: "+line) })}
 	defer g.print.close()
-	var first order
+	var first instruction
 	if err := w.receive(&first, 0); err != nil || first.Start == nil {
-		return nil, errors.New("the wrapper was gone before it said what to do")
+		return nil, errors.New("the run process exited before it had configured the guardian")
 	}
-	g.order, g.killAt = *first.Start, first.Start.KillAt
+	g.config, g.killAt = *first.Start, first.Start.KillAt
 	out, err := g.run(argv)
 	if err != nil {
 		return nil, err
@@ -94,151 +98,152 @@ func guardOver(w wire, argv []string) (*Outcome, error) {
 	return out, nil
 }
 
-// run starts the command and stays with it to the end.
+// run starts the command and supervises it until it is gone.
 func (g *guard) run(argv []string) (*Outcome, error) {
 	if err := g.prepare(); err != nil {
 		return nil, err
 	}
-	if g.order.OnLost == Kill && now() >= g.killAt.add(-g.order.Grace) {
-		g.print.say(tooLate)
+	if g.config.OnLost == Kill && now() >= g.killAt.add(-g.config.Grace) {
+		g.print.println(tooLate)
 		g.print.flush() // the wrapper may kill this process at any moment
 		return &Outcome{Lost: true}, nil
 	}
 	// The files are removed before the final report, because the wrapper may never read it.
-	files := createFiles(g.order.Files, candidateDirs(g.order.DirName), g.print)
+	files := createFiles(g.config.Files, candidateDirs(g.config.DirName), g.print)
 	defer files.remove()
 	if err := g.start(argv, files.env); err != nil {
-		g.print.say(err.Error())
+		g.print.println(err.Error())
 		return &Outcome{Code: codeOf(err)}, nil
 	}
-	_ = g.wire.send(&report{Started: g.leader})
+	_ = g.socket.send(&report{Started: g.leader})
 	for {
 		t := now()
-		g.listen()
-		g.look()
+		g.readInstructions()
+		g.reap()
 		if g.gone {
 			break
 		}
 		g.act(t)
-		g.passOn(t)
-		g.resumeStrays(t)
+		g.forwardDue(t)
+		g.resumeStopped(t)
 		g.await()
 	}
-	g.out.Code, g.out.Begun, g.out.Lost = shellCode(g.status), true, g.lost && g.order.OnLost != Warn
+	g.out.Code, g.out.Started, g.out.Lost = shellCode(g.status), true, g.lost && g.config.OnLost != Warn
 	g.out.Collected = files.collected()
 	return &g.out, nil
 }
 
-// prepare makes what the loop waits for, and what the command is given.
+// prepare sets up the loop's event sources and the command's descriptors.
 func (g *guard) prepare() (err error) {
-	caught := heeded(append(forwarded, unix.SIGTSTP, unix.SIGTTIN, unix.SIGTTOU, unix.SIGPIPE))
-	g.direct.note(caught) // they are for the wrapper; here they must not end the process
-	if g.bell, err = newBell(); err != nil {
+	caught := notIgnored(append(forwarded, unix.SIGTSTP, unix.SIGTTIN, unix.SIGTTOU, unix.SIGPIPE))
+	g.received.record(caught) // catching them also keeps them from ending this process
+	if g.waker, err = newWaker(); err != nil {
 		return err
 	}
 	ends := make(chan os.Signal, 1)
 	signal.Notify(ends, unix.SIGCHLD)
 	go func() {
 		for range ends {
-			g.bell.ring()
+			g.waker.wake()
 		}
 	}()
-	g.notice, err = newNotice(g.killAt)
+	g.lease, err = newLeaseStatus(g.killAt)
 	return err
 }
 
-// start starts the command, in a process group of its own.
+// start starts the command in its own process group, with env added to its environment.
 func (g *guard) start(argv, env []string) error {
 	path, err := find(argv[0])
 	if err != nil {
 		return err
 	}
-	if err := g.notice.bequeath(); err != nil {
+	if err := g.lease.makeInheritable(); err != nil {
 		return err
 	}
 	p, err := execute(path, argv, &os.ProcAttr{
-		Env:   slices.Concat(os.Environ(), env, g.notice.variables()),
+		Env:   slices.Concat(os.Environ(), env, g.lease.variables()),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
-		Sys:   bound(),
+		Sys:   commandAttr(),
 	})
-	g.notice.bequeathed()
+	g.lease.closeReaders()
 	if err != nil {
 		return explain(path, err)
 	}
 	g.leader = p.Pid
-	g.family.add(p.Pid)
-	if g.order.Foreground {
-		g.term.give(g.order.Group, g.leader)
+	g.tree.add(p.Pid)
+	if g.config.Foreground {
+		g.term.setForeground(g.config.Group, g.leader)
 	}
-	return p.Release() // this process waits for all its children together
+	return p.Release() // reap waits for all children
 }
 
-// await waits for something to do.
+// await sleeps until there may be work to do.
 func (g *guard) await() {
-	patience := -time.Millisecond
+	timeout := -time.Millisecond
 	switch {
-	case g.stage == dying:
-		patience = 5 * time.Millisecond // what was started meanwhile has to be found
+	case g.stage == killing:
+		timeout = 5 * time.Millisecond // scan again for processes that were just forked
 	case g.ended:
-		patience = 500 * time.Millisecond
+		timeout = 500 * time.Millisecond
 	}
-	orders := g.wire
+	socket := g.socket
 	if g.orphaned {
-		orders = -1
+		socket = -1
 	}
-	if err := g.bell.await(g.wakeAt(), patience, orders); err != nil {
-		g.die() // without a clock, nothing is safe
+	if err := g.waker.await(g.wakeAt(), timeout, socket); err != nil {
+		g.startKilling() // the deadline cannot be enforced without a timer
 	}
-	if glance > 0 {
-		_, _ = g.family.list()
+	if scanInterval > 0 {
+		_, _ = g.tree.list()
 	}
 }
 
-// listen obeys all orders that are there. What is judged afterwards is judged by a time that was read before: wherever this process was
-// paused, a deadline that was moved meanwhile is known, or the pause is not counted yet.
-func (g *guard) listen() {
+// readInstructions handles all pending instructions. The caller compares deadlines with a time that
+// it read before this call. So wherever this process is paused, it either sees the renewals from
+// during the pause, or does not count the pause yet.
+func (g *guard) readInstructions() {
 	for !g.orphaned {
-		var o order
-		err := g.wire.receive(&o, unix.MSG_DONTWAIT)
+		var o instruction
+		err := g.socket.receive(&o, unix.MSG_DONTWAIT)
 		switch {
 		case errors.Is(err, unix.EAGAIN):
 			return
 		case errors.Is(err, io.EOF):
 			g.orphaned = true
-			g.abandoned()
+			g.onWrapperExit()
 		case err == nil:
-			g.obey(&o)
+			g.handle(&o)
 		}
 	}
 }
 
-func (g *guard) obey(o *order) {
+func (g *guard) handle(o *instruction) {
 	switch {
 	case o.KillAt != 0 && !g.lost:
 		g.killAt = o.KillAt
-		g.notice.moved(o.KillAt)
+		g.lease.setDeadline(o.KillAt)
 	case o.Lost:
-		g.loseNow()
+		g.onLeaseLost()
 	case o.Signal != 0:
-		g.hold(unix.Signal(o.Signal))
+		g.queueSignal(unix.Signal(o.Signal))
 	case o.Resume:
 		g.resumed++
 		if o.Terminal && !g.ended {
-			g.term.give(g.order.Group, g.leader)
+			g.term.setForeground(g.config.Group, g.leader)
 		}
-		g.goOn()
+		g.resume()
 	}
 }
 
-// look takes note of children that have changed their state, and of the end.
-func (g *guard) look() {
+// reap handles children that have changed state, and detects when none is left.
+func (g *guard) reap() {
 	for {
 		var status unix.WaitStatus
 		pid, err := unix.Wait4(-1, &status, unix.WNOHANG|unix.WUNTRACED|waitFlags, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.ECHILD):
-			g.gone = g.family.isGone() || g.mayLeave()
+			g.gone = g.tree.isEmpty() || g.mayLeave()
 			return
 		case pid <= 0:
 			g.gone = g.ended && g.mayLeave()
@@ -248,7 +253,8 @@ func (g *guard) look() {
 			g.stopped(status.StopSignal())
 		default:
 			g.ended, g.status = true, status
-			had := g.term.give(g.leader, g.order.Group) // keys are for the wrapper now, which passes them on to what is left
+			// the wrapper now forwards Ctrl-C to leftover processes
+			had := g.term.setForeground(g.leader, g.config.Group)
 			g.out.Interrupted = status.Signaled() && status.Signal() == unix.SIGINT
 			g.out.Alone = had && g.out.Interrupted
 			g.leftover()
@@ -256,32 +262,32 @@ func (g *guard) look() {
 	}
 }
 
-// mayLeave tells whether all that is left of a command that has ended may stay.
+// mayLeave reports whether all leftover processes are allowed to keep running.
 func (g *guard) mayLeave() bool {
-	return g.order.Leftover == Leave && g.stage != dying && len(g.group()) == 0
+	return g.config.Leftover == Leave && g.stage != killing && len(g.group()) == 0
 }
 
-// stopped decides what to do when the command was stopped.
+// stopped handles a stop of the command.
 func (g *guard) stopped(by syscall.Signal) {
-	g.strays = strays{}
-	if g.order.Group == 0 || g.stage != running {
-		return // nobody could continue it but who has stopped it
+	g.scan = stoppedProcs{}
+	if g.config.Group == 0 || g.stage != running {
+		return // no job control: whoever stopped it has to continue it
 	}
 	had := g.term.foreground() == g.leader
 	if by == unix.SIGTTIN || by == unix.SIGTTOU {
-		// It wants the terminal. It has it by now, or can have it, if ours is in the foreground.
-		if had || g.term.give(g.order.Group, g.leader) {
-			g.goOn()
+		// The command needs the terminal, and can have it if our job is in the foreground.
+		if had || g.term.setForeground(g.config.Group, g.leader) {
+			g.resume()
 			return
 		}
 	} else if by == unix.SIGSTOP && !had {
 		return
 	}
-	g.term.give(g.leader, g.order.Group)
-	_ = g.wire.send(&report{Stopped: int(by), Resumed: g.resumed})
+	g.term.setForeground(g.leader, g.config.Group)
+	_ = g.socket.send(&report{Stopped: int(by), Resumed: g.resumed})
 }
 
-// shellCode is how a shell tells the end of a process.
+// shellCode converts a wait status to an exit code, as a shell does.
 func shellCode(status unix.WaitStatus) int {
 	if status.Signaled() {
 		return 128 + int(status.Signal())

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// job is a job object: the command and everything that it starts. Nothing leaves it, and the kernel ends all of it when the last handle is
-// closed. This process has the only one, so the command ends with it, however that comes about.
+// job is a job object that contains the command and all its descendants. The kernel kills them when
+// the last handle is closed. This process holds the only handle, so they cannot outlive it.
 type job struct{ handle windows.Handle }
 
 func newJob() (*job, error) {
@@ -39,7 +39,7 @@ func (j *job) endsWithHandle(yes bool) error {
 	return nil
 }
 
-// start starts a program as the first one of the job. It does nothing before it is in there.
+// start starts a program suspended, and resumes it once it is in the job.
 func (j *job) start(path string, argv, env []string) (*os.Process, error) {
 	p, err := os.StartProcess(path, argv, &os.ProcAttr{
 		Env:   env,
@@ -69,7 +69,7 @@ func (j *job) take(pid int) error {
 	return nil
 }
 
-// resume lets a process go on that was created suspended, and has one thread.
+// resume resumes the only thread of a process that was created suspended.
 func resume(pid int) error {
 	list, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPTHREAD, 0)
 	if err != nil {
@@ -92,7 +92,7 @@ func resume(pid int) error {
 	return fmt.Errorf("finding the thread of process %d: %w", pid, err)
 }
 
-// processes lists the ids of what runs in the job, or the first of many.
+// processes returns the PIDs in the job, up to 256.
 func (j *job) processes() ([]int, error) {
 	var list struct {
 		assigned, listed uint32

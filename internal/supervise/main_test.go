@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// modeVariable makes this test binary behave as something else.
+// modeVariable turns the test binary into a helper process.
 const modeVariable = "SUPERVISE_TEST_MODE"
 
 func TestMain(m *testing.M) {
@@ -35,14 +35,14 @@ func TestMain(m *testing.M) {
 		<-interrupted
 		fmt.Println("<interrupted>")
 		os.Exit(0)
-	case "hear":
-		os.Exit(hear(os.Args[1]))
+	case "log-signals":
+		os.Exit(logSignals(os.Args[1]))
 	case "":
 		os.Exit(m.Run())
 	}
 }
 
-// wrapMain runs the rest of its arguments under a lease that is renewed as long as a file is there.
+// wrapMain runs a command under a lease that is renewed for as long as a file exists.
 func wrapMain(args []string) int {
 	flags := flag.NewFlagSet("wrap", flag.ExitOnError)
 	ttl := flags.Duration("ttl", time.Hour, "")
@@ -76,7 +76,7 @@ func wrapMain(args []string) int {
 	out, err := Run(&Options{
 		Argv: flags.Args(), Env: env, Lease: lease, Grace: *grace, Reserve: *reserve, Poll: 10 * time.Millisecond,
 		OnLost: OnLost(*onLost), Leftover: Leftover(*leftover), Files: []File{{Variable: "KEY_FILE", Name: "key", Content: "secret"}},
-		Say: func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
+		Print: func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
 	}, signals)
 	fmt.Fprintf(os.Stderr, "gone by %v\n", now())
 	switch {
@@ -86,24 +86,26 @@ func wrapMain(args []string) int {
 	case out.Lost:
 		return 123
 	}
-	signals.Follow()
+	signals.ReraiseInterrupt()
 	return out.Code
 }
 
-// idle is the end of a script for bash that waits for a signal. It starts no processes: bash, when it is signalled while it forks, now and then
-// waits for ever for that child.
+// idle ends a Bash script that waits for a signal. It starts no processes, because Bash can hang if
+// it is signalled during a fork.
 const idle = `while :; do read -rt 0.02 -u $idle; done`
 
-// toIdle is the beginning of such a script. A signal that comes during a process substitution leaves bash looking for its end.
+// toIdle starts such a script. It must precede the traps, because a signal during a process
+// substitution also confuses Bash.
 const toIdle = `exec {idle}<> <(:); `
 
-// hear writes the signals that it gets into a file, until one is USR2. Bash could not do that, see idle.
-func hear(file string) int {
-	heard := make(chan os.Signal, 32)
-	signal.Notify(heard, forwarded...)
+// logSignals writes the signals that it receives to a file, until SIGUSR2. Bash cannot do that
+// reliably; see idle.
+func logSignals(file string) int {
+	received := make(chan os.Signal, 32)
+	signal.Notify(received, forwarded...)
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	for said := "ready"; err == nil; said = unix.SignalName((<-heard).(syscall.Signal)) {
-		if _, err = fmt.Fprintln(f, said); said == "SIGUSR2" {
+	for entry := "ready"; err == nil; entry = unix.SignalName((<-received).(syscall.Signal)) {
+		if _, err = fmt.Fprintln(f, entry); entry == "SIGUSR2" {
 			return 3
 		}
 	}
@@ -111,7 +113,7 @@ func hear(file string) int {
 	return 1
 }
 
-// fileLease is renewed when somebody asks and some time has passed, as long as a file is there.
+// fileLease renews itself when it is queried, for as long as a file exists.
 type fileLease struct {
 	ttl     time.Duration
 	renewed string

@@ -4,23 +4,25 @@ package supervise
 
 import "time"
 
-// order is what the wrapper tells the guardian, one at a time.
-type order struct {
-	// Start is the first one.
-	Start *start `json:"start,omitempty"`
-	// KillAt moves the moment at which the command is killed.
+// instruction is a message from the wrapper to the guardian. It has one purpose at a time.
+type instruction struct {
+	// Start is the first message.
+	Start *startConfig `json:"start,omitempty"`
+	// KillAt is a new deadline.
 	KillAt instant `json:"kill_at,omitempty"`
-	// Lost: the lease is gone.
+	// Lost reports that the lease is gone.
 	Lost bool `json:"lost,omitempty"`
-	// Signal is to be passed on to the command's group.
+	// Signal is forwarded to the command's process group.
 	Signal int `json:"signal,omitempty"`
-	// Resume: the wrapper was stopped with the command and goes on. With Terminal, the command is given the terminal again.
+	// Resume continues the command after the wrapper has been continued. With Terminal, the command
+	// also becomes the foreground process group.
 	Resume   bool `json:"resume,omitempty"`
 	Terminal bool `json:"terminal,omitempty"`
 }
 
-// start says how to run the command, which the guardian's own arguments and environment tell.
-type start struct {
+// startConfig configures the guardian. The command and its environment are the guardian's own
+// arguments and environment.
+type startConfig struct {
 	KillAt   instant       `json:"kill_at"`
 	Grace    time.Duration `json:"grace"`
 	OnLost   OnLost        `json:"on_lost"`
@@ -28,20 +30,20 @@ type start struct {
 	// Files are created in a directory called DirName.
 	Files   []File `json:"files"`
 	DirName string `json:"dir_name"`
-	// Group is the process group of the wrapper, whose terminal the command may have. 0: there is no terminal.
+	// Group is the wrapper's process group, or 0 if there is no terminal.
 	Group int `json:"group"`
-	// Foreground: the command has the terminal from the beginning.
+	// Foreground starts the command as the terminal's foreground process group.
 	Foreground bool `json:"foreground"`
 }
 
-// report is what the guardian tells the wrapper.
+// report is a message from the guardian to the wrapper.
 type report struct {
-	// Started is the process id of the command, and id of its group.
+	// Started is the PID and process group of the command.
 	Started int `json:"started,omitempty"`
-	// Stopped: the command was stopped by this signal, and has given up the terminal.
+	// Stopped is the signal that has stopped the command, which has given up the terminal.
 	Stopped int `json:"stopped,omitempty"`
-	// Resumed is how many times the wrapper had said Resume by then.
+	// Resumed is the number of Resume instructions that preceded the stop.
 	Resumed int `json:"resumed,omitempty"`
-	// Gone is the last one: nothing is left.
+	// Gone is the last message: no process is left.
 	Gone *Outcome `json:"gone,omitempty"`
 }

@@ -7,50 +7,52 @@ import (
 
 // Lease is what the command must not outlive. Its methods are called from one goroutine.
 type Lease interface {
-	// Remaining is how long the lease can be relied on from now, as known at the time of the call, counted from the moment at
-	// which the last acknowledged request was sent. Not positive when it is over.
+	// Remaining returns how much longer the lease is valid, measured from when the last
+	// acknowledged request was sent. It is zero or negative once the lease has ended.
 	Remaining() time.Duration
-	// Lost is closed when the lease is known to be gone, or cannot be relied on any more.
+	// Lost is closed when the lease is gone or can no longer be relied on.
 	Lost() <-chan struct{}
 }
 
-// OnLost is what happens to a command whose lease comes to its end.
+// OnLost is the policy for a command whose lease cannot be renewed.
 type OnLost string
 
 const (
-	// Kill: TERM, and KILL to everything before the lease can be somebody else's.
+	// Kill sends SIGTERM, and then SIGKILL before another client can acquire the lock.
 	Kill OnLost = "kill"
-	// Signal: TERM only.
+	// Signal sends only SIGTERM.
 	Signal OnLost = "signal"
-	// Warn: nothing but a line of text, and what the command can read from its descriptors.
+	// Warn only prints a message and updates the command's descriptors.
 	Warn OnLost = "warn"
 )
 
-// Leftover is what happens to processes that are still there when the command itself has ended.
+// Leftover is the policy for processes that outlive the command itself.
 type Leftover string
 
 const (
-	// Wait: Run waits for their end.
+	// Wait waits for them to exit.
 	Wait Leftover = "wait"
-	// End: they are ended, TERM first.
+	// End sends them SIGTERM, and then SIGKILL.
 	End Leftover = "kill"
-	// Leave: those that have left the command's process group stay; the others are waited for.
+	// Leave waits for those in the command's process group, and leaves the others running.
 	Leave Leftover = "leave"
 )
 
-// Options say what to run, and how.
+// Options configure Run.
 type Options struct {
-	// Argv is the command and its arguments. The command is looked for in PATH, and run without a shell.
+	// Argv is the command and its arguments. The command is looked up in PATH, and run without a
+	// shell.
 	Argv []string
-	// Env is its environment; variables for the descriptors are added.
+	// Env is the command's environment. Run adds the variables for descriptors and files.
 	Env []string
-	// Lease is held until Run returns, by the caller.
+	// Lease must be held by the caller until Run returns.
 	Lease Lease
-	// Grace is how long the command has between TERM and KILL.
+	// Grace is the time between SIGTERM and SIGKILL.
 	Grace time.Duration
-	// Reserve is how long before the end of the lease KILL is sent, so that the kernel has time to do it. More than 0.
+	// Reserve is how long before the end of the lease SIGKILL is sent, to give the kernel time to
+	// act. It must be positive.
 	Reserve time.Duration
-	// Poll is how often the lease is asked how long it remains.
+	// Poll is the interval at which the lease's remaining time is read.
 	Poll time.Duration
 	// OnLost and Leftover must be one of the constants.
 	OnLost   OnLost
@@ -58,8 +60,9 @@ type Options struct {
 	// Files are created for the command, and removed after it has exited, even if the caller is
 	// killed.
 	Files []File
-	// Say prints a line for a person. It is called from one goroutine, and its being slow delays nothing but other lines.
-	Say func(line string)
+	// Print prints a message for the user. It is called from one goroutine, and if it blocks, only
+	// other messages are delayed.
+	Print func(line string)
 }
 
 // File is a temporary file for the command, which only the current user can access.
@@ -75,32 +78,33 @@ type File struct {
 // MaxCollected is the most that a command may write to a collected file, in bytes.
 const MaxCollected = 8 << 10
 
-// Outcome is how a run has ended. When Run returns, nothing of the command is left, except what Leave leaves and what Signal
-// and Warn let go on.
+// Outcome is the result of Run. When Run returns, no process of the command is left, except as
+// Leave allows.
 type Outcome struct {
-	// Code is the command's exit code as a shell tells it: 126 if it could not be executed, 127 if it was not found, 128+n if
-	// signal n ended it.
+	// Code is the command's exit code, as a shell would report it: 126 if it could not be executed,
+	// 127 if it was not found, and 128+n if signal n ended it.
 	Code int
-	// Begun: the command was started, or may have been. Otherwise nothing of it has run.
-	Begun bool
-	// Lost: the command was told to end, or killed, because its lease came to the end, or could not begin any more.
+	// Started is false only if the command has certainly not run.
+	Started bool
+	// Lost means that the command was terminated, or not started, because its lease was ending.
 	Lost bool
-	// Interrupted: SIGINT has ended the command, or what it had left behind. With Alone, the command had the terminal, so that Ctrl-C has
-	// reached no other part of the job.
+	// Interrupted means that SIGINT ended the command or its leftover processes. Alone means that
+	// the command had the terminal, so that Ctrl-C reached no other process of the shell's job.
 	Interrupted, Alone bool
 	// Collected is the final content of the file with Collect set. If it is longer than
 	// MaxCollected, it has been truncated.
 	Collected []byte
 }
 
-// ErrUnsupported is returned by Run where the system has nothing to build on.
+// ErrUnsupported is returned by Run on unsupported systems.
 var ErrUnsupported = errors.New("running a command under a lock works on Linux, macOS and Windows only")
 
-// Names of the variables of the command's environment that tell the numbers of descriptors.
+// The environment variables that tell the command the numbers of its descriptors.
 const (
-	// ExpiresVariable: reading that descriptor at offset 0 gives one line, "held" or "lost", a space, and the moment at which
-	// the command is killed, in seconds of CLOCK_BOOTTIME (the first number in /proc/uptime), always of the same length.
+	// ExpiresVariable names a descriptor that has one fixed-length line at offset 0: "held" or
+	// "lost", a space, and the time at which the command will be killed, in seconds of
+	// CLOCK_BOOTTIME (the first number in /proc/uptime).
 	ExpiresVariable = "DOUBLEDUTCH_EXPIRES_FD"
-	// LostVariable: reading that descriptor blocks until the command is to end because of its lease.
+	// LostVariable names a descriptor on which a read blocks until the lease is lost.
 	LostVariable = "DOUBLEDUTCH_LOST_FD"
 )

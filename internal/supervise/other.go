@@ -11,17 +11,17 @@ func Listen() *Signals { return &Signals{} }
 // Until never calls f on this system.
 func (*Signals) Until(f func()) (stop func() (called bool)) { return func() bool { return false } }
 
-// Follow returns.
-func (*Signals) Follow() {}
+// ReraiseInterrupt does nothing on this system.
+func (*Signals) ReraiseInterrupt() {}
 
 // Run returns ErrUnsupported.
 func Run(*Options, *Signals) (Outcome, error) { return Outcome{}, ErrUnsupported }
 
-// Supported tells whether Run works on this system.
+// Supported reports whether Run works on this system.
 func Supported() bool { return false }
 
 // Check returns ErrUnsupported.
 func Check([]string) (code int, err error) { return 0, ErrUnsupported }
 
-// Guardian returns false: this process is none.
+// Guardian returns false on this system.
 func Guardian() (code int, is bool) { return 0, false }

@@ -4,23 +4,23 @@ package supervise
 
 import "time"
 
-// printer passes lines to a function that may be slow, or hang, as a terminal does that was stopped. Who says something never
-// waits; what does not fit is lost.
+// printer passes messages to a function that may block, as a write to a stopped terminal does.
+// Callers never wait; messages that do not fit in the buffer are dropped.
 type printer struct {
 	lines chan line
 	done  chan struct{}
 }
 
-// line is a text, or somebody who wants to know that what was said before is printed.
+// line is either a message or a flush request.
 type line struct {
 	text    string
 	printed chan struct{}
 }
 
-// printWithin is how long the last lines may take when everything else is over.
-const printWithin = time.Second
+// flushTimeout bounds the wait for pending messages.
+const flushTimeout = time.Second
 
-func newPrinter(say func(string)) *printer {
+func newPrinter(print func(string)) *printer {
 	p := &printer{make(chan line, 16), make(chan struct{})}
 	go func() {
 		defer close(p.done)
@@ -29,20 +29,20 @@ func newPrinter(say func(string)) *printer {
 				close(l.printed)
 				continue
 			}
-			undisturbed(func() { say(l.text) })
+			withoutSIGTTOU(func() { print(l.text) })
 		}
 	}()
 	return p
 }
 
-func (p *printer) say(text string) {
+func (p *printer) println(text string) {
 	select {
 	case p.lines <- line{text: text}:
 	default:
 	}
 }
 
-// flush returns when what was said before is printed, or printWithin has passed.
+// flush waits until earlier messages have been printed, for at most flushTimeout.
 func (p *printer) flush() {
 	printed := make(chan struct{})
 	select {
@@ -52,15 +52,15 @@ func (p *printer) flush() {
 	}
 	select {
 	case <-printed:
-	case <-time.After(printWithin):
+	case <-time.After(flushTimeout):
 	}
 }
 
-// close returns when everything is printed, or printWithin has passed. Nothing may be said after it.
+// close flushes and stops the printer. It must not be used afterwards.
 func (p *printer) close() {
 	close(p.lines)
 	select {
 	case <-p.done:
-	case <-time.After(printWithin):
+	case <-time.After(flushTimeout):
 	}
 }

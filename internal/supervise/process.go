@@ -2,13 +2,13 @@
 
 package supervise
 
-// process is a line of the system's list of processes.
+// process is an entry of the system's process table.
 type process struct {
 	pid, parent, group int
 	state              byte
-	ignored            uint64 // signals: the lowest bit is signal 1
-	start              uint64 // when it was started: tells it from a later one with the same id
+	ignored            uint64 // mask of ignored signals; the lowest bit is signal 1
+	start              uint64 // start time, which detects PID reuse
 }
 
-// dead tells whether it has ended and only waits to be reaped. (It may still have threads that run.)
+// dead reports whether the process is a zombie. Its other threads may still be running.
 func (p *process) dead() bool { return p.state == 'Z' || p.state == 'X' }

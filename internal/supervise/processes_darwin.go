@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// look reads about one process.
-func look(pid int) (process, error) {
+// readProcess returns the entry of one process.
+func readProcess(pid int) (process, error) {
 	k, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
 	if err != nil {
 		return process{}, fmt.Errorf("process %d: %w", pid, err)
@@ -18,7 +18,7 @@ func look(pid int) (process, error) {
 	return fromKernel(k), nil
 }
 
-// processes lists all that this process can see.
+// processes returns all visible processes.
 func processes() ([]process, error) {
 	list, err := unix.SysctlKinfoProcSlice("kern.proc.all")
 	if err != nil {

@@ -8,13 +8,13 @@ import (
 	"strconv"
 )
 
-// look reads about one process.
-func look(pid int) (process, error) {
+// readProcess returns the entry of one process.
+func readProcess(pid int) (process, error) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return process{}, err
 	}
-	// The second field is a name in parentheses, which may have parentheses and spaces itself.
+	// The second field is the name in parentheses, which may itself contain parentheses and spaces.
 	end := bytes.LastIndexByte(b, ')')
 	fields := bytes.Fields(b[max(end+1, 0):])
 	const startTime, ignored = 19, 30 // fields 22 and 33 of the whole line
@@ -30,7 +30,7 @@ func look(pid int) (process, error) {
 	return p, errors.Join(errs[:]...)
 }
 
-// processes lists all that this process can see.
+// processes returns all visible processes.
 func processes() ([]process, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
@@ -44,7 +44,7 @@ func processes() ([]process, error) {
 	var all []process
 	for _, name := range names {
 		if pid, err := strconv.Atoi(name); err == nil {
-			if p, err := look(pid); err == nil { // else it has ended meanwhile
+			if p, err := readProcess(pid); err == nil { // otherwise it has just exited
 				all = append(all, p)
 			}
 		}

@@ -19,10 +19,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// patience is a deadline that only something that hangs will miss.
-const patience = time.Minute
+// hangTimeout is a timeout that only a hang exceeds.
+const hangTimeout = time.Minute
 
-// wrapped is a wrapper under test, with what it printed.
+// wrapped is a wrapper process under test.
 type wrapped struct {
 	t           *testing.T
 	cmd         *exec.Cmd
@@ -31,17 +31,17 @@ type wrapped struct {
 	done        chan struct{}
 }
 
-// wrap prepares a wrapper with flags for a shell script, which finds itself in a directory of its own.
+// wrap prepares a wrapper that runs a Bash script in a temporary directory.
 func wrap(t *testing.T, script string, flags ...string) *wrapped {
 	t.Helper()
 	w := &wrapped{t: t, dir: t.TempDir(), done: make(chan struct{})}
 	args := append(flags, "--", "/bin/bash", "-c", script)
 	w.cmd = exec.Command("/proc/self/exe", args...)
-	w.cmd.Env = append(os.Environ(), modeVariable+"=wrap", "XDG_RUNTIME_DIR="+w.dir, "GORACE=atexit_sleep_ms=0", fmt.Sprintf("SEEN=%f", 20*glance.Seconds()))
+	w.cmd.Env = append(os.Environ(), modeVariable+"=wrap", "XDG_RUNTIME_DIR="+w.dir, "GORACE=atexit_sleep_ms=0", fmt.Sprintf("SEEN=%f", 20*scanInterval.Seconds()))
 	w.cmd.Dir = w.dir
 	w.cmd.Stdout, w.cmd.Stderr = &w.out, &w.stderr
 	w.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	w.cmd.WaitDelay = patience
+	w.cmd.WaitDelay = hangTimeout
 	return w
 }
 
@@ -61,25 +61,25 @@ func (w *wrapped) start() *wrapped {
 	return w
 }
 
-// code waits for the end.
+// code waits for the wrapper to exit, and returns its exit code.
 func (w *wrapped) code() int {
 	w.t.Helper()
 	select {
 	case <-w.done:
-	case <-time.After(patience):
-		w.t.Fatal("it does not end")
+	case <-time.After(hangTimeout):
+		w.t.Fatal("the wrapper did not exit")
 	}
 	return w.cmd.ProcessState.ExitCode()
 }
 
-// file is the path of a file in the directory of the command.
+// file returns a path in the command's directory.
 func (w *wrapped) file(name string) string { return filepath.Join(w.dir, name) }
 
-// await returns the content of a file once it has a whole line.
+// await returns the content of a file once it ends with a newline.
 func (w *wrapped) await(name string) string {
 	w.t.Helper()
 	var text string
-	eventually(w.t, name+" is there", func() bool {
+	eventually(w.t, name+" exists", func() bool {
 		b, _ := os.ReadFile(w.file(name))
 		text = string(b)
 		return strings.HasSuffix(text, "\n")
@@ -89,16 +89,16 @@ func (w *wrapped) await(name string) string {
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(hangTimeout); !done(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("timed out after %v waiting until %s", hangTimeout, what)
 		}
 	}
 }
 
-// isThere tells whether a process runs.
-func isThere(pid int) bool {
-	p, err := look(pid)
+// isRunning reports whether a process exists and is not a zombie.
+func isRunning(pid int) bool {
+	p, err := readProcess(pid)
 	return err == nil && !p.dead()
 }
 
@@ -111,14 +111,14 @@ func number(t *testing.T, text string) int {
 	return n
 }
 
-func TestCodesAreThoseOfAShell(t *testing.T) {
+func TestExitCodesMatchAShell(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]int{
 		"exit 0": 0, "exit 7": 7, "exit 255": 255, "kill -9 $$": 137, "kill -USR1 $$": 138, "no-such-command": 127, "exec /": 126,
 	} {
 		w := wrap(t, script).start()
 		if got := w.code(); got != want {
-			t.Errorf("%q ended with %d, want %d", script, got, want)
+			t.Errorf("%q: got exit code %d, want %d", script, got, want)
 		}
 	}
 }
@@ -133,14 +133,14 @@ func TestCommandThatCannotBeRun(t *testing.T) {
 		w := wrap(t, "")
 		w.cmd.Args = []string{w.cmd.Args[0], "--", command}
 		if got := w.start().code(); got != want {
-			t.Errorf("%q ended with %d, want %d", command, got, want)
+			t.Errorf("%q: got exit code %d, want %d", command, got, want)
 		}
 		if code, err := Check([]string{command}); code != want || err == nil {
-			t.Errorf("Check says %d, %v of %q", code, err, command)
+			t.Errorf("Check returned %d, %v for %q", code, err, command)
 		}
 	}
 	if code, err := Check([]string{"sh"}); code != 0 || err != nil {
-		t.Errorf("Check says %d, %v of sh", code, err)
+		t.Errorf("Check returned %d, %v for sh", code, err)
 	}
 }
 
@@ -149,14 +149,14 @@ func TestStreamsArePassedThrough(t *testing.T) {
 	w := wrap(t, "cat; echo complaint >&2")
 	w.cmd.Stdin = strings.NewReader(strings.Repeat("text\n", 50_000))
 	if code := w.start().code(); code != 0 || len(w.out.String()) != 250_000 || !strings.Contains(w.stderr.String(), "complaint") {
-		t.Errorf("ended with %d after %d bytes", code, len(w.out.String()))
+		t.Errorf("got exit code %d after %d bytes", code, len(w.out.String()))
 	}
 }
 
 func TestSignalsAreForwardedToTheGroup(t *testing.T) {
 	t.Parallel()
-	// The one in the background is in the same group.
-	w := wrap(t, `export `+modeVariable+`=hear; "$0" child & exec "$0" got`)
+	// The background process is in the same process group.
+	w := wrap(t, `export `+modeVariable+`=log-signals; "$0" child & exec "$0" got`)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -166,19 +166,19 @@ func TestSignalsAreForwardedToTheGroup(t *testing.T) {
 	for _, file := range []string{"got", "child"} {
 		w.await(file)
 	}
-	for _, s := range heeded(forwarded) { // below nohup, HUP is not
+	for _, s := range notIgnored(forwarded) { // under nohup, SIGHUP is ignored
 		if s == unix.SIGUSR2 {
-			continue // ends both
+			continue // it ends both processes
 		}
 		w.signal(s.(syscall.Signal))
 	}
 	w.signal(unix.SIGUSR2)
 	if code := w.code(); code != 3 {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
-// signal sends s to the wrapper, and waits until both files have its name.
+// signal sends s to the wrapper, and waits until both processes have logged it.
 func (w *wrapped) signal(s syscall.Signal) {
 	w.t.Helper()
 	if err := w.cmd.Process.Signal(s); err != nil {
@@ -195,15 +195,14 @@ func (w *wrapped) signal(s syscall.Signal) {
 func TestIgnoredSignalsStayIgnored(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, "")
-	inner := strings.Join([]string{"trap '' HUP; exec /proc/$PPID/exe -- /bin/sh -c 'kill -HUP $$; echo alive > alive'"}, "")
+	inner := "trap '' HUP; exec /proc/$PPID/exe -- /bin/sh -c 'kill -HUP $$; echo alive > alive'"
 	w.cmd.Path, w.cmd.Args = "/bin/bash", []string{"bash", "-c", inner}
 	if code := w.start().code(); code != 0 || w.await("alive") != "alive" {
-		t.Errorf("ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
-// What the command has left behind is waited for, ended, or left alone.
-func TestLeftovers(t *testing.T) {
+func TestLeftoverPolicies(t *testing.T) {
 	t.Parallel()
 	const script = `sleep 300 & echo $! > group
 setsid bash -c 'echo $$ > away; sleep 300' & until [ -s away ]; do sleep 0.01; done; sleep $SEEN`
@@ -215,35 +214,35 @@ setsid bash -c 'echo $$ > away; sleep 300' & until [ -s away ]; do sleep 0.01; d
 			time.Sleep(50 * time.Millisecond)
 			select {
 			case <-w.done:
-				t.Fatal("it did not wait")
+				t.Fatal("the wrapper did not wait for a leftover process")
 			default:
 			}
 			_ = unix.Kill(pid, unix.SIGKILL)
 			killChildren(t, pid)
 		}
 		if code := w.code(); code != 5 {
-			t.Errorf("ended with %d", code)
+			t.Errorf("unexpected exit code %d", code)
 		}
 	})
 	t.Run("kill", func(t *testing.T) {
 		t.Parallel()
 		w := wrap(t, script+"; exit 5", "-leftover", "kill").start()
 		if code := w.code(); code != 5 {
-			t.Errorf("ended with %d", code)
+			t.Errorf("unexpected exit code %d", code)
 		}
-		if isThere(number(t, w.await("group"))) || isThere(number(t, w.await("away"))) {
-			t.Error("something is left")
+		if isRunning(number(t, w.await("group"))) || isRunning(number(t, w.await("away"))) {
+			t.Error("a leftover process is still running")
 		}
 	})
 	t.Run("leave", func(t *testing.T) {
 		t.Parallel()
 		w := wrap(t, script+"; kill $(cat group); exit 5", "-leftover", "leave")
-		w.cmd.WaitDelay = time.Millisecond // the daemon has its output
+		w.cmd.WaitDelay = time.Millisecond // the daemon keeps the output open
 		if code := w.start().code(); code != 5 {
-			t.Errorf("ended with %d", code)
+			t.Errorf("unexpected exit code %d", code)
 		}
 		away := number(t, w.await("away"))
-		if !isThere(away) {
+		if !isRunning(away) {
 			t.Error("the daemon was killed")
 		}
 		_ = unix.Kill(-away, unix.SIGKILL)
@@ -265,7 +264,7 @@ func killChildren(t *testing.T, pid int) {
 
 var goneBy = regexp.MustCompile(`gone by 0*(\d+)\.(\d+)`)
 
-// whenGone is when the wrapper says that nothing is left.
+// whenGone returns the time at which Run returned in the wrapper.
 func (w *wrapped) whenGone() instant {
 	w.t.Helper()
 	m := goneBy.FindStringSubmatch(w.stderr.String())

@@ -14,53 +14,53 @@ import (
 	"golang.org/x/term"
 )
 
-// wrapper is what Run does while the command runs.
+// wrapper is the state of Run. It starts the guardian, relays deadlines and signals to it, and
+// takes over if the guardian is killed or misses the deadline.
 type wrapper struct {
 	options *Options
 	signals *Signals
-	wire    wire
+	socket  controlSocket
 	term    *terminal
 	print   *printer
 	group   int // this process's group, if there is a terminal
 
-	dirName    string // of the command's files
-	unattended bool   // no shell could continue this process
+	dirName      string // of the command's files
+	noJobControl bool   // no shell would continue this process after a stop
 
-	reports chan report   // closed when the guardian is gone
-	alarm   *alarm        // for a guardian that does not do its work
-	ended   chan struct{} // closed when the guardian has ended
+	reports chan report   // closed when the guardian closes its socket
+	alarm   *alarm        // fires if the guardian misses the deadline
+	ended   chan struct{} // closed when the guardian has exited
 	process *os.Process
-	// inherited are children of whatever has been replaced by this program (exec): they are not ours.
+	// inherited are children of the program that exec'd this one. They must not be killed.
 	inherited []process
-	family    family
-	leader    int // 0: it has not begun, as far as is known
+	tree      processTree
+	leader    int // the command's PID; 0 until the guardian reports it
 
-	begun      time.Time
+	started    time.Time
 	suspension suspension
 
-	killAt    instant // what the guardian was told last
-	lost      bool    // the guardian was told so, or overruled
-	overruled bool
-	out       *Outcome
+	killAt   instant // the last deadline sent to the guardian
+	lost     bool    // the lease was lost, or the wrapper has taken over
+	tookOver bool
+	out      *Outcome
 
-	resumed int // how many times the guardian was told to continue the command
+	resumed int // number of Resume instructions sent
 }
 
-// Run runs the command until it has ended and nothing of it is left. An error says that it could not be begun, or that
-// the guardian has failed; in the second case everything was killed.
+// Run runs the command, and returns when none of its processes is left. An error means that the
+// guardian could not be started, or that it failed and all processes were killed.
 func Run(o *Options, s *Signals) (Outcome, error) {
-	// The guardian is not bound to this thread, but to the process: it watches a socket.
-	if err := adopt(); err != nil {
+	if err := becomeSubreaper(); err != nil {
 		return Outcome{}, err
 	}
 	w := &wrapper{
-		options: o, signals: s, reports: make(chan report), ended: make(chan struct{}), term: openTerminal(), print: newPrinter(o.Say),
-		dirName: newDirName(), begun: time.Now(), suspension: suspension{slept: uncounted()},
+		options: o, signals: s, reports: make(chan report), ended: make(chan struct{}), term: openTerminal(), print: newPrinter(o.Print),
+		dirName: newDirName(), started: time.Now(), suspension: suspension{slept: uncountedSuspend()},
 	}
 	defer w.term.close()
 	defer w.print.close()
 	var err error
-	if w.inherited, err = w.family.list(); err != nil {
+	if w.inherited, err = w.tree.list(); err != nil {
 		return Outcome{}, fmt.Errorf("listing processes: %w", err)
 	}
 	if w.alarm, err = newAlarm(); err != nil {
@@ -70,58 +70,59 @@ func Run(o *Options, s *Signals) (Outcome, error) {
 	if err := w.begin(); err != nil {
 		return Outcome{}, err
 	}
-	defer w.wire.close()
-	out, err := w.stay()
+	defer w.socket.close()
+	out, err := w.loop()
 	s.interrupted, s.alone = out.Interrupted && !out.Lost, out.Alone
 	return out, err
 }
 
-// begin starts the guardian and tells it what to do.
+// begin starts the guardian and sends its configuration.
 func (w *wrapper) begin() error {
-	mine, its, err := newWires()
+	ours, theirs, err := newSocketPair()
 	if err != nil {
 		return err
 	}
-	w.wire = mine
-	if err := w.startGuardian(its); err != nil {
-		mine.close()
+	w.socket = ours
+	if err := w.startGuardian(theirs); err != nil {
+		ours.close()
 		return fmt.Errorf("starting the guardian: %w", err)
 	}
-	first := &start{Grace: w.options.Grace, OnLost: w.options.OnLost, Leftover: w.options.Leftover, Files: w.options.Files, DirName: w.dirName}
+	first := &startConfig{Grace: w.options.Grace, OnLost: w.options.OnLost, Leftover: w.options.Leftover, Files: w.options.Files, DirName: w.dirName}
 	if w.term != nil {
 		w.group = unix.Getpgrp()
 		first.Group = w.group
-		w.unattended = w.term.isUnattended()
-		first.Foreground = term.IsTerminal(0) && w.mayGive()
+		w.noJobControl = w.term.lacksJobControl()
+		first.Foreground = term.IsTerminal(0) && w.canForeground()
 	}
 	w.killAt = w.deadline()
 	first.KillAt = w.killAt
-	_ = w.wire.send(&order{Start: first}) // if it is gone already, that shows
-	go w.hear()
+	_ = w.socket.send(&instruction{Start: first}) // a failure shows as EOF in readReports
+	go w.readReports()
 	return nil
 }
 
-// mayGive tells whether the command gets the terminal before it asks. In a pipeline it does not: another part may use it, such as a pager.
-// Nor without a shell: Ctrl-Z could stop a child of the command and not the command itself, which nobody would notice.
-func (w *wrapper) mayGive() bool {
-	return w.group != 0 && w.term.foreground() == w.group && !w.unattended && isAlone()
+// canForeground reports whether to give the command the terminal before it tries to use it. In a
+// pipeline, another process such as a pager may need the terminal. Without a job-control shell,
+// Ctrl-Z could stop a child of the command unnoticed.
+func (w *wrapper) canForeground() bool {
+	return w.group != 0 && w.term.foreground() == w.group && !w.noJobControl && isAlone()
 }
 
-// startGuardian starts this program again, in a process group of its own: what a terminal, or kill with a negative number, sends to
-// the wrapper's group is for the wrapper alone.
-func (w *wrapper) startGuardian(its wire) error {
-	defer its.close()
-	if _, err := unix.FcntlInt(uintptr(its), unix.F_SETFD, 0); err != nil {
+// startGuardian starts this binary again in its own process group, so that signals to the wrapper's
+// group do not reach the guardian.
+func (w *wrapper) startGuardian(theirs controlSocket) error {
+	defer theirs.close()
+	if _, err := unix.FcntlInt(uintptr(theirs), unix.F_SETFD, 0); err != nil {
 		return err
 	}
 	program, err := self()
 	if err != nil {
 		return err
 	}
-	p, err := os.StartProcess(program, append([]string{guardianName, strconv.Itoa(int(its))}, w.options.Argv...), &os.ProcAttr{
+	p, err := os.StartProcess(program, append([]string{guardianName, strconv.Itoa(int(theirs))}, w.options.Argv...), &os.ProcAttr{
 		Env:   w.options.Env,
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
-		Sys:   woken(),
+		Sys:   guardianAttr(),
 	})
 	if err != nil {
 		return err
@@ -134,34 +135,34 @@ func (w *wrapper) startGuardian(its wire) error {
 	return nil
 }
 
-// hear passes on what the guardian reports.
-func (w *wrapper) hear() {
+// readReports sends the guardian's reports to w.reports.
+func (w *wrapper) readReports() {
 	defer close(w.reports)
 	for {
 		var r report
-		if w.wire.receive(&r, 0) != nil {
+		if w.socket.receive(&r, 0) != nil {
 			return
 		}
 		w.reports <- r
 	}
 }
 
-// deadline is when the command is to be killed at the latest, as far as the lease is known now.
+// deadline returns the latest time at which the command must be killed, given the current lease.
 func (w *wrapper) deadline() (at instant) {
 	for range 10 {
-		t := now() // before: a pause in between must not make it later
+		t := now() // read first, so that a pause can only make the deadline earlier
 		left := w.options.Lease.Remaining()
-		doubt := w.suspension.notice(uncounted(), time.Since(w.begun)+left)
-		at = max(at, t.add(left-doubt-w.options.Reserve))
+		uncertainty := w.suspension.update(uncountedSuspend(), time.Since(w.started)+left)
+		at = max(at, t.add(left-uncertainty-w.options.Reserve))
 		if now() < t.add(time.Millisecond) {
-			break // there was none
+			break // there was no pause
 		}
 	}
 	return at
 }
 
-// stay passes on deadlines, signals and stops until the guardian reports the end, or is gone.
-func (w *wrapper) stay() (Outcome, error) {
+// loop relays deadlines, signals and stops until the guardian exits.
+func (w *wrapper) loop() (Outcome, error) {
 	poll := time.NewTicker(w.options.Poll)
 	defer poll.Stop()
 	gone := w.options.Lease.Lost()
@@ -170,145 +171,149 @@ func (w *wrapper) stay() (Outcome, error) {
 		select {
 		case r, more := <-w.reports:
 			if !more {
-				return w.conclude()
+				return w.finish()
 			}
-			w.heard(&r)
+			w.handleReport(&r)
 		case <-gone:
 			gone = nil
 			w.lost = true
 			w.killAt = min(w.killAt, now())
-			_ = w.wire.send(&order{Lost: true})
+			_ = w.socket.send(&instruction{Lost: true})
 		case <-poll.C:
-			w.renewed()
+			w.syncDeadline()
 		case s := <-w.signals.c:
-			w.signalled(s)
+			w.forwardSignal(s)
 		case <-w.alarm.C:
-			w.overrule()
+			w.takeOver()
 		}
 	}
 }
 
-// renewed tells the guardian of a later deadline.
-func (w *wrapper) renewed() {
-	if glance > 0 {
-		_, _ = w.family.list(w.inherited...) // for the case that the guardian is killed
+// syncDeadline sends the deadline to the guardian if the lease has been renewed.
+func (w *wrapper) syncDeadline() {
+	if scanInterval > 0 {
+		_, _ = w.tree.list(w.inherited...) // in case the guardian is killed
 	}
 	if w.lost {
 		return
 	}
-	// What is later by less was computed twice from the same answer.
-	if killAt := w.deadline(); killAt > w.killAt.add(time.Millisecond) && w.wire.send(&order{KillAt: killAt}) == nil {
+	// A smaller difference is measurement noise, not a renewal.
+	if killAt := w.deadline(); killAt > w.killAt.add(time.Millisecond) && w.socket.send(&instruction{KillAt: killAt}) == nil {
 		w.killAt = killAt
 	}
 }
 
-// watchGuardian sets the alarm for the moment at which the command must have been killed by the guardian. It is half the reserve
-// later, so that the other half is left for what the guardian has failed to do.
+// watchGuardian sets the alarm to half the reserve after the guardian's deadline, which leaves the
+// other half for takeOver.
 func (w *wrapper) watchGuardian() {
 	at := w.killAt.add(w.options.Reserve / 2)
 	if w.options.OnLost != Kill || w.out != nil {
 		at = 0
 	}
 	if err := w.alarm.set(at); err != nil {
-		w.overrule()
+		w.takeOver()
 	}
 }
 
-// overrule ends the command in the place of a guardian that has not done so in time: it is stopped, or starved. The guardian itself is killed last:
-// if somebody kills this process meanwhile, the guardian ends what is left when it goes on.
-func (w *wrapper) overrule() {
+// takeOver kills the command because a stopped or starved guardian has not done so in time. The
+// guardian is killed last, so that it can still finish the job if this process is killed in
+// between.
+func (w *wrapper) takeOver() {
 	if w.options.OnLost != Kill || w.out != nil || now() < w.killAt {
 		return
 	}
-	w.lost, w.overruled = true, true
+	w.lost, w.tookOver = true, true
 	guardian := w.process.Pid
-	if p, err := look(w.leader); err == nil && p.parent == guardian { // at once: a long list of processes takes time
+	// first, because scanning all processes takes time
+	if p, err := readProcess(w.leader); err == nil && p.parent == guardian {
 		_ = signalProcess(p, unix.SIGKILL)
 	}
-	left, _ := w.family.list(w.inherited...)
+	left, _ := w.tree.list(w.inherited...)
 	for _, p := range left {
 		if p.pid != guardian {
 			_ = signalProcess(p, unix.SIGKILL)
 		}
 	}
 	_ = w.process.Kill()
-	time.Sleep(sweepPause) // the alarm goes off again until it is gone, which a hanging disk can delay
+	// the alarm repeats until the guardian is gone, which a stalled disk can delay
+	time.Sleep(sweepPause)
 }
 
-// heard takes a report.
-func (w *wrapper) heard(r *report) {
+func (w *wrapper) handleReport(r *report) {
 	switch {
 	case r.Started != 0:
 		w.leader = r.Started
-		w.family.add(r.Started)
-	case r.Stopped != 0 && r.Resumed == w.resumed: // a stop from before the last Resume is over
+		w.tree.add(r.Started)
+	case r.Stopped != 0 && r.Resumed == w.resumed: // ignore a stop from before the last Resume
 		w.stop()
 	case r.Gone != nil:
 		w.out = r.Gone
 	}
 }
 
-// signalled passes a signal on.
-func (w *wrapper) signalled(s os.Signal) {
+func (w *wrapper) forwardSignal(s os.Signal) {
 	sig, ok := s.(syscall.Signal)
 	switch {
 	case !ok || sig == unix.SIGCONT || sig == unix.SIGPIPE:
 	case sig == unix.SIGTSTP:
-		_ = w.wire.send(&order{Signal: int(sig)})
+		_ = w.socket.send(&instruction{Signal: int(sig)})
 		w.stop()
 	default:
-		_ = w.wire.send(&order{Signal: int(sig)})
+		_ = w.socket.send(&instruction{Signal: int(sig)})
 	}
 }
 
-// stop stops this process with the command, so that the shell that has started it takes notice. Meanwhile nobody renews; the
-// guardian sees to the deadline. Without a shell, the command goes on.
+// stop stops this process along with the command, so that the shell sees the job as stopped. The
+// lease is not renewed meanwhile, and the guardian enforces the deadline. Without job control, the
+// command is continued at once.
 func (w *wrapper) stop() {
-	if !w.unattended {
-		w.print.say("stopped; the lock is not renewed meanwhile: unless continued within " +
-			soon(time.Duration(w.killAt.add(-w.options.Grace)-now())) + ", the command is ended")
+	if !w.noJobControl {
+		w.print.println("stopped; the lease is not being renewed, so unless the job is continued within " +
+			roundDuration(time.Duration(w.killAt.add(-w.options.Grace)-now())) + ", the command will be terminated")
 		w.print.flush()
 		stopSelf()
 	}
-	// Continued. The deadline may have passed: then the guardian has done its work, and what is sent now does not count.
-	w.renewed()
-	if w.wire.send(&order{Resume: true, Terminal: w.mayGive()}) == nil {
+	// If the deadline passed during the stop, the guardian has already acted, and ignores these
+	// messages.
+	w.syncDeadline()
+	if w.socket.send(&instruction{Resume: true, Terminal: w.canForeground()}) == nil {
 		w.resumed++
 	}
 }
 
-// conclude is for the end of the guardian.
-func (w *wrapper) conclude() (Outcome, error) {
+// finish cleans up after the guardian has exited.
+func (w *wrapper) finish() (Outcome, error) {
 	<-w.ended
-	w.term.give(w.leader, w.group)
-	if w.out != nil { // it has seen the end of everything, perhaps without knowing who has killed the command
-		w.out.Lost = w.out.Lost || w.overruled && w.out.Code == 128+int(unix.SIGKILL)
+	w.term.setForeground(w.leader, w.group)
+	// the guardian has seen all processes exit, but may not know that takeOver killed them
+	if w.out != nil {
+		w.out.Lost = w.out.Lost || w.tookOver && w.out.Code == 128+int(unix.SIGKILL)
 		return *w.out, nil
 	}
-	for !reapAll() || !w.family.isGone() {
-		found, _ := w.family.kill(w.inherited...)
+	for !reapAll() || !w.tree.isEmpty() {
+		found, _ := w.tree.kill(w.inherited...)
 		if len(found) == 0 && len(w.inherited) > 0 {
-			break // without those, reapAll would be the one to say so
+			break // reapAll cannot succeed while inherited children exist
 		}
-		w.term.give(w.leader, w.group)
+		w.term.setForeground(w.leader, w.group)
 		time.Sleep(sweepPause)
 	}
 	for _, dir := range candidateDirs(w.dirName) {
 		_ = os.RemoveAll(dir)
 	}
-	killed := Outcome{Code: 128 + int(unix.SIGKILL), Begun: true, Lost: w.lost}
+	killed := Outcome{Code: 128 + int(unix.SIGKILL), Started: true, Lost: w.lost}
 	if w.lost {
-		if w.leader == 0 { // the guardian was too slow to say so
-			w.print.say(tooLate)
+		if w.leader == 0 { // the guardian had no time to report it
+			w.print.println(tooLate)
 		}
 		return killed, nil
 	}
 	return killed, errGuardian
 }
 
-const tooLate = "the lock was about to be lost before the command could begin"
+const tooLate = "the lease was about to expire before the command could start"
 
-// sweepPause is between two looks at what there is to kill.
+// sweepPause is the interval between rounds of killing.
 const sweepPause = 5 * time.Millisecond
 
-var errGuardian = errors.New("the guardian process has ended before its command, which was killed with all that it had started")
+var errGuardian = errors.New("the guardian process died, so the command was killed with all its descendants")

@@ -11,61 +11,63 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// On Windows there is no guardian: a job object ends the command with this process. But if this process is suspended, by a debugger say, the
-// command goes on beyond the deadline.
+// Windows has no guardian: a job object kills the command when this process exits. If this process
+// is suspended, for example by a debugger, the command runs past the deadline.
 
-// killed is the exit code of what was killed, as a shell would tell it.
+// killed is the exit code of a killed process, as a Unix shell would report it.
 const killed = 128 + 9
 
-// glance is how long the end of the command, or a deadline, may go unnoticed.
-const glance = 20 * time.Millisecond
+// scanInterval is how often the deadline and the job are checked.
+const scanInterval = 20 * time.Millisecond
 
-// guard has the command and the lease.
+// guard supervises the command.
 type guard struct {
 	options *Options
-	order   start
+	config  startConfig
 	print   *printer
-	notice  notice
+	lease   leaseStatus
 	job     *job
 	leader  *os.Process
 
-	ended  bool
-	stage  stage
-	killAt instant // the deadline of the lease, less the reserve
-	dieAt  instant // when dying begins on other grounds; 0: never
-	sayAt  instant // when a person is told what is waited for; 0: never
-	lost   bool
+	ended       bool
+	stage       stage
+	killAt      instant // the end of the lease minus the reserve
+	forceKillAt instant // when to start killing for another reason; 0 for never
+	warnAt      instant // when to report leftover processes; 0 for never
+	lost        bool
 }
 
-// notice has nothing: a command has no descriptors here that could tell it.
-type notice struct{}
+// leaseStatus is empty, because the command gets no descriptors on Windows.
+type leaseStatus struct{}
 
-func (notice) tellLost(instant) {}
+func (leaseStatus) setLost(instant) {}
 
-// Supported tells whether Run works on this system.
+// Supported reports whether Run works on this system.
 func Supported() bool { return true }
 
-// Guardian returns false: this process is none.
+// Guardian returns false on this system.
 func Guardian() (code int, is bool) { return 0, false }
 
-// Check tells whether Run could begin a command now. Nothing of the command is run. The code is that of a shell if there is an error.
+// Check reports whether the command can be found. If not, code is the exit code that a shell would
+// use.
 func Check(argv []string) (code int, err error) {
 	_, err = find(argv[0])
 	return codeOf(err), err
 }
 
-// Run runs the command until it has ended and nothing of it is left. An error says that it could not be begun.
+// Run runs the command, and returns when none of its processes is left. An error means that it
+// could not be started.
 func Run(o *Options, s *Signals) (Outcome, error) {
-	g := &guard{options: o, order: start{Grace: o.Grace, OnLost: o.OnLost, Leftover: o.Leftover}, print: newPrinter(o.Say)}
+	g := &guard{options: o, config: startConfig{Grace: o.Grace, OnLost: o.OnLost, Leftover: o.Leftover}, print: newPrinter(o.Print)}
 	defer g.print.close()
 	var err error
 	if g.job, err = newJob(); err != nil {
 		return Outcome{}, err
 	}
 	defer g.job.close()
-	g.renewed()
+	g.syncDeadline()
 	if o.OnLost == Kill && now() >= g.killAt.add(-o.Grace) {
-		g.print.say("the lock was about to be lost before the command could begin")
+		g.print.println("the lease was about to expire before the command could start")
 		return Outcome{Lost: true}, nil
 	}
 	files := createFiles(o.Files, candidateDirs(newDirName()), g.print)
@@ -75,18 +77,18 @@ func Run(o *Options, s *Signals) (Outcome, error) {
 		g.leader, err = g.job.start(path, o.Argv, slices.Concat(o.Env, files.env))
 	}
 	if err != nil {
-		g.print.say(err.Error())
+		g.print.println(err.Error())
 		return Outcome{Code: codeOf(err)}, nil
 	}
-	code := g.stay(s)
+	code := g.loop(s)
 	if o.Leftover == Leave {
 		_ = g.job.endsWithHandle(false)
 	}
-	return Outcome{Code: code, Begun: true, Lost: g.lost && o.OnLost != Warn, Collected: files.collected()}, nil
+	return Outcome{Code: code, Started: true, Lost: g.lost && o.OnLost != Warn, Collected: files.collected()}, nil
 }
 
-// stay returns the exit code of the command when all that has to end has ended.
-func (g *guard) stay(s *Signals) (code int) {
+// loop supervises the command until it is gone, and returns its exit code.
+func (g *guard) loop(s *Signals) (code int) {
 	ends := make(chan int, 1)
 	go func() {
 		state, err := g.leader.Wait()
@@ -96,7 +98,7 @@ func (g *guard) stay(s *Signals) (code int) {
 		}
 		ends <- state.ExitCode()
 	}()
-	tick := time.NewTicker(glance)
+	tick := time.NewTicker(scanInterval)
 	defer tick.Stop()
 	asked := now()
 	gone := g.options.Lease.Lost()
@@ -107,71 +109,73 @@ func (g *guard) stay(s *Signals) (code int) {
 			g.leftover()
 		case <-gone:
 			gone = nil
-			g.loseNow()
+			g.onLeaseLost()
 		case sig := <-s.c:
-			g.askToEnd()
-			if sig == syscall.SIGTERM { // the console is closed, or the machine shuts down: there are seconds left
-				g.dieAt = now().add(g.order.Grace)
-				g.stage = max(g.stage, ending)
+			g.sendTerm()
+			// the console is closing or the system is shutting down, so only seconds remain
+			if sig == syscall.SIGTERM {
+				g.forceKillAt = now().add(g.config.Grace)
+				g.stage = max(g.stage, terminating)
 			}
 		case <-tick.C:
 		}
 		if t := now(); t > asked.add(g.options.Poll) {
 			asked = t
-			g.renewed()
+			g.syncDeadline()
 		}
 		g.act(now())
 	}
 	return code
 }
 
-// renewed moves the deadline if the lease lasts longer than was known.
-func (g *guard) renewed() {
+// syncDeadline extends the deadline if the lease has been renewed.
+func (g *guard) syncDeadline() {
 	if t := now(); !g.lost {
 		g.killAt = max(g.killAt, t.add(g.options.Lease.Remaining()-g.options.Reserve))
 	}
 }
 
-// gone tells whether nothing is left, or only what may stay.
+// gone reports whether no process is left, apart from those that Leave allows.
 func (g *guard) gone() bool {
 	if !g.ended {
 		return false
 	}
 	left, err := g.left()
-	return err == nil && len(left) == 0 || g.order.Leftover == Leave && g.stage != dying
+	return err == nil && len(left) == 0 || g.config.Leftover == Leave && g.stage != killing
 }
 
 func (g *guard) left() ([]int, error) { return g.job.processes() }
 
-// askToEnd is what comes nearest to TERM: the programs that share this console get Ctrl-Break, and nobody else does.
-func (g *guard) askToEnd() {
+// sendTerm sends Ctrl-Break, the closest equivalent of SIGTERM. It reaches only processes that
+// share this console.
+func (g *guard) sendTerm() {
 	if err := windows.GenerateConsoleCtrlEvent(windows.CTRL_BREAK_EVENT, uint32(g.leader.Pid)); err != nil {
-		g.print.say("the command cannot be asked to end, only killed: " + err.Error())
+		g.print.println("cannot send Ctrl-Break to the command, so it can only be killed: " + err.Error())
 	}
 }
 
 func (g *guard) kill() { g.job.kill() }
 
-// undisturbed runs f: no terminal stops a process here.
-func undisturbed(f func()) { f() }
+// withoutSIGTTOU calls f. Windows has no job control.
+func withoutSIGTTOU(f func()) { f() }
 
 func now() instant { return instant(windows.DurationSinceBoot()) }
 
-// Signals catches what ends a program on this system: Ctrl-C, Ctrl-Break, and the end of the console or the machine.
+// Signals catches Ctrl-C, Ctrl-Break, the closing of the console, and system shutdown.
 type Signals struct{ c chan os.Signal }
 
-// Listen begins to catch.
+// Listen starts catching signals.
 func Listen() *Signals {
 	s := &Signals{make(chan os.Signal, 32)}
 	signal.Notify(s.c, os.Interrupt, syscall.SIGTERM)
 	return s
 }
 
-// Follow returns: here a console tells all its programs of Ctrl-C itself, and an exit code says nothing about it.
-func (*Signals) Follow() {}
+// ReraiseInterrupt does nothing, because the console delivers Ctrl-C to all its processes.
+func (*Signals) ReraiseInterrupt() {}
 
-// Until is for the time before there is a command: it calls f at the first signal. After stop has returned, which tells whether f was called,
-// signals are kept for Run.
+// Until calls f at the first signal, for the time before the command starts. stop reports whether f
+// was called. After stop, signals are queued for Run.
 func (s *Signals) Until(f func()) (stop func() (called bool)) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	called := false

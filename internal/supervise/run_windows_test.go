@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// These tests run on Windows, and elsewhere under Wine: test/platforms does that.
+// These tests run on Windows. test/platforms runs them under Wine.
 
 const modeVariable = "SUPERVISE_TEST_MODE"
 
 func TestMain(m *testing.M) {
 	mode := os.Getenv(modeVariable)
-	// Or a child would have the variable twice, and a wrapper would start one wrapper after the other.
+	// Otherwise a child would inherit the mode, and a wrapper would start wrappers forever.
 	if err := os.Unsetenv(modeVariable); err != nil {
 		panic(err)
 	}
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	case "wrap":
 		out, err := Run(options(time.Hour, "parent", os.Args[1]), Listen())
 		fmt.Println(out, err)
-	case "parent": // its child goes on without it
+	case "parent": // starts a child that can outlive it
 		child := exec.Command(os.Args[0], os.Args[1])
 		child.Env = append(os.Environ(), modeVariable+"=beat")
 		if err := child.Start(); err != nil {
@@ -56,7 +56,7 @@ func create(path string) *os.File {
 	return file
 }
 
-// until is a lease that nobody renews.
+// until is a lease that is never renewed.
 type until time.Time
 
 func (u until) Remaining() time.Duration { return time.Until(time.Time(u)) }
@@ -70,11 +70,11 @@ func options(ttl time.Duration, mode string, args ...string) *Options {
 	return &Options{
 		Argv: append([]string{self}, args...), Env: append(os.Environ(), modeVariable+"="+mode), Lease: until(time.Now().Add(ttl)),
 		Grace: 200 * time.Millisecond, Reserve: 100 * time.Millisecond, Poll: 50 * time.Millisecond, OnLost: Kill, Leftover: Wait,
-		Say: func(line string) { fmt.Fprintln(os.Stderr, line) },
+		Print: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}
 }
 
-// newFile is the path of a file that is removed in the end. (Wine 8 cannot do what t.TempDir does.)
+// newFile returns a temporary path. t.TempDir does not work under Wine 8.
 func newFile(t *testing.T, name string) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "supervise-")
@@ -86,7 +86,7 @@ func newFile(t *testing.T, name string) string {
 	return file
 }
 
-// beats tells whether a file is written to; it waits for the first time.
+// beats waits for the first write to a file, and reports whether writes continue.
 func beats(t *testing.T, file string) bool {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
@@ -104,14 +104,14 @@ func beats(t *testing.T, file string) bool {
 	return string(before) != string(after)
 }
 
-func TestCodeIsTheCommands(t *testing.T) {
+func TestExitCodeIsPassedThrough(t *testing.T) {
 	out, err := Run(options(time.Hour, "exit"), Listen())
-	if err != nil || out.Code != 5 || !out.Begun || out.Lost {
+	if err != nil || out.Code != 5 || !out.Started || out.Lost {
 		t.Errorf("%+v, %v", out, err)
 	}
 	o := options(time.Hour, "exit")
 	o.Argv = []string{"no-such-command"}
-	if out, err = Run(o, Listen()); err != nil || out.Code != notFound || out.Begun {
+	if out, err = Run(o, Listen()); err != nil || out.Code != notFound || out.Started {
 		t.Errorf("without a command: %+v, %v", out, err)
 	}
 }
@@ -123,20 +123,20 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// lostWhen is a lease that is lost when a channel is closed.
+// lostWhen is a lease that is lost when the channel is closed.
 type lostWhen chan struct{}
 
 func (lostWhen) Remaining() time.Duration { return time.Hour }
 func (l lostWhen) Lost() <-chan struct{}  { return l }
 
-func TestLostLeaseEndsTheWholeTree(t *testing.T) {
+func TestLostLeaseKillsTheProcessTree(t *testing.T) {
 	file := newFile(t, "beat")
 	o, lost := options(time.Hour, "parent", file), make(lostWhen)
 	o.Lease = lost
 	go func() {
 		defer close(lost)
 		if !beats(t, file) {
-			t.Error("it does not work")
+			t.Error("the child is not running")
 		}
 	}()
 	out, err := Run(o, Listen())
@@ -145,7 +145,7 @@ func TestLostLeaseEndsTheWholeTree(t *testing.T) {
 	}
 }
 
-func TestLeftoverIsEnded(t *testing.T) {
+func TestLeftoverIsKilled(t *testing.T) {
 	file := newFile(t, "ends")
 	o := options(time.Hour, "parent", file)
 	o.Leftover = End
@@ -156,11 +156,11 @@ func TestLeftoverIsEnded(t *testing.T) {
 	}
 }
 
-func TestKilledWrapperTakesTheTreeAlong(t *testing.T) {
+func TestKilledWrapperKillsTheProcessTree(t *testing.T) {
 	file := newFile(t, "beat")
 	wrapper := exec.Command(os.Args[0], file)
 	wrapper.Env = append(os.Environ(), modeVariable+"=wrap")
-	wrapper.Stdout, wrapper.Stderr = os.Stdout, os.Stderr // for why it has ended, if it has
+	wrapper.Stdout, wrapper.Stderr = os.Stdout, os.Stderr // shows why it exited, if it does
 	if err := wrapper.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestKilledWrapperTakesTheTreeAlong(t *testing.T) {
 	_ = wrapper.Process.Kill()
 	_ = wrapper.Wait()
 	if !works {
-		t.Fatalf("it does not work; the wrapper: %v", wrapper.ProcessState)
+		t.Fatalf("the child is not running; the wrapper: %v", wrapper.ProcessState)
 	}
 	if beats(t, file) {
 		t.Error("the command outlives its wrapper")

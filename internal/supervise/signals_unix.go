@@ -11,58 +11,59 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forwarded are the signals that the command's group gets.
+// forwarded lists the signals that are forwarded to the command's process group.
 var forwarded = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2, unix.SIGWINCH}
 
-// Signals catches the signals that this process gets for the command. Those that it was told to ignore (as by nohup) stay
-// ignored, here and in the command.
+// Signals catches signals on behalf of the command. Signals that this process was started ignoring,
+// as under nohup, stay ignored here and in the command.
 type Signals struct {
 	c chan os.Signal
-	// interrupted: SIGINT has ended the wait, the command, or what the command had left behind.
+	// interrupted means that SIGINT ended the wait, the command or its leftover processes.
 	interrupted bool
-	// alone: it has reached no other part of the job.
+	// alone means that the SIGINT reached no other process of the shell's job.
 	alone bool
 }
 
-// Listen begins to catch.
+// Listen starts catching signals.
 func Listen() *Signals {
 	s := &Signals{c: make(chan os.Signal, 32)}
-	signal.Notify(s.c, append(heeded(forwarded), unix.SIGTSTP, unix.SIGCONT, unix.SIGPIPE)...)
+	signal.Notify(s.c, append(notIgnored(forwarded), unix.SIGTSTP, unix.SIGCONT, unix.SIGPIPE)...)
 	return s
 }
 
-// heeded are those of the signals that are not ignored.
-func heeded(signals []os.Signal) []os.Signal {
-	var heeded []os.Signal
+// notIgnored returns the signals that this process does not ignore.
+func notIgnored(signals []os.Signal) []os.Signal {
+	var caught []os.Signal
 	for _, s := range signals {
 		if !signal.Ignored(s) {
-			heeded = append(heeded, s)
+			caught = append(caught, s)
 		}
 	}
-	return heeded
+	return caught
 }
 
-// Follow ends this process by SIGINT if that is what has ended the command, or the wait before it, and it came from the terminal, as far as
-// that can be known. A shell then ends its script, too; it would go on after an exit code, because that says that somebody has dealt with
-// Ctrl-C. Otherwise, Follow returns. Whoever calls it has nothing left to do.
+// ReraiseInterrupt ends this process with SIGINT if Ctrl-C appears to have ended the command or the
+// wait before it. Otherwise it returns. Call it last.
 //
-// SIGQUIT needs nothing of the kind: shells go on with their script whether it has ended a program or not, or end by it themselves.
-func (s *Signals) Follow() {
-	if !s.interrupted || signal.Ignored(unix.SIGINT) || !isInFront() {
+// A shell aborts its script only if the foreground process died from SIGINT; an exit code would
+// mean that the process has handled the interrupt. SIGQUIT needs no such treatment, because shells
+// react to it regardless of how the process ended.
+func (s *Signals) ReraiseInterrupt() {
+	if !s.interrupted || signal.Ignored(unix.SIGINT) || !isForeground() {
 		return
 	}
 	signal.Reset(unix.SIGINT)
-	whom := os.Getpid()
+	pid := os.Getpid()
 	if s.alone {
-		whom = 0 // the whole group, as the terminal would have done
+		pid = 0 // the whole process group, as the terminal would have done
 	}
-	_ = unix.Kill(whom, unix.SIGINT)
-	time.Sleep(time.Second) // another thread may take it
+	_ = unix.Kill(pid, unix.SIGINT)
+	time.Sleep(time.Second) // another thread may receive the signal
 }
 
-// Until is for the time before there is a command: it calls f at the first signal that would end a process. Other signals are
-// dropped, but for SIGTSTP, which stops the process if a shell can continue it. After stop has returned, which tells whether f was
-// called, signals are kept for Run.
+// Until calls f at the first termination signal, for the time before the command starts. SIGTSTP
+// stops the process if a shell can continue it, and other signals are dropped. stop reports whether
+// f was called. After stop, signals are queued for Run.
 func (s *Signals) Until(f func()) (stop func() (called bool)) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	called := false
@@ -76,7 +77,7 @@ func (s *Signals) Until(f func()) (stop func() (called bool)) {
 				switch sig {
 				case unix.SIGTSTP:
 					t := openTerminal()
-					if !t.isUnattended() {
+					if !t.lacksJobControl() {
 						stopSelf()
 					}
 					t.close()

@@ -4,29 +4,30 @@ package supervise
 
 import "time"
 
-// suspension is time in which the machine was suspended, and of which the clock of a lease knows nothing. The lease then seems to last
-// longer than it does, until it was renewed by a request that was sent afterwards.
+// suspension tracks system sleep that the lease's clock does not count. After such a sleep, the
+// lease appears to last longer than it does, until a request sent after the sleep has renewed it.
 type suspension struct {
-	slept    time.Duration // of the machine, when that was last looked at
-	ends     time.Duration // end of the lease, by its own clock
-	doubt    time.Duration
-	renewals int // that are still to come until there is no doubt
+	slept       time.Duration // total sleep at the last update
+	ends        time.Duration // end of the lease, by its own clock
+	uncertainty time.Duration
+	renewals    int // renewals still needed to clear the uncertainty
 }
 
-// notice takes what the machine has slept in all, and the end of the lease by its own clock. It returns by how much that end may be too late.
-// The first renewal after a suspension can be the answer to a request from before it; the second cannot.
-func (s *suspension) notice(slept, ends time.Duration) (doubt time.Duration) {
-	const same = time.Millisecond // two readings of two clocks
+// update takes the total sleep and the end of the lease by its own clock, and returns by how much
+// that end may be too late. The first renewal after a sleep may answer a request from before it, so
+// only the second one clears the uncertainty.
+func (s *suspension) update(slept, ends time.Duration) (uncertainty time.Duration) {
+	const same = time.Millisecond // tolerance for reading two clocks
 	if ends > s.ends+same {
 		s.ends = ends
 		if s.renewals--; s.renewals <= 0 {
-			s.renewals, s.doubt = 0, 0
+			s.renewals, s.uncertainty = 0, 0
 		}
 	}
 	if more := slept - s.slept; more > same {
 		s.slept = slept
-		s.doubt += more
+		s.uncertainty += more
 		s.renewals = 2
 	}
-	return s.doubt
+	return s.uncertainty
 }

@@ -14,58 +14,59 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// waitFlags have wait4 tell of all children.
+// waitFlags makes wait4 report all kinds of children.
 const waitFlags = unix.WALL
 
-// glance is how often a guardian looks for new descendants. 0: the kernel keeps the list.
-const glance = time.Duration(0)
+// scanInterval is how often to scan for new descendants. It is 0 because the kernel tracks them.
+const scanInterval = time.Duration(0)
 
-// adopt makes this process the parent of all descendants that lose theirs.
-func adopt() error {
+// becomeSubreaper makes this process the parent of all orphaned descendants.
+func becomeSubreaper() error {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("becoming a subreaper: %w", err)
 	}
 	return nil
 }
 
-// self is this program.
+// self returns the path of this binary.
 func self() (string, error) { return "/proc/self/exe", nil }
 
-// bound are the attributes of a process that the kernel kills when this thread ends.
-func bound() *syscall.SysProcAttr {
+// commandAttr makes the kernel kill the command when this thread exits.
+func commandAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}
 }
 
-// woken are the attributes of a guardian: one that is stopped goes on when the wrapper has ended. The kernel sees to that by itself only if nobody
-// in the same session takes in the orphan, as the first process of a container does.
-func woken() *syscall.SysProcAttr {
+// guardianAttr makes the kernel continue a stopped guardian when the wrapper exits. By default it
+// does so only if the new parent is in another session, which is not true of a container's init
+// process.
+func guardianAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGCONT}
 }
 
-// stopSelf stops this process and returns when it was continued. The signal goes to this thread: sent to the process, another thread
-// might take it, and this one would go on for a moment.
+// stopSelf stops this process, and returns when it is continued. It signals this thread, which
+// would otherwise keep running briefly while another thread takes the signal.
 func stopSelf() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGSTOP)
 }
 
-// undisturbed runs f on a thread that SIGTTOU does not reach: whoever has it blocked may set and write to the terminal also from
-// the background. (Ignoring the signal would do as well, but the command would inherit that.)
-func undisturbed(f func()) {
+// withoutSIGTTOU calls f with SIGTTOU blocked, so that f can use the terminal from the background.
+// Ignoring the signal would also work, but the command would inherit that.
+func withoutSIGTTOU(f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var block, before unix.Sigset_t
 	const word = bits.UintSize
 	block.Val[(uint(unix.SIGTTOU)-1)/word] |= 1 << ((uint(unix.SIGTTOU) - 1) % word)
 	if unix.PthreadSigmask(unix.SIG_BLOCK, &block, &before) != nil {
-		return // f could be stopped, and this process with it
+		return // f could stop this process
 	}
 	defer func() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) }()
 	f()
 }
 
-// sharedFile returns a new file in memory, and a second descriptor that can only read it.
+// sharedFile returns a new in-memory file, and a read-only descriptor for it.
 func sharedFile() (file *os.File, reader int, err error) {
 	fd, err := unix.MemfdCreate("doubledutch-expires", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -78,13 +79,13 @@ func sharedFile() (file *os.File, reader int, err error) {
 	return file, reader, nil
 }
 
-// bell wakes the guardian.
-type bell struct {
-	timer    int // descriptor: goes off when there is something to do
-	children int // descriptor: can be read when a child has changed its state
+// waker wakes the guardian's loop.
+type waker struct {
+	timer    int // timerfd for the next scheduled action
+	children int // eventfd that signals a change in a child's state
 }
 
-func newBell() (*bell, error) {
+func newWaker() (*waker, error) {
 	timer, err := newTimer()
 	if err != nil {
 		return nil, err
@@ -93,23 +94,23 @@ func newBell() (*bell, error) {
 	if err != nil {
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
-	return &bell{timer, children}, nil
+	return &waker{timer, children}, nil
 }
 
-// ring says that a child has changed its state.
-func (b *bell) ring() { _, _ = unix.Write(b.children, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
+// wake signals that a child has changed state.
+func (b *waker) wake() { _, _ = unix.Write(b.children, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 
-// await returns at the moment at (0: never), after patience (negative: any time), when the bell rings or when order can be read (negative:
-// nobody writes).
-func (b *bell) await(at instant, patience time.Duration, order wire) error {
+// await blocks until the time at, the timeout, a call to wake, or input on socket. Zero for at, and
+// negative values for the others, disable them.
+func (b *waker) await(at instant, timeout time.Duration, socket controlSocket) error {
 	if err := setTimer(b.timer, at); err != nil {
 		return err
 	}
 	fds := []unix.PollFd{{Fd: int32(b.timer), Events: unix.POLLIN}, {Fd: int32(b.children), Events: unix.POLLIN}}
-	if order >= 0 {
-		fds = append(fds, unix.PollFd{Fd: int32(order), Events: unix.POLLIN})
+	if socket >= 0 {
+		fds = append(fds, unix.PollFd{Fd: int32(socket), Events: unix.POLLIN})
 	}
-	_, err := unix.Poll(fds, int(patience/time.Millisecond))
+	_, err := unix.Poll(fds, int(timeout/time.Millisecond))
 	var buf [8]byte
 	_, _ = unix.Read(b.children, buf[:])
 	_, _ = unix.Read(b.timer, buf[:])

@@ -14,38 +14,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What systems have to offer that are not Linux. The tag plain uses it on Linux, so that tests can run it there.
+// This file has the portable implementation for macOS. The build tag "plain" selects it on Linux,
+// for tests.
 
-// waitFlags have wait4 tell of all children.
+// waitFlags makes wait4 report all kinds of children.
 const waitFlags = 0
 
-// glance is how often a guardian looks for new descendants, and how late it may notice that the machine was suspended: timers stand still
-// meanwhile.
-const glance = 50 * time.Millisecond
+// scanInterval is how often to scan for new descendants. It also bounds how late a wake-up from
+// system sleep is noticed, because timers do not run during sleep.
+const scanInterval = 50 * time.Millisecond
 
-// adopt has nothing to do: a process cannot become the parent of orphans.
-func adopt() error { return nil }
+// becomeSubreaper does nothing, because this system has no subreapers.
+func becomeSubreaper() error { return nil }
 
-// self is this program.
+// self returns the path of this binary.
 func self() (string, error) { return os.Executable() }
 
-// bound are the attributes of the command. It does not end with its guardian by itself.
-func bound() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// commandAttr cannot make the command die with the guardian on this system.
+func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// woken are the attributes of a guardian. In a process group that nobody could continue, the kernel does it.
-func woken() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// guardianAttr relies on the kernel to continue a stopped, orphaned process group.
+func guardianAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// stopSelf stops this process and returns when it was continued.
+// stopSelf stops this process, and returns when it is continued.
 func stopSelf() { _ = unix.Kill(os.Getpid(), unix.SIGSTOP) }
 
-// undisturbed runs f when this process may set and write to the terminal also from the background. What it starts afterwards may, too:
-// there is nothing like that.
-func undisturbed(f func()) {
+// withoutSIGTTOU ignores SIGTTOU and calls f, so that f can use the terminal from the background.
+// The signal cannot be blocked for one thread here, so later children ignore it too.
+func withoutSIGTTOU(f func()) {
 	signal.Ignore(unix.SIGTTOU)
 	f()
 }
 
-// sharedFile returns a new file without a name, and a second descriptor that can only read it.
+// sharedFile returns a new unlinked file, and a read-only descriptor for it.
 func sharedFile() (file *os.File, reader int, err error) {
 	if file, err = os.CreateTemp("", "doubledutch-expires-"); err != nil {
 		return nil, -1, err
@@ -54,10 +55,10 @@ func sharedFile() (file *os.File, reader int, err error) {
 	return file, reader, errors.Join(err, os.Remove(file.Name()))
 }
 
-// bell wakes the guardian.
-type bell struct{ reader, writer int }
+// waker wakes the guardian's loop.
+type waker struct{ reader, writer int }
 
-func newBell() (*bell, error) {
+func newWaker() (*waker, error) {
 	var pipe [2]int
 	if err := unix.Pipe(pipe[:]); err != nil {
 		return nil, fmt.Errorf("pipe: %w", err)
@@ -68,26 +69,26 @@ func newBell() (*bell, error) {
 			return nil, err
 		}
 	}
-	return &bell{pipe[0], pipe[1]}, nil
+	return &waker{pipe[0], pipe[1]}, nil
 }
 
-// ring says that a child has changed its state.
-func (b *bell) ring() { _, _ = unix.Write(b.writer, []byte{1}) }
+// wake signals that a child has changed state.
+func (b *waker) wake() { _, _ = unix.Write(b.writer, []byte{1}) }
 
-// await returns at the moment at (0: never), after patience (negative: any time), when the bell rings or when order can be read (negative:
-// nobody writes). It may return sooner.
-func (b *bell) await(at instant, patience time.Duration, order wire) error {
-	if patience < 0 || patience > glance {
-		patience = glance
+// await blocks until the time at, the timeout, a call to wake, or input on socket. Zero for at, and
+// negative values for the others, disable them. It may return early.
+func (b *waker) await(at instant, timeout time.Duration, socket controlSocket) error {
+	if timeout < 0 || timeout > scanInterval {
+		timeout = scanInterval
 	}
 	if at != 0 {
-		patience = min(patience, max(0, time.Duration(at-now())+time.Millisecond))
+		timeout = min(timeout, max(0, time.Duration(at-now())+time.Millisecond))
 	}
 	fds := []unix.PollFd{{Fd: int32(b.reader), Events: unix.POLLIN}}
-	if order >= 0 {
-		fds = append(fds, unix.PollFd{Fd: int32(order), Events: unix.POLLIN})
+	if socket >= 0 {
+		fds = append(fds, unix.PollFd{Fd: int32(socket), Events: unix.POLLIN})
 	}
-	_, err := unix.Poll(fds, int(patience/time.Millisecond))
+	_, err := unix.Poll(fds, int(timeout/time.Millisecond))
 	var buf [64]byte
 	_, _ = unix.Read(b.reader, buf[:])
 	if errors.Is(err, unix.EINTR) {
@@ -96,7 +97,7 @@ func (b *bell) await(at instant, patience time.Duration, order wire) error {
 	return err
 }
 
-// alarm is a timer of the boot clock that tells over a channel.
+// alarm is a boot-clock timer with a channel.
 type alarm struct {
 	C    <-chan struct{}
 	at   atomic.Int64
@@ -109,14 +110,14 @@ func newAlarm() (*alarm, error) {
 	go func() {
 		for {
 			select {
-			case <-time.After(glance):
+			case <-time.After(scanInterval):
 			case <-a.done:
 				return
 			}
 			if at := a.at.Load(); at != 0 && int64(now()) >= at && a.at.CompareAndSwap(at, 0) {
 				select {
 				case c <- struct{}{}:
-				default: // one is there already
+				default: // one is already pending
 				}
 			}
 		}
@@ -124,7 +125,7 @@ func newAlarm() (*alarm, error) {
 	return a, nil
 }
 
-// set makes the alarm go off at that moment, and not at the one that was set before. 0: not at all.
+// set replaces the time at which the alarm fires. Zero disables it.
 func (a *alarm) set(at instant) error {
 	a.at.Store(int64(at))
 	return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// screen is the side of a pseudo terminal at which a person would sit.
+// screen is the user's side of a pseudo-terminal.
 type screen struct {
 	t      *testing.T
 	master *os.File
@@ -25,12 +25,12 @@ type screen struct {
 	done   chan struct{}
 }
 
-// onTerminal runs a command as the leader of a session on a terminal of its own.
+// onTerminal runs a command as a session leader on a new terminal.
 func onTerminal(t *testing.T, dir string, argv ...string) *screen {
 	t.Helper()
 	master, slave, err := harness.Terminal()
 	if err != nil {
-		t.Skipf("SKIP: there are no pseudo terminals here: %v", err)
+		t.Skipf("there are no pseudo terminals here: %v", err)
 	}
 	s := &screen{t: t, master: master, done: make(chan struct{})}
 	s.cmd = exec.Command(argv[0], argv[1:]...)
@@ -48,13 +48,13 @@ func onTerminal(t *testing.T, dir string, argv ...string) *screen {
 			n, err := master.Read(b)
 			_, _ = s.shown.Write(b[:n])
 			if err != nil {
-				return // all of the other side is gone
+				return // all processes have closed the terminal
 			}
 		}
 	}()
 	go func() { defer close(s.done); _ = s.cmd.Wait() }()
 	t.Cleanup(func() {
-		_ = master.Close() // which sends HUP
+		_ = master.Close() // sends SIGHUP
 		_ = s.cmd.Process.Kill()
 		<-s.done
 		if t.Failed() {
@@ -71,13 +71,13 @@ func (s *screen) typed(text string) {
 	}
 }
 
-// shows waits until the terminal shows a text so many times.
+// shows waits until the terminal has shown text the given number of times.
 func (s *screen) shows(text string, times int) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("%q is shown %d times", text, times), func() bool { return strings.Count(s.shown.String(), text) >= times })
 }
 
-// underShell is an interactive shell in a directory with the program of wrapperFor.
+// underShell starts an interactive shell in the directory that wrapperFor creates.
 func underShell(t *testing.T, script string, flags ...string) (*screen, string) {
 	t.Helper()
 	dir := wrapperFor(t, script, flags...)
@@ -86,7 +86,7 @@ func underShell(t *testing.T, script string, flags ...string) (*screen, string) 
 	return s, dir
 }
 
-// wrapperFor returns a directory with a program w, which runs a script under a wrapper.
+// wrapperFor returns a directory with a program ./w that runs script under a wrapper.
 func wrapperFor(t *testing.T, script string, flags ...string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -105,7 +105,7 @@ func wrapperFor(t *testing.T, script string, flags ...string) (dir string) {
 	return dir
 }
 
-func TestTerminalIsTheCommands(t *testing.T) {
+func TestCommandGetsTheTerminal(t *testing.T) {
 	t.Parallel()
 	s, _ := underShell(t, `read -p "name? " name; echo "<hello $name>"; stty -echo; stty echo; echo "<set>"`)
 	s.typed("./w; echo \"<code=$?>\"\n")
@@ -114,16 +114,16 @@ func TestTerminalIsTheCommands(t *testing.T) {
 	s.shows("<hello Ada>", 1)
 	s.shows("<set>", 1)
 	s.shows("<code=0>", 1)
-	// The shell has the terminal back.
+	// The shell has the terminal again.
 	s.typed("read x; echo \"<again $x>\"\n")
 	s.typed("text\n")
 	s.shows("<again text>", 1)
 }
 
-func TestKeysReachTheCommand(t *testing.T) {
+func TestCtrlCReachesTheCommand(t *testing.T) {
 	t.Parallel()
 	s, _ := underShell(t, toIdle+`trap 'echo "<int>" >/dev/tty; exit 9' INT; echo "<up>" >/dev/tty; `+idle)
-	// The other parts of the pipelines end by the same key, and so does the shell's line.
+	// Ctrl-C also ends the rest of each pipeline.
 	for i, line := range []string{"./w\n", "./w | cat\n", "true | ./w\n"} {
 		s.shows("ready$ ", i+1)
 		s.typed(line)
@@ -134,7 +134,7 @@ func TestKeysReachTheCommand(t *testing.T) {
 	}
 }
 
-// Part of a pipeline, whose other parts have the terminal too, it gets it when it wants it.
+// In a pipeline, the command gets the terminal when it first reads from it.
 func TestTerminalOnDemand(t *testing.T) {
 	t.Parallel()
 	s, _ := underShell(t, `read name </dev/tty; echo "<hello $name>"`)
@@ -144,7 +144,7 @@ func TestTerminalOnDemand(t *testing.T) {
 	s.shows("<code=0>", 1)
 }
 
-// A command that has read from the terminal has it, and nothing is about to continue it.
+// The first read ensures that the command has the terminal and that no SIGCONT is pending.
 func TestStopAndContinue(t *testing.T) {
 	t.Parallel()
 	s, _ := underShell(t, `read line; echo "<up>"; read line; echo "<read $line>"; exit 4`)
@@ -155,7 +155,7 @@ func TestStopAndContinue(t *testing.T) {
 	s.shows("Stopped", 1)
 	s.shows("ready$ ", 2)
 	s.typed("echo \"<shell>\"\n")
-	s.shows("<shell>", 2) // typed, and printed
+	s.shows("<shell>", 2) // the echo of the input, and the output
 	s.typed("fg; echo \"<code=$?>\"\n")
 	s.shows("./w", 2)
 	s.typed("text\n")
@@ -163,8 +163,9 @@ func TestStopAndContinue(t *testing.T) {
 	s.shows("<code=4>", 1)
 }
 
-// In a pipeline, Ctrl-Z reaches the wrapper, and the guardian reports the same stop. That report is read after the job was continued.
-func TestOneKeyStopsOnce(t *testing.T) {
+// In a pipeline, both the wrapper and the guardian see the stop. The guardian's report arrives
+// after the job was continued, and must be ignored.
+func TestCtrlZStopsAPipelineOnce(t *testing.T) {
 	t.Parallel()
 	s, dir := underShell(t, `echo $$ > leader; echo "<up>"; until [ -e enough ]; do sleep 0.02; done; exit 4`)
 	s.typed("./w | cat\n")
@@ -172,14 +173,14 @@ func TestOneKeyStopsOnce(t *testing.T) {
 	s.typed("\x1a")
 	s.shows("Stopped", 1)
 	leader := s.pid(dir + "/leader")
-	eventually(t, "the command is stopped", func() bool { p, err := look(leader); return err == nil && p.state == 'T' })
+	eventually(t, "the command is stopped", func() bool { p, err := readProcess(leader); return err == nil && p.state == 'T' })
 	s.typed("fg\n")
 	touch(t, dir+"/enough")
 	s.shows("gone by", 1)
 }
 
-// Without a shell that could continue them, Ctrl-Z stops neither the wrapper nor the command.
-func TestNoShellNoStop(t *testing.T) {
+// Without a shell to continue them, Ctrl-Z stops neither the wrapper nor the command.
+func TestCtrlZWithoutJobControl(t *testing.T) {
 	t.Parallel()
 	const script = `echo "<up>"; read line </dev/tty; echo "<read $line>"; read line </dev/tty; echo "<read $line>"`
 	for name, argv := range map[string][]string{
@@ -190,7 +191,8 @@ func TestNoShellNoStop(t *testing.T) {
 			t.Parallel()
 			s := onTerminal(t, wrapperFor(t, script), argv...)
 			s.shows("<up>", 1)
-			for _, text := range []string{"one", "two"} { // the second time, the command has the terminal in any case
+			// the second time, the command certainly has the terminal
+			for _, text := range []string{"one", "two"} {
 				s.typed("\x1a")
 				s.typed(text + "\n")
 				s.shows("<read "+text+">", 1)
@@ -225,10 +227,11 @@ func TestNoShellNoStop(t *testing.T) {
 	})
 }
 
-// While the wrapper waits for what the command has left behind, keys have their effect, also on processes that ignore INT or are elsewhere.
-func TestKeysWhileWaitingForLeftovers(t *testing.T) {
+// Ctrl-Z and Ctrl-C reach leftover processes, even those that ignore SIGINT or are in another
+// session.
+func TestTerminalSignalsReachLeftoverProcesses(t *testing.T) {
 	t.Parallel()
-	seen := fmt.Sprintf("sleep %f; ", 20*glance.Seconds())
+	seen := fmt.Sprintf("sleep %f; ", 20*scanInterval.Seconds())
 	s, dir := underShell(t, `sleep 300 & setsid sleep 300 & set -m; sleep 300 & echo $! > job; `+seen+`echo $$ > leader; echo "<up>"; exit 4`)
 	s.typed("./w\n")
 	s.shows("<up>", 1)
@@ -237,25 +240,25 @@ func TestKeysWhileWaitingForLeftovers(t *testing.T) {
 		front, err := unix.IoctlGetInt(int(s.master.Fd()), unix.TIOCGPGRP)
 		return err != nil || front == group
 	}
-	eventually(t, "the command has ended, and the terminal is not its any more", func() bool {
-		_, ended := look(leader)
+	eventually(t, "the command has exited and given up the terminal", func() bool {
+		_, ended := readProcess(leader)
 		return ended != nil && !hasTerminal(leader)
 	})
-	isStopped := func() bool { p, err := look(job); return err == nil && p.state == 'T' }
+	isStopped := func() bool { p, err := readProcess(job); return err == nil && p.state == 'T' }
 	s.typed("\x1a")
 	s.shows("Stopped", 1)
-	if glance == 0 { // without subreapers its group is orphaned, and the kernel does not stop it
-		eventually(t, "what is left is stopped", isStopped)
+	if scanInterval == 0 { // without subreapers its group is orphaned, so the kernel does not stop it
+		eventually(t, "the leftover process is stopped", isStopped)
 	}
 	s.typed("fg\n")
-	eventually(t, "what is left goes on", func() bool { return !isStopped() && !hasTerminal(s.cmd.Process.Pid) })
+	eventually(t, "the leftover process continues", func() bool { return !isStopped() && !hasTerminal(s.cmd.Process.Pid) })
 	s.typed("\x03")
 	s.shows("gone by", 1)
 	s.typed("echo \"<code=$?>\"\n")
 	s.shows("<code=130>", 1)
 }
 
-// A shell ends its script at Ctrl-C only if the program in front has ended by the signal. One that deals with Ctrl-C itself decides.
+// A shell aborts its script on Ctrl-C only if the foreground process died from the signal.
 func TestInterruptEndsAScript(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -274,7 +277,7 @@ func TestInterruptEndsAScript(t *testing.T) {
 			s.typed("\x03")
 			select {
 			case <-s.done:
-			case <-time.After(patience):
+			case <-time.After(hangTimeout):
 				t.Fatal("the script does not end")
 			}
 			if by := s.cmd.ProcessState.Sys().(syscall.WaitStatus); by.Signaled() == tt.next {
@@ -284,7 +287,7 @@ func TestInterruptEndsAScript(t *testing.T) {
 	}
 }
 
-// Who sends SIGINT to a job in the background gets an exit code.
+// SIGINT to a background job results in an exit code.
 func TestInterruptByKill(t *testing.T) {
 	t.Parallel()
 	s, _ := underShell(t, `echo "<up>"; exec sleep 300`)
@@ -294,7 +297,7 @@ func TestInterruptByKill(t *testing.T) {
 	s.shows("Exit 130", 1)
 }
 
-// pid reads a process id that the command has written.
+// pid reads a PID that the command has written to a file.
 func (s *screen) pid(file string) int {
 	s.t.Helper()
 	b, err := os.ReadFile(file)
@@ -304,14 +307,14 @@ func (s *screen) pid(file string) int {
 	return number(s.t, string(b))
 }
 
-// A job in the background that reads is stopped, as always, until it is brought to the front.
+// A background job that reads from the terminal is stopped until it is brought to the foreground.
 func TestBackgroundJob(t *testing.T) {
 	t.Parallel()
 	s, _ := underShell(t, `echo "<up>"; read line; echo "<read $line>"`)
 	s.typed("./w &\n")
 	s.shows("<up>", 1)
 	s.shows("wrap: stopped", 1)
-	// The wrapper says so before it stops itself: the shell may need to be asked again.
+	// The wrapper prints that before it stops, so the shell may not have noticed yet.
 	for prompts := 3; !strings.Contains(s.shown.String(), "Stopped"); prompts++ {
 		s.typed("jobs\n")
 		s.shows("ready$ ", prompts)
@@ -321,10 +324,10 @@ func TestBackgroundJob(t *testing.T) {
 	s.shows("<read text>", 1)
 }
 
-// Who stops the command and goes away loses the lock.
-func TestStoppedForTooLong(t *testing.T) {
+func TestStoppedJobLosesTheLease(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	s, dir := underShell(t, `echo $$ > leader; read line; echo "<up>"; read line`, "-ttl "+aWhile, "-renewed renewed", "-grace 500ms")
+	s, dir := underShell(t, `echo $$ > leader; read line; echo "<up>"; read line`, "-ttl "+shortTTL, "-renewed renewed", "-grace 500ms")
 	touch(t, dir+"/renewed")
 	s.typed("./w\n")
 	s.typed("first\n")
@@ -332,7 +335,7 @@ func TestStoppedForTooLong(t *testing.T) {
 	s.typed("\x1a")
 	s.shows("Stopped", 1)
 	leader := s.pid(dir + "/leader")
-	eventually(t, "the command is ended", func() bool { return !isThere(leader) })
+	eventually(t, "the command is ended", func() bool { return !isRunning(leader) })
 	s.typed("fg; echo \"<code=$?>\"\n")
 	s.shows("<code=123>", 1)
 }

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/term"
 )
 
-// terminal is the controlling terminal of this process. A nil one has no foreground.
+// terminal is the controlling terminal of this process. A nil terminal has no foreground group.
 type terminal struct{ file *os.File }
 
-// openTerminal returns nil if there is none.
+// openTerminal returns nil if there is no controlling terminal.
 func openTerminal() *terminal {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -21,7 +21,7 @@ func openTerminal() *terminal {
 	return &terminal{os.NewFile(uintptr(fd), "/dev/tty")}
 }
 
-// foreground returns the process group that has the terminal, or 0.
+// foreground returns the foreground process group, or 0.
 func (t *terminal) foreground() int {
 	if t == nil {
 		return 0
@@ -33,20 +33,20 @@ func (t *terminal) foreground() int {
 	return group
 }
 
-// give makes to the foreground group if from is it now.
-func (t *terminal) give(from, to int) bool {
+// setForeground moves the foreground from one process group to another, and reports whether it did.
+func (t *terminal) setForeground(from, to int) bool {
 	if t == nil || from == 0 || t.foreground() != from {
 		return false
 	}
 	given := false
-	undisturbed(func() { given = unix.IoctlSetPointerInt(int(t.file.Fd()), unix.TIOCSPGRP, to) == nil })
+	withoutSIGTTOU(func() { given = unix.IoctlSetPointerInt(int(t.file.Fd()), unix.TIOCSPGRP, to) == nil })
 	return given
 }
 
-// isUnattended tells whether this process has the terminal, and nobody would continue it if a key stopped it: its group is orphaned, as that of
-// the first program of a terminal is. No member has a parent in another group of the session, which would be the shell. The kernel ignores
-// Ctrl-Z for such a group.
-func (t *terminal) isUnattended() bool {
+// lacksJobControl reports whether this process is in the foreground with no shell to continue it
+// after a stop. That is the case if its process group is orphaned: no member has a parent in
+// another group of the same session. The kernel ignores Ctrl-Z for such a group.
+func (t *terminal) lacksJobControl() bool {
 	group := unix.Getpgrp()
 	session, err := unix.Getsid(0)
 	if err != nil || t.foreground() != group {
@@ -58,16 +58,17 @@ func (t *terminal) isUnattended() bool {
 			continue
 		}
 		above, err1 := unix.Getpgid(p.parent)
-		its, err2 := unix.Getsid(p.parent)
-		if err1 == nil && err2 == nil && above != group && its == session {
+		theirs, err2 := unix.Getsid(p.parent)
+		if err1 == nil && err2 == nil && above != group && theirs == session {
 			return false
 		}
 	}
 	return err == nil
 }
 
-// isInFront tells whether a person sits before this process: one of its streams is a terminal, and its group has the terminal.
-func isInFront() bool {
+// isForeground reports whether this process is in the foreground and has a standard stream on a
+// terminal.
+func isForeground() bool {
 	t := openTerminal()
 	defer t.close()
 	return t.foreground() == unix.Getpgrp() && (term.IsTerminal(0) || term.IsTerminal(1) || term.IsTerminal(2))
@@ -79,7 +80,7 @@ func (t *terminal) close() {
 	}
 }
 
-// isAlone tells whether no other process is in this one's group, as the other parts of a pipeline are.
+// isAlone reports whether this is the only process in its group, and so not part of a pipeline.
 func isAlone() bool {
 	all, err := processes()
 	if err != nil {

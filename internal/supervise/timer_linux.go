@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newTimer returns the descriptor of a timer of CLOCK_BOOTTIME, which can be read when it has gone off. Go's own timers stand still
-// while the machine is suspended and would come too late by as much.
+// newTimer returns a timerfd on CLOCK_BOOTTIME. Go's timers do not run while the system is
+// suspended, so they would fire too late.
 func newTimer() (int, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
@@ -21,7 +21,8 @@ func newTimer() (int, error) {
 	return fd, nil
 }
 
-// setTimer makes the timer go off at that moment, at once if it has passed, and not at the one that was set before. 0: not at all.
+// setTimer replaces the time at which the timer fires. Zero disables it, and a past time fires it
+// immediately.
 func setTimer(fd int, at instant) error {
 	spec := &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(at))}
 	if at < 0 {
@@ -30,7 +31,7 @@ func setTimer(fd int, at instant) error {
 	return unix.TimerfdSettime(fd, unix.TFD_TIMER_ABSTIME, spec, nil)
 }
 
-// alarm is a timer that tells over a channel.
+// alarm is a boot-clock timer with a channel.
 type alarm struct {
 	C    <-chan struct{}
 	file *os.File
@@ -51,11 +52,11 @@ func newAlarm() (*alarm, error) {
 		var expirations [8]byte
 		for {
 			if _, err := a.file.Read(expirations[:]); err != nil {
-				return // it was closed
+				return // closed
 			}
 			select {
 			case c <- struct{}{}:
-			default: // one is there already
+			default: // one is already pending
 			}
 		}
 	}()

@@ -21,9 +21,9 @@ func (j *job) runCommand(signals *supervise.Signals) error {
 	out, err := supervise.Run(&supervise.Options{
 		Argv: j.console.Command, Env: j.environment(), Lease: lease,
 		Grace: j.cmd.grace(), Reserve: j.cmd.reserve(), Poll: min(j.cmd.TTL.Value()/50, time.Second),
-		Files: j.files(), OnLost: supervise.OnLost(j.cmd.OnLost), Leftover: supervise.Leftover(j.cmd.Leftover), Say: j.print,
+		Files: j.files(), OnLost: supervise.OnLost(j.cmd.OnLost), Leftover: supervise.Leftover(j.cmd.Leftover), Print: j.print,
 	}, signals)
-	j.commandStarted = out.Begun
+	j.commandStarted = out.Started
 	j.reportUsage(out.Collected)
 	if err != nil {
 		return exitcode.With(exitcode.RunFailed, err)

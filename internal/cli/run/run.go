@@ -173,7 +173,7 @@ func (r *Cmd) Run(c *cmdutil.Console) error {
 	}
 	// other errors still have to be printed
 	if err == nil || errors.Is(err, cmdutil.ErrSilent) || errors.Is(err, cmdutil.ErrInterrupted) {
-		signals.Follow()
+		signals.ReraiseInterrupt()
 	}
 	return r.AddCredentialHint(err)
 }

@@ -12,14 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// wire is one end of the socket between wrapper and guardian. Before each message stands its length.
-type wire int
+// controlSocket is one end of the socket between the wrapper and the guardian. Each message has a
+// length prefix.
+type controlSocket int
 
-// maxMessage is more than any message has.
+// maxMessage exceeds the size of any message.
 const maxMessage = 16 << 10
 
-// newWires returns the wrapper's end and the guardian's.
-func newWires() (wrapper, guardian wire, err error) {
+// newSocketPair returns the wrapper's end and the guardian's end.
+func newSocketPair() (wrapper, guardian controlSocket, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return -1, -1, fmt.Errorf("socketpair: %w", err)
@@ -28,12 +29,11 @@ func newWires() (wrapper, guardian wire, err error) {
 		unix.CloseOnExec(fd)
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 16*maxMessage)
 	}
-	return wire(fds[0]), wire(fds[1]), nil
+	return controlSocket(fds[0]), controlSocket(fds[1]), nil
 }
 
-// send sends a message. It never waits: an error means that the other side is gone, or has not read for so long that nothing fits
-// any more.
-func (w wire) send(message any) error {
+// send sends a message without blocking. It fails if the peer is gone or the socket buffer is full.
+func (w controlSocket) send(message any) error {
 	b, err := json.Marshal(message)
 	if err != nil {
 		return err
@@ -41,20 +41,21 @@ func (w wire) send(message any) error {
 	b = append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...)
 	n, err := unix.SendmsgN(int(w), b, nil, nil, unix.MSG_DONTWAIT)
 	if err == nil && n < len(b) {
-		_ = unix.Shutdown(int(w), unix.SHUT_RDWR) // half a message: the guardian ends the command
+		// the stream is corrupt; the guardian terminates the command at EOF
+		_ = unix.Shutdown(int(w), unix.SHUT_RDWR)
 		return io.ErrShortWrite
 	}
 	return err
 }
 
-// receive reads a message into message. The error is io.EOF when the other side is gone and all that it has sent was read; with
-// unix.MSG_DONTWAIT among the flags it is unix.EAGAIN when there is no message.
-func (w wire) receive(message any, flags int) error {
+// receive reads one message. It returns io.EOF after the peer's last message, and unix.EAGAIN if
+// flags has unix.MSG_DONTWAIT and no message is pending.
+func (w controlSocket) receive(message any, flags int) error {
 	var size [2]byte
 	if err := w.read(size[:1], flags); err != nil {
 		return err
 	}
-	if err := w.read(size[1:], 0); err != nil { // it was sent in one piece
+	if err := w.read(size[1:], 0); err != nil { // the rest was sent in the same write
 		return err
 	}
 	b := make([]byte, binary.BigEndian.Uint16(size[:]))
@@ -64,13 +65,14 @@ func (w wire) receive(message any, flags int) error {
 	return json.Unmarshal(b, message)
 }
 
-func (w wire) read(b []byte, flags int) error {
+func (w controlSocket) read(b []byte, flags int) error {
 	for len(b) > 0 {
 		n, _, err := unix.Recvfrom(int(w), b, flags)
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.ECONNRESET):
-			// Said once, before what is left to read: the other side has ended and has not read all that was sent to it.
+			// The peer has exited with unread messages. This error comes once, before the messages
+			// that it has sent.
 		case err != nil:
 			return err
 		case n == 0:
@@ -82,4 +84,4 @@ func (w wire) read(b []byte, flags int) error {
 	return nil
 }
 
-func (w wire) close() { _ = unix.Close(int(w)) }
+func (w controlSocket) close() { _ = unix.Close(int(w)) }

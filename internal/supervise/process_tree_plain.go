@@ -10,12 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// family are the descendants of this process, as far as it has seen them. Here the kernel gives a process that loses its parent to the first
-// process of the system, so that one must have been seen before. What detaches itself between two looks is not found.
-type family struct{ seen map[int]process }
+// processTree is the set of descendants that this process has seen. Without subreapers, orphans are
+// reparented to init, so a process that detaches between two scans is lost.
+type processTree struct{ seen map[int]process }
 
-// list looks, and returns those that are alive, but for those in spare and theirs.
-func (f *family) list(spare ...process) ([]process, error) {
+// list scans for descendants and returns the live ones, except those in spare and their
+// descendants.
+func (f *processTree) list(spare ...process) ([]process, error) {
 	all, err := processes()
 	if err != nil {
 		return nil, err
@@ -51,9 +52,9 @@ func (f *family) list(spare ...process) ([]process, error) {
 	return found, nil
 }
 
-// add takes a process for a descendant.
-func (f *family) add(pid int) {
-	if p, err := look(pid); err == nil {
+// add records a process as a descendant.
+func (f *processTree) add(pid int) {
+	if p, err := readProcess(pid); err == nil {
 		if f.seen == nil {
 			f.seen = map[int]process{}
 		}
@@ -61,21 +62,21 @@ func (f *family) add(pid int) {
 	}
 }
 
-// isGone tells whether a process without children has no descendants either.
-func (f *family) isGone() bool {
+// isEmpty reports whether no descendant is left, given that this process has no children.
+func (f *processTree) isEmpty() bool {
 	left, err := f.list()
 	return err == nil && len(left) == 0
 }
 
-// signalProcess signals p and no other process that has its id by now, unless that has come in this moment.
+// signalProcess signals p unless its PID has been reused. A tiny race remains without pidfds.
 func signalProcess(p process, sig unix.Signal) error {
-	if same, err := look(p.pid); err != nil || same.start != p.start {
+	if same, err := readProcess(p.pid); err != nil || same.start != p.start {
 		return unix.ESRCH
 	}
 	return unix.Kill(p.pid, sig)
 }
 
-// reapAll takes away the children of this process that have ended. It tells whether there are none any more.
+// reapAll reaps the children that have exited, and reports whether none is left.
 func reapAll() (childless bool) {
 	for {
 		pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)

@@ -1,0 +1,167 @@
+//go:build linux || darwin || windows
+
+package supervise
+
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file decides when the command receives SIGTERM and SIGKILL. Sending them is system-specific.
+//
+// The stage only moves forward: running, terminating, killing. With OnLost == Kill, terminating
+// starts at killAt minus the grace period, and killing starts at killAt. Once the lease counts as
+// lost, a later renewal changes nothing.
+
+// stage is the progress of terminating the command.
+type stage int
+
+const (
+	running     stage = iota
+	terminating       // SIGTERM has been sent
+	killing           // SIGKILL is repeated until no process is left
+)
+
+// scheduledAction is an action that is due at a given time.
+type scheduledAction struct {
+	at instant
+	do func()
+}
+
+// scheduledActions returns the pending actions, in order of priority.
+func (g *guard) scheduledActions() []scheduledAction {
+	var all []scheduledAction
+	if g.stage == killing {
+		return nil // act repeats kill instead
+	}
+	if g.forceKillAt != 0 {
+		all = append(all, scheduledAction{g.forceKillAt, g.startKilling})
+	}
+	if g.warnAt != 0 {
+		all = append(all, scheduledAction{g.warnAt, g.warnLeftover})
+	}
+	switch {
+	case g.config.OnLost == Kill:
+		all = append(all, scheduledAction{g.killAt, g.killAtDeadline})
+		if g.stage == running {
+			all = append(all, scheduledAction{g.killAt.add(-g.config.Grace), g.onRenewalFailed})
+		}
+	case g.lost:
+	case g.config.OnLost == Warn:
+		all = append(all, scheduledAction{g.killAt, func() { g.markLost("the lease is about to expire; the command keeps running (--on-lost=warn)") }})
+	case g.stage == running:
+		all = append(all, scheduledAction{g.killAt.add(-g.config.Grace), g.onRenewalFailed})
+	}
+	return all
+}
+
+// next returns when act next has work to do, or 0 for never.
+func (g *guard) next() instant {
+	var next instant
+	for _, d := range g.scheduledActions() {
+		if next == 0 || d.at < next {
+			next = d.at
+		}
+	}
+	return next
+}
+
+// act performs the most important action that is due at t.
+func (g *guard) act(t instant) {
+	if g.stage == killing {
+		g.kill()
+		return
+	}
+	for _, d := range g.scheduledActions() {
+		if t >= d.at {
+			d.do()
+			return
+		}
+	}
+}
+
+func (g *guard) killAtDeadline() {
+	g.markLost("the lease is about to expire: killing the command")
+	g.startKilling()
+}
+
+// onRenewalFailed starts terminating the command, because the deadline is near.
+func (g *guard) onRenewalFailed() {
+	if g.config.OnLost == Kill {
+		g.markLost("cannot renew the lease: sending SIGTERM to the command, and SIGKILL in " + roundDuration(g.config.Grace))
+	} else {
+		g.markLost("cannot renew the lease: sending SIGTERM to the command")
+	}
+	g.terminate()
+}
+
+// onLeaseLost handles a lease that is already gone.
+func (g *guard) onLeaseLost() {
+	if g.lost && g.config.OnLost != Kill || g.stage == killing {
+		return
+	}
+	switch g.config.OnLost {
+	case Kill:
+		g.markLost("the lease was lost: killing the command")
+		g.startKilling()
+	case Signal:
+		g.markLost("the lease was lost: sending SIGTERM to the command")
+		g.terminate()
+	case Warn:
+		g.markLost("the lease was lost; the command keeps running (--on-lost=warn)")
+	}
+}
+
+// markLost tells the user and the command that the lease is lost.
+func (g *guard) markLost(line string) {
+	if !g.lost || g.config.OnLost == Kill {
+		g.print.println(line)
+	}
+	g.lost = true
+	g.lease.setLost(g.killAt)
+}
+
+// leftover applies the Leftover policy after the command itself has exited.
+func (g *guard) leftover() {
+	if g.stage != running || g.config.Leftover == Leave {
+		return
+	}
+	if left, err := g.left(); err == nil && len(left) == 0 {
+		return
+	}
+	if g.config.Leftover == End {
+		g.forceKillAt = now().add(g.config.Grace)
+		g.terminate()
+		return
+	}
+	g.warnAt = now().add(leftoverWarningDelay)
+}
+
+// leftoverWarningDelay is how long to wait for leftover processes before telling the user.
+const leftoverWarningDelay = 5 * time.Second
+
+func (g *guard) warnLeftover() {
+	g.warnAt = 0
+	var pids []string
+	left, _ := g.left()
+	for _, pid := range left {
+		pids = append(pids, strconv.Itoa(pid))
+	}
+	g.print.println("the command has exited; waiting for its leftover processes (see --leftover): " + strings.Join(pids, ", "))
+}
+
+// terminate sends SIGTERM to all processes.
+func (g *guard) terminate() {
+	g.stage = terminating
+	g.sendTerm()
+}
+
+// startKilling sends SIGKILL to all processes, now and until none is left.
+func (g *guard) startKilling() {
+	g.stage = killing
+	g.kill()
+}
+
+// roundDuration formats a duration for a message.
+func roundDuration(d time.Duration) string { return d.Round(100 * time.Millisecond).String() }
