@@ -13,11 +13,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 )
 
-// The flags read what the tables in test/cases say.
+// Flags must parse values as the shared tables in test/cases specify.
 func TestSharedCases(t *testing.T) {
 	t.Setenv("HOME", "/home/me")
 	g := &grammar{}
-	parser := newParser(g, &cmdutil.Console{Out: io.Discard, Err: io.Discard}) // one for all: to make it takes longer than all else here
+	// shared, because building it dominates the test's run time
+	parser := newParser(g, &cmdutil.Console{Out: io.Discard, Err: io.Discard})
 	for table, read := range map[string]func(text string) (any, error){
 		"addresses.json": func(text string) (any, error) {
 			f := cmdutil.ServerFlags{Server: text}
@@ -37,7 +38,7 @@ func TestSharedCases(t *testing.T) {
 		"durations.json": func(text string) (any, error) {
 			_, err := parser.Parse([]string{"serve", "--hang-timeout", text})
 			if text == "0" {
-				return 0.0, nil // a server does not start with this
+				return 0.0, nil // a valid duration, which this flag rejects
 			}
 			return g.Serve.HangTimeout.Seconds(), err
 		},
@@ -45,12 +46,12 @@ func TestSharedCases(t *testing.T) {
 			t.Setenv("DOUBLEDUTCH_TLS_CERT", text)
 			_, err := parser.Parse([]string{"serve", "--tls-key", "x"})
 			if text == "" {
-				err = nil // and then the one flag misses the other
+				err = nil // the error is about --tls-key without --tls-cert
 			}
 			return g.Serve.TLSCert, err
 		},
 	} {
-		t.Setenv("DOUBLEDUTCH_TLS_CERT", "") // the table of paths leaves its last one
+		t.Setenv("DOUBLEDUTCH_TLS_CERT", "") // reset after paths.json
 		data, err := os.ReadFile(filepath.Join("..", "..", "test", "cases", table))
 		if err != nil {
 			t.Fatal(err)

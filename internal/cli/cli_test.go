@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestServes(t *testing.T) {
+func TestStartsServer(t *testing.T) {
 	for args, want := range map[string]bool{
 		"":                             false,
 		"serve":                        true,
@@ -17,7 +17,7 @@ func TestServes(t *testing.T) {
 		"run serve -- true":            false,
 		"run db -- doubledutch serve":  false,
 		"--config f run db -- serve":   false,
-		"--config serve run db -- env": true, // costs the start of one command a few ms
+		"--config serve run db -- env": true, // a false positive only costs a re-exec
 		"help":                         false,
 	} {
 		if got := startsServer(strings.Fields(args)); got != want {

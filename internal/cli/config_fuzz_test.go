@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// Whatever a configuration file holds, it is either taken or refused with a sentence that names the file.
+// Any configuration file is either accepted, or rejected with an error that names the file.
 func FuzzConfigFile(f *testing.F) {
 	for _, text := range []string{
 		`{}`, `{"listen": "x", "serve": {"max-ttl": 3}}`, `{"allowed-host": ["a"]}`, `{"ttl": 1e999}`, `{"slots": -1}`, `{"serve": []}`, `{"volatile": null}`,

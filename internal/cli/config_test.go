@@ -21,7 +21,7 @@ func parse(t *testing.T, args ...string) (*grammar, error) {
 	return g, err
 }
 
-// configFileOf writes a configuration file and returns its name.
+// configFileOf writes a configuration file and returns its path.
 func configFileOf(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "config.json")
@@ -55,7 +55,7 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// A stronger source decides between flags that exclude each other; only within one source they contradict.
+// Mutually exclusive flags conflict only within one source. Otherwise precedence decides.
 func TestExclusiveFlagsAcrossSources(t *testing.T) {
 	t.Setenv("DOUBLEDUTCH_DATA_DIR", "/somewhere")
 	g, err := parse(t, "serve", "--volatile")
@@ -63,7 +63,8 @@ func TestExclusiveFlagsAcrossSources(t *testing.T) {
 		t.Errorf("volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
 	}
 	t.Setenv("DOUBLEDUTCH_VOLATILE", "true")
-	if g, err = parse(t, "serve"); err != nil || !g.Serve.Volatile || g.Serve.DataDir != "" { // as in the image, which names a directory for all
+	// as in the image, which always sets a data directory
+	if g, err = parse(t, "serve"); err != nil || !g.Serve.Volatile || g.Serve.DataDir != "" {
 		t.Errorf("both in the environment: volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
 	}
 	if g, err = parse(t, "serve", "--data-dir", "here"); err != nil || g.Serve.Volatile || g.Serve.DataDir != "here" {
@@ -71,7 +72,7 @@ func TestExclusiveFlagsAcrossSources(t *testing.T) {
 	}
 }
 
-func TestConfigFileMistakes(t *testing.T) {
+func TestInvalidConfigFiles(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		`{"lisen": "x"}`:                         `"lisen" in FILE is not the name of a flag`,
@@ -86,7 +87,7 @@ func TestConfigFileMistakes(t *testing.T) {
 		`{"log-level": "loud"}`:                  `"log-level" in FILE: must be one of debug, info, warn, error`,
 		`{"allowed-host": "x"}`:                  `"allowed-host" in FILE: must be a list of strings`,
 		`{"config": "x"}`:                        `"config" in FILE is not the name of a flag`,
-		`{"listen": "a", "listen": "b"}`:         `FILE is not a JSON object of flag values: line 1: "listen" is there twice`,
+		`{"listen": "a", "listen": "b"}`:         `FILE is not a JSON object of flag values: line 1: duplicate key "listen"`,
 		`{"listen": "a"} x`:                      `FILE is not a JSON object of flag values`,
 		`[]`:                                     `FILE is not a JSON object of flag values`,
 		``:                                       `--config: FILE is empty`,
@@ -125,7 +126,7 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 	parser := newParser(&grammar{}, &cmdutil.Console{})
 	flags := 0
 	err := kong.Visit(parser.Model, func(node kong.Visitable, next kong.Next) error {
-		if f, ok := node.(*kong.Flag); ok && f.Name != "help" && f.Name != "command" { // a line to run is no setting
+		if f, ok := node.(*kong.Flag); ok && f.Name != "help" && f.Name != "command" {
 			flags++
 			if len(f.Envs) == 0 && f.Tag.Get("env") != "-" || len(f.Envs) > 0 && !strings.HasPrefix(f.Envs[0], cmdutil.EnvPrefix+"_") {
 				t.Errorf("--%s has the variables %q", f.Name, f.Envs)
@@ -141,12 +142,12 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 	}
 }
 
-// The file can set every flag of every command: in the object of the command, of its group, and at the top.
+// Every flag can be set at the top level, under its command's full name, and in nested objects.
 func TestConfigFileSetsEveryFlag(t *testing.T) {
 	t.Parallel()
 	app := newParser(&grammar{}, &cmdutil.Console{}).Model
 	samples := []string{`"5s"`, `7`, `true`, `"a=127.0.0.1:1"`, `["x"]`, `[7]`, `"02:03"`, `["look:*"]`}
-	// Words that mean one thing to one command and another to the next: no value suits all.
+	// These flags have different types in different commands, so no top-level value suits all.
 	differ := []string{"prefix", "result"}
 	flags := 0
 	for _, command := range app.Leaves(false) {
@@ -190,7 +191,7 @@ func TestConfigFileSetsEveryFlag(t *testing.T) {
 	}
 }
 
-func TestConfigFileOfCommandsOfTwoWords(t *testing.T) {
+func TestConfigFileForSubcommands(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"ttl": "1m"}`:                        "1m0s",
 		`{"ttl": "1m", "task": {"ttl": "2m"}}`: "2m0s",

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// outline lists the commands from n down, with all that is said about their arguments.
+// outline describes n and its subcommands, with all their flags and arguments.
 func outline(n *kong.Node) string {
 	var b strings.Builder
 	_ = kong.Visit(n, func(at kong.Visitable, next kong.Next) error {
@@ -28,13 +28,13 @@ func outline(n *kong.Node) string {
 	return b.String()
 }
 
-// A command is the same whether the parser knows the others or not.
+// The partial grammar of a command must match its part of the whole grammar.
 func TestGrammarForOneCommand(t *testing.T) {
 	c := &cmdutil.Console{Out: io.Discard, Err: io.Discard}
 	for _, want := range newParser(&grammar{}, c).Model.Children {
 		got := newParser(grammarFor([]string{want.Name}), c).Model.Children
 		if len(got) != 1 || outline(got[0]) != outline(want) {
-			t.Errorf("%s: alone there are %d commands, and the first is\n%s\nnot\n%s", want.Name, len(got), outline(got[0]), outline(want))
+			t.Errorf("%s: the partial grammar has %d commands, and the first is\n%s\nwant\n%s", want.Name, len(got), outline(got[0]), outline(want))
 		}
 	}
 	for _, all := range []string{"", "lock", "Config", "--config x show", "show --help", "show -h", "show --config=x"} {
@@ -44,7 +44,7 @@ func TestGrammarForOneCommand(t *testing.T) {
 	}
 	t.Setenv("DOUBLEDUTCH_WAIT", "1m")
 	if _, is := grammarFor([]string{"serve"}).(*grammar); !is {
-		t.Error("a server does not know the variables of other commands, and would warn of them")
+		t.Error("serve does not get the whole grammar, so it would warn about variables of other commands")
 	}
 	t.Setenv("DOUBLEDUTCH_CONFIG", "x")
 	if _, is := grammarFor([]string{"show"}).(*grammar); !is {

@@ -10,11 +10,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/run"
 )
 
-// The words of a command line are separated by |.
-func TestCutCommand(t *testing.T) {
+// In the table, | separates arguments.
+func TestSplitCommand(t *testing.T) {
 	app := newParser(&grammar{}, &cmdutil.Console{Out: io.Discard, Err: io.Discard}).Model
 	for line, want := range map[string]string{
-		// As it has always been written.
+		// With "--".
 		"run|db|--|echo|hi":                   "run|db => echo|hi",
 		"run|--timeout|1|db|--|echo":          "run|--timeout|1|db => echo",
 		"run|--once|k|--|echo":                "run|--once|k => echo",
@@ -23,7 +23,7 @@ func TestCutCommand(t *testing.T) {
 		"--config|f|run|db|--|--":             "--config|f|run|db => --",
 		"run|-w|3|db|--ttl=5s|--|echo|--|-n":  "run|-w|3|db|--ttl=5s => echo|--|-n",
 		"run|db|--reason|git gc|--|git|gc|-n": "run|db|--reason|git gc => git|gc|-n",
-		// As flock, consul lock and etcdctl lock have it.
+		// Without "--", as with flock, consul lock and etcdctl lock.
 		"run|db|echo|hi":                  "run|db => echo|hi",
 		"run|-n|db|echo|-n|hi":            "run|-n|db => echo|-n|hi",
 		"run|-w3|-E|75|db|echo":           "run|-w3|-E|75|db => echo",

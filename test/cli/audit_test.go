@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// acquireAndBreak breaks a lock that it has acquired before, and returns the key.
+// acquireAndBreak acquires a lock, breaks it, and returns its lock key.
 func (r *server) acquireAndBreak(name string) (key string) {
 	r.t.Helper()
 	key = strings.TrimSpace(r.client("acquire", name, "--owner", "worker").check(exitcode.OK, "").out)
@@ -19,7 +19,7 @@ func (r *server) acquireAndBreak(name string) (key string) {
 	return key
 }
 
-// audited checks that a file tells of a break of each of the locks, and of nothing else.
+// audited checks that the audit log contains exactly one break of each named lock.
 func audited(t *testing.T, path string, names ...string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -38,8 +38,8 @@ func audited(t *testing.T, path string, names ...string) {
 	}
 }
 
-// TestAuditLogOutlivesTheServer kills a durable server as soon as it has answered.
-func TestAuditLogOutlivesTheServer(t *testing.T) {
+// The server is killed right after it has responded.
+func TestAuditLogSurvivesAKill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "audit")
@@ -60,7 +60,7 @@ func TestAuditLogOutlivesTheServer(t *testing.T) {
 	}
 }
 
-func TestHangupOpensTheAuditLogAnew(t *testing.T) {
+func TestSIGHUPReopensTheAuditLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	r := startServer(t, doubledutch(t, "--volatile", "--audit-log", path))
 	r.acquireAndBreak("a")
@@ -68,12 +68,12 @@ func TestHangupOpensTheAuditLogAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.acquireAndBreak("b")
-	r.sendSIGHUP("were read again after SIGHUP", 1)
+	r.sendSIGHUP("reloaded certificates and keys after SIGHUP", 1)
 	r.acquireAndBreak("c")
 	audited(t, path+".1", "a", "b")
 	audited(t, path, "c")
 
-	// What cannot be opened leaves the present file in use.
+	// If the new file cannot be opened, the old one stays in use.
 	if err := os.Rename(path, path+".2"); err != nil {
 		t.Fatal(err)
 	}

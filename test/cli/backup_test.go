@@ -19,7 +19,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/backup"
 )
 
-// rest makes a request of v1 and returns the answer, decoded, with its status.
+// rest calls the HTTP API, and returns the status and the decoded response.
 func (r *server) rest(method, path, body string) (status int, answer map[string]any) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -40,7 +40,7 @@ func (r *server) rest(method, path, body string) (status int, answer map[string]
 	return res.StatusCode, answer
 }
 
-// acquire acquires a lock with a key of its own, and returns the token.
+// acquire acquires a lock with the given lock key, and returns the fencing token.
 func (r *server) acquire(name, key, more string) uint64 {
 	r.t.Helper()
 	status, a := r.rest(http.MethodPost, "/v1/locks/"+name, `{"key":"`+key+`"`+more+`}`)
@@ -51,21 +51,21 @@ func (r *server) acquire(name, key, more string) uint64 {
 	return uint64(token)
 }
 
-// testKey is a key that begins with s.
+// testKey returns a lock key that starts with s.
 func testKey(s string) string { return s + strings.Repeat("0", 32-len(s)) }
 
-// backUp writes a backup and returns its name and what was said of it.
-func (r *server) backUp(args ...string) (file string, said backupReport) {
+// backUp writes a backup, and returns its path and the command's report.
+func (r *server) backUp(args ...string) (file string, report backupReport) {
 	r.t.Helper()
 	file = filepath.Join(r.t.TempDir(), "locks.backup")
 	out := r.client(append([]string{"backup", file, "--json"}, args...)...).check(exitcode.OK, `"cluster_id"`).out
-	if err := json.Unmarshal([]byte(out), &said); err != nil {
+	if err := json.Unmarshal([]byte(out), &report); err != nil {
 		r.t.Fatal(err)
 	}
-	return file, said
+	return file, report
 }
 
-// restored makes a data directory out of a backup.
+// restored restores a backup to a new data directory.
 func restored(t *testing.T, file string, args ...string) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "restored")
@@ -73,7 +73,7 @@ func restored(t *testing.T, file string, args ...string) (dir string) {
 	return dir
 }
 
-// load takes and gives back locks until stop, and remembers the highest token.
+// load acquires locks until stop is closed, and records the highest fencing token.
 func (r *server) load(stop <-chan struct{}, group *sync.WaitGroup, newest *atomic.Uint64) {
 	for worker := range 4 {
 		group.Go(func() {
@@ -95,8 +95,8 @@ func (r *server) load(stop <-chan struct{}, group *sync.WaitGroup, newest *atomi
 	}
 }
 
-// T29: a backup that was taken under load brings back every key, place and session, and nobody ever gets a token that the lost
-// server might have given.
+// A backup taken under load restores every lease, waiter and session, and the new cluster issues no
+// fencing token that the old one may have issued.
 func TestBackupUnderLoad(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--data-dir", filepath.Join(t.TempDir(), "data")))
@@ -121,7 +121,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	stop := make(chan struct{})
 	r.load(stop, &group, &newest)
 	waitFor(t, func() bool { return newest.Load() > 100 })
-	file, said := r.backUp()
+	file, report := r.backUp()
 	after := newest.Load() + 100
 	waitFor(t, func() bool { return newest.Load() > after })
 	_ = r.stop(syscall.SIGKILL)
@@ -129,30 +129,31 @@ func TestBackupUnderLoad(t *testing.T) {
 	group.Wait()
 
 	info, err := os.Stat(file)
-	if err != nil || info.Mode().Perm() != 0o600 || info.Size() != said.Bytes || said.Holds < 2 || said.Waiters != 2 || said.Sessions != 1 {
-		t.Errorf("%v, %v, said %+v", info, err, said)
+	if err != nil || info.Mode().Perm() != 0o600 || info.Size() != report.Bytes || report.Holds < 2 || report.Waiters != 2 || report.Sessions != 1 {
+		t.Errorf("%v, %v, said %+v", info, err, report)
 	}
-	doubledutch(t, "restore", "--check", file).check(exitcode.OK, "a whole backup of")
+	doubledutch(t, "restore", "--check", file).check(exitcode.OK, "a valid backup of")
 	n := startServer(t, doubledutch(t, "--data-dir", restored(t, file)))
 	if got := n.acquire("db", testKey("a"), `,"ttl":3600`); got != held {
-		t.Errorf("the hold has token %d, had %d", got, held)
+		t.Errorf("got fencing token %d, want %d", got, held)
 	}
 	if got := n.acquire("file", testKey("d"), `,"session":"`+id+`"`); got != ofSession {
-		t.Errorf("the session's hold has token %d, had %d", got, ofSession)
+		t.Errorf("got fencing token %d in the session, want %d", got, ofSession)
 	}
 	if got := n.acquire("new", testKey("x"), ""); got <= newest.Load() || got>>40 != 1 {
-		t.Errorf("token %d after %d", got, newest.Load())
+		t.Errorf("got fencing token %d, want one above %d", got, newest.Load())
 	}
 	n.client("release", "db", testKey("a")).check(exitcode.OK, "released")
-	second := n.acquire("db", testKey("b"), `,"wait":1,"ttl":3600`) // it came first, and was granted
+	// the first waiter has been granted the lock
+	second := n.acquire("db", testKey("b"), `,"wait":1,"ttl":3600`)
 	n.client("release", "db", testKey("b")).check(exitcode.OK, "released")
 	if third := n.acquire("db", testKey("c"), `,"wait":1,"ttl":3600`); third <= second {
-		t.Errorf("token %d after %d", third, second)
+		t.Errorf("got fencing token %d, want one above %d", third, second)
 	}
 }
 
-// H20: a file that is not exactly what was written is refused, and nothing is made of it.
-func TestDamagedBackups(t *testing.T) {
+// A modified backup is rejected, and nothing is created from it.
+func TestRestoreRejectsCorruptBackups(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile"))
 	r.acquire("db", testKey("a"), "")
@@ -188,10 +189,10 @@ func TestDamagedBackups(t *testing.T) {
 	doubledutch(t, "restore", "-", "--data-dir", dir, "--name", "n1", "--json").withStdin(string(whole)).check(exitcode.OK, `"token_epoch": 1`)
 	doubledutch(t, "restore", "-", "--data-dir", dir).withStdin(string(whole)).check(exitcode.Failure, "holds data already")
 	doubledutch(t, "restore", "-", "--data-dir", parent).withStdin(string(whole)).check(exitcode.Failure, "not a data directory")
-	// What was made before those is whole.
+	// The failed restores have not harmed the successful one.
 	n := startServer(t, doubledutch(t, "--data-dir", dir))
 	if got := n.acquire("db", testKey("a"), ""); got != 1 {
-		t.Errorf("token %d", got)
+		t.Errorf("unexpected fencing token %d", got)
 	}
 	doubledutch(t, "backup", filepath.Join(parent, "x"), "--data-dir", dir).check(exitcode.DataDirInUse, "in use")
 }
@@ -204,17 +205,18 @@ func TestBackupFiles(t *testing.T) {
 	r.client("backup", file).check(exitcode.OK, "backed up 0 locks")
 	r.client("backup", file).check(exitcode.Failure, "--force")
 	r.client("backup", file, "--force").check(exitcode.OK, "backed up")
-	r.client("backup", dir).check(exitcode.Failure, "is not a file")
+	r.client("backup", dir).check(exitcode.Failure, "is not a regular file")
 	r.client("backup", filepath.Join(dir, "no", "b")).check(exitcode.Failure, "no such file")
-	// A variable or a file that says where a server has its data does not mean a stopped one.
+	// A data directory from the environment or the configuration file does not select an offline
+	// backup.
 	out := r.client("backup", "-", "--config", tempFile(t, `{"data-dir": "/nowhere"}`)).withEnv("DOUBLEDUTCH_DATA_DIR="+dir).
 		check(exitcode.OK, "backed up").out
 	if !strings.HasPrefix(out, "doubledutch-backup 1\n") {
 		t.Errorf("%.100q", out)
 	}
-	doubledutch(t, "restore", "--check", "-").withStdin(out).check(exitcode.OK, "a whole backup")
+	doubledutch(t, "restore", "--check", "-").withStdin(out).check(exitcode.OK, "a valid backup")
 
-	// What does not arrive whole is not kept.
+	// An incomplete download is discarded.
 	_, state, _ := strings.Cut(out, "\n")
 	for want, s := range map[string]struct {
 		code int
@@ -253,7 +255,7 @@ func TestRestoreFlags(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
 		"--name a/b":         "--name: ",
-		"--token-epoch 8192": "the last epoch is 8191",
+		"--token-epoch 8192": "the maximum is 8191",
 		"--token-epoch -1":   "must not be negative",
 		"--data-dir=":        "--data-dir is empty",
 	} {
@@ -265,16 +267,16 @@ func TestRestoreFlags(t *testing.T) {
 	doubledutch(t, "restore", file, "--token-epoch", "8191", "--name", "n7", "--data-dir", dir).check(exitcode.OK, "node n7 of the new cluster")
 	n := startServer(t, doubledutch(t, "--data-dir", dir))
 	if got := n.acquire("db", testKey("a"), ""); got != 8191<<40+1 {
-		t.Errorf("token %d", got)
+		t.Errorf("unexpected fencing token %d", got)
 	}
 	last, _ := n.backUp()
 	doubledutch(t, "restore", last, "--data-dir", dir+"2").check(exitcode.Failure, "no epoch left")
 	if _, err := os.Stat(dir + "2"); err == nil {
-		t.Error("a directory was made")
+		t.Error("a directory was created")
 	}
 }
 
-// A signal leaves no half file behind.
+// A signal leaves no partial file behind.
 func TestInterruptedBackup(t *testing.T) {
 	dir := t.TempDir()
 	arrived := make(chan struct{})
@@ -294,20 +296,20 @@ func TestInterruptedBackup(t *testing.T) {
 	}
 	_ = cmd.Wait()
 	if code := cmd.ProcessState.ExitCode(); code != exitcode.Interrupted {
-		t.Errorf("exit code %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 }
 
-// A backup of a stopped server only reads: it works on a directory that nobody may write to, and leaves each file as it is.
+// An offline backup must not modify the data directory.
 func TestBackupOfADirectoryChangesNothing(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	r := startServer(t, doubledutch(t, "--data-dir", dir))
 	r.acquire("db", testKey("a"), "")
-	_ = r.stop(syscall.SIGKILL) // so that there is something to heal
+	_ = r.stop(syscall.SIGKILL) // leaves the directory in need of recovery
 	files := func() string {
 		var all strings.Builder
 		err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {

@@ -16,10 +16,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// benchFor are the flags of a run that is short.
+// benchFor are the flags for a short run.
 var benchFor = []string{"--connections", "3", "--duration", "600ms"}
 
 func TestBenchPrintsATable(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--api-key", "open"))
 	for workload, rows := range map[string][]string{
@@ -35,7 +36,7 @@ func TestBenchPrintsATable(t *testing.T) {
 		case "pairs", "handoff":
 			args = append(args, "--warm-up", "100ms")
 		}
-		out := r.client(args...).check(exitcode.OK, workload+", 3 connections to "+r.url+" (DoubleDutch "+cmdutil.Version()+", one node, volatile, interface v1)").out
+		out := r.client(args...).check(exitcode.OK, workload+", 3 connections to "+r.url+" (DoubleDutch "+cmdutil.Version()+", one node, in memory, interface v1)").out
 		for _, want := range append(rows, "PER SECOND", "P99.9", "none", "client CPU", "server CPU", "server memory") {
 			if !strings.Contains(out, want) {
 				t.Errorf("%s does not print %q:\n%s", workload, want, out)
@@ -45,8 +46,9 @@ func TestBenchPrintsATable(t *testing.T) {
 	r.client("ls", "--api-key", "open", "--json").check(exitcode.OK, `"locks": []`)
 }
 
-// The members of the JSON are those of loadgen.Report, and docs/operate/benchmarking.md has all of them.
+// The output is a loadgen.Report, and the manual documents each of its fields.
 func TestBenchJSON(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/operate/benchmarking.md")
 	if err != nil {
@@ -67,7 +69,7 @@ func TestBenchJSON(t *testing.T) {
 	}
 	for _, m := range members {
 		if !bytes.Contains(page, []byte("`"+m[1]+"`")) {
-			t.Errorf("docs/operate/benchmarking.md does not tell what %q is", m[1])
+			t.Errorf("docs/operate/benchmarking.md does not document %q", m[1])
 		}
 	}
 }
@@ -92,7 +94,7 @@ func TestBenchFlagsAreOnThePage(t *testing.T) {
 	}
 }
 
-func TestBenchRefuses(t *testing.T) {
+func TestBenchRejectsInvalidSettings(t *testing.T) {
 	t.Parallel()
 	a, b := startServer(t, doubledutch(t, "--volatile")), startServer(t, doubledutch(t, "--volatile", "--api-key", "open"))
 	for _, tt := range []struct {
@@ -103,7 +105,7 @@ func TestBenchRefuses(t *testing.T) {
 		{[]string{"pairs", "--server", closedAddress[0]}, exitcode.Unavailable, "cannot reach http://" + closedAddress[0] + ": is the server running?"},
 		{[]string{"pairs", "--server", a.url + "," + closedAddress[0]}, exitcode.Unavailable, "cannot reach http://" + closedAddress[0]},
 		{[]string{"pairs", "--server", b.url}, exitcode.Failure, "API key"},
-		{[]string{"pairs", "--api-key", "open", "--server", a.url + ", " + b.url}, exitcode.Usage, "no node of the cluster"},
+		{[]string{"pairs", "--api-key", "open", "--server", a.url + ", " + b.url}, exitcode.Usage, "belong to different clusters"},
 		{[]string{"pairs", "--server", ","}, exitcode.Usage, "no server address"},
 		{[]string{"pairs", "--server", "ftp://x"}, exitcode.Usage, "is not a valid server address"},
 		{[]string{"pairs", "--names", "2"}, exitcode.Usage, "needs a name of its own"},
@@ -118,8 +120,7 @@ func TestBenchRefuses(t *testing.T) {
 	}
 }
 
-// A server that takes no locks gives no figures.
-func TestBenchOfNothing(t *testing.T) {
+func TestBenchFailsIfNoOperationSucceeds(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--max-locks", "1"))
 	r.client("acquire", "the-only-one").check(exitcode.OK, "token 1")
@@ -140,15 +141,15 @@ func TestBenchInterrupted(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("it does not hold ten locks; it printed %s%s", out.String(), stderr.String())
+			t.Fatalf("bench does not hold ten locks; output: %s%s", out.String(), stderr.String())
 		}
 	}
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
-	if code := cmd.ProcessState.ExitCode(); code != exitcode.Interrupted || !strings.Contains(out.String(), "release") || !strings.Contains(stderr.String(), "figures so far") {
-		t.Errorf("exit code %d, printed\n%s%s", code, out.String(), stderr.String())
+	if code := cmd.ProcessState.ExitCode(); code != exitcode.Interrupted || !strings.Contains(out.String(), "release") || !strings.Contains(stderr.String(), "results are partial") {
+		t.Errorf("unexpected exit code %d, printed\n%s%s", code, out.String(), stderr.String())
 	}
 	r.client("ls", "--json").check(exitcode.OK, `"locks": []`)
 }

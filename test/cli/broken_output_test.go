@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// brokenOutputs are ways in which standard output does not take what is written to it.
+// brokenOutputs returns files to which every write fails.
 func brokenOutputs(t *testing.T) map[string]*os.File {
 	t.Helper()
 	read, pipe, err := os.Pipe()
@@ -28,7 +28,7 @@ func brokenOutputs(t *testing.T) map[string]*os.File {
 	return all
 }
 
-// A lock whose key cannot be printed is released, unless the caller knows the key.
+// A lock whose key cannot be printed is released, unless the caller chose the key.
 func TestKeyThatCannotBePrinted(t *testing.T) {
 	url, requests := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodDelete {
@@ -44,14 +44,14 @@ func TestKeyThatCannotBePrinted(t *testing.T) {
 			cmd.Stdout, cmd.Stderr = out, &stderr
 			_ = cmd.Run()
 			if code := cmd.ProcessState.ExitCode(); code != exitcode.Failure {
-				t.Errorf("%s, %v: it ended with %d and said %s", what, args, code, stderr.String())
+				t.Errorf("%s, %v: got exit code %d and the message %s", what, args, code, stderr.String())
 			}
 			var body struct{ Key string }
 			if err := json.Unmarshal([]byte((<-requests).body), &body); err != nil {
 				t.Fatal(err)
 			}
 			if len(args) == 2 {
-				continue // its key is known
+				continue // the caller chose the key
 			}
 			select {
 			case req := <-requests:
@@ -61,20 +61,20 @@ func TestKeyThatCannotBePrinted(t *testing.T) {
 			default:
 				t.Errorf("%s, %v: the lock was not released", what, args)
 			}
-			if !strings.Contains(stderr.String(), "released again") {
+			if !strings.Contains(stderr.String(), "has been released") {
 				t.Errorf("%s, %v: it said %s", what, args, stderr.String())
 			}
 		}
 	}
 	select {
 	case req := <-requests:
-		t.Errorf("a %s too many", req.method)
+		t.Errorf("unexpected %s request", req.method)
 	default:
 	}
 }
 
-// A script that has the key has the lock, the task or the token, whether or not anybody reads what is said about it.
-func TestUnreadRemarkIsNoFailure(t *testing.T) {
+// Once the key or secret is printed, a failure to write to standard error is not an error.
+func TestBrokenStderrIsNotAFailure(t *testing.T) {
 	for command, answer := range map[string]string{
 		"acquire db":                     grant,
 		"task claim db":                  `{"status":"claimed","attempt":1,` + grant[1:],

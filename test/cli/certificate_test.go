@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// selfSigned writes a certificate for names and its key, and returns the two files.
+// selfSigned writes a certificate for names and its private key, and returns their paths.
 func selfSigned(t *testing.T, names ...string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

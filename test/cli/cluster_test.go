@@ -38,13 +38,13 @@ const aCluster = `{"cluster_id":"c1","name":"n1","leader":"n2","volatile":true,"
 
 func TestClusterStatus(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(200, jsonType, aCluster))
-	out := doubledutch(t, "cluster", "status", "--server", url).check(exitcode.OK, "cluster c1, leader n2, level 1 (asked n1)").out
+	out := doubledutch(t, "cluster", "status", "--server", url).check(exitcode.OK, "cluster c1, leader n2, cluster version 1 (reported by n1)").out
 	if r := <-requests; r.method != "GET" || r.uri != "/v1/cluster" {
-		t.Errorf("asked for %s %s", r.method, r.uri)
+		t.Errorf("unexpected request %s %s", r.method, r.uri)
 	}
 	for _, want := range []string{
 		"n1 host1:7334 voter ok 7 4ms 1.3.0", "n2 host2:7334 leader disk full 9 0ms 1.2.0", "n3 host3:7334 joining unreachable - - -",
-		"level 2 begins when these nodes run a version that knows it: n2, n3", "in memory only",
+		"cluster version 2 takes effect when these nodes have been upgraded: n2, n3", "in memory only",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("%q is not in\n%s", want, out)
@@ -56,7 +56,7 @@ func TestClusterStatus(t *testing.T) {
 	}
 }
 
-// Until a node that joins votes, the next one must not be stopped.
+// A rolling restart must not stop the next node until a new member is a voter.
 func TestClusterWaitsForVotes(t *testing.T) {
 	t.Parallel()
 	const members = `{"cluster_id":"c","name":"n1","members":[{"name":"n1","voter":true,"reachable":true},{"name":"n2","voter":%v,"reachable":true}]}`
@@ -66,23 +66,23 @@ func TestClusterWaitsForVotes(t *testing.T) {
 	})
 	doubledutch(t, "cluster", "wait", "--server", url).check(exitcode.OK, "all members are up to date")
 	if len(requests) != 2 {
-		t.Errorf("asked %d times", len(requests))
+		t.Errorf("got %d requests, want 2", len(requests))
 	}
 	url, _ = fakeServer(t, respondWith(200, jsonType, fmt.Sprintf(members, false)))
-	doubledutch(t, "cluster", "wait", "--within", "400ms", "--server", url).check(exitcode.Unavailable, "n2 does not vote yet")
+	doubledutch(t, "cluster", "wait", "--within", "400ms", "--server", url).check(exitcode.Unavailable, "n2 is not a voter yet")
 }
 
 func TestClusterChanges(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(200, jsonType, `{"added":true,"removed":true,"transferred":true}`))
-	for args, want := range map[string]struct{ method, uri, body, said string }{
+	for args, want := range map[string]struct{ method, uri, body, report string }{
 		"remove n3":   {"DELETE", "/v1/cluster/members/n3", "", "n3 is no longer a member"},
 		"add n4 h4:1": {"POST", "/v1/cluster/members", `{"add":"n4","address":"h4:1"}`, "n4 is a member"},
-		"promote n3":  {"POST", "/v1/cluster/members", `{"promote":"n3"}`, "n3 votes"},
-		"transfer":    {"POST", "/v1/cluster/transfer", `{}`, "leadership was handed over"},
-		"transfer n2": {"POST", "/v1/cluster/transfer", `{"to":"n2"}`, "n2 leads"},
+		"promote n3":  {"POST", "/v1/cluster/members", `{"promote":"n3"}`, "n3 is a voter"},
+		"transfer":    {"POST", "/v1/cluster/transfer", `{}`, "leadership was transferred"},
+		"transfer n2": {"POST", "/v1/cluster/transfer", `{"to":"n2"}`, "n2 is the leader"},
 	} {
 		args := append([]string{"cluster"}, strings.Fields(args)...)
-		doubledutch(t, append(args, "--server", url)...).check(exitcode.OK, want.said)
+		doubledutch(t, append(args, "--server", url)...).check(exitcode.OK, want.report)
 		if r := <-requests; r.method != want.method || r.uri != want.uri || r.body != want.body {
 			t.Errorf("%v sent %s %s %s", args, r.method, r.uri, r.body)
 		}
@@ -113,20 +113,20 @@ func TestClusterCerts(t *testing.T) {
 		t.Fatalf("%s, %v", r.out, err)
 	}
 	if again, err := os.ReadFile(got.Nodes[0].CA); err != nil || !bytes.Equal(ca, again) {
-		t.Errorf("the authority was replaced (%v)", err)
+		t.Errorf("the CA was replaced (%v)", err)
 	}
 	doubledutch(t, "cluster", "certs", dir, "a/b").check(exitcode.Usage, "the name of a node")
 	doubledutch(t, "cluster", "certs", dir, "ca").check(exitcode.Failure, "cannot be the name of a node")
 
-	// What was made opens a node.
+	// A node starts with the generated files.
 	s := startServer(t, doubledutch(t, "--volatile", "--name", "n3", "--cluster-listen", "127.0.0.1:0",
 		"--cluster-cert", got.Nodes[0].Cert, "--cluster-key", got.Nodes[0].Key, "--cluster-ca", got.Nodes[0].CA))
 	if !strings.Contains(s.banner, "  cluster  n3 of n3 (leader n3)\n") {
-		t.Errorf("the block says\n%s", s.banner)
+		t.Errorf("unexpected banner:\n%s", s.banner)
 	}
 }
 
-// Three processes form a cluster, take a fourth in, and let it go.
+// Three processes form a cluster, add a fourth node, and remove it again.
 func TestClusterOfThree(t *testing.T) {
 	t.Parallel()
 	at := harness.FreeAddresses(4)
@@ -142,7 +142,7 @@ func TestClusterOfThree(t *testing.T) {
 		t.FailNow()
 	}
 	if !strings.Contains(nodes[0].banner, "  cluster  n1 of n1, n2, n3 (leader n") {
-		t.Errorf("the block says\n%s", nodes[0].banner)
+		t.Errorf("unexpected banner:\n%s", nodes[0].banner)
 	}
 	key := strings.TrimSpace(nodes[0].client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1").out)
 	for _, n := range nodes {
@@ -154,20 +154,22 @@ func TestClusterOfThree(t *testing.T) {
 	fourth.client("cluster", "remove", "n9").check(exitcode.Failure, "There is no node n9")
 	nodes[0].client("cluster", "remove", "n4").check(exitcode.OK, "n4 is no longer a member")
 	if code := fourth.wait(); code != exitcode.Removed {
-		t.Errorf("the removed node ended with %d", code)
+		t.Errorf("the removed node exited with %d", code)
 	}
 	nodes[2].client("release", "db", key).check(exitcode.OK, "released")
-	nodes[1].client("cluster", "transfer").check(exitcode.OK, "handed over")
-	nodes[1].client("cluster", "wait", "--within", "30s").check(exitcode.OK, "all members are up to date") // although nobody asks for a lock
+	nodes[1].client("cluster", "transfer").check(exitcode.OK, "transferred")
+	// although the cluster is idle
+	nodes[1].client("cluster", "wait", "--within", "30s").check(exitcode.OK, "all members are up to date")
 	if code := nodes[0].stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM", code)
+		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
 	nodes[1].client("cluster", "wait", "--within", "1s").check(exitcode.Unavailable, "n1 is unreachable")
 	nodes[1].client("acquire", "db").check(exitcode.OK, "token 2")
 }
 
-// A server takes a node in that waits for it, over the real channel. Nothing listens on an address that leads elsewhere.
+// "cluster add" fails until a node with that name is waiting at the address.
 func TestClusterAdd(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	at := harness.FreeAddresses(3)
 	first := startServer(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", at[0]))
@@ -192,14 +194,13 @@ func TestClusterAdd(t *testing.T) {
 	}
 	second.client("acquire", "db").check(exitcode.Held, "is held")
 	second.client("cluster", "add", "n2", at[1]).check(exitcode.OK, "n2 is a member")
-	out := second.client("cluster", "status").check(exitcode.OK, fmt.Sprint("level ", command.Version)).out
+	out := second.client("cluster", "status").check(exitcode.OK, fmt.Sprint("cluster version ", command.Version)).out
 	if !strings.Contains(out, cmdutil.Version()) {
 		t.Errorf("no version in\n%s", out)
 	}
 }
 
-// A node that waits for the others stays, and a signal ends it.
-func TestWaitingForOthersEndsWithASignal(t *testing.T) {
+func TestSIGTERMWhileWaitingForPeers(t *testing.T) {
 	at := harness.FreeAddresses(2)
 	endsWithASignal(t, at[0], "--cluster", "n1="+at[0]+",n2="+at[1])
 	endsWithASignal(t, at[0], "--join", at[1])
@@ -215,7 +216,7 @@ func endsWithASignal(t *testing.T, at string, others ...string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// It answers other nodes while it waits.
+	// It accepts peer connections while it waits.
 	waitFor(t, func() bool {
 		conn, err := net.Dial("tcp", at)
 		if err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// serveTampered runs a server on a new directory with inject done to its system calls, until it ends by itself.
+// serveTampered runs a new server under strace with a fault injection, until it exits.
 func serveTampered(t *testing.T, inject string, args ...string) result {
 	t.Helper()
 	strace, err := exec.LookPath("strace")
@@ -35,8 +35,8 @@ func serveTampered(t *testing.T, inject string, args ...string) result {
 	return result{cmd.ProcessState.ExitCode(), out.String(), stderr.String()}
 }
 
-// What the disk does to a first start decides how it ends.
-func TestDiskAtTheStart(t *testing.T) {
+func TestDiskFaultsAtStartup(t *testing.T) {
+	skipIfShort(t)
 	for _, tt := range []struct {
 		inject string
 		code   int
@@ -54,14 +54,13 @@ func TestDiskAtTheStart(t *testing.T) {
 			t.Parallel()
 			r := serveTampered(t, tt.inject, "--hang-timeout", "1s")
 			if r.code != tt.code || !strings.Contains(r.stderr, tt.says) || r.out != "" {
-				t.Errorf("it ended with %d, want %d and %q; it printed\n%s%s", r.code, tt.code, tt.says, r.out, r.stderr)
+				t.Errorf("got exit code %d, want %d and %q; it printed\n%s%s", r.code, tt.code, tt.says, r.out, r.stderr)
 			}
 		})
 	}
 }
 
-// A directory of a newer version is told apart from everything that a restart could cure.
-func TestNewerDirectory(t *testing.T) {
+func TestServeRejectsANewerDataDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	startServer(t, doubledutch(t, "--data-dir", dir)).stop(os.Interrupt)

@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// TestManualKnowsCommandsFlagsAndCodes: the manual has every command, every flag of serve and every exit code.
-func TestManualKnowsCommandsFlagsAndCodes(t *testing.T) {
+// The manual must list every command, every flag of serve and every exit code.
+func TestManualListsCommandsFlagsAndCodes(t *testing.T) {
 	var book string
 	for _, page := range []string{"reference/cli.md", "guides/run.md", "operate/server.md", "operate/cluster.md"} {
 		text, err := os.ReadFile("../../docs/" + page)

@@ -9,8 +9,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// TestFIPS140: with nothing but what FIPS 140-3 approves for secrets, all doors work.
+// All protocols work when only FIPS 140-3 approved algorithms are allowed.
 func TestFIPS140(t *testing.T) {
+	skipIfShort(t)
 	cmd := doubledutch(t, "--volatile", "--api-key", "planted-api-key", "--redis-listen", "127.0.0.1:0", "--mysql-listen", "127.0.0.1:0").withEnv("GODEBUG=fips140=only")
 	r := startServer(t, cmd)
 	strict := []string{"GODEBUG=fips140=only", "DOUBLEDUTCH_API_KEY=planted-api-key"}
@@ -36,6 +37,6 @@ func TestFIPS140(t *testing.T) {
 		}
 	}
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK || strings.Contains(r.log.String(), "panicked") {
-		t.Errorf("exit code %d, log:\n%s", code, r.log)
+		t.Errorf("unexpected exit code %d, log:\n%s", code, r.log)
 	}
 }

@@ -32,43 +32,43 @@ db: held, 1 waiting
 HOLDER    MODE       TOKEN  SINCE     HELD FOR  EXPIRES IN  METADATA
 worker-3  exclusive  41     02:00:00  1h01m     12s         nightly
 
-WAITER  MODE       PLACE  WAITING FOR  EXPECTED  METADATA
-bob     exclusive  1      7s           ~1m01s    -
+WAITER  MODE       POSITION  WAITING FOR  EXPECTED  METADATA
+bob     exclusive  1         7s           ~1m01s    -
 
-A new client may have to wait about 2m00s, judging by earlier holds.
-ops� asked for the lock at 2026-01-02 03:04:00, within 1m00s (41s left): new disk
-worker-3 waits for "disk", held by worker-9 (token 40)
-worker-9 waits for "cd", behind somebody in the queue
-somebody waits for "x", which nobody holds yet
-They wait for each other: one of them has to give up.
-Your place in the queue is 1, for about another 1m01s; your wait runs out in 3s.
+Expected wait for a new client, based on past leases: 2m00s.
+ops� asked at 2026-01-02 03:04:00 for the lock to be released within 1m00s (41s left): new disk
+worker-3 waits for "disk", held by worker-9 (fencing token 40)
+worker-9 waits for "cd", behind an unnamed client in the queue
+an unnamed client waits for "x", which has no holder yet
+This is a deadlock: one of these clients has to give up.
+Your queue position is 1, with an expected wait of 1m01s; your request times out in 3s.
 `)
 	if req := <-requests; req.header.Get("Lock-Key") != aKey {
 		t.Errorf("the key %q was sent", req.header.Get("Lock-Key"))
 	}
 	for mine, want := range map[string]string{
-		`,"hold":{"token":41,"since":"2026-01-02T02:00:00.000Z","ttl":30,"expires_in":12}`: "You hold it (token 41) since 2026-01-02 02:00:00; the hold expires in 12s unless renewed.\n",
-		``: "Your key neither holds this lock nor waits for it.\n",
+		`,"hold":{"token":41,"since":"2026-01-02T02:00:00.000Z","ttl":30,"expires_in":12}`: "You hold it (fencing token 41) since 2026-01-02 02:00:00; the lease expires in 12s unless renewed.\n",
+		``: "Your lock key neither holds this lock nor waits for it.\n",
 	} {
 		url, _ = fakeServer(t, respondWith(200, jsonType, strings.Replace(explained, "PLACE", mine, 1)))
 		doubledutch(t, "show", "db", "--server", url).withEnv("TZ=UTC", "DOUBLEDUTCH_KEY="+aKey).check(exitcode.OK, want)
 	}
 	doubledutch(t, "show", "db", "--key-file", "/nowhere/key", "--server", url).check(exitcode.Usage, "--key-file: open /nowhere/key")
-	doubledutch(t, "show", "db", "--key-file", "-", "--server", url).withStdin("\n").check(exitcode.Usage, "- holds no key")
+	doubledutch(t, "show", "db", "--key-file", "-", "--server", url).withStdin("\n").check(exitcode.Usage, "- contains no lock key")
 }
 
-func TestRenewTellsWhatIsAsked(t *testing.T) {
+func TestRenewShowsReleaseRequest(t *testing.T) {
 	url, _ := fakeServer(t, respondWith(200, jsonType, `{"name":"db","ttl":30,"expires_in":30,"asked":{"owner":"ops","reason":"new disk","since":"2026-01-02T03:04:00.000Z","within":60,"due_in":41.5}}`))
 	r := doubledutch(t, "renew", "db", aKey, "--server", url).withEnv("TZ=UTC").run()
-	golden(t, r.out, "renewed \"db\": expires in 30s\nops asked for the lock at 2026-01-02 03:04:00, within 1m00s (41s left): new disk\n")
+	golden(t, r.out, "renewed \"db\": expires in 30s\nops asked at 2026-01-02 03:04:00 for the lock to be released within 1m00s (41s left): new disk\n")
 }
 
 func TestAsk(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(200, jsonType, `{"asked":true,"holder":{"owner":"worker-3"},"holder_count":2}`))
 	doubledutch(t, "ask", "db", "--reason", "new disk", "--owner", "ops", "--within", "5m", "--server", url).
-		check(exitcode.OK, "asked worker-3 and 1 more to make way within 5m00s\n")
+		check(exitcode.OK, "asked worker-3 and 1 more to release the lock within 5m00s\n")
 	if req := <-requests; req.method != "POST" || req.uri != "/v1/locks/db/ask" || req.body != `{"owner":"ops","reason":"new disk","within":300}` {
-		t.Errorf("the request was %s %s %s", req.method, req.uri, req.body)
+		t.Errorf("unexpected request %s %s %s", req.method, req.uri, req.body)
 	}
 	doubledutch(t, "ask", "db", "--reason", "x", "--json", "--server", url).check(exitcode.OK, `"asked": true`)
 	if req := <-requests; !strings.Contains(req.body, `"owner":"`+locks.DefaultOwner()+`","reason":"x","within":60`) {
@@ -79,7 +79,7 @@ func TestAsk(t *testing.T) {
 	doubledutch(t, "ask", "db", "--reason", "x", "--server", url).check(exitcode.NotHeld, "Nobody holds this lock.")
 }
 
-// breakable is a server that has one hold to break.
+// breakable starts a fake server with one lease to break.
 func breakable(t *testing.T) (url string, requests <-chan recordedRequest) {
 	t.Helper()
 	return fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
@@ -94,12 +94,12 @@ func breakable(t *testing.T) (url string, requests <-chan recordedRequest) {
 func TestBreakShowsWhatItBreaks(t *testing.T) {
 	url, requests := breakable(t)
 	r := doubledutch(t, "break", "db", "--reason", "it hangs", "--owner", "ops", "--yes", "--server", url).check(exitcode.OK, "worker-3")
-	if r.out != "broke the hold of \"db\"\n" {
+	if r.out != "broke the lease on \"db\"\n" {
 		t.Errorf("standard output is %q", r.out)
 	}
 	<-requests
 	if req := <-requests; req.method != "DELETE" || req.uri != "/v1/locks/db/holders?owner=ops&reason=it+hangs&token=41" {
-		t.Errorf("the request was %s %s", req.method, req.uri)
+		t.Errorf("unexpected request %s %s", req.method, req.uri)
 	}
 	doubledutch(t, "break", "db", "--reason", "x", "--owner", "ops", "--token", "40", "-y", "--json", "--server", url).check(exitcode.OK, `"broken": 1`)
 	if req := <-requests; req.uri != "/v1/locks/db/holders?owner=ops&reason=x&token=40" {
@@ -107,17 +107,17 @@ func TestBreakShowsWhatItBreaks(t *testing.T) {
 	}
 }
 
-func TestBreakNeedsAPersonOrYes(t *testing.T) {
+func TestBreakNeedsATerminalOrYes(t *testing.T) {
 	url, requests := breakable(t)
-	doubledutch(t, "break", "db", "--reason", "x", "--server", url).withStdin("y\n").check(exitcode.Usage, "say --yes")
+	doubledutch(t, "break", "db", "--reason", "x", "--server", url).withStdin("y\n").check(exitcode.Usage, "pass --yes")
 	doubledutch(t, "break", "db", "--yes", "--server", url).check(exitcode.Usage, "--reason")
 	select {
 	case req := <-requests:
-		t.Errorf("%s %s was asked for", req.method, req.uri)
+		t.Errorf("unexpected request %s %s", req.method, req.uri)
 	default:
 	}
 	url, _ = fakeServer(t, respondWith(200, jsonType, `{"name":"db","held":false,"holder_count":0,"holders":[],"queue_length":0,"queue":[]}`))
-	doubledutch(t, "break", "db", "--reason", "x", "--yes", "--server", url).check(exitcode.NotHeld, "nobody holds this lock")
+	doubledutch(t, "break", "db", "--reason", "x", "--yes", "--server", url).check(exitcode.NotHeld, "the lock is not held")
 }
 
 func TestHandover(t *testing.T) {
@@ -125,9 +125,9 @@ func TestHandover(t *testing.T) {
 	doubledutch(t, "handover", "db", "--to", "worker-8", "--key-file", "-", "--server", url).withStdin(aKey).
 		check(exitcode.OK, "handed \"db\" over to worker-8\n")
 	if req := <-requests; req.method != "POST" || req.uri != "/v1/locks/db/handover" || req.body != `{"key":"`+aKey+`","to":"worker-8"}` {
-		t.Errorf("the request was %s %s %s", req.method, req.uri, req.body)
+		t.Errorf("unexpected request %s %s %s", req.method, req.uri, req.body)
 	}
-	doubledutch(t, "handover", "db", "--to", "x", "--server", url).check(exitcode.Usage, "no key")
+	doubledutch(t, "handover", "db", "--to", "x", "--server", url).check(exitcode.Usage, "no lock key")
 	doubledutch(t, "handover", "db", "--server", url).check(exitcode.Usage, "--to")
 	doubledutch(t, "handover", "db", "--to", "x", "--key", aKey, "--key-file", "-", "--server", url).check(exitcode.Usage, "contradict each other")
 	doubledutch(t, "handover", "db", "--to", "x", "--key-file", "-", "--server", url).withEnv("DOUBLEDUTCH_KEY=other").withStdin(aKey).check(exitcode.OK, "handed")
@@ -154,17 +154,17 @@ func TestHistoryTable(t *testing.T) {
 	r := doubledutch(t, "history", "db", "--at", "2026-01-02 02:03", "--limit", "7", "--server", url).withEnv("TZ=UTC").run()
 	golden(t, r.out, `
 OWNER     MODE       TOKEN  SINCE     UNTIL     HELD FOR  WAITED  END
-bob       exclusive  44     03:03:00  -         1m05s     -       holds it now
+bob       exclusive  44     03:03:00  -         1m05s     -       still held
 worker-3  exclusive  41     02:00:00  03:03:00  1h03m     0ms     broken by ops: it�hangs
 -         shared     40     01:00:00  01:00:01  1s        2s      handed over to worker-3
 x         shared     39     01:00:00  01:00:00  500ms     250ms   expired
 `)
 	if req := <-requests; req.method != "GET" || req.uri != "/v1/locks/db/history?at=2026-01-02T02%3A03%3A00Z&limit=7" {
-		t.Errorf("the request was %s %s", req.method, req.uri)
+		t.Errorf("unexpected request %s %s", req.method, req.uri)
 	}
 	url, _ = fakeServer(t, respondWith(200, jsonType, `{"name":"db","holder_count":0,"holders":[],"holds":[],"remembered_since":"2026-01-02T01:00:00.000Z"}`))
 	doubledutch(t, "history", "db", "--at", "2026-01-02T00:03:00Z", "--server", url).withEnv("TZ=UTC").
-		check(exitcode.OK, "db: nobody is remembered to have held it at 2026-01-02 00:03:00; the oldest hold that is remembered began at 2026-01-02 01:00:00\n")
+		check(exitcode.OK, "db: no holder on record at 2026-01-02 00:03:00; the history starts at 2026-01-02 01:00:00\n")
 	doubledutch(t, "history", "db", "--at", "noon", "--server", url).check(exitcode.Usage, `"noon" is not a time`)
 	doubledutch(t, "history", "db", "--json", "--server", url).check(exitcode.OK, `"holds": []`)
 }

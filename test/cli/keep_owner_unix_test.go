@@ -11,24 +11,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// What root writes into the data directory of another user belongs to that user, who runs the server.
+// Files that root restores into another user's directory must belong to that user.
 func TestRootLeavesFilesToTheOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can work in the name of others")
+		t.Skip("changing file owners needs root")
 	}
-	const somebody = 12345
+	const otherUser = 12345
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("acquire", "x").check(exitcode.OK, "acquired")
 	file := filepath.Join(t.TempDir(), "b")
 	s.client("backup", file).check(exitcode.OK, "backed up")
 	home := t.TempDir()
-	if err := os.Chown(home, somebody, somebody); err != nil {
+	if err := os.Chown(home, otherUser, otherUser); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(home, "data")
 	doubledutch(t, "restore", file, "--data-dir", dir).check(exitcode.OK, "restored")
 	if err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
-		if err == nil && info.Sys().(*syscall.Stat_t).Uid != somebody {
+		if err == nil && info.Sys().(*syscall.Stat_t).Uid != otherUser {
 			t.Errorf("%s does not belong to the owner of the directory", path)
 		}
 		return err

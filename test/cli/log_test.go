@@ -7,8 +7,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// What the limit on open files leaves for connections matters once the server serves, not when it refuses to.
-func TestFewerConnectionsAreToldWhenItServes(t *testing.T) {
+// A server that fails to start does not log the lowered connection limit.
+func TestLoweredConnectionLimitIsLogged(t *testing.T) {
 	t.Parallel()
 	const many, line = "2000000000", "limit on open files"
 	dir := t.TempDir()
@@ -16,6 +16,6 @@ func TestFewerConnectionsAreToldWhenItServes(t *testing.T) {
 	waitFor(t, func() bool { return strings.Contains(r.log.String(), line) })
 	again := doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0", "--max-connections", many).check(exitcode.DataDirInUse, "in use")
 	if strings.Contains(again.stderr, line) {
-		t.Errorf("a refused start says\n%s", again.stderr)
+		t.Errorf("a failed start logged the limit:\n%s", again.stderr)
 	}
 }

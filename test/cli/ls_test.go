@@ -14,7 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// pagedServer lists 3000 locks in pages of 1000. It gives the second page only when the first one was printed.
+// pagedServer lists 3000 locks in pages of 1000. It serves the second page only after printed is
+// closed.
 func pagedServer(t *testing.T, printed <-chan struct{}) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		page := len(r.FormValue("cursor"))
@@ -40,8 +41,8 @@ func pagedServer(t *testing.T, printed <-chan struct{}) string {
 	return s.URL
 }
 
-// TestLsPrintsAsItReads: there can be millions of locks.
-func TestLsPrintsAsItReads(t *testing.T) {
+// There can be millions of locks, so ls must not buffer them all.
+func TestLsStreamsPages(t *testing.T) {
 	for _, flags := range [][]string{{}, {"--json"}} {
 		printed := make(chan struct{})
 		cmd := doubledutch(t, append([]string{"ls", "--server", pagedServer(t, printed)}, flags...)...).command(t.Context())

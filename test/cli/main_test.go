@@ -25,7 +25,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// runMainVariable makes this test binary behave as the program itself, so that tests see real exit codes and signals.
+// runMainVariable makes the test binary run the command line instead of the tests.
 const runMainVariable = "RUN_DOUBLEDUTCH_MAIN"
 
 func TestMain(m *testing.M) {
@@ -36,13 +36,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// result is what a run of the program left behind.
+// result is the exit code and output of a command.
 type result struct {
 	code        int
 	out, stderr string
 }
 
-// program is a run of the program that is being prepared.
+// program is a command that is being set up.
 type program struct {
 	t     *testing.T
 	args  []string
@@ -50,7 +50,7 @@ type program struct {
 	stdin string
 }
 
-// doubledutch prepares a run that sees none of this machine's DOUBLEDUTCH_ variables.
+// doubledutch sets up a command that does not inherit any DOUBLEDUTCH_ variables.
 func doubledutch(t *testing.T, args ...string) *program {
 	t.Helper()
 	return &program{t: t, args: args}
@@ -66,7 +66,7 @@ func (p *program) withStdin(stdin string) *program {
 	return p
 }
 
-// command is the process, not yet started.
+// command returns the process, not yet started.
 func (p *program) command(ctx context.Context) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, os.Args[0], p.args...)
 	for _, v := range os.Environ() {
@@ -74,7 +74,7 @@ func (p *program) command(ctx context.Context) *exec.Cmd {
 			cmd.Env = append(cmd.Env, v)
 		}
 	}
-	// Under the race detector, a process would otherwise linger for a second.
+	// Under the race detector, a process would otherwise sleep for a second at exit.
 	cmd.Env = append(cmd.Env, runMainVariable+"=1", "GORACE=atexit_sleep_ms=0")
 	if len(p.args) > 0 && !slices.Contains(p.args, "serve") { // never contact a developer's own server
 		cmd.Env = append(cmd.Env, "DOUBLEDUTCH_SERVER="+closedAddress[0])
@@ -84,7 +84,7 @@ func (p *program) command(ctx context.Context) *exec.Cmd {
 	return cmd
 }
 
-// run runs the program to its end.
+// run runs the command to completion.
 func (p *program) run() result {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
@@ -101,32 +101,32 @@ func (p *program) run() result {
 	return result{cmd.ProcessState.ExitCode(), out.String(), stderr.String()}
 }
 
-// check runs the program and holds it against an exit code and something that one of its outputs must contain.
+// check runs the command, and checks its exit code and that its output contains a string.
 func (p *program) check(code int, contains string) result {
 	p.t.Helper()
 	r := p.run()
 	if r.code != code || !strings.Contains(r.out+r.stderr, contains) {
-		p.t.Errorf("%q ended with %d, want %d and a text with %q; it printed\n%s%s", p.args, r.code, code, contains, r.out, r.stderr)
+		p.t.Errorf("%q: got exit code %d, want %d and output with %q; output:\n%s%s", p.args, r.code, code, contains, r.out, r.stderr)
 	}
 	return r
 }
 
-// recordedRequest is a request as a fakeServer got it.
+// recordedRequest is a request that a fakeServer has received.
 type recordedRequest struct {
 	method, uri, body string
 	header            http.Header
 }
 
-// fakeServer answers every request with what handle writes, and notes it.
+// fakeServer records every request and passes it to handle.
 func fakeServer(t *testing.T, handle func(w http.ResponseWriter, r *http.Request)) (url string, requests <-chan recordedRequest) {
 	t.Helper()
-	notes := make(chan recordedRequest, 100)
+	recorded := make(chan recordedRequest, 100)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Errorf("reading the request: %v", err)
 		}
-		notes <- recordedRequest{r.Method, r.RequestURI, string(body), r.Header.Clone()}
+		recorded <- recordedRequest{r.Method, r.RequestURI, string(body), r.Header.Clone()}
 		if key := keyInBody.FindSubmatch(body); key != nil {
 			r.Header.Set(requestKeyHeader, string(key[1]))
 		}
@@ -134,16 +134,17 @@ func fakeServer(t *testing.T, handle func(w http.ResponseWriter, r *http.Request
 		handle(w, r)
 	}))
 	t.Cleanup(s.Close)
-	return s.URL, notes
+	return s.URL, recorded
 }
 
-// fakeNow is the time of day of every fakeServer.
+// fakeNow is the Date header of every fakeServer.
 var fakeNow = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// requestKeyHeader is the header in which a handler finds the key of the request's body.
+// requestKeyHeader passes the lock key from the request body to the handler.
 const requestKeyHeader = "Asked-Key"
 
-// respondWith makes a handler that always answers the same, but that aKey stands for the key of the request.
+// respondWith returns a handler with a fixed response, in which aKey is replaced by the request's
+// lock key.
 func respondWith(status int, kind, body string) func(http.ResponseWriter, *http.Request) {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", kind)
@@ -167,9 +168,9 @@ func TestUsageErrors(t *testing.T) {
 		{[]string{"serve", "--volatil"}, `did you mean "--volatile"?`},
 		{[]string{"serve", "--volatile", "--data-dir", "x"}, "--volatile and --data-dir contradict each other"},
 		{[]string{"serve", "--tls-cert", "x"}, "--tls-cert needs --tls-key"},
-		{[]string{"serve", "--port", "8080"}, "say --listen 127.0.0.1:8080"},
-		{[]string{"serve", "--port=8080"}, "say --listen 127.0.0.1:8080"},
-		{[]string{"serve", "--listen", "8080"}, "write 127.0.0.1:8080"},
+		{[]string{"serve", "--port", "8080"}, "use --listen 127.0.0.1:8080"},
+		{[]string{"serve", "--port=8080"}, "use --listen 127.0.0.1:8080"},
+		{[]string{"serve", "--listen", "8080"}, "use 127.0.0.1:8080"},
 		{[]string{"serve", "--tls-key", "x"}, "--tls-key needs --tls-cert"},
 		{[]string{"serve", "--data-dir", ""}, "--data-dir is empty"},
 		{[]string{"serve", "--max-locks", "0"}, "--max-locks must be greater than 0"},
@@ -180,8 +181,8 @@ func TestUsageErrors(t *testing.T) {
 		{[]string{"serve", "--volatile", "--api-key", "a", "--api-key-file", "b"}, "--api-key and --api-key-file contradict each other"},
 		{[]string{"serve", "--volatile", "--api-key", "a b"}, "printable ASCII"},
 		{[]string{"serve", "--volatile", "--api-key-file", "/nowhere/key"}, "--api-key-file: open /nowhere/key"},
-		{[]string{"token", "create", "ann", "--rights", "admin"}, "Instead of --rights, say --allow"},
-		{[]string{"token", "change", "ann", "--rights=admin"}, "Instead of --rights, say --allow"},
+		{[]string{"token", "create", "ann", "--rights", "admin"}, "Instead of --rights, use --allow"},
+		{[]string{"token", "change", "ann", "--rights=admin"}, "Instead of --rights, use --allow"},
 		{[]string{"acquire"}, `expected "<name>"`},
 		{[]string{"acquire", "--api-key", "a", "--api-key-file", "b", "a"}, "--api-key and --api-key-file contradict each other"},
 		{[]string{"acquire", "-s", "-x", "a"}, "--shared and --exclusive contradict each other"},
@@ -189,14 +190,14 @@ func TestUsageErrors(t *testing.T) {
 		{[]string{"acquire", ".."}, `".." is not a valid name`},
 		{[]string{"acquire", "--wait", "NaN", "a"}, `"NaN" is not a duration`},
 		{[]string{"acquire", "--server", "ftp://x", "a"}, `"ftp://x" is not a valid server address`},
-		{[]string{"release", "a"}, "no key"},
-		{[]string{"release", "a", "k\r\nX: y"}, "that is not a key"},
+		{[]string{"release", "a"}, "no lock key"},
+		{[]string{"release", "a", "k\r\nX: y"}, "invalid lock key"},
 		{[]string{"completion", "tcsh"}, "must be one of"},
-		{[]string{"acquire", "--ttl", "0", "a"}, `"0" is no time at all`},
-		{[]string{"elect", "--ttl", "0s", "a"}, `"0s" is no time at all`},
-		{[]string{"task", "claim", "--every", "0s", "a"}, `"0s" is no time at all`},
-		{[]string{"task", "claim", "--cron", "", "a"}, "--cron: it is empty"},
-		{[]string{"task", "claim", "--cron", "0 3 * * *", "--zone", "", "a"}, "--timezone: it is empty"},
+		{[]string{"acquire", "--ttl", "0", "a"}, `"0" must be greater than zero`},
+		{[]string{"elect", "--ttl", "0s", "a"}, `"0s" must be greater than zero`},
+		{[]string{"task", "claim", "--every", "0s", "a"}, `"0s" must be greater than zero`},
+		{[]string{"task", "claim", "--cron", "", "a"}, "--cron: must not be empty"},
+		{[]string{"task", "claim", "--cron", "0 3 * * *", "--zone", "", "a"}, "--timezone: must not be empty"},
 	} {
 		t.Run(strings.Join(tt.args, " "), func(t *testing.T) {
 			doubledutch(t, tt.args...).check(exitcode.Usage, tt.want)
@@ -204,7 +205,7 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-func TestHelpTellsTheExitCodes(t *testing.T) {
+func TestHelpListsTheExitCodes(t *testing.T) {
 	r := doubledutch(t, "--help").run()
 	for _, m := range exitcode.Meanings {
 		if !strings.Contains(r.out, m.Text) {
@@ -218,7 +219,7 @@ func TestVersion(t *testing.T) {
 	doubledutch(t, "version", "--json").check(exitcode.OK, `"version": "`+cmdutil.Version()+`"`)
 }
 
-func TestCompletionResponsesTheShell(t *testing.T) {
+func TestShellCompletion(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"doubledutch re":                   "release\nrenew\n",
@@ -238,7 +239,7 @@ func TestCompletionResponsesTheShell(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(200, jsonType, `{"locks":[{"name":"jobs:nightly"},{"name":"jobs two"}]}`))
 	r := doubledutch(t).withEnv("COMP_LINE=doubledutch show --server " + url + " jo").run()
 	if seen := <-requests; r.out != "jobs:nightly\n" || seen.uri != "/v1/locks?limit=200&prefix=jo" {
-		t.Errorf("asked for %s, it completes to %q; a name that the shell would split is left out", seen.uri, r.out)
+		t.Errorf("unexpected request %s, it completes to %q; a name that the shell would split is left out", seen.uri, r.out)
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		doubledutch(t, "completion", shell).check(exitcode.OK, "complete")
@@ -259,3 +260,11 @@ func tempFile(t *testing.T, text string) string {
 var closedAddress []string
 
 var keyInBody = regexp.MustCompile(`"key": ?"(\w{32})"`)
+
+// skipIfShort skips a test that takes several seconds of real time or CPU.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("slow; runs without -short")
+	}
+}

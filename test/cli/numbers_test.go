@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-func TestNumbersThatCannotBeUsed(t *testing.T) {
+func TestInvalidNumbers(t *testing.T) {
 	for args, want := range map[string]string{
 		"limit set llm -3":                 "doubledutch: <slots> must not be negative\n",
 		"limit set llm -3 --per 1h":        "doubledutch: <slots> must not be negative\n",
@@ -32,7 +32,7 @@ func TestNumbersThatCannotBeUsed(t *testing.T) {
 	} {
 		out := doubledutch(t, strings.Fields(args)...).check(exitcode.Usage, want)
 		if !strings.Contains(out.stderr, "--help") {
-			t.Errorf("%s: no word of the help: %s", args, out.stderr)
+			t.Errorf("%s: no pointer to --help: %s", args, out.stderr)
 		}
 	}
 }

@@ -21,15 +21,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
 
-// dataDirWithTokens makes a data directory whose server lets these callers in.
-func dataDirWithTokens(t *testing.T, accesses ...*command.AccessToken) string {
+// dataDirWithTokens creates a data directory with the given access tokens.
+func dataDirWithTokens(t *testing.T, tokens ...*command.AccessToken) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	n, err := node.Open(t.Context(), node.Config{Dir: dir, Settings: locktable.DefaultSettings()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, a := range accesses {
+	for _, a := range tokens {
 		if out, err := n.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})); err != nil || out.Code != locktable.Done {
 			t.Fatalf("%v, %v", out.Code, err)
 		}
@@ -40,7 +40,7 @@ func dataDirWithTokens(t *testing.T, accesses ...*command.AccessToken) string {
 	return dir
 }
 
-// overRedis sends lines to the Redis port and returns the answers.
+// overRedis sends inline commands to the Redis port, and returns the replies.
 func (r *server) overRedis(config *tls.Config, lines ...string) string {
 	r.t.Helper()
 	c, err := tls.Dial("tcp", r.port("redis"), config)
@@ -59,7 +59,7 @@ func (r *server) overRedis(config *tls.Config, lines ...string) string {
 	return strings.ReplaceAll(strings.TrimSuffix(string(answers), "+OK\r\n"), "\r\n", "|")
 }
 
-// port is where a door listens, as the block says.
+// port returns the address of a protocol's port from the banner.
 func (r *server) port(name string) string {
 	r.t.Helper()
 	m := regexp.MustCompile(`(?i)` + name + `\s.*?(127\.0\.0\.1:\d+)`).FindStringSubmatch(r.banner)
@@ -69,15 +69,15 @@ func (r *server) port(name string) string {
 	return m[1]
 }
 
-// TestCallersWithoutASecret: a CI job locks with the token that its platform has given it, also while the platform is down, and a worker with its
-// certificate.
-func TestCallersWithoutASecret(t *testing.T) {
+// A CI job authenticates with an OIDC token, even while the issuer is down, and a worker with a
+// client certificate.
+func TestOIDCAndClientCertificates(t *testing.T) {
 	t.Parallel()
-	issuer, authority := issuertest.New(t), t.TempDir()
-	if err := peer.MakeCA(authority); err != nil {
+	issuer, caDir := issuertest.New(t), t.TempDir()
+	if err := peer.MakeCA(caDir); err != nil {
 		t.Fatal(err)
 	}
-	worker, err := peer.MakeNode(authority, "worker", []string{"worker.example"})
+	worker, err := peer.MakeNode(caDir, "worker", []string{"worker.example"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestCallersWithoutASecret(t *testing.T) {
 	shown := []string{"--tls-client-cert", worker.Cert, "--tls-client-key", worker.Key}
 	r.client(append([]string{"acquire", "by-certificate"}, shown...)...).withEnv(address...).check(exitcode.OK, "token")
 	r.client("acquire", "by-nothing").withEnv(address...).check(exitcode.Failure, "API key")
-	r.client("acquire", "x", "--tls-client-cert", worker.Cert).withEnv(address...).check(exitcode.Usage, "go together")
+	r.client("acquire", "x", "--tls-client-cert", worker.Cert).withEnv(address...).check(exitcode.Usage, "must be used together")
 	if got := r.overRedis(&tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{pair}}, "SET redis x NX PX 30000"); got != "+OK|" {
 		t.Errorf("Redis with a certificate: %s", got)
 	}
@@ -124,7 +124,7 @@ func TestCallersWithoutASecret(t *testing.T) {
 	r.overMySQL(false)
 
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	issuer.Close()
 	again := startServer(t, doubledutch(t, args...))
@@ -138,7 +138,7 @@ func TestCallersWithoutASecret(t *testing.T) {
 	}
 }
 
-// overMySQL takes a lock with MySQL's own client, and the certificate in two files.
+// overMySQL acquires a lock with the mysql client, optionally with a certificate and key file.
 func (r *server) overMySQL(good bool, certificate ...string) {
 	r.t.Helper()
 	client, err := exec.LookPath("mysql")

@@ -9,7 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// What is no DoubleDutch server, or one behind something else, is told as what it is, with the address that works if it is known.
+// If a proxy or the wrong scheme responds, the error says so, and suggests the right address if it
+// is known.
 func TestForeignResponses(t *testing.T) {
 	moved, _ := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "https://locks.example"+r.URL.Path, http.StatusMovedPermanently)

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// sendSIGHUP sends SIGHUP and returns when the log has n lines that say text.
+// sendSIGHUP sends SIGHUP, and waits until text has been logged n times.
 func (r *server) sendSIGHUP(text string, n int) {
 	r.t.Helper()
 	if err := r.cmd.Process.Signal(syscall.SIGHUP); err != nil {
@@ -19,7 +19,7 @@ func (r *server) sendSIGHUP(text string, n int) {
 	waitFor(r.t, func() bool { return strings.Count(r.log.String(), text) == n })
 }
 
-func TestHangupReadsCertificateAndKeyAgain(t *testing.T) {
+func TestSIGHUPReloadsCertificateAndAPIKey(t *testing.T) {
 	cert, key := selfSigned(t, "localhost")
 	apiKey := filepath.Join(t.TempDir(), "key")
 	save := func(path, text string) {
@@ -46,22 +46,22 @@ func TestHangupReadsCertificateAndKeyAgain(t *testing.T) {
 		save(to, string(text))
 	}
 	save(apiKey, "second\n")
-	r.sendSIGHUP("were read again after SIGHUP", 1)
+	r.sendSIGHUP("reloaded certificates and keys after SIGHUP", 1)
 	ping(exitcode.OK, newCert, "second")
 	ping(exitcode.Failure, newCert, "first")
 
-	// What cannot be used changes nothing, and an empty file does not open the server to everybody.
+	// An empty key file is an error, and must not turn authentication off.
 	save(apiKey, "")
 	r.sendSIGHUP("the old ones stay in use", 1)
 	ping(exitcode.OK, newCert, "second")
 	ping(exitcode.Failure, newCert, "")
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM", code)
+		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
 }
 
-func TestHangupDoesNotEndAPlainServer(t *testing.T) {
+func TestSIGHUPWithNothingToReload(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile"))
-	r.sendSIGHUP("were read again after SIGHUP", 1)
+	r.sendSIGHUP("reloaded certificates and keys after SIGHUP", 1)
 	r.client("ping").check(exitcode.OK, "ready")
 }

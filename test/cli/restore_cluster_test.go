@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// member is a node of a cluster on this machine.
+// member is a local cluster node.
 type member struct{ name, addr, dir string }
 
 func threeMembers(t *testing.T) []member {
@@ -28,13 +28,13 @@ func threeMembers(t *testing.T) []member {
 	return out
 }
 
-// program is how the member is started.
+// program returns the command that starts the member.
 func (m member) program(t *testing.T, args ...string) *program {
 	t.Helper()
 	return doubledutch(t, append([]string{"--data-dir", m.dir, "--name", m.name, "--cluster-listen", m.addr}, args...)...)
 }
 
-// startCluster starts a cluster.
+// startCluster bootstraps a cluster.
 func startCluster(t *testing.T, members []member) []*server {
 	t.Helper()
 	list := make([]string, 0, len(members))
@@ -61,16 +61,17 @@ func kill(t *testing.T, nodes []*server) {
 	}
 }
 
-// A cluster dies, and another of three begins with its backup, on the same addresses. A node of the old one that comes back is
-// told that it belongs to another cluster, serves nothing and disturbs nobody.
+// A cluster is lost, and a new one is restored from its backup at the same addresses. A node of the
+// old cluster that restarts is rejected, and does not disturb the new one.
 func TestClusterFromABackup(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	old := threeMembers(t)
 	nodes := startCluster(t, old)
 	held := nodes[1].acquire("db", testKey("a"), `,"ttl":3600`)
-	file, said := nodes[2].backUp()
-	if said.Node != "n3" || said.Holds != 1 {
-		t.Errorf("%+v", said)
+	file, report := nodes[2].backUp()
+	if report.Node != "n3" || report.Holds != 1 {
+		t.Errorf("%+v", report)
 	}
 	lost := nodes[0].acquire("lost", testKey("b"), `,"ttl":3600`)
 	kill(t, nodes)
@@ -78,11 +79,11 @@ func TestClusterFromABackup(t *testing.T) {
 	first := old[0]
 	first.dir = restored(t, file, "--name", "n1")
 	n1 := startServer(t, first.program(t))
-	ghost := old[2].program(t, "--listen", "127.0.0.1:0")
-	ghost.args = append([]string{"serve"}, ghost.args...)
+	oldNode := old[2].program(t, "--listen", "127.0.0.1:0")
+	oldNode.args = append([]string{"serve"}, oldNode.args...)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cmd := ghost.command(ctx)
+	cmd := oldNode.command(ctx)
 	var log harness.Output
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
@@ -91,7 +92,7 @@ func TestClusterFromABackup(t *testing.T) {
 	waitFor(t, func() bool { return strings.Contains(n1.log.String()+log.String(), "belongs to another cluster") })
 	token := n1.acquire("lost", testKey("c"), `,"ttl":3600`)
 	if token <= lost || token>>40 != 1 {
-		t.Errorf("token %d after %d", token, lost)
+		t.Errorf("got fencing token %d, want one above %d", token, lost)
 	}
 	cancel()
 	_ = cmd.Wait()
@@ -103,23 +104,24 @@ func TestClusterFromABackup(t *testing.T) {
 	}
 	for _, n := range members {
 		if got := n.acquire("db", testKey("a"), `,"ttl":3600`); got != held {
-			t.Errorf("the hold has token %d, had %d", got, held)
+			t.Errorf("got fencing token %d, want %d", got, held)
 		}
 	}
-	waitFor(t, func() bool { // as voters, so that n1 can go
+	waitFor(t, func() bool { // all are voters, so n1 can stop
 		out := n1.client("cluster", "status").run().out
 		return strings.Count(out, "voter")+strings.Count(out, "leader  ") == 3 && !strings.Contains(out, "joining")
 	})
 	_ = n1.stop(syscall.SIGTERM)
 	members[1].client("release", "lost", testKey("c")).check(exitcode.OK, "released")
-	// The directory of the old node would not join either.
+	// A restore does not overwrite an old node's directory.
 	m := old[1]
 	m.addr = harness.FreeAddresses(1)[0]
 	doubledutch(t, "restore", file, "--data-dir", m.dir).check(exitcode.Failure, "holds data already")
 }
 
-// A majority is lost for good: what a survivor has on disk is enough for a new cluster.
+// After a permanent loss of quorum, a survivor's data directory is enough for a new cluster.
 func TestClusterFromASurvivor(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	old := threeMembers(t)
 	nodes := startCluster(t, old)
@@ -127,18 +129,18 @@ func TestClusterFromASurvivor(t *testing.T) {
 		nodes[i%3].acquire(fmt.Sprint("lock", i), testKey(fmt.Sprintf("%02d", i)), `,"ttl":3600`)
 	}
 	kill(t, nodes)
-	// Which of them knows everything that was acknowledged is seen from term and index: at least two do.
+	// The highest term and index identify a node that has every acknowledged write.
 	var best backupReport
 	files := t.TempDir()
 	for _, m := range old {
 		file := filepath.Join(files, m.name)
 		out := doubledutch(t, "backup", file, "--data-dir", m.dir, "--json").check(exitcode.OK, `"term"`).out
-		var said backupReport
-		if err := json.Unmarshal([]byte(out), &said); err != nil || said.Node != m.name || said.Term == 0 {
-			t.Fatalf("%v, %+v", err, said)
+		var report backupReport
+		if err := json.Unmarshal([]byte(out), &report); err != nil || report.Node != m.name || report.Term == 0 {
+			t.Fatalf("%v, %+v", err, report)
 		}
-		if said.Term > best.Term || said.Term == best.Term && said.Index > best.Index {
-			best = said
+		if report.Term > best.Term || report.Term == best.Term && report.Index > best.Index {
+			best = report
 		}
 	}
 	n := startServer(t, doubledutch(t, "--data-dir", restored(t, best.File)))

@@ -10,13 +10,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// Ctrl-C while run waits for the lock ends it by the signal, so that a shell ends its script, too.
+// On Ctrl-C, a waiting run must die from SIGINT, so that a shell aborts its script.
 func TestInterruptOfAWaitingRun(t *testing.T) {
-	person, program, err := harness.Terminal()
+	master, program, err := harness.Terminal()
 	if err != nil {
-		t.Skipf("SKIP: there are no pseudo terminals here: %v", err)
+		t.Skipf("there are no pseudo terminals here: %v", err)
 	}
-	defer func() { _ = person.Close() }()
+	defer func() { _ = master.Close() }()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -30,16 +30,16 @@ func TestInterruptOfAWaitingRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := silent.Accept() // by now it listens for signals
+	conn, err := silent.Accept() // its signal handlers are installed by now
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	if _, err := person.WriteString("\x03"); err != nil {
+	if _, err := master.WriteString("\x03"); err != nil {
 		t.Fatal(err)
 	}
 	err = cmd.Wait()
 	if by := cmd.ProcessState.Sys().(syscall.WaitStatus); !by.Signaled() || by.Signal() != syscall.SIGINT {
-		t.Errorf("it ended with %v", err)
+		t.Errorf("got %v, want death by SIGINT", err)
 	}
 }

@@ -26,16 +26,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// server is a server in its own process.
+// server is a server process.
 type server struct {
 	t      *testing.T
 	cmd    *exec.Cmd
-	banner string // what it printed when it could be used
+	banner string
 	url    string
 	log    *harness.Output
 }
 
-// startServer starts a server on a free port and returns when it can be used.
+// startServer starts a server on a free port, and waits until it is ready.
 func startServer(t *testing.T, p *program) *server {
 	t.Helper()
 	p.args = append([]string{"serve", "--listen", "127.0.0.1:0"}, p.args...)
@@ -65,12 +65,12 @@ func startServer(t *testing.T, p *program) *server {
 	_, after, _ := strings.Cut(r.banner, " serves on ")
 	if r.url, _, _ = strings.Cut(after, "\n"); r.url == "" {
 		_ = r.cmd.Wait()
-		t.Fatalf("the server ended with %d and printed\n%s%s", r.cmd.ProcessState.ExitCode(), r.banner, r.log)
+		t.Fatalf("the server exited with %d and printed\n%s%s", r.cmd.ProcessState.ExitCode(), r.banner, r.log)
 	}
 	return r
 }
 
-// client prepares a run of a client verb against the server.
+// client sets up a client command for this server.
 func (r *server) client(args ...string) *program {
 	return doubledutch(r.t, args...).withEnv("DOUBLEDUTCH_SERVER=" + r.url)
 }
@@ -84,7 +84,7 @@ func (r *server) stop(s os.Signal) int {
 	return r.wait()
 }
 
-// wait returns the exit code. A process that does not end is killed after a while.
+// wait returns the exit code. It kills a process that does not exit within a minute.
 func (r *server) wait() int {
 	defer time.AfterFunc(time.Minute, func() { _ = r.cmd.Process.Kill() }).Stop()
 	_ = r.cmd.Wait()
@@ -95,7 +95,7 @@ func TestServeVolatile(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile"))
 	for _, want := range []string{"DoubleDutch " + cmdutil.Version(), "nothing survives a restart", "TLS      off", "API key  off", "nothing yet", "curl " + r.url + "/getLock/hello"} {
 		if !strings.Contains(r.banner, want) {
-			t.Errorf("the block does not say %q:\n%s", want, r.banner)
+			t.Errorf("the banner lacks %q:\n%s", want, r.banner)
 		}
 	}
 	key := strings.TrimSpace(r.client("acquire", "a/b c", "--owner", "me").check(exitcode.OK, "token 1").out)
@@ -107,15 +107,15 @@ func TestServeVolatile(t *testing.T) {
 	r.client("release", "a/b c", key).check(exitcode.NotHeld, "")
 	r.client("ping").check(exitcode.OK, "ready")
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM", code)
+		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
 	if strings.Contains(r.log.String(), key) {
 		t.Error("the log holds the key")
 	}
 }
 
-// A newcomer is told nothing that has no meaning yet, and the answers that people read at a prompt end their line.
-func TestFirstMinute(t *testing.T) {
+// A first start logs only one line, and JSON responses end with a newline for users of curl.
+func TestFirstStartIsQuiet(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--data-dir", filepath.Join(t.TempDir(), "new"), "--max-connections", "100"))
 	for path, want := range map[string]string{"/v1/locks/db": "}\n", "/v1/nothing": "}\n", "/releaseLock/db/" + aKey: "false"} {
@@ -130,7 +130,7 @@ func TestFirstMinute(t *testing.T) {
 		}
 	}
 	if code := r.stop(os.Interrupt); code != exitcode.OK {
-		t.Errorf("exit code %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 	log, _, _ := strings.Cut(r.log.String(), `"msg":"stopping"`)
 	if strings.Count(log, `"msg"`) != 1 || !strings.Contains(log, `"msg":"serving"`) {
@@ -144,12 +144,12 @@ func TestServeKeepsLocksOverRestarts(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--data-dir", dir))
 	key := strings.TrimSpace(r.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1").out)
 	if code := r.stop(os.Interrupt); code != exitcode.OK {
-		t.Fatalf("exit code %d after SIGINT", code)
+		t.Fatalf("unexpected exit code %d after SIGINT", code)
 	}
 
 	r = startServer(t, doubledutch(t, "--data-dir", dir))
 	if !strings.Contains(r.banner, "1 locks held, 0 waiting") || !strings.Contains(r.banner, dir) {
-		t.Errorf("the block says\n%s", r.banner)
+		t.Errorf("unexpected banner:\n%s", r.banner)
 	}
 	r.client("acquire", "db").check(exitcode.Held, "")
 	if code := r.stop(syscall.SIGKILL); code == exitcode.OK {
@@ -161,8 +161,7 @@ func TestServeKeepsLocksOverRestarts(t *testing.T) {
 	r.client("acquire", "db").check(exitcode.OK, "token 2")
 }
 
-// A client that waits while the server restarts still has its place.
-func TestWaiterOutlivesARestart(t *testing.T) {
+func TestWaiterKeepsItsPositionAcrossARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	r := startServer(t, doubledutch(t, "--data-dir", dir))
@@ -175,13 +174,13 @@ func TestWaiterOutlivesARestart(t *testing.T) {
 	}
 	waitFor(t, func() bool { return strings.Contains(r.client("show", "db").run().out, "waiter") })
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Fatalf("exit code %d after SIGTERM", code)
+		t.Fatalf("unexpected exit code %d after SIGTERM", code)
 	}
 
 	address := strings.TrimPrefix(r.url, "http://")
 	again := startServer(t, doubledutch(t, "--data-dir", dir, "--listen", address))
 	if !strings.Contains(again.banner, "1 locks held, 1 waiting") {
-		t.Errorf("the block says\n%s", again.banner)
+		t.Errorf("unexpected banner:\n%s", again.banner)
 	}
 	again.client("release", "db", key).check(exitcode.OK, "released")
 	if err := waiter.Wait(); err != nil || len(strings.TrimSpace(out.String())) != 32 {
@@ -189,12 +188,12 @@ func TestWaiterOutlivesARestart(t *testing.T) {
 	}
 }
 
-// waitFor asks until the answer is yes. What is asked for happens in another process, so there is nothing to wait on.
-func waitFor(t *testing.T, yes func() bool) {
+// waitFor polls until done returns true.
+func waitFor(t *testing.T, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !yes(); {
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("it did not happen within a minute")
+			t.Fatal("timed out after a minute")
 		}
 	}
 }
@@ -205,10 +204,10 @@ func TestServeRefusesToStart(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--data-dir", dir))
 	address := strings.TrimPrefix(r.url, "http://")
 	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.DataDirInUse, "in use by another process")
-	doubledutch(t, "serve", "--volatile", "--listen", address).check(exitcode.Failure, "address already in use. Is a server running already? Another port goes with --listen")
-	doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0", "--redis-listen", address).check(exitcode.Failure, "Another port goes with --redis-listen")
+	doubledutch(t, "serve", "--volatile", "--listen", address).check(exitcode.Failure, "address already in use; stop the process that uses the port, or choose another with --listen")
+	doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0", "--redis-listen", address).check(exitcode.Failure, "choose another with --redis-listen")
 	doubledutch(t, "serve", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--cluster-listen", address, "--cluster", "a="+address, "--name", "a").
-		check(exitcode.Failure, "Another port goes with --cluster-listen")
+		check(exitcode.Failure, "choose another with --cluster-listen")
 	doubledutch(t, "serve", "--volatile", "--listen", "0.0.0.0:0").check(exitcode.Usage, "--insecure")
 	doubledutch(t, "serve", "--volatile", "--listen", "nonsense").check(exitcode.Usage, "--listen")
 	doubledutch(t, "serve", "--volatile", "--tls-cert", "/nowhere", "--tls-key", "/nowhere").check(exitcode.Usage, "/nowhere")
@@ -218,7 +217,7 @@ func TestServeRefusesToStart(t *testing.T) {
 		t.Errorf("a server that refused to start left a data directory: %v", err)
 	}
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM", code)
+		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "format"), []byte("something else\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -226,14 +225,14 @@ func TestServeRefusesToStart(t *testing.T) {
 	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.StorageDamaged, "damaged")
 }
 
-func TestServeTellsHowAddressesAreWritten(t *testing.T) {
+func TestServeRejectsInvalidAddresses(t *testing.T) {
 	for _, flag := range []string{"--listen", "--redis-listen", "--mysql-listen"} {
-		doubledutch(t, "serve", "--volatile", flag, "6379").check(exitcode.Usage, flag+" wants an address as well: write 127.0.0.1:6379,")
-		doubledutch(t, "serve", "--volatile", flag, "127.0.0.1:99999").check(exitcode.Usage, flag+": there is no port 99999")
+		doubledutch(t, "serve", "--volatile", flag, "6379").check(exitcode.Usage, flag+" needs a host as well as a port; use 127.0.0.1:6379,")
+		doubledutch(t, "serve", "--volatile", flag, "127.0.0.1:99999").check(exitcode.Usage, flag+": port 99999 is out of range")
 	}
 }
 
-// startUnfinishedRequest leaves a request unfinished, so that a shutdown has something to wait for.
+// startUnfinishedRequest starts a request that a shutdown has to wait for.
 func (r *server) startUnfinishedRequest() {
 	r.t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(r.url, "http://"))
@@ -245,7 +244,7 @@ func (r *server) startUnfinishedRequest() {
 	if _, err := io.WriteString(conn, request); err != nil {
 		r.t.Fatal(err)
 	}
-	// The server answers 100 when its handler reads the body, which never comes.
+	// The server sends 100 Continue when the handler starts reading the body, which never arrives.
 	if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || !strings.Contains(line, "100") {
 		r.t.Fatalf("got %q, %v", line, err)
 	}
@@ -255,8 +254,8 @@ func TestShutdownIsBounded(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--shutdown-timeout", "400ms"))
 	r.startUnfinishedRequest()
-	if code := r.stop(syscall.SIGTERM); code != exitcode.OK || !strings.Contains(r.log.String(), "cut off") {
-		t.Errorf("exit code %d", code)
+	if code := r.stop(syscall.SIGTERM); code != exitcode.OK || !strings.Contains(r.log.String(), "aborted requests") {
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
@@ -268,11 +267,11 @@ func TestSecondSignalEndsAtOnce(t *testing.T) {
 	}
 	waitFor(t, func() bool { return strings.Contains(r.log.String(), `"msg":"stopping"`) })
 	if code := r.stop(os.Interrupt); code != exitcode.Interrupted {
-		t.Errorf("exit code %d after the second signal", code)
+		t.Errorf("unexpected exit code %d after the second signal", code)
 	}
 }
 
-func TestServeTellsTheServiceManager(t *testing.T) {
+func TestServeNotifiesSystemd(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
@@ -281,7 +280,7 @@ func TestServeTellsTheServiceManager(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	r := startServer(t, doubledutch(t, "--volatile").withEnv("NOTIFY_SOCKET="+socket))
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM", code)
+		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
 	for _, want := range []string{"READY=1", "STOPPING=1"} {
 		buf := make([]byte, 100)
@@ -292,7 +291,6 @@ func TestServeTellsTheServiceManager(t *testing.T) {
 	}
 }
 
-// TestServeFeedsTheWatchdog of systemd, as often as its unit wants it.
 func TestServeFeedsTheWatchdog(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
@@ -310,7 +308,7 @@ func TestServeFeedsTheWatchdog(t *testing.T) {
 	}
 }
 
-// TestServeWithFewFiles: it takes fewer connections, and says why.
+// With a low limit on open files, the server lowers its connection limit and logs why.
 func TestServeWithFewFiles(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("there is no such limit")
@@ -331,7 +329,7 @@ func TestServeWithFewFiles(t *testing.T) {
 	}
 	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
 	waitFor(t, func() bool {
-		return strings.Contains(log.String(), `allows fewer connections than --max-connections","max_connections":50`)
+		return strings.Contains(log.String(), `to fit the limit on open files","max_connections":50`)
 	})
 }
 
@@ -371,7 +369,7 @@ func TestServeIsPrivate(t *testing.T) {
 	}
 }
 
-// The API key is asked for, and shows up nowhere.
+// The API key is required, and is never printed or logged.
 func TestServeWithAPIKey(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(file, []byte("planted-api-key\n"), 0o600); err != nil {
@@ -383,14 +381,14 @@ func TestServeWithAPIKey(t *testing.T) {
 	r.client("acquire", "other", "--api-key-file", file).check(exitcode.OK, "token 2")
 	r.runCurlLine("DOUBLEDUTCH_API_KEY=planted-api-key")
 	if code := r.stop(syscall.SIGTERM); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM", code)
+		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
 	if all := r.banner + r.log.String(); strings.Contains(all, "planted") {
 		t.Error("the server printed its API key")
 	}
 }
 
-// runCurlLine runs the curl line of the block in a shell and wants a key from it.
+// runCurlLine runs the banner's curl command in a shell, and expects a lock key.
 func (r *server) runCurlLine(env ...string) {
 	r.t.Helper()
 	if _, err := exec.LookPath("curl"); err != nil {
@@ -412,7 +410,7 @@ func TestCurlLineWorks(t *testing.T) {
 func TestCurlLineWorksForAllAddresses(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile", "--listen", "0.0.0.0:0", "--insecure"))
 	if !strings.Contains(r.banner, "(all addresses)") {
-		t.Errorf("the block says\n%s", r.banner)
+		t.Errorf("unexpected banner:\n%s", r.banner)
 	}
 	r.runCurlLine()
 }
@@ -423,7 +421,7 @@ func TestCurlLineWorksWithTLS(t *testing.T) {
 		cert, key := selfSigned(t, names...)
 		r := startServer(t, doubledutch(t, "--volatile", "--tls-cert", cert, "--tls-key", key))
 		if !strings.HasPrefix(r.url, "https://") || !strings.Contains(r.banner, "TLS      on") {
-			t.Errorf("the block says\n%s", r.banner)
+			t.Errorf("unexpected banner:\n%s", r.banner)
 		}
 		r.runCurlLine()
 		r.client("ping", "--ca-cert", key).check(exitcode.Usage, "no PEM certificate")
@@ -454,6 +452,7 @@ func TestLogFormats(t *testing.T) {
 }
 
 func TestLimitsReachTheTable(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--max-ttl", "1m", "--max-locks", "1"))
 	r.client("acquire", "a", "--ttl", "2m").check(exitcode.Failure, "")

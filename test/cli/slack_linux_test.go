@@ -24,7 +24,7 @@ func (r *server) slacks() []string {
 	for _, thread := range threads {
 		ns, err := os.ReadFile(filepath.Join("/proc", filepath.Base(thread), "timerslack_ns"))
 		if os.IsPermission(err) {
-			r.t.Skip("SKIP: only root may read another process's timer slack")
+			r.t.Skip("only root may read another process's timer slack")
 		}
 		if err == nil { // threads come and go
 			all = append(all, strings.TrimSpace(string(ns)))
@@ -34,7 +34,7 @@ func (r *server) slacks() []string {
 }
 
 func TestServerSlack(t *testing.T) {
-	runtime.LockOSThread() // whose slack the server starts with
+	runtime.LockOSThread() // the server inherits this thread's slack
 	defer runtime.UnlockOSThread()
 	const defaultSlack, serverSlack = 50_000, 1_000_000
 	setSlack := func(ns uintptr) error { return unix.Prctl(unix.PR_SET_TIMERSLACK, ns, 0, 0, 0) }
@@ -48,7 +48,7 @@ func TestServerSlack(t *testing.T) {
 		want  int
 	}{
 		{defaultSlack, serverSlack},
-		{200_000, 200_000}, // somebody's choice
+		{200_000, 200_000}, // set deliberately
 		{serverSlack, serverSlack},
 	} {
 		if err := setSlack(tt.given); err != nil {
@@ -65,12 +65,12 @@ func TestServerSlack(t *testing.T) {
 			t.Errorf("saw the slack of %d threads", len(all))
 		}
 		if code := r.stop(os.Interrupt); code != exitcode.OK {
-			t.Errorf("exit code %d", code)
+			t.Errorf("unexpected exit code %d", code)
 		}
 	}
 }
 
-// What can be read once only is still there when the program was executed anew.
+// A pipe can be read only once, so it must still be unread after the re-exec.
 func TestServeReadsPipes(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile", "--api-key-file", "/dev/stdin").withStdin("a-key-of-20-characters\n"))
 	r.client("acquire", "a").check(exitcode.Failure, "key")

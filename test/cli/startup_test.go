@@ -13,14 +13,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// A node that waits for the others is alive and not ready, answers nobody falsely, and a signal ends it.
-func TestNodeThatLooksForTheOthersIsAlive(t *testing.T) {
+// A node that is waiting for its peers is alive but not ready, and responds with 503.
+func TestNodeWaitingForPeersIsAliveButNotReady(t *testing.T) {
 	at := harness.FreeAddresses(3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var log harness.Output
-	// The third is a name that nobody resolves, as that of a pod that was not started yet. (It is no valid name, so that no
-	// name server is asked.)
+	// The third address does not resolve, like that of a pod that has not started. It is
+	// syntactically invalid, so no DNS query is sent.
 	cmd := doubledutch(t, "serve", "--volatile", "--listen", at[2], "--cluster-listen", at[0],
 		"--name", "n1", "--cluster", "n1="+at[0]+",n2="+at[1]+",n3=not..there:7334").command(ctx)
 	cmd.Stderr = &log
@@ -53,11 +53,11 @@ func TestNodeThatLooksForTheOthersIsAlive(t *testing.T) {
 	}
 	_ = cmd.Wait()
 	if code := cmd.ProcessState.ExitCode(); code != exitcode.OK {
-		t.Errorf("exit code %d after SIGTERM; it logged\n%s", code, log.String())
+		t.Errorf("unexpected exit code %d after SIGTERM; it logged\n%s", code, log.String())
 	}
 }
 
-// response is an answer, or none.
+// response is an HTTP response. The zero value means that the request failed.
 type response struct {
 	status           int
 	retryAfter, body string

@@ -11,8 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// A server whose log and standard output nobody reads any more goes on.
-func TestServeOutlivesTheReadersOfItsOutput(t *testing.T) {
+func TestServeSurvivesClosedOutputPipes(t *testing.T) {
 	readLog, writeLog, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -37,13 +36,13 @@ func TestServeOutlivesTheReadersOfItsOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, url, _ := strings.Cut(strings.TrimSpace(first), " serves on ")
-	for range 3 { // each of them is a line of the log
+	for range 3 { // each request is logged
 		doubledutch(t, "ping", "--server", url).check(exitcode.OK, "ready")
 	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("the server ended with %v", err)
+		t.Errorf("the server exited with %v", err)
 	}
 }

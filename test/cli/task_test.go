@@ -14,17 +14,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-func TestTaskVerbs(t *testing.T) {
+func TestTaskCommands(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("task", "show", "job").check(exitcode.Failure, "There is no record of this task")
-	r := s.client("task", "claim", "job", "--max-attempts", "2", "--owner", "one", "--ttl", "1m").check(exitcode.OK, `claimed "job": token `)
+	r := s.client("task", "claim", "job", "--max-attempts", "2", "--owner", "one", "--ttl", "1m").check(exitcode.OK, `claimed "job": fencing token `)
 	key := strings.TrimSpace(r.out)
 	if len(key) != 32 {
 		t.Errorf("standard output is %q, want the key alone", r.out)
 	}
 	if r = s.client("task", "claim", "job", "--owner", "two").check(exitcode.Held, "the task is running, attempt 1 by one"); r.out != "" {
-		t.Errorf("a refused claim printed %q", r.out)
+		t.Errorf("a rejected claim printed %q", r.out)
 	}
 	s.client("task", "renew", "job", "-", "--progress", "half").withStdin(key).check(exitcode.OK, `renewed "job": expires in `)
 	s.client("task", "show", "job").check(exitcode.OK, "half")
@@ -70,9 +70,9 @@ func TestVerify(t *testing.T) {
 	s.client("verify", "db", "9007199254740991").check(exitcode.NotHeld, "does not hold")
 }
 
-func TestAcquireOfASet(t *testing.T) {
+func TestAcquireSeveralLocks(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(200, jsonType, `{"key":"`+aKey+`","token":7,"ttl":30,"expires_in":29,"names":[{"name":"a"},{"name":"b"}],"waited":0}`))
-	doubledutch(t, "acquire", "a,b", "-s", "--key", aKey, "--owner", "o", "--server", url).check(exitcode.OK, `acquired "a,b": token 7`)
+	doubledutch(t, "acquire", "a,b", "-s", "--key", aKey, "--owner", "o", "--server", url).check(exitcode.OK, `acquired "a,b": fencing token 7`)
 	if req := <-requests; req.uri != "/v1/locks" || req.body != `{"names":[{"name":"a","mode":"shared"},{"name":"b","mode":"shared"}],"key":"`+aKey+`","owner":"o"}` {
 		t.Errorf("sent %s to %s", req.body, req.uri)
 	}
@@ -85,12 +85,12 @@ func TestAcquireOfASet(t *testing.T) {
 	doubledutch(t, "acquire", "a,,b", "--server", url).check(exitcode.Usage, "empty")
 	doubledutch(t, "acquire", "a,a", "--server", url).check(exitcode.Usage, "twice")
 	url, _ = fakeServer(t, respondWith(409, problemType, `{"code":"deadlock","cycle":[{"owner":"a","waits_for":"x","held_by":"b"},{"owner":"b","waits_for":"y","held_by":"","queued":true}]}`))
-	doubledutch(t, "acquire", "x", "--server", url).check(exitcode.Held, "this would be a deadlock; a waits for x, held by b; b waits for y, behind -")
+	doubledutch(t, "acquire", "x", "--server", url).check(exitcode.Held, "the request would cause a deadlock; a waits for x, held by b; b waits for y, behind -")
 }
 
 func TestElection(t *testing.T) {
 	s := startServer(t, doubledutch(t, "--volatile"))
-	s.client("leader", "office").check(exitcode.NotHeld, `nobody leads "office"`)
+	s.client("leader", "office").check(exitcode.NotHeld, `election "office" has no leader`)
 	var out harness.Output
 	watching := s.client("leader", "office", "--watch").command(t.Context())
 	watching.Stdout = &out
@@ -99,8 +99,8 @@ func TestElection(t *testing.T) {
 	}
 	waitFor(t, func() bool { return strings.HasPrefix(out.String(), "-\n") })
 	campaign := s.client("elect", "office", "--owner", "one", "--value", "here", "--ttl", "5s").command(t.Context())
-	var token, complaints bytes.Buffer
-	campaign.Stdout, campaign.Stderr = &token, &complaints
+	var token, stderr bytes.Buffer
+	campaign.Stdout, campaign.Stderr = &token, &stderr
 	if err := campaign.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -113,9 +113,9 @@ func TestElection(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = campaign.Wait()
-	// A signal that comes between the grant and the first renewal ends it before it was done.
+	// The exit code is 130 if the signal arrives before the acquire has returned.
 	if code := campaign.ProcessState.ExitCode(); code != exitcode.OK && code != exitcode.Interrupted {
-		t.Errorf("it ended with %d: %s", code, complaints.String())
+		t.Errorf("unexpected exit code %d: %s", code, stderr.String())
 	}
 	waitFor(t, func() bool { return strings.HasSuffix(out.String(), "here\n-\n") })
 	if err := watching.Process.Signal(os.Interrupt); err != nil {
@@ -123,12 +123,12 @@ func TestElection(t *testing.T) {
 	}
 	_ = watching.Wait()
 	if code := watching.ProcessState.ExitCode(); code != exitcode.Interrupted {
-		t.Errorf("watching ended with %d", code)
+		t.Errorf("watching exited with %d", code)
 	}
 }
 
-// TestElectionOutlastsARestart: a server that is away just when the office is won does not end the campaign.
-func TestElectionOutlastsARestart(t *testing.T) {
+// A failed renewal right after the election does not end the leadership.
+func TestElectionSurvivesARestart(t *testing.T) {
 	var renewals atomic.Int32
 	url, _ := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", jsonType)
@@ -150,12 +150,11 @@ func TestElectionOutlastsARestart(t *testing.T) {
 	})
 	r := doubledutch(t, "elect", "office", "--ttl", "0.3s", "--server", url).check(exitcode.NotHeld, "It is over.")
 	if r.out != "7\n" || renewals.Load() != 3 {
-		t.Errorf("it printed %q after %d renewals", r.out, renewals.Load())
+		t.Errorf("unexpected output %q after %d renewals", r.out, renewals.Load())
 	}
 }
 
-// TestElectionIsLost: an office that was taken away ends the campaign.
-func TestElectionIsLost(t *testing.T) {
+func TestElectExitsWhenLeadershipIsLost(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 	campaign := s.client("elect", "office", "--ttl", "0.3s").command(t.Context())
@@ -168,7 +167,7 @@ func TestElectionIsLost(t *testing.T) {
 	s.stop(os.Interrupt)
 	_ = campaign.Wait()
 	if code := campaign.ProcessState.ExitCode(); code != exitcode.NotHeld {
-		t.Errorf("it ended with %d", code)
+		t.Errorf("unexpected exit code %d", code)
 	}
 }
 
@@ -187,14 +186,15 @@ func TestWatch(t *testing.T) {
 		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	}
 	n := 0
-	waitFor(t, func() bool { // from when on they see what happens is not told
+	// watch does not report when it is subscribed, so keep generating events
+	waitFor(t, func() bool {
 		n++
 		s.rest("POST", "/v1/locks/db"+strconv.Itoa(n), `{"owner":"me"}`)
 		s.rest("POST", "/v1/tasks/t"+strconv.Itoa(n), `{"owner":"me"}`)
 		return strings.Contains(locks.String(), `granted  db`) && strings.Contains(tasks.String(), `"event":"task_claimed","data":{"name":"t`)
 	})
 	if strings.Contains(locks.String(), "task_") || !strings.Contains(locks.String(), `owner="me"`) {
-		t.Errorf("of locks it printed %s", locks.String())
+		t.Errorf("the watch of locks printed %s", locks.String())
 	}
 	s.client("watch", "--prefix").check(exitcode.Usage, "--prefix needs a name")
 }

@@ -18,17 +18,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// as gives a run of the program the secret of a token.
+// as makes the command authenticate with the secret of an access token.
 func (p *program) as(secret string) *program { return p.withEnv("DOUBLEDUTCH_API_KEY=" + secret) }
 
-// printed returns the last line of standard output, as `tail -1` does.
+// printed returns the last line of standard output.
 func (r result) printed() string {
 	lines := strings.Split(strings.TrimSpace(r.out), "\n")
 	return lines[len(lines)-1]
 }
 
-// TestTokensOverRestart: what was revoked or replaced stays so, and what is good stays good.
-func TestTokensOverRestart(t *testing.T) {
+func TestTokenChangesSurviveARestart(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	s := startServer(t, doubledutch(t, "--data-dir", dir))
@@ -43,7 +42,7 @@ func TestTokensOverRestart(t *testing.T) {
 	revoked, replaced, good := create("revoked"), create("replaced"), create("good")
 	s.client("acquire", "web/1", "--owner", "bob").as(good).check(exitcode.OK, "acquired")
 	s.client("token", "revoke", "revoked").as(ann).check(exitcode.OK, `revoked "revoked"`)
-	fresh := s.client("token", "rotate", "replaced").as(ann).check(exitcode.OK, "its secret is shown only now").printed()
+	fresh := s.client("token", "rotate", "replaced").as(ann).check(exitcode.OK, "shown only once").printed()
 	for range 2 {
 		s.client("ls").as("").check(exitcode.Failure, "pass it with --api-key-file")
 		for _, secret := range []string{revoked, replaced} {
@@ -51,9 +50,9 @@ func TestTokensOverRestart(t *testing.T) {
 		}
 		s.client("ls").as(fresh).check(exitcode.OK, "bob (good)")
 		s.client("token", "show").as(good).check(exitcode.OK, "lock:web/* look:*")
-		s.client("acquire", "db").as(good).check(exitcode.Failure, `lacks the right lock:db; "doubledutch token show" says what it allows`)
+		s.client("acquire", "db").as(good).check(exitcode.Failure, `lacks the right lock:db; "doubledutch token show" lists your permissions`)
 		if code := s.stop(syscall.SIGTERM); code != exitcode.OK {
-			t.Fatalf("exit code %d", code)
+			t.Fatalf("unexpected exit code %d", code)
 		}
 		s = startServer(t, doubledutch(t, "--data-dir", dir))
 	}
@@ -80,7 +79,7 @@ func TestTokenApply(t *testing.T) {
 		return s.client(append([]string{"token", "apply", "-"}, flags...)...).withStdin(text).as(secret).check(exitcode.OK, "")
 	}
 	if r := apply(tokenFile, "", "--dry-run"); r.out != "to be created ann\nto be created ci-web\nto be created ci-app\n" {
-		t.Errorf("before, it prints %q", r.out)
+		t.Errorf("the dry run printed %q", r.out)
 	}
 	var done struct{ Tokens []struct{ Secret string } }
 	if err := json.Unmarshal([]byte(apply(tokenFile, "", "--json").out), &done); err != nil || len(done.Tokens) != 3 || done.Tokens[2].Secret != "" {
@@ -100,34 +99,34 @@ func TestTokenApply(t *testing.T) {
 		"with a document mark":    "---\n" + tokenFile,
 	} {
 		if r := apply(text, ann, "--prune"); r.out != "" || !strings.Contains(r.stderr, "nothing to do") {
-			t.Errorf("%s: it prints %q, %q", name, r.out, r.stderr)
+			t.Errorf("%s: got the output %q, %q", name, r.out, r.stderr)
 		}
 	}
-	// The one who asks goes last, and nobody is left out in between.
+	// The caller's own token is revoked last, after the new administrator exists.
 	next := strings.NewReplacer("ann", "bob", "100", "5", "90d", "never", "    issuer: https://issuer.example\n", "", "    claims: {", "    # {").Replace(tokenFile)
 	r := apply(next, ann, "--prune")
 	lines := strings.Split(strings.TrimSpace(r.out), "\n")
 	if len(lines) != 4 || !strings.HasPrefix(lines[0], "created bob ddt_") || lines[1] != "changed ci-web (expires, max_locks)" ||
 		!strings.HasPrefix(lines[2], "replaced ci-app ddt_") || lines[3] != "revoked ann" {
-		t.Errorf("it prints %q", lines)
+		t.Errorf("got the output %q", lines)
 	}
 	s.client("ls").as(ann).check(exitcode.Failure, "neither the server's API key nor a token")
 	s.client("token", "ls").as(strings.Fields(lines[0])[2]).check(exitcode.OK, "ci-app")
 }
 
-// TestApplyKeepsAnAdministrator: what the server would refuse in the end is told before anything is done.
+// apply must detect the loss of the last administrator before it changes anything.
 func TestApplyKeepsAnAdministrator(t *testing.T) {
 	t.Parallel()
 	const teams = "tokens:\n- name: web\n  rights: [look:*]\n"
 	s := startServer(t, doubledutch(t, "--volatile"))
-	s.client("token", "apply", "-", "--dry-run").withStdin(teams).check(exitcode.Failure, "nobody could manage it permanently")
+	s.client("token", "apply", "-", "--dry-run").withStdin(teams).check(exitcode.Failure, "no permanent administrator")
 	ann := s.client("token", "create", "ann", "--allow", "admin").check(exitcode.OK, "").printed()
 	for _, name := range []string{"a", "b"} {
 		s.client("token", "create", name, "--allow", "look:*").as(ann).check(exitcode.OK, "")
 	}
 	s.client("token", "apply", "-", "--dry-run").withStdin(teams).as(ann).check(exitcode.OK, "to be created web")
 	for _, flag := range []string{"--dry-run=true", "--dry-run=false"} {
-		s.client("token", "apply", "-", "--prune", flag).withStdin(teams).as(ann).check(exitcode.Failure, "nobody could manage it permanently")
+		s.client("token", "apply", "-", "--prune", flag).withStdin(teams).as(ann).check(exitcode.Failure, "no permanent administrator")
 	}
 	if r := s.client("token", "ls", "--json").as(ann).check(exitcode.OK, `"b"`); strings.Contains(r.out, "web") {
 		t.Errorf("something was changed: %s", r.out)
@@ -137,8 +136,8 @@ func TestApplyKeepsAnAdministrator(t *testing.T) {
 	s.client("token", "apply", "-", "--prune").withStdin(teams).as("key").check(exitcode.OK, "revoked ann")
 }
 
-// TestApplyFailsAtOnce: a dry run tells what the server would refuse after some of the changes.
-func TestApplyFailsAtOnce(t *testing.T) {
+// apply must detect other failures before it changes anything, even in a dry run.
+func TestApplyFailsBeforeAnyChange(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile", "--api-key", "key"))
 	s.client("token", "create", "here", "--allow", "look:*").as("key").check(exitcode.OK, "")
@@ -147,7 +146,7 @@ func TestApplyFailsAtOnce(t *testing.T) {
 		fmt.Fprintf(&many, "- {name: t%d, rights: [look:*]}\n", i)
 	}
 	for text, want := range map[string]string{
-		many.String(): "1001 tokens at a time",
+		many.String(): "1001 access tokens at a time",
 		"- {name: a, rights: [look:*]}\n- {name: z, rights: [look:*], expires: 2020-01-31}": `"z" would have expired at 2020-01-31`,
 	} {
 		for _, flag := range []string{"--dry-run=true", "--dry-run=false"} {
@@ -159,35 +158,35 @@ func TestApplyFailsAtOnce(t *testing.T) {
 	}
 }
 
-func TestTokenFilesThatAreRefused(t *testing.T) {
+func TestInvalidTokenFiles(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"":                           `it has no list "tokens"`,
-		"tokens:":                    `it has no list "tokens"`,
-		"{}":                         `it has no list "tokens"`,
+		"":                           `the list "tokens" is missing`,
+		"tokens:":                    `the list "tokens" is missing`,
+		"{}":                         `the list "tokens" is missing`,
 		"- name: a":                  "line 1",
 		"tokens: 7":                  "line 1",
 		"token: []":                  "field token not found",
 		"tokens: [a":                 "line 2: ",
 		"tokens:\n- rights: [admin]": "number 1 has no name",
-		"tokens:\n- name: a":         `"a" has no rights`,
+		"tokens:\n- name: a":         `"a" has no permissions`,
 		"tokens:\n- name: a\n  rights: [write:x]":                                              `"a": "write" is no right`,
-		"tokens:\n- name: a\n  rights:\n  - lock: web/*":                                       "a colon stands without a blank behind it",
+		"tokens:\n- name: a\n  rights:\n  - lock: web/*":                                       "without a space after the colon",
 		"tokens:\n- name: a\n  rihgts: [admin]":                                                "field rihgts not found",
 		"tokens:\n- name: a\n  rights: [admin]\n  name: b":                                     `"name"`,
-		"tokens:\n- name: a\n  rights: [admin]\n- name: a\n  rights: [admin]":                  "there twice",
-		"tokens:\n- name: a\n  rights: [admin]\n  expires: soon":                               `"soon" is not when a token can expire`,
+		"tokens:\n- name: a\n  rights: [admin]\n- name: a\n  rights: [admin]":                  "listed twice",
+		"tokens:\n- name: a\n  rights: [admin]\n  expires: soon":                               `"soon" is not a valid expiry`,
 		"tokens:\n- name: a\n  rights: [admin]\n  max_locks: many":                             "many",
 		"tokens:\n- name: a\n  rights: [admin]\n  secret: x":                                   "field secret not found",
 		"tokens:\n- name: “a”\n  rights: [admin]":                                              "typographic quotes",
 		"tokens:\n- name: a\n  rights: [“admin”]":                                              "typographic quotes",
 		"tokens:\n- name: a b\n  rights: [admin]":                                              `"a b": the name of a token has no blank`,
 		"tokens:\n- name: a\n  rights: [admin]\n  issuer: x":                                   "an issuer needs 1 to 100 claims",
-		"tokens:\n- name: a\n  rights: [admin]\n  claims: {x: y}":                              "has no issuer, which audience and claims need",
-		"tokens:\n- name: a\n  rights: [admin]\n  issuer: \"http://a.test\"\n  claims: {x: y}": "begins with https://",
+		"tokens:\n- name: a\n  rights: [admin]\n  claims: {x: y}":                              "has an audience or claims, but no issuer",
+		"tokens:\n- name: a\n  rights: [admin]\n  issuer: \"http://a.test\"\n  claims: {x: y}": "with https://",
 		"tokens:\n\t- name: a":                                                                 "line 2",
 		"tokens: []\n---\ntokens: []":                                                          "document",
-		"tokens:\n- name: a\n  rights: [admin]\n  claims: {repository: {a: b}}":                "must be a text, or a list of texts",
+		"tokens:\n- name: a\n  rights: [admin]\n  claims: {repository: {a: b}}":                "must be a string or a list of strings",
 		"tokens:\n- name: M\xfcller":                                                           "line 2 is not UTF-8",
 	} {
 		r := doubledutch(t, "token", "apply", "-", "--server", closedAddress[0]).withStdin(text).check(exitcode.Usage, want)
@@ -219,15 +218,15 @@ func TestTokenBodies(t *testing.T) {
 		}
 	}
 	for args, want := range map[string]string{
-		"create a": "a token without rights", "change a": "nothing to change", "create a --allow look": "needs names", "create a --allow x:y": "is no right",
-		"create a --allow admin --expires soon": "is not when a token can expire", "create a --allow admin --expires 0": "is not when a token can expire",
+		"create a": "at least one permission", "change a": "nothing to change", "create a --allow look": "needs names", "create a --allow x:y": "is no right",
+		"create a --allow admin --expires soon": "is not a valid expiry", "create a --allow admin --expires 0": "is not a valid expiry",
 		"create a --allow admin --claim x": "is not a claim", "create a --allow admin --max-locks=-1": "--max-locks", "create .. --allow admin": "is not a valid name",
 	} {
 		doubledutch(t, append([]string{"token"}, strings.Fields(args)...)...).check(exitcode.Usage, want)
 	}
 }
 
-// TestIdentityIsShown: people see who it was, and as whom the server knows the client.
+// Output shows both the owner that a client chose and its verified identity.
 func TestIdentityIsShown(t *testing.T) {
 	ann := `"owner":"ann","identity":"ci-web","since":"2026-01-02T03:04:00.000Z"`
 	lock := `{"name":"db","holder_count":1,"holders":[{` + ann + `}],"queue":[{` + ann + `}],"holds":[{` + ann + `,"ended":"2026-01-02T03:04:00.000Z"}],
@@ -240,8 +239,8 @@ func TestIdentityIsShown(t *testing.T) {
 	}
 }
 
-// TestSecretWithoutAnOutput: it is there only once, and may be the only one that manages the server.
-func TestSecretWithoutAnOutput(t *testing.T) {
+// A secret is shown only once, so it goes to standard error if standard output fails.
+func TestSecretFallsBackToStderr(t *testing.T) {
 	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -253,13 +252,13 @@ func TestSecretWithoutAnOutput(t *testing.T) {
 	defer func() { _ = full.Close() }()
 	for _, args := range [][]string{{"create", "ann", "--allow", "admin"}, {"create", "ann", "--allow", "admin", "--json"}, {"apply", "-"}} {
 		s := startServer(t, doubledutch(t, "--volatile"))
-		var said bytes.Buffer
+		var report bytes.Buffer
 		cmd := s.client(append([]string{"token"}, args...)...).withStdin("tokens: [{name: ann, rights: [admin]}]").command(t.Context())
-		cmd.Stdout, cmd.Stderr = full, &said
+		cmd.Stdout, cmd.Stderr = full, &report
 		if err := cmd.Run(); err == nil {
 			t.Errorf("%s: no error", args)
 		}
-		secret := regexp.MustCompile(`ddt_\w+`).FindString(said.String())
+		secret := regexp.MustCompile(`ddt_\w+`).FindString(report.String())
 		s.client("token", "ls").as(secret).check(exitcode.OK, "ann")
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-func TestEmptyVariableIsNone(t *testing.T) {
+func TestEmptyVariableCountsAsUnset(t *testing.T) {
 	doubledutch(t, "serve", "--tls-key", "x").withEnv("DOUBLEDUTCH_MAX_TTL=", "DOUBLEDUTCH_LOG_LEVEL=info\r").check(2, "--tls-key needs --tls-cert")
 	doubledutch(t, "serve", "--tls-key", "x").withEnv("DOUBLEDUTCH_MAX_TTL=soon").check(2, "DOUBLEDUTCH_MAX_TTL")
 }
 
-// What users of other programs type works, or names the form that does.
-func TestWordsFromElsewhere(t *testing.T) {
+// Commands and flags of similar tools either work or produce a hint.
+func TestHintsForUsersOfOtherTools(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"--version":              "doubledutch 0",
@@ -30,13 +30,13 @@ func TestWordsFromElsewhere(t *testing.T) {
 		"token update ann":       "doubledutch token change",
 		"status":                 "doubledutch ls",
 		"run -o db ls":           "--leftover=leave",
-		"run -F db -- ls":        "Leave -F out",
-		"run -u db":              "Leave -u out",
+		"run -F db -- ls":        "Omit -F",
+		"run -u db":              "Omit -u",
 		"run -n=3 db ls":         "--slots 3",
 		"run -try=5s db ls":      "--wait",
-		"run -shell=false db ls": "Leave -shell out",
-		"run my lock -- ls":      "Before --, only the lock is named",
-		"run -c ls db -- ls":     "give one command",
+		"run -shell=false db ls": "Omit -shell",
+		"run my lock -- ls":      "Put only the lock name before --",
+		"run -c ls db -- ls":     "-c and a command contradict",
 		"run db":                 "after --",
 	} {
 		code := exitcode.Usage

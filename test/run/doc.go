@@ -1,7 +1,8 @@
-// Package run shows what `doubledutch run` promises, with the real program and a real server: whatever is frozen, cut off or
-// killed, everything that the command has started is dead before anybody else is granted the lock. There is no code here but tests.
+// Package run tests the guarantee of "doubledutch run" with the real binary and a real server:
+// whichever process is stopped, partitioned or killed, all processes of the command are dead before
+// another client acquires the lock.
 //
-// The command writes the time into a file again and again (its heart beats), by CLOCK_MONOTONIC, which is the same for all
-// processes of a machine. Another client waits for the lock and notes the time when it has it. The last heartbeat must be older. This
-// is exact; how fast the machine is does not matter.
+// The command's processes write heartbeats from CLOCK_MONOTONIC, which all processes share, to
+// files. A second client waits for the lock and records when it is granted. Every heartbeat must be
+// older than that, however slow the machine is.
 package run

@@ -20,15 +20,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// patience is a deadline that only something that hangs will miss.
-const patience = time.Minute
+// hangTimeout is a timeout that only a hang exceeds.
+const hangTimeout = time.Minute
 
-// program is the built binary.
+// program is the path of the binary.
 var program string
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(heartVariable); dir != "" {
-		heart(dir, os.Args[1])
+		heartbeat(dir, os.Args[1])
 	}
 	flag.Parse()
 	if p := flag.Lookup("test.parallel"); p != nil {
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
-// minParallel is how many tests run at once at least: most of them wait for most of their time.
+// minParallel is the minimum parallelism. Most tests spend their time waiting.
 const minParallel = 5
 
 func run(m *testing.M) int {
@@ -59,22 +59,22 @@ func run(m *testing.M) int {
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(hangTimeout); !done(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("timed out after %v waiting until %s", hangTimeout, what)
 		}
 	}
 }
 
-// process is a run of the program.
+// process is a running doubledutch command.
 type process struct {
 	*harness.Process
 	t           *testing.T
 	out, stderr *harness.Output
 }
 
-// begin starts the program. wrap may be a command that runs it.
-func begin(t *testing.T, wrap, env []string, args ...string) *process {
+// start starts the binary, optionally under the command wrap.
+func start(t *testing.T, wrap, env []string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, out: &harness.Output{}, stderr: &harness.Output{}}
 	var err error
@@ -92,17 +92,17 @@ func begin(t *testing.T, wrap, env []string, args ...string) *process {
 	return p
 }
 
-// code waits for the end.
+// code waits for the process to exit, and returns its exit code.
 func (p *process) code() int {
 	p.t.Helper()
-	code, err := p.Exit(patience)
+	code, err := p.Exit(hangTimeout)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	return code
 }
 
-// signal sends a signal to the wrapper alone.
+// signal signals the process, but not its group.
 func (p *process) signal(s syscall.Signal) {
 	p.t.Helper()
 	if err := p.Signal(s); err != nil {
@@ -134,7 +134,7 @@ func children(t *testing.T, pid int) []int {
 	return all
 }
 
-// guardian is the process between the wrapper and the command.
+// guardian returns the PID of the process between run and the command.
 func (p *process) guardian() int {
 	p.t.Helper()
 	pid, err := p.Pid()
@@ -153,7 +153,7 @@ var servesOn = regexp.MustCompile(`serves on http://(\S+)`)
 // serve starts a server and returns it with its address.
 func serve(t *testing.T, listen string, flags ...string) (*process, string) {
 	t.Helper()
-	p := begin(t, nil, nil, append([]string{"serve", "--volatile", "--listen", listen}, flags...)...)
+	p := start(t, nil, nil, append([]string{"serve", "--volatile", "--listen", listen}, flags...)...)
 	address := ""
 	eventually(t, "the server is up", func() bool {
 		if m := servesOn.FindStringSubmatch(p.out.String()); m != nil {
@@ -164,7 +164,7 @@ func serve(t *testing.T, listen string, flags ...string) (*process, string) {
 	return p, address
 }
 
-// newClient makes a client that sees the server as it is.
+// newClient returns a client with a direct connection to the server.
 func newClient(t *testing.T, address string) *client.Client {
 	t.Helper()
 	c, err := client.New([]string{"http://" + address}, client.WithOwner("second"), client.WithPatience(-1))
@@ -175,12 +175,12 @@ func newClient(t *testing.T, address string) *client.Client {
 	return c
 }
 
-// rival waits in the queue of a lock, and tells when it has it.
+// rival queues for a lock, and sends the time at which it acquires it.
 func rival(t *testing.T, address, name string) <-chan time.Duration {
 	t.Helper()
 	c := newClient(t, address)
 	granted := make(chan time.Duration, 1)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*hangTimeout)
 	var waiting sync.WaitGroup
 	t.Cleanup(func() { cancel(); waiting.Wait() })
 	waiting.Go(func() {
@@ -193,7 +193,7 @@ func rival(t *testing.T, address, name string) <-chan time.Duration {
 		granted <- monotonic()
 		_ = lease.Unlock(ctx)
 	})
-	eventually(t, "the second client stands in the queue", func() bool {
+	eventually(t, "the second client is queued", func() bool {
 		info, err := c.Get(ctx, name)
 		return err == nil && info.QueueLength == 1
 	})

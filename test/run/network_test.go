@@ -17,20 +17,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// swallower stands between a client and a server. Once it is told so, it takes what it gets and passes nothing on, in both
-// directions, without closing a connection: as a network does that was cut.
-type swallower struct {
+// blackHole is a TCP proxy that can simulate a network partition: it then discards all data in both
+// directions, and keeps the connections open.
+type blackHole struct {
 	address string
 	cut     atomic.Bool
 }
 
-func newSwallower(t *testing.T, server string) *swallower {
+func newBlackHole(t *testing.T, server string) *blackHole {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &swallower{address: listener.Addr().String()}
+	s := &blackHole{address: listener.Addr().String()}
 	var mu sync.Mutex // guards open
 	var open []net.Conn
 	t.Cleanup(func() {
@@ -62,32 +62,32 @@ func newSwallower(t *testing.T, server string) *swallower {
 	return s
 }
 
-func (s *swallower) pass(from, to net.Conn) {
-	_, _ = io.Copy(swallowing{s, to}, from)
+func (s *blackHole) pass(from, to net.Conn) {
+	_, _ = io.Copy(discardingWriter{s, to}, from)
 	if !s.cut.Load() {
 		_ = to.Close()
 	}
 }
 
-type swallowing struct {
-	s  *swallower
+type discardingWriter struct {
+	s  *blackHole
 	to io.Writer
 }
 
-func (w swallowing) Write(p []byte) (int, error) {
+func (w discardingWriter) Write(p []byte) (int, error) {
 	if w.s.cut.Load() {
 		return len(p), nil
 	}
 	return w.to.Write(p)
 }
 
-// island is a network namespace with one cable to this one.
-type island struct{ name, here, there string }
+// namespace is a network namespace that is connected to this one by a veth pair.
+type namespace struct{ name, here, there string }
 
-var islands atomic.Int32
+var namespaces atomic.Int32
 
-// newIsland makes one, or skips the test where it cannot.
-func newIsland(t *testing.T) *island {
+// newNamespace creates a namespace, or skips the test if that is not possible.
+func newNamespace(t *testing.T) *namespace {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make network namespaces")
@@ -95,22 +95,22 @@ func newIsland(t *testing.T) *island {
 	if _, err := exec.LookPath("ip"); err != nil {
 		prereq.Missing(t, "ip")
 	}
-	n, pid := islands.Add(1), os.Getpid()
-	i := &island{name: fmt.Sprintf("ddrun%dn%d", pid, n)}
+	n, pid := namespaces.Add(1), os.Getpid()
+	i := &namespace{name: fmt.Sprintf("ddrun%dn%d", pid, n)}
 	subnet := fmt.Sprintf("10.%d.%d.", 128+pid>>8&63, pid&255)
 	i.here, i.there = subnet+fmt.Sprint(4*n+1), subnet+fmt.Sprint(4*n+2)
-	cable, end := fmt.Sprintf("ddr%dv%d", pid, n), fmt.Sprintf("ddr%dw%d", pid, n)
+	veth, end := fmt.Sprintf("ddr%dv%d", pid, n), fmt.Sprintf("ddr%dw%d", pid, n)
 	t.Cleanup(func() {
-		if err := errors.Join(ip("netns", "del", i.name), ip("link", "del", cable)); err != nil && !strings.Contains(err.Error(), "Cannot find") {
+		if err := errors.Join(ip("netns", "del", i.name), ip("link", "del", veth)); err != nil && !strings.Contains(err.Error(), "Cannot find") {
 			t.Error(err)
 		}
 	})
 	for _, args := range [][]string{
 		{"netns", "add", i.name},
-		{"link", "add", cable, "type", "veth", "peer", "name", end},
+		{"link", "add", veth, "type", "veth", "peer", "name", end},
 		{"link", "set", end, "netns", i.name, "name", "eth0"},
-		{"addr", "add", i.here + "/30", "dev", cable},
-		{"link", "set", cable, "up"},
+		{"addr", "add", i.here + "/30", "dev", veth},
+		{"link", "set", veth, "up"},
 		{"-n", i.name, "addr", "add", i.there + "/30", "dev", "eth0"},
 		{"-n", i.name, "link", "set", "lo", "up"},
 		{"-n", i.name, "link", "set", "eth0", "up"},
@@ -129,11 +129,11 @@ func ip(args ...string) error {
 	return nil
 }
 
-// wrap runs a program on the island.
-func (i *island) wrap() []string { return []string{"ip", "netns", "exec", i.name} }
+// wrap returns a command prefix that runs a program in the namespace.
+func (i *namespace) wrap() []string { return []string{"ip", "netns", "exec", i.name} }
 
-// cut makes that nothing reaches the island any more, and nothing leaves it, without a word to anybody.
-func (i *island) cut(t *testing.T) {
+// cut silently drops all traffic to and from the namespace.
+func (i *namespace) cut(t *testing.T) {
 	t.Helper()
 	if err := ip("-n", i.name, "addr", "del", i.there+"/30", "dev", "eth0"); err != nil {
 		t.Fatal(err)

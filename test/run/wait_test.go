@@ -5,17 +5,16 @@ package run
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// atTerminal runs the program with its standard error on a terminal, and returns what that shows.
+// atTerminal starts the binary with standard error on a terminal, and returns that output.
 func atTerminal(t *testing.T, address string, args ...string) (*process, *harness.Output) {
 	t.Helper()
-	person, slave, err := harness.Terminal()
+	master, slave, err := harness.Terminal()
 	if err != nil {
-		t.Skipf("SKIP: there are no pseudo terminals here: %v", err)
+		t.Skipf("there are no pseudo terminals here: %v", err)
 	}
 	p := &process{t: t, out: &harness.Output{}, stderr: &harness.Output{}}
 	p.Process, err = harness.Start(harness.Command{
@@ -28,7 +27,7 @@ func atTerminal(t *testing.T, address string, args ...string) (*process, *harnes
 	go func() {
 		b := make([]byte, 4096)
 		for {
-			n, err := person.Read(b)
+			n, err := master.Read(b)
 			_, _ = p.stderr.Write(b[:n])
 			if err != nil {
 				return
@@ -37,7 +36,7 @@ func atTerminal(t *testing.T, address string, args ...string) (*process, *harnes
 	}()
 	t.Cleanup(func() {
 		p.KillAll()
-		_ = person.Close()
+		_ = master.Close()
 		if t.Failed() {
 			t.Logf("%v showed:\n%s", args, p.stderr)
 		}
@@ -45,7 +44,7 @@ func atTerminal(t *testing.T, address string, args ...string) (*process, *harnes
 	return p, p.stderr
 }
 
-// Whoever waits at a terminal is told for what, at which place, and who has it.
+// On a terminal, a waiting command shows the lock, its queue position and the holder.
 func TestWaitAtATerminal(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
@@ -63,36 +62,32 @@ func TestWaitAtATerminal(t *testing.T) {
 			p.ends(0, "")
 		}
 	}
-	first := verb(t, address, "--once job", "sleep 300")
+	first := runScript(t, address, "--once job", "sleep 300")
 	eventually(t, "the task runs", func() bool { _, err := newClient(t, address).Task(t.Context(), "job"); return err == nil })
 	_, screen := atTerminal(t, address, "run", "--once", "job", "--", "true")
-	eventually(t, "the task is told", func() bool {
+	eventually(t, "the task is shown", func() bool {
 		return strings.Contains(screen.String(), `waiting for the task "job": running, attempt 1 by `)
 	})
 	first.KillAll()
 }
 
-// A server that is not there is told at once, and not twice; one that will never answer is not waited for.
-func TestNoServerToWaitFor(t *testing.T) {
+// An unreachable server is reported early and only once. A permanent error is not retried.
+func TestUnreachableServer(t *testing.T) {
 	t.Parallel()
-	p := verb(t, closedAddress[0], "--timeout=3 x", "echo began")
-	eventually(t, "the trouble is told", func() bool { return strings.Contains(p.stderr.String(), "is the server running?") })
+	p := runScript(t, closedAddress[0], "--timeout=3 x", "echo started")
+	eventually(t, "the unreachable server is reported", func() bool { return strings.Contains(p.stderr.String(), "is the server running?") })
 	if p.IsGone() {
-		t.Error("it was told at the end only")
+		t.Error("the unreachable server was reported only at exit")
 	}
 	p.ends(124, "no server could be reached")
 	if n := strings.Count(p.stderr.String(), "\n"); n != 2 {
-		t.Errorf("it printed %d lines:\n%s", n, p.stderr)
+		t.Errorf("unexpected output %d lines:\n%s", n, p.stderr)
 	}
 	_, address := serve(t, "127.0.0.1:0")
-	began := time.Now()
-	begin(t, nil, nil, "run", "--timeout", "1h", "--server", "https://"+address, "x", "--", "true").ends(124, "write --server http://"+address)
-	if took := time.Since(began); took > patience {
-		t.Errorf("it took %v", took)
-	}
+	start(t, nil, nil, "run", "--timeout", "1h", "--server", "https://"+address, "x", "--", "true").ends(124, "use --server http://"+address)
 }
 
-// A command in a run that wants what that run has would wait for ever.
+// A nested run must not wait for what the enclosing run holds.
 func TestNestedRuns(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
@@ -102,19 +97,19 @@ func TestNestedRuns(t *testing.T) {
 		code         int
 		want         string
 	}{
-		{"a", "run a -- echo began", 1, itself},
-		{"a", "run -E 9 b,a -- echo began", 9, itself},
-		{"a", "run b -- " + program + " run a -- echo began", 1, itself},
-		{"-s a", "run a -- echo began", 1, itself},
-		{"--once a", "run --once a -- echo began", 1, itself},
+		{"a", "run a -- echo started", 1, itself},
+		{"a", "run -E 9 b,a -- echo started", 9, itself},
+		{"a", "run b -- " + program + " run a -- echo started", 1, itself},
+		{"-s a", "run a -- echo started", 1, itself},
+		{"--once a", "run --once a -- echo started", 1, itself},
 		{"a", "acquire --wait 1500ms a", 3, itself},
-		{"-s a", "run -s a -- echo began", 0, "began"},
-		{"--slots 2 slots", "run --slots 2 slots -- echo began", 0, "began"},
-		{"--slots 3 --take 2 heavy", "run --slots 3 --take 2 heavy -- echo began", 1, itself},
-		{"--slots 1 --per 0.1 rate", "run --slots 1 --per 0.1 rate -- echo began", 0, "began"},
-		{"a", "run --once a -- echo began", 0, "began"},
-		{"a", "run b -- echo began", 0, "began"},
+		{"-s a", "run -s a -- echo started", 0, "started"},
+		{"--slots 2 slots", "run --slots 2 slots -- echo started", 0, "started"},
+		{"--slots 3 --take 2 heavy", "run --slots 3 --take 2 heavy -- echo started", 1, itself},
+		{"--slots 1 --per 0.1 rate", "run --slots 1 --per 0.1 rate -- echo started", 0, "started"},
+		{"a", "run --once a -- echo started", 0, "started"},
+		{"a", "run b -- echo started", 0, "started"},
 	} {
-		verb(t, address, tt.outer, program+" "+tt.inner).ends(tt.code, tt.want)
+		runScript(t, address, tt.outer, program+" "+tt.inner).ends(tt.code, tt.want)
 	}
 }

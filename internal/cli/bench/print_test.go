@@ -22,7 +22,6 @@ func TestBenchNumbers(t *testing.T) {
 	}
 }
 
-// The line of progress of a terminal.
 func TestBenchProgress(t *testing.T) {
 	var out bytes.Buffer
 	p := &progress{enabled: true, out: &out}
@@ -34,9 +33,7 @@ func TestBenchProgress(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	silent := &progress{out: &out}
-	if out.Reset(); out.Len() != 0 {
-		t.Error("not reset")
-	}
+	out.Reset()
 	silent.show(loadgen.Moment{})
 	silent.println("x")
 	if out.Len() != 0 {

@@ -29,8 +29,8 @@ func TestDurationsAreReadable(t *testing.T) {
 	}
 }
 
-// TestLogWithoutAReader: a pipe that nobody empties does not stop the server, which says later how much is missing.
-func TestLogWithoutAReader(t *testing.T) {
+// A blocked pipe must not block logging, and the number of dropped lines is reported later.
+func TestLogDropsLinesWhileBlocked(t *testing.T) {
 	r, w := io.Pipe()
 	log := NewLogger(w, "info", "json")
 	const all = 2 * logBacklog
@@ -44,6 +44,6 @@ func TestLogWithoutAReader(t *testing.T) {
 		}
 	}
 	if read--; read < logBacklog || read+lost != all {
-		t.Errorf("%d lines came, and %d are said to be missing of %d", read, lost, all)
+		t.Errorf("got %d lines and a report of %d dropped, want %d in total", read, lost, all)
 	}
 }

@@ -27,7 +27,7 @@ func TestTablesFitATerminal(t *testing.T) {
 		text = append(text, cells[3])
 	}
 	if got := strings.Join(text, " "); got != "METADATA "+rows[1][3]+" -" {
-		t.Errorf("of the last column came %q", got)
+		t.Errorf("got the last column %q", got)
 	}
 	if name := fitting[1][0]; !strings.HasPrefix(long, strings.TrimSuffix(name, "…")) || utf8.RuneCountInString(name) < minColumn {
 		t.Errorf("the name became %q", name)
@@ -37,7 +37,7 @@ func TestTablesFitATerminal(t *testing.T) {
 	}
 	for _, same := range [][][]string{fit(rows, []int{0}, 0), fit(rows, nil, 80), fit(rows, []int{0, 1, LastColumn}, 1000)} {
 		if same[1][0] != long || len(same) != len(rows) {
-			t.Errorf("it was cut without need: %q", same)
+			t.Errorf("the table was shortened unnecessarily: %q", same)
 		}
 	}
 }

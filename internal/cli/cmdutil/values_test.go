@@ -2,11 +2,12 @@ package cmdutil
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
 
-func TestWaiting(t *testing.T) {
+func TestWaitDuration(t *testing.T) {
 	var w WaitDuration
 	if err := w.UnmarshalText([]byte("forever")); err != nil || w >= 0 {
 		t.Errorf("forever is %v, %v", w, err)
@@ -35,25 +36,16 @@ func TestByteSize(t *testing.T) {
 	}
 }
 
-func TestSecretsHideThemselves(t *testing.T) {
+func TestSecretIsRedacted(t *testing.T) {
 	s := Secret("planted")
 	for _, text := range []string{fmt.Sprint(s), fmt.Sprintf("%v %+v %#v %s %q", s, s, s, s, s), s.LogValue().String()} {
-		if want := "(secret)"; len(text) < len(want) || fmt.Sprint(text) == "planted" || containsPlanted(text) {
+		if !strings.Contains(text, "(secret)") || strings.Contains(text, "planted") {
 			t.Errorf("a secret prints as %s", text)
 		}
 	}
 }
 
-func containsPlanted(s string) bool {
-	for i := range len(s) - len("planted") + 1 {
-		if s[i:i+len("planted")] == "planted" {
-			return true
-		}
-	}
-	return false
-}
-
-func TestAgo(t *testing.T) {
+func TestFormatSeconds(t *testing.T) {
 	for seconds, want := range map[float64]string{
 		-1: "0ms", 0.3504: "350ms", 12.9: "12s", 185: "3m05s", 7800: "2h10m", 5*86400 + 3*3600: "5d3h",
 	} {

@@ -11,9 +11,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// TestHiddenLockIsNotCalledFree: of a lock that the caller may not see, the server tells neither the name nor the holder.
-func TestHiddenLockIsNotCalledFree(t *testing.T) {
-	if got := waitStepText(&dd.WaitStep{}); got != "somebody waits for a lock that you may not see" {
+// The server omits the name and holder of a lock that the caller has no permission to read.
+func TestUnreadableLockIsNotShownAsFree(t *testing.T) {
+	if got := waitStepText(&dd.WaitStep{}); got != "a client waits for a lock that you have no permission to read" {
 		t.Error(got)
 	}
 }
@@ -33,11 +33,11 @@ func TestBreakCanBeInterruptedAtItsQuestion(t *testing.T) {
 	in, out := io.Pipe()
 	defer func() { _ = out.Close() }()
 	if err := confirm(ctx, in, io.Discard, "sure?"); exitcode.Of(err) != exitcode.Interrupted {
-		t.Errorf("it ended with %v", err)
+		t.Errorf("got %v, want death by SIGINT", err)
 	}
 }
 
-func TestTimesOfDayOfPeople(t *testing.T) {
+func TestParseDayTime(t *testing.T) {
 	zone := time.FixedZone("east", 2*60*60)
 	now := time.Date(2026, 3, 1, 3, 10, 0, 0, zone)
 	for text, want := range map[string]time.Time{

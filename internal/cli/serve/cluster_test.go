@@ -23,14 +23,14 @@ func TestClusterFlagsThatContradict(t *testing.T) {
 		"--cluster-listen 127.0.0.1:0 --name n4 --cluster " + trio:                                     "--cluster does not list this node, n4",
 		"--cluster-listen 127.0.0.1:0 --cluster " + trio:                                               "--cluster needs --name",
 		"--cluster-listen 127.0.0.1:0 --name n1 --cluster " + trio + " --cluster-advertise other:7334": "--cluster-advertise contradicts --cluster",
-		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1":                                          `"n1" is not a node`,
+		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1":                                          `"n1" is not NAME=ADDRESS`,
 		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1":                                    `"host1" is not the address of a node`,
-		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1:1,n1=host2:1":                       "the node n1 is there twice",
+		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1:1,n1=host2:1":                       "node n1 is listed twice",
 		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1:1,n2=host1:1":                       "n1 and n2 have the same address",
 		"--cluster-listen 127.0.0.1:0 --name n.1":                                                      "--name: the name of a node",
 		"--cluster-listen 127.0.0.1 --name n1":                                                         "--cluster-listen: ",
 		"--cluster-listen 127.0.0.1:0 --join host1":                                                    "--join: ",
-		"--cluster-listen 127.0.0.1:0 --cluster-cert x":                                                "go together",
+		"--cluster-listen 127.0.0.1:0 --cluster-cert x":                                                "must be used together",
 		"--cluster-listen 127.0.0.1:0 --cluster-timing moon":                                           "--cluster-timing must be one of",
 	} {
 		if _, err := parse(t, append([]string{"serve"}, strings.Fields(args)...)...); err == nil || !strings.Contains(err.Error(), want) {

@@ -36,12 +36,12 @@ func TestStorageCodes(t *testing.T) {
 	}
 }
 
-// That a start was stopped is no error; what went wrong while it stopped is one.
-func TestStoppedStart(t *testing.T) {
+// A cancelled start is not an error, but a failure during the resulting shutdown is.
+func TestCancelledStart(t *testing.T) {
 	stopped := fmt.Errorf("the node did not get to lead: %w", context.Canceled)
 	for _, err := range []error{stopped, errors.Join(stopped, nil), fmt.Errorf("x: %w", errors.Join(stopped, context.Canceled))} {
 		if got := startError(err); got != nil {
-			t.Errorf("%v is told as %v", err, got)
+			t.Errorf("startError(%v) = %v", err, got)
 		}
 	}
 	for _, err := range []error{
@@ -50,7 +50,7 @@ func TestStoppedStart(t *testing.T) {
 	} {
 		got := startError(err)
 		if exitcode.Of(got) != exitcode.StorageFailed || !strings.Contains(got.Error(), "input/output error") || errors.Is(got, context.Canceled) {
-			t.Errorf("%v is told as %v", err, got)
+			t.Errorf("startError(%v) = %v", err, got)
 		}
 	}
 }

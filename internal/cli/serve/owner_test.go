@@ -11,7 +11,7 @@ import (
 
 func TestFilesOfAnotherUser(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("files have other owners there")
+		t.Skip("Windows has no Unix file owners")
 	}
 	theirs := "/" // unless this is root
 	if os.Geteuid() == 0 {
@@ -26,7 +26,7 @@ func TestFilesOfAnotherUser(t *testing.T) {
 	s := &Cmd{}
 	for path, dir := range map[string]string{theirs: theirs, filepath.Join(theirs, "log", "1"): theirs, filepath.Join(theirs, "new"): filepath.Join(theirs, "new")} {
 		todo := "chown -R "
-		if dir != theirs { // it is not there
+		if dir != theirs { // the directory does not exist
 			todo = "install -d "
 		}
 		s.DataDir = dir
@@ -37,6 +37,6 @@ func TestFilesOfAnotherUser(t *testing.T) {
 	}
 	mine := &fs.PathError{Op: "open", Path: t.TempDir(), Err: fs.ErrPermission}
 	if err := s.withOwner(mine); err != error(mine) {
-		t.Errorf("of its own files it says %v", err)
+		t.Errorf("for a file of this user, got %v", err)
 	}
 }

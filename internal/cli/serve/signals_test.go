@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A signal that comes again within a second is the same request; a later or another one ends the server.
-func TestRepeatedSignals(t *testing.T) {
+// The same signal within a second is a duplicate. A later or different one ends the server.
+func TestDuplicateSignals(t *testing.T) {
 	type at struct {
 		when time.Duration
 		s    os.Signal
@@ -44,11 +44,11 @@ func TestRepeatedSignals(t *testing.T) {
 			select {
 			case <-ended:
 				if !tt.ends {
-					t.Errorf("%s: it ended at once", name)
+					t.Errorf("%s: the server exited immediately", name)
 				}
 			default:
 				if tt.ends {
-					t.Errorf("%s: it did not end at once", name)
+					t.Errorf("%s: the server did not exit immediately", name)
 				}
 			}
 			close(signals)

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// write puts an executable file into a directory of its own.
+// write creates an executable file.
 func write(t *testing.T, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "script")
@@ -21,8 +21,9 @@ func write(t *testing.T, content string) string {
 	return path
 }
 
-// A command that cannot begin is refused before anything is acquired, with the reason; one that a shell could run, runs.
-func TestScripts(t *testing.T) {
+// A command that cannot start is rejected with the reason before anything is acquired. A script
+// without a #! line runs, as it would in a shell.
+func TestCommandThatCannotStart(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	for _, tt := range []struct {
@@ -36,22 +37,22 @@ func TestScripts(t *testing.T) {
 		{"#!/no/such/interpreter -x\necho hi\n", 127, "needs the interpreter /no/such/interpreter,"},
 		{"\x7fELF\x00\x00\x01\x02", 126, "another kind of processor"},
 	} {
-		begin(t, nil, nil, "run", "--once", "script", "--max-attempts", "1", "--keep", "0", "--server", address, "--", write(t, tt.content), "arg").ends(tt.code, tt.want)
+		start(t, nil, nil, "run", "--once", "script", "--max-attempts", "1", "--keep", "0", "--server", address, "--", write(t, tt.content), "arg").ends(tt.code, tt.want)
 	}
-	begin(t, nil, nil, "run", "db", "--server", address, "--", "ls -l").ends(127, "give it to -c")
+	start(t, nil, nil, "run", "db", "--server", address, "--", "ls -l").ends(127, "give it to -c")
 	if info, err := newClient(t, address).Task(t.Context(), "script"); err == nil {
 		t.Errorf("a script that did not run has used up an attempt: %+v", info)
 	}
 }
 
-// An attempt counts when its command has begun.
-func TestAttemptsWithoutACommand(t *testing.T) {
+// An attempt counts only if its command has started.
+func TestAttemptCountsOnlyIfTheCommandStarted(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	release := hold(t, address, "late")
 	path := write(t, "echo attempt $DOUBLEDUTCH_TASK_ATTEMPT\n")
 	again := func() *process {
-		return begin(t, nil, nil, "run", "late", "--once", "job", "--max-attempts", "1", "--server", address, "--", path)
+		return start(t, nil, nil, "run", "late", "--once", "job", "--max-attempts", "1", "--server", address, "--", path)
 	}
 	waits := again()
 	awaitQueue(t, address, "late")
@@ -66,14 +67,14 @@ func TestAttemptsWithoutACommand(t *testing.T) {
 	again().ends(0, "attempt 1")
 }
 
-// Without a place for temporary files the command runs as well, and finds its key.
-func TestNoPlaceForKeys(t *testing.T) {
+// Without a writable temporary directory, the command still gets its key file.
+func TestKeyFileWithoutATemporaryDirectory(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	script := `echo "<$DOUBLEDUTCH_KEY_FILE>"; ` + program + ` show nowhere | grep "You hold it"`
-	p := verb(t, address, "nowhere", script, "TMPDIR=/proc", "XDG_RUNTIME_DIR=/no/such")
+	p := runScript(t, address, "nowhere", script, "TMPDIR=/proc", "XDG_RUNTIME_DIR=/no/such")
 	p.ends(0, "You hold it")
 	if strings.Contains(p.out.String(), "<>") || p.stderr.String() != "" {
-		t.Errorf("it printed %s%s", p.out, p.stderr)
+		t.Errorf("unexpected output %s%s", p.out, p.stderr)
 	}
 }

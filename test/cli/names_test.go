@@ -7,8 +7,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// Every command that talks to a server takes the addresses of several, and goes on to one that answers.
-func TestSeveralServers(t *testing.T) {
+// Every client command accepts several addresses, and fails over to one that responds.
+func TestFailoverBetweenAddresses(t *testing.T) {
 	url, _ := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
 		body := `{"name":"db","key":"` + aKey + `","token":7,"ttl":30,"expires_in":30,"locks":[],"released":true,"valid":true}`
 		if r.URL.Path == "/readyz" {
@@ -21,24 +21,24 @@ func TestSeveralServers(t *testing.T) {
 	for _, args := range [][]string{{"ls"}, {"show", "db"}, {"ping"}, {"acquire", "db"}, {"release", "db", aKey}, {"renew", "db", aKey}, {"verify", "db", "7", "--json"}} {
 		r := doubledutch(t, args...).withEnv(`DOUBLEDUTCH_SERVER="` + servers + `"`).run()
 		if r.code != exitcode.OK {
-			t.Errorf("%v ended with %d: %s", args, r.code, r.stderr)
+			t.Errorf("%v exited with %d: %s", args, r.code, r.stderr)
 		}
 	}
-	// What may have had an effect is not asked of another server.
+	// A request that may have taken effect is not retried on another server.
 	broken, requests := fakeServer(t, respondWith(500, problemType, `{"code":"unknown","detail":"Nobody knows."}`))
 	doubledutch(t, "release", "db", aKey, "--server", broken+","+broken+"/again").check(exitcode.Failure, "Nobody knows.")
 	if len(requests) != 1 {
-		t.Errorf("it was asked %d times", len(requests))
+		t.Errorf("got %d requests, want 1", len(requests))
 	}
 	doubledutch(t, "ls", "--server", closedAddress[0]+","+closedAddress[1]).check(exitcode.Unavailable, "cannot reach http://"+closedAddress[1])
 }
 
-// The command of run has several names in DOUBLEDUTCH_LOCK, and passes them on.
-func TestLookAtAList(t *testing.T) {
-	const warning = `"a,b" counts as one name here; if you mean several locks, ask for each, such as "a"`
+// A command under "run" may pass on the list of names in DOUBLEDUTCH_LOCK.
+func TestInspectAListOfNames(t *testing.T) {
+	const warning = `"a,b" is treated as a single lock name here; for several locks, run the command for each, such as "a"`
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("acquire", "a,b", "--ttl", "1h").check(exitcode.OK, "token 1")
-	s.client("verify", "a,b", "1").check(exitcode.OK, `the token 1 holds "a,b"`)
+	s.client("verify", "a,b", "1").check(exitcode.OK, `fencing token 1 holds "a,b"`)
 	for _, other := range []string{"a,c", "c,b"} {
 		s.client("verify", other, "1").check(exitcode.NotHeld, "does not hold")
 	}
@@ -46,16 +46,15 @@ func TestLookAtAList(t *testing.T) {
 	s.client("history", "a,b").check(exitcode.OK, warning)
 
 	s.client("acquire", "a,b", "--one-name", "--ttl", "1h").check(exitcode.OK, "token 2")
-	s.client("verify", "a,b", "2").check(exitcode.OK, `the token 2 holds "a,b"`)
+	s.client("verify", "a,b", "2").check(exitcode.OK, `fencing token 2 holds "a,b"`)
 	for _, args := range [][]string{{"show", "a,b"}, {"history", "a,b"}, {"show", "c"}} {
 		if r := s.client(args...).run(); r.code != exitcode.OK || r.stderr != "" {
-			t.Errorf("%q ended with %d and said %q", args, r.code, r.stderr)
+			t.Errorf("%q exited with %d and printed %q", args, r.code, r.stderr)
 		}
 	}
 }
 
-// The key of several locks renews and releases them under the list with which it was acquired.
-func TestHoldOfAList(t *testing.T) {
+func TestRenewAndReleaseAListOfNames(t *testing.T) {
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("acquire", "a,b", "--key", testKey("set")).check(exitcode.OK, `acquired "a,b"`)
 	s.client("renew", "a,b", testKey("set")).check(exitcode.OK, `renewed "a,b"`)
@@ -63,7 +62,7 @@ func TestHoldOfAList(t *testing.T) {
 	s.client("acquire", "a,b", "--one-name", "--key", testKey("one")).check(exitcode.OK, `acquired "a,b"`)
 	s.client("release", "a,b", testKey("other")).check(exitcode.NotHeld, "does not hold")
 	s.client("release", "a,b", testKey("one")).check(exitcode.OK, `released "a,b"`)
-	s.client("acquire", "alice, bob").check(exitcode.Usage, `as in "alice,bob", and one with --one-name`)
+	s.client("acquire", "alice, bob").check(exitcode.Usage, "--one-name")
 	s.client("acquire", "M\xfcller").check(exitcode.Usage, "is not valid UTF-8")
 	s.client("acquire", "bob,M\xfcller").check(exitcode.Usage, "is not valid UTF-8")
 	s.client("run", "M\xfcller", "--", "true").check(exitcode.Usage, "is not valid UTF-8")

@@ -17,13 +17,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// heartVariable makes this test binary a heart that beats into files in the directory that it names. The argument is the name.
+// heartVariable makes the test binary write heartbeats to the directory that it names. The first
+// argument is the process's role.
 const heartVariable = "RUN_TEST_HEART"
 
-// beatEvery is the time between two beats.
+// beatEvery is the heartbeat interval.
 const beatEvery = 4 * time.Millisecond
 
-// monotonic is the time by the clock that all processes share.
+// monotonic reads CLOCK_MONOTONIC.
 func monotonic() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
@@ -32,20 +33,21 @@ func monotonic() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// relatives of the command: a child in its process group; one with a session of its own; and one in another session whose parent has
-// ended.
-var relatives = []string{"command", "member", "session", "orphan"}
+// roles are the processes that write heartbeats: the command, a child in its process group, a child
+// in another session, and an orphan in another session.
+var roles = []string{"command", "member", "session", "orphan"}
 
-// heart beats until it is killed. It takes no notice of signals that ask it to end, and has children that do the same.
-func heart(dir, name string) {
+// heartbeat writes heartbeats until it is killed. It ignores termination signals, and so do its
+// children.
+func heartbeat(dir, name string) {
 	signal.Notify(make(chan os.Signal, 1), unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGPIPE)
 	switch name {
 	case "command":
-		bear("member", nil)
-		bear("session", &syscall.SysProcAttr{Setsid: true})
-		bear("parent", &syscall.SysProcAttr{Setsid: true})
+		spawn("member", nil)
+		spawn("session", &syscall.SysProcAttr{Setsid: true})
+		spawn("parent", &syscall.SysProcAttr{Setsid: true})
 	case "parent":
-		bear("orphan", &syscall.SysProcAttr{Setsid: true})
+		spawn("orphan", &syscall.SysProcAttr{Setsid: true})
 		os.Exit(0)
 	}
 	file, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -62,8 +64,8 @@ func heart(dir, name string) {
 	}
 }
 
-// bear starts a relative.
-func bear(name string, attributes *syscall.SysProcAttr) {
+// spawn starts a child with the given role.
+func spawn(name string, attributes *syscall.SysProcAttr) {
 	child := exec.Command("/proc/self/exe", name)
 	child.SysProcAttr = attributes
 	if err := child.Start(); err != nil {
@@ -72,16 +74,16 @@ func bear(name string, attributes *syscall.SysProcAttr) {
 	go func() { _ = child.Wait() }()
 }
 
-// family is a command with its relatives, seen from outside.
-type family struct {
+// heartbeats reads the heartbeat files of a command.
+type heartbeats struct {
 	t   *testing.T
 	dir string
 }
 
-// lastBeats are the last heartbeats of those that have beaten.
-func (f *family) lastBeats() map[string]time.Duration {
+// lastBeats returns the last heartbeat of each process that has written one.
+func (f *heartbeats) lastBeats() map[string]time.Duration {
 	last := map[string]time.Duration{}
-	for _, name := range relatives {
+	for _, name := range roles {
 		b, err := os.ReadFile(filepath.Join(f.dir, name))
 		if n := len(b) / 8 * 8; err == nil && n > 0 {
 			last[name] = time.Duration(binary.LittleEndian.Uint64(b[n-8:]))
@@ -90,14 +92,15 @@ func (f *family) lastBeats() map[string]time.Duration {
 	return last
 }
 
-// awaitBeats returns when all hearts beat.
-func (f *family) awaitBeats() {
+// awaitBeats waits until all processes have written a heartbeat.
+func (f *heartbeats) awaitBeats() {
 	f.t.Helper()
-	eventually(f.t, "all hearts beat", func() bool { return len(f.lastBeats()) == len(relatives) })
+	eventually(f.t, "all processes write heartbeats", func() bool { return len(f.lastBeats()) == len(roles) })
 }
 
-// late says whose last heartbeat, after some more time in which there could be others, is not before a moment.
-func (f *family) late(moment time.Duration) string {
+// late waits for further heartbeats, and then lists the processes that were alive at or after
+// moment.
+func (f *heartbeats) late(moment time.Duration) string {
 	time.Sleep(20 * beatEvery)
 	var late []string
 	for name, last := range f.lastBeats() {
@@ -108,8 +111,8 @@ func (f *family) late(moment time.Duration) string {
 	return strings.Join(late, ", ")
 }
 
-// gap is how long before a moment the last heartbeat was.
-func (f *family) gap(moment time.Duration) time.Duration {
+// gap returns the time between the last heartbeat and moment.
+func (f *heartbeats) gap(moment time.Duration) time.Duration {
 	least := time.Duration(1<<63 - 1)
 	for _, last := range f.lastBeats() {
 		least = min(least, moment-last)

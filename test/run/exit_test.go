@@ -12,18 +12,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 )
 
-// countsTerms is a command that ends half a second after the first TERM, and says how many came.
+// countsTerms exits half a second after the first SIGTERM, and prints how many it has received.
 const countsTerms = `n=0; trap 'n=$((n+1))' TERM; echo ready
 until [ $n -gt 0 ]; do sleep 0.05; done
 for i in 1 2 3 4 5 6 7 8 9 10; do sleep 0.05; done
 echo "TERM came $n times"`
 
-// Service managers and CI servers send TERM to every process of a job: the command gets one, as it does if only run gets it.
-func TestOneTerm(t *testing.T) {
+// The command receives one SIGTERM, whether it was sent only to run or, as service managers do, to
+// every process.
+func TestCommandReceivesOneSIGTERM(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	for _, all := range []bool{true, false} {
-		p := verb(t, address, "one", countsTerms)
+		p := runScript(t, address, "one", countsTerms)
 		eventually(t, "the command is ready", func() bool { return strings.Contains(p.out.String(), "ready\n") })
 		if all {
 			guardian := p.guardian()
@@ -35,12 +36,16 @@ func TestOneTerm(t *testing.T) {
 	}
 }
 
-// Every row of the table "When run ends" in docs/guides/run.md.
-func TestEndOfRun(t *testing.T) {
+// This covers the table "When run exits" in docs/guides/run.md.
+func TestLockIsFreedWhenRunExits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a lease to expire in real time")
+	}
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	c := newClient(t, address)
-	// free tells whether the lock is free at once; else it must be in time.
+	// free reports whether the lock is free immediately. Otherwise it must become free within the
+	// given time.
 	free := func(within time.Duration) bool {
 		t.Helper()
 		lease, err := c.TryLock(t.Context(), "x")
@@ -58,11 +63,11 @@ func TestEndOfRun(t *testing.T) {
 		return atOnce
 	}
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGKILL} {
-		p := verb(t, address, "x --ttl 3s", "echo ready; exec sleep 60")
+		p := runScript(t, address, "x --ttl 3s", "echo ready; exec sleep 60")
 		eventually(t, "the command is ready", func() bool { return strings.Contains(p.out.String(), "ready\n") })
 		p.signal(s)
 		if code := p.code(); code == 0 {
-			t.Errorf("ended by %v, it says that all is well", s)
+			t.Errorf("got exit code 0 after %v", s)
 		}
 		if free(10*time.Second) != (s != syscall.SIGKILL) {
 			t.Errorf("after %v the lock is free: %v", s, s == syscall.SIGKILL)
@@ -73,16 +78,16 @@ func TestEndOfRun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := verb(t, address, "x", "echo never")
+		p := runScript(t, address, "x", "echo never")
 		awaitQueue(t, address, "x")
 		p.signal(s)
 		p.code()
 		if info, err := c.Get(t.Context(), "x"); err != nil || s != syscall.SIGKILL && info.QueueLength > 0 {
-			t.Errorf("after %v its place is left: %+v, %v", s, info, err)
+			t.Errorf("after %v, run is still in the queue: %+v, %v", s, info, err)
 		}
 		if err := held.Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
-		free(11 * time.Second) // 5, on a slow machine
+		free(11 * time.Second) // 5 seconds, plus slack for a slow machine
 	}
 }
