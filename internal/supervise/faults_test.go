@@ -293,7 +293,7 @@ func TestSignalsReachLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	w := wrap(t, `setsid bash -c 'echo $$ > away; exec sleep 300' & until [ -s away ]; do sleep 0.01; done; sleep $SEEN; echo $$ > leader; exit 5`).start()
 	away, leader := number(t, w.await("away")), number(t, w.await("leader"))
-	eventually(t, "the command has ended", func() bool { _, err := readProcess(leader); return err != nil })
+	eventually(t, "the command has exited", func() bool { _, err := readProcess(leader); return err != nil })
 	_ = w.cmd.Process.Signal(unix.SIGTERM)
 	if code := w.code(); code != 5 || isRunning(away) {
 		t.Errorf("unexpected exit code %d", code)

@@ -335,7 +335,7 @@ func TestStoppedJobLosesTheLease(t *testing.T) {
 	s.typed("\x1a")
 	s.shows("Stopped", 1)
 	leader := s.pid(dir + "/leader")
-	eventually(t, "the command is ended", func() bool { return !isRunning(leader) })
+	eventually(t, "the command is terminated", func() bool { return !isRunning(leader) })
 	s.typed("fg; echo \"<code=$?>\"\n")
 	s.shows("<code=123>", 1)
 }
