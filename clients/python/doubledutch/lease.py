@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, Callable, Optional, TypeVar
 
 from . import cleanup, protocol, signals
 from .acquiring import Acquisition, abandon_acquire, open_session
-from .blocks import Block
 from .cleanup import Resource
 from .cluster_check import DIFFERENT_CLUSTERS
 from .errors import DoubleDutchError, Held, Refused, Unavailable
@@ -32,12 +31,11 @@ log = logging.getLogger("doubledutch")
 H = TypeVar("H", bound="_Held")
 
 
-class _Held(Block, Expiring):
+class _Held(Expiring):
     """A lease, session or task claim that a background thread renews."""
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
-        Block.__init__(self)
-        Expiring.__init__(self, runner, what, validity)
+        super().__init__(runner, what, validity)
         self._renewer: Renewer | None = None
         # Acquired by the first caller that releases the lease, and never unlocked.
         self._release_started = threading.Lock()
@@ -52,11 +50,9 @@ class _Held(Block, Expiring):
             elif on_lost is not None:
                 on_lost(self)
 
-        self._renewal = Renewal(
-            self._what, self._validity, request, on_asked, is_releasing=self._release_started.locked, was_left=self._was_left
-        )
+        self._renewal = Renewal(self._what, self._validity, request, on_asked, is_releasing=self._release_started.locked)
         cleanup.register(self)
-        self._renewer = Renewer(self._runner, self._renewal, lost, self._give_back)
+        self._renewer = Renewer(self._runner, self._renewal, lost)
         self._renewer.start()
 
     @property
@@ -99,11 +95,6 @@ class _Held(Block, Expiring):
         if self._renewer is not None:
             self._renewer.stop()
 
-    def _give_back(self) -> None:
-        """Releases it for somebody whose interruption came before the release."""
-        self._abandon(CLEANUP_TIMEOUT)
-        self._mark_ended()
-
     def _abandon(self, within: float) -> None:
         """Makes a best-effort release, for a caller that was interrupted or is exiting."""
         if not self._validity.in_owner_process:
@@ -116,13 +107,13 @@ class _Held(Block, Expiring):
         except Exception as error:
             log.debug("%s was not released: %s", self._what, error)
 
-    def _enter(self: H) -> H:
+    def __enter__(self: H) -> H:
         if self.lost:
-            self._exit(None, None, None)  # the server may still consider it held
+            self.release()  # the server may still consider it held
         self.check()
         return self
 
-    def _exit(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         if error is None:
             self.release()
             return
@@ -216,7 +207,7 @@ class Claim(HeldTask, _Held):
         assert self._renewal is not None
         self._runner.run(report_progress(self._runner.settings, self.target, self.key, text, self._renewal))
 
-    def _exit(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         # Interrupted before the outcome could be reported.
         if not self._reported and not isinstance(error, DoubleDutchError):
             self._abandon(CLEANUP_TIMEOUT)
@@ -277,13 +268,8 @@ class Session(_Held):
         return self._acquirer(session_acquisition(self.id, self._ttl, self._validity, names, count, **options), self)
 
     def _check_locks(self) -> Flow[None]:
-        held = self._leases.copy()
-        for lease in held:
-            if lease._was_left():
-                yield from clean_up(self._runner.settings, lease._release_request())
-                lease._mark_ended()
-        locks = [lease._as_session_lock() for lease in held if not lease._ended and lease._broken is None]
-        yield from check_session_locks(self._runner.settings, self.id, self._validity, locks)
+        locks = [lease._as_session_lock() for lease in self._leases.copy() if not lease._ended and lease._broken is None]
+        return check_session_locks(self._runner.settings, self.id, self._validity, locks)
 
     def _release_request(self) -> Request:
         return protocol.end_session(self.id)

@@ -29,7 +29,6 @@ class Renewal:
     after_renewal: Callable[[], Flow[None]] | None = None
     # Whether a release has started. If that release is interrupted, the lease expires.
     is_releasing: Callable[[], bool] = lambda: False
-    was_left: Callable[[], bool] = lambda: False  # whether its `with` block ended without a release
     # A handover is in progress, so a renewal that finds no lease does not mean that it was lost.
     handing_over: bool = False
 
@@ -48,8 +47,6 @@ def renew_until_lost(settings: Settings, renewal: Renewal, first: float | None =
     while not renewal.validity.why_lost():
         yield from sleep_until(settings, due)
         while renewal.validity.remaining() > 0:
-            if renewal.was_left():
-                return
             try:
                 if not renewal.is_releasing():
                     yield from renew_once(settings, renewal)

@@ -85,12 +85,11 @@ class Runner:
 class Renewer:
     """Renews one lease in a daemon thread, which starts only when the first renewal is due."""
 
-    def __init__(self, runner: Runner, renewal: Renewal, on_lost: Callable[[], object], on_left: Callable[[], object]) -> None:
+    def __init__(self, runner: Runner, renewal: Renewal, on_lost: Callable[[], object]) -> None:
         """`on_lost` is called in the renewal thread if the lease is lost before `stop`."""
         self._runner = runner
         self._renewal = renewal
         self._on_lost = on_lost
-        self._on_left = on_left
         self._running = threading.Lock()  # held until `stop`
         self._running.acquire()
         self.thread: threading.Thread | None = None
@@ -123,7 +122,6 @@ class Renewer:
 
     def _run(self) -> None:
         tracing.leave()
-        validity = self._renewal.validity
         if not self._running.locked():
             return
         try:
@@ -132,9 +130,9 @@ class Renewer:
             return
         except Exception as error:
             log.exception("renewing stopped")
-            validity.lose(f"renewing failed: {error}")
+            self._renewal.validity.lose(f"renewing failed: {error}")
         if self._running.locked():
-            notify(lambda _: self._on_lost() if validity.why_lost() else self._on_left(), None)
+            notify(lambda _: self._on_lost(), None)
 
 
 class _Scheduler:

@@ -222,6 +222,20 @@ class LockTest(FakeCase):
         with self.assertRaises(LeaseLost), of_ended:
             self.fail("the block was entered")
 
+    def test_lease_entered_by_a_wrapper_is_renewed_until_exit(self) -> None:
+        server = self.serve(lock_server)
+        dd = Client(server.url)
+        with fast_renewals():
+            session = dd.session().__enter__()
+            leases = [dd.lock("a").__enter__(), dd.campaign("b", ttl=30).__enter__(), session.lock("c").__enter__()]
+            renewals = ("/v1/locks/a/renew", "/v1/locks/b/renew", f"/v1/sessions/{session.id}/renew")
+            eventually("all are renewed twice", lambda: all(server.paths().count("POST " + path) >= 2 for path in renewals))
+        self.assertNotIn("DELETE /v1/holds", server.paths())
+        for lease in (*leases, session):
+            lease.check()
+            lease.__exit__(None, None, None)
+        self.assertEqual(server.paths().count("DELETE /v1/holds"), 3)
+
     def test_rejected_usage_report_still_releases(self) -> None:
         got = {"token": 1, "ttl": 600, "expires_in": 600, "slots": 9, "per": 60}
 
@@ -230,7 +244,7 @@ class LockTest(FakeCase):
                 return respond(400, {"code": "invalid_field"})
             return respond(200, {"released": True} if h.method == "DELETE" else got)
 
-        for release in (lambda lease: lease.release(), lambda lease: lease._give_back()):
+        for release in (lambda lease: lease.release(), lambda lease: lease._abandon(TIMEOUT)):
             server = self.serve(act)
             lease = Client(server.url).lock("b", slots=9, per=60, ttl=600)
             lease.used(5)

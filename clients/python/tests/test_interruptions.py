@@ -1,4 +1,4 @@
-"""Tests that asynchronous exceptions propagate from every call and leave no lease being renewed."""
+"""Tests that asynchronous exceptions propagate from every call and leave no lease behind."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from typing import Any, Callable, ClassVar
 from unittest import mock
 
 import doubledutch
-from doubledutch import Client
+from doubledutch import Client, cleanup
 from doubledutch.interruptions import is_interruption, start_thread
 
 from .common import TIMEOUT, FakeCase, eventually
@@ -165,7 +165,7 @@ class Interruption(Exception):
 class Steps:
     """Raises an Interruption at each bytecode instruction where Python may run a signal handler."""
 
-    FILES = frozenset(("blocks.py", "client.py", "signals.py", "lease.py", "runner.py"))
+    FILES = frozenset(("client.py", "signals.py", "lease.py", "runner.py"))
     SILENT = frozenset(("RETURN_VALUE", "RETURN_CONST", "BEFORE_WITH", "SETUP_WITH", "SETUP_FINALLY"))
     """Python checks for signals on function entry and after calls and jumps, but not before these.
     """
@@ -236,7 +236,7 @@ class HeldKeys:
 
 @unittest.skipIf(sys.version_info[:2] == (3, 12), "opcode tracing does not work in Python 3.12")
 class EveryStepTest(FakeCase):
-    def test_a_lock_is_given_back_wherever_an_interruption_comes(self) -> None:
+    def test_lease_is_released_at_the_latest_at_exit(self) -> None:
         keys = HeldKeys()
         dd = Client(self.serve(keys).url, ttl=600)
 
@@ -247,26 +247,36 @@ class EveryStepTest(FakeCase):
         def task() -> None:
             dd.once("t")(lambda: 1)()
 
-        with mock.patch("doubledutch.renewing.RENEW_AFTER", 0.00001), mock.patch("doubledutch.releasing.CLEANUP_PAUSES", ()):
-            for work in (lock, task):
-                work()
-                self.assertGreater(len(list(Steps(work))), 25)
-                eventually("everything is given back", lambda: not keys.held)
-        eventually("no thread is left", lambda: not [t for t in threading.enumerate() if t.name.startswith("doubledutch")])
+        for work in (lock, task):
+            work()
+            released, deferred = 0, []
+            with mock.patch("doubledutch.releasing.CLEANUP_PAUSES", ()):
+                for location in Steps(work):
+                    if keys.held:
+                        deferred.append(location)
+                    else:
+                        released += 1
+                    with mock.patch("doubledutch.cleanup.CLEANUP_TIMEOUT", TIMEOUT):
+                        remaining = cleanup.of_runner(dd._runner)
+                        cleanup._release_all(set(remaining))
+                    for resource in remaining:
+                        cleanup.unregister(resource)
+                    self.assertEqual(keys.held, {}, f"the exit handler missed a lease after an interruption at {location}")
+            # Python cannot protect the few instructions on either side of a `with` block.
+            self.assertGreater(released, 3 * len(deferred), deferred)
 
-    def test_a_lock_of_a_session(self) -> None:
+    def test_session_lock_is_released_or_stays_in_its_session(self) -> None:
         keys = HeldKeys()
         dd = Client(self.serve(keys).url, ttl=600)
-        with mock.patch("doubledutch.renewing.RENEW_AFTER", 0.00001), mock.patch("doubledutch.releasing.CLEANUP_PAUSES", ()):
-            with dd.session() as session:
+        with mock.patch("doubledutch.releasing.CLEANUP_PAUSES", ()), dd.session() as session:
 
-                def lock() -> None:
-                    with session.lock("a"):
-                        pass
+            def lock() -> None:
+                with session.lock("a"):
+                    pass
 
-                lock()
-                self.assertGreater(len(list(Steps(lock))), 25)
-                eventually("everything is given back, while the session goes on", lambda: not keys.held)
+            lock()
+            self.assertGreater(len(list(Steps(lock))), 25)
+            self.assertLessEqual(set(keys.held), {lease.key for lease in session._leases})
 
 
 if __name__ == "__main__":
