@@ -29,6 +29,7 @@ from .errors import (
 from .events import Events
 from .lease import Claim, Lease, Session
 from .model import Event, Holder, LockState, Waiter
+from .options import LockOptions
 from .protocol import Want, new_key
 from .tasks import Done
 
@@ -46,6 +47,7 @@ __all__ = [
     "Holder",
     "Lease",
     "LeaseLost",
+    "LockOptions",
     "LockState",
     "NotDone",
     "Place",

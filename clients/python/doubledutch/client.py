@@ -15,9 +15,9 @@ from .errors import Held, Refused
 from .events import Events, Subscription
 from .flow import CallResult, Flow, call, log
 from .interruptions import is_interruption
-from .lease import Claim, Lease, LockOptions, PendingAcquire, Session, TryOptions
+from .lease import Claim, Lease, PendingAcquire, Session
 from .model import LockState, lock_state
-from .options import lock_acquisition, without_waiting
+from .options import LockOptions, TryOptions, lock_acquisition, without_waiting
 from .protocol import Names
 from .releasing import release_key
 from .runner import Runner
@@ -50,7 +50,7 @@ class Client(BaseClient["Once"]):
         Raises Held when the wait expires, Unavailable or Unknown if no server responds, and Refused
         if the server rejects the request.
         """
-        return self._acquire(lock_acquisition(self._settings, name, **options))
+        return self._acquire(lock_acquisition(self._settings, name, None, options))
 
     def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
@@ -61,7 +61,7 @@ class Client(BaseClient["Once"]):
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[LockOptions]) -> Lease:
         """Acquires the first `count` available locks of a pool. `lease.names` says which ones."""
-        return self._acquire(lock_acquisition(self._settings, names, count, **options))
+        return self._acquire(lock_acquisition(self._settings, names, count, options))
 
     def try_lock_any(self, names: Names, count: int = 1, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock_any`, but returns None instead of waiting."""
@@ -79,9 +79,8 @@ class Client(BaseClient["Once"]):
         Releasing the returned lease resigns. `value` is published to clients that look up the
         leader.
         """
-        acquisition = lock_acquisition(
-            self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait
-        )
+        options = LockOptions(ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
+        acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout = float("inf")
         return self._acquire(acquisition)
 

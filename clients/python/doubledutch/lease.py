@@ -15,7 +15,7 @@ from .errors import DoubleDutchError, Held, Refused, Unavailable
 from .flow import CLEANUP_TIMEOUT, Flow
 from .interruptions import is_interruption, start_thread
 from .lease_base import Expiring, HeldLock, HeldTask
-from .options import HoldOptions, SessionOptions, WaitOptions, session_acquisition, without_waiting
+from .options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from .protocol import Json, Names
 from .releasing import clean_up, release, send_release
 from .renewing import Renewal, check_session_locks
@@ -133,7 +133,7 @@ class PendingAcquire(Resource):
 
     def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
-        self._ask = acquisition
+        self._acquisition = acquisition
         self._mark = mark
         cleanup.register(self)
 
@@ -145,7 +145,7 @@ class PendingAcquire(Resource):
         """
         if held is not None:
             held._mark_ended()
-        if self._ask.pending and not self._ask.own_key and isinstance(error, Unavailable):
+        if self._acquisition.pending and not self._acquisition.own_key and isinstance(error, Unavailable):
             try:
                 start_thread(threading.Thread(target=self._leave, name="doubledutch-cleanup", daemon=True))
                 return
@@ -166,8 +166,8 @@ class PendingAcquire(Resource):
         signals.end(self._mark)
 
     def _abandon(self, within: float) -> None:
-        if self._ask.pending and not self._ask.own_key:
-            self._runner.run(abandon_acquire(self._runner.settings, self._ask, within))
+        if self._acquisition.pending and not self._acquisition.own_key:
+            self._runner.run(abandon_acquire(self._runner.settings, self._acquisition, within))
 
 
 class Lease(HeldLock, _Held):
@@ -250,7 +250,7 @@ class Session(_Held):
         Raises Deadlock if waiting would create a cycle. Locks are reentrant: one that is acquired
         several times becomes free when each of its leases is released.
         """
-        return self._lock(name, None, **options)
+        return self._lock(name, None, options)
 
     def try_lock(self, name: Names, **options: Unpack[HoldOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
@@ -261,11 +261,11 @@ class Session(_Held):
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[SessionOptions]) -> Lease:
         """Acquires `count` locks of a pool in the session, like `Client.lock_any`."""
-        return self._lock(names, count, **options)
+        return self._lock(names, count, options)
 
-    def _lock(self, names: Names, count: int | None, **options: Unpack[SessionOptions]) -> Lease:
+    def _lock(self, names: Names, count: int | None, options: SessionOptions) -> Lease:
         self.check()
-        return self._acquirer(session_acquisition(self.id, self._ttl, self._validity, names, count, **options), self)
+        return self._acquirer(session_acquisition(self.id, self._ttl, self._validity, names, count, options), self)
 
     def _check_locks(self) -> Flow[None]:
         locks = [lease._as_session_lock() for lease in self._leases.copy() if not lease._ended and lease._broken is None]
@@ -276,16 +276,3 @@ class Session(_Held):
 
 
 Acquirer = Callable[[Acquisition, Optional[Session]], Lease]
-
-
-class TryOptions(HoldOptions, total=False):
-    """Those of `try_lock`."""
-
-    ttl: float | None
-    key: str | None
-    on_lost: Callable[[Lease], object] | None
-    on_asked: Callable[[Json], object] | None
-
-
-class LockOptions(TryOptions, WaitOptions, total=False):
-    """Those of `lock`."""

@@ -1,8 +1,15 @@
-"""What a program says about a lock that it wants: the options of the methods that acquire locks, in both clients."""
+"""The options of the acquire methods, declared once for the threaded and the asyncio client.
+
+To add an option that is sent as a request field of the same name, declare it in HoldOptions. If it
+is a duration, also list it in DURATIONS. If it can differ between the locks of one request, also
+add it to Want.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Callable, TypedDict
+import dataclasses
+from collections.abc import Mapping
+from typing import Any, Callable, TypedDict
 
 from .acquiring import Acquisition, Place
 from .flow import Settings
@@ -10,80 +17,104 @@ from .protocol import Json, Names, Want, lock_target
 from .validity import Validity
 from .values import check_seconds
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 
 class HoldOptions(TypedDict, total=False):
-    """Those of every lock."""
+    """Options of every acquire. Times are in seconds."""
 
     shared: bool
+    """Acquire a read lock, which other readers may hold at the same time."""
     slots: int | None
+    """The total number of permits, which makes the lock a semaphore. All clients must pass the same
+    value, unless an operator has set a limit on the lock.
+    """
     take: int | None
+    """The weight: how many permits to acquire. Default: 1."""
     per: float | None
+    """The window of a rate limit. Permits return this long after they were acquired."""
     owner: str | None
+    """The holder's name in listings and the console. Default: the client's owner."""
     metadata: str | None
+    """A description that is shown in listings and the console."""
     lock_delay: float | None
+    """How long the lock stays unavailable if this lease expires or is broken."""
 
 
 class WaitOptions(TypedDict, total=False):
-    """Those of every lock that is waited for."""
+    """Options of an acquire that can wait."""
 
     wait: float | None
+    """How long to wait in the queue. Default: forever."""
     on_wait: Callable[[Place], object] | None
+    """Called periodically with the queue position."""
 
 
 class SessionOptions(HoldOptions, WaitOptions, total=False):
-    """Those of a lock of a session."""
+    """Options of `Session.lock`."""
 
 
-def lock_acquisition(
-    settings: Settings, names: Names, count: int | None = None, *, ttl: float | None = None, key: str | None = None,
-    on_lost: Callable[[Any], object] | None = None, on_asked: Callable[[Json], object] | None = None,
-    **options: Unpack[SessionOptions],
-) -> Acquisition:  # fmt: skip
-    """Asks for a lock, for a set of them, or for `count` of a pool."""
-    check_seconds(ttl=ttl)
+class TryOptions(HoldOptions, total=False):
+    """Options of `Client.try_lock`."""
+
+    ttl: float | None
+    """How long other clients wait if this process dies. Default: the client's TTL."""
+    key: str | None
+    """A lock key from `new_key()`. Any process that has it can resume the lease by repeating the
+    call, or end it with `Client.release`. The client does not release it after a failed acquire.
+    """
+    on_lost: Callable[[Any], object] | None
+    """Called with the lease if it is lost."""
+    on_asked: Callable[[Json], object] | None
+    """Called when another client asks the holder to release the lock."""
+
+
+class LockOptions(TryOptions, WaitOptions, total=False):
+    """Options of `Client.lock`."""
+
+
+DURATIONS = ("ttl", "wait", "per", "lock_delay")
+
+_PER_LOCK = frozenset(field.name for field in dataclasses.fields(Want)) - {"name"}
+_PER_REQUEST = HoldOptions.__annotations__.keys() - _PER_LOCK
+
+
+def lock_acquisition(settings: Settings, names: Names, count: int | None, options: LockOptions) -> Acquisition:
+    """Prepares an acquire of one lock, several locks, or `count` locks of a pool."""
+    _check(options, LockOptions)
+    ttl = options.get("ttl")
     ttl = settings.ttl if ttl is None else ttl
-    acquisition = _acquisition(names, count, ttl, {"ttl": ttl, "owner": settings.owner_now()}, **options)
-    acquisition.on_lost, acquisition.on_asked = on_lost, on_asked
-    return acquisition.with_key(key)
+    acquisition = _acquisition(names, count, ttl, {"ttl": ttl, "owner": settings.owner_now()}, options)
+    acquisition.on_lost, acquisition.on_asked = options.get("on_lost"), options.get("on_asked")
+    return acquisition.with_key(options.get("key"))
 
 
 def session_acquisition(
-    session: str,
-    session_ttl: float,
-    validity: Validity,
-    names: Names,
-    count: int | None = None,
-    **options: Unpack[SessionOptions],
+    session_id: str, ttl: float, validity: Validity, names: Names, count: int | None, options: SessionOptions
 ) -> Acquisition:
-    """Asks for the same in a session, whose lifetime counts."""
+    """Prepares an acquire in a session, whose TTL and validity apply to the lock."""
     for name in ("ttl", "on_lost"):
         if name in options:
-            raise ValueError(
-                f"a lock of a session has no {name} of its own: that of the session counts, see dd.session({name}=…)"
-            )
-    acquisition = _acquisition(names, count, session_ttl, {"session": session}, **options)
+            raise ValueError(f"a lock in a session has no {name} of its own: pass it to dd.session({name}=…) instead")
+    _check(options, SessionOptions)
+    acquisition = _acquisition(names, count, ttl, {"session": session_id}, options)
     acquisition.session = validity
     return acquisition
 
 
 def without_waiting(options: Any) -> Any:
-    """The options of a lock that is not waited for."""
+    """Converts the options of a try method into those of the method that waits."""
     if "wait" in options:
-        raise ValueError("a try does not wait: leave `wait` out, or call the method without try_")
+        raise ValueError("a try does not wait: omit `wait`, or call the method without the try_ prefix")
     return {**options, "wait": 0}
 
 
-def _acquisition(
-    names: Names, count: int | None, ttl: float, common: Json, *, wait: float | None = None,
-    on_wait: Callable[[Place], object] | None = None, shared: bool = False, slots: int | None = None, take: int | None = None,
-    per: float | None = None, owner: str | None = None, metadata: str | None = None, lock_delay: float | None = None,
-) -> Acquisition:  # fmt: skip
-    check_seconds(wait=wait, per=per, lock_delay=lock_delay)
-    target = lock_target(names, count, Want("", shared, slots, take, per))
-    common = {**common, "metadata": metadata, "lock_delay": lock_delay}
-    if owner:
-        common["owner"] = owner
-    return Acquisition(target, ttl, wait, common, on_wait)
+def _check(options: Mapping[str, Any], declared: type) -> None:
+    for name in options:
+        if name not in declared.__annotations__:
+            raise TypeError(f"unexpected keyword argument {name!r}; the options are {', '.join(declared.__annotations__)}")
+    check_seconds(**{name: options.get(name) for name in DURATIONS})
+
+
+def _acquisition(names: Names, count: int | None, ttl: float, fields: Json, options: Mapping[str, Any]) -> Acquisition:
+    defaults = Want("", **{name: value for name, value in options.items() if name in _PER_LOCK})
+    fields.update((name, value) for name, value in options.items() if name in _PER_REQUEST and value not in (None, ""))
+    return Acquisition(lock_target(names, count, defaults), ttl, options.get("wait"), fields, options.get("on_wait"))

@@ -183,7 +183,7 @@ class FakeTest(FakeCase):
 
         async def main() -> None:
             session = await Client(server.url, ttl=600).session()
-            with self.assertRaisesRegex(ValueError, "that of the session counts"):
+            with self.assertRaisesRegex(ValueError, "pass it to dd.session"):
                 await session.lock("a", ttl=5)  # type: ignore[call-arg]
             with self.assertRaisesRegex(ValueError, "a try does not wait"):
                 await session.try_lock("a", wait=5)  # type: ignore[call-arg]

@@ -284,9 +284,11 @@ class LockTest(FakeCase):
         session = dd.session()
         self.addCleanup(session.release)
         for lock in (session.lock, session.try_lock, session.lock_any):
-            self.assertRaisesRegex(ValueError, r"that of the session counts, see dd.session\(ttl", lock, "a", ttl=5)
+            self.assertRaisesRegex(ValueError, r"pass it to dd.session\(ttl", lock, "a", ttl=5)
         for lock in (dd.try_lock, dd.try_lock_any, session.try_lock):
             self.assertRaisesRegex(ValueError, "a try does not wait", lock, "a", wait=5)
+        for lock in (dd.lock, session.lock):
+            self.assertRaisesRegex(TypeError, "'tll'; the options are .*slots", lock, "a", tll=5)
 
     def test_rate_limit_requests(self) -> None:
         got = {"token": 1, "ttl": 600, "expires_in": 600, "slots": 9, "per": 60}

@@ -16,14 +16,14 @@ from ..errors import Held, Refused
 from ..events import Subscription
 from ..flow import call, log
 from ..model import LockState, lock_state
-from ..options import lock_acquisition, without_waiting
+from ..options import LockOptions, TryOptions, lock_acquisition, without_waiting
 from ..protocol import Names
 from ..releasing import release_key
 from ..tasks import Done, Function, TaskOptions, TaskPolicy
 from ..values import check_seconds
 from ..wire import Request
 from .events import Events
-from .lease import Claim, Lease, LockOptions, Opening, PendingAcquire, Session, TryOptions, start_session
+from .lease import Claim, Lease, Opening, PendingAcquire, Session, start_session
 from .runner import Runner
 from .transport import Transport
 
@@ -51,7 +51,7 @@ class Client(BaseClient["Once"]):
         Raises Held when the wait expires, Unavailable or Unknown if no server responds, and Refused
         if the server rejects the request.
         """
-        return self._open(lock_acquisition(self._settings, name, **options))
+        return self._open(lock_acquisition(self._settings, name, None, options))
 
     async def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
@@ -62,7 +62,7 @@ class Client(BaseClient["Once"]):
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[LockOptions]) -> Opening[Lease]:
         """Acquires the first `count` available locks of a pool. `lease.names` says which ones."""
-        return self._open(lock_acquisition(self._settings, names, count, **options))
+        return self._open(lock_acquisition(self._settings, names, count, options))
 
     async def try_lock_any(self, names: Names, count: int = 1, **options: Unpack[TryOptions]) -> Lease | None:
         """Like `lock_any`, but returns None instead of waiting."""
@@ -80,9 +80,8 @@ class Client(BaseClient["Once"]):
         Leaving the `async with` block resigns. `value` is published to clients that look up the
         leader.
         """
-        acquisition = lock_acquisition(
-            self._settings, name, ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait
-        )
+        options = LockOptions(ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
+        acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout = float("inf")
         return self._open(acquisition)
 

@@ -16,7 +16,7 @@ from ..cluster_check import DIFFERENT_CLUSTERS
 from ..errors import Held, Problem, Refused, Unavailable
 from ..flow import CLEANUP_TIMEOUT, Flow
 from ..lease_base import Expiring, HeldLock, HeldTask
-from ..options import HoldOptions, SessionOptions, WaitOptions, session_acquisition, without_waiting
+from ..options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from ..protocol import Json, Names
 from ..releasing import clean_up, release
 from ..renewing import Renewal, check_session_locks
@@ -196,7 +196,7 @@ class PendingAcquire(Resource):
 
     def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
-        self._ask = acquisition
+        self._acquisition = acquisition
         self._mark = mark
         cleanup.register(self)
 
@@ -206,7 +206,7 @@ class PendingAcquire(Resource):
         If no server is available, this happens in the background so that the caller does not wait
         again.
         """
-        if not self._ask.pending or self._ask.own_key:
+        if not self._acquisition.pending or self._acquisition.own_key:
             self.settle()
         elif isinstance(error, Unavailable):
             self._runner.start(self._leave())
@@ -227,10 +227,10 @@ class PendingAcquire(Resource):
         signals.end(self._mark)
 
     def _cleanup_flow(self, within: float) -> Flow[Any]:
-        return abandon_acquire(self._runner.settings, self._ask, within)
+        return abandon_acquire(self._runner.settings, self._acquisition, within)
 
     def _abandon(self, within: float) -> None:
-        if self._ask.pending and not self._ask.own_key:
+        if self._acquisition.pending and not self._acquisition.own_key:
             self._runner.run_blocking(self._cleanup_flow(within))
 
 
@@ -278,7 +278,7 @@ class Session(_Held):
         Raises Deadlock if waiting would create a cycle. Locks are reentrant: one that is acquired
         several times becomes free when each of its leases is released.
         """
-        return Opening(lambda: self._lock(name, None, **options))
+        return Opening(lambda: self._lock(name, None, options))
 
     async def try_lock(self, name: Names, **options: Unpack[HoldOptions]) -> Lease | None:
         """Like `lock`, but returns None instead of waiting."""
@@ -289,11 +289,11 @@ class Session(_Held):
 
     def lock_any(self, names: Names, count: int = 1, **options: Unpack[SessionOptions]) -> Opening[Lease]:
         """Acquires `count` locks of a pool in the session, like `Client.lock_any`."""
-        return Opening(lambda: self._lock(names, count, **options))
+        return Opening(lambda: self._lock(names, count, options))
 
-    async def _lock(self, names: Names, count: int | None, **options: Unpack[SessionOptions]) -> Lease:
+    async def _lock(self, names: Names, count: int | None, options: SessionOptions) -> Lease:
         self.check()
-        acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, **options)
+        acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, options)
         lease = await self._acquirer(acquisition)
         self._dependents.add(lease)
         lease._session = self
@@ -330,16 +330,3 @@ async def start_session(
     assert opened._renewal is not None
     opened._renewal.after_renewal = opened._check_locks
     return opened
-
-
-class TryOptions(HoldOptions, total=False):
-    """Those of `try_lock`."""
-
-    ttl: float | None
-    key: str | None
-    on_lost: Callable[[Lease], object] | None
-    on_asked: Callable[[Json], object] | None
-
-
-class LockOptions(TryOptions, WaitOptions, total=False):
-    """Those of `lock`."""
