@@ -105,9 +105,8 @@ def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]
     if acquisition.wait is not None and not acquisition.wait >= 0:
         raise ValueError("wait must be a number of seconds, 0 or more; None waits for ever")
     poll_length = FIRST_POLL
-    start = settings.clock()
-    until = math.inf if acquisition.wait is None else start + acquisition.wait
-    window = None if acquisition.wait is None else WaitWindow(start, until)
+    until = math.inf if acquisition.wait is None else settings.clock() + acquisition.wait
+    window = settings.wait_window(acquisition.wait)
     keys = 1
     while True:
         if acquisition.session is not None:

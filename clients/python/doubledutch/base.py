@@ -22,11 +22,12 @@ class BaseClient(Generic[OnceT]):
         api_key: str | None = None,
         owner: str | None = None,
         ttl: float = 30.0,
-        patience: float = 15.0,
+        retry_timeout: float | None = None,
         try_timeout: float = 3.0,
         margin: float | None = None,
         ssl_context: ssl.SSLContext | None = None,
-        use_proxies: bool = False,
+        use_proxies: bool | None = None,
+        patience: float | None = None,
     ) -> None:
         """Creates a client without connecting. All times are in seconds.
 
@@ -36,17 +37,23 @@ class BaseClient(Generic[OnceT]):
           $DOUBLEDUTCH_API_KEY_FILE, unless $DOUBLEDUTCH_SERVER names other servers.
         - `owner`: the holder's name in listings and the console. Default: host name and process ID.
         - `ttl`: the default TTL of leases.
-        - `patience`: how long a call retries without a usable response before it raises
-          Unavailable.
+        - `retry_timeout`: how long a call retries without a usable response before it raises
+          Unavailable. Default: 15, except that `try_lock` fails as soon as no server is reachable.
+          `patience` is an older name for it.
         - `try_timeout`: how long to wait for one server's response before trying the next server.
         - `margin`: how much earlier a lease ends on the client than on the server. Default: ttl /
           20, at most 0.5.
         - `ssl_context`: TLS settings. Default: trust the CA certificates in the file
           $DOUBLEDUTCH_CA_CERT, or the system's.
-        - `use_proxies`: whether to use $HTTP_PROXY, $HTTPS_PROXY and $NO_PROXY.
+        - `use_proxies`: whether to use the proxy in $HTTP_PROXY or $HTTPS_PROXY, subject to
+          $NO_PROXY. Default: only for a server that cannot be reached directly.
         """
+        if patience is not None:
+            if retry_timeout is not None:
+                raise ValueError("patience is the older name of retry_timeout: pass only one of them")
+            retry_timeout = patience
         self._settings, context = make_settings(
-            servers, api_key, owner, ttl, patience, try_timeout, margin, use_proxies, ssl_context
+            servers, api_key, owner, ttl, retry_timeout, try_timeout, margin, use_proxies, ssl_context
         )
         self._runner = self._make_runner(context)
 

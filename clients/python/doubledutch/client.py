@@ -135,7 +135,11 @@ class Client(BaseClient["Once"]):
         return self._runner.finish(lambda settings: release_key(settings, key))
 
     def close(self) -> None:
-        """Closes idle connections. Leases stay valid."""
+        """Closes idle connections. It never releases a lock.
+
+        Leases are renewed until their holders release them, waiting calls keep waiting, and later
+        calls open new connections.
+        """
         self._runner.transport.close()
 
     def __enter__(self) -> Client:

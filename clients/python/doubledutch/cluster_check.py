@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from . import protocol
 from .errors import Problem, Refused
-from .flow import Flow, Send, Settings, with_headers
-from .wire import Endpoint, Request, Response
+from .flow import Flow, Settings, send, with_headers
+from .wire import Endpoint, Response
 
 CHECK_TIMEOUT = 1.0
 """How long the first grant may be delayed by the check, in seconds."""
@@ -34,15 +34,15 @@ def check_cluster(settings: Settings, granted_by: Endpoint) -> Flow[None]:
     yield from _fetch_ids(settings, *settings.endpoints)  # the cluster may have been recreated since
     mismatch = _mismatch(settings)
     if mismatch is not None:
-        why = f"{mismatch[0]} and {mismatch[1]} do not belong to one cluster, so that both would grant the same lock"
+        why = f"{mismatch[0]} and {mismatch[1]} belong to different clusters, which would both grant the same lock: list the nodes of one cluster only"
         raise Refused(Problem(0, DIFFERENT_CLUSTERS, "different clusters", why))
 
 
 def _fetch_ids(settings: Settings, *endpoints: Endpoint) -> Flow[None]:
     assert settings.clusters is not None
-    request = with_headers(settings, Request("GET", "/v1/cluster/id"))
+    request = with_headers(settings, protocol.cluster_id())
     for endpoint in endpoints:
-        reply = yield Send(endpoint, request, CHECK_TIMEOUT / len(endpoints))
+        reply = yield from send(settings, endpoint, request, CHECK_TIMEOUT / len(endpoints))
         if not isinstance(reply, Response) or reply.status in protocol.RETRYABLE:
             continue
         cluster_id = (protocol.json_object(reply) or {}).get("cluster_id")

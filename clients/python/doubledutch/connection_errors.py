@@ -6,7 +6,7 @@ import errno
 import socket
 import ssl
 
-from .wire import Endpoint, TLSAlert, TransportFailure, WireError
+from .wire import Endpoint, HTTP2Frame, TLSAlert, TransportFailure, WireError
 
 NOT_TLS = frozenset(("WRONG_VERSION_NUMBER", "UNKNOWN_PROTOCOL", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"))
 """OpenSSL's error reasons for a peer that responds in plain text."""
@@ -23,6 +23,8 @@ def describe_failure(endpoint: Endpoint, error: Exception, sent: bool) -> Transp
         return TransportFailure(f"the server does not speak HTTPS: write {plain}", False, permanent=True)
     if isinstance(error, TLSAlert):
         return TransportFailure(tls_hint(endpoint), False, permanent=True)
+    if isinstance(error, HTTP2Frame):
+        return TransportFailure(f"{endpoint} accepts only HTTP/2: enable HTTP/1.1 on that endpoint", False, permanent=True)
     if isinstance(error, WireError):
         return TransportFailure(f"{endpoint}: {error}", sent)
     if not sent and isinstance(error, OSError) and error.errno == errno.ECONNREFUSED:

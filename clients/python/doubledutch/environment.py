@@ -12,7 +12,7 @@ from typing import Callable, TypeVar
 from . import values
 from .flow import Settings, log
 from .interruptions import is_interruption
-from .wire import Endpoint
+from .wire import Endpoint, Proxy
 
 T = TypeVar("T")
 
@@ -29,29 +29,56 @@ def make_settings(
     api_key: str | None,
     owner: str | None,
     ttl: float,
-    retry_timeout: float,
+    retry_timeout: float | None,
     try_timeout: float,
     margin: float | None,
-    use_proxies: bool,
+    use_proxies: bool | None,
     context: ssl.SSLContext | None,
 ) -> tuple[Settings, ssl.SSLContext | None]:
     """Returns the settings and the TLS context, which is None to trust the system's CAs.
 
     Raises ValueError for an invalid setting.
     """
-    values.check_seconds(ttl=ttl, patience=retry_timeout, try_timeout=try_timeout, margin=margin)
-    for name, value in (("ttl", ttl), ("patience", retry_timeout), ("try_timeout", try_timeout)):
-        if not value > 0:
-            raise ValueError(f"{name} must be a number of seconds greater than 0")
+    values.check_seconds(ttl=ttl, retry_timeout=retry_timeout, try_timeout=try_timeout, margin=margin)
+    for name, value in (("ttl", ttl), ("retry_timeout", retry_timeout), ("try_timeout", try_timeout)):
+        if value is not None and not value > 0:
+            raise ValueError(f"{name} must be a number of seconds greater than 0, got {value!r}")
     if margin is not None and not margin >= 0:
-        raise ValueError("margin must be a number of seconds, 0 or more")
+        raise ValueError(f"margin must be a number of seconds, 0 or more, got {margin!r}")
     endpoints = _servers(servers)
     credentials = _Credentials(servers is not None, endpoints)
     key = credentials.read(_api_key, _always(None)) if api_key is None else _always(values.api_key(api_key))
     context = context or credentials.read(lambda: tls_context(endpoints), None)
     if use_proxies:
         endpoints = [replace(e, proxy=values.proxy(e, os.environ)) for e in endpoints]
-    return Settings(endpoints, key, owner, ttl, retry_timeout, try_timeout, margin), context
+    settings = Settings(endpoints, key, owner, ttl, try_timeout=try_timeout, margin=margin)
+    if retry_timeout is not None:
+        settings.retry_timeout, settings.retry_timeout_is_explicit = retry_timeout, True
+    if use_proxies is None:
+        settings.fallback_proxies = _fallback_proxies(endpoints)
+    withheld = next((name for name in (API_KEY, API_KEY_FILE) if os.environ.get(name)), None)
+    if withheld and api_key is None and not credentials.applies:
+        settings.auth_hint = f"${withheld} was not sent because ${SERVER} names other servers; pass api_key to the client"
+    return settings, context
+
+
+def _fallback_proxies(endpoints: Sequence[Endpoint]) -> dict[Endpoint, Proxy]:
+    """Returns the environment's proxies. An invalid one is no error, since it may not be needed."""
+    proxies = {}
+    for endpoint in endpoints:
+        try:
+            proxy = values.proxy(endpoint, os.environ)
+        except ValueError as error:
+            log.debug("ignoring the proxy for %s: %s", endpoint, error)
+            continue
+        if proxy is not None:
+            proxies[endpoint] = proxy
+    return proxies
+
+
+def _canonical(endpoint: Endpoint) -> Endpoint:
+    """Maps the spellings of the loopback address to one, so that endpoints can be compared."""
+    return replace(endpoint, host="127.0.0.1") if endpoint.host in ("localhost", "::1") else endpoint
 
 
 class _Credentials:
@@ -65,23 +92,23 @@ class _Credentials:
     def __init__(self, named: bool, endpoints: Sequence[Endpoint]) -> None:
         configured = None if os.environ.get(FROM_RUN) else os.environ.get(SERVER)
         self._lenient = named and not configured
-        self._applies = True
+        self.applies = True
         if named and configured:
             try:
-                self._applies = set(endpoints) <= set(values.servers(configured))
+                self.applies = set(map(_canonical, endpoints)) <= set(map(_canonical, values.servers(configured)))
             except ValueError:
-                self._applies = False
+                self.applies = False
 
     def read(self, read: Callable[[], T], default: T) -> T:
         """Returns `read()` if the environment applies, and `default` otherwise."""
-        if not self._applies:
+        if not self.applies:
             return default
         try:
             return read()
         except ValueError as error:
             if not self._lenient:
                 raise
-            log.warning("the environment is left aside: %s", error)
+            log.warning("ignoring the credentials in the environment: %s", error)
             return default
 
 

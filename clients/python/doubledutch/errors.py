@@ -16,6 +16,8 @@ class Problem:
     detail: str
     more: dict[str, Any] = field(default_factory=dict)
     """The whole document, including code-specific fields such as `holder` or `cycle`."""
+    hint: str = field(default="", compare=False)
+    """A fix that the client suggests, or ""."""
 
     def __str__(self) -> str:
         return f"{self.detail or self.title} ({self.code or self.status})"
@@ -38,9 +40,7 @@ class Refused(DoubleDutchError):
         super().__init__(str(problem), problem)
 
     def __str__(self) -> str:
-        if self.problem.status == 401:
-            return f"{self.problem}. Pass the right api_key to the client, or set $DOUBLEDUTCH_API_KEY"
-        return super().__str__()
+        return f"{self.problem}. {self.problem.hint}" if self.problem.hint else super().__str__()
 
 
 class Held(Refused):

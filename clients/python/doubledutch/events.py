@@ -44,8 +44,7 @@ class Subscription:
         )
         if result.problem is not None:
             raise Refused(result.problem)
-        if not isinstance(result.response, StreamResponse):
-            raise WireError("the answer is no stream")
+        assert isinstance(result.response, StreamResponse)
         self._reader = EventReader()
         if self._started and self._last is None:
             # The stream broke before its first event, so there is no position to resume from.

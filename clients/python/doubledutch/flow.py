@@ -8,7 +8,6 @@ each run the same flows with their own runner.
 from __future__ import annotations
 
 import itertools
-import json
 import logging
 import os
 import random
@@ -23,7 +22,7 @@ from .connection_errors import tls_hint
 from .errors import Problem, Unavailable, Unknown
 from .interruptions import is_interruption
 from .validity import default_margin
-from .wire import Endpoint, Reply, Request, Response, StreamResponse
+from .wire import Endpoint, Proxy, Reply, Request, Response, StreamResponse, TransportFailure
 
 log = logging.getLogger("doubledutch")
 
@@ -37,7 +36,7 @@ class Send:
     endpoint: Endpoint
     request: Request
     timeout: float
-    stream: bool = False  # return a StreamResponse as soon as the headers of a 200 arrive
+    stream: bool = False  # return a StreamResponse as soon as the headers arrive
 
 
 @dataclass(frozen=True)
@@ -75,6 +74,23 @@ class Settings:
     # endpoints that have responded at least once
     responded: set[Endpoint] = field(default_factory=set)
     clusters: dict[Endpoint, str] | None = None  # cluster ID by endpoint; None until it is checked
+    retry_timeout_is_explicit: bool = False
+    auth_hint: str = "Pass the right api_key to the client, or set $DOUBLEDUTCH_API_KEY"
+    """Appended to a 401 error."""
+    fallback_proxies: dict[Endpoint, Proxy] = field(default_factory=dict)
+    """The proxy to try for each endpoint if it cannot be reached directly."""
+    routes: dict[Endpoint, Endpoint] = field(default_factory=dict)
+    """For an endpoint with a fallback proxy, the route that worked: with the proxy or without."""
+
+    def wait_window(self, wait: float | None) -> WaitWindow | None:
+        """Returns the window that limits the retries of a call that waits this long, if any.
+
+        A call that does not wait fails fast, unless the application has set a retry timeout.
+        """
+        if wait is None or (wait == 0 and self.retry_timeout_is_explicit):
+            return None
+        now = self.clock()
+        return WaitWindow(now, now + wait)
 
     def margin_of(self, ttl: float) -> float:
         return default_margin(ttl) if self.margin is None else self.margin
@@ -90,15 +106,13 @@ class CallResult:
 
     response: Response
     fields: dict[str, Any]
+    problem: Problem | None
+    """The server's error, or None for a success."""
     sent: float
     """When the attempt that got this response was sent."""
     retried: bool
     """An earlier attempt may also have taken effect."""
     endpoint: Endpoint
-
-    @property
-    def problem(self) -> Problem | None:
-        return protocol.problem_of(self.response) if self.response.status >= 300 else None
 
 
 RESPONSE_GRACE = 1.0
@@ -140,15 +154,15 @@ def call(
         if window is not None:  # leave time for the endpoints that have not been tried yet
             left = (left - poll) / max(count - tries + 1, 1)
         attempt_timeout = min(timeout, max(left, MIN_ATTEMPT_TIMEOUT))
-        reply: Reply = yield Send(endpoint, request, attempt_timeout + poll, stream)
+        reply = yield from send(settings, endpoint, request, attempt_timeout, poll, stream)
         if window is None:
             deadline += min(settings.clock() - sent, poll)
-        verdict = _classify(reply)
+        verdict = _classify(endpoint, request, reply)
         unknown = unknown or (isinstance(reply, Response) and reply.retried)
         if isinstance(verdict, dict):
             assert isinstance(reply, Response)
             settings.responded.add(endpoint)
-            return CallResult(_with_tls_hint(endpoint, reply, verdict), verdict, sent, unknown, endpoint)
+            return CallResult(reply, verdict, _rejection(settings, endpoint, reply), sent, unknown, endpoint)
         out_of_time = not isinstance(reply, Response) and settings.clock() >= deadline
         # An earlier error explains more than a final attempt that ran out of time.
         if not out_of_time or endpoint not in failed:
@@ -174,6 +188,39 @@ def call(
         if delay:
             yield from sleep_until(settings, settings.clock() + delay)
     raise AssertionError("unreachable")
+
+
+def send(
+    settings: Settings, endpoint: Endpoint, request: Request, timeout: float, poll: float = 0.0, stream: bool = False
+) -> Flow[Reply]:
+    """Makes one attempt, through the endpoint's fallback proxy if that is the only way to reach it."""
+    if endpoint in settings.fallback_proxies and endpoint not in settings.routes:
+        failure = yield from _find_route(settings, endpoint, timeout / 2)
+        if failure is not None:
+            return failure
+    reply: Reply = yield Send(settings.routes.get(endpoint, endpoint), request, timeout + poll, stream)
+    return reply
+
+
+def _find_route(settings: Settings, endpoint: Endpoint, timeout: float) -> Flow[TransportFailure | None]:
+    """Probes an endpoint directly and then through its proxy, and remembers the route that works.
+
+    The proxy is accepted only if DoubleDutch responds through it. Otherwise a server that was
+    briefly down would stay unreachable behind a proxy that blocks it. The probe has no API key.
+    """
+    probe = protocol.cluster_id()
+    direct: Reply = yield Send(endpoint, probe, timeout)
+    if isinstance(direct, Response) or direct.sent or direct.permanent:
+        settings.routes[endpoint] = endpoint
+        return None
+    proxied = replace(endpoint, proxy=settings.fallback_proxies[endpoint])
+    reply: Reply = yield Send(proxied, probe, timeout)
+    if isinstance(reply, Response) and {"cluster_id", "code"} & (protocol.json_object(reply) or {}).keys():
+        settings.routes[endpoint] = proxied
+        return None
+    why = str(protocol.problem_of(reply)) if isinstance(reply, Response) else reply.why
+    host, port = proxied.next_hop
+    return replace(direct, why=f"{direct.why} (the proxy {host}:{port} failed too: {why})")
 
 
 def _retry_deadline(failed: dict[Endpoint, _Failure], timeout: float, window: WaitWindow | None) -> float:
@@ -209,7 +256,7 @@ class _Failure:
     permanent: bool = False
 
 
-def _classify(reply: Reply) -> dict[str, Any] | _Failure:
+def _classify(endpoint: Endpoint, request: Request, reply: Reply) -> dict[str, Any] | _Failure:
     """Returns the JSON fields of a definitive response, or the reason to retry."""
     if not isinstance(reply, Response):
         return _Failure(reply.why, reply.sent, reachable=reply.sent, permanent=reply.permanent)
@@ -220,17 +267,23 @@ def _classify(reply: Reply) -> dict[str, Any] | _Failure:
         problem = protocol.problem_of(reply)
         cluster_wide = reply.status in (429, 507)
         unknown = not protocol.had_no_effect(problem)
-        return _Failure(str(problem), unknown, protocol.retry_after(reply), cluster_wide, problem)
-    if reply.status < 300 and fields is None:
-        return _Failure("the answer is not one of DoubleDutch", True)
+        return _Failure(f"{endpoint}: {problem}", unknown, protocol.retry_after(reply), cluster_wide, problem)
+    if reply.status < 300 and not protocol.is_success(request, fields):
+        why = (
+            f"{endpoint} responded with status {reply.status} and {protocol.describe_body(reply)}, which is not from DoubleDutch"
+        )
+        return _Failure(why, True)
     return fields or {}
 
 
-def _with_tls_hint(endpoint: Endpoint, response: Response, fields: dict[str, Any]) -> Response:
-    """Replaces the 400 that an HTTPS server returns for a plain HTTP request with a clear error."""
-    if response.status != 400 or fields or endpoint.tls or b"HTTPS" not in response.body:
-        return response
-    return replace(response, body=json.dumps({"detail": tls_hint(endpoint)}).encode())
+def _rejection(settings: Settings, endpoint: Endpoint, response: Response) -> Problem | None:
+    """Returns the error in a definitive response, with a hint if the client knows the likely fix."""
+    if response.status < 300:
+        return None
+    problem = protocol.problem_of(response)
+    if response.status == 400 and not problem.code and not endpoint.tls and b"HTTPS" in response.body:
+        return replace(problem, detail=tls_hint(endpoint))
+    return replace(problem, hint=settings.auth_hint) if response.status == 401 else problem
 
 
 def _unavailable(failed: dict[Endpoint, _Failure], unknown: bool) -> Unavailable:
@@ -266,4 +319,4 @@ def notify(callback: Callable[[T], object] | None, what: T) -> None:
     except Exception as error:
         if is_interruption(error):
             raise
-        log.exception("a callback raised")
+        log.exception("a callback raised an exception")

@@ -59,22 +59,26 @@ class _Held(Expiring):
     def _ended(self) -> bool:
         return self._release_started.locked()
 
-    def release(self) -> None:
+    def release(self) -> bool:
         """Releases the lease. Further calls do nothing.
+
+        Returns False, and logs a warning, if no server confirmed the release. The lease then
+        expires after its TTL.
 
         Raises LeaseLost if the lease was already lost, in which case another client may have held
         the lock at the same time. In a forked child, it releases nothing and raises LeaseLost.
         """
-        self._release()
+        return self._release()
 
-    def _release(self, hurry: bool = False) -> None:
+    def _release(self, hurry: bool = False) -> bool:
         if not self._validity.in_owner_process:
             self.check()
         if not self._release_started.acquire(blocking=False):
-            return
+            return self._confirmed
         try:
             request, own = self._release_request(), self._session is None
-            self._runner.run(release(self._runner.settings, request, self._validity, self._what, own, hurry))
+            self._confirmed = self._runner.run(release(self._runner.settings, request, self._validity, self._what, own, hurry))
+            return self._confirmed
         except DoubleDutchError:
             raise
         except BaseException:  # KeyboardInterrupt or another asynchronous exception

@@ -11,6 +11,7 @@ from .errors import LeaseLost, Problem, Refused
 from .flow import Flow, call
 from .protocol import Json
 from .renewing import Renewal, SessionLock
+from .usage import Usage
 from .validity import Validity
 from .wire import Request
 
@@ -19,6 +20,7 @@ class Expiring(Resource):
     """A lease, session or task claim. It is valid until it is released or lost."""
 
     _hint = ""  # appended to the error for use after release
+    _confirmed = True  # false if no server confirmed the release
 
     def __init__(self, runner: Any, what: str, validity: Validity) -> None:
         self._runner = runner
@@ -79,7 +81,7 @@ class HeldLock(Expiring):
     """
     key: str
     """The lock key: the secret that proves ownership. Anyone who has it can release the lock."""
-    _hint = "; ask for a new lease, for example with dd.lock"
+    _hint = "; acquire it again, for example with dd.lock"
 
     def __init__(self, runner: Any, acquisition: Acquisition, acquired: AcquireResult) -> None:
         validity = acquired.validity or acquisition.session
@@ -88,7 +90,7 @@ class HeldLock(Expiring):
         self.names, self.token, self.key = tuple(self._locks), acquired.fields["token"], acquisition.key
         super().__init__(runner, f"the lock {', '.join(map(repr, self.names))}", validity)
         self._target = acquisition.target
-        self._used: tuple[str, int] | None = None
+        self._usage = Usage(self._locks, "names" in acquired.fields)
 
     @property
     def name(self) -> str:
@@ -112,18 +114,10 @@ class HeldLock(Expiring):
         """Reports the actual usage of a rate limit.
 
         On release, unused permits are refunded and any excess is charged. If the lease covers
-        several rate limits, pass `name` to say which one.
+        several rate limits, call this once for each `name`. You can omit the name if only one rate
+        limit has a weight (`take`) above 1.
         """
-        name = self.name if name is None else name
-        if name not in self.names:
-            raise ValueError(f"{name!r} is none of the locks of this lease: {', '.join(map(repr, self.names))}")
-        if "per" not in self._locks[name]:
-            raise ValueError(f"the lock {name!r} was not acquired as a rate, with `per`")
-        if isinstance(slots, bool) or not isinstance(slots, int) or not 0 <= slots <= protocol.MAX_USED:
-            raise ValueError(f"used takes a whole number of slots, from 0 to {protocol.MAX_USED}, and not {slots!r}")
-        if self._used is not None and self._used[0] != name:
-            raise ValueError(f"a release can tell of one lock only, and `used` was called for {self._used[0]!r} before")
-        self._used = name, slots
+        self._usage.report(slots, name)
 
     @property
     def asked(self) -> Json | None:
@@ -154,7 +148,7 @@ class HeldLock(Expiring):
         return SessionLock(self.token, protocol.renew(self._target, self.key), self._break)
 
     def _release_request(self) -> Request:
-        return protocol.release(self.key, self._used)
+        return protocol.release(self.key, self._usage.amounts)
 
     def __repr__(self) -> str:
         return f"<Lease {', '.join(self.names)} token={self.token} remaining={self.remaining():.3f}>"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import secrets
 import string
 from collections.abc import Iterable, Mapping, Sequence
@@ -18,7 +19,8 @@ from .wire import Request, Response
 KEY_ALPHABET = string.digits + string.ascii_letters
 KEY_LENGTH = 32
 MAX_TASK_TEXT = 16 << 10  # bytes of a task's result, error or progress message
-MAX_USED = 1_000_000_000  # permits of a rate limit
+
+_HTML_TITLE = re.compile(r"<title[^<>]*>([^<]{1,200})", re.IGNORECASE)
 
 Json = dict[str, Any]
 
@@ -65,10 +67,10 @@ def segment(name: str) -> str:
 _encode = json.JSONEncoder(allow_nan=False).encode
 
 
-def post(path: str, fields: Mapping[str, Any]) -> Request:
+def post(path: str, fields: Mapping[str, Any], expects: str) -> Request:
     """Builds a POST request with the fields that are not None."""
     body = {name: value for name, value in fields.items() if value is not None}
-    return Request("POST", path, _encode(body).encode())
+    return Request("POST", path, _encode(body).encode(), expects=expects)
 
 
 @dataclass(frozen=True)
@@ -115,20 +117,25 @@ def acquire(target: Target, key: str, wait: float, poll: float | None, common: M
     fields: Json = {**target.fields, **common, "key": key}
     if wait:
         fields["wait"], fields["poll"] = wait, poll
-    return post(target.path, fields)
+    request = post(target.path, fields, "status" if target.is_task else "key")
+    return replace(request, key=key)
 
 
 def renew(target: Target, key: str, progress: str | None = None) -> Request:
-    return post(target.renew_path, {"key": key, "progress": progress})
+    return post(target.renew_path, {"key": key, "progress": progress}, "expires_in")
 
 
-def release(key: str, used: tuple[str, int] | None = None) -> Request:
+def release(key: str, usage: Mapping[str, int] | None = None) -> Request:
     """Builds a request that releases the lease, queue position or task claim of a lock key.
 
-    `used` is the name and actual usage of a rate limit.
+    `usage` has the actual usage of rate limits, by name.
     """
-    path = f"/v1/locks/{segment(used[0])}?used={used[1]}" if used else "/v1/holds"
-    return Request("DELETE", path, None, (("Lock-Key", key),))
+    path = "/v1/holds"
+    if usage:
+        # Every server version understands `used`. Only further reports need `usage`.
+        (name, amount), *others = usage.items()
+        path = f"/v1/locks/{segment(name)}?used={amount}" + "".join(f"&usage={n}:{segment(lock)}" for lock, n in others)
+    return Request("DELETE", path, None, (("Lock-Key", key),), expects="released")
 
 
 def without_used(request: Request) -> Request | None:
@@ -137,47 +144,51 @@ def without_used(request: Request) -> Request | None:
 
 
 def complete(target: Target, key: str, result: str) -> Request:
-    return post(target.path + "/complete", {"key": key, "result": result})
+    return post(target.path + "/complete", {"key": key, "result": result}, "status")
 
 
 def fail(target: Target, key: str, error: str) -> Request:
-    return post(target.path + "/fail", {"key": key, "error": clip(error)})
+    return post(target.path + "/fail", {"key": key, "error": clip(error)}, "status")
 
 
 def hand_over(name: str, key: str, to: str) -> Request:
-    return post(f"/v1/locks/{segment(name)}/handover", {"key": key, "to": to})
+    return post(f"/v1/locks/{segment(name)}/handover", {"key": key, "to": to}, "released")
 
 
 def open_session(session: str, ttl: float, owner: str | None, metadata: str | None) -> Request:
-    return post("/v1/sessions", {"id": session, "ttl": ttl, "owner": owner, "metadata": metadata})
+    return post("/v1/sessions", {"id": session, "ttl": ttl, "owner": owner, "metadata": metadata}, "expires_in")
 
 
 def renew_session(session: str) -> Request:
-    return post(f"/v1/sessions/{session}/renew", {})
+    return post(f"/v1/sessions/{session}/renew", {}, "expires_in")
 
 
 def show_session(session: str) -> Request:
-    return Request("GET", f"/v1/sessions/{session}")
+    return Request("GET", f"/v1/sessions/{session}", expects="locks")
 
 
 def end_session(session: str) -> Request:
-    return Request("DELETE", f"/v1/sessions/{session}")
+    return Request("DELETE", f"/v1/sessions/{session}", expects="released")
+
+
+def cluster_id() -> Request:
+    return Request("GET", "/v1/cluster/id", expects="cluster_id")
 
 
 def show(name: str) -> Request:
-    return Request("GET", "/v1/locks/" + segment(name))
+    return Request("GET", "/v1/locks/" + segment(name), expects="held")
 
 
 def show_task(name: str) -> Request:
-    return Request("GET", "/v1/tasks/" + segment(name))
+    return Request("GET", "/v1/tasks/" + segment(name), expects="status")
 
 
 def verify(name: str, token: int) -> Request:
-    return post("/v1/verify", {"name": check_name(name), "token": token})
+    return post("/v1/verify", {"name": check_name(name), "token": token}, "valid")
 
 
 def verify_all(tokens: Iterable[tuple[str, int]]) -> Request:
-    return post("/v1/verify", {"tokens": [{"name": check_name(name), "token": token} for name, token in tokens]})
+    return post("/v1/verify", {"tokens": [{"name": check_name(name), "token": token} for name, token in tokens]}, "results")
 
 
 def events(prefix: str, of: str | None, lock: str | None, task: str | None, last: str | None) -> Request:
@@ -212,6 +223,24 @@ def json_object(response: Response) -> Json | None:
     return value if isinstance(value, dict) else None
 
 
+def is_success(request: Request, fields: Json | None) -> bool:
+    """Returns whether the body of a 2xx response is DoubleDutch's response to this request."""
+    if fields is None or fields.get(request.expects) is None or fields.get("released") is False:
+        return False
+    is_grant = request.expects == "key" or fields.get("status") == "claimed"
+    return request.key is None or not is_grant or fields.get("key") == request.key
+
+
+def describe_body(response: Response) -> str:
+    """Summarizes a response body that is not from DoubleDutch, such as a proxy's error page."""
+    text = response.body[:4096].decode("utf-8", "replace")
+    title = _HTML_TITLE.search(text)
+    if title:
+        return f"a page titled {' '.join(title[1].split())!r}"
+    kind = response.headers.get("content-type", "").partition(";")[0] or "a body"
+    return f"{kind} {text[:200].strip()!r}" if text.strip() else "an empty body"
+
+
 def lease_of(fields: Json) -> tuple[float, float]:
     """Returns the ttl and expires_in of a grant or renewal.
 
@@ -219,7 +248,7 @@ def lease_of(fields: Json) -> tuple[float, float]:
     """
     ttl, expires_in = fields.get("ttl"), fields.get("expires_in")
     if not isinstance(ttl, (int, float)) or not isinstance(expires_in, (int, float)):
-        raise Unknown("an answer is not one of DoubleDutch: it tells no lifetime")
+        raise Unknown("the response is not from DoubleDutch: it has no numeric ttl and expires_in")
     return float(ttl), float(expires_in)
 
 
@@ -233,14 +262,18 @@ def locks_of(target: Target, fields: Json) -> dict[str, Json]:
 def problem_of(response: Response) -> Problem:
     """Parses an error response. A proxy's error page yields only its status and some text."""
     fields = json_object(response) or {}
-    text = response.body[:200].decode("utf-8", "replace").strip()
     return Problem(
         status=response.status,
         code=str(fields.get("code", "")),
         title=str(fields.get("title", "")) or f"HTTP status {response.status}",
-        detail=str(fields.get("detail", "")) if fields else text,
+        detail=str(fields.get("detail", "")) if "code" in fields else f"the server responded with {describe_body(response)}",
         more=fields,
     )
+
+
+def means_ended(problem: Problem) -> bool:
+    """Returns whether DoubleDutch says that a lease has ended. A proxy's 404 proves nothing."""
+    return problem.status in (404, 409) and bool(problem.code)
 
 
 RETRYABLE = frozenset((408, 429, 500, 502, 503, 504, 507))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from . import protocol
 from .errors import LeaseLost, Refused, Unavailable
-from .flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, call, sleep_until
+from .flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, call, log, sleep_until
 from .validity import Validity
 from .values import check_key
 from .wire import Request
@@ -13,6 +13,8 @@ CLEANUP_PAUSES = (0.1, 0.4, 1.0)
 """Pauses, in seconds, before retrying a release that found nothing. The release may have overtaken
 the acquire that it is meant to undo.
 """
+
+_ENDED_CODES = frozenset(("not_held", "broken", "key_spent", "no_session"))
 
 
 def send_release(settings: Settings, request: Request, retry_timeout: float, timeout: float) -> Flow[CallResult]:
@@ -23,8 +25,9 @@ def send_release(settings: Settings, request: Request, retry_timeout: float, tim
     """
     result = yield from call(settings, request, retry_timeout, timeout)
     plain = protocol.without_used(request)
-    if plain is None or result.problem is None or result.problem.status in (404, 409):
+    if plain is None or result.problem is None or result.problem.code in _ENDED_CODES:
         return result
+    log.warning("releasing without the usage report, which the server rejected: %s", result.problem)
     return (yield from call(settings, plain, retry_timeout, timeout))
 
 
@@ -59,32 +62,38 @@ def release_key(settings: Settings, key: str) -> Flow[bool]:
             return True
         if problem.code != "not_held":
             break
-    if problem is not None and problem.status not in (404, 409):
+    if problem is not None and not protocol.means_ended(problem):
         raise Refused(problem)
     return False
 
 
 def release(
     settings: Settings, request: Request, validity: Validity, what: str, own: bool = True, hurry: bool = False
-) -> Flow[None]:
+) -> Flow[bool]:
     """Releases a lease or session. Raises LeaseLost if it had already ended.
 
-    An unreachable server is not an error, because the lease then expires. `own` is false if
-    `validity` belongs to the lock's session. `hurry` shortens the retry timeout for a process that
-    is about to exit.
+    Returns False if no server confirmed the release. That is not an error, because the lease then
+    expires. `own` is false if `validity` belongs to the lock's session. `hurry` shortens the retry
+    timeout for a process that is about to exit.
     """
     why = validity.why_lost()
     retry_timeout = CLEANUP_TIMEOUT if hurry else min(settings.retry_timeout, max(validity.remaining(), CLEANUP_TIMEOUT))
+    problem, failure = None, ""
     try:
         result = yield from send_release(settings, request, retry_timeout, settings.try_timeout)
-    except Unavailable:
-        result = None
+        problem = result.problem
+    except Unavailable as error:
+        failure = str(error)
     if why:
         raise LeaseLost(f"{what} was lost: {why}", validity.problem)
-    if result is None or result.problem is None or result.retried:
-        return  # after a retry, "not held" means that an earlier attempt succeeded
-    problem = result.problem
-    if problem.status in (404, 409):
+    if problem is not None and not protocol.means_ended(problem):
+        failure = str(problem)
+    if failure:
+        log.warning("the release of %s was not confirmed, so it may stay held until its TTL expires: %s", what, failure)
+        return False
+    # After a retry, "not held" means that an earlier attempt succeeded.
+    if problem is not None and not result.retried:
         if own:
             validity.lose(str(problem), problem)
         raise LeaseLost(f"{what} was lost before it was released: {problem}", problem)
+    return True

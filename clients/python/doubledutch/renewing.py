@@ -84,7 +84,7 @@ def check_session_locks(settings: Settings, session: str, validity: Validity, lo
             # The listing may predate the grant. Only a renewal by lock key is conclusive.
             result = yield from call(settings, lock.request, validity.remaining() / 4, settings.try_timeout)
             problem = result.problem
-            if problem is not None and problem.status in (404, 409):
+            if problem is not None and protocol.means_ended(problem):
                 lock.lose(problem)
     except Unavailable:
         pass  # checked again after the next renewal
@@ -107,7 +107,7 @@ def renew_once(settings: Settings, renewal: Renewal, request: Request | None = N
             notify(renewal.on_asked, asked)
         renewal.asked = asked
         return renewal.validity.extend(result.sent, protocol.lease_of(result.fields)[1])
-    if problem.status in (404, 409) and not renewal.handing_over:
+    if protocol.means_ended(problem) and not renewal.handing_over:
         renewal.validity.lose(str(problem), problem)
         return False
     raise Refused(problem)

@@ -11,7 +11,7 @@ from typing import Any, Callable, TypeVar, Union
 from . import protocol, values
 from .acquiring import Acquisition, Place
 from .errors import LeaseLost, NotDone, Refused, ResultNotKept, TaskBusy, TaskFailed, TaskUnknown, Unavailable
-from .flow import Flow, Settings, WaitWindow, call, log
+from .flow import Flow, Settings, call, log
 from .interruptions import is_interruption
 from .protocol import Target
 from .renewing import Renewal, renew_once
@@ -70,7 +70,7 @@ class Done:
 
 SKIPPED_PREFIX = "not run: the run of "
 """The prefix of a skipped run's result, the same in all clients. No JSON result starts with it."""
-FIRST_RUN_MAX_DELAY = 60.0
+FIRST_RUN_MAX_DELAY = 15 * 60.0
 """How late the first run of a cron task may start, in seconds."""
 
 
@@ -82,10 +82,9 @@ def max_start_delay(settings: Settings, name: str, policy: TaskPolicy) -> Flow[f
     """
     if policy.start_within is not None or policy.cron is None or (policy.keep is not None and policy.keep >= 0):
         return policy.start_within
-    now = settings.clock()
     try:
         result = yield from call(
-            settings, protocol.show_task(name), settings.retry_timeout, settings.try_timeout, window=WaitWindow(now, now)
+            settings, protocol.show_task(name), settings.retry_timeout, settings.try_timeout, window=settings.wait_window(0)
         )
     except Unavailable:
         return None
@@ -119,7 +118,7 @@ def skip_if_late(
     late = _parse_time(since) - _parse_time(start) if since else 0.0
     if late <= max_delay:
         return None
-    why = f"{SKIPPED_PREFIX}{start[:16].replace('T', ' ')} UTC would begin {late:.0f} s late, and may be {max_delay:g} s late"
+    why = f"{SKIPPED_PREFIX}{start[:16].replace('T', ' ')} UTC would start {late:.0f} s late, and the limit is {max_delay:g} s"
     log.info("%s: %s", target.names[0], why)
     yield from complete(settings, target, key, why, None, renewal)
     return Done(None, False, fields["attempt"], "", fields["token"], why)
@@ -208,7 +207,7 @@ def complete(settings: Settings, target: Target, key: str, text: str, keep: floa
         return
     if problem.code == "not_claimant" and result.retried and keep == 0:
         return  # an earlier attempt succeeded, and keep=0 deleted the record
-    if problem.status in (404, 409):
+    if protocol.means_ended(problem):
         renewal.validity.lose(str(problem), problem)
         raise LeaseLost(f"{renewal.what} was lost before it was reported as done: {problem}", problem)
     raise Refused(problem)

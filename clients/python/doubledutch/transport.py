@@ -152,7 +152,7 @@ class Transport:
     def send(self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False) -> Reply:
         """Sends a request and returns the response or the failure within `timeout` seconds.
 
-        With `stream`, a 200 returns a StreamResponse whose stream the caller must close.
+        With `stream`, an event stream returns a StreamResponse, which the caller must close.
         """
         deadline = time.monotonic() + timeout
         pooled = None if stream else self._take(endpoint)
@@ -220,7 +220,7 @@ class Transport:
             connection.send(request.encode(endpoint), deadline)
             while not reader.complete:
                 reader.feed(connection.receive(deadline))
-                if stream and reader.status == 200:
+                if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
             reusable = reader.reusable
@@ -228,12 +228,22 @@ class Transport:
         except (OSError, WireError) as error:
             if is_interruption(error):
                 raise
+            self._close_idle(endpoint)
             return describe_failure(endpoint, error, True)
         finally:
             if reusable:
                 self._put(endpoint, connection)
             elif not streaming:
                 connection.close()
+
+    def _close_idle(self, endpoint: Endpoint) -> None:
+        """Closes an endpoint's idle connections after one of its connections has failed.
+
+        A load balancer that silently dropped one connection has usually dropped them all, and each
+        retry would otherwise spend a full timeout on the next one.
+        """
+        while (connection := self._take(endpoint)) is not None:
+            connection.close()
 
     def _take(self, endpoint: Endpoint) -> Connection | None:
         idle = self._pool().get(endpoint)

@@ -68,6 +68,8 @@ class Endpoint:
 
 
 _PATH = re.compile("[!-~]+")
+# A SETTINGS or GOAWAY frame on stream 0, which is the first thing that an HTTP/2 server sends.
+_HTTP2_PREFACE = re.compile(rb"\0..[\x04\x07].\0{4}", re.DOTALL)
 _HEADER = re.compile("[ -~]*")
 
 
@@ -83,6 +85,10 @@ class Request:
     body: bytes | None = None
     # Headers contain secrets, so repr omits them.
     headers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    expects: str = ""
+    """The JSON field that proves that a 2xx response comes from DoubleDutch, not from a proxy."""
+    key: str | None = field(default=None, repr=False)
+    """For an acquire, the lock key that a grant must repeat."""
 
     def __post_init__(self) -> None:
         if not _PATH.fullmatch(self.path) or not all(_HEADER.fullmatch(value) for _, value in self.headers):
@@ -146,6 +152,10 @@ class TLSAlert(WireError):
     """The server responded with a TLS alert."""
 
 
+class HTTP2Frame(WireError):
+    """The server responded with an HTTP/2 frame."""
+
+
 class ResponseParser:
     """An incremental parser for one response. A successful CONNECT response has no body."""
 
@@ -178,6 +188,11 @@ class ResponseParser:
         self._body.clear()
         return body
 
+    @property
+    def is_event_stream(self) -> bool:
+        """Whether the headers are those of a successful event stream."""
+        return self.status == 200 and self.headers.get("content-type", "").startswith("text/event-stream")
+
     def check_tunnel(self) -> None:
         """Raises WireError unless the proxy accepted the CONNECT request."""
         if self.status != 200:
@@ -186,10 +201,6 @@ class ResponseParser:
     def response(self) -> Response:
         """Returns the complete response."""
         return Response(self.status, self.headers, bytes(self._body))
-
-    @property
-    def has_head(self) -> bool:
-        return self._state != "head"
 
     def _end(self) -> None:
         if self._state == "body" and self._left is None:
@@ -243,6 +254,8 @@ class ResponseParser:
         return line
 
     def _read_head(self) -> bool:
+        if _HTTP2_PREFACE.match(self._buffer):
+            raise HTTP2Frame("the server uses HTTP/2")
         end = self._buffer.find(b"\r\n\r\n")
         if end < 0:
             if self._buffer.startswith(b"\x15\x03"):

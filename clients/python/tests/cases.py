@@ -51,7 +51,7 @@ class ServerCase(unittest.TestCase):
 
     def setUp(self) -> None:
         self.name = self.id().rpartition(".")[2]
-        self.dd = Client(self.server.url, owner="me", ttl=600, patience=TIMEOUT)
+        self.dd = Client(self.server.url, owner="me", ttl=600, retry_timeout=TIMEOUT)
         self.addCleanup(self.dd.close)
 
     def waiting(self, name: str, count: int) -> None:

@@ -28,6 +28,7 @@ HANG: Action = ("hang", None)
 
 
 def respond(status: int, fields: dict[str, Any]) -> Action:
+    """Send a JSON response. A success repeats the request's lock key, as the real server does."""
     return ("say", (status, fields))
 
 
@@ -110,6 +111,8 @@ class FakeServer:
                 with self._lock:
                     self.received.append(received)
                 kind, what = self.act(received)
+                if kind == "say" and what[0] < 300 and "key" in received.body:
+                    what = what[0], {"key": received.body["key"], **what[1]}
                 try:
                     if not self._do(connection, kind, what):
                         return
@@ -151,4 +154,7 @@ def lock_server(received: Received) -> Action:
     if received.method == "DELETE":
         return respond(200, {"released": True})
     ttl = received.body.get("ttl", 30)
-    return respond(200, {"key": received.body.get("key"), "token": 1, "ttl": ttl, "expires_in": ttl, "waited": 0, "id": "x"})
+    return respond(
+        200,
+        {"key": received.body.get("key"), "token": 1, "ttl": ttl, "expires_in": ttl, "waited": 0, "locks": [], "key_count": 1},
+    )

@@ -209,7 +209,9 @@ class Server:
         if reply in place.replies:
             place.replies.remove(reply)
             at = self.queue.index(place) + 1
-            reply(response(202, {"waiting": True, "position": at, "queue_length": len(self.queue), "waited": 0}))
+            reply(
+                response(202, {"key": place.key, "waiting": True, "position": at, "queue_length": len(self.queue), "waited": 0})
+            )
 
     def _drop(self, key: str, code: str) -> None:
         for w in [w for w in self.queue if w.key == key]:
@@ -239,7 +241,9 @@ class Server:
                 reply(self._grant(self.held))
 
     def _grant(self, held: Held) -> Response:
-        return response(200, {"token": held.token, "ttl": held.ttl, "expires_in": held.deadline - self.now(), "waited": 0})
+        return response(
+            200, {"key": held.key, "token": held.token, "ttl": held.ttl, "expires_in": held.deadline - self.now(), "waited": 0}
+        )
 
 
 def faulty(

@@ -113,7 +113,7 @@ class FakeTest(FakeCase):
                 good = self.serve(lock_server)
 
                 async def main() -> None:
-                    async with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=TIMEOUT).lock("a"):
+                    async with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, retry_timeout=TIMEOUT).lock("a"):
                         pass
 
                 run(main)
@@ -123,7 +123,7 @@ class FakeTest(FakeCase):
         now = [0.0]
 
         async def main(url: str) -> None:
-            dd = Client(url, patience=0.3)
+            dd = Client(url, retry_timeout=0.3)
             if url != refusing:
                 dd._settings.clock = lambda: time.monotonic() + now[0]
                 dd._settings.retry_timeout = TIMEOUT
@@ -338,7 +338,7 @@ class ServerTest(unittest.TestCase):
 
     def setUp(self) -> None:
         self.name = "aio/" + self.id().rpartition(".")[2]
-        self.dd = Client(self.server.url, owner="me", ttl=600, patience=TIMEOUT)
+        self.dd = Client(self.server.url, owner="me", ttl=600, retry_timeout=TIMEOUT)
 
     def test_acquire_inspect_and_hand_over(self) -> None:
         async def main() -> None:

@@ -48,7 +48,7 @@ class DelayedAcquire:
             self._overtaken.set()
             return respond(404, {"code": self._missing})
         self.held = False
-        return respond(200, {"released": True})
+        return respond(200, {"released": True, "status": "open"})
 
 
 class ReleaseOvertakesAcquireTest(FakeCase):
@@ -172,7 +172,7 @@ class InterruptedTest(FakeCase):
                 if len(ends) == 1:
                     os.kill(pids[-1], signal.SIGTERM)
                     return respond(503, {"code": "unavailable"})
-                return respond(200, {"released": True})
+                return respond(200, {"released": True, "status": "done"})
 
             server = self.serve(act)
             head = f"import asyncio, os, doubledutch\nfrom doubledutch import aio\nurl = {server.url!r}\n"

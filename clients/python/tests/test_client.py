@@ -126,13 +126,13 @@ class TransportTest(FakeCase):
             with self.subTest(fault=fault):
                 bad = self.serve(lambda h, fault=fault: fault)  # type: ignore[misc]
                 good = self.serve(lock_server)
-                with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, patience=TIMEOUT).lock("a"):
+                with Client([bad.url, refusing_port(), good.url], try_timeout=0.5, retry_timeout=TIMEOUT).lock("a"):
                     pass
                 self.assertEqual(eventually("the first server has read its request", bad.keys), good.keys())
 
     def test_refused_connections_raise_unavailable(self) -> None:
         with self.assertRaises(Unavailable) as caught:
-            Client([refusing_port(), refusing_port()], patience=0.5).lock("a")
+            Client([refusing_port(), refusing_port()], retry_timeout=0.5).lock("a")
         self.assertNotIsInstance(caught.exception, Unknown)
 
     def test_slow_dns_lookup_fails_over(self) -> None:
@@ -147,7 +147,7 @@ class TransportTest(FakeCase):
             return real(host, *args, **options)
 
         with mock.patch("socket.getaddrinfo", slow):
-            self.assertTrue(Client(["http://slow.invalid", good.url], try_timeout=0.2, patience=TIMEOUT).verify("a", 1))
+            self.assertTrue(Client(["http://slow.invalid", good.url], try_timeout=0.2, retry_timeout=TIMEOUT).verify("a", 1))
 
     def test_acquire_with_unknown_outcome_is_released(self) -> None:
         now = [0.0]
@@ -252,17 +252,18 @@ class LockTest(FakeCase):
             self.assertEqual(server.paths()[1:], ["DELETE /v1/locks/b?used=5", "DELETE /v1/holds"])
             self.assertEqual(server.received[2].headers["lock-key"], lease.key)
 
-    def test_usage_reports_are_validated(self) -> None:
-        names = [{"name": "a", "per": 60}, {"name": "b", "per": 60}, {"name": "c"}]
-        server = self.serve(lambda h: respond(200, {"token": 1, "ttl": 600, "expires_in": 600, "names": names}))
-        lease = Client(server.url).lock(["a", "b", "c"], ttl=600)
-        lease.used(1_000_000_000, "b")
+    def test_usage_reports_are_validated_and_sent_per_lock(self) -> None:
+        names = [{"name": "a&1", "per": 60}, {"name": "b", "per": 60}, {"name": "c", "slots": 2}]
+        grant = {"token": 1, "ttl": 600, "expires_in": 600, "names": names}
+        server = self.serve(lambda h: respond(200, grant) if h.method == "POST" else lock_server(h))
+        lease = Client(server.url).lock(["a&1", "b", "c"], ttl=600)
         lease.used(4, "b")
-        for slots, name in ((1_000_000_001, "b"), (-1, "b"), (1.5, "b"), (True, "b"), (4, "a"), (4, None), (4, "c"), (4, "d")):
+        lease.used(5, "a&1")
+        for slots, name in ((1.5, "b"), (True, "b"), (4, None), (4, "c")):
             with self.subTest(slots=slots, name=name), self.assertRaises(ValueError):
                 lease.used(slots, name)  # type: ignore[arg-type]
-        lease.release()
-        self.assertEqual(server.paths()[1:], ["DELETE /v1/locks/b?used=4"])
+        self.assertTrue(lease.release())
+        self.assertEqual(server.paths()[1:], ["DELETE /v1/locks/b?used=4&usage=5:a%261"])
 
     def test_non_string_names_are_rejected(self) -> None:
         dd = Client(self.serve(lock_server).url, ttl=600)
@@ -493,13 +494,17 @@ class LockTest(FakeCase):
 
 
 class TaskTest(FakeCase):
-    def run_late(self, attempt: int, **plan: Any) -> list[doubledutch.Done]:
-        """Runs a new cron task in both clients. Each claims it 65 s after its scheduled time."""
+    def run_late(self, attempt: int, since: str = "00:15:05", **plan: Any) -> list[doubledutch.Done]:
+        """Runs a new cron task in both clients. Each claims it 905 s after its scheduled time."""
 
         def act(h: Received) -> Action:
             if h.method == "GET":
                 is_claimed = server.paths()[-2:-1] == ["POST /v1/tasks/t"]
-                return respond(200, {"since": "2026-01-01T00:01:05Z"}) if is_claimed else respond(404, {"code": "no_task"})
+                return (
+                    respond(200, {"since": f"2026-01-01T{since}Z", "status": "running"})
+                    if is_claimed
+                    else respond(404, {"code": "no_task"})
+                )
             slot = {"start": "2026-01-01T00:00:00Z"}
             claimed = {"status": "claimed", "token": 1, "attempt": attempt, "ttl": 600, "expires_in": 600, "slot": slot}
             return respond(200, claimed)
@@ -519,11 +524,12 @@ class TaskTest(FakeCase):
             (1, {}, False),
             (2, {}, True),  # a retry is exempt from the limit for new tasks
             (2, {"start_within": 60}, False),
-            (1, {"start_within": 65}, True),
+            (1, {"start_within": 905}, True),
             (1, {"start_within": 0}, False),
         ):
             with self.subTest(attempt=attempt, plan=plan):
                 self.assertEqual([done.mine for done in self.run_late(attempt, **plan)], [runs, runs])
+        self.assertEqual([done.mine for done in self.run_late(1, "00:15:00")], [True, True])
         for invalid in (-1, float("nan")):
             self.assertRaises(ValueError, Client("http://a").once, "t", every=60, start_within=invalid)
 
@@ -537,7 +543,7 @@ class TaskTest(FakeCase):
             def act(h: Received, now: list[float] = now) -> Action:
                 if h.method == "GET":
                     now[0] += 1000
-                    return respond(200, {})
+                    return respond(200, {"status": "running"})
                 slot = {"start": "2026-01-01T00:00:00Z"}
                 return respond(200, {"status": "claimed", "token": 1, "attempt": 1, "ttl": 600, "expires_in": 600, "slot": slot})
 
@@ -609,6 +615,12 @@ class EventsTest(FakeCase):
             server.drop_all()
             self.assertEqual([next(events).kind, next(events).kind], ["missed", "granted"])
 
+    def test_foreign_page_is_not_an_event_stream(self) -> None:
+        page = raw(b"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n<title>Back soon</title>")
+        server = self.serve(lambda h: page if len(server.received) == 1 else stream(EVENT % (1, 1)))
+        with Client(server.url).events() as events:
+            self.assertEqual(next(events).kind, "granted")
+
     def test_invalid_subscriptions_are_rejected(self) -> None:
         server = self.serve(lambda h: respond(400, {"code": "invalid_field"}))
         self.assertRaises(Refused, Client(server.url).events)
@@ -618,9 +630,21 @@ class EventsTest(FakeCase):
 
 class SettingsTest(unittest.TestCase):
     def test_invalid_settings_are_rejected(self) -> None:
-        for options in ({"ttl": 0}, {"patience": -1}, {"try_timeout": float("nan")}, {"margin": -1}):
+        for options in (
+            {"ttl": 0},
+            {"patience": -1},
+            {"retry_timeout": 0},
+            {"patience": 1, "retry_timeout": 1},
+            {"try_timeout": float("nan")},
+            {"margin": -1},
+        ):
             self.assertRaises(ValueError, Client, "http://a", **options)
         self.assertRaises(ValueError, Client, [])
+
+    def test_retry_timeout_and_its_older_name(self) -> None:
+        for options, want in (({}, (15, False)), ({"retry_timeout": 15}, (15, True)), ({"patience": 7}, (7, True))):
+            settings = Client("http://a", **options)._settings
+            self.assertEqual((settings.retry_timeout, settings.retry_timeout_is_explicit), want)
 
 
 if __name__ == "__main__":

@@ -55,7 +55,7 @@ class ClusterTest(unittest.TestCase):
 
     def survive_failure(self, what: str) -> None:
         """Checks that a lease and the queue positions survive a leader failure."""
-        dd = Client(self.cluster.urls, ttl=600, patience=TIMEOUT, try_timeout=0.5)
+        dd = Client(self.cluster.urls, ttl=600, retry_timeout=TIMEOUT, try_timeout=0.5)
         lost: list[Any] = []
         with dd.lock(what, ttl=60, on_lost=lost.append) as lease:
             first = Background(lambda: dd.lock(what, owner="first"))
@@ -77,7 +77,7 @@ class ClusterTest(unittest.TestCase):
 
     def test_asyncio(self) -> None:
         async def live() -> None:
-            dd = AsyncClient(self.cluster.urls, ttl=600, patience=TIMEOUT, try_timeout=0.5)
+            dd = AsyncClient(self.cluster.urls, ttl=600, retry_timeout=TIMEOUT, try_timeout=0.5)
             async with dd, dd.lock("aio", ttl=60) as lease:
                 waits = asyncio.ensure_future(dd.lock("aio"))
                 while (await dd.show("aio")).queue_length != 1:

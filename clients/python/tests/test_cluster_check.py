@@ -38,7 +38,7 @@ class ClusterTest(FakeCase):
         return nodes, [self.serve(node) for node in nodes]
 
     def refuses(self, call: Callable[[], Any]) -> None:
-        with self.assertRaisesRegex(Refused, "^http.* and http.* do not belong to one cluster"):
+        with self.assertRaisesRegex(Refused, "^http.* and http.* belong to different clusters"):
             call()
 
     def test_different_clusters_are_rejected(self) -> None:

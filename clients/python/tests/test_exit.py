@@ -203,10 +203,10 @@ class SilentServerTest(FakeCase):
         for what, text in {
             "a block": "with dd.lock('a'):\n    sys.exit(4)",
             "no block": "lease = dd.lock('a')\nsys.exit(4)",
-            "asyncio": "async def main():\n    async with aio.Client(url, patience=600, try_timeout=600).lock('a'):\n        sys.exit(4)\nasyncio.run(main())",
+            "asyncio": "async def main():\n    async with aio.Client(url, retry_timeout=600, try_timeout=600).lock('a'):\n        sys.exit(4)\nasyncio.run(main())",
         }.items():
             with self.subTest(what), mock.patch.dict(os.environ, URL=self.serve(act).url, PYTHONPATH=CLIENT_DIR):
-                head = HEAD.replace("ttl=600", "ttl=3600, patience=600, try_timeout=600")
+                head = HEAD.replace("ttl=600", "ttl=3600, retry_timeout=600, try_timeout=600")
                 began = time.monotonic()
                 self.assertEqual(subprocess.run([sys.executable, "-c", head + text], check=False, timeout=TIMEOUT).returncode, 4)
                 self.assertLess(time.monotonic() - began, TIMEOUT / 2)

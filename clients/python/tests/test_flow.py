@@ -6,6 +6,7 @@ import json
 import sys
 import time
 import unittest
+from dataclasses import replace
 from typing import Any, Callable
 from unittest import mock
 
@@ -29,10 +30,11 @@ from doubledutch.model import EventReader
 from doubledutch.releasing import release
 from doubledutch.renewing import Renewal, renew_until_lost
 from doubledutch.validity import Validity
-from doubledutch.wire import Response, TransportFailure
+from doubledutch.wire import Proxy, Response, TransportFailure
 
 from .sim import World, problem, response, settings
 
+FREE = {"held": False}
 GRANT = {"token": 7, "ttl": 30.0, "expires_in": 30.0, "waited": 0}
 Sent = tuple[float, str, dict[str, Any], dict[str, Any]]  # time, host, body and headers
 
@@ -54,6 +56,9 @@ class FlowTest(unittest.TestCase):
             self.sent.append((self.world.now, effect.endpoint.host, body, dict(effect.request.headers)))
             what = left.pop(0) if len(left) > 1 else left[0]
             late, what = what if isinstance(what, tuple) else (delay, what)
+            if isinstance(what, Response) and what.body.startswith(b"{") and "key" in body:
+                # The real server repeats the lock key.
+                what = replace(what, body=json.dumps({"key": body["key"], **json.loads(what.body)}).encode())
             if what is not None:
                 self.world.at(self.world.now + late, lambda: reply(what))
 
@@ -71,19 +76,19 @@ class FlowTest(unittest.TestCase):
     # Retries and failover.
 
     def test_failover_is_immediate(self) -> None:
-        self.script(TransportFailure("refused", False), response(200, {}))
+        self.script(TransportFailure("refused", False), response(200, FREE))
         result = self.world.result(call(self.settings(), protocol.show("a"), 10, 5))
         self.assertEqual([host for _, host, _, _ in self.sent], ["n0", "n1"])
         self.assertEqual((self.times(), result.retried), ([0, 0], False))
 
     def test_timeout_fails_over(self) -> None:
-        self.script(None, response(200, {}))
+        self.script(None, response(200, FREE))
         result = self.world.result(call(self.settings(), protocol.show("a"), 10, 5))
         self.assertEqual(self.times(), [0, 5])
         self.assertEqual((result.sent, result.retried), (5, True))
 
     def test_responsive_server_is_preferred(self) -> None:
-        self.script(TransportFailure("refused", False), response(200, {}))
+        self.script(TransportFailure("refused", False), response(200, FREE))
         s = self.settings()
         for _ in range(3):
             self.world.result(call(s, protocol.show("a"), 10, 5))
@@ -91,7 +96,7 @@ class FlowTest(unittest.TestCase):
 
     def test_retry_after_is_honored(self) -> None:
         busy = problem(503, "unavailable")
-        self.script(busy, Response(503, {"retry-after": "3"}, busy.body), busy, busy, response(200, {}))
+        self.script(busy, Response(503, {"retry-after": "3"}, busy.body), busy, busy, response(200, FREE))
         self.world.result(call(self.settings(), protocol.show("a"), 60, 5))
         first, second, third, fourth, _ = self.times()
         self.assertEqual((first, second, third), (0, 0, 3))
@@ -99,7 +104,7 @@ class FlowTest(unittest.TestCase):
 
     def test_cluster_wide_limit_delays_failover(self) -> None:
         full = Response(429, {"retry-after": "5"}, b'{"code":"too_many_locks"}')
-        self.script(full, response(200, {}))
+        self.script(full, response(200, FREE))
         self.world.result(call(self.settings(), protocol.show("a"), 60, 5))
         self.assertEqual(self.times(), [0, 5])
 
@@ -143,9 +148,54 @@ class FlowTest(unittest.TestCase):
         self.assertEqual(len(self.sent), 1)
 
     def test_the_api_key_is_sent(self) -> None:
-        self.script(response(200, {}))
-        self.world.result(call(self.settings(api_key=lambda: "secret"), protocol.release("k"), 10, 5))
-        self.assertEqual(self.sent[0][3], {"Lock-Key": "k", "Authorization": "Bearer secret"})
+        self.script(response(200, FREE))
+        self.world.result(call(self.settings(api_key=lambda: "secret"), protocol.show("a"), 10, 5))
+        self.assertEqual(self.sent[0][3], {"Authorization": "Bearer secret"})
+
+    def test_outages_end_on_time(self) -> None:
+        down, silent = TransportFailure("refused", False), None
+        no_leader = Response(503, {"retry-after": "1"}, b'{"code":"unavailable"}')
+        wrong_scheme = TransportFailure("not HTTPS", False, permanent=True)
+        for reply, wait, explicit, want, seconds in (
+            (down, 0, False, Unavailable, 0),
+            (down, 2, False, Unavailable, 2),
+            (down, 0, True, Unavailable, 15),
+            (down, 2, True, Unavailable, 2),
+            (silent, 0, False, Unknown, 1),
+            (silent, 2, False, Unknown, 3),
+            (no_leader, 0, False, Unavailable, 1),
+            (no_leader, 2, False, Unavailable, 2),
+            (wrong_scheme, 60, False, Unavailable, 0),
+        ):
+            with self.subTest(reply=reply, wait=wait, explicit_retry_timeout=explicit):
+                self.setUp()
+                self.script(reply)
+                s = self.settings(1, try_timeout=1, retry_timeout_is_explicit=explicit)
+                with self.assertRaises(Unavailable) as caught:
+                    self.world.result(acquire(s, self.acquisition(wait)))
+                self.assertIs(type(caught.exception), want)
+                self.assertTrue(seconds - 2 < self.world.now <= seconds + 0.02, f"it took {self.world.now} s, want {seconds} s")
+
+    def test_fallback_proxy_is_used_only_if_it_is_needed_and_works(self) -> None:
+        down, ours, blocked = TransportFailure("refused", False), response(200, {"cluster_id": "c"}), Response(403, {}, b"")
+        for probes, want in (
+            ([ours], ["direct"] * 3),
+            ([down, ours], ["direct", "proxy", "proxy", "proxy"]),
+            ([down, blocked, ours], ["direct", "proxy", "direct", "direct", "direct"]),
+        ):
+            self.setUp()
+            self.script(*probes, response(200, FREE))
+            s, routes, network = self.settings(1), [], self.world.network
+            s.fallback_proxies = {s.endpoints[0]: Proxy("p", 3128)}
+
+            def record(effect: Send, reply: Callable[[Any], None]) -> None:
+                routes.append("proxy" if effect.endpoint.proxy else "direct")
+                network(effect, reply)
+
+            self.world.network = record
+            for _ in range(2):
+                self.world.result(call(s, protocol.show("a"), 10, 5))
+            self.assertEqual(routes, want)
 
     # Acquiring.
 
@@ -237,7 +287,7 @@ class FlowTest(unittest.TestCase):
             self.assertTrue(acquisition.pending)
             valid = self.valid()
             self.world.result(renew_until_lost(self.settings(), self.renewal(valid)))
-            self.assertIn("not one of DoubleDutch", valid.why_lost())
+            self.assertIn("not from DoubleDutch", valid.why_lost())
         self.script(Response(302, {"location": "x"}, b""))
         self.assertRaises(Refused, self.world.result, acquire(self.settings(), self.acquisition(0)))
         self.assertRaises(ValueError, self.world.result, acquire(self.settings(), self.acquisition(-1)))
@@ -308,7 +358,9 @@ class FlowTest(unittest.TestCase):
             self.assertEqual(valid.problem.status, gone.status)
 
     def test_unrelated_rejection_keeps_the_lease(self) -> None:
-        self.script(*[problem(401, "unauthorized")] * 5, response(200, {"ttl": 30, "expires_in": 30}))
+        self.script(
+            *[problem(401, "unauthorized"), Response(404, {}, b"<html>")] * 3, response(200, {"ttl": 30, "expires_in": 30})
+        )
         valid = self.valid()
         self.world.start(renew_until_lost(self.settings(), self.renewal(valid)))
         self.world.run(40)
@@ -344,6 +396,14 @@ class FlowTest(unittest.TestCase):
         self.world.now += 1
         self.script(response(200, {"released": True}))
         self.assertRaises(LeaseLost, self.world.result, release(s, protocol.release("k"), expired, "db"))
+
+    def test_unconfirmed_release_is_reported(self) -> None:
+        page = b"<html><title>Back soon</title>"
+        for reply in (Response(200, {}, page), Response(404, {}, page)):
+            self.script(reply)
+            with self.assertLogs("doubledutch", "WARNING") as logs:
+                self.assertFalse(self.world.result(release(self.settings(), protocol.release("k"), self.valid(600), "db")))
+            self.assertIn("Back soon", logs.output[0])
 
     # Tasks.
 
@@ -392,7 +452,7 @@ class FlowTest(unittest.TestCase):
 
     def test_failure_reports(self) -> None:
         s, target = self.settings(), self.claim().target
-        self.script(response(200, {"status": "open"}))
+        self.script(response(200, {"status": "open"}), response(200, {"status": "open"}), response(200, {"released": True}))
         self.world.result(tasks.report_failure(s, target, "k", ValueError("boom\x00"), False))
         self.assertEqual(self.sent[0][2]["error"], "ValueError: boom ")
         self.world.result(tasks.report_failure(s, target, "k", NotDone("nothing"), True))

@@ -225,7 +225,11 @@ class HeldKeys:
         if "/sessions" in h.path:
             return lock_server(h)
         if h.method == "DELETE" or h.path.endswith(("/complete", "/fail")):
-            return respond(200, {}) if self.held.pop(key, None) else respond(404, {"code": "not_held"})
+            return (
+                respond(200, {"released": True, "status": "done"})
+                if self.held.pop(key, None)
+                else respond(404, {"code": "not_held"})
+            )
         if h.path.endswith("/renew") and key and key not in self.held:
             return respond(404, {"code": "not_held"})
         if key:

@@ -20,7 +20,7 @@ from doubledutch.aio import Client as AsyncClient
 
 from .cases import Background, ServerCase
 from .common import CLIENT_DIR, TIMEOUT, eventually, fast_renewals, run_script
-from .server import BINARY, Server, break_lock, needs_server, raw_request
+from .server import BINARY, Server, break_lock, needs_server, raw_request, unique_address
 
 
 @needs_server
@@ -274,6 +274,7 @@ class Proxy:
     def __init__(self) -> None:
         self.asked: list[str] = []
         self.refuses = False
+        self.upstream = ""  # overrides the address in the request
         self._listener = socket.create_server(("127.0.0.1", 0))
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -299,7 +300,7 @@ class Proxy:
         if self.refuses:
             client.sendall(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
             return
-        address = line.split()[1].replace("http://", "").partition("/")[0]
+        address = self.upstream or line.split()[1].replace("http://", "").partition("/")[0]
         host, _, port = address.rpartition(":")
         server = socket.create_connection((host, int(port)))
         if line.startswith("CONNECT"):
@@ -386,20 +387,39 @@ class OwnServerTest(unittest.TestCase):
             with Client(server.url, ttl=600) as dd, dd.lock("a"):
                 pass
             asyncio.run(main())
-            self.assertEqual(proxy.asked, [], "nobody has asked for it")
+            self.assertEqual(proxy.asked, [], "the server is reachable directly")
             with Client(server.url, ttl=600, use_proxies=True) as dd, dd.lock("a"):
                 pass
             asyncio.run(main(use_proxies=True))
         self.assertEqual(proxy.asked, [f"POST {server.url}/v1/locks/a HTTP/1.1"] * 2)
 
+    def test_proxy_is_the_fallback_for_an_unreachable_server(self) -> None:
+        server, proxy = self.serve(), self.proxy()
+        proxy.upstream = f"{server.address}:7333"
+        unreachable = f"http://{unique_address()}:7333"
+
+        async def main() -> None:
+            async with AsyncClient(unreachable, ttl=600, retry_timeout=TIMEOUT) as dd, dd.lock("a"):
+                pass
+
+        with (
+            mock.patch("doubledutch.values._is_direct", return_value=False),
+            mock.patch.dict(os.environ, {"HTTP_PROXY": proxy.url}),
+        ):
+            self.assertRaises(Unavailable, Client(unreachable, use_proxies=False).try_lock, "a")
+            self.assertEqual(proxy.asked, [])
+            with Client(unreachable, ttl=600, retry_timeout=TIMEOUT) as dd, dd.lock("a"):
+                self.assertTrue(Client(server.url).show("a").held)
+            asyncio.run(main())
+
     def is_distrusted(self, url: str, context: Any) -> bool:
         with self.assertRaises(Unavailable) as caught:
-            Client(url, patience=0.2, ssl_context=context).lock("a", wait=0)
+            Client(url, retry_timeout=0.2, ssl_context=context).lock("a", wait=0)
         return "certificate" in str(caught.exception)
 
     def test_lease_and_waiter_survive_a_server_restart(self) -> None:
         server = self.serve(volatile=False)
-        dd = Client(server.url, ttl=600, patience=TIMEOUT)
+        dd = Client(server.url, ttl=600, retry_timeout=TIMEOUT)
         with fast_renewals(), mock.patch("doubledutch.acquiring.MAX_POLL", 0.2), dd.lock("a", ttl=60) as lease:
             waits = Background(lambda: dd.lock("a", ttl=600, owner="waiter"))
             eventually("one client waits", lambda: dd.show("a").queue_length == 1)

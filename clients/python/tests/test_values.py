@@ -174,7 +174,7 @@ class EnvironmentTest(unittest.TestCase):
 
     def test_invalid_proxy_is_ignored_by_default(self) -> None:
         with environment(HTTP_PROXY="socks5://b:1"):
-            self.assertIsNone(Client("http://a")._settings.endpoints[0].proxy)
+            self.assertEqual(Client("http://a")._settings.fallback_proxies, {})
 
     def test_credentials_apply_only_to_their_servers(self) -> None:
         here, both = "http://127.0.0.1:24011", "127.0.0.1:24011,127.0.0.1:24012"
@@ -184,6 +184,9 @@ class EnvironmentTest(unittest.TestCase):
             (None, here, key, "s3cret"),
             (here, here, key, "s3cret"),
             (here, both, key, "s3cret"),
+            (here, "localhost:24011", key, "s3cret"),
+            ("[::1]:24011", here, key, "s3cret"),
+            (here, "localhost:24012", key, None),
             (here, "", key, "s3cret"),
             (here, "https://locks.example", key, None),
             (here, "https://locks.example", file, None),

@@ -137,7 +137,11 @@ class Client(BaseClient["Once"]):
         return await self._runner.finish(release_key(self._settings, key))
 
     async def close(self) -> None:
-        """Closes idle connections. Leases stay valid."""
+        """Closes idle connections. It never releases a lock.
+
+        Leases are renewed until their holders release them, waiting calls keep waiting, and later
+        calls open new connections.
+        """
         self._runner.transport.close()
 
     async def __aenter__(self) -> Client:

@@ -114,25 +114,29 @@ class _Held(Expiring):
         self._stop()
         signals.end(self._mark)
 
-    async def release(self) -> None:
+    async def release(self) -> bool:
         """Releases the lease, even if the caller is cancelled meanwhile. Further calls do nothing.
+
+        Returns False, and logs a warning, if no server confirmed the release. The lease then
+        expires after its TTL.
 
         Raises LeaseLost if the lease was already lost, in which case another client may have held
         the lock at the same time.
         """
-        await self._release()
+        return await self._release()
 
-    async def _release(self, hurry: bool = False) -> None:
+    async def _release(self, hurry: bool = False) -> bool:
         if not self._validity.in_owner_process:
             self.check()
         if self._stop():
             settings = self._runner.settings
             try:
-                await self._runner.finish(
+                self._confirmed = await self._runner.finish(
                     release(settings, self._release_request(), self._validity, self._what, self._session is None, hurry)
                 )
             finally:
                 signals.end(self._mark)
+        return self._confirmed
 
     def _cleanup_flow(self, within: float) -> Flow[Any]:
         return clean_up(self._runner.settings, self._release_request(), within=within)

@@ -86,7 +86,7 @@ class Transport:
     async def send(self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False) -> Reply:
         """Sends a request and returns the response or the failure within `timeout` seconds.
 
-        With `stream`, a 200 returns a StreamResponse whose stream the caller must close.
+        With `stream`, an event stream returns a StreamResponse, which the caller must close.
         """
         progress = _Progress()
         try:
@@ -94,6 +94,7 @@ class Transport:
         except (OSError, TimeoutError, WireError, ValueError) as error:
             if is_interruption(error):
                 raise
+            self._close_idle(endpoint)
             return describe_failure(endpoint, error, progress.sent)
 
     def close(self) -> None:
@@ -116,6 +117,7 @@ class Transport:
                     raise
                 # The server may have just closed the idle connection. Requests are idempotent, so
                 # retry on a new one.
+                self._close_idle(endpoint)
         reply = await self._exchange(await self._connect(endpoint), endpoint, request, stream, progress)
         return replace(reply, retried=True) if pooled is not None and isinstance(reply, Response) else reply
 
@@ -142,7 +144,7 @@ class Transport:
             await connection.writer.drain()
             while not reader.complete:
                 reader.feed(await connection.reader.read(READ_SIZE))
-                if stream and reader.status == 200:
+                if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
             reusable = reader.reusable
@@ -164,6 +166,11 @@ class Transport:
         if self._loop is not loop:
             self._idle, self._loop = {}, loop
         return self._idle
+
+    def _close_idle(self, endpoint: Endpoint) -> None:
+        """Closes an endpoint's idle connections, which are probably dead too if one has failed."""
+        for connection in self._pool().pop(endpoint, []):
+            connection.close()
 
     def _take(self, endpoint: Endpoint) -> Connection | None:
         idle = self._pool().get(endpoint, [])
