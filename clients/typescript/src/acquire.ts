@@ -1,10 +1,9 @@
 import { type Success, errorOf, type Request, type Result } from "./call.js";
 import type { Core, ReleaseRequest } from "./core.js";
 import { RefusedError } from "./errors.js";
-import { describe, releaseRequest, isStaleSequence, Lease, lockPath } from "./lease.js";
+import { describe, releaseRequest, isStaleSequence, Lease, lockPath, type ParentSession } from "./lease.js";
 import type { Fields } from "./fields.js";
 import { checkedKey, type CountOptions, kindOf, type LockOptions, type Place, type Want, wantedOf } from "./options.js";
-import type { Session } from "./session.js";
 import { makeKey, milliseconds, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
 
@@ -38,7 +37,7 @@ export async function acquire(
 	wants: readonly Want[],
 	multi: MultiField | undefined,
 	o: LockOptions & CountOptions,
-	session?: Session,
+	session?: ParentSession,
 ): Promise<Lease> {
 	const acquisition = new Acquisition(core, wants, multi, o, session);
 	core.clusterCheck.start();
@@ -57,7 +56,7 @@ export async function acquire(
 class Acquisition {
 	readonly #core: Core;
 	readonly #o: LockOptions;
-	readonly #session: Session | undefined;
+	readonly #session: ParentSession | undefined;
 	readonly #names: readonly string[];
 	readonly #multi: MultiField | undefined;
 	readonly #path: string;
@@ -67,7 +66,7 @@ class Acquisition {
 	/** The server may have a lease or a waiter under the lock key. */
 	#mayExist = false;
 
-	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: LockOptions & CountOptions, session: Session | undefined) {
+	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: LockOptions & CountOptions, session: ParentSession | undefined) {
 		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `Several locks are a list, such as ["a", "b"], and not ${shown(wants)}.`);
 		const wanted = wants.map(wantedOf);
 		const [first] = wanted;

@@ -1,4 +1,4 @@
-import type { Core } from "./core.js";
+import type { Caller } from "./call.js";
 import { RefusedError } from "./errors.js";
 import { Fields } from "./fields.js";
 import type { Endpoint } from "./pool.js";
@@ -17,22 +17,22 @@ const NO_ID = "-";
  * client with one address skips the check.
  */
 export class ClusterCheck {
-	readonly #core: Core;
+	readonly #caller: Caller;
 	readonly #ids = new Map<Endpoint, string>();
 	#fetched: Promise<unknown> | undefined;
 
-	constructor(core: Core) {
-		this.#core = core;
+	constructor(caller: Caller) {
+		this.#caller = caller;
 	}
 
 	/** Starts fetching the cluster IDs. Further calls do nothing. */
 	start(): void {
-		if (this.#core.pool.size > 1) this.#fetched ??= this.#fetchAll();
+		if (this.#caller.pool.size > 1) this.#fetched ??= this.#fetchAll();
 	}
 
 	/** Throws if the servers, including `from`, belong to different clusters. */
 	async check(from: Endpoint): Promise<void> {
-		if (this.#core.pool.size === 1) return;
+		if (this.#caller.pool.size === 1) return;
 		this.start();
 		await this.#fetched;
 		if (!this.#ids.has(from)) await this.#fetch(from);
@@ -45,15 +45,15 @@ export class ClusterCheck {
 	}
 
 	#fetchAll(): Promise<unknown> {
-		return Promise.all(this.#core.pool.all().map((e) => this.#fetch(e)));
+		return Promise.all(this.#caller.pool.all().map((e) => this.#fetch(e)));
 	}
 
 	async #fetch(e: Endpoint): Promise<void> {
 		const abort = new AbortController();
-		const timer = this.#core.platform.after(CHECK_TIMEOUT, () => abort.abort(), true);
+		const timer = this.#caller.platform.after(CHECK_TIMEOUT, () => abort.abort(), true);
 		try {
-			const wire = this.#core.wire(e, { method: "GET", path: "/v1/cluster/id", retryTimeout: 0 }, () => undefined);
-			const { status, text } = await this.#core.platform.send(wire, abort.signal).then(async (reply) => ({ status: reply.status, text: await reply.text() }));
+			const wire = this.#caller.wire(e, { method: "GET", path: "/v1/cluster/id", retryTimeout: 0 }, () => undefined);
+			const { status, text } = await this.#caller.platform.send(wire, abort.signal).then(async (reply) => ({ status: reply.status, text: await reply.text() }));
 			if (status === 200) this.#ids.set(e, Fields.parse(text).text("cluster_id") || NO_ID);
 			else if (status >= 400 && status < 500) this.#ids.set(e, NO_ID);
 		} catch {

@@ -1,6 +1,5 @@
 import { call, type Caller, type Request, type Result } from "./call.js";
 import { ClosedError } from "./errors.js";
-import type { Renewer } from "./renewer.js";
 import type { Platform, Timer, WireRequest } from "./platform.js";
 import { ClusterCheck } from "./cluster-check.js";
 import { type Endpoint, Pool } from "./pool.js";
@@ -43,12 +42,19 @@ const EXIT_TIMEOUT = 1_000;
 /** A request that releases a lease, a session or a queue position. */
 export type ReleaseRequest = Omit<Request, "retryTimeout" | "until">;
 
+/** What the client needs from the renewer of a lease. */
+export interface Tracked {
+	atEnd(): void;
+	checkClock(): void;
+	finish(why: Error): boolean;
+}
+
 /** The state that a client shares with its leases, sessions and task claims. */
 export class Core implements Caller {
 	readonly pool: Pool;
 	readonly clusterCheck = new ClusterCheck(this);
 	readonly #closing = new AbortController();
-	readonly #held = new Set<Renewer>();
+	readonly #held = new Set<Tracked>();
 	readonly #background = new Set<Promise<unknown>>();
 	#checkTimer: Timer | undefined;
 	#disposeEnd: (() => void) | undefined;
@@ -157,16 +163,16 @@ export class Core implements Caller {
 	}
 
 	/** Tracks a lease, to check it periodically and to end it when the client is closed. */
-	track(renewer: Renewer): void {
-		this.#held.add(renewer);
+	track(lease: Tracked): void {
+		this.#held.add(lease);
 		this.#disposeEnd ??= this.platform.atEnd(() => {
 			for (const held of [...this.#held]) held.atEnd();
 		});
 		if (!this.#checkTimer) this.#scheduleCheck();
 	}
 
-	untrack(renewer: Renewer): void {
-		this.#held.delete(renewer);
+	untrack(lease: Tracked): void {
+		this.#held.delete(lease);
 		if (this.#held.size > 0) return;
 		this.#checkTimer?.cancel();
 		this.#checkTimer = undefined;
@@ -179,7 +185,7 @@ export class Core implements Caller {
 			CHECK_INTERVAL,
 			() => {
 				this.#scheduleCheck();
-				for (const renewer of [...this.#held]) renewer.checkClock();
+				for (const lease of [...this.#held]) lease.checkClock();
 			},
 			true,
 		);
@@ -187,7 +193,7 @@ export class Core implements Caller {
 
 	async close(): Promise<void> {
 		const closed = new ClosedError("client_closed", "The client was closed.");
-		for (const renewer of [...this.#held]) renewer.finish(closed);
+		for (const lease of [...this.#held]) lease.finish(closed);
 		this.#closing.abort(closed);
 		while (this.#background.size > 0) await Promise.all(this.#background);
 	}

@@ -6,7 +6,6 @@ import { Renewer, type Renew } from "./renewer.js";
 import type { Fields } from "./fields.js";
 import type { Platform, Timer } from "./platform.js";
 import { meansLost } from "./problem.js";
-import type { Session } from "./session.js";
 import { onAbort } from "./signals.js";
 import { quote, shown } from "./values.js";
 
@@ -142,13 +141,23 @@ function keepAlive(platform: Platform): () => void {
 /** The maximum number of permits of a rate limit. */
 const MAX_USED = 1_000_000_000;
 
+/** What a lease needs from the session that holds it. */
+export interface ParentSession {
+	readonly id: string;
+	readonly renewer: Renewer;
+	check(): void;
+	attach(lease: Lease): void;
+	nextSequence(): Record<string, string>;
+	skipSequences(): void;
+}
+
 /** The data from which a lease is constructed. @internal */
 export interface Grant {
 	/** The response fields of each lock, by name. */
 	readonly locks: ReadonlyMap<string, Fields>;
 	readonly key: string;
 	readonly fields: Fields;
-	readonly session: Session | undefined;
+	readonly session: ParentSession | undefined;
 	readonly onAsked: ((ask: Ask) => void) | undefined;
 	/** The caller supplied the lock key and may resume the lease after a restart. */
 	readonly ownKey: boolean;
@@ -167,7 +176,7 @@ export class Lease extends Held {
 	/** How long the request waited in the queue. */
 	readonly waitedMs: number;
 	readonly #key: string;
-	readonly #session: Session | undefined;
+	readonly #session: ParentSession | undefined;
 	readonly #locks: ReadonlyMap<string, Fields>;
 	/** The release path with the reported usage of a rate limit, or an empty string. */
 	#used = "";

@@ -1,7 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { BaseClient, type ClientOptions } from "./client.js";
 import { credentialsFor } from "./node/environment.js";
-import { nodePlatform, type TLSOptions } from "./node/platform.js";
+import { nodePlatform } from "./node/platform.js";
+import type { TLSOptions } from "./node/tls.js";
 
 export * from "./exports.js";
 export { type Database, fenceSchema, type Query, StaleTokenError, takeFence } from "./fence.js";

@@ -1,7 +1,7 @@
 import { isMainThread, Worker } from "node:worker_threads";
 
 import type { WireRequest } from "../platform.js";
-import type { TLSOptions } from "./platform.js";
+import type { TLSOptions } from "./tls.js";
 
 /** One client's releases to send at exit, with its TLS settings. */
 export interface ExitReleases {

@@ -10,15 +10,7 @@ import * as tls from "node:tls";
 import { suspendAwareClock, TransportError, type Platform, type FailureKind, type WireReply, type WireRequest } from "../platform.js";
 import { atExit } from "./exit.js";
 import { proxyFor } from "./proxy.js";
-
-/** PEM certificates and keys, in the form that `node:tls` accepts. */
-export interface TLSOptions {
-	/** The CA certificates to trust instead of the system's. */
-	readonly ca?: string | readonly string[];
-	/** A client certificate for mutual TLS. `key` is its private key. */
-	readonly cert?: string;
-	readonly key?: string;
-}
+import type { TLSOptions } from "./tls.js";
 
 /** The resolution of the system uptime: 10 ms on Linux, and one second elsewhere. */
 const UPTIME_RESOLUTION = process.platform === "linux" ? 50 : 1_100;

@@ -1,0 +1,23 @@
+// Checks the import graph of the sources. Type-only imports count too.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { it } from "node:test";
+
+/** Returns the source files that a file imports or re-exports from. */
+function importsOf(file: string): string[] {
+	const paths = readFileSync(file, "utf8").matchAll(/(?:from |import\(?\s*)"(\.[^"]*)\.js"/g);
+	return Array.from(paths, ([, path = ""]) => join(dirname(file), `${path}.ts`));
+}
+
+it("the sources have no import cycle", () => {
+	const checked = new Set<string>();
+	const visit = (file: string, chain: readonly string[]) => {
+		assert.ok(!chain.includes(file), `import cycle: ${[...chain.slice(chain.indexOf(file)), file].join(" → ")}`);
+		if (checked.has(file)) return;
+		for (const imported of importsOf(file)) visit(imported, [...chain, file]);
+		checked.add(file);
+	};
+	for (const entry of ["src/node.ts", "src/browser.ts"]) visit(entry, []);
+	assert.ok(checked.size > 25, `found only ${checked.size} source files`);
+});
