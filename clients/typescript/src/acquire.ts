@@ -3,7 +3,7 @@ import type { Core, ReleaseRequest } from "./core.js";
 import { RefusedError } from "./errors.js";
 import { describe, releaseRequest, isStaleSequence, Lease, lockPath, type ParentSession } from "./lease.js";
 import type { Fields } from "./fields.js";
-import { checkedKey, type CountOptions, kindOf, type LockOptions, type Place, type Want, wantedOf } from "./options.js";
+import { type AcquireOptions, checkedKey, kindOf, type Place, requestFieldsOf, type Want, wantedOf } from "./options.js";
 import { makeKey, milliseconds, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
 
@@ -36,7 +36,7 @@ export async function acquire(
 	core: Core,
 	wants: readonly Want[],
 	multi: MultiField | undefined,
-	o: LockOptions & CountOptions,
+	o: AcquireOptions,
 	session?: ParentSession,
 ): Promise<Lease> {
 	const acquisition = new Acquisition(core, wants, multi, o, session);
@@ -55,7 +55,7 @@ export async function acquire(
 /** An acquire in progress: a sequence of requests with one lock key. */
 class Acquisition {
 	readonly #core: Core;
-	readonly #o: LockOptions;
+	readonly #o: AcquireOptions;
 	readonly #session: ParentSession | undefined;
 	readonly #names: readonly string[];
 	readonly #multi: MultiField | undefined;
@@ -66,15 +66,14 @@ class Acquisition {
 	/** The server may have a lease or a waiter under the lock key. */
 	#mayExist = false;
 
-	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: LockOptions & CountOptions, session: ParentSession | undefined) {
+	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: AcquireOptions, session: ParentSession | undefined) {
 		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `Several locks are a list, such as ["a", "b"], and not ${shown(wants)}.`);
-		const wanted = wants.map(wantedOf);
+		const wanted = wants.map((want: Want) => wantedOf(want, o));
 		const [first] = wanted;
 		if (!first) throw new RefusedError("invalid_field", "No lock is named.");
 		const ttl = o.ttl === undefined ? undefined : milliseconds("ttl", o.ttl);
 		if (ttl !== undefined && session) throw new RefusedError("invalid_field", "A lock of a session has no ttl of its own.");
 		const wait = o.wait === undefined ? Infinity : milliseconds("wait", o.wait);
-		const delay = o.lockDelay === undefined ? undefined : milliseconds("lockDelay", o.lockDelay) / 1000;
 		this.#core = core;
 		this.#o = o;
 		this.#session = session;
@@ -83,11 +82,8 @@ class Acquisition {
 		this.#path = multi ? "/v1/locks" : lockPath(first.name);
 		this.#body = {
 			...(multi ? { [multi]: wanted, count: o.count } : kindOf(o)),
-			...(ttl !== undefined && { ttl: ttl / 1000 }),
-			...(delay !== undefined && { lock_delay: delay }),
-			...(session && { session: session.id }),
-			...((o.owner ?? !session) && { owner: o.owner ?? core.settings.owner }),
-			...(o.metadata && { metadata: o.metadata }),
+			...(session ? { session: session.id } : { owner: core.settings.owner }),
+			...requestFieldsOf(o),
 		};
 		this.#waiting = new Waiting(core.platform, session?.renewer.ttl ?? ttl ?? DEFAULT_TTL, wait);
 		this.#key = checkedKey(o.key) ?? makeKey(core.platform);

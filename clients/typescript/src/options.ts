@@ -83,21 +83,24 @@ export interface HoldOptions extends OwnerOptions {
 export type SessionTryOptions = HoldOptions & Kind;
 /** The options of `session.lock`. The session's TTL applies. */
 export type SessionLockOptions = HoldOptions & Kind & WaitOptions;
-/** The options of `session.lockAll`. Each lock's mode is given with its name. */
-export type SessionLockAllOptions = HoldOptions & WaitOptions;
+/** The options of `session.lockAll`. The mode applies to locks given as plain names. */
+export type SessionLockAllOptions = HoldOptions & WaitOptions & SlotOptions & { readonly shared?: boolean };
 /** The options of `client.tryLock`. */
 export type TryOptions = SessionTryOptions & TTLOptions;
 /** The options of `client.lock`. */
 export type LockOptions = SessionLockOptions & TTLOptions;
-/** The options of `client.lockAll`. Each lock's mode is given with its name. */
+/** The options of `client.lockAll`. The mode applies to locks given as plain names. */
 export type LockAllOptions = SessionLockAllOptions & TTLOptions;
 
-/** The options of `client.lockAny`. Each lock's mode is given with its name. */
-export type LockAnyOptions = LockAllOptions & CountOptions;
+/** The options of `client.lockAny`. The mode applies to locks given as plain names. */
+export type LockAnyOptions = SessionLockAnyOptions & TTLOptions;
 /** The options of `client.tryLockAny`. */
-export type TryAnyOptions = HoldOptions & TTLOptions & CountOptions;
+export type TryAnyOptions = HoldOptions & SlotOptions & TTLOptions & CountOptions;
 /** The options of `session.lockAny`. */
-export type SessionLockAnyOptions = SessionLockAllOptions & CountOptions;
+export type SessionLockAnyOptions = HoldOptions & WaitOptions & SlotOptions & CountOptions;
+
+/** The options of any acquire method. */
+export type AcquireOptions = LockAllOptions & CountOptions;
 
 /** Options of pools. */
 export interface CountOptions {
@@ -110,9 +113,19 @@ export type Want = string | ({ readonly name: string } & Kind);
 /** One lock of a pool: a name, optionally with its permits. */
 export type PoolWant = string | ({ readonly name: string } & SlotOptions);
 
-/** Returns the request fields for one lock of several. */
-export function wantedOf(want: Want | null): { readonly name: string } {
-	const { name, ...kind } = typeof want === "object" && want !== null && "name" in want ? want : { name: want };
+/** Returns the request fields for the options that apply to an acquire as a whole. */
+export function requestFieldsOf({ ttl, lockDelay, owner, metadata }: AcquireOptions): object {
+	return {
+		...(ttl !== undefined && { ttl: milliseconds("ttl", ttl) / 1000 }),
+		...(lockDelay !== undefined && { lock_delay: milliseconds("lockDelay", lockDelay) / 1000 }),
+		...(owner !== undefined && { owner }),
+		...(metadata && { metadata }),
+	};
+}
+
+/** Returns the request fields for one lock of several. A plain name gets the request's mode. */
+export function wantedOf(want: Want | null, o: AcquireOptions): { readonly name: string } {
+	const { name, ...kind } = typeof want === "object" && want !== null && "name" in want ? want : { ...o, name: want };
 	checkName(name);
 	return { name, ...kindOf(kind) };
 }
