@@ -139,12 +139,9 @@ class Acquisition {
 			headers: { ...this.#session?.nextSequence() },
 			pollMs,
 			retryTimeout: this.#core.settings.retryTimeout,
-			waits: this.#waiting,
+			waits: this.#core.retryLimit(this.#waiting),
 			lingers: true,
-			accept: (fields) => {
-				if (fields.text("key") !== this.#key) throw new Error("the answer is not for this request");
-				if (!fields.flag("waiting") && !Number.isSafeInteger(fields.number("token"))) throw new Error("the token cannot be read");
-			},
+			accept: (fields) => fields.text("key") === this.#key && (fields.flag("waiting") || fields.number("token") > 0),
 		};
 	}
 
@@ -195,7 +192,7 @@ export function placeOf(fields: Fields): Place {
  * again when they have finished, and once more after a pause for requests whose connection was
  * lost.
  */
-export function cleanUp(core: Core, settled: Promise<unknown>, request: Omit<Request, "retryTimeout">): void {
+export function cleanUp(core: Core, settled: Promise<unknown>, request: ReleaseRequest): void {
 	const isDone = (result: Result) => result.kind !== "rejected" || result.problem.code !== "not_held";
 	core.background(async () => {
 		if (isDone(await core.sendRelease(request))) return;

@@ -12,16 +12,22 @@ import { TransportError, type Platform, type Timer, type WireReply, type WireReq
 import type { Endpoint, Pool, EndpointState } from "./pool.js";
 import { dispositionOf, type Problem, problemOf, meansLost, messageOf } from "./problem.js";
 import { onAbort } from "./signals.js";
-import { describeFailure, isPermanent, withHint } from "./connection-errors.js";
+import { describeFailure, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
 import { quote } from "./values.js";
 import type { Waiting } from "./waiting.js";
 
-/** An idempotent API request, which may be sent several times and to any endpoint. */
-export interface Request {
+/** The HTTP parts of a request, independent of the endpoint. */
+export interface Message {
 	readonly method: "GET" | "POST" | "DELETE";
 	readonly path: string;
 	readonly body?: object;
 	readonly headers?: Readonly<Record<string, string>>;
+	/** The page may be about to unload. */
+	readonly atUnload?: boolean;
+}
+
+/** An idempotent API request, which may be sent several times and to any endpoint. */
+export interface Request extends Message {
 	/** For a long poll, how long the server may hold the request before it responds. */
 	readonly pollMs?: number;
 	/** When a response becomes useless. Attempts get shorter as this deadline approaches. */
@@ -29,15 +35,13 @@ export interface Request {
 	/** How long to keep retrying, in addition to `pollMs`. */
 	readonly retryTimeout: number;
 	/** The caller's wait for a lock, which also limits retries during an outage. */
-	readonly waits?: Waiting;
-	/** Throws if a successful response does not match the request. The attempt then fails. */
-	readonly accept?: (fields: Fields) => void;
+	readonly waits?: Waiting | undefined;
+	/** Whether a 2xx body is DoubleDutch's response to this request. If not, the attempt fails. */
+	readonly accept: (fields: Fields) => boolean;
 	/**
 	 * Let attempts in flight finish if the call ends without success. See {@link Result.settled}.
 	 */
 	readonly lingers?: boolean;
-	/** The page may be about to unload. */
-	readonly atUnload?: boolean;
 }
 
 /** The outcome of a call. */
@@ -64,7 +68,9 @@ export interface Caller {
 	readonly pool: Pool;
 	/** How long to wait for one endpoint before also trying another. */
 	readonly tryTimeout: number;
-	wire(to: Endpoint, request: Request, onSend: () => void): WireRequest;
+	/** Appended to a 401 error, or an empty string. */
+	readonly authHint: string;
+	wire(to: Endpoint, request: Message, onSend: () => void): WireRequest;
 	debug(message: string): void;
 }
 
@@ -134,6 +140,7 @@ class Call {
 			this.#deadlineTimer = this.caller.platform.after(this.#until - this.caller.platform.now(), () => {
 				// An earlier error explains more than a final attempt that ran out of time.
 				for (const { to } of this.#open) if (!this.#errors.has(to)) this.#errors.set(to, describeFailure(to.base, new TransportError("", false, "late")));
+				for (const { to } of this.#open) this.caller.platform.closeIdle(to.base);
 				this.#giveUp(this.#combinedError(), false);
 			});
 		}
@@ -262,6 +269,7 @@ class Call {
 		if (!newest) return;
 		newest.stalled = true;
 		this.caller.pool.stalled(newest.to);
+		this.caller.platform.closeIdle(newest.to.base);
 		this.caller.debug(`${newest.to.base} does not answer; another server is asked`);
 		this.#errors.set(newest.to, describeFailure(newest.to.base, new TransportError("", false, "late")));
 	}
@@ -275,7 +283,7 @@ class Call {
 		try {
 			const wire = caller.wire(attempt.to, request, () => (attempt.mayHaveSent = true));
 			const reply = await caller.platform.send(wire, attempt.abort.signal);
-			const response = await read(reply, request, attempt.to.base);
+			const response = await read(reply, request, attempt.to.base, caller.authHint);
 			if (this.#isOpen(attempt)) this.#responded(attempt, response);
 		} catch (error) {
 			if (this.#isOpen(attempt)) this.#failed(attempt, error);
@@ -307,6 +315,7 @@ class Call {
 
 	#failed(attempt: Attempt, error: unknown): void {
 		this.#drop(attempt);
+		this.caller.platform.closeIdle(attempt.to.base);
 		this.#uncertain ||= attempt.mayHaveSent && !(error instanceof TransportError && error.unsent);
 		this.#retry(attempt, describeFailure(attempt.to.base, error), 0);
 	}
@@ -356,12 +365,12 @@ interface NoneOutcome {
 /** How long a lingering attempt may take to finish. */
 const LINGER = 5_000;
 
-async function read(reply: WireReply, request: Request, base: string): Promise<Fields | Problem> {
+async function read(reply: WireReply, request: Request, base: string, authHint: string): Promise<Fields | Problem> {
 	const text = await reply.text();
-	if (reply.status < 200 || reply.status > 299) return withHint(base, problemOf(reply.status, reply.retryAfter, text), text);
+	if (reply.status < 200 || reply.status > 299) return withHint(base, problemOf(reply, text), text, authHint);
 	const fields = Fields.parse(text);
-	request.accept?.(fields);
-	return fields;
+	if (fields && request.accept(fields)) return fields;
+	throw foreignResponse(reply, text);
 }
 
 /** Returns the error to throw for an unsuccessful call. `what` describes the operation. */

@@ -5,7 +5,7 @@ import { invalid, RefusedError } from "./errors.js";
 import { type Event, watch, type WatchOptions } from "./events.js";
 import { type History, historyOf, type LockInfo, lockInfoOf, type TaskInfo, taskInfoOf } from "./info.js";
 import { asyncDispose, describe, type Lease, lockPath } from "./lease.js";
-import type { Fields } from "./fields.js";
+import { type Fields, having } from "./fields.js";
 import type {
 	LockAllOptions,
 	LockAnyOptions,
@@ -33,9 +33,12 @@ export interface ClientOptions {
 	/** How long to wait for one server's response before also trying another. Default: `"3s"`. */
 	readonly tryTimeout?: Duration;
 	/**
-	 * How long an operation retries without a usable response from any server. Default: `"15s"`.
-	 * Time in a queue does not count while a server confirms the queue position.
+	 * How long an operation retries without a usable response from any server. Time in a queue does
+	 * not count while a server confirms the queue position. Default: `"15s"`, except that `tryLock`
+	 * fails as soon as no server is reachable.
 	 */
+	readonly retryTimeout?: Duration | "forever";
+	/** An older name for `retryTimeout`. */
 	readonly patience?: Duration | "forever";
 	/**
 	 * How much earlier a lease ends on the client than on the server, in addition to 1% for clock
@@ -70,16 +73,22 @@ export abstract class BaseClient implements AsyncDisposable {
 	readonly #core: Core;
 
 	/** @internal `apiKey` supplies the API key for each request if the options have none. */
-	protected constructor(platform: Platform, servers: string | readonly string[], o: ClientOptions, apiKey = () => "") {
+	protected constructor(platform: Platform, servers: string | readonly string[], o: ClientOptions, apiKey = () => "", authHint = "") {
 		const list = typeof servers === "string" ? addressesOf(servers) : servers.flatMap(addressesOf);
 		if (list.length === 0) throw invalid("invalid_field", "No address of a server is given; write for example http://127.0.0.1:7333.");
 		const given = o.apiKey === undefined ? undefined : apiKeyOf(o.apiKey);
+		if (o.retryTimeout !== undefined && o.patience !== undefined) {
+			throw invalid("invalid_field", "patience is the older name of retryTimeout: pass only one of them.");
+		}
+		const retryTimeout = o.retryTimeout ?? o.patience;
 		this.#core = new Core(platform, {
 			servers: list,
 			apiKey: given === undefined ? apiKey : () => given,
 			owner: o.owner ?? platform.owner(),
 			tryTimeout: milliseconds("tryTimeout", o.tryTimeout ?? "3s"),
-			retryTimeout: o.patience === "forever" ? Infinity : milliseconds("patience", o.patience ?? "15s"),
+			retryTimeout: retryTimeout === "forever" ? Infinity : milliseconds("retryTimeout", retryTimeout ?? "15s"),
+			retryTimeoutIsExplicit: retryTimeout !== undefined,
+			authHint,
 			margin: o.margin === undefined ? undefined : milliseconds("margin", o.margin),
 			log: o.log,
 		});
@@ -208,7 +217,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	/** Returns the state of a lock. An unused name is reported as a free lock. */
 	async get(name: string, options: AskingOptions = {}): Promise<LockInfo> {
 		checkName(name);
-		return lockInfoOf(await this.#query(`look at ${describe([name])}`, { method: "GET", path: lockPath(name) }, options));
+		return lockInfoOf(await this.#query(`look at ${describe([name])}`, { method: "GET", path: lockPath(name), accept: having("held") }, options));
 	}
 
 	/**
@@ -216,7 +225,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	 * ten holders and waiters.
 	 */
 	async *list(prefix = "", options: AskingOptions = {}): AsyncGenerator<LockInfo, void, undefined> {
-		for await (const page of this.#pages("/v1/locks", prefix, options)) yield* page.objects("locks").map(lockInfoOf);
+		for await (const page of this.#pages("locks", prefix, options)) yield* page.objects("locks").map(lockInfoOf);
 	}
 
 	/** Returns the current and past holders of a lock or, with `at`, its holders at that time. */
@@ -225,14 +234,14 @@ export abstract class BaseClient implements AsyncDisposable {
 		const { at, limit } = options;
 		const query = new URLSearchParams({ ...(at && { at: at.toISOString() }), ...(limit !== undefined && { limit: String(limit) }) });
 		const path = `${lockPath(name)}/history?${query.toString()}`;
-		return historyOf(await this.#query(`look back at ${describe([name])}`, { method: "GET", path }, options));
+		return historyOf(await this.#query(`look back at ${describe([name])}`, { method: "GET", path, accept: having("holds") }, options));
 	}
 
 	/** Returns the state of a task, or `undefined` if the task does not exist. */
 	async task(name: string, options: AskingOptions = {}): Promise<TaskInfo | undefined> {
 		checkName(name);
 		try {
-			return taskInfoOf(await this.#query(`look at ${describeTask(name)}`, { method: "GET", path: taskPath(name) }, options));
+			return taskInfoOf(await this.#query(`look at ${describeTask(name)}`, { method: "GET", path: taskPath(name), accept: having("status") }, options));
 		} catch (error) {
 			if (error instanceof RefusedError && error.code === "no_task") return undefined;
 			throw error;
@@ -241,7 +250,7 @@ export abstract class BaseClient implements AsyncDisposable {
 
 	/** Yields the tasks whose names start with `prefix`, without results, errors and progress. */
 	async *tasks(prefix = "", options: AskingOptions = {}): AsyncGenerator<TaskInfo, void, undefined> {
-		for await (const page of this.#pages("/v1/tasks", prefix, options)) yield* page.objects("tasks").map(taskInfoOf);
+		for await (const page of this.#pages("tasks", prefix, options)) yield* page.objects("tasks").map(taskInfoOf);
 	}
 
 	/**
@@ -252,7 +261,7 @@ export abstract class BaseClient implements AsyncDisposable {
 		checkName(name);
 		const { reason = "", within } = options;
 		const body = { owner: this.#core.settings.owner, reason, ...(within && { within: milliseconds("within", within) / 1000 }) };
-		await this.#query(`ask for ${describe([name])}`, { method: "POST", path: `${lockPath(name)}/ask`, body }, options);
+		await this.#query(`ask for ${describe([name])}`, { method: "POST", path: `${lockPath(name)}/ask`, body, accept: having("asked") }, options);
 	}
 
 	/**
@@ -262,15 +271,16 @@ export abstract class BaseClient implements AsyncDisposable {
 	 * the highest fencing token that it has seen and to reject lower ones.
 	 */
 	async verify(name: string, token: number, options: AskingOptions = {}): Promise<boolean> {
+		checkName(name);
 		const what = `verify a token of ${describe([name])}`;
-		return (await this.#query(what, { method: "POST", path: "/v1/verify", body: { name, token } }, options)).flag("valid");
+		return (await this.#query(what, { method: "POST", path: "/v1/verify", body: { name, token }, accept: having("valid") }, options)).flag("valid");
 	}
 
 	/** Verifies up to 1000 fencing tokens atomically. The results are in request order. */
 	async verifyAll(tokens: readonly { readonly name: string; readonly token: number }[], options: AskingOptions = {}): Promise<boolean[]> {
 		if (tokens.length === 0) return [];
 		const body = { tokens: tokens.map(({ name, token }) => ({ name, token })) };
-		const response = await this.#query("verify tokens", { method: "POST", path: "/v1/verify", body }, options);
+		const response = await this.#query("verify tokens", { method: "POST", path: "/v1/verify", body, accept: having("results") }, options);
 		return response.objects("results").map((result) => result.flag("valid"));
 	}
 
@@ -304,11 +314,11 @@ export abstract class BaseClient implements AsyncDisposable {
 		throw errorOf(what, result, true);
 	}
 
-	async *#pages(path: string, prefix: string, options: AskingOptions): AsyncGenerator<Fields, void, undefined> {
+	async *#pages(kind: "locks" | "tasks", prefix: string, options: AskingOptions): AsyncGenerator<Fields, void, undefined> {
 		let cursor = "";
 		do {
 			const query = new URLSearchParams({ prefix, limit: "1000", ...(cursor && { cursor }) });
-			const page = await this.#query("list", { method: "GET", path: `${path}?${query.toString()}` }, options);
+			const page = await this.#query(`list ${kind}`, { method: "GET", path: `/v1/${kind}?${query.toString()}`, accept: having(kind) }, options);
 			yield page;
 			cursor = page.text("cursor");
 		} while (cursor);

@@ -52,9 +52,10 @@ export class ClusterCheck {
 		const abort = new AbortController();
 		const timer = this.#caller.platform.after(CHECK_TIMEOUT, () => abort.abort(), true);
 		try {
-			const wire = this.#caller.wire(e, { method: "GET", path: "/v1/cluster/id", retryTimeout: 0 }, () => undefined);
+			const wire = this.#caller.wire(e, { method: "GET", path: "/v1/cluster/id" }, () => undefined);
 			const { status, text } = await this.#caller.platform.send(wire, abort.signal).then(async (reply) => ({ status: reply.status, text: await reply.text() }));
-			if (status === 200) this.#ids.set(e, Fields.parse(text).text("cluster_id") || NO_ID);
+			const id = Fields.parse(text)?.text("cluster_id");
+			if (status === 200 && id) this.#ids.set(e, id);
 			else if (status >= 400 && status < 500) this.#ids.set(e, NO_ID);
 		} catch {
 			// The server is asked again when it grants something.

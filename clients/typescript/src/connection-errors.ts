@@ -1,5 +1,5 @@
-import { TransportError } from "./platform.js";
-import { type Problem } from "./problem.js";
+import { TransportError, type WireReply } from "./platform.js";
+import { describeBody, messageOf, type Problem } from "./problem.js";
 
 /**
  * Describes a failed attempt with its cause and fix. It names only the base URL, because the path
@@ -19,6 +19,10 @@ export function describeFailure(base: string, error: unknown): TransportError {
 			return new TransportError(`the server does not speak HTTPS: write ${base.replace(/^https:/, "http:")}`, true, error.kind);
 		case "secure":
 			return new TransportError(tlsHint(base), true, error.kind);
+		case "http2":
+			return new TransportError(`${base} accepts only HTTP/2: enable HTTP/1.1 on that endpoint`, true, error.kind);
+		case "foreign":
+			return new TransportError(`${base} responded with ${text}, which is not from DoubleDutch`, false, error.kind);
 		case undefined:
 			return new TransportError(error.unsent ? `cannot reach ${base}: ${text}` : `lost the connection to ${base}: ${text}`, error.unsent);
 	}
@@ -26,13 +30,19 @@ export function describeFailure(base: string, error: unknown): TransportError {
 
 /** Whether a retry at the same address would fail too. */
 export function isPermanent(error: Error): boolean {
-	return error instanceof TransportError && ["certificate", "plain", "secure"].includes(error.kind ?? "");
+	return error instanceof TransportError && ["certificate", "plain", "secure", "http2"].includes(error.kind ?? "");
 }
 
-/** Explains the 400 that Go servers and nginx return for a plain HTTP request to an HTTPS port. */
-export function withHint(base: string, problem: Problem, body: string): Problem {
-	const isOurs = problem.code !== "" || problem.status !== 400 || !base.startsWith("http:") || !body.includes("HTTPS");
-	return isOurs ? problem : { ...problem, detail: tlsHint(base) };
+/** Returns the error for a 2xx response that is not from DoubleDutch. */
+export function foreignResponse(reply: WireReply, body: string): TransportError {
+	return new TransportError(`status ${reply.status} and ${describeBody(reply, body)}`, false, "foreign");
+}
+
+/** Adds the likely fix to a 401, and to the 400 for a plain HTTP request to an HTTPS port. */
+export function withHint(base: string, problem: Problem, body: string, authHint: string): Problem {
+	if (problem.status === 401 && authHint) return { ...problem, detail: `${messageOf(problem)} ${authHint}` };
+	const needsTLS = problem.code === "" && problem.status === 400 && base.startsWith("http:") && body.includes("HTTPS");
+	return needsTLS ? { ...problem, detail: tlsHint(base) } : problem;
 }
 
 function tlsHint(base: string): string {

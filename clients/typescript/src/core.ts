@@ -1,9 +1,10 @@
-import { call, type Caller, type Request, type Result } from "./call.js";
+import { call, type Caller, type Message, type Request, type Result } from "./call.js";
 import { ClosedError } from "./errors.js";
 import type { Platform, Timer, WireRequest } from "./platform.js";
 import { ClusterCheck } from "./cluster-check.js";
 import { type Endpoint, Pool } from "./pool.js";
 import { either, onAbort } from "./signals.js";
+import type { Waiting } from "./waiting.js";
 
 /** A client's configuration. Times are in milliseconds. */
 export interface Settings {
@@ -13,6 +14,10 @@ export interface Settings {
 	readonly owner: string;
 	readonly tryTimeout: number;
 	readonly retryTimeout: number;
+	/** The application set `retryTimeout`, so it also applies to calls that do not wait. */
+	readonly retryTimeoutIsExplicit: boolean;
+	/** Appended to a 401 error, or an empty string. */
+	readonly authHint: string;
 	/** `undefined` derives the margin from the TTL. */
 	readonly margin: number | undefined;
 	readonly log: Log | undefined;
@@ -73,6 +78,15 @@ export class Core implements Caller {
 		return this.settings.tryTimeout;
 	}
 
+	get authHint(): string {
+		return this.settings.authHint;
+	}
+
+	/** Returns the wait if it limits retries. A try fails fast unless a retry timeout was set. */
+	retryLimit(waiting: Waiting): Waiting | undefined {
+		return waiting.until === waiting.began && this.settings.retryTimeoutIsExplicit ? undefined : waiting;
+	}
+
 	get closed(): boolean {
 		return this.#closing.signal.aborted;
 	}
@@ -90,7 +104,7 @@ export class Core implements Caller {
 		this.settings.log?.warn(`doubledutch: ${message}`);
 	}
 
-	wire(to: Endpoint, request: Request, onSend: () => void): WireRequest {
+	wire(to: Endpoint, request: Message, onSend: () => void): WireRequest {
 		const apiKey = this.settings.apiKey();
 		return {
 			method: request.method,
@@ -153,7 +167,7 @@ export class Core implements Caller {
 	}
 
 	#exitRequests(request: ReleaseRequest): WireRequest[] {
-		return this.pool.all().map((to) => this.wire(to, { ...request, retryTimeout: 0, atUnload: true }, () => undefined));
+		return this.pool.all().map((to) => this.wire(to, { ...request, atUnload: true }, () => undefined));
 	}
 
 	/** Runs background work that `close` waits for. */

@@ -1,4 +1,5 @@
-import { rejectionOf, type Request } from "./call.js";
+import { type Message, rejectionOf } from "./call.js";
+import { describeFailure, foreignResponse, withHint } from "./connection-errors.js";
 import type { Core } from "./core.js";
 import { DoubleDutchError, UnavailableError } from "./errors.js";
 import type { TaskStatus } from "./info.js";
@@ -130,6 +131,7 @@ class Stream {
 	/** Records a lost connection. Throws if the stream has been down for too long. */
 	disconnected(to: Endpoint, why: TransportError): void {
 		this.core.pool.failed(to);
+		this.core.platform.closeIdle(to.base);
 		this.core.debug(`a stream of events was lost: ${why.message}`);
 		if (this.core.platform.now() - this.#lastData > this.core.settings.retryTimeout + IDLE_TIMEOUT) {
 			throw new UnavailableError("unavailable", `watch: no server could be followed. The last trouble was: ${why.message}`);
@@ -146,13 +148,15 @@ class Stream {
 		let timer = abortAfter(core.tryTimeout);
 		try {
 			const headers = { Accept: "text/event-stream", ...(this.#last !== undefined && { "Last-Event-ID": this.#last }) };
-			const request: Request = { method: "GET", path: this.path, headers, retryTimeout: 0 };
+			const request: Message = { method: "GET", path: this.path, headers };
 			const reply = await core.platform.send(core.wire(to, request, () => undefined), both.signal);
 			if (reply.status !== 200) {
-				const problem = problemOf(reply.status, reply.retryAfter, await reply.text());
+				const body = await reply.text();
+				const problem = withHint(to.base, problemOf(reply, body), body, core.authHint);
 				if (dispositionOf(problem) === "decided") throw rejectionOf("watch", problem);
 				throw new TransportError(`${to.base}: ${messageOf(problem)}`);
 			}
+			if (!reply.contentType.startsWith("text/event-stream")) throw describeFailure(to.base, foreignResponse(reply, await reply.text()));
 			core.pool.ok(to);
 			timer.cancel(); // the consumer may be slow
 			if (!this.#began) yield { kind: "began" };
@@ -187,6 +191,7 @@ class Stream {
 		const kind = fields.get("event");
 		if (!kind) return undefined;
 		const m = Fields.parse(fields.get("data") ?? "");
+		if (!m) throw new TransportError(`the data of a ${kind} event is not a JSON object`);
 		const id = fields.get("id");
 		this.#last = id ?? this.#last;
 		return eventOf(kind, id ?? "", m);

@@ -9,11 +9,14 @@ export class Fields {
 		this.#raw = typeof raw === "object" && raw !== null && !Array.isArray(raw) ? (raw as Record<string, unknown>) : {};
 	}
 
-	/** Parses a response body. Throws if it is not a JSON object. */
-	static parse(text: string): Fields {
-		const raw: unknown = JSON.parse(text);
-		if (typeof raw !== "object" || raw === null || Array.isArray(raw)) throw new SyntaxError("the answer is no JSON object");
-		return new Fields(raw);
+	/** Parses a response body. Returns `undefined` if it is not a JSON object. */
+	static parse(text: string): Fields | undefined {
+		try {
+			const raw: unknown = JSON.parse(text);
+			return typeof raw === "object" && raw !== null && !Array.isArray(raw) ? new Fields(raw) : undefined;
+		} catch {
+			return undefined;
+		}
 	}
 
 	has(name: string): boolean {
@@ -57,4 +60,9 @@ export class Fields {
 		const value = this.#raw[name];
 		return Array.isArray(value) ? value.map((element) => new Fields(element)) : [];
 	}
+}
+
+/** Returns a check that a response has a field, for use as a request's `accept`. */
+export function having(name: string): (fields: Fields) => boolean {
+	return (fields) => fields.has(name);
 }

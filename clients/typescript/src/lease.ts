@@ -1,5 +1,5 @@
 import { call, errorOf, rejectionOf, type Request, type Result } from "./call.js";
-import type { Core } from "./core.js";
+import type { Core, ReleaseRequest } from "./core.js";
 import { invalid, LeaseLostError, LeaseReleasedError } from "./errors.js";
 import type { Ask } from "./info.js";
 import { Renewer, type Renew } from "./renewer.js";
@@ -7,7 +7,8 @@ import type { Fields } from "./fields.js";
 import type { Platform, Timer } from "./platform.js";
 import { meansLost } from "./problem.js";
 import { onAbort } from "./signals.js";
-import { quote, shown } from "./values.js";
+import { Usage } from "./usage.js";
+import { quote } from "./values.js";
 
 /** `Symbol.asyncDispose`, or the fallback that tools such as esbuild use on older runtimes. */
 export const asyncDispose: typeof Symbol.asyncDispose =
@@ -138,9 +139,6 @@ function keepAlive(platform: Platform): () => void {
 	return () => timer.cancel();
 }
 
-/** The maximum number of permits of a rate limit. */
-const MAX_USED = 1_000_000_000;
-
 /** What a lease needs from the session that holds it. */
 export interface ParentSession {
 	readonly id: string;
@@ -178,8 +176,7 @@ export class Lease extends Held {
 	readonly #key: string;
 	readonly #session: ParentSession | undefined;
 	readonly #locks: ReadonlyMap<string, Fields>;
-	/** The release path with the reported usage of a rate limit, or an empty string. */
-	#used = "";
+	readonly #usage: Usage;
 
 	/** @internal */
 	constructor(core: Core, grant: Grant) {
@@ -187,7 +184,8 @@ export class Lease extends Held {
 		const names = [...locks.keys()];
 		const token = fields.number("token");
 		const renew: Renew = (until, signal) => renewal(core, `${lockPath(names[0] ?? "")}/renew`, { key }, until, signal);
-		const exitRelease = session || ownKey ? undefined : () => releaseRequest(lockPath(names[0] ?? ""), key);
+		const usage = new Usage(locks, fields.has("names"));
+		const exitRelease = session || ownKey ? undefined : () => releaseRequest(usage.releasePath() ?? lockPath(names[0] ?? ""), key);
 		super(core, new Renewer(core, `${describe(names)}, token ${String(token)}`, renew, exitRelease, session?.renewer));
 		this.renewer.onAsked = grant.onAsked;
 		this.names = names;
@@ -196,6 +194,7 @@ export class Lease extends Held {
 		this.#key = key;
 		this.#session = session;
 		this.#locks = locks;
+		this.#usage = usage;
 	}
 
 	/** The name of the lock, or of the first one if there are several. */
@@ -214,29 +213,18 @@ export class Lease extends Held {
 
 	/** Returns the permit numbers for one of several locks. */
 	permitsOf(name: string): readonly number[] {
-		return this.#lock(name).numbers("permits");
+		const lock = this.#locks.get(name);
+		if (!lock) throw invalid("invalid_name", `This lease is for ${describe(this.names)}, not for ${quote(name)}.`);
+		return lock.numbers("permits");
 	}
 
 	/**
 	 * Reports the actual usage of a rate limit. On release, unused permits are refunded and any
-	 * excess is charged. If the lease covers several rate limits, pass `name` to say which one.
+	 * excess is charged. If the lease covers several rate limits, call this once for each `name`.
+	 * You can omit the name if only one rate limit has a weight (`take`) above 1.
 	 */
-	used(slots: number, name = this.name): void {
-		if (!this.#lock(name).has("per")) throw invalid("invalid_field", `${describe([name])} was not acquired as a rate, with per.`);
-		if (!Number.isSafeInteger(slots) || slots < 0 || slots > MAX_USED) {
-			throw invalid("invalid_field", `used takes a whole number of slots from 0 to ${String(MAX_USED)}, and not ${shown(slots)}.`);
-		}
-		const path = `${lockPath(name)}?used=`;
-		if (this.#used && !this.#used.startsWith(path)) {
-			throw invalid("invalid_field", `A release can tell of one lock only, and used was called for another one than ${quote(name)} before.`);
-		}
-		this.#used = path + String(slots);
-	}
-
-	#lock(name: string): Fields {
-		const lock = this.#locks.get(name);
-		if (!lock) throw invalid("invalid_name", `${describe([name])} is not one of the lease.`);
-		return lock;
+	used(slots: number, name?: string): void {
+		this.#usage.report(slots, name);
 	}
 
 	/** The lock key: the secret that proves ownership. Anyone who has it can renew and release. */
@@ -259,7 +247,7 @@ export class Lease extends Held {
 	async handOver(to: string): Promise<void> {
 		this.check();
 		const { retryTimeout } = this.core.settings;
-		const request: Request = { method: "POST", path: `${lockPath(this.name)}/handover`, body: { key: this.#key, to }, retryTimeout };
+		const request: Request = { method: "POST", path: `${lockPath(this.name)}/handover`, body: { key: this.#key, to }, retryTimeout, accept: isReleased };
 		this.renewer.handingOver = true;
 		const result = await this.core.call(request);
 		if (result.kind === "success" || (result.kind === "rejected" && result.uncertain && meansLost(result.problem))) {
@@ -278,11 +266,12 @@ export class Lease extends Held {
 
 	/** @internal */
 	protected override async sendRelease(atUnload: boolean): Promise<Result> {
-		if (this.#used) {
-			const result = await this.#sendRelease(this.#used, atUnload);
+		const withUsage = this.#usage.releasePath();
+		if (withUsage) {
+			const result = await this.#sendRelease(withUsage, atUnload);
 			if (result.kind !== "rejected" || meansLost(result.problem)) return result;
 			// A rejected usage report must not keep the lock held.
-			this.core.warn(rejectionOf(`${describe(this.names)} is released without what was used`, result.problem).message);
+			this.core.warn(rejectionOf(`${describe(this.names)} is released without its usage report`, result.problem).message);
 		}
 		return this.#sendRelease(lockPath(this.name), atUnload);
 	}
@@ -312,16 +301,18 @@ export function lockPath(name: string): string {
 	return `/v1/locks/${encodeURIComponent(name)}`;
 }
 
+function isReleased(fields: Fields): boolean {
+	return fields.flag("released");
+}
+
 /** Builds the request that releases the lease or queue position of a lock key. */
-export function releaseRequest(path: string, key: string): Omit<Request, "retryTimeout"> {
-	return { method: "DELETE", path, headers: { "Lock-Key": key } };
+export function releaseRequest(path: string, key: string): ReleaseRequest {
+	return { method: "DELETE", path, headers: { "Lock-Key": key }, accept: isReleased };
 }
 
 /** Sends a renewal for a lease, session or task claim. */
 export function renewal(core: Core, path: string, body: object, until: number, signal: AbortSignal | undefined): Promise<Result> {
-	const accept = (fields: Fields) => {
-		if (!(fields.number("expires_in") > 0)) throw new Error("the answer promises nothing");
-	};
+	const accept = (fields: Fields) => fields.number("expires_in") > 0;
 	const retryTimeout = Math.max(until - core.platform.now(), 0);
 	return call(core, { method: "POST", path, body, until, retryTimeout, accept }, signal);
 }

@@ -12,6 +12,11 @@ export interface Platform {
 	 * Sends one HTTP request. Throws a {@link TransportError}, or anything once `signal` aborts.
 	 */
 	send(request: WireRequest, signal: AbortSignal): Promise<WireReply>;
+	/**
+	 * Closes the idle connections to an endpoint after one of its connections has failed. A load
+	 * balancer that silently dropped one has usually dropped them all.
+	 */
+	closeIdle(base: string): void;
 	/** Calls `f` on an orderly exit, while requests can still be sent. Returns an undo function. */
 	atEnd(f: () => void): () => void;
 	/**
@@ -41,6 +46,8 @@ export interface WireRequest {
 
 export interface WireReply {
 	readonly status: number;
+	/** The `Content-Type` header, or an empty string. */
+	readonly contentType: string;
 	/** The `Retry-After` header. */
 	readonly retryAfter: string | null;
 	/** Returns the whole body. Throws a {@link TransportError} if it is truncated. */
@@ -57,8 +64,10 @@ export interface WireReply {
  * - `certificate`: the server's certificate is not trusted.
  * - `plain`: the address says HTTPS, but the server uses plain HTTP.
  * - `secure`: the address says HTTP, but the server uses HTTPS.
+ * - `http2`: the endpoint accepts only HTTP/2.
+ * - `foreign`: a 2xx response came from something other than DoubleDutch.
  */
-export type FailureKind = "closed" | "late" | "certificate" | "plain" | "secure";
+export type FailureKind = "closed" | "late" | "certificate" | "plain" | "secure" | "http2" | "foreign";
 
 /** No response was received, or only part of one. */
 export class TransportError extends Error {

@@ -1,5 +1,6 @@
 import { type Holder, holderOf, type WaitStep, waitStepOf } from "./info.js";
 import { Fields } from "./fields.js";
+import type { WireReply } from "./platform.js";
 
 /** An error response (RFC 9457 problem document). */
 export interface Problem {
@@ -34,20 +35,27 @@ export interface Problem {
 /** The longest `Retry-After` delay that the client honors. */
 const MAX_RETRY_AFTER = 30_000;
 
-/** Parses an error response. If it is not from DoubleDutch, only the status is set. */
-export function problemOf(status: number, retryAfter: string | null, body: string): Problem {
-	let m = new Fields(undefined);
-	try {
-		m = Fields.parse(body);
-	} catch {
-		// for example, a proxy's error page
-	}
+/** Summarizes a response body that is not from DoubleDutch, such as a proxy's error page. */
+export function describeBody({ status, contentType }: WireReply, body: string): string {
+	const [, title] = /<title[^<>]*>([^<]{1,200})/i.exec(body.slice(0, 4096)) ?? [];
+	if (title) return `a page titled ${JSON.stringify(title.trim().replace(/\s+/g, " "))}`;
+	const [type = ""] = contentType.split(";");
+	const [line] = body.trim().split("\n", 1);
+	// Other bodies are not quoted, because they could echo a lock key into the application's log.
+	if (status >= 300 && type === "text/plain" && line) return `the text ${JSON.stringify(line.slice(0, 200))}`;
+	return type ? `content of type ${type}` : "no content type";
+}
+
+/** Parses an error response. If it is not from DoubleDutch, `detail` describes what it is. */
+export function problemOf(reply: WireReply, body: string): Problem {
+	const { status, retryAfter } = reply;
+	const m = Fields.parse(body) ?? new Fields(undefined);
 	const holder = m.object("holder");
 	return {
 		status,
 		code: m.text("code"),
 		title: m.text("title"),
-		detail: m.text("detail"),
+		detail: m.has("code") ? m.text("detail") : foreignDetail(reply, body),
 		field: m.text("field"),
 		lock: m.text("name"),
 		holder: holder && holderOf(holder),
@@ -62,14 +70,17 @@ export function problemOf(status: number, retryAfter: string | null, body: strin
 	};
 }
 
+function foreignDetail(reply: WireReply, body: string): string {
+	// Browsers report a redirect as status 0.
+	if (reply.status === 0 || (reply.status >= 300 && reply.status < 400)) {
+		return "The address redirects elsewhere, and the client does not follow redirects. Use the server's own address.";
+	}
+	return `The server responded with status ${reply.status} and ${describeBody(reply, body)}.`;
+}
+
 /** Returns a one-sentence error message for a problem. */
 export function messageOf(p: Problem): string {
-	const text = p.detail || p.title;
-	if (text) return text;
-	if (p.status === 0 || (p.status >= 300 && p.status < 400)) {
-		return "The address redirects elsewhere, which a client does not follow: give it the address of the server itself.";
-	}
-	return `The server answered with status ${String(p.status)}.`;
+	return p.detail || p.title || `The server responded with status ${p.status} (${p.code}).`;
 }
 
 /** What an error response says about its request. */

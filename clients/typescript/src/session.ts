@@ -2,6 +2,7 @@ import { acquire, DEFAULT_TTL } from "./acquire.js";
 import { errorOf, rejectionOf, type Request, type Result } from "./call.js";
 import type { Core } from "./core.js";
 import { HeldError } from "./errors.js";
+import { having } from "./fields.js";
 import { Renewer } from "./renewer.js";
 import { Held, type Lease, lockPath, renewal } from "./lease.js";
 import {
@@ -45,7 +46,7 @@ export class Session extends Held {
 				const result = await renewal(core, `${this.#path}/renew`, {}, until, signal);
 				if (result.kind === "success") void this.#checkLocks();
 				return result;
-			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path })),
+			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path, accept: having("released") })),
 		);
 		this.#id = id;
 		this.#ownId = ownKey;
@@ -61,7 +62,7 @@ export class Session extends Held {
 			owner: o.owner ?? core.settings.owner,
 			...(o.metadata && { metadata: o.metadata }),
 		};
-		const request: Request = { method: "POST", path: "/v1/sessions", body, retryTimeout: core.settings.retryTimeout };
+		const request: Request = { method: "POST", path: "/v1/sessions", body, retryTimeout: core.settings.retryTimeout, accept: having("expires_in") };
 		const result = await core.call(request, o.signal);
 		try {
 			if (result.kind !== "success") throw errorOf("open a session", result);
@@ -114,7 +115,7 @@ export class Session extends Held {
 
 	/** @internal */
 	protected override sendRelease(atUnload: boolean): Promise<Result> {
-		return this.core.sendRelease({ method: "DELETE", path: this.#path, atUnload });
+		return this.core.sendRelease({ method: "DELETE", path: this.#path, atUnload, accept: having("released") });
 	}
 
 	/**
@@ -152,7 +153,7 @@ export class Session extends Held {
 		const held = [...this.#leases];
 		if (held.length === 0) return;
 		const retryTimeout = this.remainingMs / 2;
-		const result = await this.core.call({ method: "GET", path: this.#path, retryTimeout }, this.signal);
+		const result = await this.core.call({ method: "GET", path: this.#path, retryTimeout, accept: having("locks") }, this.signal);
 		if (result.kind !== "success") return;
 		const locks = result.fields.objects("locks");
 		const isComplete = result.fields.number("key_count") <= locks.length;

@@ -12,8 +12,8 @@ import {
 } from "./errors.js";
 import { type Slot, slotOf, type TaskInfo, taskInfoOf } from "./info.js";
 import { Renewer } from "./renewer.js";
-import { Kept, renewal } from "./lease.js";
-import type { Fields } from "./fields.js";
+import { Kept, releaseRequest, renewal } from "./lease.js";
+import { type Fields, having } from "./fields.js";
 import { checkedKey, type OwnerOptions, type TTLOptions, type WaitOptions } from "./options.js";
 import { meansLost } from "./problem.js";
 import { either } from "./signals.js";
@@ -93,6 +93,8 @@ export interface Done<T> {
 /** The maximum size of a result, error or progress message, in bytes. */
 const MAX_TEXT = 16 << 10;
 
+const hasStatus = having("status");
+
 /** A task claim: the exclusive right to run one attempt. It is renewed in the background. */
 export class Claim extends Kept {
 	readonly name: string;
@@ -137,7 +139,7 @@ export class Claim extends Kept {
 
 	/** Reports the outcome of the attempt. Renewal continues meanwhile. @internal */
 	report(verb: "complete" | "fail", more: object): Promise<Result> {
-		return this.#send({ method: "POST", path: `${taskPath(this.name)}/${verb}`, body: { key: this.#key, ...more } });
+		return this.#send({ method: "POST", path: `${taskPath(this.name)}/${verb}`, body: { key: this.#key, ...more }, accept: hasStatus });
 	}
 
 	/** Releases the claim without an outcome, so that it counts as lost. @internal */
@@ -184,7 +186,7 @@ export async function once(
 const SKIPPED_PREFIX = "not run: the run of ";
 
 /** How late the first run of a cron task may start. */
-const FIRST_RUN_MAX_DELAY = 60_000;
+const FIRST_RUN_MAX_DELAY = 15 * 60_000;
 
 /**
  * Returns how late a run may start. A cron task without a record was deployed after its last
@@ -194,7 +196,7 @@ const FIRST_RUN_MAX_DELAY = 60_000;
 async function maxStartDelay(core: Core, name: string, o: OnceOptions, waits: Waiting): Promise<number> {
 	if (o.startWithin !== undefined) return milliseconds("startWithin", o.startWithin);
 	if (o.cron === undefined || o.keep !== undefined) return Infinity;
-	const result = await core.call({ method: "GET", path: taskPath(name), retryTimeout: core.tryTimeout, waits }, o.signal);
+	const result = await core.call({ method: "GET", path: taskPath(name), retryTimeout: core.tryTimeout, waits: core.retryLimit(waits), accept: hasStatus }, o.signal);
 	return result.kind === "rejected" && result.problem.code === "no_task" ? FIRST_RUN_MAX_DELAY : Infinity;
 }
 
@@ -203,12 +205,12 @@ async function maxStartDelay(core: Core, name: string, o: OnceOptions, waits: Wa
  * server responds, the run proceeds: the limit is for missed runs, not for slow servers.
  */
 async function skipReason(core: Core, claim: Claim, maxDelay: number): Promise<string> {
-	const result = await core.call({ method: "GET", path: taskPath(claim.name), retryTimeout: core.tryTimeout }, claim.signal);
+	const result = await core.call({ method: "GET", path: taskPath(claim.name), retryTimeout: core.tryTimeout, accept: hasStatus }, claim.signal);
 	const since = result.kind === "success" ? taskInfoOf(result.fields).since : undefined;
 	const begin = claim.slot?.start;
 	if (!since || !begin || since.getTime() - begin.getTime() <= maxDelay) return "";
 	const late = Math.round((since.getTime() - begin.getTime()) / 1000);
-	return `${SKIPPED_PREFIX}${begin.toISOString()} would begin ${String(late)} s late, and may be ${String(maxDelay / 1000)} s late`;
+	return `${SKIPPED_PREFIX}${begin.toISOString()} would start ${String(late)} s late, and the limit is ${String(maxDelay / 1000)} s late`;
 }
 
 /** Completes the run as skipped, for all callers. */
@@ -272,12 +274,9 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 				body: { ...body, ...(wait !== 0 && { wait, poll }) },
 				pollMs,
 				retryTimeout: core.settings.retryTimeout,
-				waits: waiting,
+				waits: core.retryLimit(waiting),
 				lingers: true,
-				accept: (m) => {
-					const isOurs = m.text("status") !== "claimed" || m.text("key") === key;
-					if (!m.text("status") || !isOurs) throw new Error("the answer is not for this request");
-				},
+				accept: (m) => m.has("status") && (m.text("status") !== "claimed" || m.text("key") === key),
 			},
 			o.signal,
 		);
@@ -358,6 +357,7 @@ function cleanUpClaim(core: Core, settled: Promise<unknown>, name: string, key: 
 		method: "POST",
 		path: `${taskPath(name)}/fail`,
 		body: { key, error: "it was given up before it had begun" },
+		accept: hasStatus,
 	};
 	const leave = releaseClaimRequest(key);
 	core.background(async () => {
@@ -405,7 +405,7 @@ function clip(text: string): string {
 
 /** Builds the request that releases a queue position, or a claim, which then counts as lost. */
 function releaseClaimRequest(key: string): ReleaseRequest {
-	return { method: "DELETE", path: "/v1/holds", headers: { "Lock-Key": key } };
+	return releaseRequest("/v1/holds", key);
 }
 
 export function taskPath(name: string): string {

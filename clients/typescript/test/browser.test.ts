@@ -41,8 +41,8 @@ class Site {
 		return `http://127.0.0.1:${(this.#http.address() as AddressInfo).port}`;
 	}
 
-	pageFor(server: string, patience: Duration): string {
-		return `${this.origin}/page?${new URLSearchParams({ server, patience }).toString()}`;
+	pageFor(server: string, retryTimeout: Duration): string {
+		return `${this.origin}/page?${new URLSearchParams({ server, retryTimeout }).toString()}`;
 	}
 
 	/** Waits for the open page's report. */

@@ -51,7 +51,7 @@ async function simulate(seed: number, slow: number, loss?: number): Promise<Simu
 	const windows: Window[] = [];
 	let losses = 0;
 	const live = async () => {
-		const dd = new SimClient(world.platform(faulty(world, server, lossy, slow)), { patience: "forever", tryTimeout: "1s" });
+		const dd = new SimClient(world.platform(faulty(world, server, lossy, slow)), { retryTimeout: "forever", tryTimeout: "1s" });
 		while (world.now < 100_000) {
 			const wait = world.choose(undefined, "0s", "2s", "20s") as "2s" | undefined;
 			try {

@@ -52,7 +52,7 @@ describe("faults", () => {
 			if (world.now < 900) throw new TransportError("refused by the browser");
 			return untilAborted(signal);
 		};
-		const dd = new SimClient(world.platform(network), { patience: "1s" });
+		const dd = new SimClient(world.platform(network), { retryTimeout: "1s" });
 		await assert.rejects(world.run(dd.get("db")), /refused by the browser/);
 		assert.equal(world.now, 1_000);
 	});
@@ -236,9 +236,9 @@ describe("faults", () => {
 			// renewals happen meanwhile
 			if (request.url.endsWith("/handover")) await world.sleep(15_000);
 			const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
-			return replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30 } });
+			return replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30, released: true } });
 		};
-		const dd = new SimClient(world.platform(network), { tryTimeout: "20s", patience: "20s" });
+		const dd = new SimClient(world.platform(network), { tryTimeout: "20s", retryTimeout: "20s" });
 		const lease = await world.run(dd.lock("db"));
 		await world.run(lease.handOver("next"));
 		assert.equal((lease.signal.reason as { code: string }).code, "lease_released");
@@ -275,14 +275,19 @@ describe("faults", () => {
 	});
 
 	it("the default start limit applies only to a new task's first attempt", async () => {
-		for (const [attempt, startWithin] of [[1], [2], [2, "1m"]] as const) {
+		for (const [attempt, since, runs, startWithin] of [
+			[1, "02:45:00", true],
+			[1, "02:45:05", false],
+			[2, "02:45:05", true],
+			[2, "02:45:05", false, "1m"],
+		] as const) {
 			const world = new World();
 			let isNew = true;
 			const network: Network = (request) => {
 				request.onSend();
 				const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
 				const claim = { key, status: "claimed", attempt, token: 2, ttl: 30, expires_in: 30, slot: { start: "2026-01-01T02:30:00Z" } };
-				const task = { status: "running", since: "2026-01-01T02:31:05Z" };
+				const task = { status: "running", since: `2026-01-01T${since}Z` };
 				if (request.method === "POST") return Promise.resolve(replyOf({ status: 200, body: claim }));
 				const answer = isNew && !startWithin ? problem(404, "no_task") : { status: 200, body: task };
 				isNew = false;
@@ -290,7 +295,7 @@ describe("faults", () => {
 			};
 			const options = { cron: "30 2 * * *", ...(startWithin && { startWithin }) };
 			const done = await world.run(new SimClient(world.platform(network)).once("nightly", () => 1, options));
-			assert.equal(done.mine, attempt === 2 && !startWithin);
+			assert.equal(done.mine, runs);
 		}
 	});
 
@@ -315,6 +320,61 @@ describe("faults", () => {
 		await assert.rejects(world.run(silent.lock("db")), UnknownOutcomeError);
 		const busy = new SimClient(world.platform(scripted(() => problem(429, "overloaded"))));
 		await assert.rejects(world.run(busy.lock("db")), (error) => !(error instanceof UnknownOutcomeError) && error instanceof UnavailableError);
+	});
+
+	it("outages end on time", async () => {
+		const networks = {
+			down: () => Promise.reject(new TransportError("", true, "closed")),
+			silent: scripted(() => undefined),
+			"no leader": scripted(() => problem(503, "unavailable")),
+			"wrong scheme": () => Promise.reject(new TransportError("", true, "plain")),
+		} satisfies Record<string, Network>;
+		for (const [network, wait, options, name, atLeast, atMost] of [
+			["down", "0s", {}, "UnavailableError", 0, 0],
+			["down", "2s", {}, "UnavailableError", 1_000, 2_000],
+			["down", "0s", { retryTimeout: "20s" }, "UnavailableError", 20_000, 20_000],
+			["down", "0s", { patience: "20s" }, "UnavailableError", 20_000, 20_000],
+			["down", "2s", { retryTimeout: "20s" }, "UnavailableError", 1_000, 2_000],
+			["silent", "0s", {}, "UnknownOutcomeError", 1_000, 1_000],
+			["silent", "2s", {}, "UnknownOutcomeError", 2_000, 3_000],
+			["no leader", "0s", {}, "UnavailableError", 500, 1_000],
+			["no leader", "2s", {}, "UnavailableError", 1_000, 2_000],
+			["wrong scheme", "1m", {}, "UnavailableError", 0, 0],
+		] as const) {
+			const world = new World();
+			const dd = new SimClient(world.platform(networks[network]), { tryTimeout: "1s", ...options });
+			await assert.rejects(world.run(dd.lock("db", { wait })), { name });
+			assert.ok(world.now >= atLeast && world.now <= atMost, `${network}, wait ${wait}: took ${world.now} ms, want ${atLeast} to ${atMost}`);
+		}
+	});
+
+	it("a foreign 200 is neither a release nor an event stream", async () => {
+		const world = new World();
+		const server = new SimServer(world);
+		const page: Network = (request, signal) =>
+			request.method === "POST" ? perfect(server)(request, signal) : Promise.resolve(replyOf({ status: 200, body: { maintenance: true } }));
+		const dd = new SimClient(world.platform(page));
+		const lease = await world.run(dd.lock("db"));
+		await assert.rejects(world.run(lease.release()), { name: "UnknownOutcomeError", message: /status 200.*application\/json/ });
+		await assert.rejects(world.run(dd.watch().next()), { name: "UnavailableError", message: /status 200.*application\/json/ });
+	});
+
+	it("usage is reported per lock, even after the lease was lost", async () => {
+		const world = new World();
+		const releases: string[] = [];
+		const network: Network = (request) => {
+			if (request.method === "DELETE") releases.push(request.url);
+			if (!request.url.endsWith("/v1/locks")) return Promise.resolve(replyOf(problem(404, "not_held")));
+			const { key } = JSON.parse(request.body ?? "") as { key: string };
+			return Promise.resolve(replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30, names: [{ name: "a&1" }, { name: "b" }] } }));
+		};
+		const lease = await world.run(new SimClient(world.platform(network)).lockAll(["a&1", "b"]));
+		await world.run(lease.over());
+		for (const invalid of [0.5, "2" as unknown as number]) assert.throws(() => lease.used(invalid, "b"), RefusedError);
+		lease.used(4, "b");
+		lease.used(5, "a&1");
+		await assert.rejects(world.run(lease.release()), LeaseLostError);
+		assert.deepEqual(releases, ["http://a:1/v1/locks/b?used=4&usage=5:a%261"]);
 	});
 
 	it("a definitive error is not retried", async () => {

@@ -11,7 +11,7 @@ const ttl = "30s";
 describe("rolling restarts", needsServer, () => {
 	it("no lease, queue position or event is lost, and leases never overlap", async () => {
 		const cluster = await new Cluster().start();
-		const client = () => new Client(cluster.urls, { patience: "forever" });
+		const client = () => new Client(cluster.urls, { retryTimeout: "forever" });
 		const dd = client();
 		const held = await dd.lock("held", { ttl });
 		const session = await dd.session({ ttl });

@@ -82,6 +82,7 @@ export class World {
 			random: this.random,
 			fill: (bytes) => bytes.forEach((_, i) => (bytes[i] = this.random() * 256)),
 			send: network,
+			closeIdle: () => undefined,
 			atEnd: () => () => undefined,
 			atExit: () => () => undefined,
 			owner: () => "sim",
@@ -94,7 +95,7 @@ export function replyOf({ status, body }: SimResponse): WireReply {
 	const chunks = async function* () {
 		yield await Promise.resolve(text);
 	};
-	return { status, retryAfter: null, text: () => Promise.resolve(text), chunks };
+	return { status, contentType: "application/json", retryAfter: null, text: () => Promise.resolve(text), chunks };
 }
 
 /** Rejects when the signal aborts, as a transport does. */

@@ -33,6 +33,7 @@ export function browserPlatform(): Platform {
 				}),
 			);
 		},
+		closeIdle: () => undefined, // the browser manages its own connections
 		atEnd(f) {
 			// workers get no pagehide event
 			if (typeof document === "undefined") return () => undefined;
@@ -59,6 +60,7 @@ async function toReply(url: string, sent: Promise<Response>): Promise<WireReply>
 	});
 	return {
 		status: response.status,
+		contentType: response.headers.get("Content-Type") ?? "",
 		retryAfter: response.headers.get("Retry-After"),
 		text: () =>
 			response.text().catch((error: unknown) => {

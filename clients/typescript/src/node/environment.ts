@@ -5,6 +5,8 @@ import { certificatesOf, keyFile, readWith } from "./files.js";
 export interface Credentials {
 	readonly apiKey: () => string;
 	readonly ca: readonly string[] | undefined;
+	/** Says why the API key was withheld, if it was. */
+	readonly authHint?: string;
 }
 
 const NONE: Credentials = { apiKey: () => "", ca: undefined };
@@ -22,7 +24,15 @@ export function credentialsFor(servers: string | readonly string[] | undefined, 
 	const named = [servers].flat().flatMap(addressesOf);
 	if (!configured || env["DOUBLEDUTCH_SERVER_FROM_RUN"]) return orDefault(() => credentialsIn(env, given, named));
 	const known = orDefault(() => ({ addresses: addressesOf(configured) }), { addresses: [] }).addresses;
-	return named.every((address) => known.includes(address)) ? credentialsIn(env, given, named) : NONE;
+	if (named.every((address) => known.map(canonical).includes(canonical(address)))) return credentialsIn(env, given, named);
+	const withheld = ["DOUBLEDUTCH_API_KEY", "DOUBLEDUTCH_API_KEY_FILE"].find((name) => env[name]);
+	if (!withheld || given.apiKey) return NONE;
+	return { ...NONE, authHint: `$${withheld} was not sent because $DOUBLEDUTCH_SERVER names other servers; pass apiKey to the client.` };
+}
+
+/** Maps the spellings of the loopback address to one, so that addresses can be compared. */
+function canonical(address: string): string {
+	return address.replace(/^(https?:\/\/)(localhost|\[::1\])(?=[:/]|$)/, (_, scheme: string) => `${scheme}127.0.0.1`);
 }
 
 function orDefault(read: () => Credentials): Credentials;

@@ -61,7 +61,7 @@ export function nodePlatform(options: TLSOptions): Platform {
 	const tunnels = new Map<string, https.Agent>();
 
 	/** Selects the agent for a request, and the proxy if there is one. */
-	const route = (url: URL): http.RequestOptions => {
+	const route = (url: URL): http.RequestOptions & { agent: http.Agent } => {
 		const proxy = proxyFor(url);
 		if (url.protocol === "https:") {
 			if (!proxy) return { agent: encrypted };
@@ -83,6 +83,14 @@ export function nodePlatform(options: TLSOptions): Platform {
 		random: Math.random,
 		fill: (bytes) => void randomFillSync(bytes),
 		send: (request, signal) => send(request, signal, route),
+		closeIdle(base) {
+			const url = new URL(base);
+			const target = { ...addressOf(url), ...route(url) };
+			const prefix = `${target.hostname ?? ""}:${target.port ?? ""}:`; // how an agent names its pools
+			for (const [name, sockets = []] of Object.entries(target.agent.freeSockets)) {
+				if (name.startsWith(prefix)) for (const socket of [...sockets]) socket.destroy();
+			}
+		},
 		atEnd(f) {
 			if (beforeExit.size === 0) process.on("beforeExit", onBeforeExit);
 			beforeExit.add(f);
@@ -131,8 +139,11 @@ function failureKindOf(error: Error & { code?: string; rawPacket?: Uint8Array; e
 	if (code === "ECONNREFUSED" || (errors.length > 0 && errors.every((one) => failureKindOf(one) === "closed"))) return "closed";
 	if (/wrong version number|packet length too long|record layer failure/i.test(error.message)) return "plain";
 	if (/^(CERT_|SELF_SIGNED_|DEPTH_ZERO_|UNABLE_TO_(GET|VERIFY)|ERR_TLS_CERT_)/.test(code)) return "certificate";
-	// Bytes 0x15 0x03 start a TLS alert.
-	return code.startsWith("HPE_") && rawPacket?.[0] === 0x15 && rawPacket[1] === 3 ? "secure" : undefined;
+	if (code.endsWith("NO_APPLICATION_PROTOCOL")) return "http2";
+	if (!code.startsWith("HPE_") || !rawPacket) return undefined;
+	if (rawPacket[0] === 0x15 && rawPacket[1] === 3) return "secure"; // a TLS alert
+	// An HTTP/2 server starts with a SETTINGS (4) or GOAWAY (7) frame.
+	return rawPacket[0] === 0 && (rawPacket[3] === 4 || rawPacket[3] === 7) ? "http2" : undefined;
 }
 
 function replyOf(response: http.IncomingMessage): WireReply {
@@ -140,6 +151,7 @@ function replyOf(response: http.IncomingMessage): WireReply {
 	const truncated = (error: unknown) => new TransportError(`the answer broke off: ${error instanceof Error ? error.message : String(error)}`);
 	return {
 		status: response.statusCode ?? 0,
+		contentType: response.headers["content-type"] ?? "",
 		retryAfter: response.headers["retry-after"] ?? null,
 		async *chunks() {
 			try {
@@ -158,8 +170,8 @@ function replyOf(response: http.IncomingMessage): WireReply {
 	};
 }
 
-function addressOf(proxy: URL): { hostname: string; port: number } {
-	return { hostname: proxy.hostname.replace(/^\[|\]$/g, ""), port: Number(proxy.port || (proxy.protocol === "https:" ? 443 : 80)) };
+function addressOf(url: URL): { hostname: string; port: number } {
+	return { hostname: url.hostname.replace(/^\[|\]$/g, ""), port: Number(url.port || (url.protocol === "https:" ? 443 : 80)) };
 }
 
 function authorizationFor(proxy: URL): http.OutgoingHttpHeaders {
