@@ -237,8 +237,11 @@ def describe_body(response: Response) -> str:
     title = _HTML_TITLE.search(text)
     if title:
         return f"a page titled {' '.join(title[1].split())!r}"
-    kind = response.headers.get("content-type", "").partition(";")[0] or "a body"
-    return f"{kind} {text[:200].strip()!r}" if text.strip() else "an empty body"
+    kind = response.headers.get("content-type", "").partition(";")[0]
+    # Other bodies are not quoted, because they could echo a lock key into the application's log.
+    if response.status >= 300 and kind == "text/plain" and text.strip():
+        return f"the text {text.strip().splitlines()[0][:200]!r}"
+    return f"content of type {kind}" if kind else "no content type"
 
 
 def lease_of(fields: Json) -> tuple[float, float]:

@@ -6,6 +6,7 @@ Usage: python3 -m tests [NAME...]
 from __future__ import annotations
 
 import json
+import logging
 import sys
 import time
 import unittest
@@ -52,6 +53,7 @@ class JSONResult(unittest.TestResult):
 
 
 def main(names: list[str]) -> None:
+    logging.getLogger("doubledutch").addHandler(logging.NullHandler())  # many tests cause warnings
     loader = unittest.defaultTestLoader
     suite = loader.loadTestsFromNames(names) if names else loader.discover("tests", top_level_dir=".")
     suite.run(JSONResult())

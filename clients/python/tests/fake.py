@@ -151,7 +151,7 @@ class FakeServer:
 
 def lock_server(received: Received) -> Action:
     """Grants every request."""
-    if received.method == "DELETE":
+    if received.method == "DELETE" or received.path.endswith("/handover"):
         return respond(200, {"released": True})
     ttl = received.body.get("ttl", 30)
     return respond(

@@ -138,14 +138,14 @@ class LockTest(ServerCase):
             eventually("the lease is renewed twice", lambda: total_ttl() > 30.5 and lease._validity.end > end + 0.5)
 
     def test_no_thread_outlives_its_lease(self) -> None:
-        for _ in range(3):
-            with self.dd.lock(self.name):
-                pass
-        with self.dd.session():
-            pass
-        eventually(
-            "the client's threads exit", lambda: not [t for t in threading.enumerate() if t.name.startswith("doubledutch")]
+        """It runs in a subprocess, because other tests leave leases behind on purpose."""
+        text = (
+            "import threading, time\n"
+            f"with dd.lock({self.name!r}), dd.session():\n    assert threading.active_count() > 1\n"
+            "while threading.active_count() > 1:\n    time.sleep(0.01)"
         )
+        done = run_script(self.server.url, text)
+        self.assertEqual((done.returncode, done.stderr), (0, b""))
 
     def test_on_asked_is_called(self) -> None:
         asked: list[Any] = []
