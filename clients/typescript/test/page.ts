@@ -12,8 +12,8 @@ export interface Report {
 }
 
 /** Exercises the client against the server at `address`. */
-async function use(address: string, patience: Duration): Promise<Report> {
-	const dd = new Client(address, { patience });
+async function use(address: string, retryTimeout: Duration): Promise<Report> {
+	const dd = new Client(address, { retryTimeout });
 	const { held } = await dd.get("page");
 	const kinds: string[] = [];
 	let tried = false;
@@ -30,10 +30,10 @@ async function use(address: string, patience: Duration): Promise<Report> {
 }
 
 await fetch("/runs");
-const { server = "", patience = "" } = Object.fromEntries(new URLSearchParams(location.search));
+const { server = "", retryTimeout = "" } = Object.fromEntries(new URLSearchParams(location.search));
 let report: Report;
 do {
-	report = await use(server, patience as Duration).catch((error: unknown): Report => ({ error: String(error) }));
+	report = await use(server, retryTimeout as Duration).catch((error: unknown): Report => ({ error: String(error) }));
 	// On a busy machine, the retry timeout can expire before the browser blocks the cross-origin
 	// request.
 } while (server !== location.origin && report.error?.endsWith(" in time"));

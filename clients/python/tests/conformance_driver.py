@@ -1,0 +1,139 @@
+"""The Python driver for the conformance suite. test/conformance/README.md defines its protocol.
+
+Usage: python3 -m tests.conformance_driver threads|asyncio
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import json
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Callable
+
+import doubledutch
+from doubledutch import aio
+
+Json = dict[str, Any]
+
+# Subclasses come before their base classes.
+ERRORS = (
+    (doubledutch.Held, "held"),
+    (doubledutch.Deadlock, "deadlock"),
+    (doubledutch.Refused, "rejected"),
+    (ValueError, "rejected"),
+    (doubledutch.LeaseLost, "lost"),
+    (doubledutch.Unknown, "unknown"),
+    (doubledutch.Unavailable, "unavailable"),
+    (NotImplementedError, "unsupported"),
+)
+
+
+def supported(fields: Json, declared: Any) -> Json:
+    """Converts request fields to the client's options, all of which `declared` must have."""
+    options = dict(fields)
+    if "mode" in options:
+        options["shared"] = options.pop("mode") == "shared"
+    unknown = options.keys() - declared.__annotations__.keys()
+    if unknown:
+        raise NotImplementedError(f"unknown fields: {sorted(unknown)}")
+    return options
+
+
+def wants(elements: list[Any]) -> list[Any]:
+    return [e if isinstance(e, str) else doubledutch.Want(**supported(e, doubledutch.Want)) for e in elements]
+
+
+class Driver:
+    """Each `op_` method handles one operation, and takes the request's fields as arguments."""
+
+    def __init__(self, is_async: bool) -> None:
+        self._is_async = is_async
+        self._handles: Json = {}
+
+    async def handle(self, request: Json) -> None:
+        reply = {"id": request.pop("id")}
+        try:
+            try:
+                operation = getattr(self, "op_" + request.pop("op"))
+                inspect.signature(operation).bind(**request)
+            except (AttributeError, TypeError) as error:
+                raise NotImplementedError(str(error)) from None
+            reply.update(await operation(**request) or {})
+        except Exception as error:
+            reply.update(error=next((name for kind, name in ERRORS if isinstance(error, kind)), "other"), message=str(error))
+        print(json.dumps(reply), flush=True)
+
+    async def _call(self, method: Callable[..., Any], *args: Any, **options: Any) -> Any:
+        if self._is_async:
+            return await method(*args, **options)
+        return await asyncio.to_thread(method, *args, **options)
+
+    async def op_connect(self, client: str, servers: list[str], try_timeout: float = 3, retry_timeout: Any = None) -> None:
+        kind = aio.Client if self._is_async else doubledutch.Client
+        self._handles[client] = kind(servers, try_timeout=try_timeout, retry_timeout=retry_timeout)
+
+    async def op_close(self, client: str) -> None:
+        await self._call(self._handles[client].close)
+
+    async def op_acquire(self, client: str, lease: str, session: str | None = None, **fields: Any) -> Json:
+        if "any" in fields:
+            method, args = "lock_any", [wants(fields.pop("any")), fields.pop("count", 1)]
+        else:
+            method, args = "lock", [wants(fields.pop("names")) if "names" in fields else fields.pop("lock")]
+        options = supported(fields, doubledutch.LockOptions)
+        owner = self._handles[session or client]
+        if options.get("wait") == -1:
+            options["wait"] = None
+        elif "wait" not in options:
+            if hasattr(owner, "try_" + method):
+                method = "try_" + method
+            else:
+                options["wait"] = 0
+        held = await self._call(getattr(owner, method), *args, **options)
+        if held is None:
+            return {"error": "held", "message": f"{method} returned None"}
+        self._handles[lease] = held
+        return {"token": held.token, "locks": [{"name": name, "permits": held.permits_of(name)} for name in held.names]}
+
+    async def op_check(self, lease: str, client: str = "") -> None:
+        self._handles[lease].check()
+
+    async def op_release(self, lease: str, used: Any = (), client: str = "") -> Json:
+        held = self._handles[lease]
+        try:
+            for report in used:
+                held.used(report["amount"], report.get("name"))
+        finally:
+            confirmed = await self._call(held.release)
+        return {} if confirmed else {"error": "unknown", "message": "release returned False"}
+
+    async def op_open_session(self, client: str, session: str) -> None:
+        self._handles[session] = await self._call(self._handles[client].session)
+
+    async def op_end_session(self, session: str, client: str = "") -> Json:
+        return await self.op_release(session)
+
+    async def op_inspect(self, client: str, name: str) -> Json:
+        return {"held": (await self._call(self._handles[client].show, name)).held}
+
+    async def op_once(self, client: str, name: str, result: Any) -> Json:
+        async def coroutine() -> Any:
+            return result
+
+        done = await self._call(self._handles[client].once(name).run, coroutine if self._is_async else lambda: result)
+        return {"result": done.result}
+
+
+async def main() -> None:
+    driver, requests = Driver(sys.argv[1] == "asyncio"), []
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(max_workers=256))
+    while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+        requests.append(asyncio.create_task(driver.handle(json.loads(line))))
+    os._exit(0)  # do not wait for acquires that are still blocked
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

@@ -1,0 +1,133 @@
+// The TypeScript driver for the conformance suite. test/conformance/README.md defines its protocol.
+import { createInterface } from "node:readline";
+import * as dd from "../src/node.js";
+
+type Json = Record<string, unknown>;
+
+class Unsupported extends Error {}
+
+/** Subclasses come before their base classes. */
+const ERRORS = [
+	[dd.HeldError, "held"],
+	[dd.RefusedError, "rejected"],
+	[dd.LeaseLostError, "lost"],
+	[dd.ClosedError, "closed"],
+	[dd.DeadlockError, "deadlock"],
+	[dd.UnknownOutcomeError, "unknown"],
+	[dd.UnavailableError, "unavailable"],
+	[Unsupported, "unsupported"],
+] as const;
+
+const PLAIN = ["name", "slots", "take", "count", "key", "owner", "metadata"];
+const DURATIONS: Readonly<Record<string, string>> = {
+	per: "per",
+	ttl: "ttl",
+	wait: "wait",
+	lock_delay: "lockDelay",
+	try_timeout: "tryTimeout",
+	retry_timeout: "retryTimeout",
+};
+
+/** Converts request fields to the client's options. */
+function optionsOf(fields: Json): Json {
+	const options: Json = {};
+	for (const [name, value] of Object.entries(fields)) {
+		const duration = DURATIONS[name];
+		if (name === "wait" && value === -1) continue;
+		if (duration) options[duration] = `${String(value)}s`;
+		else if (name === "mode") options["shared"] = value === "shared";
+		else if (PLAIN.includes(name)) options[name] = value;
+		else throw new Unsupported(`unknown field ${name}`);
+	}
+	return options;
+}
+
+function wantsOf(elements: unknown): dd.PoolWant[] {
+	return (elements as (string | Json)[]).map((e) => (typeof e === "string" ? e : { ...optionsOf(e), name: e["name"] as string }));
+}
+
+function rejectOthers(fields: Json): void {
+	for (const name of Object.keys(fields)) throw new Unsupported(`unknown field ${name}`);
+}
+
+const clients = new Map<unknown, dd.Client>();
+const sessions = new Map<unknown, dd.Session>();
+const leases = new Map<unknown, dd.Lease>();
+
+function get<T>(handles: Map<unknown, T>, handle: unknown): T {
+	const found = handles.get(handle);
+	if (!found) throw new Error(`unknown handle ${String(handle)}`);
+	return found;
+}
+
+function acquire(client: dd.Client, { session, lock, names, any, ...fields }: Json): Promise<dd.Lease | undefined> {
+	const owner = session === undefined ? client : get(sessions, session);
+	const isTry = fields["wait"] === undefined;
+	const options = optionsOf(fields);
+	const waiting = isTry ? { ...options, wait: "0s" as const } : options;
+	if (names) return owner.lockAll(wantsOf(names), waiting);
+	if (any) return isTry && owner === client ? client.tryLockAny(wantsOf(any), options) : owner.lockAny(wantsOf(any), waiting);
+	return isTry ? owner.tryLock(lock as string, options) : owner.lock(lock as string, options);
+}
+
+/** Each operation takes the client handle and the request's other fields. */
+const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unknown>> = {
+	connect(client, { servers, ...fields }) {
+		clients.set(client, new dd.Client(servers as string[], optionsOf(fields)));
+	},
+	close(client, others) {
+		rejectOthers(others);
+		return get(clients, client).close();
+	},
+	async acquire(client, { lease: handle, ...fields }) {
+		const lease = await acquire(get(clients, client), fields);
+		if (!lease) return { error: "held", message: "the try method returned undefined" };
+		leases.set(handle, lease);
+		return { token: lease.token, locks: lease.names.map((name) => ({ name, permits: lease.permitsOf(name) })) };
+	},
+	check(_, { lease, ...others }) {
+		rejectOthers(others);
+		get(leases, lease).check();
+	},
+	async release(_, { lease: handle, used = [], ...others }) {
+		rejectOthers(others);
+		const lease = get(leases, handle);
+		try {
+			for (const { amount, name } of used as { amount: number; name?: string }[]) lease.used(amount, name);
+		} finally {
+			await lease.release();
+		}
+	},
+	async open_session(client, { session, ...others }) {
+		rejectOthers(others);
+		sessions.set(session, await get(clients, client).session());
+	},
+	end_session(_, { session, ...others }) {
+		rejectOthers(others);
+		return get(sessions, session).release();
+	},
+	async inspect(client, { name, ...others }) {
+		rejectOthers(others);
+		return { held: (await get(clients, client).get(name as string)).held };
+	},
+	async once(client, { name, result, ...others }) {
+		rejectOthers(others);
+		return { result: (await get(clients, client).once(name as string, () => result as string)).result };
+	},
+};
+
+async function handle({ id, op, client, ...fields }: Json): Promise<Json> {
+	try {
+		const operation = OPERATIONS[op as string];
+		if (!operation) throw new Unsupported(`unknown op ${String(op)}`);
+		return { id, ...((await operation(client, fields)) as Json | undefined) };
+	} catch (error) {
+		const [, name = "other"] = ERRORS.find(([kind]) => error instanceof kind) ?? [];
+		return { id, error: name, message: String(error) };
+	}
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+	void handle(JSON.parse(line) as Json).then((reply) => console.log(JSON.stringify(reply)));
+}
+process.exit();
