@@ -1,5 +1,6 @@
-// Makes dist from src: the same files as ECMAScript modules and as CommonJS. With --if-missing it does so only if there is no dist: npm
-// asks twice when it installs from git. Types are checked with the tests.
+// Compiles src into dist, as ECMAScript modules and as CommonJS. The tests do the type checking.
+//
+// With --if-missing, it does nothing if dist exists: npm runs it twice when it installs from git.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -12,13 +13,13 @@ function run(command) {
 	if (status !== 0) process.exit(1);
 }
 
-if (!existsSync("node_modules/tsc")) run("npm ci --ignore-scripts --omit=dev"); // without the linter
+if (!existsSync("node_modules/tsc")) run("npm ci --ignore-scripts --omit=dev"); // skip the linter
 rmSync("dist", { recursive: true, force: true });
 for (const [out, type] of [["esm", "module"], ["cjs", "commonjs"]]) {
 	run(`node node_modules/tsc/bin/tsc --project tsconfig.${out}.json`);
 	mkdirSync(`dist/${out}`, { recursive: true });
 	writeFileSync(`dist/${out}/package.json`, `{ "type": "${type}" }\n`);
 }
-// In Node both kinds of module get the same classes, so that instanceof works between them.
+// In Node, import and require share the CommonJS build, so that instanceof works across both.
 writeFileSync("dist/node.d.mts", 'export * from "./cjs/node.js";\n');
 writeFileSync("dist/node.mjs", 'export * from "./cjs/node.js";\n');

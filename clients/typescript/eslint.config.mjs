@@ -14,9 +14,9 @@ export default defineConfig(
 				"error",
 				{ allowForKnownSafeCalls: [{ from: "package", package: "node:test", name: ["describe", "it"] }] },
 			],
-			// Programs in JavaScript bring other types than they should.
+			// JavaScript callers may pass values of any type.
 			"@typescript-eslint/no-unnecessary-type-conversion": "off",
-			// An empty variable is the same as none.
+			// An empty environment variable counts as unset.
 			"@typescript-eslint/prefer-nullish-coalescing": ["error", { ignorePrimitives: { string: true } }],
 			"@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
 		},

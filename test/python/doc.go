@@ -1,3 +1,3 @@
-// Package python runs the tests of the Python client (clients/python) against the program of this repository, so that they count
-// among the tests of it. There is no code here but tests.
+// Package python runs the tests in clients/python against the current server binary, and reports
+// each as a Go subtest. It needs the build tag "clients".
 package python

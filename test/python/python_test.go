@@ -17,10 +17,10 @@ import (
 
 const client = "../../clients/python"
 
-// tools has what clients/python/requirements-dev.txt lists. .ci/run makes it, and so does make python-tools.
+// tools is the virtual environment that "make python-tools" creates from requirements-dev.txt.
 const tools = "../../bin/python/bin"
 
-// tool returns a program of the tools.
+// tool returns the path of an executable in the virtual environment.
 func tool(t *testing.T, name string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join(tools, name))
@@ -33,7 +33,8 @@ func tool(t *testing.T, name string) string {
 	return path
 }
 
-// python returns the interpreter: that of the tools, or any other, with which some tests are skipped.
+// python returns the virtual environment's interpreter. Outside a test tier it falls back to the
+// system's, with which some tests are skipped.
 func python(t *testing.T) string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(tools, "python")); err == nil || os.Getenv("TEST_TIER") != "" {
@@ -42,32 +43,32 @@ func python(t *testing.T) string {
 	return prereq.Tool(t, "python3")
 }
 
-// TestPythonClient runs the tests of the client, each as a test of its own.
+// TestPythonClient runs each of the client's tests as a subtest.
 func TestPythonClient(t *testing.T) {
 	t.Parallel()
 	interpreter := python(t)
-	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := harness.Build(program); err != nil {
+	binary := filepath.Join(t.TempDir(), "doubledutch")
+	if err := harness.Build(binary); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, interpreter, "-m", "tests")
 	cmd.Dir = client
-	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+binary, "PYTHONDONTWRITEBYTECODE=1")
 	before := status(t)
-	external.Run(t, cmd, 196) // without a program to test there would be some 150
+	external.Run(t, cmd, 196) // far fewer run if the server tests are skipped
 	if after := status(t); after != before {
-		t.Errorf("the tests have changed the repository:\n%s\nbefore:\n%s", after, before)
+		t.Errorf("git status after the tests:\n%s\nwant it unchanged:\n%s", after, before)
 	}
 }
 
-// status is what git says of the client's directory, which building and testing has to leave as it is.
+// status returns the git status of the client's directory, which the tests must not change.
 func status(t *testing.T) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "git", "status", "--porcelain", "--untracked-files=all", client).Output()
 	if err != nil {
-		t.Logf("no git repository: nobody looks for files that are left behind: %v", err)
+		t.Logf("not checking for leftover files, because git status failed: %v", err)
 	}
 	return string(out)
 }

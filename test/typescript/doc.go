@@ -1,3 +1,3 @@
-// Package typescript runs the tests of the TypeScript client (clients/typescript) against the program of this repository, so that
-// they count among the tests of it. There is no code here but tests.
+// Package typescript runs the tests in clients/typescript against the current server binary, and
+// reports each as a Go subtest. It needs the build tag "clients".
 package typescript

@@ -16,21 +16,21 @@ import (
 
 const client = "../../clients/typescript"
 
-// TestTypeScriptClient runs the tests of the client, each as a test of its own.
+// TestTypeScriptClient runs each of the client's tests as a subtest.
 func TestTypeScriptClient(t *testing.T) {
 	t.Parallel()
 	node := prereq.Tool(t, "node")
 	if _, err := os.Stat(filepath.Join(client, "node_modules", "tsc")); err != nil {
 		prereq.Missing(t, "the compiler in clients/typescript (npm ci)")
 	}
-	program := filepath.Join(t.TempDir(), "doubledutch")
-	if err := harness.Build(program); err != nil {
+	binary := filepath.Join(t.TempDir(), "doubledutch")
+	if err := harness.Build(binary); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
 	cmd := external.CommandWithBrowser(ctx, node, "test/run.mjs", "--lines")
 	cmd.Dir = client
-	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program)
+	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+binary)
 	external.Run(t, cmd, 60)
 }

@@ -103,7 +103,7 @@ def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]
     lost.
     """
     if acquisition.wait is not None and not acquisition.wait >= 0:
-        raise ValueError("wait must be a number of seconds, 0 or more; None waits for ever")
+        raise ValueError(f"wait must be 0 or more seconds, or None to wait forever, got {acquisition.wait!r}")
     poll_length = FIRST_POLL
     until = math.inf if acquisition.wait is None else settings.clock() + acquisition.wait
     window = settings.wait_window(acquisition.wait)
@@ -180,7 +180,7 @@ def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) ->
             break
         if tries == MAX_INITIAL_RENEWALS:
             raise Unavailable(
-                f"the servers take too long to answer for a ttl of {ttl:g} s and a margin of {settings.margin_of(ttl):g} s"
+                f"the servers respond too slowly for a ttl of {ttl:g} s with a margin of {settings.margin_of(ttl):g} s: increase the ttl"
             )
         renewed = yield from call(
             settings,
@@ -212,7 +212,7 @@ def abandon_acquire(settings: Settings, acquisition: Acquisition, within: float 
     """
     requests = [protocol.release(acquisition.key)]
     if acquisition.target.is_task:
-        requests.insert(0, protocol.fail(acquisition.target, acquisition.key, "it was given up before it had begun"))
+        requests.insert(0, protocol.fail(acquisition.target, acquisition.key, "the claim was abandoned before the work started"))
     return clean_up(settings, *requests, within=within)
 
 
@@ -229,5 +229,5 @@ def open_session(settings: Settings, session: str, ttl: float, owner: str, metad
             break
         request = protocol.renew_session(session)
     if not validity.remaining():
-        raise Unavailable(f"the servers take too long to answer for a ttl of {ttl:g} s")
+        raise Unavailable(f"the servers respond too slowly for a session ttl of {ttl:g} s: increase the ttl")
     return validity

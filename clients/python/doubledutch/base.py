@@ -121,7 +121,7 @@ class BaseClient(Generic[OnceT]):
         raise NotImplementedError
 
     def __reduce__(self) -> tuple[Any, ...]:
-        raise TypeError("a client cannot be sent to another process. Make one there")
+        raise TypeError("a client cannot be pickled: create a new one in the other process")
 
     def __repr__(self) -> str:
         return f"<Client {', '.join(map(str, self._settings.endpoints))}>"

@@ -26,7 +26,9 @@ class Resource:
         raise NotImplementedError
 
     def __reduce__(self) -> tuple[Any, ...]:
-        raise TypeError(f"{type(self).__name__} belongs to its process. Send its key or its token to the other one")
+        raise TypeError(
+            f"{type(self).__name__} cannot be pickled: pass its lock key or fencing token to the other process instead"
+        )
 
 
 _resources: set[Resource] = set()

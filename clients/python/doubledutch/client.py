@@ -171,7 +171,7 @@ class Client(BaseClient["Once"]):
             return lease
         # Includes KeyboardInterrupt: do not leave a lease that the caller never received.
         except BaseException as error:
-            pending.leave(error, lease)
+            pending.abort(error, lease)
             raise
 
     def _run_task(
@@ -185,7 +185,7 @@ class Client(BaseClient["Once"]):
         try:
             acquired = self._runner.run(acquire(self._settings, acquisition))
             if acquired.validity is None:
-                pending.settle()
+                pending.finish()
                 return tasks.outcome(name, acquired.fields)
             claim = Claim(self._runner, acquisition, acquired)
             claim._mark = mark
@@ -198,12 +198,12 @@ class Client(BaseClient["Once"]):
             )
             if skipped is not None:
                 claim._mark_ended()
-                pending.settle()
+                pending.finish()
                 return skipped
             claim.check()
             cleanup.unregister(pending)
         except BaseException as error:
-            pending.leave(error, claim)
+            pending.abort(error, claim)
             raise
         with claim:
             return self._run_claimed(claim, policy, functools.partial(function, *args, **kwargs))
@@ -236,7 +236,7 @@ class Client(BaseClient["Once"]):
             except Exception as report_error:  # the claim expires by itself
                 if is_interruption(report_error):
                     raise
-                log.debug("the failure of %r was not reported: %s", claim.name, report_error)
+                log.debug("could not report the failure of task %r: %s", claim.name, report_error)
             claim._reported = True
             raise
         finally:
@@ -271,7 +271,7 @@ class Once:
 
 def _check(function: Callable[..., Any]) -> None:
     if inspect.iscoroutinefunction(function):
-        raise TypeError("coroutine functions are for the client of doubledutch.aio")
+        raise TypeError("this client cannot run a coroutine function: use doubledutch.aio.Client")
 
 
 def current_claim() -> Claim:

@@ -15,12 +15,12 @@ NOT_TLS = frozenset(("WRONG_VERSION_NUMBER", "UNKNOWN_PROTOCOL", "RECORD_LAYER_F
 def describe_failure(endpoint: Endpoint, error: Exception, sent: bool) -> TransportFailure:
     """Describes a failed attempt. `sent` is true if any part of the request may have been sent."""
     if isinstance(error, (socket.timeout, TimeoutError)):
-        return TransportFailure(f"no answer from {endpoint} in time", sent)
+        return TransportFailure(f"timed out waiting for {endpoint}", sent)
     if isinstance(error, ssl.SSLCertVerificationError):
-        return TransportFailure(f"cannot trust the certificate of {endpoint}: {error.verify_message}", False, permanent=True)
+        return TransportFailure(f"cannot verify the certificate of {endpoint}: {error.verify_message}", False, permanent=True)
     if isinstance(error, ssl.SSLError) and error.reason in NOT_TLS:
         plain = str(endpoint).replace("https://", "http://", 1)
-        return TransportFailure(f"the server does not speak HTTPS: write {plain}", False, permanent=True)
+        return TransportFailure(f"the server does not use HTTPS: change the address to {plain}", False, permanent=True)
     if isinstance(error, TLSAlert):
         return TransportFailure(tls_hint(endpoint), False, permanent=True)
     if isinstance(error, HTTP2Frame):
@@ -35,4 +35,4 @@ def describe_failure(endpoint: Endpoint, error: Exception, sent: bool) -> Transp
 
 def tls_hint(endpoint: Endpoint) -> str:
     """Returns the message for an http:// address of a server that uses HTTPS."""
-    return f"the server speaks HTTPS: write {str(endpoint).replace('http://', 'https://', 1)}"
+    return f"the server uses HTTPS: change the address to {str(endpoint).replace('http://', 'https://', 1)}"

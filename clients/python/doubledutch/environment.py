@@ -127,7 +127,7 @@ def _servers(given: str | Sequence[str] | None) -> list[Endpoint]:
 def _api_key() -> Callable[[], str | None]:
     key, path = os.environ.get(API_KEY, ""), os.environ.get(API_KEY_FILE, "")
     if key and path:
-        raise ValueError(f"{API_KEY} and {API_KEY_FILE} contradict each other: set one of them")
+        raise ValueError(f"{API_KEY} and {API_KEY_FILE} are both set: unset one of them")
     if not path:
         return _always(_read(API_KEY, lambda: values.api_key(key)))
     return _read(API_KEY_FILE, lambda: KeyFile(path), path)
@@ -161,7 +161,7 @@ class KeyFile:
         self._read_at = time.monotonic()
         key = values.api_key(values.text(values.read_file(self._path)))
         if key is None:
-            raise ValueError("it holds no key")
+            raise ValueError("the file contains no key")
         self._key = key
 
 

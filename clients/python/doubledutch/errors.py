@@ -51,7 +51,7 @@ class Held(Refused):
         self.names = names
 
     def __str__(self) -> str:
-        return _who_holds(self.problem, self.names) or super().__str__()
+        return _describe_holder(self.problem, self.names) or super().__str__()
 
     @property
     def holder(self) -> dict[str, Any] | None:
@@ -60,7 +60,7 @@ class Held(Refused):
         return holder
 
 
-def _who_holds(problem: Problem, names: tuple[str, ...]) -> str:
+def _describe_holder(problem: Problem, names: tuple[str, ...]) -> str:
     """Describes why the lock is not available. Returns "" if the response does not say."""
     name, holder = problem.more.get("name"), problem.more.get("holder") or {}
     if not names and not name:
@@ -69,10 +69,12 @@ def _who_holds(problem: Problem, names: tuple[str, ...]) -> str:
     if holder:
         why = f" ({holder['metadata']})" if holder.get("metadata") else ""
         others = problem.more.get("holder_count", 1) - 1
-        return f"{what} is held by {holder.get('owner') or 'somebody'}{why}" + (f" and {others} more" if others > 0 else "")
+        return f"{what} is held by {holder.get('owner') or 'an unnamed client'}{why}" + (
+            f" and {others} more" if others > 0 else ""
+        )
     if problem.more.get("blocked_for"):
         return f"{what} is blocked for another {problem.more['blocked_for']:.3g} s by the lock delay of its last holder"
-    return "" if "slots" in problem.more else f"{what} is wanted by others who came before"
+    return "" if "slots" in problem.more else f"{what} has earlier waiters"
 
 
 class Deadlock(Refused):

@@ -26,9 +26,9 @@ class Subscription:
 
     def __init__(self, prefix: str, of: str | None, lock: str | None, task: str | None) -> None:
         if of not in (None, "locks", "tasks"):
-            raise ValueError('of is "locks" or "tasks"')
+            raise ValueError(f'of must be "locks" or "tasks", got {of!r}')
         if (lock is not None) + (task is not None) + bool(prefix or of) > 1:
-            raise ValueError("either a prefix, a lock or a task is followed")
+            raise ValueError("pass only one of prefix (with `of`), lock and task")
         self._filter: tuple[str, str | None, str | None, str | None] = (prefix, of, lock, task)
         self._last: str | None = None
         self._started = False
@@ -48,7 +48,7 @@ class Subscription:
         self._reader = EventReader()
         if self._started and self._last is None:
             # The stream broke before its first event, so there is no position to resume from.
-            detail = "The connection was lost, and events may have been. Look at the present state, and go on from here."
+            detail = "The connection was lost, so events may be missing. Read the current state and continue."
             self.ready.append(Event(MISSED, "", {"detail": detail}, None))
         self._started = True
         return result.response.stream

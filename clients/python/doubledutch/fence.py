@@ -81,7 +81,7 @@ class Fence:
         The connection must have no uncommitted changes.
         """
         if not self._begin and getattr(connection, "autocommit", False) is True:
-            raise ValueError("the connection commits each statement by itself: set its autocommit to False")
+            raise ValueError("the connection is in autocommit mode: set its autocommit attribute to False")
         try:
             with contextlib.closing(connection.cursor()) as cursor:
                 if self._begin and not getattr(connection, "in_transaction", False):
@@ -117,11 +117,9 @@ class Fence:
         Call it before any statement whose result matters, and roll back if it raises Stale.
         """
         if not hasattr(token, "__index__"):
-            raise ValueError(
-                f'a fencing token is a whole number, such as int(os.environ["DOUBLEDUTCH_TOKEN"]), and not {token!r}'
-            )
+            raise ValueError(f'a fencing token must be an integer, such as int(os.environ["DOUBLEDUTCH_TOKEN"]), got {token!r}')
         if not 0 < token <= MOST:
-            raise ValueError(f"{token!r} is no fencing token")
+            raise ValueError(f"a fencing token must be from 1 to {MOST}, got {token!r}")
         key = resource.encode() if self._binary else resource
         cursor.execute(self._raise.format(self._table), (key, token, token) if self._binary else (key, token))
         cursor.execute(self._read.format(self._table), (key,))

@@ -109,7 +109,7 @@ class _Held(Expiring):
         try:
             self._runner.run(send_release(self._runner.settings, self._release_request(), within, within))
         except Exception as error:
-            log.debug("%s was not released: %s", self._what, error)
+            log.debug("could not release %s: %s", self._what, error)
 
     def __enter__(self: H) -> H:
         if self.lost:
@@ -127,7 +127,7 @@ class _Held(Expiring):
         except Exception as cleanup_error:  # the block's own exception takes precedence
             if is_interruption(cleanup_error):
                 raise
-            log.debug("at the end of a block that raised: %s", cleanup_error)
+            log.debug("the release after an exception in the block failed: %s", cleanup_error)
 
 
 class PendingAcquire(Resource):
@@ -141,7 +141,7 @@ class PendingAcquire(Resource):
         self._mark = mark
         cleanup.register(self)
 
-    def leave(self, error: BaseException, held: _Held | None) -> None:
+    def abort(self, error: BaseException, held: _Held | None) -> None:
         """Releases whatever the failed acquire may have left.
 
         If no server is available, this happens in the background so that the caller does not wait
@@ -151,20 +151,20 @@ class PendingAcquire(Resource):
             held._mark_ended()
         if self._acquisition.pending and not self._acquisition.own_key and isinstance(error, Unavailable):
             try:
-                start_thread(threading.Thread(target=self._leave, name="doubledutch-cleanup", daemon=True))
+                start_thread(threading.Thread(target=self._clean_up, name="doubledutch-cleanup", daemon=True))
                 return
             except RuntimeError as cleanup_error:  # threads cannot be started during interpreter shutdown
                 if is_interruption(cleanup_error):
                     raise
-        self._leave()
+        self._clean_up()
 
-    def _leave(self) -> None:
+    def _clean_up(self) -> None:
         try:
             self._abandon(CLEANUP_TIMEOUT)
         finally:
-            self.settle()
+            self.finish()
 
-    def settle(self) -> None:
+    def finish(self) -> None:
         """Records that nothing is left to release."""
         cleanup.unregister(self)
         signals.end(self._mark)

@@ -110,5 +110,5 @@ def _event(fields: dict[str, str]) -> Event:
     except ValueError as error:
         if is_interruption(error):
             raise
-        raise WireError("an event cannot be read") from None
+        raise WireError("the data of an event is not valid JSON") from None
     return Event(fields["event"], str(data.get("name", "")), data, fields.get("id"))

@@ -91,11 +91,11 @@ def lock_target(names: Names, count: int | None = None, defaults: Want = _EXCLUS
     """
     is_one = isinstance(names, (str, Want))
     if not is_one and (isinstance(names, bytes) or not isinstance(names, Iterable)):
-        raise ValueError(f"the name of a lock is a text, or several in a list, and not {names!r}")
+        raise ValueError(f"a lock name must be a string or a list of strings, got {names!r}")
     several: Sequence[str | Want] = [names] if isinstance(names, (str, Want)) else names
     wants = [w if isinstance(w, Want) else replace(defaults, name=w) for w in several]
     if not wants:
-        raise ValueError("no lock is named")
+        raise ValueError("the list of locks is empty")
     paths = [segment(want.name) for want in wants]
     fields = [want.members() for want in wants]
     found = tuple(want.name for want in wants)

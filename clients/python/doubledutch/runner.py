@@ -78,7 +78,7 @@ class Runner:
             except Exception as retry_error:
                 if is_interruption(retry_error):
                     raise
-                log.debug("after an interruption: %s", retry_error)
+                log.debug("the retry after an interruption failed: %s", retry_error)
             raise
 
 
@@ -115,13 +115,13 @@ class Renewer:
             except RuntimeError as error:  # the system has run out of threads for now
                 if is_interruption(error):
                     raise
-                log.debug("%s is renewed a little later: %s", self._renewal.what, error)
+                log.debug("cannot start the renewal thread for %s, retrying: %s", self._renewal.what, error)
                 _scheduler.reschedule(self)
                 return THREAD_RETRY_DELAY
         return left
 
     def _run(self) -> None:
-        tracing.leave()
+        tracing.detach()
         if not self._running.locked():
             return
         try:
@@ -129,8 +129,8 @@ class Renewer:
         except Stopped:
             return
         except Exception as error:
-            log.exception("renewing stopped")
-            self._renewal.validity.lose(f"renewing failed: {error}")
+            log.exception("lease renewal stopped with an unexpected error")
+            self._renewal.validity.lose(f"renewal failed: {error}")
         if self._running.locked():
             notify(lambda _: self._on_lost(), None)
 

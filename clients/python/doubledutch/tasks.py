@@ -41,7 +41,7 @@ class TaskPolicy:
         if self.start_within is not None and self.every is None and self.cron is None:
             raise ValueError("start_within needs a schedule: every or cron")
         if self.start_within is not None and not self.start_within >= 0:
-            raise ValueError(f"start_within must be 0 or more, and not {self.start_within}")
+            raise ValueError(f"start_within must be 0 or more, got {self.start_within}")
 
     def fields(self) -> dict[str, Any]:
         fields: dict[str, Any] = {
@@ -152,7 +152,7 @@ class TaskOptions:
 
 def outcome(name: str, fields: dict[str, Any]) -> Done:
     """Returns the outcome of a task that this client did not claim, or raises if it is not done."""
-    status, who = fields.get("status"), fields.get("owner") or "somebody"
+    status, owner = fields.get("status"), fields.get("owner") or "an unnamed client"
     if status == "done":
         text = fields.get("result", "")
         late = text if text.startswith(SKIPPED_PREFIX) else ""
@@ -160,12 +160,14 @@ def outcome(name: str, fields: dict[str, Any]) -> Done:
         return Done(result, False, fields.get("attempt", 0), fields.get("owner", ""), fields.get("token", 0), late)
     if status == "failed":
         error = str(fields.get("error", ""))
-        raise TaskFailed(f"the task {name!r} has failed, with no attempts left: {error}", error)
+        raise TaskFailed(f"the task {name!r} failed and has no attempts left: {error}", error)
     if status == "unknown":
-        raise TaskUnknown(f"the task {name!r} may be done only once, and {who} was lost while doing it")
+        raise TaskUnknown(
+            f"the outcome of the at-most-once task {name!r} is unknown because {owner} lost its claim: an operator must settle it"
+        )
     if status == "running":
-        raise TaskBusy(f"the task {name!r} is being done by {who}")
-    raise TaskBusy(f"the task {name!r} cannot be claimed before {fields.get('claimable_in', 0)} s have passed")
+        raise TaskBusy(f"the task {name!r} is being run by {owner}")
+    raise TaskBusy(f"the task {name!r} cannot be claimed for another {fields.get('claimable_in', 0)} s")
 
 
 def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
@@ -182,8 +184,9 @@ def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
             raise
         return "", ResultNotKept(f"the task is done, but its result is not JSON: {error}")
     if len(text) > protocol.MAX_TASK_TEXT:
-        most = protocol.MAX_TASK_TEXT
-        return "", ResultNotKept(f"the task is done, but its result has {len(text)} bytes as JSON; at most {most} are kept")
+        return "", ResultNotKept(
+            f"the task is done, but its result has {len(text)} bytes as JSON; the limit is {protocol.MAX_TASK_TEXT}"
+        )
     return text, None
 
 
@@ -240,5 +243,5 @@ def current_claim() -> Any:
     """Returns the claim of the running task, or raises LookupError."""
     claim = current.get(None)
     if claim is None or claim._ended:
-        raise LookupError("no function of once is running here")
+        raise LookupError("current_claim() was called outside a function that once() runs")
     return claim

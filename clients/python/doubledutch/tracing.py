@@ -23,7 +23,7 @@ def headers() -> list[tuple[str, str]]:
     return found
 
 
-def leave() -> None:
+def detach() -> None:
     """Detaches from the current span, for background work that outlives it."""
     api: Any = sys.modules.get("opentelemetry.context")
     if api is not None:

@@ -82,7 +82,7 @@ def _open_tunnel(connection: Connection, endpoint: Endpoint, deadline: float) ->
 def _left(deadline: float) -> float:
     left = deadline - time.monotonic()
     if left <= 0:
-        raise TimeoutError("no answer in time")
+        raise TimeoutError("timed out")
     return left
 
 
@@ -112,7 +112,7 @@ def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
     if errors:
         raise errors[0]
     if not found:
-        raise TimeoutError(f"the name {host} was not resolved in time")
+        raise TimeoutError(f"resolving {host} timed out")
     return found
 
 

@@ -10,7 +10,7 @@ from .errors import LeaseLost, Problem
 DRIFT = 0.01
 """The maximum assumed difference between the clock rates of client and server."""
 
-FORKED = "it belongs to the process that this one was forked from"
+FORKED = "this process was forked, and the lease belongs to its parent"
 
 
 def default_margin(ttl: float) -> float:

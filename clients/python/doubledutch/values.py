@@ -53,7 +53,7 @@ def servers(text: str) -> list[Endpoint]:
     """Parses a comma-separated list of server addresses."""
     found = [_server(part) for part in map(trim, unquote(text).split(",")) if part]
     if not found:
-        raise ValueError(f"no address of a server is given; write for example {DEFAULT_SERVER}")
+        raise ValueError(f"no server address was given; an example is {DEFAULT_SERVER}")
     return found
 
 
@@ -61,32 +61,32 @@ def _server(text: str) -> Endpoint:
     try:
         return _read_server(text)
     except ValueError as error:
-        raise ValueError(f"{text[:200]!r} is not the address of a server: {error}") from None
+        raise ValueError(f"{text[:200]!r} is not a valid server address: {error}") from None
 
 
 def _read_server(text: str) -> Endpoint:
     """Parses one address. The default port is 80 or 443 with a scheme, and 7333 without one."""
     if not _VISIBLE.fullmatch(text):
         raise ValueError(
-            "it may only have visible ASCII characters; put a comma between two addresses, and write a name in its xn-- form"
+            "only visible ASCII characters are allowed; separate addresses with commas, and use the xn-- form of international names"
         )
     scheme, is_url, rest = text.partition("://")
     if not is_url:
         scheme, rest = "http", text
     scheme = scheme.lower()
     if scheme not in ("http", "https"):
-        raise ValueError("it must begin with http:// or https://")
+        raise ValueError("it must start with http:// or https://")
     if any(c in rest for c in "?#\\"):
-        raise ValueError("?, # and \\ are no part of it")
+        raise ValueError("it must not contain ?, # or \\")
     if "@" in rest:
-        raise ValueError("it must not hold a user or password; the API key has a setting of its own")
+        raise ValueError("it must not contain a user name or password; pass the API key separately")
     authority, _, path = rest.partition("/")
     host, port = _split_port(authority)
     host = _host(host)
     if not is_url and host in ("http", "https"):
         raise ValueError(f"write {host}:// before the host")
     if re.search("%(?![0-9A-Fa-f]{2})", path):
-        raise ValueError("a percent sign in its path begins no escape")
+        raise ValueError("its path has an invalid percent escape")
     standard = 443 if scheme == "https" else 80
     path = path.rstrip("/")
     return Endpoint(host, port or (standard if is_url else DEFAULT_PORT), scheme == "https", path and "/" + path)
@@ -99,9 +99,9 @@ def _split_port(authority: str) -> tuple[str, int]:
         return authority, 0
     host, port = authority[:colon], authority[colon + 1 :]
     if ":" in host and not host.startswith("["):
-        raise ValueError("an IPv6 address stands in brackets, as in [::1]:7333")
+        raise ValueError("an IPv6 address must be in brackets, as in [::1]:7333")
     if not port.isdigit() or len(port) > 5 or not 0 < int(port) < 65536:
-        raise ValueError("behind the colon stands the port, a number from 1 to 65535")
+        raise ValueError("the port must be a number from 1 to 65535")
     return host or "127.0.0.1", int(port)
 
 
@@ -113,11 +113,11 @@ def _host(host: str) -> str:
                 raise ValueError
             return str(ipaddress.IPv6Address(host[1:-1].replace("%25", "%", 1)))
         except ValueError:
-            raise ValueError("what stands in the brackets is not an IPv6 address") from None
+            raise ValueError("the text in brackets is not an IPv6 address") from None
     host = host.lower()
     labels = (host[:-1] if host.endswith(".") else host).split(".")
     if len(host) > 254 or not all(map(_LABEL.fullmatch, labels)):
-        raise ValueError(f"it has no valid host; write for example {DEFAULT_SERVER}")
+        raise ValueError(f"the host name is invalid; an example is {DEFAULT_SERVER}")
     # Resolvers interpret 38663 or 127.1 as addresses, inconsistently. These are typos, so never
     # connect to them.
     if labels[-1].isdigit() or labels[-1].startswith("0x"):
@@ -125,7 +125,7 @@ def _host(host: str) -> str:
             ipaddress.IPv4Address(host)
         except ValueError:
             raise ValueError(
-                "a host that ends with a number must be an IPv4 address of four numbers, such as 127.0.0.1; a port stands behind a colon"
+                "a host that ends with a number must be a full IPv4 address, such as 127.0.0.1; put a colon before a port"
             ) from None
     return host
 
@@ -136,37 +136,37 @@ def api_key(text: str) -> str | None:
     if len(key) > MAX_API_KEY:
         raise ValueError(f"the API key is longer than {MAX_API_KEY} characters")
     if "\n" in key or "\r" in key:
-        raise ValueError("the API key has several lines; it must be one")
+        raise ValueError("the API key must be a single line")
     if not _VISIBLE.fullmatch(key):
-        raise ValueError("the API key may only have visible ASCII characters, without blanks")
+        raise ValueError("the API key must consist of visible ASCII characters, without spaces")
     return key or None
 
 
 def check_name(name: str) -> str:
     """Validates a lock or task name: 1 to 512 bytes of UTF-8 without control characters."""
     if not isinstance(name, str):
-        raise ValueError(f"a name is a text, and not {name!r}")
+        raise ValueError(f"a name must be a string, got {name!r}")
     if name == "":
         raise ValueError("a name must not be empty")
     if name in (".", ".."):
-        raise ValueError(f"{name!r} cannot be a name: in a path it means a directory")
+        raise ValueError(f"{name!r} is not a valid name: it has a special meaning in URL paths")
     try:
         length = len(name.encode())
     except UnicodeEncodeError:
-        raise ValueError(f"the name {name[:200]!r} is not UTF-8; what it was read from uses another encoding") from None
+        raise ValueError(f"the name {name[:200]!r} is not valid UTF-8; check the encoding of its source") from None
     if length > MAX_NAME:
         raise ValueError(f"the name {name[:40]!r}… is longer than {MAX_NAME} bytes")
     if name.startswith(BOM):
-        raise ValueError(f"the name {name!r} begins with a byte-order mark, which comes from the file that it was read from")
+        raise ValueError(f"the name {name!r} starts with a byte-order mark; read its source file as utf-8-sig")
     if any(c < " " or "\x7f" <= c <= "\x9f" for c in name):
-        raise ValueError(f"the name {name!r} has a control character, such as a line end")
+        raise ValueError(f"the name {name!r} contains a control character, such as a line break")
     return name
 
 
 def check_key(key: str) -> str:
     """Validates a lock key."""
     if not isinstance(key, str) or not _KEY.fullmatch(key):
-        raise ValueError("a key has 32 characters of 0-9A-Za-z; new_key() makes one")
+        raise ValueError("a lock key must be 32 letters and digits; create one with new_key()")
     return key
 
 
@@ -174,7 +174,7 @@ def check_seconds(**given: Any) -> None:
     """Validates durations, given by parameter name. Each must be a number or None."""
     for name, value in given.items():
         if value is not None and (isinstance(value, bool) or not isinstance(value, (int, float))):
-            raise ValueError(f"{name} is a number of seconds, such as {name}=30, and not {value!r}")
+            raise ValueError(f"{name} must be a number of seconds, such as {name}=30, got {value!r}")
 
 
 def text(data: bytes) -> str:
@@ -190,11 +190,11 @@ def text(data: bytes) -> str:
         found = data.decode(encoding or "utf-8")
     except UnicodeDecodeError as error:
         if encoding:
-            raise ValueError("it looks like UTF-16, but is damaged; save it as UTF-8") from None
+            raise ValueError("it looks like UTF-16, but is corrupt; save it as UTF-8") from None
         line = data.count(b"\n", 0, error.start) + 1
         raise ValueError(f"line {line} is not UTF-8; save the file as UTF-8") from None
     if "\0" in found:
-        raise ValueError("it is not a text: it has zero bytes")
+        raise ValueError("it is not a text file: it contains zero bytes")
     return found[1:] if found.startswith(BOM) else found
 
 
@@ -209,14 +209,14 @@ def path(given: str) -> str:
     def value(variable: re.Match[str]) -> str:
         found = os.environ.get(variable[1] or variable[2])
         if not found:
-            raise ValueError(f"{given!r}: the variable {variable[0]} is not set")
+            raise ValueError(f"{given!r}: the environment variable {variable[0]} is not set")
         return found
 
     name = home + _VARIABLE.sub(value, name)
     if not name:
-        raise ValueError("the name of a file or directory is empty")
+        raise ValueError("the path is empty")
     if name.startswith("~"):
-        raise ValueError(f"{given!r}: write the home directory of another user in full, or ./{name} for a file of this name")
+        raise ValueError(f"{given!r}: ~user is not expanded; use the full path, or ./{name} for a file with this name")
     return name
 
 
@@ -239,17 +239,19 @@ def certificates(data: bytes) -> list[bytes]:
     found: list[bytes] = []
     for kind, body in _pem_blocks(text(data)):
         if kind == "TRUSTED CERTIFICATE":
-            raise ValueError("it has a certificate in OpenSSL's own form; convert it with: openssl x509 -in FILE -out FILE.pem")
+            raise ValueError(
+                "it has a certificate in OpenSSL's trusted format; convert it with: openssl x509 -in FILE -out FILE.pem"
+            )
         if kind not in ("CERTIFICATE", "X509 CERTIFICATE"):
             continue
         try:
             der = base64.b64decode("".join(body.split()), validate=True)
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=der)
         except (binascii.Error, ValueError, ssl.SSLError):
-            raise ValueError(f"certificate {len(found) + 1} cannot be read") from None
+            raise ValueError(f"certificate {len(found) + 1} cannot be parsed") from None
         found.append(der)
     if not found:
-        raise ValueError("it holds no certificate in PEM form")
+        raise ValueError("it contains no PEM certificate")
     return found
 
 
@@ -261,7 +263,7 @@ def _pem_blocks(pem: str) -> list[tuple[str, str]]:
         begin, end = pieces[at], pieces[at + 2] if at + 2 < len(pieces) else ""
         kind = begin[len("-----BEGIN ") : -5]
         if not begin.startswith("-----BEGIN ") or end != f"-----END {kind}-----":
-            raise ValueError(f"the PEM block {len(blocks) + 1} is not whole")
+            raise ValueError(f"PEM block {len(blocks) + 1} is incomplete")
         blocks.append((kind, pieces[at + 1]))
     return blocks
 
@@ -284,11 +286,13 @@ def proxy(endpoint: Endpoint, environment: Mapping[str, str]) -> Proxy | None:
     try:
         scheme, is_url, rest = address.partition("://")
         if is_url and scheme.lower() != "http":
-            raise ValueError("this client speaks to proxies over http:// only")
+            raise ValueError("only http:// proxies are supported")
         login, _, rest = (rest if is_url else address).rpartition("@")
         found = _read_server("http://" + rest)
     except ValueError as error:
-        raise ValueError(f"{variable} has no usable proxy: {error}; if none is needed, add the server to NO_PROXY") from None
+        raise ValueError(
+            f"{variable} is not a valid proxy address: {error}; if none is needed, add the server to NO_PROXY"
+        ) from None
     return Proxy(found.host, found.port, login)
 
 

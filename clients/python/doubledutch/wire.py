@@ -92,7 +92,7 @@ class Request:
 
     def __post_init__(self) -> None:
         if not _PATH.fullmatch(self.path) or not all(_HEADER.fullmatch(value) for _, value in self.headers):
-            raise ValueError("a request must not have control characters or letters outside of ASCII in its path or headers")
+            raise ValueError("the path and headers of a request must not contain control or non-ASCII characters")
 
     def encode(self, endpoint: Endpoint) -> bytes:
         """Returns the bytes to send to an endpoint."""
@@ -180,7 +180,7 @@ class ResponseParser:
         while not self.complete and self._step():
             pass
         if len(self._body) > MAX_BODY:
-            raise WireError("the answer is too long")
+            raise WireError("the response body exceeds 64 MiB")
 
     def take_body(self) -> bytes:
         """Returns the body bytes received since the last call, for streaming."""
@@ -196,7 +196,7 @@ class ResponseParser:
     def check_tunnel(self) -> None:
         """Raises WireError unless the proxy accepted the CONNECT request."""
         if self.status != 200:
-            raise WireError(f"the proxy refuses the connection: HTTP status {self.status}")
+            raise WireError(f"the proxy rejected the connection: HTTP status {self.status}")
 
     def response(self) -> Response:
         """Returns the complete response."""
@@ -206,7 +206,7 @@ class ResponseParser:
         if self._state == "body" and self._left is None:
             self.complete = True
         elif not self.complete:
-            raise WireError("the connection ended before the answer")
+            raise WireError("the connection closed before the response was complete")
 
     def _step(self) -> bool:
         """Parses one element. Returns False if more input is needed."""
@@ -221,7 +221,7 @@ class ResponseParser:
             self._finish(not line)
         elif self._state == "chunk end":
             if line:
-                raise WireError("a chunk does not end")
+                raise WireError("a response chunk is longer than its declared size")
             self._state = "chunk size"
         else:
             self._begin_chunk(line)
@@ -238,16 +238,16 @@ class ResponseParser:
         except ValueError as error:
             if is_interruption(error):
                 raise
-            raise WireError("a chunk has no size") from None
+            raise WireError("a response chunk has an invalid size") from None
         if self._left < 0:
-            raise WireError("a chunk has no size")
+            raise WireError("a response chunk has an invalid size")
         self._state = "body" if self._left else "trailer"
 
     def _line(self) -> bytes | None:
         end = self._buffer.find(b"\r\n")
         if end < 0:
             if len(self._buffer) > MAX_HEAD:
-                raise WireError("a line is too long")
+                raise WireError("a line of the response exceeds 64 KiB")
             return None
         line = bytes(self._buffer[:end])
         del self._buffer[: end + 2]
@@ -259,23 +259,23 @@ class ResponseParser:
         end = self._buffer.find(b"\r\n\r\n")
         if end < 0:
             if self._buffer.startswith(b"\x15\x03"):
-                raise TLSAlert("the server speaks TLS")
+                raise TLSAlert("the server uses TLS")
             if len(self._buffer) > MAX_HEAD:
-                raise WireError("the head of the answer is too long")
+                raise WireError("the response headers exceed 64 KiB")
             return False
         lines = bytes(self._buffer[:end]).decode("latin-1").split("\r\n")
         del self._buffer[: end + 4]
         version, _, rest = lines[0].partition(" ")
         code = rest[:3]
         if not version.startswith("HTTP/1.") or not code.isdigit() or len(code) != 3:
-            raise WireError("this is no HTTP answer")
+            raise WireError("the response is not HTTP/1.x")
         if code.startswith("1"):
             return True  # skip a 1xx interim response
         self.status = int(code)
         for line in lines[1:]:
             name, colon, value = line.partition(":")
             if not colon:
-                raise WireError("a header cannot be read")
+                raise WireError("a response header is malformed")
             self.headers[name.strip().lower()] = value.strip()
         self._choose_body(version)
         return True
@@ -292,7 +292,7 @@ class ResponseParser:
         elif "content-length" in self.headers:
             length = self.headers["content-length"]
             if not length.isdigit() or int(length) > MAX_BODY:
-                raise WireError("the answer has no usable length")
+                raise WireError("the response has an invalid Content-Length")
             self._left = int(length)
         else:
             self._left, self.reusable = None, False  # the body ends at EOF

@@ -111,12 +111,12 @@ class Process:
                 waiting.clear()
                 self.step(what)
 
-        self.world.at(self.world.now + effect.timeout, lambda: reply(TransportFailure("no answer in time", True)))
+        self.world.at(self.world.now + effect.timeout, lambda: reply(TransportFailure("timed out", True)))
         self.world.network(effect, reply)
 
 
 @dataclass
-class Waiting:
+class Waiter:
     key: str
     ttl: float
     until: float
@@ -140,7 +140,7 @@ class Server:
     def __init__(self, world: World, rate: float = 1.0) -> None:
         self.world, self.rate = world, rate
         self.held: Held | None = None
-        self.queue: list[Waiting] = []
+        self.queue: list[Waiter] = []
         self.spent: set[str] = set()
         self.token = 0
 
@@ -186,31 +186,31 @@ class Server:
         if key in self.spent:
             reply(problem(409, "key_spent"))
             return
-        place = next((w for w in self.queue if w.key == key), None)
+        waiter = next((w for w in self.queue if w.key == key), None)
         if not wait and (self.held or self.queue):
             self._drop(key, "held")
             reply(problem(409, "held"))
             return
-        if place is None:
-            place = Waiting(key, body["ttl"], 0, 0)
-            self.queue.append(place)
-        for old in place.replies:
+        if waiter is None:
+            waiter = Waiter(key, body["ttl"], 0, 0)
+            self.queue.append(waiter)
+        for old in waiter.replies:
             old(problem(409, "cancelled"))
-        place.until = now + wait if wait >= 0 else float("inf")
-        place.grace = now + body.get("poll", 0) + self.GRACE
-        place.replies = [reply]
-        self._wake_at(place.until)
-        self._wake_at(place.grace)
+        waiter.until = now + wait if wait >= 0 else float("inf")
+        waiter.grace = now + body.get("poll", 0) + self.GRACE
+        waiter.replies = [reply]
+        self._wake_at(waiter.until)
+        self._wake_at(waiter.grace)
         if wait:
-            self.world.at((now + body["poll"]) / self.rate, lambda: self._poll_over(place, reply))
+            self.world.at((now + body["poll"]) / self.rate, lambda: self._poll_over(waiter, reply))
 
-    def _poll_over(self, place: Waiting, reply: Callable[[Response], None]) -> None:
+    def _poll_over(self, waiter: Waiter, reply: Callable[[Response], None]) -> None:
         self._advance()
-        if reply in place.replies:
-            place.replies.remove(reply)
-            at = self.queue.index(place) + 1
+        if reply in waiter.replies:
+            waiter.replies.remove(reply)
+            at = self.queue.index(waiter) + 1
             reply(
-                response(202, {"key": place.key, "waiting": True, "position": at, "queue_length": len(self.queue), "waited": 0})
+                response(202, {"key": waiter.key, "waiting": True, "position": at, "queue_length": len(self.queue), "waited": 0})
             )
 
     def _drop(self, key: str, code: str) -> None:

@@ -244,7 +244,7 @@ def work():
         time.sleep(0.05)
 """
 
-PROGRAMS = {
+SCRIPTS = {
     "a block": """
 with dd.lock("a"):
     work()
@@ -297,28 +297,28 @@ class SignalTest(ServerCase):
         self.addCleanup(signal.signal, signal.SIGHUP, before)
 
     @contextlib.contextmanager
-    def program(self, text: str, *before: str) -> Iterator[subprocess.Popen[bytes]]:
+    def spawn(self, text: str, *before: str) -> Iterator[subprocess.Popen[bytes]]:
         """Starts a subprocess and waits until it holds its locks."""
         env = {**os.environ, "PYTHONPATH": CLIENT_DIR}
         argv = [*before, sys.executable, "-W", "ignore::DeprecationWarning", "-c", HEAD + text, self.server.url]
-        with subprocess.Popen(argv, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as program:
+        with subprocess.Popen(argv, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             try:
-                assert program.stdout is not None
-                self.assertEqual(program.stdout.readline(), b"works\n")
-                yield program
+                assert process.stdout is not None
+                self.assertEqual(process.stdout.readline(), b"works\n")
+                yield process
             finally:
-                program.kill()
+                process.kill()
 
-    def run_program(self, text: str, number: int) -> int:
-        with self.program(text) as program:
-            program.send_signal(number)
-            return program.wait(TIMEOUT)
+    def run_and_signal(self, text: str, number: int) -> int:
+        with self.spawn(text) as process:
+            process.send_signal(number)
+            return process.wait(TIMEOUT)
 
     def test_signal_releases_before_exit(self) -> None:
-        for what, text in PROGRAMS.items():
+        for what, text in SCRIPTS.items():
             for number in (signal.SIGTERM, signal.SIGHUP) if what == "a block" else (signal.SIGTERM,):
                 with self.subTest(what=what, number=number):
-                    self.assertEqual(self.run_program(text, number), -number)
+                    self.assertEqual(self.run_and_signal(text, number), -number)
                     self.assertEqual([name for name in "ab" if self.dd.show(name).held], [])
 
     def test_sigterm_as_pid_1(self) -> None:
@@ -327,11 +327,11 @@ class SignalTest(ServerCase):
         if shutil.which("unshare") is None or subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
             self.skipTest("cannot create a PID namespace")
         for what in ("a block", "asyncio"):
-            with self.subTest(what=what), self.program(PROGRAMS[what], *unshare) as program:
-                with open(f"/proc/{program.pid}/task/{program.pid}/children", encoding="ascii") as children:
+            with self.subTest(what=what), self.spawn(SCRIPTS[what], *unshare) as process:
+                with open(f"/proc/{process.pid}/task/{process.pid}/children", encoding="ascii") as children:
                     os.kill(int(children.read()), signal.SIGTERM)
-                output = program.communicate(timeout=TIMEOUT)
-                self.assertEqual((program.returncode, *output), (128 + signal.SIGTERM, b"", b""))
+                output = process.communicate(timeout=TIMEOUT)
+                self.assertEqual((process.returncode, *output), (128 + signal.SIGTERM, b"", b""))
                 self.assertEqual([name for name in "ab" if self.dd.show(name).held], [])
 
     def test_other_threads_keep_their_leases(self) -> None:
@@ -343,7 +343,7 @@ while len(leases) < 10:
     time.sleep(0.01)
 work()
 """
-        self.assertEqual(self.run_program(text, signal.SIGTERM), -signal.SIGTERM)
+        self.assertEqual(self.run_and_signal(text, signal.SIGTERM), -signal.SIGTERM)
         held = [name for name in ("main 1", "main 2", *"stuvwxyz") if self.dd.show(name).held]
         self.assertEqual(held, list("stuvwxyz"))
 
@@ -354,7 +354,7 @@ signal.signal(signal.SIGTERM, lambda *_: os._exit(7))
 with dd.lock("own"):
     work()
 """
-        self.assertEqual(self.run_program(text, signal.SIGTERM), 7)
+        self.assertEqual(self.run_and_signal(text, signal.SIGTERM), 7)
         self.assertTrue(self.dd.show("own").held)
 
     def test_default_handler_is_restored_after_release(self) -> None:

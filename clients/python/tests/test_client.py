@@ -276,9 +276,9 @@ class LockTest(FakeCase):
         ]  # fmt: skip
         for name in (None, 5, b"a"):
             for call in calls:
-                with self.subTest(name=name, call=call), self.assertRaisesRegex(ValueError, "name.* is a text.* not "):
+                with self.subTest(name=name, call=call), self.assertRaisesRegex(ValueError, "name must be a string.*, got "):
                     call(name)
-        self.assertRaisesRegex(ValueError, "a key has", dd.release, None)
+        self.assertRaisesRegex(ValueError, "a lock key must be", dd.release, None)
 
     def test_inapplicable_options_are_rejected(self) -> None:
         dd = Client(self.serve(lock_server).url, ttl=600)
@@ -344,12 +344,16 @@ class LockTest(FakeCase):
 
     def test_clients_and_leases_cannot_be_pickled(self) -> None:
         dd = Client(self.serve(lock_server).url)
-        for what, why in ((dd, "Make one there"), (doubledutch.aio.Client(), "Make one there"), (dd.lock("a"), "Send its key")):
+        for what, why in (
+            (dd, "create a new one"),
+            (doubledutch.aio.Client(), "create a new one"),
+            (dd.lock("a"), "pass its lock key"),
+        ):
             with self.assertRaisesRegex(TypeError, why):
                 pickle.dumps(what)
 
     def test_errors_name_the_lock_and_the_cause(self) -> None:
-        held = {"code": "held", "detail": "Somebody else holds the lock."}
+        held = {"code": "held", "detail": "Another client holds the lock."}
         for status, fields, names, message in (
             (
                 409,
@@ -357,7 +361,7 @@ class LockTest(FakeCase):
                 "a",
                 "the lock 'a' is held by x (y) and 2 more",
             ),
-            (409, {**held, "holder": {}}, "a", "the lock 'a' is wanted by others who came before"),
+            (409, {**held, "holder": {}}, "a", "the lock 'a' has earlier waiters"),
             (
                 409,
                 {**held, "blocked_for": 4.5},

@@ -37,7 +37,7 @@ class ClusterTest(FakeCase):
         nodes = [Node(cluster) for cluster in clusters]
         return nodes, [self.serve(node) for node in nodes]
 
-    def refuses(self, call: Callable[[], Any]) -> None:
+    def assert_rejected(self, call: Callable[[], Any]) -> None:
         with self.assertRaisesRegex(Refused, "^http.* and http.* belong to different clusters"):
             call()
 
@@ -60,7 +60,7 @@ class ClusterTest(FakeCase):
         ]
         for call in calls:
             del servers[0].received[:]
-            self.refuses(call)
+            self.assert_rejected(call)
             eventually(
                 "the lease is released", lambda: servers[0].paths()[-1].startswith("DELETE") or "/fail" in servers[0].paths()[-1]
             )
@@ -71,7 +71,7 @@ class ClusterTest(FakeCase):
         dd = Client([server.url for server in servers])
         dd.lock("x").release()
         first.works, second.works = False, True
-        self.refuses(lambda: dd.lock("x"))
+        self.assert_rejected(lambda: dd.lock("x"))
 
     def test_cluster_id_is_fetched_once_per_server(self) -> None:
         for clusters in (("a", "a"), ("a", None), (None, None)):

@@ -60,14 +60,14 @@ class Simulation:
             yield from self._hold(s, acquisition, got.validity, got.fields["token"])
 
     def _hold(self, s: Any, acquisition: Acquisition, valid: Validity, token: int) -> Any:
-        world, begin = self.world, self.world.now
+        world, granted_at = self.world, self.world.now
         self.grants += 1
         renewer = world.start(renew_until_lost(s, Renewal("db", valid, protocol.renew(acquisition.target, acquisition.key))))
-        until = begin + world.rng.choice([0.01, 1.0, 8.0])
+        until = granted_at + world.rng.choice([0.01, 1.0, 8.0])
         while world.now < until and not valid.why_lost():
             yield from sleep_until(s, min(world.now + 0.05, until))
         renewer.stop()
-        self.windows.append((begin, max(begin, min(world.now, valid.end)), token))
+        self.windows.append((granted_at, max(granted_at, min(world.now, valid.end)), token))
         try:
             yield from release(s, protocol.release(acquisition.key), valid, "db")
         except LeaseLost:

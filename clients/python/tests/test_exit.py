@@ -121,18 +121,18 @@ class ExitTest(ServerCase):
         self.env = {**os.environ, "PYTHONPATH": CLIENT_DIR, "URL": self.server.url, "PYTHONDONTWRITEBYTECODE": "1"}
 
     def start(self, *argv: str, **options: Any) -> subprocess.Popen[bytes]:
-        program = subprocess.Popen(argv, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **options)
-        self.addCleanup(program.communicate)
-        self.addCleanup(program.kill)
-        return program
+        process = subprocess.Popen(argv, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **options)
+        self.addCleanup(process.communicate)
+        self.addCleanup(process.kill)
+        return process
 
     def run_until_exit(self, text: str, number: int | None = None) -> int:
-        program = self.start(sys.executable, "-W", "ignore::DeprecationWarning", "-c", HEAD + text)
-        assert program.stdout is not None
-        self.assertEqual(program.stdout.readline(), b"works\n")
+        process = self.start(sys.executable, "-W", "ignore::DeprecationWarning", "-c", HEAD + text)
+        assert process.stdout is not None
+        self.assertEqual(process.stdout.readline(), b"works\n")
         if number is not None:
-            program.send_signal(number)
-        return program.wait(TIMEOUT)
+            process.send_signal(number)
+        return process.wait(TIMEOUT)
 
     def left(self) -> tuple[bool, int]:
         return self.dd.show("held").held, self.dd.show("queue").queue_length

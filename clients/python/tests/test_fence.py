@@ -100,7 +100,7 @@ class FenceTest(unittest.TestCase):
         for token in (0, -1, 1 << 53):
             self.assertRaises(ValueError, self.save, token, 1)
         for text in ("36", 36.5, None):
-            with self.assertRaisesRegex(ValueError, r'whole number.*int\(os.environ\["DOUBLEDUTCH_TOKEN"\]\)'):
+            with self.assertRaisesRegex(ValueError, r'an integer.*int\(os.environ\["DOUBLEDUTCH_TOKEN"\]\)'):
                 self.save(text, 1)  # type: ignore[arg-type]
         with self.assertRaisesRegex(ValueError, "autocommit"):
             fence.POSTGRESQL.advance(mock.Mock(autocommit=True), "report", 1)

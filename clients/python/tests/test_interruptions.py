@@ -92,13 +92,13 @@ class TimeLimitTest(FakeCase):
     def test_exception_inside_a_callback_propagates(self) -> None:
         error = TimeoutError("too long")
 
-        def place(_: Any) -> None:
+        def on_wait(_: Any) -> None:
             signal.raise_signal(signal.SIGALRM)
 
         self.limited(error, lock_server)
         server = self.serve(lambda h: respond(202, {"waiting": True}) if h.method == "POST" else lock_server(h))
         with self.assertRaises(TimeoutError) as caught:
-            Client(server.url).lock("a", on_wait=place)
+            Client(server.url).lock("a", on_wait=on_wait)
         self.assertIs(caught.exception, error)
 
     def test_injected_exception_propagates(self) -> None:
@@ -145,10 +145,10 @@ class TimeLimitTest(FakeCase):
         error, go = TimeoutError("too long"), threading.Event()
         thread = threading.Thread(target=go.wait, daemon=True)
         name = "_start_joinable_thread" if hasattr(threading, "_start_joinable_thread") else "_start_new_thread"
-        begin: Callable[..., Any] = getattr(threading, name)
+        start: Callable[..., Any] = getattr(threading, name)
 
         def interrupted(*args: Any, **more: Any) -> None:
-            begin(*args, **more)
+            start(*args, **more)
             eventually("the thread runs", thread.is_alive)
             raise error
 

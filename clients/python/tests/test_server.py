@@ -273,7 +273,7 @@ class Proxy:
 
     def __init__(self) -> None:
         self.asked: list[str] = []
-        self.refuses = False
+        self.rejects = False
         self.upstream = ""  # overrides the address in the request
         self._listener = socket.create_server(("127.0.0.1", 0))
         threading.Thread(target=self._accept, daemon=True).start()
@@ -297,7 +297,7 @@ class Proxy:
         first = client.recv(64 << 10)
         line = first.partition(b"\r\n")[0].decode()
         self.asked.append(line)
-        if self.refuses:
+        if self.rejects:
             client.sendall(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
             return
         address = self.upstream or line.split()[1].replace("http://", "").partition("/")[0]
@@ -362,8 +362,8 @@ class OwnServerTest(unittest.TestCase):
                 self.assertTrue(dd.verify("a", lease.token))
             asyncio.run(main(use_proxies=True))
             self.assertEqual(proxy.asked, [f"CONNECT {server.address}:7333 HTTP/1.1"] * 2)
-            proxy.refuses = True
-            with self.assertRaisesRegex(Unavailable, "the proxy refuses the connection: HTTP status 403"):
+            proxy.rejects = True
+            with self.assertRaisesRegex(Unavailable, "the proxy rejected the connection: HTTP status 403"):
                 Client(server.url, try_timeout=60, ssl_context=context, use_proxies=True).lock("a", wait=0)
         for untrusting in (ssl.create_default_context(), None):
             eventually("the error mentions the certificate", lambda: self.is_distrusted(server.url, untrusting))
@@ -441,12 +441,12 @@ class OwnServerTest(unittest.TestCase):
             "print('held', flush=True)\ninput()\n"
         )
         env = {**os.environ, "PYTHONPATH": CLIENT_DIR}
-        with subprocess.Popen([sys.executable, "-c", text], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
-            assert program.stdout is not None
-            self.assertEqual(program.stdout.readline(), b"held\n")
+        with subprocess.Popen([sys.executable, "-c", text], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            assert process.stdout is not None
+            self.assertEqual(process.stdout.readline(), b"held\n")
             server.kill()
-            program.communicate(b"\n", timeout=TIMEOUT)
-            self.assertEqual(program.returncode, 0)
+            process.communicate(b"\n", timeout=TIMEOUT)
+            self.assertEqual(process.returncode, 0)
 
 
 if __name__ == "__main__":

@@ -59,15 +59,15 @@ class TaskTest(ServerCase):
         self.assertRaises(TaskBusy, fragile)
 
     def test_busy(self) -> None:
-        begun, end = threading.Event(), threading.Event()
+        started, end = threading.Event(), threading.Event()
 
         def work() -> int:
-            begun.set()
+            started.set()
             end.wait(TIMEOUT)
             return 1
 
         first = Background(self.dd.once(self.name)(work))
-        self.assertTrue(begun.wait(TIMEOUT))
+        self.assertTrue(started.wait(TIMEOUT))
         self.assertRaises(TaskBusy, self.dd.once(self.name, wait=0)(work))
         second = Background(self.dd.once(self.name)(work))
         end.set()

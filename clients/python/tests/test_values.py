@@ -158,13 +158,13 @@ class EnvironmentTest(unittest.TestCase):
 
     def test_invalid_environment_is_rejected(self) -> None:
         for variables, why in (
-            ({"DOUBLEDUTCH_API_KEY": "a", "DOUBLEDUTCH_API_KEY_FILE": "/dev/null"}, "contradict"),
+            ({"DOUBLEDUTCH_API_KEY": "a", "DOUBLEDUTCH_API_KEY_FILE": "/dev/null"}, "both set"),
             ({"DOUBLEDUTCH_API_KEY_FILE": "/dev/null"}, "no key"),
             ({"DOUBLEDUTCH_API_KEY_FILE": "/no/such"}, "DOUBLEDUTCH_API_KEY_FILE: /no/such: No such file"),
-            ({"DOUBLEDUTCH_SERVER": "38663"}, "DOUBLEDUTCH_SERVER: '38663' is not the address"),
+            ({"DOUBLEDUTCH_SERVER": "38663"}, "DOUBLEDUTCH_SERVER: '38663' is not a valid server address"),
             (
                 {"DOUBLEDUTCH_SERVER": "https://a", "DOUBLEDUTCH_CA_CERT": "/dev/null"},
-                "DOUBLEDUTCH_CA_CERT: /dev/null: it holds no certificate",
+                "DOUBLEDUTCH_CA_CERT: /dev/null: it contains no PEM certificate",
             ),
             ({"DOUBLEDUTCH_SERVER": "https://a", "HTTPS_PROXY": "socks5://b:1"}, "HTTPS_PROXY"),
         ):
@@ -254,7 +254,7 @@ class RequestValidationTest(FakeCase):
                 "every": (client.once,), "keep": (client.once,), "try_timeout": (type(client),),
             }.items():  # fmt: skip
                 for call in of:
-                    with self.subTest(option=option), self.assertRaisesRegex(ValueError, f"{option}=30, and not '30s'"):
+                    with self.subTest(option=option), self.assertRaisesRegex(ValueError, f"{option}=30, got '30s'"):
                         call(*([] if call == client.session else ["a"]), **{option: "30s"})
         self.assertEqual(server.paths(), [])
 

@@ -67,12 +67,12 @@ class Acquisition {
 	#mayExist = false;
 
 	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: AcquireOptions, session: ParentSession | undefined) {
-		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `Several locks are a list, such as ["a", "b"], and not ${shown(wants)}.`);
+		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `The locks must be an array, such as ["a", "b"], got ${shown(wants)}.`);
 		const wanted = wants.map((want: Want) => wantedOf(want, o));
 		const [first] = wanted;
-		if (!first) throw new RefusedError("invalid_field", "No lock is named.");
+		if (!first) throw new RefusedError("invalid_field", "The array of locks is empty.");
 		const ttl = o.ttl === undefined ? undefined : milliseconds("ttl", o.ttl);
-		if (ttl !== undefined && session) throw new RefusedError("invalid_field", "A lock of a session has no ttl of its own.");
+		if (ttl !== undefined && session) throw new RefusedError("invalid_field", "A lock in a session has no ttl of its own: pass it to client.session instead.");
 		const wait = o.wait === undefined ? Infinity : milliseconds("wait", o.wait);
 		this.#core = core;
 		this.#o = o;

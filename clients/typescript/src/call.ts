@@ -46,7 +46,7 @@ export interface Request extends Message {
 
 /** The outcome of a call. */
 export type Result = (
-	| { readonly kind: "success"; readonly fields: Fields; /** When the request was sent that was answered. */ readonly sent: number; readonly from: Endpoint }
+	| { readonly kind: "success"; readonly fields: Fields; /** When the successful attempt was sent. */ readonly sent: number; readonly from: Endpoint }
 	| { readonly kind: "rejected"; readonly problem: Problem }
 	/**
 	 * No definitive response arrived. If `aborted`, `error` is the reason of the caller's signal.
@@ -95,7 +95,7 @@ interface Attempt {
  * aborts. The promise never rejects.
  */
 export function call(caller: Caller, request: Request, signal?: AbortSignal): Promise<Result> {
-	return new Promise((resolve) => new Call(caller, request, signal, resolve).begin());
+	return new Promise((resolve) => new Call(caller, request, signal, resolve).start());
 }
 
 /**
@@ -129,7 +129,7 @@ class Call {
 		readonly resolve: (result: Result) => void,
 	) {}
 
-	begin(): void {
+	start(): void {
 		if (this.signal?.aborted) {
 			this.#aborted();
 			return;
@@ -210,7 +210,7 @@ class Call {
 	/** Combines the errors of all endpoints that were tried. */
 	#combinedError(): Error {
 		const texts = new Set(this.caller.pool.all().flatMap((e) => this.#errors.get(e)?.message ?? []));
-		return new TransportError([...texts].join("; ") || "no server answered in time");
+		return new TransportError([...texts].join("; ") || "timed out waiting for a server");
 	}
 
 	#wait(ms: number): void {
@@ -270,7 +270,7 @@ class Call {
 		newest.stalled = true;
 		this.caller.pool.stalled(newest.to);
 		this.caller.platform.closeIdle(newest.to.base);
-		this.caller.debug(`${newest.to.base} does not answer; another server is asked`);
+		this.caller.debug(`${newest.to.base} has not responded; trying another server`);
 		this.#errors.set(newest.to, describeFailure(newest.to.base, new TransportError("", false, "late")));
 	}
 
@@ -379,9 +379,9 @@ export function errorOf(what: string, result: Exclude<Result, { kind: "success" 
 	if (result.aborted) return result.error;
 	const why = result.error instanceof Error ? result.error.message : String(result.error);
 	if (result.uncertain && !readOnly) {
-		return new UnknownOutcomeError("unknown", `${what}: no server said what came of it. The last trouble was: ${why}`, result.problem);
+		return new UnknownOutcomeError("unknown", `${what}: the outcome is unknown: ${why}`, result.problem);
 	}
-	return new UnavailableError("unavailable", `${what}: no server could do it. The last trouble was: ${why}`, result.problem);
+	return new UnavailableError("unavailable", `${what}: no server is available: ${why}`, result.problem);
 }
 
 /** Returns the error for a request that the server rejected. */
@@ -398,5 +398,5 @@ function heldBy(problem: Problem): string {
 	if (!holder) return messageOf(problem);
 	const others = holderCount > 1 ? ` and ${String(holderCount - 1)} more` : "";
 	const why = holder.metadata && ` (${holder.metadata.slice(0, 200)})`;
-	return `${lock ? quote(lock) : "it"} is held by ${holder.owner || "a client without a name"}${why}${others}.`;
+	return `${lock ? quote(lock) : "it"} is held by ${holder.owner || "an unnamed client"}${why}${others}.`;
 }

@@ -75,7 +75,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	/** @internal `apiKey` supplies the API key for each request if the options have none. */
 	protected constructor(platform: Platform, servers: string | readonly string[], o: ClientOptions, apiKey = () => "", authHint = "") {
 		const list = typeof servers === "string" ? addressesOf(servers) : servers.flatMap(addressesOf);
-		if (list.length === 0) throw invalid("invalid_field", "No address of a server is given; write for example http://127.0.0.1:7333.");
+		if (list.length === 0) throw invalid("invalid_field", "No server address was given; an example is http://127.0.0.1:7333.");
 		const given = o.apiKey === undefined ? undefined : apiKeyOf(o.apiKey);
 		if (o.retryTimeout !== undefined && o.patience !== undefined) {
 			throw invalid("invalid_field", "patience is the older name of retryTimeout: pass only one of them.");
@@ -217,7 +217,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	/** Returns the state of a lock. An unused name is reported as a free lock. */
 	async get(name: string, options: AskingOptions = {}): Promise<LockInfo> {
 		checkName(name);
-		return lockInfoOf(await this.#query(`look at ${describe([name])}`, { method: "GET", path: lockPath(name), accept: having("held") }, options));
+		return lockInfoOf(await this.#query(`read ${describe([name])}`, { method: "GET", path: lockPath(name), accept: having("held") }, options));
 	}
 
 	/**
@@ -234,14 +234,14 @@ export abstract class BaseClient implements AsyncDisposable {
 		const { at, limit } = options;
 		const query = new URLSearchParams({ ...(at && { at: at.toISOString() }), ...(limit !== undefined && { limit: String(limit) }) });
 		const path = `${lockPath(name)}/history?${query.toString()}`;
-		return historyOf(await this.#query(`look back at ${describe([name])}`, { method: "GET", path, accept: having("holds") }, options));
+		return historyOf(await this.#query(`read the history of ${describe([name])}`, { method: "GET", path, accept: having("holds") }, options));
 	}
 
 	/** Returns the state of a task, or `undefined` if the task does not exist. */
 	async task(name: string, options: AskingOptions = {}): Promise<TaskInfo | undefined> {
 		checkName(name);
 		try {
-			return taskInfoOf(await this.#query(`look at ${describeTask(name)}`, { method: "GET", path: taskPath(name), accept: having("status") }, options));
+			return taskInfoOf(await this.#query(`read ${describeTask(name)}`, { method: "GET", path: taskPath(name), accept: having("status") }, options));
 		} catch (error) {
 			if (error instanceof RefusedError && error.code === "no_task") return undefined;
 			throw error;
@@ -272,7 +272,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	 */
 	async verify(name: string, token: number, options: AskingOptions = {}): Promise<boolean> {
 		checkName(name);
-		const what = `verify a token of ${describe([name])}`;
+		const what = `verify a fencing token of ${describe([name])}`;
 		return (await this.#query(what, { method: "POST", path: "/v1/verify", body: { name, token }, accept: having("valid") }, options)).flag("valid");
 	}
 
@@ -280,7 +280,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	async verifyAll(tokens: readonly { readonly name: string; readonly token: number }[], options: AskingOptions = {}): Promise<boolean[]> {
 		if (tokens.length === 0) return [];
 		const body = { tokens: tokens.map(({ name, token }) => ({ name, token })) };
-		const response = await this.#query("verify tokens", { method: "POST", path: "/v1/verify", body, accept: having("results") }, options);
+		const response = await this.#query("verify fencing tokens", { method: "POST", path: "/v1/verify", body, accept: having("results") }, options);
 		return response.objects("results").map((result) => result.flag("valid"));
 	}
 

@@ -40,7 +40,7 @@ export class ClusterCheck {
 		await this.#fetchAll(); // the cluster may have been recreated
 		const mismatch = this.#mismatch();
 		if (!mismatch) return;
-		const text = `${mismatch.join(" and ")} do not belong to one cluster, so that both would grant the same lock.`;
+		const text = `${mismatch.join(" and ")} belong to different clusters, which would both grant the same lock. List the nodes of one cluster only.`;
 		throw new RefusedError("invalid_field", text);
 	}
 

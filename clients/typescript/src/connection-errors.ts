@@ -10,13 +10,13 @@ export function describeFailure(base: string, error: unknown): TransportError {
 	if (!(error instanceof TransportError)) return new TransportError(`${base}: ${text}`);
 	switch (error.kind) {
 		case "late":
-			return new TransportError(`no answer from ${base} in time`, error.unsent, error.kind);
+			return new TransportError(`timed out waiting for ${base}`, error.unsent, error.kind);
 		case "closed":
 			return new TransportError(`cannot reach ${base}: is the server running?`, true, error.kind);
 		case "certificate":
-			return new TransportError(`cannot trust the certificate of ${base}: ${text}`, true, error.kind);
+			return new TransportError(`cannot verify the certificate of ${base}: ${text}`, true, error.kind);
 		case "plain":
-			return new TransportError(`the server does not speak HTTPS: write ${base.replace(/^https:/, "http:")}`, true, error.kind);
+			return new TransportError(`the server does not use HTTPS: change the address to ${base.replace(/^https:/, "http:")}`, true, error.kind);
 		case "secure":
 			return new TransportError(tlsHint(base), true, error.kind);
 		case "http2":
@@ -46,5 +46,5 @@ export function withHint(base: string, problem: Problem, body: string, authHint:
 }
 
 function tlsHint(base: string): string {
-	return `the server speaks HTTPS: write ${base.replace(/^http:/, "https:")}`;
+	return `the server uses HTTPS: change the address to ${base.replace(/^http:/, "https:")}`;
 }

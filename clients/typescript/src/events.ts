@@ -16,7 +16,7 @@ import { checkName } from "./values.js";
 export type Scope =
 	| { readonly lock: string; readonly task?: undefined; readonly prefix?: undefined; readonly of?: undefined }
 	| { readonly task: string; readonly lock?: undefined; readonly prefix?: undefined; readonly of?: undefined }
-	| { readonly prefix?: string; /** Without it, both. */ readonly of?: "locks" | "tasks"; readonly lock?: undefined; readonly task?: undefined };
+	| { readonly prefix?: string; /** Default: both. */ readonly of?: "locks" | "tasks"; readonly lock?: undefined; readonly task?: undefined };
 
 /** The options of `watch`. */
 export type WatchOptions = Scope & {
@@ -132,9 +132,9 @@ class Stream {
 	disconnected(to: Endpoint, why: TransportError): void {
 		this.core.pool.failed(to);
 		this.core.platform.closeIdle(to.base);
-		this.core.debug(`a stream of events was lost: ${why.message}`);
+		this.core.debug(`an event stream disconnected: ${why.message}`);
 		if (this.core.platform.now() - this.#lastData > this.core.settings.retryTimeout + IDLE_TIMEOUT) {
-			throw new UnavailableError("unavailable", `watch: no server could be followed. The last trouble was: ${why.message}`);
+			throw new UnavailableError("unavailable", `watch: no server is available: ${why.message}`);
 		}
 	}
 
@@ -144,7 +144,7 @@ class Stream {
 		const idle = new AbortController();
 		const ended = either(signal, core.closing);
 		const both = either(ended.signal, idle.signal);
-		const abortAfter = (ms: number) => core.platform.after(ms, () => idle.abort(new TransportError(`${to.base}: nothing came in time`)));
+		const abortAfter = (ms: number) => core.platform.after(ms, () => idle.abort(new TransportError(`${to.base}: the event stream timed out`)));
 		let timer = abortAfter(core.tryTimeout);
 		try {
 			const headers = { Accept: "text/event-stream", ...(this.#last !== undefined && { "Last-Event-ID": this.#last }) };

@@ -18,7 +18,7 @@ export class StaleTokenError extends Error {
 		/** The highest fencing token that the resource has seen. */
 		readonly newest: number,
 	) {
-		super(`fence ${quote(resource)}: token ${String(token)} is stale, the newest is ${String(newest)}`);
+		super(`fence ${quote(resource)}: token ${token} is stale, the newest is ${newest}`);
 	}
 }
 
@@ -76,8 +76,8 @@ export function fenceSchema(database: Database, table = TABLE): string {
  */
 export async function takeFence(database: Database, query: Query, resource: string, token: number, table = TABLE): Promise<void> {
 	if (!Number.isSafeInteger(token) || token < 1) {
-		const advice = typeof token === "string" ? ": it must be a number, which Number(token) makes of a text" : "";
-		throw new RangeError(`fence ${quote(resource)}: ${shown(token)} is no fencing token${advice}`);
+		const advice = typeof token === "string" ? ": convert the string with Number(token)" : "";
+		throw new RangeError(`fence ${quote(resource)}: ${shown(token)} is not a valid fencing token${advice}`);
 	}
 	const { raise, read, key, parameters } = dialects[database];
 	const bytes = key(resource);

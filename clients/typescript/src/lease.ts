@@ -28,8 +28,8 @@ export abstract class Kept {
 	}
 
 	/**
-	 * Aborts before another client can acquire the lock: when the lease is lost (with a {@link
-	 * LeaseLostError} as its reason) or released. Pass it to all work that needs the lock.
+	 * Aborts before another client can acquire the lock: when the lease is lost (with a
+	 * {@link LeaseLostError} as its reason) or released. Pass it to all work that needs the lock.
 	 */
 	get signal(): AbortSignal {
 		return this.renewer.signal;
@@ -186,7 +186,7 @@ export class Lease extends Held {
 		const renew: Renew = (until, signal) => renewal(core, `${lockPath(names[0] ?? "")}/renew`, { key }, until, signal);
 		const usage = new Usage(locks, fields.has("names"));
 		const exitRelease = session || ownKey ? undefined : () => releaseRequest(usage.releasePath() ?? lockPath(names[0] ?? ""), key);
-		super(core, new Renewer(core, `${describe(names)}, token ${String(token)}`, renew, exitRelease, session?.renewer));
+		super(core, new Renewer(core, `${describe(names)}, token ${token}`, renew, exitRelease, session?.renewer));
 		this.renewer.onAsked = grant.onAsked;
 		this.names = names;
 		this.token = token;

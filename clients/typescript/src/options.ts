@@ -134,8 +134,8 @@ export function wantedOf(want: Want | null, o: AcquireOptions): { readonly name:
 export function kindOf({ shared, slots, take, per }: { readonly shared?: boolean } & SlotOptions): object {
 	for (const [name, value] of Object.entries({ slots, take })) {
 		if (value === undefined) continue;
-		if (shared) throw invalid("invalid_field", `A lock with ${name} has no shared mode.`);
-		if (!Number.isSafeInteger(value) || value < 1) throw invalid("invalid_field", `${name} is a whole number from 1 on, and not ${shown(value)}.`);
+		if (shared) throw invalid("invalid_field", `${name} cannot be combined with shared.`);
+		if (!Number.isSafeInteger(value) || value < 1) throw invalid("invalid_field", `${name} must be a positive integer, got ${shown(value)}.`);
 	}
 	return {
 		...(shared && { mode: "shared" }),

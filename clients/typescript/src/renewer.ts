@@ -120,7 +120,7 @@ export class Renewer {
 	 */
 	async start(signal: AbortSignal | undefined): Promise<void> {
 		if (this.#margin * 3 > this.#ttl) {
-			const text = `${this.#what}: a margin of ${String(this.#margin)} ms leaves nothing of a ttl of ${String(this.#ttl)} ms.`;
+			const text = `${this.#what}: a margin of ${this.#margin} ms exceeds a third of the ttl of ${this.#ttl} ms. Increase the ttl or reduce the margin.`;
 			throw new RefusedError("invalid_field", text);
 		}
 		for (let tries = 0; this.#left() < this.#ttl * MIN_INITIAL_FRACTION; tries++) {
@@ -128,7 +128,7 @@ export class Renewer {
 			if (signal?.aborted) throw signal.reason;
 			// The caller never received this lease, so its expiry is not a LeaseLostError.
 			if (!result || (result.kind === "rejected" && EXPIRED.has(result.problem.code))) {
-				throw new UnavailableError("unavailable", `${this.#what}: the servers take too long to answer for so short a ttl.`);
+				throw new UnavailableError("unavailable", `${this.#what}: the servers respond too slowly for a ttl of ${this.#ttl} ms. Increase the ttl.`);
 			}
 			if (result.kind === "rejected") throw rejectionOf(this.#what, result.problem);
 			if (result.kind === "success") this.acknowledge(result.sent, result.fields);
@@ -159,7 +159,7 @@ export class Renewer {
 		const parentEnd = this.#parent?.lost();
 		if (parentEnd) this.finish(parentEnd);
 		if (!this.#parent && !this.#endReason && this.#left() <= 0) {
-			const why = this.#lastError && ` The last trouble was: ${this.#lastError}`;
+			const why = this.#lastError && ` The last error was: ${this.#lastError}`;
 			this.finish(new LeaseLostError("lease_expired", `${this.#what} is lost: it was not renewed in time.${why}`));
 		}
 		return this.#endReason;

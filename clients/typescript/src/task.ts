@@ -207,17 +207,17 @@ async function maxStartDelay(core: Core, name: string, o: OnceOptions, waits: Wa
 async function skipReason(core: Core, claim: Claim, maxDelay: number): Promise<string> {
 	const result = await core.call({ method: "GET", path: taskPath(claim.name), retryTimeout: core.tryTimeout, accept: hasStatus }, claim.signal);
 	const since = result.kind === "success" ? taskInfoOf(result.fields).since : undefined;
-	const begin = claim.slot?.start;
-	if (!since || !begin || since.getTime() - begin.getTime() <= maxDelay) return "";
-	const late = Math.round((since.getTime() - begin.getTime()) / 1000);
-	return `${SKIPPED_PREFIX}${begin.toISOString()} would start ${String(late)} s late, and the limit is ${String(maxDelay / 1000)} s late`;
+	const scheduled = claim.slot?.start;
+	if (!since || !scheduled || since.getTime() - scheduled.getTime() <= maxDelay) return "";
+	const late = Math.round((since.getTime() - scheduled.getTime()) / 1000);
+	return `${SKIPPED_PREFIX}${scheduled.toISOString()} would start ${late} s late, and the limit is ${String(maxDelay / 1000)} s`;
 }
 
 /** Completes the run as skipped, for all callers. */
 async function skipRun(core: Core, claim: Claim, why: string, o: OnceOptions): Promise<Done<undefined>> {
 	const reported = await claim.report("complete", { result: why });
 	claim.renewer.release();
-	if (reported.kind !== "success") throw errorOf(`leave out ${describeTask(claim.name)}`, reported);
+	if (reported.kind !== "success") throw errorOf(`skip ${describeTask(claim.name)}`, reported);
 	const owner = o.owner ?? core.settings.owner;
 	return { result: undefined, mine: false, isLeftOut: true, attempt: claim.attempt, owner, token: claim.token };
 }
@@ -240,7 +240,7 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 		const isGone = reported.kind === "rejected" && reported.uncertain && meansLost(reported.problem);
 		if (isGone && o.keep !== undefined && milliseconds("keep", o.keep) === 0) {
 			// Without a record, a completion whose response was lost looks like a lost claim.
-			throw new UnknownOutcomeError("unknown", `${what}: it is done, or the claim was lost before.`, reported.problem);
+			throw new UnknownOutcomeError("unknown", `${what}: the outcome is unknown, because a response was lost and a keep of 0 leaves no record.`, reported.problem);
 		}
 		throw errorOf(what, reported);
 	}
@@ -327,7 +327,7 @@ function bodyOf(o: OnceOptions): object {
 
 /** Returns or throws the outcome of a task that this client did not claim. */
 function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
-	const by = task.owner || "a client without a name";
+	const by = task.owner || "an unnamed client";
 	switch (task.status) {
 		case "done": {
 			const isLeftOut = task.result.startsWith(SKIPPED_PREFIX);
@@ -335,15 +335,15 @@ function outcomeOf(task: TaskInfo, what: string): Done<unknown> {
 			return { result, mine: false, ...(isLeftOut && { isLeftOut }), attempt: task.attempt, owner: task.owner, token: task.token };
 		}
 		case "failed":
-			throw new TaskFailedError("task_failed", `${what} has failed, and no attempt is left. The last one ended with: ${task.error}`);
+			throw new TaskFailedError("task_failed", `${what} failed and has no attempts left. The last error was: ${task.error}`);
 		case "unknown":
-			throw new TaskUnsettledError("task_unsettled", `${what} may be done only once, and ${by} was lost while doing it. Somebody has to settle it.`);
+			throw new TaskUnsettledError("task_unsettled", `The outcome of the at-most-once ${what} is unknown because ${by} lost its claim. An operator must settle it.`);
 		case "open": {
 			const queued = (task.claimableInMs / 1000).toFixed(1);
-			throw new TaskBusyError("task_busy", `${what}: the next attempt may begin in ${queued} s.`);
+			throw new TaskBusyError("task_busy", `${what}: the next attempt may start in ${queued} s.`);
 		}
 		default:
-			throw new TaskBusyError("task_busy", `${what} is being done by ${by}.`);
+			throw new TaskBusyError("task_busy", `${what} is being run by ${by}.`);
 	}
 }
 
@@ -356,7 +356,7 @@ function cleanUpClaim(core: Core, settled: Promise<unknown>, name: string, key: 
 	const fail: Omit<Request, "retryTimeout"> = {
 		method: "POST",
 		path: `${taskPath(name)}/fail`,
-		body: { key, error: "it was given up before it had begun" },
+		body: { key, error: "the claim was abandoned before the work started" },
 		accept: hasStatus,
 	};
 	const leave = releaseClaimRequest(key);
@@ -378,7 +378,7 @@ function encodeResult(result: unknown): { text: string; notStored?: string } {
 		const text = json.replace(/[\x7f-\x9f]/g, (c) => `\\u00${c.charCodeAt(0).toString(16)}`);
 		const length = new TextEncoder().encode(text).length;
 		if (length <= MAX_TEXT) return { text };
-		return { text: "", notStored: `its result has ${String(length)} bytes as JSON, and at most ${String(MAX_TEXT)} are kept` };
+		return { text: "", notStored: `its result has ${length} bytes as JSON; the limit is ${MAX_TEXT}` };
 	} catch (error) {
 		return { text: "", notStored: `its result is not JSON: ${String(error)}` };
 	}

@@ -16,7 +16,7 @@ export function milliseconds(what: string, duration: Duration): number {
 	const text = String(duration).trim();
 	const parts = [...text.matchAll(/(\d+(?:\.\d+)?|\.\d+)(ms|[smhdw])/g)];
 	if (parts.length === 0 || parts.map((part) => part[0]).join("") !== text) {
-		throw invalid("invalid_field", `${what} is a time with its unit, such as "30s", "250ms" or "2h", and not ${JSON.stringify(duration)}.`);
+		throw invalid("invalid_field", `${what} must be a duration with a unit, such as "30s", "250ms" or "2h", got ${JSON.stringify(duration)}.`);
 	}
 	return parts.reduce((sum, part) => sum + Number(part[1]) * (UNITS[part[2] ?? ""] ?? 0), 0);
 }
@@ -38,15 +38,15 @@ const utf8 = new TextEncoder();
 
 /** Validates a lock or task name. Names are never trimmed or case-folded. */
 export function checkName(name: unknown): asserts name is string {
-	if (typeof name !== "string") throw invalid("invalid_name", `A name is a text, and not ${shown(name)}.`);
+	if (typeof name !== "string") throw invalid("invalid_name", `A name must be a string, got ${shown(name)}.`);
 	let why = "";
 	if (name === "") why = "it must not be empty";
-	else if (name === "." || name === "..") why = "in a path it means a directory";
-	else if (utf8.encode(name).length > 512) why = "it has more than 512 bytes";
-	else if (/\p{Cc}/u.test(name)) why = "it has a control character, such as a line end";
-	else if (/\p{Cs}/u.test(name)) why = "it has half of a character, which UTF-8 cannot hold";
-	else if (name.startsWith("\uFEFF")) why = "it begins with a byte-order mark, which comes from the file that it was read from";
-	if (why) throw invalid("invalid_name", `${quote(name.slice(0, 80))} cannot be a name: ${why}.`);
+	else if (name === "." || name === "..") why = "it has a special meaning in URL paths";
+	else if (utf8.encode(name).length > 512) why = "it is longer than 512 bytes";
+	else if (/\p{Cc}/u.test(name)) why = "it contains a control character, such as a line break";
+	else if (/\p{Cs}/u.test(name)) why = "it contains a lone surrogate, which UTF-8 cannot encode";
+	else if (name.startsWith("\uFEFF")) why = "it starts with a byte-order mark; strip that when you read the name from a file";
+	if (why) throw invalid("invalid_name", `${quote(name.slice(0, 80))} is not a valid name: ${why}.`);
 }
 
 export function quote(name: string): string {
@@ -76,7 +76,7 @@ export function makeKey(platform: Pick<Platform, "fill">): string {
 }
 
 export function checkKey(key: string): void {
-	if (!/^[0-9A-Za-z]{32}$/.test(key)) throw invalid("invalid_field", "A key, or the id of a session, has 32 characters of 0-9A-Za-z.");
+	if (!/^[0-9A-Za-z]{32}$/.test(key)) throw invalid("invalid_field", "A lock key or session ID must be 32 letters and digits. Create one with client.newKey().");
 }
 
 /** Parses an API key as it is pasted or saved. An empty string means no key. */
@@ -84,31 +84,31 @@ export function apiKeyOf(text: string): string {
 	const key = unquoted(text);
 	if (key.length > 4096) throw invalid("invalid_field", "The API key is longer than 4096 characters.");
 	if (!/^[\x21-\x7e]*$/.test(key)) {
-		throw invalid("invalid_field", "The API key may only have visible ASCII characters, without blanks or line ends.");
+		throw invalid("invalid_field", "The API key must consist of visible ASCII characters, without spaces or line breaks.");
 	}
 	return key;
 }
 
 /** Parses a comma-separated list of server addresses into base URLs without a trailing slash. */
 export function addressesOf(text: string): string[] {
-	if (typeof text !== "string") throw invalid("invalid_field", `The address of a server is a text, and not ${shown(text)}.`);
+	if (typeof text !== "string") throw invalid("invalid_field", `A server address must be a string, got ${shown(text)}.`);
 	const addresses = unquoted(text).split(",").map(trimmed).filter(Boolean).map(addressOf);
-	if (addresses.length === 0) throw invalid("invalid_field", "No address of a server is given; write for example http://127.0.0.1:7333.");
+	if (addresses.length === 0) throw invalid("invalid_field", "No server address was given; an example is http://127.0.0.1:7333.");
 	return addresses;
 }
 
 /** Parses one address. The default port is 80 or 443 with a scheme, and 7333 without one. */
 function addressOf(text: string): string {
-	if (/[^\x21-\x7e]/.test(text)) throw notAddress(text, "it may only have visible ASCII characters; put a comma between two addresses");
+	if (/[^\x21-\x7e]/.test(text)) throw notAddress(text, "only visible ASCII characters are allowed; separate addresses with commas");
 	const [, scheme, rest = ""] = /^(?:([^/]*):\/\/)?([^]*)$/.exec(text) ?? [];
 	const protocol = (scheme ?? "http").toLowerCase();
-	if (protocol !== "http" && protocol !== "https") throw notAddress(text, "it must begin with http:// or https://");
-	if (/[?#\\]/.test(rest)) throw notAddress(text, "?, # and \\ are no part of it");
-	if (rest.includes("@")) throw notAddress("…", "it must not hold a user or password; the API key has a setting of its own");
+	if (protocol !== "http" && protocol !== "https") throw notAddress(text, "it must start with http:// or https://");
+	if (/[?#\\]/.test(rest)) throw notAddress(text, "it must not contain ?, # or \\");
+	if (rest.includes("@")) throw notAddress("…", "it must not contain a user name or password; pass the API key separately");
 	const [, authority = "", path = ""] = /^([^/]*)([^]*)$/.exec(rest) ?? [];
 	const [, name = "", colon, port = ""] = /^(\[[^\]]*\]|[^:]*)(:)?([^]*)$/.exec(authority) ?? [];
 	if (colon ? !/^\d{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65535 : port !== "") {
-		throw notAddress(text, "behind the host stands a colon and the port, a number from 1 to 65535; an IPv6 address stands in brackets");
+		throw notAddress(text, "the port must be a number from 1 to 65535, and an IPv6 address must be in brackets");
 	}
 	const host = hostOf(text, name || (colon ? "127.0.0.1" : ""));
 	if (scheme === undefined && /^https?$/.test(host)) throw notAddress(text, `write ${host}:// before the host`);
@@ -116,28 +116,28 @@ function addressOf(text: string): string {
 	try {
 		return new URL(`${protocol}://${host}${usedPort && `:${usedPort}`}${path}`).href.replace(/\/+$/, "");
 	} catch {
-		throw notAddress(text, "it is no URL");
+		throw notAddress(text, "it is not a valid URL");
 	}
 }
 
 function hostOf(text: string, name: string): string {
 	if (name.startsWith("[")) {
 		if (/^\[[0-9a-f:.]*:[0-9a-f:.]*\]$/i.test(name)) return name;
-		throw notAddress(text, "what stands in the brackets is not an IPv6 address");
+		throw notAddress(text, "the text in brackets is not an IPv6 address");
 	}
 	const labels = name.toLowerCase().replace(/\.$/, "").split(".");
 	if (name.length > 254 || !labels.every((label) => /^[a-z0-9_][a-z0-9_-]{0,62}$/.test(label))) {
-		throw notAddress(text, "it has no valid host");
+		throw notAddress(text, "the host name is invalid");
 	}
 	// Resolvers interpret 38663 or 127.1 as addresses, inconsistently. These are typos, so never
 	// connect to them.
 	const numeric = /^(\d+|0x.*)$/.test(labels.at(-1) ?? "");
 	if (numeric && !(labels.length === 4 && labels.every((label) => /^(0|[1-9]\d{0,2})$/.test(label) && Number(label) < 256))) {
-		throw notAddress(text, "a host that ends with a number must be an IPv4 address of four numbers; a port stands behind a colon");
+		throw notAddress(text, "a host that ends with a number must be a full IPv4 address; put a colon before a port");
 	}
 	return labels.join(".") + (name.endsWith(".") ? "." : "");
 }
 
 function notAddress(text: string, why: string): RefusedError {
-	return invalid("invalid_field", `${quote(text.slice(0, 200))} is not the address of a server: ${why}.`);
+	return invalid("invalid_field", `${quote(text.slice(0, 200))} is not a valid server address: ${why}.`);
 }

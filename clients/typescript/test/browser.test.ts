@@ -59,9 +59,9 @@ class Site {
 		this.log.push(`${new Date().toISOString()} ${method ?? ""} ${url}`);
 		const [, source, test] = /^\/(?:src\/([\w/]+\.js)|test\/(\w+\.js))$/.exec(url) ?? [];
 		if (url.startsWith("/v1/")) {
-			const passed = http.request(this.#server.url + url, { method, headers }, (answer) => {
-				response.writeHead(answer.statusCode ?? 502, answer.headers);
-				answer.pipe(response);
+			const passed = http.request(this.#server.url + url, { method, headers }, (upstream) => {
+				response.writeHead(upstream.statusCode ?? 502, upstream.headers);
+				upstream.pipe(response);
 			});
 			passed.on("error", () => response.destroy());
 			response.on("close", () => passed.destroy());
@@ -148,6 +148,6 @@ describe("browser", needsBrowser, () => {
 		assert.equal((await dd.history("left behind")).holds[0]?.end, "released");
 
 		await open(site.pageFor(server.url, "5s"));
-		assert.match((await site.report()).error ?? "", /this page is of http:\/\/127\.0\.0\.1:\d+, and .* another origin/);
+		assert.match((await site.report()).error ?? "", /this page's origin is http:\/\/127\.0\.0\.1:\d+, and .* another origin/);
 	});
 });

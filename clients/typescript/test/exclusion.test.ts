@@ -23,16 +23,16 @@ function faulty(world: World, server: SimServer, loss: number, slow: number): Ne
 		if (world.random() < loss) return untilAborted(signal);
 		// a delayed duplicate
 		if (world.random() < loss / 2) void world.sleep(delay()).then(() => server.handle(request));
-		const answer = await server.handle(request);
+		const response = await server.handle(request);
 		await world.sleep(delay());
 		if (world.random() < loss) throw new TransportError("connection reset");
-		return replyOf(answer);
+		return replyOf(response);
 	};
 	return (request, signal) => Promise.race([carry(request, signal), untilAborted(signal)]);
 }
 
 interface Window {
-	readonly begin: number;
+	readonly start: number;
 	readonly end: number;
 	readonly token: number;
 }
@@ -56,12 +56,12 @@ async function simulate(seed: number, slow: number, loss?: number): Promise<Simu
 			const wait = world.choose(undefined, "0s", "2s", "20s") as "2s" | undefined;
 			try {
 				const lease = await dd.lock("db", { ttl: `${TTL}ms`, ...(wait && { wait }) });
-				const begin = world.now;
+				const start = world.now;
 				let end = Infinity;
 				lease.signal.addEventListener("abort", () => (end = world.now));
 				await Promise.race([world.sleep(world.choose(10, 1_000, 8_000)), lease.over()]);
 				const released = lease.release();
-				windows.push({ begin, end, token: lease.token });
+				windows.push({ start, end, token: lease.token });
 				await released;
 			} catch (error) {
 				if (error instanceof LeaseLostError) losses++;
@@ -71,11 +71,11 @@ async function simulate(seed: number, slow: number, loss?: number): Promise<Simu
 		}
 	};
 	await world.run(Promise.all([live(), live(), live(), live()]));
-	return { windows: windows.sort((a, b) => a.begin - b.begin), losses };
+	return { windows: windows.sort((a, b) => a.start - b.start), losses };
 }
 
 function overlaps({ windows }: Simulation): Window[] {
-	return windows.filter((window, i) => window.begin < (windows[i - 1]?.end ?? 0) - 1e-6);
+	return windows.filter((window, i) => window.start < (windows[i - 1]?.end ?? 0) - 1e-6);
 }
 
 describe("exclusion", () => {
@@ -83,13 +83,13 @@ describe("exclusion", () => {
 		let [grants, losses] = [0, 0];
 		for (let seed = 1; seed <= 15; seed++) {
 			const run = await simulate(seed, 0.9 * TTL);
-			assert.deepEqual(overlaps(run), [], `seed ${String(seed)}`);
+			assert.deepEqual(overlaps(run), [], `seed ${seed}`);
 			const tokens = run.windows.map(({ token }) => token);
 			assert.deepEqual(tokens, [...new Set(tokens)].sort((a, b) => a - b), "fencing tokens must increase over time");
 			grants += run.windows.length;
 			losses += run.losses;
 		}
-		assert.ok(grants > 150, `only ${String(grants)} grants`);
+		assert.ok(grants > 150, `only ${grants} grants`);
 		assert.ok(losses > 5, "too few leases were lost for the test to be meaningful");
 	});
 

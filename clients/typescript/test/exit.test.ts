@@ -30,35 +30,35 @@ process.on("SIGTERM", function listen() {
 
 interface Exit {
 	readonly end: string;
-	readonly program: string;
+	readonly script: string;
 	readonly signal?: NodeJS.Signals;
 	readonly want: number | NodeJS.Signals;
 }
 
 const EXITS: readonly Exit[] = [
-	{ end: "process.exit", program: "process.exit(3);", want: 3 },
-	{ end: "an uncaught error", program: 'setTimeout(() => { throw new Error("as planned"); });', want: 1 },
-	{ end: "an unhandled rejection", program: 'void Promise.reject(new Error("as planned"));', want: 1 },
-	{ end: "SIGINT", program: "setInterval(() => {}, 1e6);", signal: "SIGINT", want: "SIGINT" },
-	{ end: "SIGTERM", program: "setInterval(() => {}, 1e6);", signal: "SIGTERM", want: "SIGTERM" },
-	{ end: "SIGTERM beside signal-exit", program: `${SIGNAL_EXIT}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: "SIGTERM" },
-	{ end: "the application's own signal listener", program: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
+	{ end: "process.exit", script: "process.exit(3);", want: 3 },
+	{ end: "an uncaught error", script: 'setTimeout(() => { throw new Error("as planned"); });', want: 1 },
+	{ end: "an unhandled rejection", script: 'void Promise.reject(new Error("as planned"));', want: 1 },
+	{ end: "SIGINT", script: "setInterval(() => {}, 1e6);", signal: "SIGINT", want: "SIGINT" },
+	{ end: "SIGTERM", script: "setInterval(() => {}, 1e6);", signal: "SIGTERM", want: "SIGTERM" },
+	{ end: "SIGTERM beside signal-exit", script: `${SIGNAL_EXIT}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: "SIGTERM" },
+	{ end: "the application's own signal listener", script: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
 ];
 
 describe("everything is released at exit", { ...needsServer, concurrency: false }, () => {
 	let server: Server;
 	before(async () => (server = await new Server().start().ready()));
 
-	for (const { end, program, signal, want } of EXITS) {
+	for (const { end, script, signal, want } of EXITS) {
 		it(end, async () => {
 			await using dd = server.client();
 			const taken = await dd.lock("taken");
-			const child = spawn(process.execPath, ["--input-type=module", "--eval", HOLD + program, server.url], { stdio: ["ignore", "pipe", "pipe"] });
+			const child = spawn(process.execPath, ["--input-type=module", "--eval", HOLD + script, server.url], { stdio: ["ignore", "pipe", "pipe"] });
 			let output = "";
 			for (const stream of [child.stdout, child.stderr]) stream.setEncoding("utf8").on("data", (text: string) => (output += text));
 			const ended = once(child, "exit") as Promise<[number | null, NodeJS.Signals | null]>;
 			if (signal) {
-				await eventually("the program is ready", () => output.includes("ready") || child.exitCode !== null);
+				await eventually("the process is ready", () => output.includes("ready") || child.exitCode !== null);
 				child.kill(signal);
 			}
 			const [code, by] = await ended;
@@ -78,23 +78,23 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 	it("except a lease with the application's own lock key", async () => {
 		await using dd = server.client();
 		const key = dd.newKey();
-		const program = `import { Client } from "./build/src/node.js";
+		const script = `import { Client } from "./build/src/node.js";
 			await new Client(process.argv[1]).lock("kept", { ttl: "1h", key: "${key}" });
 			process.exit();`;
-		await once(spawn(process.execPath, ["--input-type=module", "--eval", program, server.url]), "exit");
+		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
 		assert.equal(await dd.tryLock("kept"), undefined);
 		await (await dd.lock("kept", { key })).release();
 	});
 
 	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();
-		const program = `import { Client } from "./build/src/node.js";
+		const script = `import { Client } from "./build/src/node.js";
 			await new Client(process.argv[1]).lock("lock");
 			process.kill(Number(process.argv[2]), "SIGSTOP");
 			const start = performance.now();
 			process.on("exit", () => console.log(performance.now() - start < 20_000 ? "in time" : "too late"));
 			process.exit();`;
-		const child = spawn(process.execPath, ["--input-type=module", "--eval", program, silent.url, String(silent.pid)]);
+		const child = spawn(process.execPath, ["--input-type=module", "--eval", script, silent.url, String(silent.pid)]);
 		let output = "";
 		child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
 		await once(child, "close");

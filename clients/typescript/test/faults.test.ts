@@ -12,8 +12,8 @@ function scripted(f: (method: string, path: string, count: number) => SimRespons
 	let count = 0;
 	return (request, signal) => {
 		request.onSend();
-		const answer = f(request.method, new URL(request.url).pathname, ++count);
-		return answer ? Promise.resolve(replyOf(answer)) : untilAborted(signal);
+		const response = f(request.method, new URL(request.url).pathname, ++count);
+		return response ? Promise.resolve(replyOf(response)) : untilAborted(signal);
 	};
 }
 
@@ -269,7 +269,7 @@ describe("faults", () => {
 		};
 		const dd = new SimClient(world.platform(network));
 		for (const wait of ["0s", "1m"] as const) {
-			await assert.rejects(world.run(dd.lock("db", { ttl: "10ms", wait })), { name: "UnavailableError", message: /too long to answer for so short a ttl/ });
+			await assert.rejects(world.run(dd.lock("db", { ttl: "10ms", wait })), { name: "UnavailableError", message: /too slowly for a ttl of 10 ms/ });
 		}
 		assert.ok(world.now < 1_000);
 	});
@@ -289,9 +289,9 @@ describe("faults", () => {
 				const claim = { key, status: "claimed", attempt, token: 2, ttl: 30, expires_in: 30, slot: { start: "2026-01-01T02:30:00Z" } };
 				const task = { status: "running", since: `2026-01-01T${since}Z` };
 				if (request.method === "POST") return Promise.resolve(replyOf({ status: 200, body: claim }));
-				const answer = isNew && !startWithin ? problem(404, "no_task") : { status: 200, body: task };
+				const response = isNew && !startWithin ? problem(404, "no_task") : { status: 200, body: task };
 				isNew = false;
-				return Promise.resolve(replyOf(answer));
+				return Promise.resolve(replyOf(response));
 			};
 			const options = { cron: "30 2 * * *", ...(startWithin && { startWithin }) };
 			const done = await world.run(new SimClient(world.platform(network)).once("nightly", () => 1, options));

@@ -28,7 +28,7 @@ async function rejectsStaleTokens(database: "postgresql" | "sqlite", query: Quer
 	await write("Reports", 2 ** 53 - 1); // resource names are case-sensitive
 	await write("reports", 35);
 	await assert.rejects(write("reports", 0), RangeError);
-	await assert.rejects(write("reports", "35" as unknown as number), /"35" is no fencing token: it must be a number, which Number\(token\) makes/);
+	await assert.rejects(write("reports", "35" as unknown as number), /"35" is not a valid fencing token: convert the string with Number\(token\)/);
 }
 
 /** The statements that all clients must use. */

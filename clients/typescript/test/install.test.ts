@@ -54,7 +54,7 @@ describe("install", needsServer, () => {
 		await run(project, "npm", "install", "--no-audit", "--no-fund", spec);
 		writeFileSync(join(project, "module.mjs"), `import { Client } from "@doubledutch-lock/client";\n${TAKE}`);
 		writeFileSync(join(project, "common.cjs"), `const { Client } = require("@doubledutch-lock/client");\n${TAKE}`);
-		for (const program of ["module.mjs", "common.cjs"]) assert.equal(await run(project, process.execPath, program), "done\n", program);
+		for (const script of ["module.mjs", "common.cjs"]) assert.equal(await run(project, process.execPath, script), "done\n", script);
 		return project;
 	};
 

@@ -1,4 +1,4 @@
-// Reports a line of JSON for each test.
+// A node:test reporter that prints one JSON line per test.
 const line = (test, outcome, text, seconds) => JSON.stringify({ test, outcome, text, seconds }) + "\n";
 
 export default async function* lines(events) {
@@ -6,7 +6,7 @@ export default async function* lines(events) {
 		if (type !== "test:pass" && type !== "test:fail") continue;
 		const { name, details, skip, file } = data;
 		const { error } = details;
-		// Files and suites are told by their tests, unless they fail on their own.
+		// Report files and suites only if they fail for a reason other than a failed test.
 		const isGroup = details.type === "suite" || name.endsWith(".test.js");
 		if (isGroup && (type === "test:pass" || error?.failureType === "subtestsFailed")) continue;
 		const cause = error?.cause ?? error;

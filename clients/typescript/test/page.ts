@@ -36,6 +36,6 @@ do {
 	report = await use(server, retryTimeout as Duration).catch((error: unknown): Report => ({ error: String(error) }));
 	// On a busy machine, the retry timeout can expire before the browser blocks the cross-origin
 	// request.
-} while (server !== location.origin && report.error?.endsWith(" in time"));
+} while (server !== location.origin && report.error?.includes("timed out waiting for"));
 await fetch("/report", { method: "POST", body: JSON.stringify(report) });
 location.assign("/end");

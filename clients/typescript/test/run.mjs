@@ -1,5 +1,6 @@
-// Builds the client and its tests, and runs them: all, or those files whose names are given. With --lines it prints a line of JSON for each
-// test, for the Go test in test/typescript.
+// Builds the client and runs its tests: all of them, or the files named in the arguments.
+//
+// With --lines, it prints one JSON line per test, for the Go test in test/typescript.
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -15,5 +16,5 @@ const files = readdirSync("build/test")
 	.filter((file) => file.endsWith(".test.js") && (names.length === 0 || names.some((name) => file.startsWith(name))))
 	.map((file) => `build/test/${file}`);
 const reporter = process.argv.includes("--lines") ? ["--test-reporter=./test/lines.mjs", "--test-reporter-destination=stdout"] : [];
-// Most of them wait most of the time.
+// The tests spend most of their time waiting, so they can share a few cores.
 process.exit(run("--test", "--test-concurrency=4", ...reporter, ...files));

@@ -10,10 +10,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client, type NodeClientOptions } from "../src/node.js";
 
 /** The path of the server binary. */
-export const program = process.env["DOUBLEDUTCH_PROGRAM"] ?? "";
+export const binary = process.env["DOUBLEDUTCH_PROGRAM"] ?? "";
 
 /** Test options that skip the test if there is no server binary. */
-export const needsServer = program ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/typescript" };
+export const needsServer = binary ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/typescript" };
 
 /** A deadline that only a hang misses. */
 export const TIMEOUT = 60_000;
@@ -59,7 +59,7 @@ export class Server {
 	start(): this {
 		servers.add(this);
 		const log = openSync(join(this.#dir, "log"), "a");
-		this.#process = spawn(program, ["serve", "--listen", this.#listen, ...this.#flags], { stdio: ["ignore", log, log] });
+		this.#process = spawn(binary, ["serve", "--listen", this.#listen, ...this.#flags], { stdio: ["ignore", log, log] });
 		closeSync(log);
 		return this;
 	}
@@ -125,8 +125,8 @@ export class Cluster {
 
 	constructor() {
 		const peers = [uniqueAddress(), uniqueAddress(), uniqueAddress()].map((address) => `${address}:7334`);
-		const members = peers.map((peer, i) => `n${String(i)}=${peer}`).join(",");
-		this.nodes = peers.map((peer, i) => new Server(["--name", `n${String(i)}`, "--cluster-listen", peer, "--cluster", members]));
+		const members = peers.map((peer, i) => `n${i}=${peer}`).join(",");
+		this.nodes = peers.map((peer, i) => new Server(["--name", `n${i}`, "--cluster-listen", peer, "--cluster", members]));
 	}
 
 	async start(): Promise<this> {

@@ -47,9 +47,9 @@ describe("with real servers", needsServer, () => {
 	it("servers of different clusters are rejected", async () => {
 		const [one, other] = await Promise.all([new Server().start().ready(), new Server().start().ready()]);
 		const dd = new Client([one.url, other.url]);
-		await assert.rejects(dd.tryLock("x"), /do not belong to one cluster/);
-		await assert.rejects(dd.session(), /do not belong to one cluster/);
-		await assert.rejects(dd.once("x", () => assert.fail("the function ran")), /do not belong to one cluster/);
+		await assert.rejects(dd.tryLock("x"), /belong to different clusters/);
+		await assert.rejects(dd.session(), /belong to different clusters/);
+		await assert.rejects(dd.once("x", () => assert.fail("the function ran")), /belong to different clusters/);
 		await dd.close();
 		// The rejected grants were released.
 		for (const server of [one, other]) await (await server.client().lock("x", { wait: "10s" })).release();

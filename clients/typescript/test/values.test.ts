@@ -56,7 +56,7 @@ describe("values", () => {
 		const { cases } = table("addresses");
 		checkCases(cases, ({ input = "" }) => addressesOf(input));
 		for (const { input = "", refused } of cases) if (refused === undefined) assert.deepEqual(addressesOf(addressesOf(input).join()), addressesOf(input));
-		assert.throws(() => new Client([]), /No address/);
+		assert.throws(() => new Client([]), /No server address/);
 	});
 
 	it("API keys", () => {
@@ -66,7 +66,7 @@ describe("values", () => {
 	it("a key file is reloaded", (t) => {
 		let now = 0;
 		t.mock.method(performance, "now", () => now);
-		const file = join(tmpdir(), `key-${String(process.pid)}`);
+		const file = join(tmpdir(), `key-${process.pid}`);
 		writeFileSync(file, "one\r\n");
 		const key = keyFile(file);
 		const later = () => ((now += 1_000), key());
@@ -94,11 +94,11 @@ describe("values", () => {
 		const dd = new Client("http://127.0.0.1:1");
 		for (const bad of [undefined, null, 5, ["a"]] as unknown as string[]) {
 			const asks = [() => dd.lock(bad), () => dd.lockAll(["a", bad]), () => dd.lockAny([{ name: bad }]), () => dd.once(bad, () => 1), () => dd.get(bad)];
-			for (const ask of asks) await assert.rejects(ask, { code: "invalid_name", message: `A name is a text, and not ${Array.isArray(bad) ? '["a"]' : String(bad)}.` });
-			assert.throws(() => new Client([bad]), /address of a server is a text/);
+			for (const ask of asks) await assert.rejects(ask, { code: "invalid_name", message: `A name must be a string, got ${Array.isArray(bad) ? '["a"]' : String(bad)}.` });
+			assert.throws(() => new Client([bad]), /server address must be a string/);
 		}
-		for (const bad of [undefined, "a, b"] as unknown as string[][]) await assert.rejects(dd.lockAll(bad), /Several locks are a list/);
-		await assert.rejects(dd.lock("a", { slots: "4" as unknown as number }), /and not "4"/);
+		for (const bad of [undefined, "a, b"] as unknown as string[][]) await assert.rejects(dd.lockAll(bad), /must be an array/);
+		await assert.rejects(dd.lock("a", { slots: "4" as unknown as number }), /got "4"/);
 	});
 
 	it("text files", () => {
@@ -107,7 +107,7 @@ describe("values", () => {
 
 	it("paths", () => {
 		checkCases(table("paths").cases, ({ input = "" }) => pathOf(input, { HOME: "/home/me" }));
-		const here = join(tmpdir(), `$HOME-${String(process.pid)}`);
+		const here = join(tmpdir(), `$HOME-${process.pid}`);
 		writeFileSync(here, "");
 		assert.equal(pathOf(here, { HOME: "/home/me" }), here, "an existing file takes precedence over expansion");
 		rmSync(here);
@@ -138,7 +138,7 @@ describe("values", () => {
 	it("durations have a unit", () => {
 		const read = (text: string) => milliseconds("ttl", text as Duration);
 		assert.deepEqual(["30s", "250ms", "1.5h", "1h30m", "2d", "0s"].map(read), [30_000, 250, 5_400_000, 5_400_000, 172_800_000, 0]);
-		for (const bad of ["30", "", "s", "-1s", "1x", "1e3s", "NaNs", "1s!", 30 as unknown as string]) assert.throws(() => read(bad), /ttl is a time with its unit/);
+		for (const bad of ["30", "", "s", "-1s", "1x", "1e3s", "NaNs", "1s!", 30 as unknown as string]) assert.throws(() => read(bad), /ttl must be a duration with a unit/);
 	});
 
 	it("lock keys have 32 characters and use the whole alphabet", () => {

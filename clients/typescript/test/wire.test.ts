@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 
 import { Client, type Event, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/node.js";
-import { needsServer, program, Server } from "./server.js";
+import { needsServer, binary, Server } from "./server.js";
 
 interface Received {
 	readonly method: string;
@@ -32,7 +32,7 @@ async function fake(act: (received: Received, response: http.ServerResponse, cou
 			const body = JSON.parse(text || "{}") as Received["body"];
 			if (act({ method, url, headers, body, socket }, response, ++count)) return;
 			const { key, ttl = 30 } = body;
-			answer(response, 200, method === "DELETE" ? { released: true } : { key, token: count, ttl, expires_in: ttl });
+			respond(response, 200, method === "DELETE" ? { released: true } : { key, token: count, ttl, expires_in: ttl });
 		})();
 	});
 	servers.push(server);
@@ -40,7 +40,7 @@ async function fake(act: (received: Received, response: http.ServerResponse, cou
 	return `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
 }
 
-function answer(response: http.ServerResponse, status: number, body: object, headers: http.OutgoingHttpHeaders = {}): void {
+function respond(response: http.ServerResponse, status: number, body: object, headers: http.OutgoingHttpHeaders = {}): void {
 	response.writeHead(status, { "Content-Type": "application/json", ...headers }).end(JSON.stringify(body));
 }
 
@@ -62,7 +62,7 @@ describe("wire", () => {
 		},
 		"no HTTP": (_, { socket }) => socket.end("SSH-2.0-OpenSSH\r\n"),
 		"an HTML page": (response) => response.end("<html>Sign in, please</html>"),
-		"503 for a moment": (response) => answer(response, 503, { code: "unavailable", detail: "The server stops." }),
+		"503 for a moment": (response) => respond(response, 503, { code: "unavailable", detail: "The server stops." }),
 		"a proxy's 502": (response) => response.writeHead(502).end("Bad gateway"),
 	})) {
 		it(`${name}: retried with the same lock key`, async () => {
@@ -135,7 +135,7 @@ describe("wire", () => {
 			after.push(headers["last-event-id"]);
 			response.writeHead(200, { "Content-Type": "text/event-stream" });
 			const data = JSON.stringify({ name: "Müller", token: count });
-			const text = Buffer.from(`retry: 1000\n\n: nothing\n\nid: 7-${String(count)}\nevent: granted\ndata: ${data}\n\n`);
+			const text = Buffer.from(`retry: 1000\n\n: nothing\n\nid: 7-${count}\nevent: granted\ndata: ${data}\n\n`);
 			const cut = text.indexOf("ü") + 1; // split a multi-byte character
 			response.write(text.subarray(0, cut), () => {
 				setImmediate(() => response.write(text.subarray(cut), () => setTimeout(() => socket.destroy(), 10)));
@@ -157,7 +157,7 @@ describe("wire", () => {
 		process.on("warning", hear);
 		await using dd = new Client(await fake(() => false));
 		const { signal } = new AbortController();
-		await Promise.all(Array.from({ length: 30 }, (_, i) => dd.lock(`lock ${String(i)}`, i < 15 ? {} : { signal })));
+		await Promise.all(Array.from({ length: 30 }, (_, i) => dd.lock(`lock ${i}`, i < 15 ? {} : { signal })));
 		process.off("warning", hear);
 		assert.deepEqual(warnings, []);
 	});
@@ -195,7 +195,7 @@ describe("wire", () => {
 
 	it("TLS, directly and through a proxy", needsServer, async () => {
 		const certs = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
-		execFileSync(program, ["cluster", "certs", certs, "n1"]);
+		execFileSync(binary, ["cluster", "certs", certs, "n1"]);
 		const server = new Server(["--volatile", "--tls-cert", join(certs, "n1.pem"), "--tls-key", join(certs, "n1-key.pem"), "--allowed-host", "n1"], "https").start();
 		await server.ready();
 		const { hostname, port } = new URL(server.url);

@@ -176,7 +176,7 @@ class Client(BaseClient["Once"]):
             cleanup.unregister(pending)
             return acquired
         except BaseException as error:
-            await pending.leave(error)
+            await pending.abort(error)
             raise
 
     async def _run_task(
@@ -234,7 +234,7 @@ class Client(BaseClient["Once"]):
                     report = tasks.report_failure(self._settings, claim.target, claim.key, error, policy.at_most_once)
                     await self._runner.finish(report)
             except Exception as report_error:  # the claim expires by itself
-                log.debug("the failure of %r was not reported: %s", claim.name, report_error)
+                log.debug("could not report the failure of task %r: %s", claim.name, report_error)
             raise
         finally:
             tasks.current.reset(mark)
@@ -268,7 +268,7 @@ class Once:
 
 def _check(function: Callable[..., Any]) -> None:
     if not inspect.iscoroutinefunction(function):
-        raise TypeError("the client of doubledutch.aio runs coroutine functions only: async def")
+        raise TypeError("doubledutch.aio.Client runs only coroutine functions: define the function with async def")
 
 
 def current_claim() -> Claim:

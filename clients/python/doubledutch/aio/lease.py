@@ -163,7 +163,7 @@ class _Held(Expiring):
             # hurry after cancellation or at exit
             await self._release(hurry=not isinstance(error, Exception))
         except Exception as cleanup_error:  # the block's own exception takes precedence
-            log.debug("at the end of a block that raised: %s", cleanup_error)
+            log.debug("the release after an exception in the block failed: %s", cleanup_error)
         if lost:
             raise self._loss() from error
 
@@ -204,20 +204,20 @@ class PendingAcquire(Resource):
         self._mark = mark
         cleanup.register(self)
 
-    async def leave(self, error: BaseException) -> None:
+    async def abort(self, error: BaseException) -> None:
         """Releases whatever the failed acquire may have left.
 
         If no server is available, this happens in the background so that the caller does not wait
         again.
         """
         if not self._acquisition.pending or self._acquisition.own_key:
-            self.settle()
+            self.finish()
         elif isinstance(error, Unavailable):
-            self._runner.start(self._leave())
+            self._runner.start(self._clean_up())
         else:
-            await self._leave()
+            await self._clean_up()
 
-    async def _leave(self) -> None:
+    async def _clean_up(self) -> None:
         try:
             await self._runner.finish(self._cleanup_flow(CLEANUP_TIMEOUT))
             # if loop shutdown cancels this first, the shutdown hook releases it
@@ -225,7 +225,7 @@ class PendingAcquire(Resource):
         finally:
             signals.end(self._mark)
 
-    def settle(self) -> None:
+    def finish(self) -> None:
         """Records that nothing is left to release."""
         cleanup.unregister(self)
         signals.end(self._mark)

@@ -113,12 +113,12 @@ class Renewer:
             self._task.cancel()
 
     async def _run(self) -> None:
-        tracing.leave()
+        tracing.detach()
         try:
             await self._runner.run(renew_until_lost(self._runner.settings, self._renewal))
         except Exception as error:
-            log.exception("renewing stopped")
-            self._renewal.validity.lose(f"renewing failed: {error}")
+            log.exception("lease renewal stopped with an unexpected error")
+            self._renewal.validity.lose(f"renewal failed: {error}")
         self._task = None  # on_lost may call stop, which must not cancel this task
         if not self._stopped:
             notify(lambda _: self._on_lost(), None)

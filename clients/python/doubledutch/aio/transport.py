@@ -34,7 +34,7 @@ async def within(seconds: float, work: Coroutine[Any, Any, T]) -> T:
     if done:
         return task.result()
     task.cancel()
-    raise TimeoutError("no answer in time")
+    raise TimeoutError("timed out")
 
 
 class Connection:

@@ -64,7 +64,7 @@ async function toReply(url: string, sent: Promise<Response>): Promise<WireReply>
 		retryAfter: response.headers.get("Retry-After"),
 		text: () =>
 			response.text().catch((error: unknown) => {
-				throw new TransportError(`the answer broke off: ${String(error)}`);
+				throw new TransportError(`the response was truncated: ${String(error)}`);
 			}),
 		chunks: () => chunksOf(response),
 	};
@@ -73,7 +73,7 @@ async function toReply(url: string, sent: Promise<Response>): Promise<WireReply>
 /** Adds a hint about cross-origin requests, since browsers hide why a request failed. */
 function hintFor(url: string): string {
 	if (typeof location === "undefined" || new URL(url).origin === location.origin) return "";
-	return `; this page is of ${location.origin}, and a browser passes on no answer of another origin, unless the server there allows it`;
+	return `; this page's origin is ${location.origin}, and the browser blocks responses from another origin`;
 }
 
 async function* chunksOf(response: Response): AsyncIterable<string> {
@@ -86,7 +86,7 @@ async function* chunksOf(response: Response): AsyncIterable<string> {
 			yield decoder.decode(chunk.value, { stream: true });
 		}
 	} catch (error) {
-		throw new TransportError(`the answer broke off: ${String(error)}`);
+		throw new TransportError(`the response was truncated: ${String(error)}`);
 	} finally {
 		await reader?.cancel().catch(() => undefined);
 	}

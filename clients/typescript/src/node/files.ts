@@ -19,7 +19,7 @@ export function textOf(data: Uint8Array): string {
 	const big = (a === 0xfe && b === 0xff) || (a === 0 && b !== undefined && b !== 0);
 	const even = data.length - (data.length % 2);
 	const text = big ? decoded(Buffer.from(data.subarray(0, even)).swap16(), "utf-16le") : decoded(data, little ? "utf-16le" : "utf-8");
-	if (text.includes("\0") || ((little || big) && even !== data.length)) throw new Error("it is not a text; save it as UTF-8");
+	if (text.includes("\0") || ((little || big) && even !== data.length)) throw new Error("it is not a text file; save it as UTF-8");
 	return text;
 }
 
@@ -38,11 +38,11 @@ export function pathOf(text: string, env: NodeJS.ProcessEnv = process.env): stri
 		.replace(/^~(?=$|[/\\])/, () => env["HOME"] ?? homedir())
 		.replace(/\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))/g, (variable, braced: string | undefined, plain: string | undefined) => {
 			const value = env[braced ?? plain ?? ""];
-			if (!value) throw invalid("invalid_field", `${JSON.stringify(text)}: the variable ${variable} is not set.`);
+			if (!value) throw invalid("invalid_field", `${JSON.stringify(text)}: the environment variable ${variable} is not set.`);
 			return value;
 		});
-	if (path === "") throw invalid("invalid_field", "The name of a file is empty.");
-	if (path.startsWith("~")) throw invalid("invalid_field", `${JSON.stringify(text)}: write the home directory of another user in full.`);
+	if (path === "") throw invalid("invalid_field", "The path is empty.");
+	if (path.startsWith("~")) throw invalid("invalid_field", `${JSON.stringify(text)}: ~user is not expanded; use the full path.`);
 	return path;
 }
 
@@ -69,7 +69,7 @@ export function keyFile(name: string): () => string {
 	const read = () =>
 		readWith(name, (data) => {
 			const found = apiKeyOf(textOf(data));
-			if (!found) throw new Error("it holds no key");
+			if (!found) throw new Error("the file contains no key");
 			return found;
 		});
 	let key = read();
@@ -100,17 +100,17 @@ export function certificatesOf(data: Uint8Array): string[] {
 		if (marker === undefined) {
 			body = chunk;
 		} else if (marker === "BEGIN" ? openBlock !== "" : openBlock !== type) {
-			throw new Error("a PEM block is not whole");
+			throw new Error("a PEM block is incomplete");
 		} else if (marker === "BEGIN") {
 			openBlock = type;
 		} else {
 			openBlock = "";
-			if (type === "TRUSTED CERTIFICATE") throw new Error("it has a certificate in OpenSSL's own form; convert it with: openssl x509");
+			if (type === "TRUSTED CERTIFICATE") throw new Error("it has a certificate in OpenSSL's trusted format; convert it with: openssl x509");
 			if (/^(X509 )?CERTIFICATE$/.test(type)) certificates.push(certificateOf(body, certificates.length + 1));
 		}
 	}
-	if (openBlock) throw new Error("a PEM block is not whole");
-	if (certificates.length === 0) throw new Error("it holds no certificate in PEM form");
+	if (openBlock) throw new Error("a PEM block is incomplete");
+	if (certificates.length === 0) throw new Error("it contains no PEM certificate");
 	return certificates;
 }
 
@@ -120,6 +120,6 @@ function certificateOf(body: string, number: number): string {
 		if (!/^[A-Za-z0-9+/]+=*$/.test(base64)) throw new Error("not base64");
 		return new X509Certificate(Buffer.from(base64, "base64")).toString();
 	} catch {
-		throw new Error(`certificate ${String(number)} is damaged`);
+		throw new Error(`certificate ${number} cannot be parsed`);
 	}
 }

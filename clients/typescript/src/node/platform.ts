@@ -100,7 +100,7 @@ export function nodePlatform(options: TLSOptions): Platform {
 			};
 		},
 		atExit: (releases) => atExit(() => ({ requests: releases(), secure: options })),
-		owner: () => `${basename(process.argv[1] ?? "node").slice(0, 100)}@${hostname().slice(0, 100)}#${String(process.pid)}`,
+		owner: () => `${basename(process.argv[1] ?? "node").slice(0, 100)}@${hostname().slice(0, 100)}#${process.pid}`,
 	};
 }
 
@@ -148,7 +148,7 @@ function failureKindOf(error: Error & { code?: string; rawPacket?: Uint8Array; e
 
 function replyOf(response: http.IncomingMessage): WireReply {
 	response.setEncoding("utf8");
-	const truncated = (error: unknown) => new TransportError(`the answer broke off: ${error instanceof Error ? error.message : String(error)}`);
+	const truncated = (error: unknown) => new TransportError(`the response was truncated: ${error instanceof Error ? error.message : String(error)}`);
 	return {
 		status: response.statusCode ?? 0,
 		contentType: response.headers["content-type"] ?? "",
@@ -198,7 +198,7 @@ class Tunnel extends https.Agent {
 		const module = this.#proxy.protocol === "https:" ? https : http;
 		const req = module.request({ ...addressOf(this.#proxy), method: "CONNECT", path: target, headers, agent: false });
 		req.on("connect", (response, socket) => {
-			const failure = response.statusCode === 200 ? null : new Error(`the proxy answered with status ${String(response.statusCode)}`);
+			const failure = response.statusCode === 200 ? null : new Error(`the proxy rejected the connection with status ${String(response.statusCode)}`);
 			if (failure) socket.destroy();
 			callback?.(failure, failure ? socket : tls.connect({ ...options, socket }));
 		});

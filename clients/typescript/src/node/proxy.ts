@@ -19,7 +19,7 @@ export function proxyFor(server: URL, env: Environment = process.env): URL | und
 	} catch {
 		// reported below
 	}
-	throw invalid("invalid_field", `The variable ${name} does not name a proxy such as http://proxy.example:3128.`);
+	throw invalid("invalid_field", `${name} is not a valid proxy address, such as http://proxy.example:3128.`);
 }
 
 function isLocal(host: string): boolean {
