@@ -110,7 +110,7 @@ class Client(BaseClient["Once"]):
             raise
 
     def verify(self, name: str, token: int) -> bool:
-        """Returns whether the fencing token belongs to the lock's latest grant and is still held."""
+        """Returns whether the fencing token is the lock's latest and is still held."""
         return bool(self._query(protocol.verify(name, token))["valid"])
 
     def verify_all(self, tokens: Iterable[tuple[str, int]]) -> list[bool]:

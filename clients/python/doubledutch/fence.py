@@ -44,7 +44,7 @@ class Stale(DoubleDutchError):
 
 @dataclass(frozen=True)
 class Fence:
-    """A fencing table in one kind of database. Use POSTGRESQL, MYSQL (also for MariaDB) or SQLITE."""
+    """A fencing table. Use POSTGRESQL, MYSQL (also for MariaDB) or SQLITE."""
 
     _schema: str
     _begin: str  # for drivers that do not start a suitable transaction themselves
@@ -56,7 +56,7 @@ class Fence:
     _table: str = "doubledutch_fence"
 
     def in_table(self, table: str) -> Fence:
-        """Returns a fence that uses another table. The name is not escaped, so it must be trusted."""
+        """Returns a fence on another table. The name is not escaped, so it must be trusted."""
         return replace(self, _table=table)
 
     @property

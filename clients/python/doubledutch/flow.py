@@ -193,7 +193,7 @@ def call(
 def send(
     settings: Settings, endpoint: Endpoint, request: Request, timeout: float, poll: float = 0.0, stream: bool = False
 ) -> Flow[Reply]:
-    """Makes one attempt, through the endpoint's fallback proxy if that is the only way to reach it."""
+    """Makes one attempt, through the fallback proxy if the endpoint is otherwise unreachable."""
     if endpoint in settings.fallback_proxies and endpoint not in settings.routes:
         failure = yield from _find_route(settings, endpoint, timeout / 2)
         if failure is not None:
@@ -277,7 +277,7 @@ def _classify(endpoint: Endpoint, request: Request, reply: Reply) -> dict[str, A
 
 
 def _rejection(settings: Settings, endpoint: Endpoint, response: Response) -> Problem | None:
-    """Returns the error in a definitive response, with a hint if the client knows the likely fix."""
+    """Returns the error in a definitive response, with a hint if the likely fix is known."""
     if response.status < 300:
         return None
     problem = protocol.problem_of(response)

@@ -39,7 +39,7 @@ class Expiring(Resource):
         return bool(self._why_lost())
 
     def remaining(self) -> float:
-        """Returns the seconds until the lease ends if no renewal succeeds; 0 if lost or released."""
+        """Returns the seconds left without a further renewal; 0 if lost or released."""
         return 0.0 if self._is_released() or self._broken else self._validity.remaining()
 
     def check(self) -> None:

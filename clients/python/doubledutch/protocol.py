@@ -1,4 +1,4 @@
-"""Builds requests and interprets responses of the v1 HTTP API. It does no I/O and reads no clock."""
+"""Builds requests and interprets responses of the v1 HTTP API, without I/O or clocks."""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ class SessionLock:
 
 
 def check_session_locks(settings: Settings, session: str, validity: Validity, locks: list[SessionLock]) -> Flow[None]:
-    """Detects locks of a session that an operator has broken. Session renewals do not report them."""
+    """Detects broken locks of a session, which session renewals do not report."""
     if not locks:
         return
     try:

@@ -191,7 +191,7 @@ def try_encode(value: Any) -> tuple[str, ResultNotKept | None]:
 
 
 def decode_result(text: str) -> Any:
-    """Decodes a result. Text that is not JSON came from another client and is returned unchanged."""
+    """Decodes a result. Non-JSON text from another client is returned unchanged."""
     if not text:
         return None
     try:

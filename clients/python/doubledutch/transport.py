@@ -35,7 +35,7 @@ class Connection:
         self._sock.sendall(data)
 
     def receive(self, deadline: float) -> bytes:
-        """Returns received bytes, or b"" at EOF. Raises OSError, or TimeoutError at the deadline."""
+        """Returns received bytes, or b"" at EOF. Raises OSError on failure or timeout."""
         self._sock.settimeout(_left(deadline))
         return self._sock.recv(READ_SIZE)
 
@@ -63,7 +63,7 @@ class Connection:
             self._sock.close()
 
     def forget(self) -> None:
-        """Closes the descriptor without shutting down the connection, which the parent still uses."""
+        """Closes the descriptor but not the connection, which the parent still uses."""
         self._sock.close()
 
 
@@ -87,7 +87,7 @@ def _left(deadline: float) -> float:
 
 
 def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
-    """Resolves a host name. getaddrinfo has no timeout, so it runs in a thread that is abandoned."""
+    """Resolves a host name in a separate thread, because getaddrinfo has no timeout."""
     try:
         return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST))
     except socket.gaierror:
@@ -125,7 +125,7 @@ class Stream:
         self._first = reader.take_body()
 
     def read(self, within: float) -> bytes:
-        """Returns at least one byte. Raises OSError or WireError at EOF or after `within` seconds."""
+        """Returns at least one byte. Raises OSError or WireError at EOF or on timeout."""
         data, self._first = self._first, b""
         deadline = time.monotonic() + within
         while not data:

@@ -14,7 +14,7 @@ FORKED = "this process was forked, and the lease belongs to its parent"
 
 
 def default_margin(ttl: float) -> float:
-    """Returns the safety margin in seconds: time for the holder to stop before the lease expires."""
+    """Returns the safety margin: seconds for the holder to stop before the lease expires."""
     return min(0.5, ttl / 20)
 
 

@@ -131,7 +131,7 @@ def _host(host: str) -> str:
 
 
 def api_key(text: str) -> str | None:
-    """Parses an API key, which consists of visible ASCII characters. Returns None if it is empty."""
+    """Parses an API key of visible ASCII characters. Returns None if it is empty."""
     key = unquote(text)
     if len(key) > MAX_API_KEY:
         raise ValueError(f"the API key is longer than {MAX_API_KEY} characters")
@@ -178,7 +178,7 @@ def check_seconds(**given: Any) -> None:
 
 
 def text(data: bytes) -> str:
-    """Decodes UTF-8 or UTF-16 text, with or without a byte-order mark. Line endings are unchanged."""
+    """Decodes UTF-8 or UTF-16 text, with or without a byte-order mark."""
     if data[:4] in (b"\xff\xfe\0\0", b"\0\0\xfe\xff"):
         raise ValueError("it is UTF-32; save it as UTF-8")
     encoding = ""
@@ -199,7 +199,7 @@ def text(data: bytes) -> str:
 
 
 def path(given: str) -> str:
-    """Expands ~ and environment variables in a path, unless a file with that literal name exists."""
+    """Expands ~ and environment variables, unless a file with that literal name exists."""
     if not given or os.path.lexists(given):
         return given
     name, home = unquote(given), ""

@@ -57,7 +57,7 @@ class Site {
 	async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
 		const { url = "", method, headers } = request;
 		this.log.push(`${new Date().toISOString()} ${method ?? ""} ${url}`);
-		const [, source, test] = /^\/(?:src\/([\w/]+\.js)|test\/(\w+\.js))$/.exec(url) ?? [];
+		const [, source, test] = /^\/(?:src\/([\w/-]+\.js)|test\/(\w+\.js))$/.exec(url) ?? [];
 		if (url.startsWith("/v1/")) {
 			const passed = http.request(this.#server.url + url, { method, headers }, (upstream) => {
 				response.writeHead(upstream.statusCode ?? 502, upstream.headers);

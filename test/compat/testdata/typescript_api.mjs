@@ -29,7 +29,7 @@ function isPublic({ declarations = [] }) {
 	);
 }
 
-// describe prints what a type offers. It follows parameters and properties for `depth` levels, which
+// Prints what a type offers. It follows parameters and properties for `depth` levels, which
 // covers option types that have no exported name.
 function describe(path, type, depth) {
 	for (const part of type.isUnion() ? type.types : [type]) {

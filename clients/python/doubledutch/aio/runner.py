@@ -90,7 +90,7 @@ class Runner:
 
 
 def _retrieve_exception(task: asyncio.Task[Any]) -> None:
-    """Avoids asyncio's "never retrieved" warning if the task that awaited this one was cancelled."""
+    """Avoids asyncio's "never retrieved" warning if the awaiting task was cancelled."""
     if not task.cancelled():
         task.exception()
 
