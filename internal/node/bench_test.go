@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
 // BenchmarkPropose reports acquire+release pairs of free names through the log, by 1, 64 and 1024 clients.
@@ -24,11 +26,11 @@ func BenchmarkPropose(b *testing.B) {
 }
 
 func benchmarkPairs(b *testing.B, durable bool, clients int) {
-	c := Config{Fatal: func(err error) { b.Error(err) }}
+	c := node.Config{Fatal: func(err error) { b.Error(err) }}
 	if durable {
 		c.Dir = b.TempDir()
 	}
-	n, err := Open(context.Background(), c)
+	n, err := TryOpen(context.Background(), c)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -48,8 +50,8 @@ func benchmarkPairs(b *testing.B, durable bool, clients int) {
 
 func pair(tb testing.TB, n *Node, name string) {
 	ctx := context.Background()
-	key := NewKey()
-	o, err := n.Acquire(ctx, &command.Acquire{Name: name, Key: key, Ttl: int64(30 * time.Second)}, Policy{})
+	key := node.NewKey()
+	o, err := n.Acquire(ctx, &command.Acquire{Name: name, Key: key, Ttl: int64(30 * time.Second)}, node.Policy{})
 	if err != nil || o.Code != locktable.Granted {
 		tb.Error(o, err)
 	}

@@ -1,21 +1,24 @@
-// Package node is one member of a DoubleDutch cluster: it brings commands into the replicated log, applies the log to
-// the lock table, keeps cluster time while it leads, and parks the clients that wait.
+// Package node is one member of a DoubleDutch cluster. It commits commands to the replicated log,
+// applies the log to the lock table, and serves the clients that wait for locks.
 //
-// What is promised: when Propose or Acquire returns an outcome, the command is applied and, unless the node is
-// volatile, on disk. When they return an error, the error says whether the command may still take effect (ErrUnknown)
-// or not. A client that waits in Acquire gets exactly one answer. All methods may be called from any goroutine.
+// When Propose or Acquire returns an outcome, the command is applied and, unless the node is
+// in-memory, on disk. An error that wraps ErrUnknown means that the command may still take effect;
+// any other error means that it will not. All methods are safe for concurrent use.
 //
-// A single server is the only voter of its cluster. In a larger one, any node takes commands and passes them on to the
-// leader, parks the clients that wait with it and wakes them from its own copy of the table, and answers reads after
-// asking the leader how far it has to have applied the log.
+// Any node accepts any request. A follower forwards commands to the leader, wakes its waiters from
+// its own copy of the lock table, and serves linearizable reads after asking the leader for a read
+// index. A single server is the only voter of its cluster.
 //
-// The files, by the beginning of their names:
-//   - node.go: a member from Open to Close, and what it does all the time.
-//   - log_: how commands get into the log: the queue, batches and cluster time of the leader, what others pass on to it, reads that have to
-//     see everything.
-//   - apply: what comes out of the log: the lock table, snapshots, backups, events, and how old this copy is.
-//   - access.go: changes of who is let in count on all nodes.
-//   - wait: clients that wait, here and at other nodes, and the places and grants of those who have left.
-//   - member: who belongs to the cluster: forming, joining, changes, levels, and what members ask each other.
-//   - raft_: what stands between hashicorp/raft and everything else, and makes up for what it does wrong.
+// [Node] only assembles these packages, each of which imports only those below it:
+//
+//	waiter       blocks and wakes acquires; revokes undelivered grants
+//	membership   bootstrap, join, remove, upgrade, leader failure detection
+//	replication  batches, proposes and forwards commands; linearizable reads
+//	cluster      the members and the leader; RPCs between nodes
+//	fsm          applies entries; snapshots and backups
+//	journal      recent events, for event streams
+//	raftutil     adapters and workarounds for hashicorp/raft
+//	nodeerr      shared errors
+//
+// Package nodetest runs nodes on an in-memory network for the tests of these packages.
 package node

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"context"
@@ -7,18 +7,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/storage"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
 // TestNobodyIsAnsweredTooEarly: clients get nothing from a node before it is settled that they may be served.
 func TestNobodyIsAnsweredTooEarly(t *testing.T) {
 	refused := errors.New("not to these")
 	for _, verdict := range []error{nil, refused} {
-		n := New(Config{})
+		n := node.New(node.Config{})
 		asked := false
 		err := n.Open(t.Context(), func(known *locktable.AccessTokens) error {
 			asked = true
@@ -45,16 +44,16 @@ func TestNobodyIsAnsweredTooEarly(t *testing.T) {
 }
 
 // checkClosed checks that n tells clients nothing.
-func checkClosed(t *testing.T, n *Node) {
+func checkClosed(t *testing.T, n *node.Node) {
 	t.Helper()
 	_, proposed := n.Propose(t.Context(), command.FromPoll(&command.Poll{}))
-	_, acquired := n.Acquire(t.Context(), acquireCmd("db", "a", time.Minute), Policy{})
+	_, acquired := n.Acquire(t.Context(), AcquireCmd("db", "a", time.Minute), node.Policy{})
 	read := n.Read(t.Context(), func(*locktable.Table, locktable.Time) { t.Error("the table was read") })
 	n.ReadStale(func(*locktable.Table, uint64, time.Duration) { t.Error("the table was read") })
 	_, events := n.Events(t.Context(), nil, nil)
 	_, backup := n.Backup(t.Context(), "")
 	for i, err := range []error{proposed, acquired, read, events, backup, n.Add("n2", "host2:7334")} {
-		if !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrStopping) {
+		if !errors.Is(err, node.ErrUnavailable) && !errors.Is(err, node.ErrStopping) {
 			t.Errorf("request %d ended with %v", i, err)
 		}
 	}
@@ -65,20 +64,19 @@ func checkClosed(t *testing.T, n *Node) {
 
 // TestStoppedOpening: whatever the node is waiting for when it is told to stop, that is all that its error says. A caller takes the rest for a failure.
 func TestStoppedOpening(t *testing.T) {
-	slow := &Simulation{Open: func(o storage.Options) (*storage.Store, error) {
-		m := &memory{log: newGatedLog(), StableStore: slowVotes{raft.NewInmemStore()}, SnapshotStore: raft.NewInmemSnapshotStore()}
-		return storage.OpenOn(o, slowMemory{m})
-	}}
-	for name, cluster := range map[string]func() *Cluster{
-		"alone": func() *Cluster { return nil },
-		"joins": func() *Cluster { return &Cluster{Name: "n1", Join: "addr2", Listen: newNetwork(t).listen("addr1")} },
+	slow := (&Disks{LogLatency: 5 * time.Millisecond, VoteLatency: 100 * time.Millisecond}).Simulation()
+	for name, cluster := range map[string]func() *node.Cluster{
+		"alone": func() *node.Cluster { return nil },
+		"joins": func() *node.Cluster {
+			return &node.Cluster{Name: "n1", Join: "addr2", Listen: NewNetwork().Listen("addr1")}
+		},
 	} {
 		for after := time.Duration(0); after < 600*time.Millisecond; after += time.Millisecond { // an election, and the first entries
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				time.AfterFunc(after, stop)
-				n, err := Open(ctx, Config{Simulation: slow, Cluster: cluster()})
+				n, err := TryOpen(ctx, node.Config{Simulation: slow, Cluster: cluster()})
 				if err == nil {
 					_ = n.Close()
 				} else if err.Error() != context.Canceled.Error() {

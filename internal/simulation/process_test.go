@@ -47,7 +47,7 @@ func (w *world) start(m *machine) {
 		n, err := w.open(ctx, l, d, cluster)
 		if err != nil {
 			w.note("%s did not start: %v", m.name, err)
-			if strings.Contains(err.Error(), "with other data; remove it first") {
+			if strings.Contains(err.Error(), "with another data directory; remove it first") {
 				// A request to join from an earlier disk came late, after the name had been removed. An operator does what
 				// the sentence says.
 				w.count.add("late joins removed", 1)

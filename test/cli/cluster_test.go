@@ -91,8 +91,8 @@ func TestClusterChanges(t *testing.T) {
 	}
 	doubledutch(t, "cluster", "remove", "a/b", "--server", url).check(exitcode.Usage, "the name of a node")
 	doubledutch(t, "cluster", "add", "a/b", "h4:1", "--server", url).check(exitcode.Usage, "the name of a node")
-	doubledutch(t, "cluster", "add", "n4", "h4", "--server", url).check(exitcode.Usage, "is not the address of a node")
-	doubledutch(t, "cluster", "add", "n4", "0.0.0.0:7334", "--server", url).check(exitcode.Usage, "cannot have the address")
+	doubledutch(t, "cluster", "add", "n4", "h4", "--server", url).check(exitcode.Usage, "is not a valid node address")
+	doubledutch(t, "cluster", "add", "n4", "0.0.0.0:7334", "--server", url).check(exitcode.Usage, "use a unicast address")
 	url, _ = fakeServer(t, respondWith(409, problemType, `{"status":409,"code":"refused","detail":"There is no node n9 in this cluster."}`))
 	doubledutch(t, "cluster", "remove", "n9", "--server", url).check(exitcode.Failure, "There is no node n9")
 }
@@ -186,7 +186,7 @@ func TestClusterAdd(t *testing.T) {
 		}
 		return err == nil
 	})
-	first.client("cluster", "add", "n3", at[1]).check(exitcode.Failure, "there is node n2, not n3")
+	first.client("cluster", "add", "n3", at[1]).check(exitcode.Failure, "is named n2, not n3")
 	waitFor(t, func() bool { return first.client("cluster", "add", "n2", at[1]).run().code == exitcode.OK })
 	wg.Wait()
 	if second == nil {

@@ -31,7 +31,7 @@ func TestNodeWaitingForPeersIsAliveButNotReady(t *testing.T) {
 	url := "http://" + at[2]
 	waitFor(t, func() bool { return send(ctx, "GET", url+"/healthz").status == 200 })
 	for _, r := range []struct{ method, path, says string }{
-		{"GET", "/readyz", "still looking for the others"},
+		{"GET", "/readyz", "has not found a leader yet"},
 		{"GET", "/getLock/a", ""},
 		{"GET", "/getlock?lockname=a", ""},
 		{"POST", "/v1/locks/a", `"unavailable"`},

@@ -263,7 +263,7 @@ func (a *arena) lacked() (all []string) {
 
 // leaderChanges counts the terms in which a node became the leader, by their logs.
 func leaderChanges(dir string) int {
-	out, _ := exec.Command("grep", "-ho", `"this node leads".*"term":[0-9]*`, dir+"/n1.log", dir+"/n2.log", dir+"/n3.log").Output()
+	out, _ := exec.Command("grep", "-ho", `"became leader".*"term":[0-9]*`, dir+"/n1.log", dir+"/n2.log", dir+"/n3.log").Output()
 	terms := map[string]bool{}
 	for line := range strings.Lines(string(out)) {
 		_, term, _ := strings.Cut(line, `"term":`)

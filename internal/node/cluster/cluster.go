@@ -1,0 +1,185 @@
+// Package cluster is a node's view of its cluster: its own identity, the members and the leader,
+// whether it is the leader itself, and the RPCs between nodes. A single server is a cluster of one
+// without a transport.
+//
+// The package only observes. Package membership changes the members, and package replication starts
+// and stops the leader's clock.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// Options configures a [Cluster].
+type Options struct {
+	// Config is nil for a single server.
+	Config *Config
+	Store  *storage.Store
+	Engine *raftutil.Engine
+	// Elapsed reads the monotonic clock. The default is time.Since.
+	Elapsed func(since time.Time) time.Duration
+	// Stop is closed when the node shuts down.
+	Stop <-chan struct{}
+}
+
+// Cluster is a node's view of its cluster. Its methods are safe for concurrent use.
+type Cluster struct {
+	config    *Config
+	store     *storage.Store
+	engine    *raftutil.Engine
+	stop      <-chan struct{}
+	created   time.Time
+	transport Transport // set by Listen; nil for a single server
+	joined    atomic.Bool
+	clock     leaderClock
+}
+
+// New returns a Cluster that does not accept connections yet.
+func New(o Options) *Cluster {
+	if o.Elapsed == nil {
+		o.Elapsed = time.Since
+	}
+	return &Cluster{
+		config: o.Config, store: o.Store, engine: o.Engine, stop: o.Stop, created: time.Now(),
+		clock: leaderClock{elapsed: o.Elapsed},
+	}
+}
+
+// Handler responds to a request from another node.
+type Handler func(ctx context.Context, from Peer, req *command.PeerRequest) *command.PeerResponse
+
+// Listen opens the transport, unless this is a single server. disconnected is called whenever a
+// connection with another node closes.
+func (c *Cluster) Listen(handle Handler, disconnected func(Peer)) (err error) {
+	if c.IsSingleServer() {
+		return nil
+	}
+	c.transport, err = c.config.Listen(Hooks{
+		Self: c.Self, Admit: c.admit, Ended: disconnected,
+		Handle: func(ctx context.Context, from Peer, data []byte) ([]byte, error) {
+			req, err := command.DecodeRequest(data)
+			if err != nil {
+				return nil, err
+			}
+			return proto.Marshal(handle(ctx, from, req))
+		},
+	})
+	return err
+}
+
+// Transport returns the transport that Listen has opened, or nil.
+func (c *Cluster) Transport() Transport { return c.transport }
+
+// IsSingleServer reports whether the node runs without a transport to other nodes.
+func (c *Cluster) IsSingleServer() bool { return c.config == nil }
+
+// MarkJoined records that the stored cluster ID is final, so that Self reports it.
+func (c *Cluster) MarkJoined() { c.joined.Store(true) }
+
+// Self returns this node's identity.
+func (c *Cluster) Self() Peer {
+	p := Peer{Name: c.store.Name(), Instance: c.store.NodeID()}
+	if c.joined.Load() {
+		p.ClusterID = c.store.ClusterID()
+	}
+	return p
+}
+
+// ID returns this node's Raft server ID.
+func (c *Cluster) ID() raft.ServerID { return raftutil.ServerID(c.store.Name(), c.store.NodeID()) }
+
+// Address returns the address at which other nodes reach this one. A single server uses its ID.
+func (c *Cluster) Address() raft.ServerAddress {
+	if c.IsSingleServer() {
+		return raft.ServerAddress(c.ID())
+	}
+	return raft.ServerAddress(c.transport.Addr())
+}
+
+// Member returns the member with the given name.
+func (c *Cluster) Member(name string) (raft.Server, bool) {
+	for _, s := range c.engine.Servers() {
+		if raftutil.NodeName(s.ID) == name {
+			return s, true
+		}
+	}
+	return raft.Server{}, false
+}
+
+// HasMember reports whether id is in the latest configuration.
+func (c *Cluster) HasMember(id raft.ServerID) bool {
+	return slices.ContainsFunc(c.engine.Servers(), func(s raft.Server) bool { return s.ID == id })
+}
+
+// LeaderAddress returns the leader's address, or "" if no leader is known.
+func (c *Cluster) LeaderAddress() string {
+	r := c.engine.Raft()
+	if r == nil {
+		return ""
+	}
+	addr, _ := r.LeaderWithID()
+	return string(addr)
+}
+
+// LastLeaderContact returns when this node last heard from a leader, or else when it was started.
+func (c *Cluster) LastLeaderContact() time.Time {
+	if at := c.engine.Raft().LastContact(); !at.IsZero() {
+		return at
+	}
+	return c.created
+}
+
+// OtherAddresses returns all addresses at which other members may be found: those in the log, the
+// leader's, and those in Config, because a node can be removed before it has received any log.
+func (c *Cluster) OtherAddresses() []string {
+	if c.IsSingleServer() {
+		return nil
+	}
+	addrs := append(slices.Collect(maps.Values(c.config.Members)), c.LeaderAddress(), c.config.Join)
+	for _, s := range c.engine.Servers() {
+		addrs = append(addrs, string(s.Address))
+	}
+	slices.Sort(addrs)
+	return slices.DeleteFunc(slices.Compact(addrs), func(a string) bool { return a == "" || a == string(c.Address()) })
+}
+
+// notMemberText is part of the protocol: removed nodes of every version search for it in the error.
+const notMemberText = "it was removed, or never joined"
+
+// admit accepts nodes of the same cluster, and nodes that want to join.
+//
+// Only the leader rejects former members. A follower's configuration may be stale: one that is
+// catching up on the log may not know its current leader yet.
+func (c *Cluster) admit(from Peer, joining bool) error {
+	if joining {
+		return nil
+	}
+	if own := c.store.ClusterID(); from.ClusterID != own {
+		return fmt.Errorf("node %s belongs to cluster %.8s, but this is cluster %.8s", from.Name, from.ClusterID, own)
+	}
+	if c.IsLeader() && !c.HasMember(from.ServerID()) {
+		return fmt.Errorf("node %s is not a member of this cluster: %s", from.Name, notMemberText)
+	}
+	return nil
+}
+
+// IsNotMember reports whether a call failed because the leader does not count this node as a
+// member.
+func IsNotMember(err error) bool {
+	return errors.Is(err, nodeerr.ErrRefusedByPeer) && strings.Contains(err.Error(), notMemberText)
+}

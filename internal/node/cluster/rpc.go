@@ -1,0 +1,198 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+const (
+	// LeaderWait is how long a request waits for a leader. It covers an election, and bounds how
+	// long a client waits when there is no quorum.
+	LeaderWait = 4 * time.Second
+	// RetryInterval is the pause between attempts to reach a leader.
+	RetryInterval = 20 * time.Millisecond
+	// RequestTimeout is how long a request may be in progress before its outcome counts as unknown.
+	RequestTimeout = 5 * time.Second
+
+	// A call that takes longer than this starts checking whether the leader has changed.
+	leaderWatchDelay = 100 * time.Millisecond
+	// How long a deposed leader may take to report the result of a membership change.
+	deposedLeaderGrace = time.Second
+	// Adding a node takes two calls to it, which together must fit into RequestTimeout.
+	outsiderTimeout = 1500 * time.Millisecond
+)
+
+var (
+	// ErrSingleServer rejects an operation that needs a transport to other nodes.
+	ErrSingleServer = nodeerr.Refusef("this server has no peer port; start it with --cluster-listen")
+
+	errNotLeader    = errors.New("the contacted node is not the leader")
+	errLeaderSilent = errors.New("the leader does not respond")
+)
+
+// Call sends a request to the node at addr. The error wraps ErrUnavailable if the request certainly
+// had no effect, and ErrUnknown if it may have.
+func (c *Cluster) Call(ctx context.Context, addr string, req *command.PeerRequest) (*command.PeerResponse, error) {
+	if c.IsSingleServer() { // its configuration may still list a non-voter
+		return nil, nodeerr.ErrUnavailable
+	}
+	return roundTrip(ctx, c.transport.Call, addr, req)
+}
+
+// CallOutsider is like Call, for a node that may not belong to a cluster yet.
+func (c *Cluster) CallOutsider(addr string, req *command.PeerRequest) (*command.PeerResponse, error) {
+	t, ok := c.transport.(outsiderTransport)
+	if !ok {
+		return nil, ErrSingleServer
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), outsiderTimeout)
+	defer cancel()
+	return roundTrip(ctx, t.Meet, addr, req)
+}
+
+// CallLeader is like Call, for the current leader. It gives up after RequestTimeout, or as soon as
+// another leader is known: a paused process keeps its connections open, so nothing else would end
+// the call.
+func (c *Cluster) CallLeader(ctx context.Context, req *command.PeerRequest) (*command.PeerResponse, error) {
+	addr := c.LeaderAddress()
+	if addr == "" || c.IsSingleServer() {
+		return nil, nodeerr.ErrUnavailable
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	deadline := time.Now().Add(RequestTimeout)
+	giveUp := func() { cancel(errLeaderSilent) }
+	if req.GetChange() != nil { // the change itself may replace the leader, which then still responds
+		giveUp = func() { time.AfterFunc(deposedLeaderGrace, func() { cancel(errLeaderSilent) }) }
+	}
+	defer time.AfterFunc(leaderWatchDelay, func() { c.watchCall(ctx, addr, deadline, giveUp) }).Stop()
+	return c.Call(ctx, addr, req)
+}
+
+// watchCall calls giveUp at the deadline or when the leader is no longer at addr, unless ctx ends
+// first.
+func (c *Cluster) watchCall(ctx context.Context, addr string, deadline time.Time, giveUp func()) {
+	switch leader := c.LeaderAddress(); {
+	case ctx.Err() != nil:
+	case leader != "" && leader != addr, !time.Now().Before(deadline):
+		giveUp()
+	default:
+		time.AfterFunc(RetryInterval, func() { c.watchCall(ctx, addr, deadline, giveUp) })
+	}
+}
+
+// Hello asks the node at addr for its identity and status.
+func (c *Cluster) Hello(ctx context.Context, addr string) (*command.Greeting, error) {
+	resp, err := c.Call(ctx, addr, HelloRequest())
+	if err != nil {
+		return nil, err
+	}
+	if resp.GetHello() == nil {
+		return nil, fmt.Errorf("unexpected response to a status request from %s", addr)
+	}
+	return resp.GetHello(), nil
+}
+
+// HelloRequest returns a request for a node's identity and status.
+func HelloRequest() *command.PeerRequest {
+	return &command.PeerRequest{Op: &command.PeerRequest_Hello{Hello: &command.Hello{}}}
+}
+
+// RetryUntilLeader calls f again while it fails for lack of a leader, for up to LeaderWait. A
+// *RefusedError is final.
+func (c *Cluster) RetryUntilLeader(ctx context.Context, f func() error) error {
+	for start := time.Now(); ; time.Sleep(RetryInterval) {
+		err := f()
+		if c.IsSingleServer() || !errors.Is(err, nodeerr.ErrUnavailable) {
+			return err
+		}
+		_, refused := errors.AsType[*nodeerr.RefusedError](err)
+		if refused || time.Since(start) > LeaderWait || ctx.Err() != nil || c.IsStopping() {
+			return err
+		}
+	}
+}
+
+// IsStopping reports whether the node is shutting down.
+func (c *Cluster) IsStopping() bool {
+	select {
+	case <-c.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// Sleep waits for d. It returns false if the node starts shutting down first.
+func (c *Cluster) Sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-c.stop:
+		return false
+	}
+}
+
+// Every calls f at the given interval until the node shuts down.
+func (c *Cluster) Every(interval time.Duration, f func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			f()
+		case <-c.stop:
+			return
+		}
+	}
+}
+
+type callFunc func(ctx context.Context, addr string, request []byte) ([]byte, error)
+
+func roundTrip(ctx context.Context, call callFunc, addr string, req *command.PeerRequest) (*command.PeerResponse, error) {
+	data, err := command.EncodeRequest(req)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrMalformed, err)
+	}
+	data, err = call(ctx, addr, data)
+	switch {
+	case errors.Is(err, nodeerr.ErrNotDelivered), errors.Is(err, nodeerr.ErrRefusedByPeer):
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrUnavailable, err)
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrUnknown, err)
+	}
+	var resp command.PeerResponse
+	if err := proto.Unmarshal(data, &resp); err != nil {
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrUnknown, err)
+	}
+	switch e := resp.GetError(); e.GetCode() {
+	case command.PeerError_UNSPECIFIED:
+		return &resp, nil
+	case command.PeerError_NOT_LEADER:
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrUnavailable, errNotLeader)
+	case command.PeerError_REFUSED:
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrUnavailable, &nodeerr.RefusedError{Sentence: e.GetDetail()})
+	default:
+		return nil, fmt.Errorf("%w: %s", nodeerr.ErrUnknown, e.GetDetail())
+	}
+}
+
+// ErrorResponse returns the response that reports err to the calling node. A *RefusedError is
+// final, ErrUnavailable makes the caller look for the leader again, and any other error leaves the
+// outcome unknown.
+func ErrorResponse(err error) *command.PeerResponse {
+	e := &command.PeerError{Code: command.PeerError_UNKNOWN, Detail: err.Error()}
+	if refused, ok := errors.AsType[*nodeerr.RefusedError](err); ok {
+		e.Code, e.Detail = command.PeerError_REFUSED, refused.Sentence
+	} else if errors.Is(err, nodeerr.ErrUnavailable) {
+		e.Code = command.PeerError_NOT_LEADER
+	}
+	return &command.PeerResponse{Error: e}
+}

@@ -1,0 +1,190 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/peer"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
+)
+
+// Three durable nodes over real sockets with mutual TLS: they form, answer for each other, lose their leader, and take it
+// back from its disk.
+func TestClusterOverTLS(t *testing.T) {
+	certs := t.TempDir()
+	if err := peer.MakeCA(certs); err != nil {
+		t.Fatal(err)
+	}
+	at := harness.FreeAddresses(3)
+	members := map[string]string{"n1": at[0], "n2": at[1], "n3": at[2]}
+	dirs := map[string]string{"n1": t.TempDir(), "n2": t.TempDir(), "n3": t.TempDir()}
+	files := map[string]*peer.TLSFiles{}
+	for name := range members {
+		f, err := peer.MakeNode(certs, name, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[name] = &f
+	}
+	start := func(name string) *Node {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		n, err := TryOpen(ctx, node.Config{
+			Dir: dirs[name], Fatal: func(err error) { t.Errorf("%s: fatal: %v", name, err) },
+			Cluster: &node.Cluster{
+				Name: name, Members: members,
+				Listen: node.ListenPeer(peer.Config{Listen: members[name], TLS: files[name]}),
+			},
+		})
+		if err != nil {
+			t.Error(err)
+			return nil
+		}
+		return n
+	}
+	nodes := map[string]*Node{}
+	var wg sync.WaitGroup
+	var mu sync.Mutex // guards nodes
+	for name := range members {
+		wg.Go(func() {
+			n := start(name)
+			mu.Lock()
+			defer mu.Unlock()
+			nodes[name] = n
+		})
+	}
+	wg.Wait()
+	if t.Failed() {
+		t.FailNow()
+	}
+	defer func() {
+		for _, n := range nodes {
+			_ = n.Close()
+		}
+	}()
+
+	leader, follower := "", ""
+	for name, n := range nodes {
+		if n.Leads() {
+			leader = name
+		} else {
+			follower = name
+		}
+	}
+	held := MustAcquire(t, nodes[follower], AcquireCmd("db", "a", 0), locktable.Granted)
+	if err := nodes[leader].Close(); err != nil {
+		t.Fatal(err)
+	}
+	delete(nodes, leader)
+	if again := MustAcquire(t, nodes[follower], AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
+		t.Errorf("token %d, was %d", again.Token, held.Token)
+	}
+	nodes[leader] = start(leader)
+	if t.Failed() {
+		t.FailNow()
+	}
+	if again := MustAcquire(t, nodes[leader], AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
+		t.Errorf("token %d after the restart, was %d", again.Token, held.Token)
+	}
+}
+
+// A single server grows into three without losing a lock, a key or a token.
+func TestSingleServerGrows(t *testing.T) {
+	dir := t.TempDir()
+	n := Open(t, dir)
+	held := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	if err := n.Close(); err != nil {
+		t.Fatal(err)
+	}
+	addr := harness.FreeAddresses(1)[0]
+	start := func(c node.Config, addr, name, join string) *Node {
+		t.Helper()
+		c.Cluster = &node.Cluster{Name: name, Join: join, Listen: node.ListenPeer(peer.Config{Listen: addr})}
+		c.Fatal = func(err error) { t.Errorf("%s: fatal: %v", name, err) }
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		n, err := TryOpen(ctx, c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = n.Close() })
+		return n
+	}
+	first := start(node.Config{Dir: dir}, addr, "", "")
+	second := start(node.Config{Dir: t.TempDir()}, harness.FreeAddresses(1)[0], "n2", addr)
+	third := start(node.Config{Dir: t.TempDir()}, harness.FreeAddresses(1)[0], "n3", addr)
+	for _, n := range []*Node{first, second, third} {
+		if again := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
+			t.Errorf("token %d, was %d", again.Token, held.Token)
+		}
+	}
+	if got := len(third.Members(t.Context())); got != 3 {
+		t.Errorf("%d members", got)
+	}
+	MustRelease(t, third, "db", "a")
+	if next := MustAcquire(t, second, AcquireCmd("db", "b", 0), locktable.Granted); next.Token != held.Token+1 {
+		t.Errorf("token %d after %d", next.Token, held.Token)
+	}
+}
+
+// During an upgrade, nodes that know no plain entries get them as before; the others do not wait for them.
+func TestEntriesBetweenVersions(t *testing.T) {
+	at := harness.FreeAddresses(3)
+	members := map[string]string{"n1": at[0], "n2": at[1], "n3": at[2]}
+	nodes := map[string]*Node{}
+	var mu sync.Mutex // guards nodes
+	var wg sync.WaitGroup
+	for name, addr := range members {
+		c := peer.Config{Listen: addr}
+		if name == "n1" {
+			c.Version = 1
+		}
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			n, err := TryOpen(ctx, node.Config{
+				Fatal:   func(err error) { t.Errorf("%s: fatal: %v", name, err) },
+				Cluster: &node.Cluster{Name: name, Members: members, Listen: node.ListenPeer(c)},
+			})
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			t.Cleanup(func() { _ = n.Close() })
+			mu.Lock()
+			defer mu.Unlock()
+			nodes[name] = n
+		})
+	}
+	wg.Wait()
+	if t.Failed() {
+		return
+	}
+	for leader, n := range nodes {
+		for !n.Leads() {
+			_ = nodes["n1"].Transfer(leader) // again, if it was asked too early
+		}
+		for name, n := range nodes {
+			o, err := n.Acquire(t.Context(), AcquireCmd("while "+leader+" leads, through "+name, leader+name, 0), node.Policy{})
+			for errors.Is(err, node.ErrUnavailable) { // it has lost leadership just now
+				o, err = n.Acquire(t.Context(), AcquireCmd("while "+leader+" leads, through "+name, leader+name, 0), node.Policy{})
+			}
+			if err != nil || o.Code != locktable.Granted {
+				t.Fatalf("code %d, error %v", o.Code, err)
+			}
+		}
+		for name, addr := range members {
+			want := leader != "n1" && name != "n1"
+			// A node may have called itself before, but sends itself no entries.
+			if plain := n.Cluster.Transport().(interface{ TakesEntries(string) bool }).TakesEntries(addr); plain != want && name != leader {
+				t.Errorf("%s sends plain entries to %s: %v", leader, name, plain)
+			}
+		}
+	}
+}

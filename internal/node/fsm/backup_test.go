@@ -1,0 +1,270 @@
+package fsm_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/backup"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// mustBackUp returns a whole backup of n.
+func mustBackUp(t *testing.T, n *Node) []byte {
+	t.Helper()
+	r, err := n.Backup(t.Context(), "1.2.3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func mustReadBackup(t *testing.T, data []byte) *node.Image {
+	t.Helper()
+	i, err := node.ReadBackup(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return i
+}
+
+// occupy puts one of everything into the table: holds, a session's too, places in a queue, a spent key.
+func occupy(t *testing.T, n *Node) {
+	t.Helper()
+	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	MustPropose(t, n, command.FromAcquire(AcquireCmd("db", "b", time.Hour)), locktable.Waiting)
+	MustPropose(t, n, command.FromAcquire(AcquireCmd("db", "c", time.Hour)), locktable.Waiting)
+	MustPropose(t, n, command.FromOpenSession(&command.OpenSession{Id: Key("s"), Ttl: int64(time.Hour)}), locktable.Opened)
+	inSession := AcquireCmd("file", "d", 0)
+	inSession.Session, inSession.Ttl = Key("s"), 0
+	MustAcquire(t, n, inSession, locktable.Granted)
+	MustAcquire(t, n, AcquireCmd("old", "e", 0), locktable.Granted)
+	MustRelease(t, n, "old", "e")
+}
+
+// T29: a cluster that was restored goes on with everything that the backup has, and with higher tokens than the lost one gave.
+func TestRestore(t *testing.T) {
+	lost := Open(t, "")
+	occupy(t, lost)
+	held := MustAcquire(t, lost, AcquireCmd("db", "a", 0), locktable.Granted)
+	data := mustBackUp(t, lost)
+	var newest locktable.Outcome
+	for i := range 100 {
+		newest = MustAcquire(t, lost, AcquireCmd(fmt.Sprint("later", i), fmt.Sprint(i, "later"), 0), locktable.Granted)
+	}
+
+	i := mustReadBackup(t, data)
+	h := i.Header()
+	if h.ClusterID != lost.Store.ClusterID() || h.Node != lost.Store.Name() || h.Server != "1.2.3" || h.Index == 0 ||
+		h.Epoch != 0 || h.LastToken != 3 || h.Locks != 2 || h.Holds != 2 || h.Waiters != 2 || h.Sessions != 1 {
+		t.Errorf("header %+v", h)
+	}
+	dir := filepath.Join(t.TempDir(), "data")
+	p, err := i.Bootstrap(node.Planting{Dir: dir, Name: "n1"})
+	if err != nil || p.Epoch != 1 || p.Name != "n1" || p.ClusterID == h.ClusterID {
+		t.Fatalf("%+v, %v", p, err)
+	}
+
+	n := Open(t, dir)
+	if again := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
+		t.Errorf("the hold came back with token %d, had %d", again.Token, held.Token)
+	}
+	next := MustAcquire(t, n, AcquireCmd("new", "x", 0), locktable.Granted)
+	if next.Token <= newest.Token || locktable.EpochOf(next.Token) != 1 {
+		t.Errorf("token %d after the restore, %d before", next.Token, newest.Token)
+	}
+	MustPropose(t, n, command.FromRenewSession(&command.RenewSession{Id: Key("s")}), locktable.Renewed)
+	MustAcquire(t, n, AcquireCmd("old", "e", 0), locktable.KeySpent)
+	MustRelease(t, n, "db", "a")
+	if again := MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Granted); again.Token != next.Token+1 {
+		t.Errorf("the first in the queue got token %d", again.Token)
+	}
+	MustRelease(t, n, "db", "b")
+	MustAcquire(t, n, AcquireCmd("db", "c", 0), locktable.Granted)
+
+	// The clock goes on, not back.
+	if now := n.FSM.Now(); now < locktable.Time(h.Time) {
+		t.Errorf("the clock says %v, in the backup it was %v", now, h.Time)
+	}
+	// Nodes of the two clusters reject each other because of their cluster IDs.
+	if n.Store.ClusterID() == lost.Store.ClusterID() {
+		t.Error("the restored cluster has the ID of the lost one")
+	}
+	// A backup of it, restored, begins the epoch after.
+	if again, err := mustReadBackup(t, mustBackUp(t, n)).Bootstrap(node.Planting{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
+		t.Errorf("epoch %d after the next restore, %v", again.Epoch, err)
+	}
+}
+
+// A hold that was about to end in the backup may have been renewed after it: it gets its whole lifetime.
+func TestRestoreRenews(t *testing.T) {
+	lost := Open(t, "")
+	MustAcquire(t, lost, AcquireCmd("db", "a", 0), locktable.Granted) // for 30 s
+	i := mustReadBackup(t, mustBackUp(t, lost))
+	i.Table().Apply(i.Table().Now().Add(25*time.Second), nil)
+	dir := filepath.Join(t.TempDir(), "data")
+	if _, err := i.Bootstrap(node.Planting{Dir: dir}); err != nil {
+		t.Fatal(err)
+	}
+	back, err := node.ReadDir(dir, nil, "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, ok := back.Table().Lock("db", 1)
+	if !ok || l.Holders[0].Deadline != back.Table().Now().Add(30*time.Second) {
+		t.Errorf("%+v at %v", l, back.Table().Now())
+	}
+}
+
+func TestRestoreWithAnEpoch(t *testing.T) {
+	data := mustBackUp(t, Open(t, ""))
+	if p, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
+		t.Errorf("epoch %d, %v", p.Epoch, err)
+	}
+	dir := filepath.Join(t.TempDir(), "b")
+	if _, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: dir, Epoch: locktable.MaxEpoch + 1}); !errors.Is(err, locktable.ErrNoEpoch) {
+		t.Errorf("%v", err)
+	}
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the directory is there: %v", err)
+	}
+}
+
+// A restored server survives its next restarts, and its snapshots.
+func TestRestoredServerRestarts(t *testing.T) {
+	lost := Open(t, "")
+	occupy(t, lost)
+	dir := filepath.Join(t.TempDir(), "data")
+	if _, err := mustReadBackup(t, mustBackUp(t, lost)).Bootstrap(node.Planting{Dir: dir}); err != nil {
+		t.Fatal(err)
+	}
+	var token uint64
+	for i := range 3 {
+		n := Open(t, dir)
+		o := MustAcquire(t, n, AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint(i, "k"), 0), locktable.Granted)
+		if o.Token <= token {
+			t.Errorf("token %d after %d", o.Token, token)
+		}
+		token = o.Token
+		MustAcquire(t, n, AcquireCmd("db", "x", 0), locktable.Held)
+		if i == 1 {
+			_ = n.Replicator.Snapshot()
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A backup shows the moment at which it was asked for, whatever happens while it is read, a snapshot for the log included.
+func TestBackupStandsStill(t *testing.T) {
+	n := Open(t, t.TempDir())
+	for i := range 3 * fsm.SnapshotChunk {
+		MustAcquire(t, n, AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint(i, "k"), 0), locktable.Granted)
+	}
+	want := n.Hash()
+	r, err := n.Backup(t.Context(), "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	data := make([]byte, 100)
+	if _, err := io.ReadFull(r, data); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.Backup(t.Context(), "v"); !errors.Is(err, node.ErrOverloaded) {
+		t.Errorf("a second one: %v", err)
+	}
+	for i := range 2 * fsm.SnapshotChunk {
+		MustRelease(t, n, fmt.Sprint("lock", i), fmt.Sprint(i, "k"))
+	}
+	_ = n.Replicator.Snapshot()
+	if l, err := n.Store.Snapshots().List(); err != nil || len(l) != 1 {
+		t.Errorf("%d snapshots beside the backup, %v", len(l), err)
+	}
+	rest, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close(), r.Close()); err != nil {
+		t.Fatal(err)
+	}
+	i := mustReadBackup(t, append(data, rest...))
+	if i.Table().Hash() != want || i.Header().Holds != 3*fsm.SnapshotChunk {
+		t.Errorf("the backup is of another moment: %+v", i.Header())
+	}
+	mustReadBackup(t, mustBackUp(t, n)) // the first one was closed
+}
+
+// A follower may get a snapshot from its leader, which replaces its table, while a backup is read from it.
+func TestBackupOutlivesItsTable(t *testing.T) {
+	n := Open(t, "")
+	occupy(t, n)
+	want := n.Hash()
+	r, err := n.Backup(t.Context(), "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.FSM.ReplaceTable(locktable.New(locktable.DefaultSettings()))
+	data, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if mustReadBackup(t, data).Table().Hash() != want {
+		t.Error("the backup is of another table")
+	}
+	if h := mustReadBackup(t, mustBackUp(t, n)).Header(); h.Holds != 0 {
+		t.Errorf("the next one is of the old table: %+v", h)
+	}
+}
+
+func TestBackupEndsWithTheNode(t *testing.T) {
+	n := Open(t, "")
+	occupy(t, n)
+	r, err := n.Backup(t.Context(), "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if data, err := io.ReadAll(r); !errors.Is(err, node.ErrStopping) {
+		t.Errorf("%v", err)
+	} else if _, err := node.ReadBackup(bytes.NewReader(data)); !errors.Is(err, backup.ErrDamaged) {
+		t.Errorf("half a backup: %v", err)
+	}
+	if err := r.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// Any node gives a backup, of everything that any node has acknowledged; without a majority there is none.
+func TestBackupOfACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		name, leader := c.Leader()
+		for i, n := range []*Node{c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]} {
+			MustAcquire(t, leader, AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint(i, "k"), 0), locktable.Granted)
+			if h := mustReadBackup(t, mustBackUp(t, n)).Header(); h.Holds != i+1 || h.Node != n.Store.Name() || h.ClusterID != leader.Store.ClusterID() {
+				t.Errorf("through %s: %+v", n.Store.Name(), h)
+			}
+		}
+		c.Isolate(c.Addrs[name], true)
+		if _, err := leader.Backup(t.Context(), "v"); !errors.Is(err, node.ErrUnavailable) {
+			t.Errorf("without a majority: %v", err)
+		}
+		c.Isolate(c.Addrs[name], false)
+		time.Sleep(5 * time.Second) // virtual
+		mustBackUp(t, leader)
+	})
+}

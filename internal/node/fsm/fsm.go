@@ -1,0 +1,206 @@
+// Package fsm is the replicated state machine. It applies committed log entries to the lock table,
+// publishes their events, and writes and restores snapshots and backups.
+//
+// Entries are applied one at a time. An entry that cannot be decoded is fatal: skipping it would
+// make this replica diverge from the others.
+package fsm
+
+import (
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/journal"
+)
+
+// Options configures an [FSM].
+type Options struct {
+	// Schema is the set of commands that this binary supports.
+	Schema *command.Schema
+	// Fatal is called if an entry or a snapshot cannot be decoded.
+	Fatal func(error)
+	// Stop aborts snapshots and backups when it is closed.
+	Stop <-chan struct{}
+	// AwaitDurable, if set, blocks until the entry at index is on the local disk.
+	AwaitDurable func(index uint64) error
+	// AfterApply, if set, is called after each log entry, also during replay. It is for tests.
+	AfterApply func(entry *raft.Log, view func(func(*locktable.Table)))
+}
+
+// Listener is notified of state changes, one call at a time. Its methods must not block.
+type Listener interface {
+	// Applied is called after each entry. The slices are valid only during the call.
+	Applied(now locktable.Time, cmds []*command.Command, outcomes []locktable.Outcome, events []locktable.Event)
+	// Restored is called when a snapshot has replaced the table, which produces no events.
+	Restored(t *locktable.Table)
+}
+
+// FSM implements raft.FSM for the lock table. Apply, ApplyUnlogged, Snapshot and Restore must be
+// called one at a time; all other methods are safe for concurrent use.
+type FSM struct {
+	opts     Options
+	created  time.Time
+	journal  journal.Journal
+	progress progress
+	listener atomic.Pointer[Listener] // nil during the replay at startup
+	proposed atomic.Pointer[encodedEntry]
+	term     uint64 // of the last applied entry
+
+	mu    sync.Mutex // guards table
+	table *locktable.Table
+
+	applied   atomic.Uint64 // index of the last applied entry
+	appliedAt atomic.Int64  // when it was applied, as a duration since created
+
+	// The size of the log since the last snapshot.
+	logBytes, logEntries atomic.Int64
+
+	// Copies of frequently read values, so that readers need not lock the table.
+	now, nextDeadline, waiterGrace atomic.Int64
+	level                          atomic.Uint32
+	accessTokens                   atomic.Pointer[locktable.AccessTokens]
+
+	backingUp atomic.Bool
+}
+
+var _ raft.FSM = (*FSM)(nil)
+
+// New returns a state machine with an empty lock table.
+func New(o Options) *FSM {
+	f := &FSM{opts: o, table: locktable.New(locktable.DefaultSettings()), created: time.Now()}
+	f.publish()
+	return f
+}
+
+// Subscribe sets the listener. The node calls it after replaying the log, whose events are not
+// news.
+func (f *FSM) Subscribe(l Listener) { f.listener.Store(&l) }
+
+// Journal returns the buffer of recent events.
+func (f *FSM) Journal() *journal.Journal { return &f.journal }
+
+// Apply executes a committed entry. It returns an error or the []locktable.Outcome of the entry's
+// commands, which is valid until the next entry is applied.
+func (f *FSM) Apply(l *raft.Log) any {
+	if f.opts.AwaitDurable != nil {
+		if err := f.opts.AwaitDurable(l.Index); err != nil {
+			return err // the store has failed and is ending the process
+		}
+	}
+	entry, err := f.decode(l.Data)
+	if err != nil {
+		err = fmt.Errorf("log entry %d: %w", l.Index, err)
+		f.opts.Fatal(err)
+		return err
+	}
+	f.logBytes.Add(int64(len(l.Data)))
+	f.logEntries.Add(1)
+	f.term = l.Term
+	now := locktable.Time(entry.GetTime())
+	if entry.GetTerm() != l.Term {
+		now = 0 // a clock reading from another term must not advance cluster time
+	}
+	outcomes := f.apply(l.Index, now, entry.GetCommands())
+	if f.opts.AfterApply != nil {
+		f.opts.AfterApply(l, f.View)
+	}
+	return outcomes
+}
+
+// ApplyUnlogged executes commands as the next entry of a server that keeps no log. The outcomes are
+// valid until the next entry is applied.
+func (f *FSM) ApplyUnlogged(now locktable.Time, cmds []*command.Command) []locktable.Outcome {
+	return f.apply(f.applied.Load()+1, now, cmds)
+}
+
+type encodedEntry struct {
+	data  []byte
+	entry *command.Entry
+}
+
+// SetProposed records that data, which this node is about to propose, is the encoding of entry.
+// Raft passes the same slice to Apply, which can then skip decoding. That saves an eighth of a
+// command's cost and half of its allocations.
+func (f *FSM) SetProposed(data []byte, entry *command.Entry) {
+	f.proposed.Store(&encodedEntry{data, entry})
+}
+
+// ClearProposed forgets the entry passed to SetProposed.
+func (f *FSM) ClearProposed() { f.proposed.Store(nil) }
+
+func (f *FSM) decode(data []byte) (*command.Entry, error) {
+	if p := f.proposed.Load(); p != nil && len(data) == len(p.data) && len(data) > 0 && &data[0] == &p.data[0] {
+		return p.entry, nil
+	}
+	return f.opts.Schema.Decode(data)
+}
+
+func (f *FSM) apply(index uint64, now locktable.Time, cmds []*command.Command) []locktable.Outcome {
+	var outcomes []locktable.Outcome
+	var events []locktable.Event
+	var wall int64
+	f.View(func(t *locktable.Table) {
+		outcomes, events = t.Apply(now, cmds)
+		f.publish()
+		now = t.Now()
+		wall, _ = t.Calendar(now)
+	})
+	f.journal.Append(index, now, wall, events)
+	f.advance(index)
+	if l := f.listener.Load(); l != nil {
+		(*l).Applied(now, cmds, outcomes, events)
+	}
+	return outcomes
+}
+
+// publish updates the copies of frequently read values. The caller holds f.mu.
+func (f *FSM) publish() {
+	f.now.Store(int64(f.table.Now()))
+	f.level.Store(f.table.Level())
+	f.waiterGrace.Store(f.table.Settings().GetWaiterGrace())
+	if tokens := f.table.AccessToken(); f.accessTokens.Load() != tokens {
+		f.accessTokens.Store(tokens)
+	}
+	next, ok := f.table.NextCheck()
+	if !ok {
+		next = Never
+	}
+	f.nextDeadline.Store(int64(next))
+}
+
+// View calls read with the lock table. read must be brief, because it blocks Apply, and must not
+// keep a reference to the table.
+func (f *FSM) View(read func(*locktable.Table)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	read(f.table)
+}
+
+// Never is the result of NextDeadline when nothing can expire.
+const Never = locktable.Time(math.MaxInt64)
+
+// NextDeadline returns the cluster time at which the table next needs an entry, or Never.
+func (f *FSM) NextDeadline() locktable.Time { return locktable.Time(f.nextDeadline.Load()) }
+
+// Now returns the cluster time of the last applied entry.
+func (f *FSM) Now() locktable.Time { return locktable.Time(f.now.Load()) }
+
+// Level returns the cluster version.
+func (f *FSM) Level() uint32 { return f.level.Load() }
+
+// WaiterGrace returns how long a queue position outlives the last sign of its client.
+func (f *FSM) WaiterGrace() time.Duration { return time.Duration(f.waiterGrace.Load()) }
+
+// AccessTokens returns the current, immutable set of access tokens.
+func (f *FSM) AccessTokens() *locktable.AccessTokens { return f.accessTokens.Load() }
+
+// LogSinceSnapshot returns the size of the entries applied since the last snapshot.
+func (f *FSM) LogSinceSnapshot() (bytes, entries int64) {
+	return f.logBytes.Load(), f.logEntries.Load()
+}

@@ -1,0 +1,48 @@
+package fsm_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// T24: an entry that this version does not understand stops the node; it is never skipped.
+func TestUnknownCommandIsFatal(t *testing.T) {
+	fatal := make(chan error, 1)
+	n, err := TryOpen(t.Context(), node.Config{Fatal: func(err error) { fatal <- err }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = n.Close() }()
+	entry := []byte{
+		0x08, 0x01, // version 1
+		0x1a, 0x03, 0xfa, 0x07, 0x00, // one command, of kind 127
+	}
+	if err := n.Raft().Apply(entry, 0).Error(); err != nil {
+		t.Fatal(err)
+	}
+	if err := Receive(t, fatal); !errors.Is(err, command.ErrNotUnderstood) || !strings.Contains(err.Error(), "kind") {
+		t.Errorf("fatal error %v", err)
+	}
+}
+
+// T2, T27: a reading of the clock that was taken in an earlier term must not end a lease that others granted since.
+func TestReadingOfAnotherTermLeavesTheClockAlone(t *testing.T) {
+	n := Open(t, "")
+	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	late := int64(n.FSM.Now().Add(time.Hour))
+	entry, err := command.Encode(command.NewEntry(n.Raft().CurrentTerm()+1, late, nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Raft().Apply(entry, 0).Error(); err != nil {
+		t.Fatal(err)
+	}
+	MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Held)
+}

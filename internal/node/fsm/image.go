@@ -1,0 +1,205 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/backup"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// Image is the complete state of a cluster outside a running node, read from a backup or from the
+// data directory of a stopped node.
+type Image struct {
+	header backup.Header
+	table  *locktable.Table
+}
+
+// Header describes the image.
+func (i *Image) Header() backup.Header { return i.header }
+
+// Hash returns the hash of the state. It equals that of a node that has applied the same entries.
+func (i *Image) Hash() [32]byte { return i.table.Hash() }
+
+// ReadBackup reads and verifies a complete backup. The error wraps backup.ErrDamaged,
+// backup.ErrNewer or locktable.ErrBadSnapshot, or comes from r.
+func ReadBackup(r io.Reader) (*Image, error) {
+	in, err := backup.NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	table, err := locktable.Restore(in)
+	// File corruption would explain an invalid state, so it is reported first.
+	if _, corrupt := io.Copy(io.Discard, in); corrupt != nil {
+		return nil, corrupt
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restore the state in the backup: %w", err)
+	}
+	got := in.Header()
+	want := backupHeader(table, got.Index, Origin{got.ClusterID, got.Node, got.Server})
+	want.Term, want.Made = got.Term, got.Made
+	if got != want {
+		return nil, fmt.Errorf("%w: the header does not match the state", backup.ErrDamaged)
+	}
+	return &Image{header: got, table: table}, nil
+}
+
+// ReadDir reads the data directory of a stopped node without changing it. It fails like
+// storage.OpenReadOnly, with storage.ErrNoData if there is no log, or if the log is from a newer
+// version.
+//
+// It applies the whole log. The last entries may not have been committed, but if they were, a
+// client was told so. If they were not, their requests got no response, and taking effect is a
+// valid outcome of such a request.
+func ReadDir(dir string, logger *slog.Logger, serverVersion string) (*Image, error) {
+	v, err := storage.OpenReadOnly(storage.Options{Dir: dir, Logger: logger})
+	if err != nil {
+		return nil, err
+	}
+	i, err := readView(v, serverVersion)
+	return i, errors.Join(err, v.Close())
+}
+
+func readView(v *storage.View, serverVersion string) (*Image, error) {
+	f := New(Options{Schema: command.Current, Fatal: func(error) {}})
+	index, term, err := f.restoreLatest(v)
+	if err != nil {
+		return nil, err
+	}
+	for last := v.LastIndex(); index < last; {
+		var entry raft.Log
+		if err := v.GetLog(index+1, &entry); err != nil {
+			return nil, fmt.Errorf("read log entry %d: %w", index+1, err)
+		}
+		index, term = entry.Index, entry.Term
+		if entry.Type != raft.LogCommand {
+			continue
+		}
+		if err, failed := f.Apply(&entry).(error); failed {
+			return nil, err
+		}
+	}
+	if index == 0 {
+		return nil, fmt.Errorf("%w: the node has no log yet", storage.ErrNoData)
+	}
+	header := backupHeader(f.table, index, Origin{v.ClusterID(), v.Name(), serverVersion})
+	header.Term = term
+	return &Image{header: header, table: f.table}, nil
+}
+
+// restoreLatest restores the latest snapshot, if there is one, and returns its index and term.
+func (f *FSM) restoreLatest(v *storage.View) (index, term uint64, err error) {
+	list, err := v.Snapshots()
+	if err != nil || len(list) == 0 {
+		return 0, 0, err
+	}
+	r, err := v.Snapshot(list[0].ID)
+	if err != nil {
+		return 0, 0, err
+	}
+	return list[0].Index, list[0].Term, f.Restore(r)
+}
+
+// WriteTo writes the image as a backup, which contains lock keys.
+func (i *Image) WriteTo(w io.Writer) (int64, error) {
+	counter := &countingWriter{w: w}
+	out, err := backup.NewWriter(counter, i.header)
+	if err == nil {
+		err = writeTable(out, i.table)
+	}
+	if err == nil {
+		err = out.Close()
+	}
+	return counter.n, err
+}
+
+type countingWriter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
+}
+
+// writeTable writes a snapshot of a table that is not being modified.
+func writeTable(w io.Writer, t *locktable.Table) error {
+	snap := t.Snapshot()
+	defer snap.Close()
+	return writeChunks(w, func() ([]byte, error) { return snap.Next(snapshotChunk) })
+}
+
+// BootstrapOptions configures [Image.Bootstrap].
+type BootstrapOptions struct {
+	Dir  string // must be empty or missing
+	Name string // of the node; the default is derived from the host name
+	// Epoch is the minimum fencing token epoch of the new cluster. 0 means the next one.
+	Epoch  uint64
+	Logger *slog.Logger // the default discards
+}
+
+// BootstrapResult describes the new cluster.
+type BootstrapResult struct {
+	storage.BootstrapResult
+	Epoch uint64 // of its fencing tokens
+}
+
+// bootstrapTerm is the term of the snapshot with which a restored cluster starts.
+const bootstrapTerm = 1
+
+// Bootstrap creates the data directory of the only voter of a new cluster. The cluster continues
+// from the image, with fencing tokens of a new epoch and with all TTLs restarted. The image must
+// not be used afterwards.
+//
+// The cluster and the node get new IDs. The logs of the old and the new cluster diverge from here
+// on, so a vote or an entry from one must never count in the other.
+//
+// If the directory has data, it is left untouched and the error wraps storage.ErrHasData. After any
+// other error no server would start on the directory, unless the error says that verification
+// failed.
+func (i *Image) Bootstrap(o BootstrapOptions) (BootstrapResult, error) {
+	epoch, err := i.table.BumpEpoch(o.Epoch)
+	if err != nil {
+		return BootstrapResult{}, err
+	}
+	i.table.RenewAll()
+	created, err := storage.Bootstrap(storage.Options{Dir: o.Dir, Name: o.Name, Logger: o.Logger}, storage.Seed{
+		Index: i.header.Index, Term: bootstrapTerm,
+		Configuration: func(name, nodeID string) raft.Configuration {
+			id := raftutil.ServerID(name, nodeID)
+			return raft.Configuration{Servers: []raft.Server{{ID: id, Address: raft.ServerAddress(id)}}}
+		},
+		Write: func(w io.Writer) error {
+			if _, err := w.Write(snapshotHeader(i.header.Index)); err != nil {
+				return err
+			}
+			return writeTable(w, i.table)
+		},
+	})
+	if err != nil {
+		return BootstrapResult{}, err
+	}
+	return BootstrapResult{BootstrapResult: created, Epoch: epoch}, i.verify(o.Dir)
+}
+
+// verify checks that dir contains the image.
+func (i *Image) verify(dir string) error {
+	stored, err := ReadDir(dir, nil, "")
+	if err != nil {
+		return fmt.Errorf("verification of %s failed: %w", dir, err)
+	}
+	if stored.Hash() != i.Hash() || stored.header.Index != i.header.Index {
+		return fmt.Errorf("verification of %s failed: it differs from the backup; do not use it", dir)
+	}
+	return nil
+}

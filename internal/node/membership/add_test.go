@@ -1,0 +1,137 @@
+package membership_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// opened is what comes of a node that opens in the background.
+type opened struct {
+	node *Node
+	err  error
+}
+
+// await starts a node that waits to be added.
+func startWaiting(m *Cluster, name string, v *node.Simulation) <-chan opened {
+	c := make(chan opened, 1)
+	go func() {
+		n, err := m.Start(name, v, &node.Cluster{Await: true})
+		c <- opened{n, err}
+	}()
+	synctest.Wait()
+	return c
+}
+
+func awaitOpened(t *testing.T, m *Cluster, name string, c <-chan opened) *Node {
+	t.Helper()
+	o := Receive(t, c)
+	if o.err != nil {
+		t.Fatal(o.err)
+	}
+	m.Nodes[name] = o.node
+	return o.node
+}
+
+func TestAddNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := OpenCluster(t, version2, version2, version2)
+		m.AwaitLevel(2)
+		f := m.Followers()[0]
+		MustAcquire(t, f, AcquireCmd("db", "a", 0), locktable.Granted)
+		AssertRefused(t, f.Add("n4", "addr-of-n4"), "no node responds at addr-of-n4")
+		if err := f.Add("n2", "addr2"); err != nil { // it is a member already
+			t.Error(err)
+		}
+		n4 := startWaiting(m, "n4", version2)
+		AssertRefused(t, f.Add("n5", "addr-of-n4"), "at addr-of-n4 is named n4, not n5")
+		AssertRefused(t, f.Add("a.b", "addr-of-n4"), node.CheckName("a.b").Error())
+		old := startWaiting(m, "n6", version1)
+		AssertRefused(t, f.Add("n6", "addr-of-n6"), "upgrade that node")
+		if err := f.Add("n4", "addr-of-n4"); err != nil { // through a follower
+			t.Fatal(err)
+		}
+		n := awaitOpened(t, m, "n4", n4)
+		taken(t, n, newCommand("x"))
+		if err := f.Add("n4", "addr-of-n4"); err != nil { // once more is harmless
+			t.Error(err)
+		}
+		time.Sleep(5 * time.Second) // virtual
+		for _, s := range n.Members(t.Context()) {
+			if !s.Voter || !s.Reachable {
+				t.Errorf("member %+v", s)
+			}
+		}
+		time.Sleep(time.Minute) // virtual: the other still waits, and gives up
+		if o := Receive(t, old); o.err == nil || !strings.Contains(o.err.Error(), "no cluster has added this node") {
+			t.Errorf("error %v", o.err)
+		}
+	})
+}
+
+// The leader may fail between taking a node in and telling it. Whoever leads then tells it.
+func TestAddedNodeLearnsOfItLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := OpenCluster(t, version1, version1, version1)
+		_, leader := m.Leader()
+		waiting := startWaiting(m, "n4", version1)
+		res, err := leader.Cluster.CallOutsider("addr-of-n4", &command.PeerRequest{Op: &command.PeerRequest_Hello{Hello: &command.Hello{}}})
+		if err != nil || !res.GetHello().GetWaiting() {
+			t.Fatalf("%v, error %v", res, err)
+		}
+		g := res.GetHello()
+		if err := leader.Membership.AddMember(&command.Member{Name: "n4", Instance: g.GetInstance(), Address: "addr-of-n4"}); err != nil {
+			t.Fatal(err)
+		}
+		MustAcquire(t, awaitOpened(t, m, "n4", waiting), AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
+
+// A node that waits belongs to nobody: it takes no commands, and follows only a member of the cluster that it is told of.
+func TestWaitingNodeIsCareful(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := OpenCluster(t, version1, version1, version1)
+		_, leader := m.Leader()
+		waiting := startWaiting(m, "n4", version1)
+		res, err := leader.Cluster.CallOutsider("addr-of-n4", &command.PeerRequest{Op: &command.PeerRequest_Hello{Hello: &command.Hello{}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		instance := res.GetHello().GetInstance()
+		for _, a := range []*command.Adopt{
+			{ClusterId: strings.Repeat("0c", 16), Name: "n4", Instance: instance},
+			{ClusterId: leader.Store.ClusterID(), Name: "n5", Instance: instance},
+			{ClusterId: leader.Store.ClusterID(), Name: "n4", Instance: "x" + instance},
+		} {
+			if _, err := leader.Cluster.CallOutsider("addr-of-n4", &command.PeerRequest{Op: &command.PeerRequest_Adopt{Adopt: a}}); err == nil {
+				t.Errorf("it follows %v", a)
+			}
+		}
+		forward := &command.PeerRequest{Op: &command.PeerRequest_Forward{Forward: &command.Forward{}}}
+		if _, err := leader.Cluster.CallOutsider("addr-of-n4", forward); err == nil {
+			t.Error("it takes commands")
+		}
+		// Nor does a member take commands, or a change, of somebody without a cluster.
+		stranger := cluster.Peer{Name: "n9", Instance: instance}
+		for _, r := range []*command.PeerRequest{
+			forward,
+			{Op: &command.PeerRequest_Change{Change: &command.Change{Kind: command.Change_REMOVE, Name: "n1"}}},
+			{Op: &command.PeerRequest_Adopt{Adopt: &command.Adopt{}}},
+		} {
+			if res := leader.Handle(t, stranger, r); res.GetError().GetCode() != command.PeerError_REFUSED {
+				t.Errorf("%v is answered with %v", r, res)
+			}
+		}
+		if err := leader.Add("n4", "addr-of-n4"); err != nil {
+			t.Fatal(err)
+		}
+		awaitOpened(t, m, "n4", waiting)
+	})
+}

@@ -1,0 +1,171 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+const (
+	bootstrapRetryInterval = 200 * time.Millisecond
+	bootstrapProbeTimeout  = 2 * time.Second
+	// How often a node logs that it is still waiting for the other members.
+	bootstrapLogInterval = 10 * time.Second
+)
+
+// Enter makes a node without a log a member of a cluster, as its Config says. It returns the first
+// Raft configuration if this node must write it, and nil if the leader will send it.
+func (m *Manager) Enter(ctx context.Context) (*raft.Configuration, error) {
+	switch c := m.opts.Config; {
+	case c == nil:
+	case c.Join != "":
+		return nil, m.join(ctx, c.Join)
+	case c.Await:
+		return nil, m.awaitAdoption(ctx)
+	case len(c.Members) > 0:
+		return m.bootstrap(ctx, c.Members)
+	}
+	return &raft.Configuration{Servers: []raft.Server{{ID: m.cluster.ID(), Address: m.cluster.Address()}}}, nil
+}
+
+// bootstrap forms a new cluster. The member whose name sorts first waits until all members are up
+// and empty, and writes the first configuration. The others wait until a member lists them, and
+// take its cluster ID.
+//
+// If a member already has a log that does not list this node, this node has lost its disk. It must
+// not bootstrap a second cluster.
+func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft.Configuration, error) {
+	names, self := slices.Sorted(maps.Keys(addrs)), m.opts.Store.Name()
+	if !slices.Contains(names, self) {
+		return nil, fmt.Errorf("node %s is not among the members of the new cluster (%s); check --name and --cluster",
+			self, strings.Join(names, ", "))
+	}
+	logTicker := time.NewTicker(bootstrapLogInterval)
+	defer logTicker.Stop()
+	for {
+		var config raft.Configuration
+		var missing []string
+		var clusterID string
+		for _, name := range names {
+			g, err := m.probeFounder(ctx, name, addrs[name])
+			switch {
+			case err != nil:
+				return nil, err
+			case g == nil:
+				missing = append(missing, name)
+			case g.GetMember():
+				clusterID = g.GetClusterId()
+			default:
+				config.Servers = append(config.Servers, raft.Server{ID: serverID(g), Address: raft.ServerAddress(addrs[name])})
+			}
+		}
+		if clusterID != "" {
+			return nil, m.opts.Store.SetCluster(clusterID)
+		}
+		if names[0] == self && len(missing) == 0 {
+			return &config, nil
+		}
+		select {
+		case <-logTicker.C:
+			m.logger.Info("waiting for the other members of the new cluster", "missing", missing)
+		case <-ctx.Done():
+			return nil, fmt.Errorf("cluster bootstrap is still waiting for %v: %w", missing, ctx.Err())
+		case <-m.opts.Stop:
+			return nil, nodeerr.ErrStopping
+		case <-time.After(bootstrapRetryInterval):
+		}
+	}
+}
+
+// probeFounder returns the status of a member of the new cluster, or nil if it does not respond. It
+// fails if that node has another name, or belongs to a cluster that does not list this node.
+func (m *Manager) probeFounder(ctx context.Context, name, addr string) (*command.Greeting, error) {
+	if name == m.opts.Store.Name() {
+		return m.Greeting(), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, bootstrapProbeTimeout)
+	defer cancel()
+	g, _ := m.cluster.Hello(ctx, addr)
+	switch {
+	case g == nil:
+	case g.GetName() != name:
+		return nil, wrongNode(addr, g, name)
+	case g.GetMember() && !m.listsSelf(g):
+		return nil, fmt.Errorf("node %s belongs to a running cluster, but this data directory is empty: to replace a node "+
+			"that has lost its disk, remove it from the cluster and start it with --join %s", name, addr)
+	}
+	return g, nil
+}
+
+func wrongNode(addr string, g *command.Greeting, want string) error {
+	return nodeerr.Refusef("the node at %s is named %s, not %s", addr, g.GetName(), want)
+}
+
+// join asks a running cluster, through its member at addr, to add this node. It retries until it
+// succeeds or is rejected.
+func (m *Manager) join(ctx context.Context, addr string) error {
+	var last error
+	for {
+		clusterID, err := m.requestJoin(ctx, addr)
+		if err == nil {
+			return m.opts.Store.SetCluster(clusterID)
+		}
+		if refused, ok := errors.AsType[*nodeerr.RefusedError](err); ok {
+			return fmt.Errorf("the cluster rejected this node: %w", refused)
+		}
+		if last == nil || last.Error() != err.Error() {
+			m.logger.Info("could not join the cluster; retrying", "through", addr, "error", err)
+			last = err
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("could not join through %s (%w): %w", addr, last, ctx.Err())
+		case <-m.opts.Stop:
+			return nodeerr.ErrStopping
+		case <-time.After(bootstrapRetryInterval):
+		}
+	}
+}
+
+// requestJoin finds the leader through the member at addr, and asks it to add this node or to
+// update its address.
+func (m *Manager) requestJoin(ctx context.Context, addr string) (clusterID string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	g, err := m.cluster.Hello(ctx, addr)
+	if err != nil {
+		return "", err
+	}
+	i := slices.IndexFunc(g.GetMembers(), func(member *command.Member) bool { return string(serverID(member)) == g.GetLeader() })
+	if i < 0 {
+		return "", fmt.Errorf("node %s has no leader", g.GetName())
+	}
+	self := m.cluster.Self()
+	join := &command.Join{
+		Member:     &command.Member{Name: self.Name, Instance: self.Instance, Address: string(m.cluster.Address())},
+		LogVersion: m.opts.Schema.Version(),
+	}
+	resp, err := m.cluster.Call(ctx, g.GetMembers()[i].GetAddress(), &command.PeerRequest{Op: &command.PeerRequest_Join{Join: join}})
+	return resp.GetJoin().GetClusterId(), err
+}
+
+// HandleJoin adds the requesting node as a non-voter, and returns the cluster ID. It is called on
+// the leader.
+func (m *Manager) HandleJoin(from cluster.Peer, join *command.Join) (clusterID string, err error) {
+	member := join.GetMember()
+	if err := m.addMember(member, join.GetLogVersion()); err != nil {
+		return "", err
+	}
+	m.logger.Info("node joined the cluster", "name", member.GetName(), "address", member.GetAddress(), "asked_by", from.Name)
+	return m.opts.Store.ClusterID(), nil
+}

@@ -1,0 +1,126 @@
+package membership_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// A member that is started without the channel to the others would look for them for ever.
+func TestMemberThatIsStartedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := storage.NewMemory()
+		onDisk := func(o storage.Options) (*storage.Store, error) {
+			return storage.OpenOn(o, disk.Attach(func() bool { return false }))
+		}
+		c := OpenTrioWith(t, &node.Simulation{Open: func(o storage.Options) (*storage.Store, error) {
+			if o.Name == "n1" {
+				return onDisk(o)
+			}
+			return storage.OpenVolatile(o), nil
+		}})
+		if err := c.Nodes["n1"].Close(); err != nil {
+			t.Fatal(err)
+		}
+		delete(c.Nodes, "n1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		n, err := TryOpen(ctx, node.Config{Dir: "not used", Simulation: &node.Simulation{Open: onDisk}})
+		if err == nil {
+			_ = n.Close()
+		}
+		if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "--cluster-listen") {
+			t.Errorf("error %v", err)
+		}
+	})
+}
+
+// A single server may still have a member that never got to vote. It has no channel to that one, and goes on without it.
+func TestServerWithAMemberThatNeverVoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := storage.NewMemory()
+		sim := &node.Simulation{Open: func(o storage.Options) (*storage.Store, error) {
+			return storage.OpenOn(o, disk.Attach(func() bool { return false }))
+		}}
+		c := OpenCluster(t, sim)
+		if err := c.Nodes["n1"].Raft().AddNonvoter("n2.0123abcd", "addr2", 0, 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Nodes["n1"].Close(); err != nil {
+			t.Fatal(err)
+		}
+		delete(c.Nodes, "n1")
+		n, err := TryOpen(t.Context(), node.Config{Dir: "not used", Simulation: sim})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = n.Close() }()
+		if m := n.Members(t.Context()); len(m) != 2 || !m[0].Reachable || m[1].Reachable {
+			t.Errorf("members %+v", m)
+		}
+		for _, err := range []error{n.Promote("n1"), n.Promote("n2"), n.Remove("n2"), n.Transfer("")} {
+			AssertRefused(t, err, "--cluster-listen")
+		}
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
+
+func TestNodeJoinsAndVotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		f := c.Followers()
+		MustAcquire(t, f[0], AcquireCmd("db", "a", 0), locktable.Granted)
+		n4, err := c.Start("n4", nil, &node.Cluster{Join: c.Addrs["n2"]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes["n4"] = n4
+		MustAcquire(t, n4, AcquireCmd("db", "b", 0), locktable.Held)
+		time.Sleep(5 * time.Second) // virtual
+		for _, m := range n4.Members(t.Context()) {
+			if !m.Voter || !m.Reachable {
+				t.Errorf("member %+v", m)
+			}
+		}
+	})
+}
+
+// T22: a node that has lost its disk must not come back under its old name and vote again.
+func TestWipedNodeIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		name, _ := c.Leader()
+		victim := "n1"
+		if name == victim {
+			victim = "n2"
+		}
+		if err := c.Nodes[victim].Close(); err != nil {
+			t.Fatal(err)
+		}
+		delete(c.Nodes, victim)
+		_, err := c.Start(victim, nil, &node.Cluster{Members: c.Addrs})
+		if err == nil || !strings.Contains(err.Error(), "remove it from the cluster") {
+			t.Errorf("error %v", err)
+		}
+		_, err = c.Start(victim, nil, &node.Cluster{Join: c.Addrs[name]})
+		if err == nil || !strings.Contains(err.Error(), "remove it first") {
+			t.Errorf("error %v", err)
+		}
+		if err := c.Nodes[name].Remove(victim); err != nil {
+			t.Fatal(err)
+		}
+		n, err := c.Start(victim, nil, &node.Cluster{Join: c.Addrs[name]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes[victim] = n
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}

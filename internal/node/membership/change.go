@@ -1,0 +1,134 @@
+package membership
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+const (
+	changeTimeout = 10 * time.Second
+	// Raft can make a change conditional on the index of the current configuration, but v1.8.0
+	// always reports that index as 0, which disables the check. Manager.changing serializes the
+	// changes of one leader instead, and Raft rejects changes on any other node.
+	anyIndex = 0
+)
+
+// Change has the leader make a change, whichever node that is. It waits for an election if
+// necessary, because a change often follows the failure of a member.
+func (m *Manager) Change(c *command.Change) error {
+	return m.cluster.RetryUntilLeader(context.Background(), func() error {
+		if m.cluster.IsLeader() {
+			return m.HandleChange(c)
+		}
+		_, err := m.cluster.CallLeader(context.Background(), &command.PeerRequest{Op: &command.PeerRequest_Change{Change: c}})
+		return err
+	})
+}
+
+// HandleChange makes a change. It is called on the leader.
+func (m *Manager) HandleChange(c *command.Change) error {
+	if !m.engine.BeginCall() {
+		return nodeerr.ErrStopping
+	}
+	defer m.engine.EndCall()
+	if m.cluster.IsSingleServer() {
+		return cluster.ErrSingleServer // Raft must not write to the log of a single server
+	}
+	if c.GetKind() == command.Change_ADD {
+		return m.add(c.GetName(), c.GetAddress())
+	}
+	if c.GetKind() != command.Change_TRANSFER {
+		m.changing.Lock()
+		defer m.changing.Unlock()
+	}
+	s, found := m.cluster.Member(c.GetName())
+	if !found && c.GetName() != "" {
+		// Its removal may be uncommitted, and could still be lost with this leader.
+		if err := m.engine.Raft().Barrier(changeTimeout).Error(); err != nil {
+			return raftutil.Classify(err)
+		}
+		return nodeerr.Refusef("there is no node %s in this cluster", c.GetName())
+	}
+	switch c.GetKind() {
+	case command.Change_REMOVE:
+		return m.remove(s)
+	case command.Change_PROMOTE:
+		if err := m.checkQuorum(append(m.votersExcept(s.ID), s)); err != nil {
+			return err
+		}
+		return m.addVoter(s.ID, s.Address)
+	case command.Change_TRANSFER:
+		return m.transfer(s, found)
+	}
+	return nodeerr.Refusef("the leader does not support membership change %d; upgrade it", c.GetKind())
+}
+
+// addMember adds a node as a non-voter, or updates the address of an existing member. maxLevel is
+// the highest cluster version that the node supports.
+func (m *Manager) addMember(member *command.Member, maxLevel uint32) error {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	name, id, addr := member.GetName(), serverID(member), raft.ServerAddress(member.GetAddress())
+	if level, maxLevel := m.opts.FSM.Level(), max(maxLevel, firstLevel); maxLevel < level {
+		return nodeerr.Refusef("the cluster version is %d, but node %s supports only up to %d; upgrade that node", level, name, maxLevel)
+	}
+	if err := storage.CheckName(name); err != nil {
+		return nodeerr.Refusef("%v", err)
+	}
+	if len(member.GetInstance()) < raftutil.InstancePrefixLen || addr == "" {
+		return nodeerr.Refusef("node %s did not send its instance ID and address", name)
+	}
+	for _, s := range m.engine.Servers() {
+		switch {
+		case s.ID == id && s.Address == addr:
+			return nil // a retry
+		case s.ID != id && raftutil.NodeName(s.ID) == name:
+			return nodeerr.Refusef("the cluster already has a node %s with another data directory; remove it first (doubledutch cluster remove %s)", name, name)
+		case s.ID != id && s.Address == addr:
+			return nodeerr.Refusef("the address %s belongs to node %s; remove that node first", addr, raftutil.NodeName(s.ID))
+		case s.ID == id && s.Suffrage == raft.Voter:
+			return m.addVoter(id, addr)
+		}
+	}
+	return raftutil.Classify(m.engine.Raft().AddNonvoter(id, addr, anyIndex, changeTimeout).Error())
+}
+
+// addVoter makes id a voter at addr. The caller holds m.changing.
+func (m *Manager) addVoter(id raft.ServerID, addr raft.ServerAddress) error {
+	return raftutil.Classify(m.engine.Raft().AddVoter(id, addr, anyIndex, changeTimeout).Error())
+}
+
+// remove removes s, unless that would leave the cluster without a voter or without a quorum.
+func (m *Manager) remove(s raft.Server) error {
+	remaining := m.votersExcept(s.ID)
+	if len(remaining) == 0 {
+		return nodeerr.Refusef("cannot remove node %s: it is the last voter", raftutil.NodeName(s.ID))
+	}
+	if err := m.checkQuorum(remaining); err != nil {
+		return err
+	}
+	return raftutil.Classify(m.engine.Raft().RemoveServer(s.ID, anyIndex, changeTimeout).Error())
+}
+
+// checkQuorum rejects a change unless a quorum of the resulting voters responds. Raft would start
+// the change anyway, and the cluster could then neither grant locks nor undo the change.
+func (m *Manager) checkQuorum(voters []raft.Server) error {
+	var names []string
+	for _, s := range m.unreachable(voters) {
+		names = append(names, raftutil.NodeName(s.ID))
+	}
+	if 2*len(names) < len(voters) {
+		return nil
+	}
+	return nodeerr.Refusef("the cluster would lose its quorum, because these nodes do not respond: %s; start them, or remove them first",
+		strings.Join(names, ", "))
+}

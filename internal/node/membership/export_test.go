@@ -1,0 +1,34 @@
+package membership
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// Internals for the external tests, which cannot be in this package because they run whole nodes.
+
+const (
+	MonitorInterval  = monitorInterval
+	TransferCooldown = transferCooldown
+)
+
+var ErrMemberChanged = errMemberChanged
+
+func (m *Manager) AddMember(member *command.Member) error   { return m.addMember(member, firstLevel) }
+func (m *Manager) UpdateVoter(s raft.Server) error          { return m.updateVoter(s, s.Address) }
+func (m *Manager) TransferTo(s raft.Server) error           { return m.transferTo(s) }
+func (m *Manager) IsBestCandidate() bool                    { return m.isBestCandidate() }
+func (m *Manager) IsAuthoritative(g *command.Greeting) bool { return m.isAuthoritative(g) }
+
+func (m *Manager) CommitLevel(ctx context.Context, asked []Status, level uint32, term uint64) error {
+	return m.commitLevel(ctx, asked, level, term)
+}
+
+// Suspect makes the node suspect its leader for a minute.
+func (m *Manager) Suspect(leader raft.ServerID, term uint64) {
+	m.failure.Store(&leaderFailure{leader: leader, term: term, ignoreUntil: time.Now().Add(time.Minute), detected: time.Now()})
+}

@@ -1,0 +1,179 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+// A hashicorp/raft follower checks on its leader when a random timer fires, and denies its vote to
+// others until its own timer has fired. An election therefore starts one to three election timeouts
+// after the leader's last message, typically two. This failure detector starts it as soon as a
+// quorum agrees that the leader has failed:
+//  1. A follower suspects the leader immediately if their connection closes and no leader responds
+//     at its address, or after leaderTimeout if the leader is silent (paused or partitioned).
+//  2. It asks the other voters whether they suspect it too, and how long their logs are.
+//  3. The one with the newest log starts the election. Ties go to the first name.
+//
+// Raft's own timers still run, and may start an election first. A leader that stalls briefly is
+// replaced no more often than by them alone.
+
+// leaderFailure records that this node suspects its leader.
+type leaderFailure struct {
+	leader      raft.ServerID // empty if no leader was known
+	term        uint64
+	ignoreUntil time.Time // contact up to this time does not refute the suspicion
+	detected    time.Time
+}
+
+// leaderTimeout is how long a leader may be silent.
+func (m *Manager) leaderTimeout() time.Duration { return m.electionTimeout * 7 / 4 }
+
+// Disconnected tells the failure detector that a connection with a node has closed.
+func (m *Manager) Disconnected(p cluster.Peer) {
+	r := m.engine.Raft()
+	if r == nil {
+		return
+	}
+	if _, leader := r.LeaderWithID(); leader == p.ServerID() {
+		select {
+		case m.leaderDisconnected <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// watchLeader runs the failure detector until the node stops.
+func (m *Manager) watchLeader() {
+	timer := time.NewTimer(m.leaderTimeout())
+	defer timer.Stop()
+	var lastLeader raft.ServerID
+	var lastElection time.Time
+	for {
+		disconnected := false
+		select {
+		case <-m.opts.Stop:
+			return
+		case <-m.leaderDisconnected:
+			disconnected = true
+		case <-timer.C:
+		}
+		if _, leader := m.engine.Raft().LeaderWithID(); leader != "" {
+			lastLeader = leader
+		}
+		if remaining := m.electionTimeout - time.Since(lastElection); remaining > 0 {
+			timer.Reset(remaining) // another election would abort the one in progress
+			continue
+		}
+		if m.checkLeader(lastLeader, disconnected) {
+			lastElection = time.Now()
+		}
+		timer.Reset(m.untilNextCheck())
+	}
+}
+
+// untilNextCheck returns the time until the leader could next be suspected. While there is no
+// leader, checks follow each other at growing intervals.
+func (m *Manager) untilNextCheck() time.Duration {
+	silent := time.Since(m.cluster.LastLeaderContact())
+	switch remaining := m.leaderTimeout() - silent; {
+	case m.engine.Raft().State() == raft.Leader:
+		return m.leaderTimeout()
+	case remaining > 0 && !m.leaderHasFailed():
+		return remaining
+	}
+	return min(max(silent/16, cluster.RetryInterval), time.Second)
+}
+
+// checkLeader starts an election if the leader has failed and this node is the best candidate, and
+// reports whether it did.
+func (m *Manager) checkLeader(leader raft.ServerID, disconnected bool) (started bool) {
+	r := m.engine.Raft()
+	if s, ok := m.cluster.Member(m.opts.Store.Name()); !ok || s.Suffrage != raft.Voter || r.State() == raft.Leader {
+		return false
+	}
+	if !m.leaderHasFailed() {
+		ignoreUntil := m.cluster.LastLeaderContact()
+		if time.Since(ignoreUntil) < m.leaderTimeout() {
+			if !disconnected || !m.leaderIsGone() {
+				return false
+			}
+			ignoreUntil = time.Now().Add(m.electionTimeout / 4) // Raft may still be handling its last messages
+		}
+		m.failure.Store(&leaderFailure{leader: leader, term: r.CurrentTerm(), ignoreUntil: ignoreUntil, detected: time.Now()})
+	}
+	silent := time.Since(m.cluster.LastLeaderContact())
+	if !m.isBestCandidate() || !m.engine.StartElection(m.failure.Load().term) {
+		return false
+	}
+	m.logger.Info("leader failure detected; starting an election", "silent", silent.Truncate(time.Millisecond))
+	return true
+}
+
+// leaderHasFailed reports whether this node suspects the leader of its current term.
+func (m *Manager) leaderHasFailed() bool {
+	r, f := m.engine.Raft(), m.failure.Load()
+	return f != nil && f.term == r.CurrentTerm() && r.State() != raft.Leader &&
+		!m.cluster.LastLeaderContact().After(f.ignoreUntil)
+}
+
+// leaderIsGone reports whether the leader's process has certainly exited or stepped down.
+func (m *Manager) leaderIsGone() bool {
+	addr, leader := m.engine.Raft().LeaderWithID()
+	if addr == "" {
+		return false // Raft is already looking for a leader
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), m.electionTimeout/4)
+	defer cancel()
+	g, err := m.cluster.Hello(ctx, string(addr))
+	if err != nil {
+		return errors.Is(err, nodeerr.ErrNotDelivered) && ctx.Err() == nil
+	}
+	return g.GetLeader() != string(leader) || serverID(g) != leader
+}
+
+// isBestCandidate asks the other voters, and reports whether all of the following hold:
+//   - A quorum suspects the leader.
+//   - No voter knows a newer term.
+//   - No suspecting voter has a newer log, or the same log and an earlier name.
+//   - Voters that do not suspect the leader yet have had a moment to notice. One of them may be a
+//     better candidate, and two simultaneous elections fail.
+func (m *Manager) isBestCandidate() bool {
+	failure := m.failure.Load()
+	lastIndex, lastTerm := m.engine.LastEntry()
+	others := m.votersExcept(m.cluster.ID())
+	greetings := make(chan *command.Greeting, len(others))
+	for _, s := range others {
+		go func() {
+			var g *command.Greeting // stays nil without a response
+			if s.ID != failure.leader {
+				g, _ = m.probe(s.Address, m.electionTimeout/4)
+			}
+			greetings <- g
+		}()
+	}
+	voters, responded, suspecting, best := len(others)+1, 1, 1, true
+	for range others {
+		g := <-greetings
+		if g == nil {
+			continue
+		}
+		responded++
+		best = best && g.GetTerm() <= failure.term
+		if g.GetMissesLeader() {
+			suspecting++
+			rank := cmp.Or(cmp.Compare(lastTerm, g.GetLastTerm()), cmp.Compare(lastIndex, g.GetLastIndex()),
+				cmp.Compare(g.GetName(), m.opts.Store.Name()))
+			best = best && rank >= 0
+		}
+	}
+	return best && suspecting > voters/2 &&
+		(suspecting == responded || time.Since(failure.detected) > m.electionTimeout/4)
+}

@@ -1,0 +1,138 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+)
+
+// During a rolling upgrade, a cluster has members of several versions. The cluster version, called
+// the level in code, is stored in the log and limits which commands may be used. The leader raises
+// it to the highest version that all members support, and then rejects older nodes. See
+// docs/adr/0011.
+
+const (
+	// How long it may take to ask the members and to commit the new cluster version.
+	raiseTimeout = 5 * time.Second
+	// The cluster version that every release supports.
+	firstLevel = 1
+)
+
+// Configure replicates this node's server limits and raises the cluster version if possible. The
+// node calls it once, after it has caught up.
+func (m *Manager) Configure(ctx context.Context) error {
+	if err := m.applySettings(ctx); err != nil {
+		return err
+	}
+	if m.cluster.IsSingleServer() {
+		return m.raiseLevel(ctx)
+	}
+	m.tryRaiseLevel()
+	return nil
+}
+
+func (m *Manager) tryRaiseLevel() {
+	ctx, cancel := context.WithTimeout(context.Background(), raiseTimeout)
+	defer cancel()
+	if err := m.raiseLevel(ctx); err != nil {
+		m.logger.Warn("could not raise the cluster version; retrying", "error", err)
+	}
+}
+
+// raiseLevel finds out which members hold back the cluster version and, on the leader, raises it as
+// far as all of them allow. It contacts no member if the version is already this binary's.
+func (m *Manager) raiseLevel(ctx context.Context) error {
+	supported, level := m.opts.Schema.Version(), m.opts.FSM.Level()
+	if level >= supported {
+		m.opts.Replicator.SetLaggingMembers(nil)
+		return nil
+	}
+	_, term, leads := m.cluster.LeaderTime()
+	members := m.Members(ctx)
+	common := supported
+	var lagging []string
+	for _, member := range members {
+		common = min(common, member.Knows) // 0 if it is unreachable
+		if !member.Reachable {
+			lagging = append(lagging, fmt.Sprintf("node %s is unreachable, so its version is unknown", member.Name))
+		} else if member.Knows < supported {
+			lagging = append(lagging, fmt.Sprintf("node %s runs an older version", member.Name))
+		}
+	}
+	m.opts.Replicator.SetLaggingMembers(lagging)
+	if !leads || common <= level {
+		return nil
+	}
+	return m.commitLevel(ctx, members, common, term)
+}
+
+// commitLevel raises the cluster version, unless the members or the term have changed since the
+// members were asked. An older node may have been added meanwhile.
+func (m *Manager) commitLevel(ctx context.Context, asked []Status, level uint32, term uint64) error {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	gone := func(s Status) bool { return !m.cluster.HasMember(raftutil.ServerID(s.Name, s.Instance)) }
+	if len(m.engine.Servers()) != len(asked) || slices.ContainsFunc(asked, gone) {
+		return nil
+	}
+	if err := m.opts.Replicator.RaiseLevel(ctx, level, term); err != nil {
+		return err
+	}
+	severity := slog.LevelInfo
+	m.opts.FSM.View(func(t *locktable.Table) {
+		if t.Stats().LastToken == 0 {
+			severity = slog.LevelDebug // a new cluster, not an upgrade
+		}
+	})
+	m.logger.Log(context.Background(), severity, "cluster version raised", "level", level)
+	return m.applySettings(ctx) // some settings need the new version
+}
+
+// applySettings proposes this node's server limits if they differ from the replicated ones. A new
+// cluster always does, so that its limits never depend on the defaults of the binary that replays
+// the log.
+func (m *Manager) applySettings(ctx context.Context) error {
+	var current *command.Settings
+	var isNew bool
+	m.opts.FSM.View(func(t *locktable.Table) { current, isNew = t.Settings(), t.Now() == 0 && t.Stats().LastToken == 0 })
+	wanted := proto.CloneOf(cmp.Or(m.opts.Settings, current))
+	m.opts.Schema.Trim(wanted, m.opts.FSM.Level())
+	if !isNew {
+		if locktable.SameSettings(wanted, current) {
+			return nil
+		}
+		m.logger.Info("this node's flags replace the cluster's server limits; use the same flags on all nodes",
+			"changed", changedFields(current, wanted))
+	}
+	out, err := m.opts.Replicator.Propose(ctx, command.FromConfigure(&command.Configure{Settings: wanted}))
+	if err != nil {
+		return fmt.Errorf("set the server limits: %w", err)
+	}
+	if out.Code != locktable.Done {
+		return fmt.Errorf("set the server limits: %s", out.Detail)
+	}
+	return nil
+}
+
+// changedFields lists the settings that differ.
+func changedFields(old, updated *command.Settings) string {
+	var names []string
+	a, b := old.ProtoReflect(), updated.ProtoReflect()
+	fields := a.Descriptor().Fields()
+	for i := range fields.Len() {
+		if f := fields.Get(i); !a.Get(f).Equal(b.Get(f)) {
+			names = append(names, string(f.Name()))
+		}
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,109 @@
+// Package membership decides who belongs to the cluster and who should lead it.
+//
+//   - bootstrap.go, add.go: a node without a log forms a cluster, joins one, or waits to be added.
+//   - change.go, transfer.go: operators add, promote and remove members, and transfer leadership.
+//   - reconcile.go, level.go: the leader promotes members that have caught up, records new
+//     addresses, and raises the cluster version.
+//   - monitor.go: every node watches for its own removal and for members that have moved.
+//   - failure_detector.go: followers detect a failed leader sooner than Raft does.
+package membership
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// Options configures a [Manager].
+type Options struct {
+	// Config is nil for a single server.
+	Config     *cluster.Config
+	Store      *storage.Store
+	Engine     *raftutil.Engine
+	FSM        *fsm.FSM
+	Cluster    *cluster.Cluster
+	Replicator *replication.Replicator
+	// Schema is the set of commands that this binary supports.
+	Schema *command.Schema
+	// Settings are the server limits that this node was started with. nil keeps the replicated
+	// ones.
+	Settings *command.Settings
+	// Version is the binary's version, as shown to operators.
+	Version string
+	Logger  *slog.Logger
+	// Fatal is called when the node has been removed.
+	Fatal func(error)
+	// Stop is closed when the node shuts down.
+	Stop <-chan struct{}
+}
+
+// Manager manages a node's membership. Its methods are safe for concurrent use.
+type Manager struct {
+	opts            Options
+	engine          *raftutil.Engine
+	cluster         *cluster.Cluster
+	logger          *slog.Logger
+	electionTimeout time.Duration
+
+	// Held on the leader while it changes the members or raises the cluster version.
+	changing raftutil.Mutex
+
+	awaitingAdd     atomic.Bool
+	adoptions       chan adoption
+	failedTransfers sync.Map // time of the last failure, by raft.ServerID
+
+	leaderDisconnected chan struct{}
+	failure            atomic.Pointer[leaderFailure] // the last one detected, or nil
+}
+
+// New returns a Manager that can respond to other nodes.
+func New(o Options) *Manager {
+	return &Manager{
+		opts: o, engine: o.Engine, cluster: o.Cluster, logger: o.Logger,
+		electionTimeout: o.Config.EffectiveTiming().Election, changing: raftutil.NewMutex(),
+		adoptions: make(chan adoption), leaderDisconnected: make(chan struct{}, 1),
+	}
+}
+
+// Monitor watches the leader and this node's own membership until the node stops. The engine must
+// be started.
+func (m *Manager) Monitor() {
+	if m.cluster.IsSingleServer() {
+		return
+	}
+	var wg sync.WaitGroup
+	wg.Go(m.watchLeader)
+	m.watchMembership()
+	wg.Wait()
+}
+
+// CheckTransport returns an error if a cluster member was started as a single server. It would wait
+// for the other voters forever.
+func (m *Manager) CheckTransport() error {
+	others := m.votersExcept(m.cluster.ID())
+	if !m.cluster.IsSingleServer() || len(others) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the data directory belongs to a cluster that includes node %s; start the server with --cluster-listen",
+		raftutil.NodeName(others[0].ID))
+}
+
+func (m *Manager) votersExcept(id raft.ServerID) (voters []raft.Server) {
+	for _, s := range m.engine.Servers() {
+		if s.Suffrage == raft.Voter && s.ID != id {
+			voters = append(voters, s)
+		}
+	}
+	return voters
+}

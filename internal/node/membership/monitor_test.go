@@ -1,0 +1,78 @@
+package membership_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// A node that finds no majority names the members that it misses. While one is missing and the others go on, they say nothing.
+func TestNodeSaysWhomItMisses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		left := c.Followers()[0].Store.Name()
+		leader, _ := c.Leader()
+		// says tells whether somebody who misses just these members has said so soon after they are gone.
+		says := func(missing ...string) bool {
+			for i, name := range missing {
+				c.Kill(c.Addrs[name])
+				missing[i] += " at " + c.Addrs[name]
+			}
+			time.Sleep(30 * time.Second) // virtual
+			synctest.Wait()
+			return strings.Contains(c.Logs.String(), "no quorum") &&
+				strings.Contains(c.Logs.String(), `missing="[`+strings.Join(missing, " ")+`]"`)
+		}
+		if says(leader) {
+			t.Errorf("said while there was a majority:\n%s", c.Logs.String())
+		}
+		others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(name string) bool { return name == left })
+		if !says(others...) {
+			t.Errorf("%s does not say that it misses %v:\n%s", left, others, c.Logs.String())
+		}
+	})
+}
+
+func TestRemovedNodeStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		name, leader := c.Leader()
+		victim := "n1"
+		if name == victim {
+			victim = "n2"
+		}
+		if err := leader.Remove(victim); err != nil {
+			t.Fatal(err)
+		}
+		if err := Receive(t, c.Nodes[victim].Removed); !errors.Is(err, node.ErrRemoved) {
+			t.Errorf("error %v", err)
+		}
+		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
+
+// A follower that lags behind may not have heard yet that a node has joined: it must not make it believe that it was removed.
+func TestWhoMayTellThatANodeWasRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		n := c.Followers()[0]
+		last := n.Raft().LastIndex()
+		for _, g := range []struct {
+			applied uint64
+			contact time.Duration
+			may     bool
+		}{{0, 0, true}, {last - 1, 1, false}, {last, 1, true}} {
+			if got := n.Membership.IsAuthoritative(&command.Greeting{AppliedIndex: g.applied, LastContact: int64(g.contact)}); got != g.may {
+				t.Errorf("applied %d, heard %v ago: %v", g.applied, g.contact, got)
+			}
+		}
+	})
+}

@@ -1,0 +1,136 @@
+package membership
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+)
+
+// How long a member has to respond to a status request.
+const probeTimeout = time.Second
+
+// Greeting returns this node's identity and status, as sent to other nodes.
+func (m *Manager) Greeting() *command.Greeting {
+	self := m.cluster.Self()
+	g := &command.Greeting{
+		ClusterId: m.opts.Store.ClusterID(), Name: self.Name, Instance: self.Instance, DiskFull: m.opts.Store.Full(),
+		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(),
+	}
+	r := m.engine.Raft()
+	if r == nil {
+		return g
+	}
+	_, leader := r.LeaderWithID()
+	g.Member, g.Term, g.Leader = r.LastIndex() > 0, r.CurrentTerm(), string(leader)
+	if !m.cluster.IsLeader() {
+		g.LastContact = int64(max(1, time.Since(r.LastContact())))
+	}
+	if m.leaderHasFailed() {
+		g.MissesLeader = true
+		g.LastIndex, g.LastTerm = m.engine.LastEntry()
+	}
+	g.AppliedIndex = m.opts.FSM.AppliedIndex() // on the leader, this covers all it has acknowledged
+	for _, s := range m.engine.Servers() {
+		g.Members = append(g.Members, toMember(s))
+	}
+	return g
+}
+
+func toMember(s raft.Server) *command.Member {
+	name, instance := raftutil.SplitServerID(s.ID)
+	return &command.Member{Name: name, Instance: instance, Address: string(s.Address), Voter: s.Suffrage == raft.Voter}
+}
+
+// identity is a *command.Greeting, *command.Member or *command.Adopt.
+type identity interface {
+	GetName() string
+	GetInstance() string
+}
+
+func serverID(i identity) raft.ServerID { return raftutil.ServerID(i.GetName(), i.GetInstance()) }
+
+// listsSelf reports whether the sender of g has this node, with this data directory, as a member.
+func (m *Manager) listsSelf(g *command.Greeting) bool {
+	return slices.ContainsFunc(g.GetMembers(), func(member *command.Member) bool { return serverID(member) == m.cluster.ID() })
+}
+
+// probe asks the node at addr for its status.
+func (m *Manager) probe(addr raft.ServerAddress, timeout time.Duration) (*command.Greeting, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return m.cluster.Hello(ctx, string(addr))
+}
+
+// respondsAt reports whether the node with the given ID responds at addr.
+func (m *Manager) respondsAt(id raft.ServerID, addr raft.ServerAddress) bool {
+	g, err := m.probe(addr, probeTimeout)
+	return err == nil && serverID(g) == id
+}
+
+// unreachable probes the servers concurrently and returns those that do not respond.
+func (m *Manager) unreachable(servers []raft.Server) []raft.Server {
+	servers = slices.Clone(servers)
+	var probes sync.WaitGroup
+	for i, s := range servers {
+		probes.Go(func() {
+			if s.ID == m.cluster.ID() || m.respondsAt(s.ID, s.Address) {
+				servers[i] = raft.Server{}
+			}
+		})
+	}
+	probes.Wait()
+	return slices.DeleteFunc(servers, func(s raft.Server) bool { return s.ID == "" })
+}
+
+// Status describes a member of the cluster.
+type Status struct {
+	Name, Instance, Address string
+	Voter, Leader, Self     bool
+	// Reachable is true if the member has responded. The remaining fields come from its response.
+	Reachable    bool
+	AppliedIndex uint64
+	LastContact  time.Duration // since it heard from the leader; 0 on the leader
+	DiskFull     bool
+	Version      string // of its binary
+	Knows        uint32 // the highest cluster version that it supports
+}
+
+// Members asks all members for their status. It takes at most a second.
+func (m *Manager) Members(ctx context.Context) []Status {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	servers := m.engine.Servers()
+	_, leader := m.engine.Raft().LeaderWithID()
+	members := make([]Status, len(servers))
+	var probes sync.WaitGroup
+	for i, s := range servers {
+		st := &members[i]
+		st.Name, st.Instance = raftutil.SplitServerID(s.ID)
+		st.Address, st.Voter = string(s.Address), s.Suffrage == raft.Voter
+		st.Leader, st.Self = s.ID == leader, s.ID == m.cluster.ID()
+		if st.Self {
+			st.Address = string(m.cluster.Address()) // the log may still have an old address
+			st.fill(m.Greeting())
+			continue
+		}
+		probes.Go(func() {
+			if g, err := m.cluster.Hello(ctx, st.Address); err == nil {
+				st.fill(g)
+			}
+		})
+	}
+	probes.Wait()
+	return members
+}
+
+func (s *Status) fill(g *command.Greeting) {
+	s.Reachable, s.AppliedIndex, s.DiskFull = true, g.GetAppliedIndex(), g.GetDiskFull()
+	s.Version, s.Knows = g.GetVersion(), max(g.GetLogVersion(), firstLevel)
+	s.LastContact = time.Duration(g.GetLastContact())
+}

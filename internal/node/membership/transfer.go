@@ -1,0 +1,101 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+)
+
+// After a failed transfer, its target is not tried again for this long. hashicorp/raft v1.8.0 may
+// have left a message for the goroutine that replicates to the target, and a second transfer can
+// get stuck until that is read. The goroutine may back off for 10 s, plus an RPC timeout.
+const transferCooldown = 15 * time.Second
+
+// transfer transfers leadership to s or, if named is false, to any suitable voter.
+func (m *Manager) transfer(s raft.Server, named bool) error {
+	name := raftutil.NodeName(s.ID)
+	switch {
+	case len(m.engine.Servers()) == 1:
+		return nodeerr.Refusef("cannot transfer leadership: the cluster has no other node")
+	case !named:
+		return m.TransferLeadership()
+	case s.ID == m.cluster.ID():
+		return nil
+	case s.Suffrage != raft.Voter:
+		return nodeerr.Refusef("cannot transfer leadership to node %s: it is not a voter yet", name)
+	case m.inCooldown(s):
+		return nodeerr.Refusef("a leadership transfer to node %s has just failed; try again in %v", name, transferCooldown)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), m.electionTimeout)
+	defer cancel()
+	// Raft accepts no commands while it waits for the target, and could get stuck.
+	if err := m.awaitCaughtUp(ctx, s); err != nil {
+		return nodeerr.Refusef("cannot transfer leadership to node %s: %v", name, err)
+	}
+	return m.transferTo(s)
+}
+
+// TransferLeadership transfers leadership to the first voter that responds and has caught up. Raft
+// would choose the one with the newest log, even if it is paused, and accept no commands while
+// waiting for it.
+func (m *Manager) TransferLeadership() error {
+	ctx, cancel := context.WithTimeout(context.Background(), m.electionTimeout)
+	defer cancel()
+	voters := m.votersExcept(m.cluster.ID())
+	ready := make(chan *raft.Server, len(voters))
+	for _, s := range voters {
+		go func() {
+			if m.inCooldown(s) || m.awaitCaughtUp(ctx, s) != nil {
+				ready <- nil
+			} else {
+				ready <- &s
+			}
+		}()
+	}
+	for range voters {
+		select {
+		case s := <-ready:
+			if s != nil {
+				return m.transferTo(*s)
+			}
+		case <-ctx.Done():
+		}
+	}
+	return fmt.Errorf("%w: no other voter is reachable and up to date", nodeerr.ErrUnavailable)
+}
+
+func (m *Manager) transferTo(s raft.Server) error {
+	err := raftutil.Classify(m.engine.Raft().LeadershipTransferToServer(s.ID, s.Address).Error())
+	if errors.Is(err, nodeerr.ErrUnknown) {
+		m.failedTransfers.Store(s.ID, time.Now())
+	}
+	return err
+}
+
+func (m *Manager) inCooldown(s raft.Server) bool {
+	failed, ok := m.failedTransfers.Load(s.ID)
+	return ok && time.Since(failed.(time.Time)) < transferCooldown
+}
+
+// awaitCaughtUp waits until s has caught up, which can take a moment in a new cluster or after a
+// restart.
+func (m *Manager) awaitCaughtUp(ctx context.Context, s raft.Server) error {
+	for {
+		g, err := m.cluster.Hello(ctx, string(s.Address))
+		switch {
+		case err != nil:
+			return errors.New("it does not respond")
+		case m.isCaughtUp(g):
+			return nil
+		case !m.cluster.Sleep(cluster.RetryInterval) || ctx.Err() != nil:
+			return errors.New("it has not caught up with the log")
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package nodetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+)
+
+// Network connects nodes in memory, without latency.
+type Network struct {
+	mu        sync.Mutex // guards all below
+	links     map[string]*link
+	isolated  map[string]bool
+	paused    map[string]bool
+	intercept func(*command.PeerResponse) error
+}
+
+// NewNetwork returns a network without nodes.
+func NewNetwork() *Network {
+	return &Network{links: map[string]*link{}, isolated: map[string]bool{}, paused: map[string]bool{}}
+}
+
+// Listen returns the Cluster.Listen function for a node at addr.
+func (w *Network) Listen(addr string) func(node.Hooks) (node.Transport, error) {
+	return func(h node.Hooks) (node.Transport, error) {
+		_, transport := raft.NewInmemTransportWithTimeout(raft.ServerAddress(addr), 500*time.Millisecond)
+		l := &link{net: w, addr: addr, hooks: h, raft: transport}
+		w.update(func() { w.links[addr] = l })
+		return l, nil
+	}
+}
+
+// update calls change, and then connects the Raft transports of all nodes that are not isolated.
+func (w *Network) update(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+	for a, from := range w.links {
+		for b, to := range w.links {
+			if a == b || w.isolated[a] || w.isolated[b] {
+				from.raft.Disconnect(raft.ServerAddress(b))
+			} else {
+				from.raft.Connect(raft.ServerAddress(b), to.raft)
+			}
+		}
+	}
+}
+
+// Isolate partitions the node at addr from all others, or heals that partition.
+func (w *Network) Isolate(addr string, isolated bool) {
+	w.update(func() { w.isolated[addr] = isolated })
+}
+
+// Pause is like Isolate, but calls to the node block instead of failing, as with a paused process.
+func (w *Network) Pause(addr string, paused bool) {
+	w.update(func() { w.isolated[addr], w.paused[addr] = paused, paused })
+}
+
+// Kill isolates the node at addr and closes its connections, as kill -9 would.
+func (w *Network) Kill(addr string) {
+	w.Isolate(addr, true)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, other := range w.links {
+		other.hooks.Ended(w.links[addr].hooks.Self())
+	}
+}
+
+// Intercept passes the response of every later call through f, which may modify it. If f returns an
+// error, the response is lost.
+func (w *Network) Intercept(f func(*command.PeerResponse) error) {
+	w.update(func() { w.intercept = f })
+}
+
+// link is a node's end of the network.
+type link struct {
+	net   *Network
+	addr  string
+	hooks node.Hooks
+	raft  *raft.InmemTransport
+}
+
+func (l *link) Raft(hclog.Logger) raft.Transport { return l.raft }
+func (l *link) Addr() string                     { return l.addr }
+func (l *link) Recheck()                         {}
+
+func (l *link) Close() error {
+	l.net.mu.Lock()
+	defer l.net.mu.Unlock()
+	if l.net.links[l.addr] == l {
+		delete(l.net.links, l.addr)
+		for _, other := range l.net.links {
+			other.raft.Disconnect(raft.ServerAddress(l.addr))
+		}
+	}
+	return l.raft.Close()
+}
+
+func (l *link) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
+	return l.call(ctx, addr, request, l.hooks.Self().ClusterID == "")
+}
+
+func (l *link) Meet(ctx context.Context, addr string, request []byte) ([]byte, error) {
+	return l.call(ctx, addr, request, true)
+}
+
+func (l *link) call(ctx context.Context, addr string, request []byte, joining bool) ([]byte, error) {
+	w := l.net
+	w.mu.Lock()
+	to, isolated, paused, intercept := w.links[addr], w.isolated[addr] || w.isolated[l.addr], w.paused[addr], w.intercept
+	w.mu.Unlock()
+	if paused {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	if to == nil || isolated {
+		return nil, node.ErrNotDelivered
+	}
+	if err := to.hooks.Admit(l.hooks.Self(), joining); err != nil {
+		return nil, fmt.Errorf("%w: %w", node.ErrRefusedByPeer, err)
+	}
+	data, err := to.hooks.Handle(ctx, l.hooks.Self(), request)
+	if err != nil || intercept == nil {
+		return data, err
+	}
+	var resp command.PeerResponse
+	if err := errors.Join(proto.Unmarshal(data, &resp), intercept(&resp)); err != nil {
+		return nil, err
+	}
+	return proto.Marshal(&resp)
+}

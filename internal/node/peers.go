@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+// handlePeer dispatches a request from another node.
+func (n *Node) handlePeer(ctx context.Context, from cluster.Peer, req *command.PeerRequest) *command.PeerResponse {
+	p := &n.parts
+	if from.ClusterID == "" && req.GetHello() == nil && req.GetJoin() == nil {
+		return cluster.ErrorResponse(nodeerr.Refusef("only members of the cluster may send this request"))
+	}
+	var resp command.PeerResponse
+	var err error
+	switch op := req.GetOp().(type) {
+	case *command.PeerRequest_Hello:
+		resp.Op = &command.PeerResponse_Hello{Hello: p.Membership.Greeting()}
+	case *command.PeerRequest_Adopt:
+		err = p.Membership.HandleAdopt(ctx, from, op.Adopt)
+		resp.Op = &command.PeerResponse_Adopt{Adopt: &command.Adopted{}}
+	case *command.PeerRequest_Tell:
+		p.Waiters.HandleResults(op.Tell.GetFates())
+		resp.Op = &command.PeerResponse_Tell{Tell: &command.Told{}}
+	case *command.PeerRequest_Message:
+		handle, ok := n.topics.Load(op.Message.GetTopic())
+		done := ok && handle.(func([]byte) bool)(op.Message.GetBody())
+		resp.Op = &command.PeerResponse_Message{Message: &command.Heard{Done: done}}
+	default:
+		return n.handleAsLeader(ctx, from, req)
+	}
+	if err != nil {
+		return cluster.ErrorResponse(err)
+	}
+	return &resp
+}
+
+// handleAsLeader dispatches the requests that only the leader can serve.
+func (n *Node) handleAsLeader(ctx context.Context, from cluster.Peer, req *command.PeerRequest) *command.PeerResponse {
+	p := &n.parts
+	if !p.Cluster.IsLeader() {
+		return cluster.ErrorResponse(ErrUnavailable)
+	}
+	var resp command.PeerResponse
+	var err error
+	switch op := req.GetOp().(type) {
+	case *command.PeerRequest_Forward:
+		p.Waiters.TrackForwarded(from.Name, op.Forward.GetCommands())
+		forwarded := p.Replicator.HandleForward(ctx, op.Forward)
+		p.Waiters.UntrackFinished(op.Forward.GetCommands(), forwarded.GetForwarded().GetOutcomes())
+		return forwarded
+	case *command.PeerRequest_ReadIndex:
+		var at *command.ReadIndexAt
+		at, err = p.Replicator.LeaderReadIndex()
+		resp.Op = &command.PeerResponse_ReadIndex{ReadIndex: at}
+	case *command.PeerRequest_Join:
+		var clusterID string
+		clusterID, err = p.Membership.HandleJoin(from, op.Join)
+		resp.Op = &command.PeerResponse_Join{Join: &command.Joined{ClusterId: clusterID}}
+	case *command.PeerRequest_Change:
+		err = p.Membership.HandleChange(op.Change)
+		resp.Op = &command.PeerResponse_Change{Change: &command.Changed{}}
+	default:
+		err = nodeerr.Refusef("the leader does not support this request; upgrade it")
+	}
+	if err != nil {
+		return cluster.ErrorResponse(err)
+	}
+	return &resp
+}
+
+// Answer registers the handler for messages that other nodes send with Call. It returns whether it
+// has done what the message asks for.
+//
+// Frontends use messages for things that concern one connection rather than the replicated state.
+// Messages are neither stored nor resent, and nodes without a handler ignore them.
+func (n *Node) Answer(topic string, handle func(message []byte) bool) { n.topics.Store(topic, handle) }
+
+// Call sends a message to all other nodes concurrently. It returns true as soon as a handler does,
+// and false when all have responded or ctx ends.
+func (n *Node) Call(ctx context.Context, topic string, message []byte) bool {
+	if !n.open.Load() {
+		return false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	msg := &command.Message{Topic: topic, Body: message}
+	addrs := n.parts.Cluster.OtherAddresses()
+	results := make(chan bool, len(addrs))
+	for _, addr := range addrs {
+		go func() {
+			resp, _ := n.parts.Cluster.Call(ctx, addr, &command.PeerRequest{Op: &command.PeerRequest_Message{Message: msg}})
+			results <- resp.GetMessage().GetDone()
+		}()
+	}
+	for range addrs {
+		if <-results {
+			return true
+		}
+	}
+	return false
+}
+
+// ReloadCertificates reloads the certificates of the peer port. If the files are invalid, the old
+// certificates stay in use.
+func (n *Node) ReloadCertificates() error {
+	if !n.open.Load() {
+		return nil // they have just been loaded, or are about to be
+	}
+	if t, ok := n.parts.Cluster.Transport().(interface{ ReloadCertificates() error }); ok {
+		return t.ReloadCertificates()
+	}
+	return nil
+}

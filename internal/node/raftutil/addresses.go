@@ -1,0 +1,97 @@
+package raftutil
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft contacts members at the addresses in the log. A member that moves reports its new address,
+// but recording it takes a quorum. If all members move at once, each finds the others at the
+// addresses in its --cluster flag and overrides the logged ones until a leader has recorded them.
+
+// addressOverrides maps a raft.ServerID to an addressOverride.
+type addressOverrides struct{ sync.Map }
+
+// addressOverride applies only as long as the log still has the address logged.
+type addressOverride struct{ logged, actual raft.ServerAddress }
+
+func (a *addressOverrides) resolve(id raft.ServerID, logged raft.ServerAddress) raft.ServerAddress {
+	if o, ok := a.Load(id); ok && o.(addressOverride).logged == logged {
+		return o.(addressOverride).actual
+	}
+	return logged
+}
+
+// OverrideAddress redirects messages for s to actual, until the log has another address for s.
+func (e *Engine) OverrideAddress(s raft.Server, actual raft.ServerAddress) {
+	e.addresses.Store(s.ID, addressOverride{logged: s.Address, actual: actual})
+}
+
+// AddressOf returns the address at which a configured server is reached.
+func (e *Engine) AddressOf(s raft.Server) raft.ServerAddress {
+	return e.addresses.resolve(s.ID, s.Address)
+}
+
+// Servers is like ConfiguredServers, but with address overrides applied.
+func (e *Engine) Servers() []raft.Server {
+	servers := e.ConfiguredServers()
+	for i, s := range servers {
+		if actual := e.AddressOf(s); actual != s.Address {
+			servers = slices.Clone(servers) // the original is shared with Raft
+			servers[i].Address = actual
+		}
+	}
+	return servers
+}
+
+var errOwnAddress = errors.New("the member's address now belongs to this node")
+
+// target returns the address to which a message for a server is sent. A node never sends to its own
+// address: it would count its own vote as the other member's.
+func (g *guard) target(id raft.ServerID, logged raft.ServerAddress) (raft.ServerAddress, error) {
+	actual := g.engine.addresses.resolve(id, logged)
+	if actual == g.LocalAddr() {
+		return "", errOwnAddress
+	}
+	return actual, nil
+}
+
+// RequestVote implements raft.Transport.
+func (g *guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	to, err := g.target(id, addr)
+	if err != nil {
+		return err
+	}
+	return g.Transport.RequestVote(id, to, req, resp)
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (g *guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	to, err := g.target(id, addr)
+	if err != nil {
+		return err
+	}
+	return g.Transport.(raft.WithPreVote).RequestPreVote(id, to, req, resp)
+}
+
+// InstallSnapshot implements raft.Transport.
+func (g *guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	to, err := g.target(id, addr)
+	if err != nil {
+		return err
+	}
+	return g.Transport.InstallSnapshot(id, to, req, resp, data)
+}
+
+// TimeoutNow implements raft.Transport.
+func (g *guard) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	to, err := g.target(id, addr)
+	if err != nil {
+		return err
+	}
+	return g.Transport.TimeoutNow(id, to, req, resp)
+}

@@ -1,0 +1,59 @@
+package raftutil
+
+import "github.com/hashicorp/raft"
+
+// A follower learns that an entry is committed from the leader's next AppendEntries request, which
+// an idle leader sends only after CommitTimeout. A linearizable read would have to wait that long.
+// But the read has just obtained a committed index from the leader, so the follower can hand Raft
+// the empty AppendEntries request that the leader would send later.
+//
+// This is safe only if the follower's entry at that index is the leader's. It is if the entry has
+// the leader's term, and then so are all earlier entries (the Log Matching property). To Raft, the
+// request is indistinguishable from a delayed message of that leader.
+
+// CommitHint is a leader's statement that its log is committed up to Index.
+type CommitHint struct {
+	Index, Term   uint64
+	LeaderID      raft.ServerID
+	LeaderAddress raft.ServerAddress
+}
+
+// HintCommit advances the commit index to h.Index as soon as that is safe. It ignores hints without
+// a term, which come from older leaders. It does not block: the guard can be busy installing a
+// snapshot, and a read has a deadline.
+func (e *Engine) HintCommit(h CommitHint) {
+	g := e.guard
+	for {
+		old := g.hint.Load()
+		if h.Term == 0 || old != nil && old.Index >= h.Index {
+			return
+		}
+		if g.hint.CompareAndSwap(old, &h) {
+			break
+		}
+	}
+	select {
+	case g.hinted <- struct{}{}:
+	default:
+	}
+}
+
+// applyHint passes the newest hint to Raft if it is still useful and the local log matches it. The
+// caller holds g.passing.
+func (g *guard) applyHint() {
+	h, r := g.hint.Load(), g.engine.Raft()
+	if h == nil || r == nil || r.CommitIndex() >= h.Index || r.LastIndex() < h.Index ||
+		r.CurrentTerm() != h.Term || r.State() != raft.Follower {
+		return
+	}
+	var entry raft.Log
+	if g.engine.log.GetLog(h.Index, &entry) != nil || entry.Term != h.Term {
+		return
+	}
+	g.exchange(raft.RPC{Command: &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(h.LeaderID), Addr: []byte(h.LeaderAddress),
+		},
+		Term: h.Term, PrevLogEntry: h.Index, PrevLogTerm: h.Term, LeaderCommitIndex: h.Index,
+	}})
+}

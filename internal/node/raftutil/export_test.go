@@ -1,0 +1,35 @@
+package raftutil
+
+import "github.com/hashicorp/raft"
+
+// Internals for the external tests, which cannot be in this package because they run whole nodes.
+
+const (
+	KeyCurrentTerm = keyCurrentTerm
+	BootstrapTerm  = bootstrapTerm
+)
+
+var (
+	ErrTwoWriters  = errTwoWriters
+	DropCoveredLog = dropCoveredLog
+	NewParallelLog = newParallelLog
+)
+
+// DetachedGuard returns a second guard for e, whose messages the test receives instead of Raft.
+func (e *Engine) DetachedGuard() *guard { return newGuard(e, nil) }
+func (e *Engine) SnapshotLock() Mutex   { return e.snapshots }
+
+func (g *guard) Pass(rpc raft.RPC)                             { g.pass(rpc) }
+func (g *guard) IsStale(req *raft.InstallSnapshotRequest) bool { return g.isStale(req) }
+
+func (g *guard) TrimCommitted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	return g.trimCommitted(req)
+}
+
+func (l *parallelLog) AwaitSynced(index uint64) error { return l.awaitSynced(index) }
+func (l *parallelLog) SyncedUpTo(index uint64) uint64 { return l.syncedUpTo(index) }
+func (l *parallelLog) Flush() error                   { return l.flush() }
+
+func (l *parallelLog) CapCommitIndex(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	return l.capCommitIndex(req)
+}

@@ -1,0 +1,227 @@
+package raftutil_test
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// A snapshot that is older than what a follower has committed is taken from its sender and goes no further.
+func TestLateSnapshotIsKeptFromRaft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		f := c.Followers()[0]
+		MustAcquire(t, f, AcquireCmd("db", "a", 0), locktable.Granted)
+		time.Sleep(time.Second) // virtual
+		before := f.Raft().CommitIndex()
+		content := strings.NewReader("nothing that could be restored")
+		_, leader := f.Raft().LeaderWithID()
+		addr := raft.ServerAddress(f.Cluster.LeaderAddress())
+		answer := make(chan raft.RPCResponse, 1)
+		g := f.Engine.DetachedGuard()
+		g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
+			RPCHeader: raft.RPCHeader{ID: []byte(leader), Addr: []byte(addr)}, SnapshotVersion: 1, Term: f.Raft().CurrentTerm(),
+			LastLogIndex: before - 1, LastLogTerm: 1, Size: int64(content.Len()),
+		}})
+		r, ok := (<-answer).Response.(*raft.InstallSnapshotResponse)
+		if !ok || !r.Success || content.Len() != 0 {
+			t.Errorf("answer %+v, %d bytes left", r, content.Len())
+		}
+		if f.Raft().CommitIndex() < before || f.Raft().AppliedIndex() < before {
+			t.Errorf("committed %d, applied %d, before %d", f.Raft().CommitIndex(), f.Raft().AppliedIndex(), before)
+		}
+		// One that brings news is passed on.
+		go g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
+			Term: f.Raft().CurrentTerm(), LastLogIndex: before + 1000,
+		}})
+		passed := <-g.Consumer()
+		passed.Respond(nil, nil)
+		<-answer
+	})
+}
+
+// A snapshot that ends with an entry that the log has, committed or not, is kept away: the log may go on behind it with entries that count.
+func TestSnapshotOfTheSameLogIsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		name, leader := c.Leader()
+		c.Isolate(c.Addrs[name], true)
+		go func() { _ = leader.Raft().Apply([]byte("not committed"), 0).Error() }()
+		synctest.Wait()
+		last, term := leader.Raft().LastIndex(), leader.Raft().CurrentTerm()
+		if last <= leader.Raft().CommitIndex() {
+			t.Fatal("everything is committed")
+		}
+		g := leader.Engine.DetachedGuard()
+		for name, c := range map[string]struct {
+			index, term uint64
+			late        bool
+		}{
+			"the same entry":        {last, term, true},
+			"another one there":     {last, term + 1, false},
+			"one behind the log":    {last + 1, term, false},
+			"one that is committed": {leader.Raft().CommitIndex(), term, true},
+		} {
+			req := &raft.InstallSnapshotRequest{Term: term + 1, LastLogIndex: c.index, LastLogTerm: c.term}
+			if late := g.IsStale(req); late != c.late {
+				t.Errorf("%s: late is %v", name, late)
+			}
+		}
+	})
+}
+
+// Entries after one that is only in a snapshot are cut to what is not committed; all others come through as they are.
+func TestUncovered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrioWith(t, &node.Simulation{TrailingLogs: 1})
+		f := c.Followers()[0]
+		for _, key := range []string{"a", "b", "c", "d"} {
+			MustAcquire(t, f, AcquireCmd("lock "+key, key, 0), locktable.Granted)
+		}
+		time.Sleep(time.Second) // virtual
+		_ = f.Replicator.Snapshot()
+		MustAcquire(t, f, AcquireCmd("db", "e", 0), locktable.Granted)
+		time.Sleep(time.Second) // virtual
+		for synctest.Wait(); f.Raft().CommitIndex() != f.Raft().LastIndex(); synctest.Wait() {
+			time.Sleep(time.Millisecond) // the leader wrote down the time just now
+		}
+		first, err := f.Store.Log().FirstIndex()
+		last, term := f.Raft().LastIndex(), f.Raft().CurrentTerm()
+		if err != nil || first < 4 {
+			t.Fatalf("the log goes from %d to %d (%v)", first, last, err)
+		}
+		g := f.Engine.DetachedGuard()
+		for name, c := range map[string]struct {
+			prev, to, term, commit uint64
+			changed                bool
+			left                   int
+			commits                uint64
+		}{
+			"only in the snapshot":                {first - 2, last, term, last + 9, true, 0, last},
+			"only in the snapshot, with news":     {first - 1, last + 2, term, last + 9, true, 2, last + 2},
+			"only in the snapshot, less is known": {first - 2, last + 2, term, last - 1, true, 2, last - 1},
+			"without entries":                     {first - 1, first - 1, term, last, true, 0, last},
+			"of a new term":                       {first - 1, last + 1, term + 1, last, true, 1, last},
+			"of an old term":                      {first - 1, last + 1, term - 1, last, false, 0, 0},
+			"in the log":                          {first, last + 1, term, last, false, 0, 0},
+			"the last":                            {last, last + 1, term, last, false, 0, 0},
+			"not here yet":                        {last + 1, last + 2, term, last, false, 0, 0},
+			"from the beginning":                  {0, last, term, last, false, 0, 0},
+		} {
+			req := &raft.AppendEntriesRequest{Term: c.term, PrevLogEntry: c.prev, PrevLogTerm: 1, LeaderCommitIndex: c.commit}
+			for i := c.prev + 1; i <= c.to; i++ {
+				req.Entries = append(req.Entries, &raft.Log{Index: i, Term: 1})
+			}
+			before := *req
+			got := g.TrimCommitted(req)
+			if !reflect.DeepEqual(*req, before) {
+				t.Errorf("%s: the request of the sender was changed", name)
+			}
+			if !c.changed {
+				if got != req {
+					t.Errorf("%s: changed to %+v", name, got)
+				}
+				continue
+			}
+			if got.PrevLogEntry != 0 || got.PrevLogTerm != 0 || len(got.Entries) != c.left || got.LeaderCommitIndex != c.commits ||
+				c.left > 0 && got.Entries[0].Index != last+1 || got.Term != c.term {
+				t.Errorf("%s: %+v", name, got)
+			}
+		}
+	})
+}
+
+// A snapshot of the leader and one of the node's own exclude each other.
+func TestOneSnapshotAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		g := n.Engine.DetachedGuard()
+		install := func(content *strings.Reader) <-chan raft.RPCResponse {
+			answer := make(chan raft.RPCResponse, 1)
+			go g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
+				Term: n.Raft().CurrentTerm(), LastLogIndex: n.Raft().LastIndex() + 1000, Size: int64(content.Len()),
+			}})
+			return answer
+		}
+
+		n.Engine.SnapshotLock().Lock() // one is being taken
+		content := strings.NewReader("a snapshot")
+		r, ok := (<-install(content)).Response.(*raft.InstallSnapshotResponse)
+		if !ok || r.Success || content.Len() != 0 {
+			t.Errorf("while one is taken: answer %+v, %d bytes left", r, content.Len())
+		}
+		n.Engine.SnapshotLock().Unlock()
+
+		answer := install(content)
+		passed := <-g.Consumer()
+		before := snapshotIndex(t, n)
+		go func() { _ = n.Replicator.Snapshot() }()
+		time.Sleep(time.Minute) // virtual
+		if now := snapshotIndex(t, n); now != before {
+			t.Errorf("a snapshot at %d was taken while one was installed", now)
+		}
+		passed.Respond(nil, nil)
+		<-answer
+		synctest.Wait()
+		if now := snapshotIndex(t, n); now <= before {
+			t.Errorf("the newest snapshot is at %d, it was at %d", now, before)
+		}
+	})
+}
+
+// snapshotIndex returns the entry at which the newest snapshot is, or 0.
+func snapshotIndex(t *testing.T, n *Node) uint64 {
+	t.Helper()
+	metas, err := n.Store.Snapshots().List()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(metas) == 0 {
+		return 0
+	}
+	return metas[0].Index
+}
+
+// A leader that comes back with entries that nobody else has, and gets a snapshot, follows again, wherever the snapshot ends.
+func TestOldLeaderCatchesUp(t *testing.T) {
+	for _, beyond := range []int{-10, 0, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			c := OpenTrioWith(t, &node.Simulation{TrailingLogs: 1})
+			name, old := c.Leader()
+			time.Sleep(time.Second) // virtual
+			c.Isolate(c.Addrs[name], true)
+			for range 20 {
+				go func() { _ = old.Raft().Apply([]byte("nobody else has it"), 0).Error() }()
+				synctest.Wait()
+			}
+			end := old.Raft().LastIndex() + uint64(beyond)
+			time.Sleep(5333 * time.Millisecond) // virtual; what the nodes do regularly comes at rounder times
+			_, leader := c.Leader()
+			for leader.FSM.AppliedIndex() < end { // raft notes later what it has applied
+				if o, err := leader.Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: Key("x")})); err != nil {
+					t.Fatal(o.Code, err)
+				}
+			}
+			_ = leader.Replicator.Snapshot()
+			if at := snapshotIndex(t, leader); at != end {
+				t.Fatalf("the snapshot is at %d instead of %d", at, end)
+			}
+			c.Isolate(c.Addrs[name], false)
+			time.Sleep(time.Second) // virtual
+			MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+			time.Sleep(1500 * time.Millisecond) // virtual
+			if got, want := old.FSM.AppliedIndex(), leader.FSM.AppliedIndex(); got != want {
+				t.Errorf("snapshot %d entries beyond its own: it has applied entry %d, the leader %d", beyond, got, want)
+			}
+		})
+	}
+}

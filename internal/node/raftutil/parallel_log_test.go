@@ -1,0 +1,180 @@
+package raftutil_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+)
+
+// entries makes entries from one index to another.
+func entries(kind raft.LogType, from, to uint64) []*raft.Log {
+	var es []*raft.Log
+	for i := from; i <= to; i++ {
+		es = append(es, &raft.Log{Index: i, Term: 1, Type: kind})
+	}
+	return es
+}
+
+func TestLeaderDoesNotWaitForItsDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := NewLog()
+		leads := true
+		l := raftutil.NewParallelLog(disk, func() bool { return leads })
+		store := func(es []*raft.Log) <-chan error {
+			done := make(chan error, 1)
+			go func() { done <- l.StoreLogs(es) }()
+			synctest.Wait()
+			return done
+		}
+		isDone := func(what string, done <-chan error, want bool) {
+			t.Helper()
+			select {
+			case err := <-done:
+				if err != nil || !want {
+					t.Errorf("%s: came back, %v", what, err)
+				}
+			default:
+				if want {
+					t.Errorf("%s: did not come back", what)
+				}
+			}
+		}
+
+		isDone("the first entry of a term", store(entries(raft.LogNoop, 1, 1)), true)
+		disk.Gate.Lock()
+		isDone("commands", store(entries(raft.LogCommand, 2, 3)), true)
+		isDone("more commands", store(entries(raft.LogCommand, 4, 4)), true)
+		last, err := l.LastIndex()
+		if err != nil || last != 4 {
+			t.Errorf("the last is %d, %v", last, err)
+		}
+		for i := range uint64(6) {
+			var e raft.Log
+			if err := l.GetLog(i, &e); (err == nil) != (i >= 1 && i <= 4) || err == nil && e.Index != i {
+				t.Errorf("entry %d: %+v, %v", i, e, err)
+			}
+		}
+		for commit, want := range map[uint64]uint64{0: 0, 1: 1, 2: 1, 4: 1} {
+			req := &raft.AppendEntriesRequest{LeaderCommitIndex: commit}
+			if got := l.CapCommitIndex(req); got.LeaderCommitIndex != want || req.LeaderCommitIndex != commit || (got == req) != (commit == want) {
+				t.Errorf("of %d, followers are told %d", commit, got.LeaderCommitIndex)
+			}
+		}
+		applied := make(chan error, 1)
+		go func() { applied <- l.AwaitSynced(3) }()
+		early := make(chan error, 1)
+		go func() { early <- l.AwaitSynced(1) }()
+		members := store(entries(raft.LogConfiguration, 5, 5))
+		cut := make(chan error, 1)
+		go func() { cut <- l.DeleteRange(1, 2) }()
+		synctest.Wait()
+		isDone("what is on disk", early, true)
+		isDone("what is not", applied, false)
+		isDone("other members", members, false)
+		isDone("a shorter log", cut, false)
+		disk.Gate.Unlock()
+		synctest.Wait()
+		isDone("what was not on disk", applied, true)
+		isDone("other members", members, true)
+		isDone("a shorter log", cut, true)
+		first, _ := disk.FirstIndex()
+		if last, _ = disk.LastIndex(); first != 3 || last != 5 || l.SyncedUpTo(9) != 9 {
+			t.Errorf("on disk are %d to %d", first, last)
+		}
+
+		leads = false
+		disk.Gate.Lock()
+		follows := store(entries(raft.LogCommand, 6, 6))
+		isDone("what a follower is given", follows, false)
+		disk.Gate.Unlock()
+		synctest.Wait()
+		isDone("what a follower is given", follows, true)
+	})
+}
+
+func TestFailedWriteOfALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := NewLog()
+		l := raftutil.NewParallelLog(disk, func() bool { return true })
+		disk.Gate.Lock()
+		if err := l.StoreLogs(entries(raft.LogCommand, 1, 2)); err != nil {
+			t.Fatal(err)
+		}
+		waits := make(chan error, 1)
+		go func() { waits <- l.AwaitSynced(1) }()
+		broken := errors.New("the disk is broken")
+		disk.Err = broken
+		disk.Gate.Unlock()
+		synctest.Wait()
+		disk.Gate.Lock() // good again, which helps 		disk.Err = nil
+		disk.Gate.Unlock()
+		for what, err := range map[string]error{
+			"who waited": <-waits, "who comes": l.AwaitSynced(2), "settle": l.Flush(), "commands": l.StoreLogs(entries(raft.LogCommand, 3, 3)),
+			"others": l.StoreLogs(entries(raft.LogNoop, 3, 3)), "DeleteRange": l.DeleteRange(1, 2),
+		} {
+			if !errors.Is(err, broken) {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+		if last, _ := disk.LastIndex(); last != 0 || l.SyncedUpTo(5) != 0 {
+			t.Errorf("on disk is %d, and %d is said to be", last, l.SyncedUpTo(5))
+		}
+	})
+}
+
+// A leader's disk that is held up does not keep an entry from its followers, but from everybody's table.
+func TestNothingIsToldThatTheLeaderHasNotWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disks Disks
+		c := OpenTrioWith(t, disks.Simulation())
+		name, leader := c.Leader()
+		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+		time.Sleep(time.Second) // virtual
+		before, err := disks.Log(name).LastIndex()
+		if err != nil {
+			t.Fatal(err)
+		}
+		disks.Log(name).Gate.Lock()
+		got := StartWaiter(t.Context(), c.Followers()[0], "b")
+		other := make(chan error, 1)
+		go func() {
+			_, err := leader.Acquire(t.Context(), AcquireCmd("other", "c", 0), node.Policy{})
+			other <- err
+		}()
+		time.Sleep(time.Second) // virtual
+		for _, f := range c.Followers() {
+			if last := f.Raft().LastIndex(); last <= before {
+				t.Errorf("a follower has nothing after %d", before)
+			}
+			if applied := f.FSM.AppliedIndex(); applied > before {
+				t.Errorf("a follower has applied %d, and the leader has written %d", applied, before)
+			}
+		}
+		if applied := leader.FSM.AppliedIndex(); applied > before {
+			t.Errorf("the leader has applied %d, and has written %d", applied, before)
+		}
+		AssertPending(t, got)
+		select {
+		case err := <-other:
+			t.Errorf("the leader has answered, %v", err)
+			other <- err // for below
+		default:
+		}
+		disks.Log(name).Gate.Unlock()
+		if err := <-other; err != nil {
+			t.Error(err)
+		}
+		MustRelease(t, leader, "db", "a")
+		if a := Receive(t, got); a.Err != nil || a.Out.Code != locktable.Granted {
+			t.Errorf("code %d, error %v", a.Out.Code, a.Err)
+		}
+	})
+}

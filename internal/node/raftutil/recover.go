@@ -1,0 +1,50 @@
+package raftutil
+
+import "github.com/hashicorp/raft"
+
+// The stable store key and the term that raft.BootstrapCluster writes. Elections use later terms.
+const (
+	keyCurrentTerm = "CurrentTerm"
+	bootstrapTerm  = 1
+)
+
+// HasState reports whether the store has a log, a snapshot or the term of an election.
+//
+// raft.BootstrapCluster writes the first term and then the first configuration. A crash in between
+// leaves a node without members, and with a term that forbids another bootstrap. HasState resets
+// that term and returns false.
+func (e *Engine) HasState() (bool, error) {
+	store := e.opts.Store
+	last, err := store.Log().LastIndex()
+	if err != nil || last > 0 {
+		return true, err
+	}
+	snapshots, err := store.Snapshots().List()
+	if err != nil || len(snapshots) > 0 {
+		return true, err
+	}
+	term, err := store.Stable().GetUint64([]byte(keyCurrentTerm))
+	if err != nil || term != bootstrapTerm {
+		return term > bootstrapTerm, err
+	}
+	e.opts.Logger.Info("cluster bootstrap was interrupted; bootstrapping again")
+	return false, store.Stable().SetUint64([]byte(keyCurrentTerm), 0)
+}
+
+// dropCoveredLog completes a snapshot installation that was interrupted before the old log was
+// removed. Raft v1.8.0 would append after the snapshot, and the log store rejects the gap.
+func dropCoveredLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
+	last, err := log.LastIndex()
+	if err != nil || last == 0 {
+		return err
+	}
+	metas, err := snapshots.List() // newest first
+	if err != nil || len(metas) == 0 || metas[0].Index <= last {
+		return err
+	}
+	first, err := log.FirstIndex()
+	if err != nil {
+		return err
+	}
+	return log.DeleteRange(first, last)
+}

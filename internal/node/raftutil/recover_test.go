@@ -1,0 +1,139 @@
+package raftutil_test
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// A crash between the two writes of raft.BootstrapCluster, the first term and the first entry, must not keep the server from ever
+// starting.
+func TestBeginningThatWasInterrupted(t *testing.T) {
+	dir := t.TempDir()
+	s := OpenStore(t, dir)
+	setTerm(raftutil.BootstrapTerm)(t, s)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"a", "b"} {
+		n := Open(t, dir)
+		MustAcquire(t, n, AcquireCmd("db", key, 0), locktable.Granted)
+		MustRelease(t, n, "db", key)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Whoever has taken part in an election, or has entries or a snapshot, does not begin again.
+func TestPast(t *testing.T) {
+	for name, c := range map[string]struct {
+		make func(*testing.T, *storage.Store)
+		past bool
+	}{
+		"nothing":        {func(*testing.T, *storage.Store) {}, false},
+		"the first term": {setTerm(raftutil.BootstrapTerm), false},
+		"a later term":   {setTerm(raftutil.BootstrapTerm + 1), true},
+		"an entry":       {func(t *testing.T, s *storage.Store) { storeEntry(t, s, 1) }, true},
+		"the first term and an entry": {func(t *testing.T, s *storage.Store) {
+			setTerm(raftutil.BootstrapTerm)(t, s)
+			storeEntry(t, s, 1)
+		}, true},
+		"the first term and a snapshot": {func(t *testing.T, s *storage.Store) {
+			setTerm(raftutil.BootstrapTerm)(t, s)
+			storeSnapshot(t, s, 1)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := OpenStore(t, t.TempDir())
+			defer func() { _ = s.Close() }()
+			c.make(t, s)
+			engine := raftutil.New(raftutil.Options{Store: s, Logger: slog.New(slog.DiscardHandler)})
+			for range 2 {
+				if past, err := engine.HasState(); err != nil || past != c.past {
+					t.Errorf("past: %v (want %v), %v", past, c.past, err)
+				}
+			}
+		})
+	}
+}
+
+func setTerm(term uint64) func(*testing.T, *storage.Store) {
+	return func(t *testing.T, s *storage.Store) {
+		if err := s.Stable().SetUint64([]byte(raftutil.KeyCurrentTerm), term); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// The first of three was interrupted, and the others still wait for it.
+func TestBeginningOfThreeThatWasInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrioWith(t, &node.Simulation{Open: func(o storage.Options) (*storage.Store, error) {
+			s := storage.OpenVolatile(o)
+			if o.Name == "n1" {
+				setTerm(raftutil.BootstrapTerm)(t, s)
+			}
+			return s, nil
+		}})
+		_, leader := c.Leader()
+		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
+
+func storeEntry(t *testing.T, s *storage.Store, index uint64) {
+	t.Helper()
+	if err := s.Log().StoreLog(&raft.Log{Index: index, Term: 1, Type: raft.LogNoop}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func storeSnapshot(t *testing.T, s *storage.Store, index uint64) {
+	t.Helper()
+	_, transport := raft.NewInmemTransport("")
+	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 1, transport)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := sink.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// T17: a process that ended between the installation of a snapshot and the removal of the log before it leaves a log that ends before
+// the snapshot. What comes next must fit, and a log that reaches beyond a snapshot must stay.
+func TestLogThatASnapshotCoversIsDropped(t *testing.T) {
+	for _, c := range []struct {
+		snapshot uint64
+		kept     bool
+	}{{0, true}, {5, true}, {10, true}, {11, false}, {30, false}} {
+		s := OpenStore(t, t.TempDir())
+		for i := range uint64(10) {
+			storeEntry(t, s, i+1)
+		}
+		if c.snapshot > 0 {
+			storeSnapshot(t, s, c.snapshot)
+		}
+		if err := raftutil.DropCoveredLog(s.Log(), s.Snapshots()); err != nil {
+			t.Fatal(err)
+		}
+		last, err := s.Log().LastIndex()
+		if err != nil || (last == 10) != c.kept {
+			t.Errorf("snapshot %d: the log ends at %d, %v", c.snapshot, last, err)
+		}
+		if err := s.Log().StoreLog(&raft.Log{Index: max(10, c.snapshot) + 1, Term: 2, Type: raft.LogNoop}); err != nil {
+			t.Errorf("snapshot %d: what comes next: %v", c.snapshot, err)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package raftutil
+
+import (
+	"bufio"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/peer"
+)
+
+const (
+	// Idle connections that Raft's transport keeps to each other node.
+	poolSize = 3
+	// How long Raft waits for a response. Snapshots get more time in proportion to their size.
+	rpcTimeout = 2 * time.Second
+
+	entryReadBuffer = 64 << 10
+	// A larger write buffer, which only a follower that is catching up needs, is not reused.
+	maxReusedBuffer = 1 << 20
+)
+
+// entryTransport sends log entries over dedicated connections in a compact encoding (encoding.go),
+// which saves up to a quarter of a cluster's CPU. Everything else uses Raft's own transport:
+// entries for nodes that predate the encoding, votes, snapshots, and heartbeats, which must not
+// queue behind a disk write.
+type entryTransport struct {
+	*raft.NetworkTransport
+	peer  *peer.Peer
+	layer raft.StreamLayer
+
+	mu     sync.Mutex // guards all below
+	closed bool
+	idle   map[raft.ServerAddress]*entryConn // at most one for each follower
+}
+
+// entryConn is a connection from a leader to a follower.
+type entryConn struct {
+	net.Conn
+	in  decoder
+	buf []byte
+}
+
+// ClosableTransport is a Raft transport that must be closed.
+type ClosableTransport interface {
+	raft.Transport
+	raft.WithClose
+}
+
+// NewTransport returns the Raft transport over the connections of p.
+func NewTransport(p *peer.Peer, logger hclog.Logger) ClosableTransport {
+	// With more than one RPC in flight, a follower whose disk fails briefly falls behind for good,
+	// while its heartbeats look healthy.
+	t := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: p.RaftLayer(), MaxPool: poolSize, MaxRPCsInFlight: 1, Timeout: rpcTimeout, Logger: logger,
+	})
+	return &entryTransport{NetworkTransport: t, peer: p, layer: p.EntriesLayer(), idle: map[raft.ServerAddress]*entryConn{}}
+}
+
+// isHeartbeat reports whether Raft's transport would handle req on its heartbeat fast path.
+func isHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && req.LeaderCommitIndex == 0
+}
+
+// AppendEntries implements raft.Transport.
+func (t *entryTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if isHeartbeat(req) {
+		return t.NetworkTransport.AppendEntries(id, to, req, resp)
+	}
+	c := t.takeIdle(to)
+	if c == nil {
+		if !t.peer.TakesEntries(string(to)) {
+			return t.NetworkTransport.AppendEntries(id, to, req, resp)
+		}
+		conn, err := t.layer.Dial(to, rpcTimeout)
+		if err != nil {
+			return err
+		}
+		c = &entryConn{Conn: conn, in: decoder{in: bufio.NewReader(conn)}}
+	}
+	err := c.roundTrip(req, resp)
+	if remote := (*peer.RemoteError)(nil); err != nil && !errors.As(err, &remote) {
+		_ = c.Close()
+		return err
+	}
+	t.putIdle(to, c)
+	return err
+}
+
+func (c *entryConn) roundTrip(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := c.SetDeadline(time.Now().Add(rpcTimeout)); err != nil {
+		return err
+	}
+	c.buf = appendRequest(c.buf[:0], req)
+	_, err := c.Write(c.buf)
+	if cap(c.buf) > maxReusedBuffer {
+		c.buf = nil
+	}
+	if err != nil {
+		return err
+	}
+	return c.in.response(resp)
+}
+
+// takeIdle returns the idle connection to a follower, or nil.
+func (t *entryTransport) takeIdle(to raft.ServerAddress) *entryConn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.idle[to]
+	delete(t.idle, to)
+	return c
+}
+
+// putIdle keeps c for reuse, unless there already is an idle connection. That happens when a
+// request from an earlier term was still in flight.
+func (t *entryTransport) putIdle(to raft.ServerAddress, c *entryConn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed || t.idle[to] != nil {
+		_ = c.Close()
+		return
+	}
+	t.idle[to] = c
+}
+
+// serve accepts connections from leaders until the transport is closed. It calls handle for each
+// request, in the connection's goroutine.
+func (t *entryTransport) serve(handle func(raft.RPC)) {
+	for {
+		c, err := t.layer.Accept()
+		if err != nil {
+			return
+		}
+		go serveEntries(c, handle)
+	}
+}
+
+func serveEntries(c net.Conn, handle func(raft.RPC)) {
+	defer func() { _ = c.Close() }()
+	in, results := decoder{in: bufio.NewReaderSize(c, entryReadBuffer)}, make(chan raft.RPCResponse, 1)
+	var buf []byte
+	for {
+		req, err := in.request()
+		if err != nil {
+			return
+		}
+		handle(raft.RPC{Command: req, RespChan: results})
+		result := <-results
+		resp, ok := result.Response.(*raft.AppendEntriesResponse)
+		if !ok {
+			resp = &raft.AppendEntriesResponse{}
+		}
+		buf = appendResponse(buf[:0], resp, result.Error)
+		if _, err := c.Write(buf); err != nil {
+			return
+		}
+	}
+}
+
+// Close closes all connections.
+func (t *entryTransport) Close() error {
+	t.mu.Lock()
+	t.closed = true
+	clear(t.idle) // the layer closes them
+	t.mu.Unlock()
+	return errors.Join(t.layer.Close(), t.NetworkTransport.Close())
+}

@@ -1,0 +1,103 @@
+package replication
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// Each node authorizes requests with its own copy of the access tokens, and a follower's copy lags
+// behind. Two rules make a change, such as a revocation, effective everywhere once it is confirmed,
+// at no cost to ordinary commands:
+//  1. A change is confirmed to the operator only when all reachable nodes have applied it.
+//  2. A node that was unreachable may return with old access tokens. Forwarded commands therefore
+//     carry the version that authorized them, and the leader rejects versions older than the last
+//     confirmed change.
+
+// AccessTopic is the topic of the messages that HandleAccessChange expects. A message consists of
+// two varints: the version of the access tokens, and the log index to wait for. An index of 0
+// announces that the change is confirmed.
+const AccessTopic = "access"
+
+// How long a change waits for nodes that do not respond.
+const accessTimeout = time.Second
+
+// SettleAccess returns when all earlier changes to access tokens are effective on every reachable
+// node. Without a quorum it returns early: no node can serve clients then, and the next leader
+// enforces the change.
+func (r *Replicator) SettleAccess(ctx context.Context) {
+	var version uint64
+	err := r.Read(ctx, func(t *locktable.Table, _ locktable.Time) { version = t.AccessToken().Seen() })
+	if err != nil || r.cluster.IsSingleServer() {
+		return
+	}
+	index := r.fsm.AppliedIndex()
+	r.broadcastAccess(ctx, version, index)
+	r.awaitAccess(ctx, index)
+	// Enforcing the version any earlier would reject requests that were in flight during the
+	// change.
+	r.confirmedAccess.raise(version)
+	r.broadcastAccess(ctx, version, 0)
+}
+
+// broadcastAccess sends an AccessTopic message to all other members and waits for their responses.
+func (r *Replicator) broadcastAccess(ctx context.Context, version, index uint64) {
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	msg := &command.Message{Topic: AccessTopic, Body: binary.AppendUvarint(binary.AppendUvarint(nil, version), index)}
+	var calls sync.WaitGroup
+	for _, s := range r.engine.Servers() {
+		if s.ID != r.cluster.ID() {
+			calls.Go(func() {
+				_, _ = r.cluster.Call(ctx, string(s.Address), &command.PeerRequest{Op: &command.PeerRequest_Message{Message: msg}})
+			})
+		}
+	}
+	calls.Wait()
+}
+
+// HandleAccessChange processes an AccessTopic message and reports whether it succeeded.
+func (r *Replicator) HandleAccessChange(message []byte) bool {
+	version, n := binary.Uvarint(message)
+	if n <= 0 {
+		return false
+	}
+	index, n := binary.Uvarint(message[n:])
+	if n <= 0 {
+		return false
+	}
+	if index == 0 {
+		// This matters only on the leader, which has applied the change.
+		r.confirmedAccess.raise(min(version, r.fsm.AccessTokens().Seen()))
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), accessTimeout)
+	defer cancel()
+	return r.awaitAccess(ctx, index)
+}
+
+// awaitAccess returns when the change at index is applied here, and all commands that older access
+// tokens have authorized are out of the queue.
+func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
+	return r.fsm.AwaitApplied(ctx, index) == nil && (r.cluster.IsLeader() || r.barrier(ctx) == nil)
+}
+
+// isAccessOutdated reports whether version predates the last confirmed change. It is 0 for commands
+// that need no permissions, and from nodes that do not send it.
+func (r *Replicator) isAccessOutdated(version uint64) bool {
+	return version != 0 && version < r.confirmedAccess.Load()
+}
+
+// oldestAccess returns the oldest version of the access tokens that authorized a request in batch.
+func oldestAccess(batch []*request) (version uint64) {
+	for _, req := range batch {
+		if req.access != 0 && (version == 0 || req.access < version) {
+			version = req.access
+		}
+	}
+	return version
+}

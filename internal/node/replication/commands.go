@@ -1,0 +1,76 @@
+package replication
+
+import (
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// Queued is a command that can wait in a queue: a *command.Acquire or a *command.ClaimTask.
+type Queued interface {
+	GetKey() string
+	GetWait() int64
+	GetRequestId() uint64
+}
+
+// AsQueued returns the content of c if it can wait in a queue, and nil otherwise.
+func AsQueued(c *command.Command) Queued {
+	switch op := c.GetOp().(type) {
+	case *command.Command_Acquire:
+		return op.Acquire
+	case *command.Command_ClaimTask:
+		return op.ClaimTask
+	}
+	return nil
+}
+
+// AcquiresIn returns the acquires that c contains.
+func AcquiresIn(c *command.Command) []*command.Acquire {
+	if a := c.GetAcquire(); a != nil {
+		return []*command.Acquire{a}
+	}
+	if a := c.GetConditional().GetIfFree(); a != nil {
+		return []*command.Acquire{a}
+	}
+	return c.GetTxn().Acquires()
+}
+
+// isIdempotent reports whether sending c twice has the same effect and outcome as sending it once.
+// A second Release would find nothing to release, or end a later lease if it compares by value,
+// unless a sequence number identifies it as a duplicate. Commands that are not listed are never
+// resent.
+func isIdempotent(c *command.Command) bool {
+	switch op := c.GetOp().(type) {
+	case *command.Command_Release:
+		return op.Release.GetRequest() != 0
+	case *command.Command_HandOver:
+		return op.HandOver.GetRequest() != 0
+	case *command.Command_Conditional:
+		return op.Conditional.GetTtl() != 0 // a renewal, not a release
+	case *command.Command_Txn:
+		return op.Txn.Idempotent()
+	case *command.Command_Acquire, *command.Command_Renew, *command.Command_Abandon, *command.Command_Poll,
+		*command.Command_OpenSession, *command.Command_RenewSession, *command.Command_Ask,
+		*command.Command_ClaimTask, *command.Command_FinishTask, *command.Command_RenewTask,
+		*command.Command_Configure, *command.Command_Raise, *command.Command_Calendar,
+		*command.Command_PutAccessToken, *command.Command_PutLimit, *command.Command_RemoveLimit:
+		return true
+	}
+	return false
+}
+
+// addsState reports whether c may create a lease, a waiter or a session. Such commands are rejected
+// first under pressure. When the disk is full, a retry with a known lock key does not count.
+func (r *Replicator) addsState(c *command.Command) bool {
+	q := AsQueued(c)
+	if q == nil {
+		return c.GetOpenSession() != nil || len(AcquiresIn(c)) > 0
+	}
+	if !r.opts.Store.Full() {
+		return true
+	}
+	known := false
+	if key, ok := locktable.ParseKey(q.GetKey()); ok {
+		r.fsm.View(func(t *locktable.Table) { _, known = t.Key(key) })
+	}
+	return !known
+}

@@ -1,0 +1,20 @@
+package replication
+
+import "sync"
+
+// Internals for the external tests, which cannot be in this package because they run whole nodes.
+
+const (
+	AccessTimeout        = accessTimeout
+	StalenessInterval    = stalenessInterval
+	MaxWallClockLag      = maxWallClockLag
+	MaxTransferDuration  = maxTransferDuration
+	DefaultSnapshotBytes = defaultSnapshotBytes
+	MinSnapshotEntries   = minSnapshotEntries
+)
+
+func (r *Replicator) PollTerms(term uint64) error             { return r.pollTerms(term) }
+func (r *Replicator) ConfirmLeadership(term uint64) error     { return r.confirmLeadership(term) }
+func (r *Replicator) ConfirmationLock() sync.Locker           { return r.confirmations.running }
+func (r *Replicator) ApplyDirect(batch []Proposal)            { r.applyDirect(batch, nil) }
+func (r *Replicator) NeedsSnapshot(bytes, entries int64) bool { return r.needsSnapshot(bytes, entries) }

@@ -1,0 +1,152 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+// forward sends this node's commands to the leader, one batch at a time, until the node is elected
+// or stops.
+func (r *Replicator) forward() (stopped bool) {
+	rf := r.engine.Raft()
+	ticker := time.NewTicker(roleCheckInterval)
+	defer ticker.Stop()
+	batcher := newBatcher(r.queue)
+	var batch []*request
+	for rf.State() != raft.Leader {
+		batcher.wait()
+		if batch = r.queue.take(batch); len(batch) > 0 {
+			senders, sent := countSenders(batch), time.Now()
+			r.forwardBatch(dropOtherTerms(batch, anyTerm))
+			batcher.done(senders, sent)
+			clear(batch)
+			continue
+		}
+		select {
+		case <-rf.LeaderCh():
+		case <-ticker.C:
+		case <-r.queue.wake:
+		case <-r.opts.Stop:
+			return true
+		}
+	}
+	return false
+}
+
+// forwardBatch sends a batch to the leader and finishes its requests, retrying across elections. If
+// a leader may have received the batch without responding, only idempotent commands are resent; the
+// others fail with ErrUnknown.
+func (r *Replicator) forwardBatch(batch []*request) {
+	if len(batch) == 0 {
+		return
+	}
+	oldest := batch[0].queuedAt
+	defer r.stall.end()
+	for ; len(batch) > 0; time.Sleep(cluster.RetryInterval) {
+		var err error
+		if batch, err = r.forwardOnce(oldest, batch); err == nil {
+			return
+		}
+		if errors.Is(err, nodeerr.ErrUnknown) {
+			batch = keepResendable(batch, err)
+		}
+		if r.engine.Raft().State() == raft.Leader {
+			r.queue.putBack(batch) // this node proposes them itself
+			return
+		}
+		if r.cluster.IsStopping() {
+			finishAll(batch, err)
+			return
+		}
+		now := r.queue.now()
+		batch = finishIf(batch, err, func(req *request) bool { return now-req.queuedAt > cluster.LeaderWait })
+	}
+}
+
+// forwardOnce sends a batch to the current leader and finishes the requests that get a result. It
+// returns the others and the reason. Unless that is ErrUnknown, they had no effect.
+func (r *Replicator) forwardOnce(oldest time.Duration, batch []*request) ([]*request, error) {
+	msg := &command.Forward{Access: oldestAccess(batch), Commands: make([]*command.Command, len(batch))}
+	for i, req := range batch {
+		msg.Commands[i] = req.cmd
+	}
+	r.stall.begin(oldest, batch)
+	resp, err := r.cluster.CallLeader(context.Background(), &command.PeerRequest{Op: &command.PeerRequest_Forward{Forward: msg}})
+	r.stall.releaseBatch()
+	if err != nil {
+		return batch, err
+	}
+	r.forwardsSent.Add(uint64(len(batch)))
+	outcomes := resp.GetForwarded().GetOutcomes()
+	if len(outcomes) != len(batch) {
+		return batch, fmt.Errorf("%w: the leader returned %d outcomes for %d commands", nodeerr.ErrUnknown, len(outcomes), len(batch))
+	}
+	// If the access tokens have changed, the clients must retry and be authorized again.
+	accessChanged := msg.GetAccess() != 0 && msg.GetAccess() < r.fsm.AccessTokens().Seen()
+	var unsent []*request
+	for i, o := range outcomes {
+		if o.GetFailure() == command.WireOutcome_UNAVAILABLE && !accessChanged {
+			unsent, err = append(unsent, batch[i]), cluster.DecodeFailure(o)
+			continue
+		}
+		batch[i].out = cluster.DecodeOutcome(o)
+		batch[i].finish(cluster.DecodeFailure(o))
+	}
+	return unsent, err
+}
+
+// keepResendable fails the requests that must not be sent twice, and returns the others.
+//
+// Of several requests with the same lock key, only the last is resent. It owns the queue position,
+// and a second copy of an earlier one would take that away.
+func keepResendable(batch []*request, err error) []*request {
+	last := map[string]*request{}
+	for _, req := range batch {
+		if q := AsQueued(req.cmd); q != nil {
+			last[q.GetKey()] = req
+		}
+	}
+	return finishIf(batch, err, func(req *request) bool {
+		req.maybeReceived = true
+		q := AsQueued(req.cmd)
+		return !isIdempotent(req.cmd) || q != nil && last[q.GetKey()] != req
+	})
+}
+
+// HandleForward commits the commands that a follower has forwarded, validating them again.
+//
+// If this node loses leadership first, it does not forward them in turn. The follower resends them
+// itself and responds to its clients, and a second copy could take effect after that.
+func (r *Replicator) HandleForward(ctx context.Context, msg *command.Forward) *command.PeerResponse {
+	_, term, ok := r.cluster.LeaderTime()
+	if !ok {
+		return cluster.ErrorResponse(nodeerr.ErrUnavailable)
+	}
+	r.forwardsReceived.Add(uint64(len(msg.GetCommands())))
+	batch, outdated := make([]Proposal, len(msg.GetCommands())), r.isAccessOutdated(msg.GetAccess())
+	for i, c := range msg.GetCommands() {
+		batch[i].Command = c
+		if outdated { // the follower retries until it has the new access tokens
+			batch[i].Err = nodeerr.ErrUnavailable
+		}
+	}
+	r.validate(batch)
+	r.commit(ctx, term, batch)
+	outcomes := make([]*command.WireOutcome, len(batch))
+	for i := range batch {
+		if b := &batch[i]; b.Err != nil {
+			outcomes[i] = cluster.EncodeFailure(b.Err)
+		} else {
+			outcomes[i] = cluster.EncodeOutcome(&b.Outcome)
+		}
+	}
+	return &command.PeerResponse{Op: &command.PeerResponse_Forwarded{Forwarded: &command.Forwarded{Outcomes: outcomes}}}
+}

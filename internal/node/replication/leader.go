@@ -1,0 +1,247 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+)
+
+// The leader repeats these steps, with one entry in flight at a time:
+//  1. Take a batch from the queue. If there is none and a deadline is due, continue with an empty
+//     batch, a tick, which only advances cluster time.
+//  2. Read cluster time once, and prepend the leader's own commands: keepalives after a pause, and
+//     a wall clock reading if one is due.
+//  3. Commit the entry and wait until it is applied.
+//  4. Pass each outcome to its sender.
+
+const (
+	// While anything can expire, an idle leader ticks at least this often. This bounds the time
+	// that a failover can add to a lease.
+	maxTickInterval = time.Second
+	// After a gap this long between entries, because the log stalled or the process was paused, the
+	// next entry starts with keepalives for this node's waiters. Otherwise their grace period could
+	// end in that entry.
+	keepaliveGap = 3 * time.Second
+	// The most keepalive commands, of a thousand lock keys each, in such an entry.
+	maxKeepalives = 128
+	// How often an idle node checks whether its role has changed. Raft's notification can get lost.
+	roleCheckInterval = 100 * time.Millisecond
+)
+
+// proposer is the state with which the leader builds entries.
+type proposer struct {
+	waiters Waiters
+
+	mu          sync.Mutex         // held while an entry is built and applied; guards all below
+	cmds        []*command.Command // of the current entry
+	sleepsUntil locktable.Time     // when the idle leader wakes up by itself
+	// When the wall clock was last read.
+	wallTerm   uint64
+	wallReadAt locktable.Time
+}
+
+// becomeLeader waits until all earlier entries are applied, and then starts the leader's clock.
+func (r *Replicator) becomeLeader() bool {
+	rf := r.engine.Raft()
+	term := rf.CurrentTerm()
+	if err := rf.Barrier(0).Error(); err != nil {
+		return false
+	}
+	base := r.fsm.Now()
+	if rf.CurrentTerm() != term || rf.State() != raft.Leader {
+		return false
+	}
+	// This node may have been unreachable when the last change of access tokens was confirmed.
+	r.confirmedAccess.raise(r.fsm.AccessTokens().Seen())
+	if r.writesOwnLog() && r.engine.TakeOverLog() != nil {
+		return false
+	}
+	r.cluster.StartLeading(term, base)
+	if !r.cluster.IsSingleServer() {
+		r.opts.Logger.Info("became leader", "term", term)
+	}
+	return true
+}
+
+func (r *Replicator) writesOwnLog() bool { return r.cluster.IsSingleServer() && !r.opts.Unlogged }
+
+// lead proposes entries until the node loses leadership, or has stopped and drained its queue.
+func (r *Replicator) lead() (stopped bool) {
+	r.direct.Store(r.opts.Unlogged)
+	defer func() {
+		r.direct.Store(false)
+		r.cluster.StopLeading()
+		r.proposer.waiters.LostLeadership()
+		if !stopped {
+			r.opts.Logger.Warn("lost leadership")
+		}
+	}()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	batcher := newBatcher(r.queue)
+	var batch []*request
+	for {
+		runtime.Gosched() // runnable goroutines may have a command to add; a lone one is not delayed
+		batcher.wait()
+		if batch = r.queue.take(batch); len(batch) > 0 {
+			senders, sent := countSenders(batch), time.Now()
+			if !r.proposeEntry(batch) {
+				return false
+			}
+			batcher.done(senders, sent)
+			clear(batch)
+			continue
+		}
+		idle := r.untilTick()
+		if idle <= 0 {
+			if !r.proposeEntry(nil) {
+				return false
+			}
+			continue
+		}
+		timer.Reset(idle)
+		select {
+		case <-r.queue.wake:
+		case <-timer.C:
+			if !r.stillLeads() {
+				return false
+			}
+		case <-r.opts.Stop:
+			if r.queue.len() == 0 {
+				return true
+			}
+		}
+	}
+}
+
+// stillLeads reports whether Raft is still the leader of the term in which the clock was started.
+func (r *Replicator) stillLeads() bool {
+	_, term, ok := r.cluster.LeaderTime()
+	return ok && r.engine.Raft().State() == raft.Leader && r.engine.Raft().CurrentTerm() == term
+}
+
+// untilTick returns how long an idle leader may sleep. If that is not positive, a tick is due.
+func (r *Replicator) untilTick() time.Duration {
+	r.proposer.mu.Lock()
+	defer r.proposer.mu.Unlock()
+	now, _, ok := r.cluster.LeaderTime()
+	idle := roleCheckInterval
+	if next := r.fsm.NextDeadline(); ok && next != fsm.Never {
+		idle = min(idle, next.Sub(now), r.fsm.Now().Add(maxTickInterval).Sub(now))
+	}
+	r.proposer.sleepsUntil = now.Add(idle)
+	return idle
+}
+
+// beginEntry resets proposer.cmds to the leader's own commands for a new entry. The caller holds
+// proposer.mu.
+func (r *Replicator) beginEntry(term uint64, now locktable.Time, needWallClock bool) {
+	p := &r.proposer
+	p.cmds = p.cmds[:0]
+	if now.Sub(r.fsm.Now()) > keepaliveGap {
+		keepalives := p.waiters.Keepalives()
+		p.cmds = append(p.cmds, keepalives[:min(len(keepalives), maxKeepalives)]...)
+	}
+	if c := r.wallClockUpdate(term, now, needWallClock); c != nil {
+		p.cmds = append(p.cmds, c)
+	}
+}
+
+// proposeEntry commits batch as one entry and finishes its requests. It returns false if the node
+// has lost leadership.
+func (r *Replicator) proposeEntry(batch []*request) bool {
+	p := &r.proposer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, term, ok := r.cluster.LeaderTime()
+	if !ok || term != r.engine.Raft().CurrentTerm() {
+		// Even if the node has been elected again, its clock must be restarted.
+		finishAll(batch, nodeerr.ErrUnavailable)
+		return false
+	}
+	batch = dropOtherTerms(batch, term)
+	r.beginEntry(term, now, slices.ContainsFunc(batch, func(req *request) bool { return needsWallClock(req.cmd) }))
+	for _, req := range batch {
+		p.cmds = append(p.cmds, r.withWallClock(req.cmd))
+	}
+	start := time.Now()
+	outcomes, err := r.commitEntry(term, now, batch)
+	if err != nil {
+		finishAll(batch, err)
+		return errors.Is(err, nodeerr.ErrMalformed)
+	}
+	r.opts.Committed(len(batch), time.Since(start))
+	for i, out := range outcomes[len(outcomes)-len(batch):] {
+		batch[i].out = out
+		batch[i].finish(nil)
+	}
+	return true
+}
+
+// commitEntry commits and applies proposer.cmds, which end with the commands of batch, and returns
+// one outcome for each.
+func (r *Replicator) commitEntry(term uint64, now locktable.Time, batch []*request) ([]locktable.Outcome, error) {
+	cmds := r.proposer.cmds
+	if r.opts.Unlogged {
+		return r.fsm.ApplyUnlogged(now, cmds), nil
+	}
+	entry := r.opts.Schema.NewEntry(term, int64(now), cmds)
+	data, err := command.Encode(entry)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrMalformed, err)
+	}
+	oldest := r.queue.now()
+	if len(batch) > 0 {
+		oldest = batch[0].queuedAt
+	}
+	r.fsm.SetProposed(data, entry)
+	defer r.fsm.ClearProposed()
+	r.stall.begin(oldest, batch)
+	response, err := r.engine.Apply(term, data)
+	r.stall.end()
+	if err != nil {
+		return nil, raftutil.Classify(err)
+	}
+	outcomes, ok := response.([]locktable.Outcome)
+	if !ok || len(outcomes) != len(cmds) {
+		return nil, nodeerr.ErrUnknown // the entry could not be applied, and the process is exiting
+	}
+	return outcomes, nil
+}
+
+// A leadership transfer normally ends within an election timeout.
+const maxTransferDuration = 5 * time.Second
+
+// transferWatchdog measures how long Raft's leader has rejected entries because of a transfer.
+//
+// hashicorp/raft v1.8.0 never ends a transfer if the goroutine that replicates to the target has
+// exited, which it has if leadership was lost meanwhile. Whenever that node leads again, it accepts
+// no command and keeps the others from electing a leader. Only a restart helps.
+type transferWatchdog struct {
+	term  uint64
+	since time.Time
+}
+
+// check records another rejection, and returns a fatal error if they have gone on for too long.
+func (w *transferWatchdog) check(term uint64) error {
+	took := time.Since(w.since)
+	switch {
+	case term != w.term:
+		w.term, w.since = term, time.Now()
+	case took > maxTransferDuration:
+		w.since = time.Now()
+		return fmt.Errorf("%w after %v; restart the server", nodeerr.ErrHandOver, took.Truncate(time.Millisecond))
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+// Proposal is one command of a call to ProposeAll, and its result.
+type Proposal struct {
+	Command *command.Command
+	Outcome locktable.Outcome // valid if Err is nil
+	Err     error             // as from Propose; if it is set beforehand, the command is skipped
+}
+
+// Propose commits c and returns its outcome. If ctx ends first, or the log makes no progress for
+// about 5 s, the error wraps ErrUnknown; c may then still be read and take effect.
+func (r *Replicator) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	one := [1]Proposal{{Command: c}}
+	r.ProposeAll(ctx, one[:])
+	return one[0].Outcome, one[0].Err
+}
+
+// ProposeAll commits the commands in order, but not atomically, and sets Outcome or Err of each.
+// They are queued together, so they usually share a log entry, and the caller is woken only once.
+func (r *Replicator) ProposeAll(ctx context.Context, batch []Proposal) {
+	r.validate(batch)
+	if r.direct.Load() {
+		r.applyDirect(batch, nil)
+	} else {
+		r.commit(ctx, anyTerm, batch)
+	}
+}
+
+// ProposeQueued is like Propose for a command whose outcome may be Waiting. If it is, register has
+// been called before any later entry was applied, so that the caller cannot miss the grant.
+// register may also be called for other outcomes.
+func (r *Replicator) ProposeQueued(ctx context.Context, c *command.Command, register func(), out *locktable.Outcome) error {
+	one := [1]Proposal{{Command: c}}
+	r.validate(one[:])
+	if r.direct.Load() {
+		r.applyDirect(one[:], func() {
+			if one[0].Outcome.Code == locktable.Waiting {
+				register()
+			}
+		})
+	} else {
+		register()
+		r.commit(ctx, anyTerm, one[:])
+	}
+	*out = one[0].Outcome
+	return one[0].Err
+}
+
+// ProposeInBackground queues c and returns without its outcome. While there is no leader, c is
+// retried for up to timeout, so it must be idempotent.
+func (r *Replicator) ProposeInBackground(c *command.Command, timeout time.Duration) error {
+	if r.direct.Load() {
+		r.applyDirect([]Proposal{{Command: c}}, nil) // fails only at shutdown, when all state is lost
+		return nil
+	}
+	return r.queue.putBackground(c, timeout)
+}
+
+// RaiseLevel raises the cluster version, provided that this node is still the leader of term.
+func (r *Replicator) RaiseLevel(ctx context.Context, level uint32, term uint64) error {
+	one := [1]Proposal{{Command: command.FromRaise(&command.Raise{Version: level})}}
+	r.commit(ctx, term, one[:])
+	return one[0].Err
+}
+
+// SetLaggingMembers sets the explanations for commands that need a higher cluster version.
+func (r *Replicator) SetLaggingMembers(reasons []string) { r.lagging.Store(&reasons) }
+
+// validate fails the commands that cannot be encoded, or that some member may not support. This
+// node's cluster version may briefly lag behind the leader's.
+func (r *Replicator) validate(batch []Proposal) {
+	for b := range live(batch) {
+		if err := command.Check(b.Command); err != nil {
+			b.Err = fmt.Errorf("%w: %w", nodeerr.ErrMalformed, err)
+		} else if r.opts.Schema.Of(b.Command) > r.fsm.Level() {
+			notYet := &nodeerr.NotYetError{}
+			if reasons := r.lagging.Load(); reasons != nil {
+				notYet.Behind = *reasons
+			}
+			b.Err = notYet
+		}
+	}
+}
+
+// live iterates over the proposals that have not failed.
+func live(batch []Proposal) iter.Seq[*Proposal] {
+	return func(yield func(*Proposal) bool) {
+		for i := range batch {
+			if batch[i].Err == nil && !yield(&batch[i]) {
+				return
+			}
+		}
+	}
+}
+
+// commit queues the live proposals of batch and waits for their results. Unless term is anyTerm,
+// they fail if this node does not propose them as the leader of that term.
+func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) {
+	size, pressure := 0, r.checkPressure()
+	for b := range live(batch) {
+		if pressure != nil && r.addsState(b.Command) {
+			b.Err = pressure
+		} else {
+			size++
+		}
+	}
+	if size == 0 {
+		return
+	}
+	g, access := r.groups.get(size), r.fsm.AccessTokens().Seen()
+	rest := g.requests
+	for b := range live(batch) {
+		req := &rest[0]
+		req.cmd, req.term, req.access, req.limit = b.Command, term, access, maxQueuedAny
+		if r.addsState(b.Command) {
+			req.limit = maxQueued
+		}
+		rest = rest[1:]
+	}
+	r.queue.putGroup(g)
+	if finished := g.collect(batch, g.wait(ctx)); finished {
+		r.groups.put(g)
+	}
+}
+
+// checkPressure returns an error if the node cannot accept new leases, waiters or sessions.
+func (r *Replicator) checkPressure() error {
+	if r.opts.Store.Full() {
+		return nodeerr.ErrDiskFull
+	}
+	if r.stall.stalled.Load() {
+		return fmt.Errorf("%w: %w", nodeerr.ErrUnavailable, errStalled)
+	}
+	return nil
+}

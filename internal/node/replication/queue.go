@@ -1,0 +1,200 @@
+package replication
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+)
+
+const (
+	// With this many commands queued, those that add state are rejected, so that the rest can still
+	// be served in time. Commands that free locks have twice the limit.
+	maxQueued    = 1 << 16
+	maxQueuedAny = 2 * maxQueued
+	// The most client commands in one entry. Both smaller and larger batches were measured slower.
+	maxBatch = 512
+	// A batch ends with the command that takes it past this size. Such an entry fits into the space
+	// that the storage has preallocated, even when the disk is full.
+	maxBatchBytes = 256 << 10
+)
+
+// queue holds the requests that wait for the next batch. It has a single consumer.
+type queue struct {
+	wake    chan struct{} // signals the consumer
+	created time.Time
+	// The number of unfinished background requests, including those that have been taken.
+	background atomic.Int64
+
+	mu      sync.Mutex // guards all below
+	pending []*request
+	senders int // number of requests in pending that are the first of their sender
+	awaited int // number of senders at which the consumer wants to be woken
+	closed  bool
+}
+
+func newQueue() *queue { return &queue{wake: make(chan struct{}, 1), created: time.Now()} }
+
+// now reads the queue's monotonic clock, which is never 0.
+func (q *queue) now() time.Duration { return max(1, time.Since(q.created)) }
+
+// put appends a single request.
+func (q *queue) put(req *request) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	req.queuedAt, req.first = q.now(), true
+	return q.appendLocked(req)
+}
+
+// putGroup appends the requests of g, and fails those that the queue cannot take.
+func (q *queue) putGroup(g *group) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now, first := q.now(), true
+	for i := range g.requests {
+		req := &g.requests[i]
+		req.queuedAt, req.first = now, first
+		if err := q.appendLocked(req); err != nil {
+			req.finish(err)
+		} else {
+			first = false
+		}
+	}
+}
+
+// putBackground appends a command that no sender waits for, to be retried for up to timeout.
+func (q *queue) putBackground(c *command.Command, timeout time.Duration) error {
+	q.background.Add(1)
+	err := q.put(&request{cmd: c, limit: maxQueuedAny, retryQueue: q, retryUntil: time.Now().Add(timeout)})
+	if err != nil {
+		q.background.Add(-1)
+	}
+	return err
+}
+
+func (q *queue) appendLocked(req *request) error {
+	switch {
+	case q.closed:
+		return nodeerr.ErrStopping
+	case len(q.pending) >= req.limit:
+		return nodeerr.ErrOverloaded
+	}
+	q.pending = append(q.pending, req)
+	if req.first {
+		q.senders++
+	}
+	if n := len(q.pending); n == 1 || n == maxBatch || req.first && q.senders == q.awaited {
+		q.signal()
+	}
+	return nil
+}
+
+// signal wakes the consumer.
+func (q *queue) signal() {
+	select {
+	case q.wake <- struct{}{}:
+	default:
+	}
+}
+
+// awaitSenders blocks until the queue has requests of n senders or a full batch. It returns false
+// if timeout fires first. Only the consumer may call it.
+func (q *queue) awaitSenders(n int, timeout <-chan time.Time) bool {
+	enough := func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.awaited = n
+		return q.senders >= n || len(q.pending) >= maxBatch
+	}
+	for !enough() {
+		select {
+		case <-q.wake:
+		case <-timeout:
+			return enough()
+		}
+	}
+	return true
+}
+
+// take removes the next batch and returns it in buf's memory.
+func (q *queue) take(buf []*request) []*request {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	batch, size := buf[:0], 0
+	for len(batch) < len(q.pending) && len(batch) < maxBatch && size < maxBatchBytes {
+		req := q.pending[len(batch)]
+		size += command.Size(req.cmd)
+		batch = append(batch, req)
+	}
+	q.senders -= countSenders(batch)
+	q.pending = slices.Delete(q.pending, 0, len(batch))
+	return batch
+}
+
+// putBack returns a batch to the head of the queue.
+func (q *queue) putBack(batch []*request) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.senders += countSenders(batch)
+	q.pending = slices.Insert(q.pending, 0, batch...)
+}
+
+func countSenders(batch []*request) (n int) {
+	for _, req := range batch {
+		if req.first {
+			n++
+		}
+	}
+	return n
+}
+
+func (q *queue) senderCount() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.senders
+}
+
+func (q *queue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.pending)
+}
+
+// isIdle reports whether the queue is empty and all background requests have finished.
+func (q *queue) isIdle() bool { return q.len() == 0 && q.background.Load() == 0 }
+
+// oldest returns when the first request was queued, or 0 if the queue is empty.
+func (q *queue) oldest() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.pending) == 0 {
+		return 0
+	}
+	return q.pending[0].queuedAt
+}
+
+// close rejects all further requests. Queued ones can still be taken.
+func (q *queue) close() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.closed = true
+}
+
+// giveUpAll releases the senders of all queued requests. The requests stay in the queue.
+func (q *queue) giveUpAll() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, req := range q.pending {
+		req.giveUp()
+	}
+}
+
+// failAll empties the queue, finishing every request with err.
+func (q *queue) failAll(err error) {
+	for batch := q.take(nil); len(batch) > 0; batch = q.take(nil) {
+		finishAll(batch, err)
+	}
+}

@@ -1,0 +1,199 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+)
+
+// Linearizable reads use Raft's ReadIndex algorithm (Ongaro, Consensus: Bridging Theory and
+// Practice, 2014, section 6.4):
+//  1. The leader notes its applied index and the cluster time.
+//  2. It confirms with a quorum that there is no newer term.
+//  3. The reading node waits until it has applied that index. A follower passes the index to Raft
+//     as a commit hint, so that it need not wait for the leader's next message.
+//  4. It reads its own lock table.
+
+const (
+	// A read may have to wait for an election.
+	readTimeout = cluster.LeaderWait + time.Second
+	// How long the other voters have to confirm the leader.
+	confirmTimeout = time.Second
+)
+
+// Read calls f with the lock table and the current cluster time. f sees every command that any node
+// acknowledged before the call. It must be brief, and must not keep a reference to the table.
+func (r *Replicator) Read(ctx context.Context, f func(t *locktable.Table, now locktable.Time)) error {
+	bounded, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	at, err := r.ReadIndex(bounded)
+	if err == nil {
+		err = r.fsm.AwaitApplied(bounded, at.GetIndex())
+	}
+	switch {
+	case err != nil && bounded.Err() != nil && ctx.Err() == nil:
+		return fmt.Errorf("%w: could not catch up with the leader within %v", nodeerr.ErrUnavailable, readTimeout)
+	case err != nil:
+		return err
+	}
+	r.fsm.View(func(t *locktable.Table) { f(t, max(locktable.Time(at.GetNow()), t.Now())) })
+	return nil
+}
+
+// ReadIndex returns the index that this node must have applied to serve a linearizable read, and
+// the cluster time of that read. It waits for an election if necessary.
+func (r *Replicator) ReadIndex(ctx context.Context) (at *command.ReadIndexAt, err error) {
+	err = r.cluster.RetryUntilLeader(ctx, func() error {
+		at, err = r.tryReadIndex(ctx)
+		return err
+	})
+	return at, err
+}
+
+func (r *Replicator) tryReadIndex(ctx context.Context) (*command.ReadIndexAt, error) {
+	now, _, leads := r.cluster.LeaderTime()
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case leads && r.cluster.IsSingleServer(): // it has applied everything that it acknowledged
+		return &command.ReadIndexAt{Now: int64(now)}, nil
+	case leads:
+		return r.LeaderReadIndex()
+	case r.cluster.IsSingleServer():
+		return nil, nodeerr.ErrUnavailable
+	}
+	resp, err := r.cluster.CallLeader(ctx, &command.PeerRequest{Op: &command.PeerRequest_ReadIndex{ReadIndex: &command.ReadIndex{}}})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", nodeerr.ErrUnavailable, err)
+	}
+	at := resp.GetReadIndex()
+	if at.GetIndex() > r.fsm.AppliedIndex() {
+		r.engine.HintCommit(raftutil.CommitHint{
+			Index: at.GetIndex(), Term: at.GetTerm(),
+			LeaderID: raft.ServerID(at.GetLeaderId()), LeaderAddress: raft.ServerAddress(at.GetLeaderAddress()),
+		})
+	}
+	return at, nil
+}
+
+// LeaderReadIndex is the leader's part of a read. It fails with ErrUnavailable on any other node.
+//
+// The index and the time are taken together, before the confirmation, which can be slow. With a
+// later time, the reader could see a lease as expired that an entry after the index has renewed.
+func (r *Replicator) LeaderReadIndex() (*command.ReadIndexAt, error) {
+	now, term, ok := r.cluster.LeaderTime()
+	if !ok {
+		return nil, nodeerr.ErrUnavailable // even if elected, it may not have applied earlier terms yet
+	}
+	index := r.fsm.AppliedIndex()
+	if err := r.confirmLeadership(term); err != nil {
+		return nil, err
+	}
+	if _, current, ok := r.cluster.LeaderTime(); !ok || current != term {
+		return nil, nodeerr.ErrUnavailable
+	}
+	return &command.ReadIndexAt{
+		Index: index, Now: int64(now), Term: term,
+		LeaderId: string(r.cluster.ID()), LeaderAddress: string(r.cluster.Address()),
+	}, nil
+}
+
+// confirmLeadership checks that, at some moment after the call, a quorum knew no term after term.
+// No other leader can then have acknowledged anything before the call.
+//
+// Raft's VerifyLeader is not enough. It also counts responses to heartbeats that were sent earlier,
+// which misleads a leader whose process was paused in between.
+func (r *Replicator) confirmLeadership(term uint64) error {
+	return r.confirmations.share(func() error {
+		if r.engine.Raft().CurrentTerm() != term {
+			return fmt.Errorf("%w: term %d has ended", nodeerr.ErrUnavailable, term)
+		}
+		return r.pollTerms(term)
+	})
+}
+
+// pollTerms asks the voters for their terms. This node counts only if it is a voter: a leader that
+// is removing itself keeps leading until the change commits, but is not part of the new quorum
+// (Ongaro, section 4.2.2).
+func (r *Replicator) pollTerms(term uint64) error {
+	ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
+	defer cancel()
+	servers, self := r.engine.Servers(), r.cluster.ID()
+	votes := make(chan bool, len(servers))
+	voters := 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if s.ID == self {
+			votes <- true
+			continue
+		}
+		go func() {
+			g, err := r.cluster.Hello(ctx, string(s.Address))
+			votes <- err == nil && g.GetTerm() != 0 && g.GetTerm() <= term &&
+				raftutil.ServerID(g.GetName(), g.GetInstance()) == s.ID
+		}()
+	}
+	confirmed := 0
+	for range voters {
+		if <-votes {
+			confirmed++
+		}
+		if confirmed > voters/2 {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: only %d of %d voters confirm that this node is the leader", nodeerr.ErrUnavailable, confirmed, voters)
+}
+
+// sharedRounds runs one round of an operation at a time. Callers that arrive during a round share
+// the next one.
+type sharedRounds struct {
+	running raftutil.Mutex // held during a round
+
+	mu   sync.Mutex // guards next
+	next *round     // the round that has not started yet, or nil
+}
+
+type round struct {
+	done chan struct{} // closed once err is set
+	err  error
+}
+
+// share returns the result of a call to run that started after share was called.
+func (s *sharedRounds) share(run func() error) error {
+	s.mu.Lock()
+	if s.next == nil {
+		s.next = &round{done: make(chan struct{})}
+	}
+	mine := s.next
+	s.mu.Unlock()
+	select {
+	case <-mine.done:
+		return mine.err
+	case s.running <- struct{}{}: // Lock, as a select case
+	}
+	defer s.running.Unlock()
+	select {
+	case <-mine.done:
+		return mine.err
+	default:
+	}
+	s.mu.Lock()
+	s.next = nil // later callers need a later round
+	s.mu.Unlock()
+	mine.err = run()
+	close(mine.done)
+	return mine.err
+}

@@ -1,0 +1,73 @@
+package replication
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+const (
+	defaultSnapshotBytes = 64 << 20
+	// Entries also trigger a snapshot, because each one takes time to replay. The threshold grows
+	// with the size of the state, between these bounds.
+	minSnapshotEntries = 20_000
+	maxSnapshotEntries = 200_000
+	// When the disk is nearly full, both thresholds are divided by this, because a snapshot frees
+	// the space of the log.
+	fullDiskDivisor = 16
+
+	snapshotCheckInterval = time.Second
+	// On a full disk every attempt writes until it fails, so failed snapshots are retried slowly.
+	snapshotRetryInterval = 15 * time.Second
+)
+
+// takeSnapshots takes a snapshot whenever the log has grown enough, until the node stops.
+func (r *Replicator) takeSnapshots() {
+	for pause := snapshotCheckInterval; r.cluster.Sleep(pause); {
+		pause = snapshotCheckInterval
+		if !r.needsSnapshot(r.fsm.LogSinceSnapshot()) {
+			continue
+		}
+		start := time.Now()
+		switch err := r.Snapshot(); {
+		case err == nil:
+			r.opts.Logger.Debug("snapshot taken", "duration", time.Since(start))
+		case errors.Is(err, raft.ErrNothingNewToSnapshot), errors.Is(err, raft.ErrRaftShutdown), r.cluster.IsStopping():
+		default:
+			r.opts.Logger.Error("snapshot failed", "error", err)
+			pause = snapshotRetryInterval
+		}
+	}
+}
+
+// needsSnapshot reports whether a log of the given size should be compacted.
+func (r *Replicator) needsSnapshot(bytes, entries int64) bool {
+	var stats locktable.Stats
+	r.fsm.View(func(t *locktable.Table) { stats = t.Stats() })
+	stateSize := int64(stats.Holders + stats.Waiters + stats.Spent)
+	maxBytes := r.opts.SnapshotBytes
+	maxEntries := cmp.Or(r.opts.SnapshotEntries, min(minSnapshotEntries+stateSize/4, maxSnapshotEntries))
+	if r.opts.Store.Full() {
+		maxBytes, maxEntries = maxBytes/fullDiskDivisor, maxEntries/fullDiskDivisor
+	}
+	return bytes >= maxBytes || entries >= maxEntries
+}
+
+// Snapshot takes a snapshot and compacts the log.
+func (r *Replicator) Snapshot() error {
+	if !r.writesOwnLog() {
+		return r.engine.Snapshot()
+	}
+	if !r.cluster.IsLeader() {
+		return raft.ErrNothingNewToSnapshot // Raft is still replaying the log
+	}
+	r.proposer.mu.Lock() // start between two entries
+	state, index, term := r.fsm.BeginSnapshot()
+	r.proposer.mu.Unlock()
+	defer state.Release()
+	return r.engine.SaveSnapshot(state, index, term)
+}

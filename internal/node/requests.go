@@ -1,0 +1,183 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
+)
+
+// A cluster member opens its client port first, and may then look for the other members for any
+// length of time.
+const notOpenReason = "this node is starting and has not found a leader yet"
+
+var errNotOpen = fmt.Errorf("%w: %s", ErrUnavailable, notOpenReason)
+
+// Propose commits c and returns its outcome. If ctx ends first, or the log makes no progress for
+// about 5 s, the error wraps ErrUnknown; c may then still be read and take effect.
+func (n *Node) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	if !n.open.Load() {
+		return locktable.Outcome{}, errNotOpen
+	}
+	return n.parts.Replicator.Propose(ctx, c)
+}
+
+// ProposeAll commits the commands in order, but not atomically, and sets Outcome or Err of each.
+// They are queued together, so they usually share a log entry, and the caller is woken only once.
+//
+// Acquires must not wait, and must have lock keys that the client does not know yet. ProposeAll
+// sets their request IDs, and abandons them if their outcome is unknown.
+func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
+	if n.open.Load() {
+		n.parts.Waiters.AcquireAll(ctx, batch)
+		return
+	}
+	for i := range batch {
+		batch[i].Err = cmp.Or(batch[i].Err, errNotOpen)
+	}
+}
+
+// Acquire proposes q and, if it joins a queue, waits for the result. It modifies q, and may read it
+// until the outcome is known. The usual outcome codes are:
+//   - Granted.
+//   - Held, if the lock is taken or the wait has timed out. Waited says how long it took.
+//   - Cancelled, also if a later request with the same lock key has taken over the queue position.
+//   - NotClaimable, if a task has finished or did not become free in time.
+//   - Waiting, at the end of a long poll.
+//
+// If ctx ends first, the error wraps ctx.Err(), and the queue position or a late grant is abandoned
+// as p says.
+func (n *Node) Acquire(ctx context.Context, q Queued, p Policy) (out locktable.Outcome, err error) {
+	if !n.open.Load() {
+		return out, errNotOpen
+	}
+	_, err = n.parts.Waiters.Acquire(ctx, q, &p, false, &out)
+	return out, err
+}
+
+// AcquireOrPark is like Acquire, but if many requests are waiting already, it returns a non-nil
+// *Parked instead of blocking. The caller then gets the outcome from Parked.End.
+func (n *Node) AcquireOrPark(ctx context.Context, q Queued, p Policy) (out locktable.Outcome, parked *Parked, err error) {
+	if !n.open.Load() {
+		return out, nil, errNotOpen
+	}
+	parked, err = n.parts.Waiters.Acquire(ctx, q, &p, true, &out)
+	return out, parked, err
+}
+
+// Abandon revokes the grant or queue position of q, whose client has gone or cannot have received
+// the response. It does not block. See [waiter.Manager.Abandon].
+func (n *Node) Abandon(q Queued, p Policy) {
+	if n.open.Load() {
+		n.parts.Waiters.Abandon(q, p)
+	}
+}
+
+// SetCalendar sets the cluster's wall clock to the leader's. Without force, it only moves forward.
+// The outcome is Done, or Invalid if the leader's clock is out of range.
+func (n *Node) SetCalendar(ctx context.Context, force bool) (locktable.Outcome, error) {
+	return n.Propose(ctx, command.FromCalendar(&command.Calendar{Force: force}))
+}
+
+// Read is a linearizable read: it calls f with the lock table and the current cluster time, and f
+// sees every command that any node acknowledged before the call. f must be brief, because it blocks
+// the log, and must not keep a reference to the table.
+func (n *Node) Read(ctx context.Context, f func(t *locktable.Table, now locktable.Time)) error {
+	if !n.open.Load() {
+		return errNotOpen
+	}
+	return n.parts.Replicator.Read(ctx, f)
+}
+
+// ReadStale calls f with the local lock table, without contacting the leader. The table includes
+// everything that any node acknowledged at least age ago. index is the last applied entry. f is not
+// called before the node is open.
+func (n *Node) ReadStale(f func(t *locktable.Table, index uint64, age time.Duration)) {
+	if n.open.Load() {
+		n.parts.Replicator.ReadStale(f)
+	}
+}
+
+// Events returns a reader of the events that follow after, or of future events if after is nil.
+// want filters them and must be fast. An ID beyond the end of the log comes from another cluster,
+// and makes the first call to Next return ErrMissed.
+func (n *Node) Events(ctx context.Context, after *EventID, want func(*locktable.Event) bool) (*Events, error) {
+	if !n.open.Load() {
+		return nil, errNotOpen
+	}
+	j := n.parts.FSM.Journal()
+	end := j.End()
+	if after == nil {
+		after = &end
+	}
+	if after.Index > end.Index { // this node may just be behind
+		at, err := n.parts.Replicator.ReadIndex(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if after.Index > at.GetIndex() {
+			r := j.NewReader(end, want, n.draining)
+			r.MarkMissed()
+			return r, nil
+		}
+	}
+	return j.NewReader(*after, want, n.draining), nil
+}
+
+// Backup returns a backup of everything that any node acknowledged before the call. It contains
+// lock keys. version is the binary's, for the header. The caller must close the backup; see
+// [fsm.FSM.Backup]. Reading it fails with ErrStopping once the node shuts down.
+func (n *Node) Backup(ctx context.Context, version string) (io.ReadCloser, error) {
+	if !n.open.Load() {
+		return nil, errNotOpen
+	}
+	p := &n.parts
+	at, err := p.Replicator.ReadIndex(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.FSM.AwaitApplied(ctx, at.GetIndex()); err != nil {
+		return nil, err
+	}
+	return p.FSM.Backup(fsm.Origin{ClusterID: p.Store.ClusterID(), Node: p.Store.Name(), ServerVersion: version})
+}
+
+// AccessToken returns this node's copy of the access tokens, or nil before the node is open.
+func (n *Node) AccessToken() *locktable.AccessTokens {
+	if !n.open.Load() {
+		return nil
+	}
+	return n.parts.FSM.AccessTokens()
+}
+
+// SettleAccess returns when all earlier changes to access tokens are effective on every reachable
+// node. Call it before confirming such a change.
+func (n *Node) SettleAccess(ctx context.Context) {
+	if n.open.Load() {
+		n.parts.Replicator.SettleAccess(ctx)
+	}
+}
+
+// Add adds the node that waits at addr to the cluster.
+func (n *Node) Add(name, addr string) error { return n.change(command.Change_ADD, name, addr) }
+
+// Remove removes a member from the cluster. That node exits when it finds out.
+func (n *Node) Remove(name string) error { return n.change(command.Change_REMOVE, name, "") }
+
+// Promote makes a non-voter a voter without waiting for it to catch up.
+func (n *Node) Promote(name string) error { return n.change(command.Change_PROMOTE, name, "") }
+
+// Transfer transfers leadership to a member, or to any suitable voter if name is empty.
+func (n *Node) Transfer(name string) error { return n.change(command.Change_TRANSFER, name, "") }
+
+func (n *Node) change(kind command.Change_Kind, name, addr string) error {
+	if !n.open.Load() {
+		return errNotOpen
+	}
+	return n.parts.Membership.Change(&command.Change{Kind: kind, Name: name, Address: addr})
+}

@@ -1,0 +1,137 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/peer"
+)
+
+// Status describes the health of a node.
+type Status struct {
+	Ready    bool
+	Reason   string // why it is not ready
+	Volatile bool   // it keeps its state in memory only
+	DiskFull bool
+	// DiskStall is how long the oldest disk write in progress has taken, or 0.
+	DiskStall    time.Duration
+	AppliedIndex uint64
+	Pending      int // queued commands
+	ClusterID    string
+	NodeID       string
+	Name         string
+	Level        uint32 // the cluster version
+}
+
+// A disk write that takes this long makes the node unready, well before it becomes fatal.
+const unreadyDiskStall = 2 * time.Second
+
+// Status returns the node's current health. It does not block.
+func (n *Node) Status() Status {
+	if !n.open.Load() {
+		return Status{Reason: notOpenReason}
+	}
+	p := &n.parts
+	s := Status{
+		Volatile: n.inMemory(), DiskFull: p.Store.Full(), DiskStall: p.Store.Stalled(),
+		AppliedIndex: max(p.Engine.Raft().AppliedIndex(), p.FSM.AppliedIndex()), Pending: p.Replicator.QueueLen(),
+		ClusterID: p.Store.ClusterID(), NodeID: p.Store.NodeID(), Name: p.Store.Name(), Level: p.FSM.Level(),
+	}
+	hasLeader := p.Cluster.IsLeader() || !p.Cluster.IsSingleServer() && p.Cluster.LeaderAddress() != ""
+	select {
+	case <-n.draining:
+		s.Reason = ErrStopping.Error()
+	default:
+		if !hasLeader {
+			s.Reason = ErrUnavailable.Error()
+		} else if s.DiskStall > unreadyDiskStall {
+			s.Reason = "the disk is stalled"
+		}
+	}
+	s.Ready = s.Reason == ""
+	return s
+}
+
+// ClusterStats describes a node's part in its cluster. The counters start when the node is opened.
+type ClusterStats struct {
+	Leads, HasLeader bool
+	Term             uint64
+	// LeaderContact is the time since the node heard from a leader, or since it was opened. It is 0
+	// on the leader.
+	LeaderContact time.Duration
+	// The last entry in this node's log, and the last one that it knows to be committed.
+	LastIndex, CommitIndex uint64
+	Voters, NonVoters      int
+	// How often the node has seen a new leader, and how often it has become a candidate.
+	LeaderChanges, Candidacies uint64
+	// Commands that it has forwarded to a leader that responded, and that it has received as the
+	// leader.
+	ForwardsSent, ForwardsReceived uint64
+	// Channel describes the connections to other nodes.
+	Channel peer.Stats
+}
+
+// ClusterStats returns the node's current statistics. It does not block.
+func (n *Node) ClusterStats() ClusterStats {
+	if !n.open.Load() {
+		return ClusterStats{}
+	}
+	p := &n.parts
+	r, applied := p.Engine.Raft(), p.FSM.AppliedIndex() // a single server applies entries without Raft
+	s := ClusterStats{
+		Leads: p.Cluster.IsLeader(), HasLeader: p.Cluster.LeaderAddress() != "", Term: r.CurrentTerm(),
+		LastIndex: max(r.LastIndex(), applied), CommitIndex: max(r.CommitIndex(), applied),
+	}
+	s.LeaderChanges, s.Candidacies = p.Engine.ElectionCounts()
+	s.ForwardsSent, s.ForwardsReceived = p.Replicator.ForwardCounts()
+	if !s.Leads {
+		s.LeaderContact = time.Since(p.Cluster.LastLeaderContact())
+	}
+	for _, member := range p.Engine.Servers() {
+		if member.Suffrage == raft.Voter {
+			s.Voters++
+		} else {
+			s.NonVoters++
+		}
+	}
+	if t, ok := p.Cluster.Transport().(interface{ Stats() peer.Stats }); ok {
+		s.Channel = t.Stats()
+	}
+	return s
+}
+
+// Members asks all members for their status, which takes at most a second. It returns nil before
+// the node is open.
+func (n *Node) Members(ctx context.Context) []MemberStatus {
+	if !n.open.Load() {
+		return nil
+	}
+	return n.parts.Membership.Members(ctx)
+}
+
+// Leads reports whether this node acts as the leader. It may have been deposed without knowing.
+func (n *Node) Leads() bool { return n.assembled.Load() && n.parts.Cluster.IsLeader() }
+
+// Level returns the cluster version as of the last applied entry, or 0 before the log is opened.
+func (n *Node) Level() uint32 {
+	if !n.assembled.Load() {
+		return 0
+	}
+	return n.parts.FSM.Level()
+}
+
+// Seat returns this node's position among the members, sorted by name, or 0 if it is not known.
+func (n *Node) Seat() int {
+	if !n.assembled.Load() {
+		return 0
+	}
+	var ids []raft.ServerID
+	for _, s := range n.parts.Engine.Servers() {
+		ids = append(ids, s.ID)
+	}
+	slices.Sort(ids)
+	return max(0, slices.Index(ids, n.parts.Cluster.ID()))
+}

@@ -1,0 +1,248 @@
+package waiter_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+func TestReleaseWakesTheNextWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		first := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+		MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Held)
+		var got locktable.Outcome
+		var wg sync.WaitGroup
+		wg.Go(func() { got = MustAcquire(t, n, AcquireCmd("db", "c", -1), locktable.Granted) })
+		time.Sleep(10 * time.Second) // virtual
+		synctest.Wait()
+		released := time.Now()
+		MustRelease(t, n, "db", "a")
+		wg.Wait()
+		if waited := time.Since(released); waited != 0 {
+			t.Errorf("the waiter got the lock %v after the release", waited)
+		}
+		if got.Token != first.Token+1 || got.Waited != 10*time.Second {
+			t.Errorf("granted with token %d after %v", got.Token, got.Waited)
+		}
+	})
+}
+
+func TestExpiryReachesTheWaiterWhenDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+		start := time.Now()
+		MustAcquire(t, n, AcquireCmd("db", "b", time.Minute), locktable.Granted)
+		if took := time.Since(start); took != 30*time.Second {
+			t.Errorf("the hold of 30 s ended after %v", took)
+		}
+	})
+}
+
+func TestWaitRunsOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+		start := time.Now()
+		o := MustAcquire(t, n, AcquireCmd("db", "b", 3*time.Second), locktable.Held)
+		if took := time.Since(start); took != 3*time.Second || o.Waited != took {
+			t.Errorf("the wait of 3 s took %v, said %v", took, o.Waited)
+		}
+		if o.Holder == nil || o.Holder.Holders != 1 {
+			t.Errorf("holder = %+v", o.Holder)
+		}
+	})
+}
+
+func TestClientThatLeavesIsNeverGranted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+		ctx, leave := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() {
+			_, err := n.Acquire(ctx, AcquireCmd("db", "b", -1), node.Policy{})
+			ended <- err
+		}()
+		time.Sleep(45 * time.Second) // virtual: long past the grace, kept by polls; the hold of a expired, b has it
+		synctest.Wait()
+		if err := Receive(t, ended); err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			_, err := n.Acquire(ctx, AcquireCmd("db", "c", -1), node.Policy{})
+			ended <- err
+		}()
+		synctest.Wait()
+		if got := QueueLen(t, n, "db"); got != 1 {
+			t.Fatalf("%d waiters, want 1", got)
+		}
+		leave()
+		if err := Receive(t, ended); !errors.Is(err, context.Canceled) {
+			t.Errorf("error %v", err)
+		}
+		synctest.Wait()
+		if got := QueueLen(t, n, "db"); got != 0 {
+			t.Errorf("%d waiters after the client left", got)
+		}
+		MustRelease(t, n, "db", "b")
+		MustAcquire(t, n, AcquireCmd("db", "d", 0), locktable.Granted)
+	})
+}
+
+// A client that comes back over a new connection before the server has noticed that the old one is gone keeps its
+// place.
+func TestComingBackBeatsTheOldConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+		ctx, leave := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		wg.Go(func() { _, _ = n.Acquire(ctx, AcquireCmd("db", "b", -1), node.Policy{}) })
+		synctest.Wait()
+		var got locktable.Outcome
+		wg.Go(func() { got = MustAcquire(t, n, AcquireCmd("db", "b", -1), locktable.Granted) })
+		synctest.Wait()
+		leave()
+		synctest.Wait()
+		MustRelease(t, n, "db", "a")
+		wg.Wait()
+		if got.Token != 2 {
+			t.Errorf("token %d", got.Token)
+		}
+	})
+}
+
+func TestPlacesOutliveTheGraceOnlyWhilePolled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		a := AcquireCmd("db", "a", 0)
+		a.Ttl = int64(time.Hour)
+		MustAcquire(t, n, a, locktable.Granted)
+		done := make(chan locktable.Code)
+		go func() {
+			o, _ := n.Acquire(t.Context(), AcquireCmd("db", "b", 10*time.Minute), node.Policy{})
+			done <- o.Code
+		}()
+		// A gateway that dies leaves this one behind.
+		ghost := AcquireCmd("db", "ghost", 10*time.Minute)
+		if o, err := n.Propose(t.Context(), command.FromAcquire(ghost)); err != nil || o.Code != locktable.Waiting {
+			t.Fatal(o, err)
+		}
+		time.Sleep(5 * time.Minute) // virtual
+		synctest.Wait()
+		if got := QueueLen(t, n, "db"); got != 1 {
+			t.Errorf("%d waiters, want only the polled one", got)
+		}
+		MustRelease(t, n, "db", "a")
+		if code := Receive(t, done); code != locktable.Granted {
+			t.Errorf("code %d", code)
+		}
+	})
+}
+
+// T15: the process is paused for longer than the grace, so that the first entry afterwards comes with the grace of all
+// places over. Their clients are still connected and keep them.
+func TestPlacesSurviveAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var skipped atomic.Int64
+		n := OpenConfig(t, node.Config{Simulation: &node.Simulation{
+			Elapsed: func(start time.Time) time.Duration { return time.Since(start) + time.Duration(skipped.Load()) },
+		}})
+		a := AcquireCmd("db", "a", 0)
+		a.Ttl = int64(time.Hour)
+		MustAcquire(t, n, a, locktable.Granted)
+		done := make(chan locktable.Code)
+		go func() {
+			o, _ := n.Acquire(t.Context(), AcquireCmd("db", "b", 10*time.Minute), node.Policy{})
+			done <- o.Code
+		}()
+		synctest.Wait()
+		// As if nothing had run for a minute: the clock of the leader goes on, and no entry has come.
+		skipped.Store(int64(time.Minute))
+		MustRelease(t, n, "db", "a")
+		if code := Receive(t, done); code != locktable.Granted {
+			t.Errorf("code %d", code)
+		}
+	})
+}
+
+// S2: k's connection breaks while the log is slow and the lock is about to be granted to it; its client comes back at
+// once with the same key. The grant to the first place, which is taken back, must not be told to the second.
+func TestGrantOfAnEarlierPlaceIsNotTold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, pause, resume := OpenPausable(t)
+		MustAcquire(t, n, AcquireCmd("db", "h", 0), locktable.Granted)
+		ctx, leave := context.WithCancel(t.Context())
+		first := StartWaiter(ctx, n, "k")
+		other := StartWaiter(t.Context(), n, "x")
+		pause()
+		go func() {
+			_, _ = n.Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: Key("h")}))
+		}()
+		synctest.Wait()
+		leave()
+		synctest.Wait()
+		second := StartWaiter(t.Context(), n, "k")
+		resume()
+		Receive(t, first)
+		if a := Receive(t, other); a.Err != nil || a.Out.Code != locktable.Granted {
+			t.Fatalf("x: code %d, error %v", a.Out.Code, a.Err)
+		}
+		AssertPending(t, second)
+		MustRelease(t, n, "db", "x")
+		if a := Receive(t, second); a.Err != nil || a.Out.Code != locktable.Granted {
+			t.Errorf("k: code %d, error %v", a.Out.Code, a.Err)
+		}
+	})
+}
+
+// The same with the end of the earlier place.
+func TestCancellationOfAnEarlierPlaceIsNotTold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, pause, resume := OpenPausable(t)
+		MustAcquire(t, n, AcquireCmd("db", "h", 0), locktable.Granted)
+		ctx, leave := context.WithCancel(t.Context())
+		first := StartWaiter(ctx, n, "k")
+		pause()
+		leave()
+		synctest.Wait()
+		second := StartWaiter(t.Context(), n, "k")
+		resume()
+		Receive(t, first)
+		AssertPending(t, second)
+		MustRelease(t, n, "db", "h")
+		if a := Receive(t, second); a.Err != nil || a.Out.Code != locktable.Granted {
+			t.Errorf("k: code %d, error %v", a.Out.Code, a.Err)
+		}
+	})
+}
+
+// Of two connections that wait with one key, the newer has the place and the older is sent away. So whatever the newer
+// one takes back was told to nobody else.
+func TestNewerConnectionHasThePlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		MustAcquire(t, n, AcquireCmd("db", "h", 0), locktable.Granted)
+		older := StartWaiter(t.Context(), n, "k")
+		newer := StartWaiter(t.Context(), n, "k")
+		if a := Receive(t, older); a.Err != nil || a.Out.Code != locktable.Cancelled {
+			t.Errorf("the older connection: code %d, error %v", a.Out.Code, a.Err)
+		}
+		AssertPending(t, newer)
+		MustRelease(t, n, "db", "h")
+		if a := Receive(t, newer); a.Err != nil || a.Out.Code != locktable.Granted {
+			t.Errorf("the newer connection: code %d, error %v", a.Out.Code, a.Err)
+		}
+	})
+}

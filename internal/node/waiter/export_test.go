@@ -1,0 +1,16 @@
+package waiter
+
+// Internals for the external tests, which cannot be in this package because they run whole nodes.
+
+const (
+	ClockAllowance         = clockAllowance
+	DisconnectGrace        = disconnectGrace
+	PartitionCheckInterval = partitionCheckInterval
+	SupersededDelay        = supersededDelay
+	UnconfirmedTTL         = unconfirmedTTL
+)
+
+func (m *Manager) Count() int64         { return m.registry.count.Load() }
+func (m *Manager) IsPartitioned() bool  { return m.isPartitioned() }
+func (m *Manager) NewRequestID() uint64 { return m.newRequestID() }
+func (m *Manager) ReapDisconnected()    { m.reapDisconnected() }

@@ -1,0 +1,67 @@
+package waiter_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// A postponed request goes on whatever comes, also if that has come before it slept.
+func TestParked(t *testing.T) {
+	for what, c := range map[string]struct {
+		happens func(t *testing.T, n *Node, hangUp func())
+		want    locktable.Code
+		err     error
+	}{
+		"grant":   {func(t *testing.T, n *Node, _ func()) { MustRelease(t, n, "db", "h") }, locktable.Granted, nil},
+		"slice":   {func(*testing.T, *Node, func()) { time.Sleep(oneSlice) }, locktable.Waiting, nil},
+		"hang-up": {func(_ *testing.T, _ *Node, hangUp func()) { hangUp() }, 0, context.Canceled},
+		"stop":    {func(_ *testing.T, n *Node, _ func()) { n.StopWaiting() }, 0, node.ErrStopping},
+	} {
+		for _, early := range []bool{true, false} {
+			t.Run(what, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					n := OpenConfig(t, node.Config{Crowd: -1})
+					holdLong(t, n)
+					ctx, hangUp := context.WithCancel(t.Context())
+					defer hangUp()
+					s := kept(oneSlice)
+					s.Wait = func() context.Context { return ctx }
+					_, later, err := n.AcquireOrPark(t.Context(), AcquireCmd("db", "k", -1), s)
+					if later == nil || err != nil {
+						t.Fatalf("it waits: %v", err)
+					}
+					var woken atomic.Int64
+					if early {
+						c.happens(t, n, hangUp)
+					}
+					later.Wake(func() { woken.Add(1) })
+					if synctest.Wait(); !early {
+						if woken.Load() != 0 {
+							t.Error("it is woken for nothing")
+						}
+						c.happens(t, n, hangUp)
+						synctest.Wait()
+					}
+					if woken.Load() != 1 {
+						t.Errorf("it is woken %d times", woken.Load())
+					}
+					var out locktable.Outcome
+					if err := later.End(&out); !errors.Is(err, c.err) || out.Code != c.want {
+						t.Errorf("code %d, %v", out.Code, err)
+					}
+					if n.Waiters.Count() != 0 {
+						t.Error("it is still parked")
+					}
+				})
+			})
+		}
+	}
+}

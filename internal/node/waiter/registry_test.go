@@ -1,0 +1,286 @@
+package waiter
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
+)
+
+// TestGrantBehindTheEndOfAnEarlierPlace: the end of the first place and the grant of the second one may both come before the node learns of
+// the second one. It is the grant that counts, in whatever order they are told.
+func TestGrantBehindTheEndOfAnEarlierPlace(t *testing.T) {
+	key, _ := locktable.ParseKey(keyOf("a"))
+	for _, swapped := range []bool{false, true} {
+		w := newRegistry()
+		p := &waiter{key: key, requestID: 7}
+		w.add(p)
+		ends := func() { w.deliver(5, []locktable.Event{{Kind: locktable.EventTimedOut, Key: key, RequestID: 7}}) }
+		if !swapped {
+			ends()
+		}
+		w.deliver(7, []locktable.Event{{Kind: locktable.EventGranted, Key: key, RequestID: 7, Token: 3}})
+		if swapped { // by the leader first, and then by the log
+			ends()
+		}
+		w.markQueued(p, 6, func(func(*locktable.Table)) { t.Error("the table was looked at") })
+		select {
+		case o := <-p.result:
+			if o.Token != 3 {
+				t.Errorf("swapped %v: %+v", swapped, o)
+			}
+		default:
+			t.Errorf("swapped %v: the grant was lost", swapped)
+		}
+	}
+}
+
+// TestEndOfAnEarlierPlaceIsNoNews: when the answer of a leader was lost, the acquire is sent to the next one. Had the wait run
+// out meanwhile, it got a second place there: the end of the first one must not be told, or the client is told that it got
+// nothing and is granted the lock later.
+func TestEndOfAnEarlierPlaceIsNoNews(t *testing.T) {
+	key, _ := locktable.ParseKey(keyOf("a"))
+	ends := func(kind locktable.EventKind) []locktable.Event {
+		return []locktable.Event{{Kind: kind, Key: key, RequestID: 7}}
+	}
+	nobody := func(func(*locktable.Table)) { t.Error("the table was looked at") }
+	for _, tt := range []struct {
+		kind         locktable.EventKind
+		at           locktable.Time
+		before, told bool // whether it comes before the node learns of the place
+	}{
+		{locktable.EventTimedOut, 5, true, false},
+		{locktable.EventTimedOut, 5, false, false},
+		{locktable.EventTimedOut, 6, true, false},
+		{locktable.EventGranted, 5, true, false},
+		{locktable.EventGranted, 6, true, true},
+		{locktable.EventGranted, 6, false, true},
+		{locktable.EventTimedOut, 7, true, true},
+		{locktable.EventTimedOut, 7, false, true},
+	} {
+		w := newRegistry()
+		p := &waiter{key: key, requestID: 7}
+		w.add(p)
+		if tt.before {
+			w.deliver(tt.at, ends(tt.kind))
+		}
+		w.markQueued(p, 6, nobody)
+		if !tt.before {
+			w.deliver(tt.at, ends(tt.kind))
+		}
+		if told := len(p.result) > 0; told != tt.told {
+			t.Errorf("%+v: told %v", tt, told)
+		}
+	}
+}
+
+// TestGrantOfSeveralLocksIsOneAnswer: whoever learns of its place only after the grant is told all locks, not the last one.
+func TestGrantOfSeveralLocksIsOneAnswer(t *testing.T) {
+	key, _ := locktable.ParseKey(keyOf("a"))
+	w := newRegistry()
+	p := &waiter{key: key, requestID: 7}
+	w.add(p)
+	grant := func(lock string) locktable.Event {
+		return locktable.Event{Kind: locktable.EventGranted, Lock: lock, Key: key, RequestID: 7, Token: 3, Set: 2}
+	}
+	w.deliver(7, []locktable.Event{grant("x"), grant("y")})
+	w.markQueued(p, 6, func(func(*locktable.Table)) { t.Error("the table was looked at") })
+	if o := <-p.result; o.Locks != locktable.JoinNames([]string{"x", "y"}) {
+		t.Errorf("it was told %q", o.Locks)
+	}
+}
+
+// A claim that is answered in the entry that queued it is no old news: the task can be over by then.
+func TestClaimThatEndsInItsEntry(t *testing.T) {
+	key, _ := locktable.ParseKey(keyOf("a"))
+	for status, told := range map[locktable.TaskStatus]bool{locktable.TaskDone: true, locktable.TaskRunning: false} {
+		w := newRegistry()
+		p := &waiter{key: key, requestID: 7, task: "t"}
+		w.add(p)
+		w.deliver(5, []locktable.Event{{
+			Kind: locktable.EventTaskAnswered, Lock: "t", Key: key, RequestID: 7, Task: &locktable.TaskInfo{Name: "t", Status: status},
+		}})
+		w.markQueued(p, 5, func(func(*locktable.Table)) {})
+		if got := len(p.result) > 0; got != told {
+			t.Errorf("status %d: told %v", status, got)
+		}
+	}
+}
+
+// After a snapshot was installed there are no events: whoever has a place is told what the new table says of it.
+func TestParkedClientsLearnFromASnapshot(t *testing.T) {
+	table := locktable.New(locktable.DefaultSettings())
+	acquire := func(lock, key string, requestID uint64) {
+		a := acquireCmd(lock, key)
+		a.RequestId = requestID
+		table.Apply(1, []*command.Command{command.FromAcquire(a)})
+	}
+	acquire("a", "granted", 1)
+	acquire("b", "holder", 2)
+	acquire("b", "waiting", 3)
+	acquire("b", "superseded", 7) // its client has come back over 7, and 8 is the connection of before
+	acquire("c", "overtaken", 9)
+	acquire("d", "confirmed", 11) // by a renewal, so that it has no attachment any more
+	table.Apply(1, []*command.Command{command.FromRenew(&command.Renew{Name: "d", Key: keyOf("confirmed")})})
+	w := newRegistry()
+	view := func(f func(*locktable.Table)) { f(table) }
+	want := map[string]locktable.Code{
+		"granted": locktable.Granted, "waiting": 0, "lost": locktable.Cancelled, "early": 0, "late": locktable.Cancelled,
+		"superseded": locktable.Cancelled, "overtaken": locktable.Cancelled, "confirmed": locktable.Granted,
+	}
+	parked := map[string]*waiter{}
+	for name, requestID := range map[string]uint64{
+		"granted": 1, "waiting": 3, "lost": 4, "early": 5, "late": 6, "superseded": 8, "overtaken": 10, "confirmed": 12,
+	} {
+		key, _ := locktable.ParseKey(keyOf(name))
+		parked[name] = &waiter{key: key, requestID: requestID}
+		w.add(parked[name])
+	}
+	for _, name := range []string{"granted", "waiting", "lost", "superseded", "overtaken", "confirmed"} {
+		w.markQueued(parked[name], 1, view)
+	}
+	w.markQueued(parked["early"], 2, view) // the table has not got as far
+	w.resolveFromSnapshot(table)
+	w.markQueued(parked["late"], 1, view) // got its place before, and missed what came of it
+	for name, p := range parked {
+		var got locktable.Code
+		select {
+		case o := <-p.result:
+			got = o.Code
+		default:
+		}
+		if got != want[name] {
+			t.Errorf("%s: code %d, want %d", name, got, want[name])
+		}
+	}
+}
+
+// After a snapshot was installed those who wait for a task are told, too.
+func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
+	table := locktable.New(locktable.DefaultSettings())
+	apply := func(c *command.Command) { table.Apply(1, []*command.Command{c}) }
+	claim := func(task, key string, requestID uint64) {
+		a := &command.ClaimTask{Name: task, Key: keyOf(key), Ttl: int64(time.Minute), Wait: -1, Keep: int64(time.Hour)}
+		a.RequestId = requestID
+		apply(command.FromClaimTask(a))
+	}
+	claim("done", "x", 1)
+	claim("done", "answered", 2)
+	apply(command.FromFinishTask(&command.FinishTask{Name: "done", Key: keyOf("x"), Text: "result"}))
+	claim("runs", "claimed", 3)
+	claim("runs", "waiting", 4)
+	a := acquireCmd("other", "elsewhere")
+	a.RequestId = 6
+	apply(command.FromAcquire(a))
+	w := newRegistry()
+	want := map[string]struct {
+		task      string
+		requestID uint64
+		code      locktable.Code
+		status    locktable.TaskStatus
+	}{
+		"answered":  {"done", 2, locktable.NotClaimable, locktable.TaskDone},
+		"claimed":   {"runs", 3, locktable.Granted, locktable.TaskRunning},
+		"waiting":   {"runs", 4, 0, 0},
+		"lost":      {"runs", 5, locktable.Cancelled, 0},
+		"forgotten": {"none", 7, locktable.Cancelled, 0},
+		"elsewhere": {"runs", 6, locktable.Cancelled, 0}, // its key stands for a lock by now
+	}
+	parked := map[string]*waiter{}
+	for name, x := range want {
+		key, _ := locktable.ParseKey(keyOf(name))
+		parked[name] = &waiter{key: key, requestID: x.requestID, task: x.task}
+		w.add(parked[name])
+		w.markQueued(parked[name], 1, func(f func(*locktable.Table)) { f(table) })
+	}
+	w.resolveFromSnapshot(table)
+	for name, p := range parked {
+		var got locktable.Outcome
+		select {
+		case end := <-p.result:
+			got = *end
+		default:
+		}
+		status := locktable.TaskStatus(0)
+		if got.Task != nil {
+			status = got.Task.Status
+		}
+		if got.Code != want[name].code || status != want[name].status {
+			t.Errorf("%s: code %d, status %d; want %+v", name, got.Code, status, want[name])
+		}
+	}
+}
+
+// The same, by the way that a snapshot takes.
+func TestInstallingASnapshotTellsParkedClients(t *testing.T) {
+	leads := fsm.New(fsm.Options{Schema: command.Current})
+	a := acquireCmd("a", "k")
+	a.RequestId = 1
+	leads.ApplyUnlogged(1, []*command.Command{command.FromAcquire(a)})
+	snap, err := leads.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sink := &bufferSink{}
+	if err := snap.Persist(sink); err != nil {
+		t.Fatal(err)
+	}
+	snap.Release()
+	follows, m := fsm.New(fsm.Options{Schema: command.Current}), New(Options{})
+	follows.Subscribe(restoreListener{m})
+	key, _ := locktable.ParseKey(keyOf("k"))
+	parked := &waiter{key: key, requestID: 1}
+	m.registry.add(parked)
+	m.registry.markQueued(parked, 1, follows.View)
+	if err := follows.Restore(io.NopCloser(sink)); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case o := <-parked.result:
+		if o.Code != locktable.Granted || o.Token != 1 {
+			t.Errorf("code %d, token %d", o.Code, o.Token)
+		}
+	default:
+		t.Error("nobody has told it")
+	}
+}
+
+// When both have come by the time that it is looked, the grant goes before the end of the slice.
+func TestGrantGoesBeforeTheEndOfASlice(t *testing.T) {
+	m := New(Options{FSM: fsm.New(fsm.Options{Schema: command.Current})})
+	key, _ := locktable.ParseKey(keyOf("k"))
+	p := &waiter{key: key, requestID: 1, request: acquireCmd("db", "k"), queuedOutcome: locktable.Outcome{Code: locktable.Waiting}}
+	m.registry.markQueued(p, 1, m.fsm.View)
+	p.resolve(locktable.Outcome{Code: locktable.Granted})
+	var o locktable.Outcome
+	if m.endLongPoll(p, &o); o.Code != locktable.Granted {
+		t.Errorf("code %d", o.Code)
+	}
+}
+
+func keyOf(s string) string { return s + strings.Repeat("0", locktable.KeyLen-len(s)) }
+
+func acquireCmd(name, key string) *command.Acquire {
+	return &command.Acquire{Name: name, Key: keyOf(key), Ttl: int64(30 * time.Second), Wait: int64(time.Minute)}
+}
+
+// restoreListener is an fsm.Listener that passes on only snapshots.
+type restoreListener struct{ *Manager }
+
+func (restoreListener) Applied(locktable.Time, []*command.Command, []locktable.Outcome, []locktable.Event) {
+}
+
+// bufferSink keeps a snapshot in memory.
+type bufferSink struct {
+	raft.DiscardSnapshotSink
+	bytes.Buffer
+}
+
+func (s *bufferSink) Write(p []byte) (int, error) { return s.Buffer.Write(p) }
