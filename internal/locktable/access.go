@@ -13,47 +13,48 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// The table keeps the accesses, so that all nodes agree on them and a revocation counts at once. Package rights says what a right means.
+// Access tokens are part of the replicated state, so that all nodes agree on them and a revocation
+// takes effect at once. Package acl interprets their permissions.
 
-// MaxAccessTokens is how many there can be.
+// MaxAccessTokens is the maximum number of access tokens.
 const MaxAccessTokens = 1000
 
 const (
 	maxAccessName = 100 // bytes
-	maxRights     = 100 // of one
+	maxRights     = 100 // per access token
 	maxAccessText = 1100
 )
 
-// AccessTokens say who may use the server, in the order of their names. The list and its elements are immutable: after a change there is a new
-// pointer.
+// AccessTokens is the list of all access tokens, sorted by name. It is immutable: each change
+// creates a new value.
 type AccessTokens struct {
 	All []*command.AccessToken
-	// Changes counts the changes.
+	// Changes is the number of changes so far.
 	Changes uint64
 }
 
-// Seen identifies this list in a command that was made by looking at it.
+// Seen returns the version of this list, for the optimistic concurrency check of a command.
 func (a *AccessTokens) Seen() uint64 { return a.Changes + 1 }
 
-// changedSince reports whether there were changes that the author of a command has not seen.
+// changedSince reports whether the list has changed since the version seen.
 func (a *AccessTokens) changedSince(seen uint64) bool { return seen != 0 && seen != a.Seen() }
 
-// find returns where an access of that name is, or would be.
+// find returns the index at which the named access token is, or would be inserted.
 func (a *AccessTokens) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(a.All, name, func(a *command.AccessToken, n string) int { return strings.Compare(a.GetName(), n) })
 }
 
-// CheckAccessToken returns what is wrong with an access, or nil.
+// CheckAccessToken validates an access token.
 func CheckAccessToken(a *command.AccessToken) error {
 	switch {
 	case a.GetName() == "" || len(a.GetName()) > maxAccessName:
-		return errors.New("the name of a token has 1 to " + strconv.Itoa(maxAccessName) + " bytes")
+		return errors.New("the name of an access token must have 1 to " + strconv.Itoa(maxAccessName) + " bytes")
 	case strings.ContainsAny(a.GetName(), " /\\?#%"):
-		return errors.New(`the name of a token has no blank and none of / \ ? # %`)
+		return errors.New(`the name of an access token must not contain a space or any of / \ ? # %`)
 	case len(a.GetRights()) == 0 || len(a.GetRights()) > maxRights:
-		return errors.New("a token has 1 to " + strconv.Itoa(maxRights) + " rights")
+		return errors.New("an access token must have 1 to " + strconv.Itoa(maxRights) + " permissions")
 	case a.GetExpires() < 0:
-		return errors.New("the token ends before it begins")
+		return errors.New("the expiry time of the access token is negative")
 	}
 	if err := checkProof(a); err != nil {
 		return err
@@ -64,38 +65,39 @@ func CheckAccessToken(a *command.AccessToken) error {
 	}
 	for _, s := range texts {
 		if len(s) > maxAccessText {
-			return errors.New("a text of the token is longer than " + strconv.Itoa(maxAccessText) + " bytes")
+			return errors.New("a field of the access token is longer than " + strconv.Itoa(maxAccessText) + " bytes")
 		}
-		if err := checkText("a text of the token", s, false); err != nil {
+		if err := checkText("a field of the access token", s, false); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkProof checks that an access has exactly one proof: a secret, an issuer or a certificate.
+// checkProof checks that an access token has exactly one credential: a secret, an OIDC issuer or a
+// certificate name.
 func checkProof(a *command.AccessToken) error {
 	secret, issuer, certificate := len(a.GetSha256()) > 0, a.GetIssuer() != "", a.GetCertificate() != ""
 	switch {
 	case secret && !issuer && !certificate:
 		if len(a.GetSha256()) != sha256.Size || len(a.GetSha1Twice()) != sha1.Size {
-			return errors.New("the hashes of the token are malformed")
+			return errors.New("the hashes of the access token's secret are malformed")
 		}
 		return nil
 	case issuer && !secret && !certificate:
 		if len(a.GetClaims()) == 0 || len(a.GetClaims()) > maxRights {
-			return errors.New("an issuer needs 1 to " + strconv.Itoa(maxRights) + " claims: without any, all that it names would be let in")
+			return errors.New("an OIDC issuer requires 1 to " + strconv.Itoa(maxRights) + " claims; without one, every identity of that issuer would be accepted")
 		}
 		for _, c := range a.GetClaims() {
 			if c.GetName() == "" || len(c.GetValues()) == 0 || len(c.GetValues()) > maxRights {
-				return errors.New("a claim has a name and 1 to " + strconv.Itoa(maxRights) + " values")
+				return errors.New("a JWT claim must have a name and 1 to " + strconv.Itoa(maxRights) + " values")
 			}
 		}
 		return nil
 	case certificate && !secret && !issuer:
 		return nil
 	}
-	return errors.New("a token has either a secret, or an issuer, or a certificate")
+	return errors.New("an access token must have exactly one of a secret, an OIDC issuer and a certificate name")
 }
 
 func (t *Table) putAccess(p *command.PutAccessToken) Outcome {
@@ -108,7 +110,7 @@ func (t *Table) putAccess(p *command.PutAccessToken) Outcome {
 	}
 	i, known := t.access.find(a.GetName())
 	if !known && len(t.access.All) >= MaxAccessTokens {
-		return invalid(errors.New("there are " + strconv.Itoa(MaxAccessTokens) + " tokens, which is as many as can be"))
+		return invalid(errors.New("the limit of " + strconv.Itoa(MaxAccessTokens) + " access tokens has been reached; revoke one first"))
 	}
 	all := slices.Clone(t.access.All)
 	if known {
@@ -132,10 +134,10 @@ func (t *Table) removeAccess(r *command.RemoveAccessToken) Outcome {
 	return Outcome{Code: Done}
 }
 
-// AccessToken returns the accesses.
+// AccessToken returns all access tokens.
 func (t *Table) AccessToken() *AccessTokens { return t.access }
 
-// restoreAccess reads the accesses of a snapshot.
+// restoreAccess restores the access tokens from a snapshot header.
 func (r *restorer) restoreAccess(h *command.SnapshotHeader) error {
 	list := h.GetAccessToken()
 	for i, a := range list {
@@ -143,11 +145,11 @@ func (r *restorer) restoreAccess(h *command.SnapshotHeader) error {
 			return bad("%w", err)
 		}
 		if i > 0 && list[i-1].GetName() >= a.GetName() {
-			return bad("its tokens are out of order")
+			return bad("its access tokens are out of order")
 		}
 	}
 	if len(list) > MaxAccessTokens {
-		return bad("it has too many tokens")
+		return bad("it has too many access tokens")
 	}
 	r.table.access = &AccessTokens{list, h.GetAccessChanges()}
 	return nil

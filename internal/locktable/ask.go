@@ -8,7 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// releaseRequest is a request to the holders of a lock. It is in Table.asks, since few locks have one.
+// releaseRequest asks the holders of a lock to release it. Few locks have one, so it is kept in
+// Table.asks instead of in the lock.
 type releaseRequest struct {
 	lock          *grant.Lock
 	owner, reason string
@@ -16,15 +17,15 @@ type releaseRequest struct {
 	grant.HeapIndex
 }
 
-// Due is when the request ends.
+// Due implements grant.Alarm.
 func (a *releaseRequest) Due() Time { return a.until }
 
-// TieBreak is the same for all: the order in which requests end does not matter.
+// TieBreak implements grant.Alarm. The order in which requests expire does not matter.
 func (a *releaseRequest) TieBreak() uint64 { return 0 }
 
 func (a *releaseRequest) textBytes() uint64 { return uint64(len(a.owner) + len(a.reason)) }
 
-// ask remembers an Ask and tells observers.
+// ask records a release request and emits its event.
 func (t *Table) ask(c *command.Ask) Outcome {
 	if err := CheckAsk(t.settings, c); err != nil {
 		return invalid(err)
@@ -54,7 +55,7 @@ func (t *Table) ask(c *command.Ask) Outcome {
 	return Outcome{Code: Done, Holder: t.describeLock(l)}
 }
 
-// says reports whether c repeats a.
+// says reports whether c is a retry of a.
 func (a *releaseRequest) says(c *command.Ask) bool {
 	return a.owner == c.GetOwner() && a.reason == c.GetReason() && a.until.Sub(a.at) == time.Duration(c.GetWithin())
 }
@@ -68,7 +69,7 @@ func (t *Table) putAsk(a *releaseRequest) {
 	t.grants.Arm(a)
 }
 
-// dropAsk forgets the request to the holders of l, if there is one. The caller has called beforeChange.
+// dropAsk removes the release request of l, if any. The caller must have called beforeChange.
 func (t *Table) dropAsk(l *grant.Lock) {
 	if a := t.asks[l]; a != nil {
 		t.grants.Disarm(a)
@@ -77,7 +78,7 @@ func (t *Table) dropAsk(l *grant.Lock) {
 	}
 }
 
-// askOf returns the request to the holders of l, or nil.
+// askOf returns the release request of l, or nil.
 func (t *Table) askOf(l *grant.Lock) *AskInfo {
 	a := t.asks[l]
 	if a == nil {
@@ -86,7 +87,7 @@ func (t *Table) askOf(l *grant.Lock) *AskInfo {
 	return &AskInfo{Owner: a.owner, Reason: a.reason, At: a.at, Until: a.until}
 }
 
-// askOfHold returns the request to the holder c: that for its lock or, for a set, for the first lock that has one, or nil.
+// askOfHold returns the release request of the first lock of c that has one, or nil.
 func (t *Table) askOfHold(c *grant.Claim) *AskInfo {
 	if len(t.asks) == 0 {
 		return nil
@@ -99,12 +100,12 @@ func (t *Table) askOfHold(c *grant.Claim) *AskInfo {
 	return nil
 }
 
-// CheckAsk returns the first rule that a breaks, or nil.
+// CheckAsk validates an Ask.
 func CheckAsk(s *command.Settings, a *command.Ask) error {
 	if err := CheckName(s, a.GetName()); err != nil {
 		return err
 	}
-	if err := checkDuration("the time to make way", time.Duration(a.GetWithin()), MinTTL, s.GetMaxWait()); err != nil {
+	if err := checkDuration("the time to release the lock", time.Duration(a.GetWithin()), MinTTL, s.GetMaxWait()); err != nil {
 		return err
 	}
 	return checkReason(s, a.GetOwner(), a.GetReason())
@@ -115,7 +116,7 @@ func (r *restorer) restoreAsk(l *grant.Lock, x *command.AskRecord) error {
 		return nil
 	}
 	if x.GetAt() < 0 || x.GetUntil() < x.GetAt() {
-		return bad("the holders of a lock are asked at an impossible time")
+		return bad("a release request has an invalid time")
 	}
 	r.table.putAsk(&releaseRequest{lock: l, owner: x.GetOwner(), reason: x.GetReason(), at: Time(x.GetAt()), until: Time(x.GetUntil())})
 	return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// breakHolds ends holds by order of an operator.
+// breakHolds forcibly ends the leases on a lock, up to a fencing token.
 func (t *Table) breakHolds(b *command.Break) Outcome {
 	if err := CheckBreak(t.settings, b); err != nil {
 		return invalid(err)
@@ -33,10 +33,10 @@ func (t *Table) breakHolds(b *command.Break) Outcome {
 	return Outcome{Code: Released, Released: len(broken)}
 }
 
-// notHeld is the outcome for a key that does not hold: Broken, if its hold was broken.
+// notHeld returns the outcome for a key without a lease: NotHeld or Broken.
 func (t *Table) notHeld(key string) Outcome { return t.unlessBroken(key, NotHeld) }
 
-// unlessBroken returns an outcome with the code, or, if the hold of the key was broken and that is still remembered, Broken.
+// unlessBroken returns Broken if the key is known to have been broken, and code otherwise.
 func (t *Table) unlessBroken(key string, code Code) Outcome {
 	if len(t.spent.broken.list) == 0 {
 		return Outcome{Code: code}
@@ -51,7 +51,8 @@ func (t *Table) unlessBroken(key string, code Code) Outcome {
 	return Outcome{Code: code}
 }
 
-// Broken returns who broke the hold of the key, and why. ok is false if nobody did, or the table has forgotten it.
+// Broken returns who broke the lease of k, and why. ok is false if it was not broken, or if that
+// has been forgotten.
 func (t *Table) Broken(k Key) (by, reason string, ok bool) {
 	o := t.spent.broken.index[k]
 	if o == nil || t.grants.Find(k) != nil {
@@ -60,7 +61,7 @@ func (t *Table) Broken(k Key) (by, reason string, ok bool) {
 	return o.by, o.reason, true
 }
 
-// detail says by whom and why.
+// detail formats the operator and the reason.
 func (o *cause) detail() string {
 	by := "by an operator"
 	if o.by != "" {
@@ -72,8 +73,9 @@ func (o *cause) detail() string {
 	return by + ": " + o.reason
 }
 
-// brokenKeys remembers why keys were broken. All of them are spent keys, and are forgotten with these or before. The list only grows at its
-// end and shrinks at its front, so that a snapshot can read its part meanwhile.
+// brokenKeys records why leases were broken. Each broken key is also a spent key, and is forgotten
+// no later. The list is only appended to and trimmed at the front, so a snapshot can read it
+// concurrently.
 type brokenKeys struct {
 	index map[Key]*cause
 	list  []brokenKey // oldest first
@@ -95,14 +97,14 @@ func (b *brokenKeys) add(k Key, at Time, o *cause) {
 	b.text += o.textBytes()
 }
 
-// forget forgets the reason for k, the oldest spent key, which is being forgotten.
+// forget drops the reason for k, which is the oldest spent key.
 func (b *brokenKeys) forget(k Key) {
 	if len(b.list) > 0 && b.list[0].key == k {
 		b.drop()
 	}
 }
 
-// shrink forgets the oldest reasons until they have at most that many bytes of text.
+// shrink drops the oldest reasons until they take at most text bytes.
 func (b *brokenKeys) shrink(text uint64) {
 	for b.text > text {
 		b.drop()
@@ -118,18 +120,18 @@ func (b *brokenKeys) drop() {
 	}
 }
 
-// CheckBreak returns the first rule that b breaks, or nil.
+// CheckBreak validates a Break.
 func CheckBreak(s *command.Settings, b *command.Break) error {
 	if err := CheckName(s, b.GetName()); err != nil {
 		return err
 	}
 	if b.GetUpToToken() == 0 {
-		return errors.New("the token is missing up to which holds are broken")
+		return errors.New("the fencing token up to which leases are broken is missing")
 	}
 	return checkReason(s, b.GetOwner(), b.GetReason())
 }
 
-// checkReason checks who gives an order, and why.
+// checkReason validates the author and the reason of a Break or an Ask.
 func checkReason(s *command.Settings, owner, reason string) error {
 	if err := checkOwner(s, owner, ""); err != nil {
 		return err
@@ -154,15 +156,15 @@ func (s *Snapshot) collectBroken(most int) {
 func (r *restorer) restoreBroken(x *command.BrokenRecord) error {
 	key, ok := ParseKey(x.GetKey())
 	if !ok || r.table.spent.broken.index[key] != nil {
-		return bad("a broken key is malformed, or there twice")
+		return bad("a broken key is malformed or duplicated")
 	}
 	r.table.spent.broken.add(key, Time(x.GetAt()), r.causeOf(x.GetBy(), x.GetReason()))
 	r.count.Broken++
 	return nil
 }
 
-// causeOf returns a cause with this text. Holds that were broken together share one: it is that of the record before, if the text is the
-// same.
+// causeOf returns a cause with the given strings. It reuses the previous one if they are equal,
+// because leases that were broken together share one.
 func (r *restorer) causeOf(by, reason string) *cause {
 	if o := r.cause; o == nil || o.by != by || o.reason != reason {
 		r.cause = &cause{by: by, reason: reason}

@@ -10,8 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// reading says that the calendar showed wall (nanoseconds since 1970) at the cluster time now, and how far it has been ahead
-// of cluster time since.
+// reading records that the wall clock showed wall (nanoseconds since the Unix epoch) at cluster
+// time now. The offset between the two applies until the next reading.
 type reading struct {
 	now  Time
 	wall int64
@@ -20,15 +20,15 @@ type reading struct {
 func (a reading) offset() int64 { return a.wall - int64(a.now) }
 
 const (
-	// A reading that is ahead of the calendar by no more than this is not taken over.
+	// A reading that is ahead of the cluster's wall clock by no more than this is ignored.
 	wallClockTolerance = int64(time.Millisecond)
-	// Most readings of the calendar that are remembered.
+	// maxReadings is the number of readings that are retained.
 	maxReadings = 1000
-	// Later readings are refused, in nanoseconds since 1970. This leaves the cluster clock 90 years.
+	// maxCalendar is the latest valid reading. It leaves 90 years before an int64 overflows.
 	maxCalendar = int64(2 * maxDuration)
 )
 
-// readCalendar takes over a reading of the calendar if it is ahead, or forced.
+// readCalendar adopts a wall-clock reading if it is ahead or forced.
 func (t *Table) readCalendar(c *command.Calendar) Outcome {
 	if err := CheckCalendar(c); err != nil {
 		return invalid(err)
@@ -40,24 +40,25 @@ func (t *Table) readCalendar(c *command.Calendar) Outcome {
 	return Outcome{Code: Done}
 }
 
-// Calendar returns the calendar time, in nanoseconds since 1970 (UTC), of a moment of cluster time, which may be past or to
-// come, or false if it is not known: before the first reading that is remembered. It takes little time.
+// Calendar converts a past or future cluster time to the cluster's wall clock, in nanoseconds since
+// the Unix epoch. It returns false for times before the oldest retained reading.
 func (t *Table) Calendar(at Time) (wall int64, ok bool) { return t.calendar.at(at) }
 
-// CalendarPart is what a table knew of the calendar when it was read. It is a copy that never changes, for use in any goroutine. The zero
-// value knows nothing.
+// CalendarPart is an immutable copy of some wall-clock readings, safe for concurrent use. The zero
+// value converts nothing.
 type CalendarPart struct{ readings readings }
 
-// At is Table.Calendar for the moments that the part is about.
+// At is like Table.Calendar, for the times that the part covers.
 func (p CalendarPart) At(at Time) (wall int64, ok bool) { return p.readings.at(at) }
 
-// CalendarSince returns what is needed to tell the calendar time of every moment from the given one on. It copies at most 1,000 readings.
+// CalendarSince returns a CalendarPart that covers all times since from. It copies at most 1,000
+// readings.
 func (t *Table) CalendarSince(from Time) CalendarPart {
 	i := sort.Search(len(t.calendar), func(i int) bool { return t.calendar[i].now > from })
 	return CalendarPart{slices.Clone(t.calendar[max(0, i-1):])}
 }
 
-// readings are those of the calendar that count, oldest first.
+// readings are the adopted wall-clock readings, oldest first.
 type readings []reading
 
 func (as readings) at(at Time) (wall int64, ok bool) {
@@ -72,8 +73,9 @@ func (as readings) at(at Time) (wall int64, ok bool) {
 	return math.MaxInt64, true
 }
 
-// set adds a, which is not older than the others. If there are too many, it removes the reading that changed the calendar least, but not
-// the first or the last: a clock that runs a little fast causes many small corrections, which matter less than large ones.
+// set appends a, the newest reading. If there are too many, it drops the one that changed the
+// offset least, but never the first or last: a slightly fast clock causes many small corrections,
+// which matter less than large ones.
 func (as *readings) set(a reading) {
 	if n := len(*as); n > 0 && (*as)[n-1].now == a.now {
 		(*as)[n-1] = a
@@ -93,14 +95,14 @@ func (as *readings) set(a reading) {
 	*as = slices.Delete(*as, least, least+1)
 }
 
-// prune forgets the readings that say nothing about the time from retention ago until now.
+// prune drops readings that only concern times older than retention.
 func (as *readings) prune(now Time, retention time.Duration) {
 	for len(*as) > 1 && (*as)[1].now.Add(retention) <= now {
 		*as = slices.Delete(*as, 0, 1)
 	}
 }
 
-// records returns the form of as in a snapshot.
+// records converts the readings for a snapshot.
 func (as readings) records() []*command.CalendarAnchor {
 	var out []*command.CalendarAnchor
 	for _, a := range as {
@@ -109,15 +111,15 @@ func (as readings) records() []*command.CalendarAnchor {
 	return out
 }
 
-// CheckCalendar returns what is wrong with a reading of the calendar, or nil.
+// CheckCalendar validates a wall-clock reading.
 func CheckCalendar(c *command.Calendar) error {
 	if c.GetAt() < 0 || c.GetAt() > maxCalendar {
-		return errors.New("the reading of the calendar is out of bounds")
+		return errors.New("the wall-clock time is out of range")
 	}
 	return nil
 }
 
-// restoreCalendar reads the calendar in the header.
+// restoreCalendar restores the wall-clock readings from a snapshot header.
 func (r *restorer) restoreCalendar(h *command.SnapshotHeader) {
 	for _, a := range h.GetCalendar() {
 		r.table.calendar = append(r.table.calendar, reading{Time(a.GetNow()), a.GetWall()})

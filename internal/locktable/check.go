@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// CheckName returns what is wrong with a lock's name, or nil: 1 to Settings.MaxName bytes of UTF-8 without control
-// characters, and neither "." nor "..".
+// CheckName validates a lock name: 1 to Settings.MaxName bytes of UTF-8 without control characters,
+// and neither "." nor "..".
 func CheckName(s *command.Settings, name string) error { return checkName(s, "the lock's name", name) }
 
 func checkName(s *command.Settings, what, name string) error {
@@ -27,7 +27,8 @@ func checkName(s *command.Settings, what, name string) error {
 	return checkText(what, name, false)
 }
 
-// checkText refuses invalid UTF-8, and control characters; with lines, tab and line ends may pass.
+// checkText rejects invalid UTF-8 and control characters. With lines, it allows tabs and line
+// breaks.
 func checkText(what, s string, lines bool) error {
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c < ' ' || c >= 0x7f {
@@ -52,7 +53,7 @@ func checkUnicode(what, s string, lines bool) error {
 	return nil
 }
 
-// CheckTTL returns what is wrong with a lifetime, or nil.
+// CheckTTL validates a TTL.
 func CheckTTL(s *command.Settings, ttl time.Duration) error {
 	return checkDuration("the ttl", ttl, MinTTL, s.GetMaxTtl())
 }
@@ -66,7 +67,7 @@ func checkDuration(what string, d, least time.Duration, most int64) error {
 
 func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
-// checkOwner checks the two free texts with which a client describes itself.
+// checkOwner validates the owner and metadata with which a client describes itself.
 func checkOwner(s *command.Settings, owner, metadata string) error {
 	owner, err := checkIdentity(owner)
 	if err != nil {
@@ -84,8 +85,8 @@ func checkOwner(s *command.Settings, owner, metadata string) error {
 	return checkText("the metadata", metadata, true)
 }
 
-// CheckAcquire returns the first rule that a breaks, or nil. The door calls it before it proposes, to answer early. Apply calls it again,
-// because the log decides.
+// CheckAcquire validates an Acquire. Frontends call it to reject a request before proposing it.
+// Apply calls it again, because the settings may have changed in between.
 func CheckAcquire(s *command.Settings, a *command.Acquire) error {
 	if err := checkLocks(s, a); err != nil {
 		return err
@@ -108,16 +109,16 @@ func CheckAcquire(s *command.Settings, a *command.Acquire) error {
 	return checkOwner(s, a.GetOwner(), a.GetMetadata())
 }
 
-// checkPolling limits acquires that say for how long their client has polled, since these can overtake others.
+// checkPolling restricts the acquires of polling clients, because they can overtake waiters.
 func checkPolling(s *command.Settings, a *command.Acquire) error {
 	alone := a.GetSession() == "" && len(a.GetSet()) == 0 && a.GetMode() == Exclusive && a.GetTake() <= 1
 	switch {
 	case a.GetAsked() == 0:
 		return nil
 	case !alone || a.GetWait() <= 0 || a.GetWait() > int64(MaxAskingWait):
-		return errors.New("whoever has asked before waits for " + seconds(MaxAskingWait) + " seconds at most, for one exclusive lock of its own")
+		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " + seconds(MaxAskingWait) + " seconds")
 	}
-	return checkDuration("the time since the client has asked first", time.Duration(a.GetAsked()), 0, s.GetMaxWait())
+	return checkDuration("the polling time", time.Duration(a.GetAsked()), 0, s.GetMaxWait())
 }
 
 var (
@@ -125,7 +126,8 @@ var (
 	errSession = errors.New("the session id must be 32 characters of 0-9, A-Z, a-z")
 )
 
-// checkLease checks that either a lifetime or a session is named, and that request numbers come with a session.
+// checkLease checks that a has either a TTL or a session, and a sequence number only with a
+// session.
 func checkLease(s *command.Settings, a *command.Acquire) error {
 	if a.GetSession() == "" {
 		if a.GetRequest() != 0 {
@@ -140,20 +142,20 @@ func checkLease(s *command.Settings, a *command.Acquire) error {
 		return errors.New("the key must differ from the session id")
 	}
 	if a.GetTtl() != 0 {
-		return errors.New("the ttl belongs to the session; leave it out")
+		return errors.New("a lock in a session uses the session's ttl; omit ttl")
 	}
 	return nil
 }
 
-var errRequest = errors.New("a request number needs a session")
+var errRequest = errors.New("a sequence number requires a session")
 
-// checkLocks checks what an acquire says about the lock, or the locks, that it is for.
+// checkLocks validates the lock or set that an acquire names.
 func checkLocks(s *command.Settings, a *command.Acquire) error {
 	if len(a.GetSet()) > 0 {
 		return checkSet(s, a)
 	}
 	if a.GetEnough() > 0 {
-		return errors.New("only a pool says how many of its locks are enough")
+		return errors.New("count requires a pool of locks")
 	}
 	if err := CheckName(s, a.GetName()); err != nil {
 		return err
@@ -170,7 +172,7 @@ func checkKind(s *command.Settings, w wanted) error {
 	case mode != Exclusive && mode != Shared:
 		return errors.New("the mode must be exclusive or shared")
 	case slots > 0 && mode == Shared:
-		return errors.New("slots and the mode shared exclude each other")
+		return errors.New("a semaphore cannot be acquired in shared mode; omit slots or mode")
 	case slots > most:
 		return errors.New("the slots must be at most " + strconv.Itoa(int(most)))
 	}
@@ -180,7 +182,7 @@ func checkKind(s *command.Settings, w wanted) error {
 	return checkTake(slots, w.GetTake())
 }
 
-// CheckOpenSession returns the first rule that o breaks, or nil.
+// CheckOpenSession validates an OpenSession.
 func CheckOpenSession(s *command.Settings, o *command.OpenSession) error {
 	if _, ok := ParseKey(o.GetId()); !ok {
 		return errSession
@@ -191,7 +193,7 @@ func CheckOpenSession(s *command.Settings, o *command.OpenSession) error {
 	return checkOwner(s, o.GetOwner(), o.GetMetadata())
 }
 
-// checkRenewal checks an optional new lifetime and a request number.
+// checkRenewal validates the optional TTL and sequence number of a renewal.
 func checkRenewal(s *command.Settings, ttl int64, session string, request uint64) error {
 	if request != 0 && session == "" {
 		return errRequest

@@ -9,9 +9,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// Descriptions of locks and places for answers.
+// This file builds the descriptions of locks and waiters in outcomes.
 
-// describe describes a lock, which may be free by now, to a refused client.
+// describe describes a lock, which may be free by now, to a rejected client.
 func (t *Table) describe(name string) *Holder {
 	if l := t.grants.Lock(name); l != nil {
 		return t.describeLock(l)
@@ -19,7 +19,7 @@ func (t *Table) describe(name string) *Holder {
 	return &Holder{}
 }
 
-// describeLock describes l to a refused client.
+// describeLock describes l to a rejected client.
 func (t *Table) describeLock(l *grant.Lock) *Holder {
 	h := &Holder{Holders: l.Holders().Len(), Waiters: l.Waiters().Len()}
 	if l.Fixed() {
@@ -35,8 +35,8 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 	return h
 }
 
-// describeSet describes the first lock that keeps a set of s from being granted at once, or else the first of all, and says how long it may
-// take. For a pool, it is the lock with the shortest expected wait.
+// describeSet describes the first lock that blocks a set of session s, or else its first lock, and
+// estimates the wait. For a pool it prefers the lock with the shortest expected wait.
 func (t *Table) describeSet(s *grant.Session, ws []grant.LockRequest, enough int) (*Holder, time.Duration) {
 	if enough > 0 {
 		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {
@@ -51,7 +51,7 @@ func (t *Table) describeSet(s *grant.Session, ws []grant.LockRequest, enough int
 	return t.describe(ws[0].Name), t.expected(ws[0].Name, ws[0].Take)
 }
 
-// describeFor describes the lock that a refused client has asked for or, for a set, one of the locks.
+// describeFor describes the lock that a rejected acquire requested, or one lock of its set.
 func (t *Table) describeFor(a *command.Acquire) (*Holder, time.Duration) {
 	if len(a.GetSet()) > 0 {
 		return t.describeSet(t.grants.Session(a.GetSession()), t.lockRequests(a), int(a.GetEnough()))
@@ -59,14 +59,14 @@ func (t *Table) describeFor(a *command.Acquire) (*Holder, time.Duration) {
 	return t.describe(a.GetName()), t.expected(a.GetName(), taking(a.GetTake()))
 }
 
-// waitingOutcome is the outcome for a key that waits.
+// waitingOutcome returns the outcome for the waiter c.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedForWaiter(c, position)}
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o
 }
 
-// grantedOutcome is the outcome for a key that holds.
+// grantedOutcome returns the outcome for the lease c.
 func (t *Table) grantedOutcome(c *grant.Claim) Outcome {
 	o := Outcome{Code: Granted, Task: t.taskFor(c), Permits: permitsInOutcome(c), Token: c.Token(), Waited: c.Waited()}
 	o.TTL, o.Deadline = c.Lease()
@@ -74,7 +74,7 @@ func (t *Table) grantedOutcome(c *grant.Claim) Outcome {
 	return o
 }
 
-// modeAndSlots returns mode and slots for an outcome: zero for a set, whose locks have their own.
+// modeAndSlots returns the mode and size for an outcome. Both are zero for a set.
 func modeAndSlots(c *grant.Claim) (Mode, uint32) {
 	if c.SetSize() > 0 {
 		return 0, 0
@@ -82,11 +82,12 @@ func modeAndSlots(c *grant.Claim) (Mode, uint32) {
 	return Mode(c.Mode()), c.Lock().Slots()
 }
 
-// CountedPositions is the greatest position in an answer: it also stands for all places behind it.
+// CountedPositions is the largest queue position that is reported. It also stands for all later
+// positions.
 const CountedPositions = 1000
 
-// position counts from 1, the head of the queue, to CountedPositions; for a set, in the queue where it stands furthest back
-// of those that it needs.
+// position returns the queue position of c, from 1 to CountedPositions. For a set, it is the worst
+// position among the locks that the set needs.
 func (t *Table) position(c *grant.Claim) int {
 	if c.SetSize() == 0 {
 		return t.place(c)
@@ -96,7 +97,7 @@ func (t *Table) position(c *grant.Claim) int {
 
 func (t *Table) place(c *grant.Claim) int { return t.grants.Position(c, CountedPositions) }
 
-// ownerName returns the owner of c, or else that of its session.
+// ownerName returns the owner of c, falling back to the owner of its session.
 func ownerName(c *grant.Claim) string {
 	if c.Session() == nil {
 		return c.Owner()
@@ -104,7 +105,7 @@ func ownerName(c *grant.Claim) string {
 	return effectiveOwner(c.Owner(), c.Session().Attrs().Owner)
 }
 
-// displayOwner is the owner of c, as listings show it. Version 1 did not look at the session.
+// displayOwner returns the owner of c for listings and events. Level 1 ignores the session.
 func (t *Table) displayOwner(c *grant.Claim) string {
 	if t.level < 2 {
 		return c.Owner()

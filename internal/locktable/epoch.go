@@ -7,27 +7,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// Tokens stay below 2^53, so that every JSON reader keeps them whole.
+// Fencing tokens stay below 2^53, so that every JSON parser represents them exactly.
 const maxToken = 1 << 53
 
 const (
-	epochBits = 40 // of a token that count within an epoch
-	// MaxEpoch is the last epoch of tokens.
+	epochBits = 40 // the low bits of a fencing token, which count within an epoch
+	// MaxEpoch is the last epoch of fencing tokens.
 	MaxEpoch = maxToken>>epochBits - 1
 )
 
-// ErrNoEpoch says that there is no epoch left that tokens could begin.
-var ErrNoEpoch = errors.New("the tokens have no epoch left")
+// ErrNoEpoch means that all epochs have been used.
+var ErrNoEpoch = errors.New("fencing tokens have no epoch left")
 
-// EpochOf returns the epoch of a token.
+// EpochOf returns the epoch of a fencing token.
 func EpochOf(token uint64) uint64 { return token >> epochBits }
 
-// BumpEpoch begins a new epoch of tokens, and returns it: the next one, or the one after it if the present one is more than half used, but
-// no less than least. So all new tokens are greater than those of any other table that has continued from this state, as long as that gives
-// fewer than 2^39. Present holds keep their tokens. If the error wraps ErrNoEpoch, nothing has changed.
+// BumpEpoch starts a new epoch of fencing tokens and returns it. It is the next epoch, or the one
+// after that if the current one is more than half used, and no lower than least. New fencing tokens
+// therefore exceed those of any other table that continued from this state, provided that table
+// issued fewer than 2^39. Existing leases keep theirs. On error, nothing has changed.
 //
-// It is for a table that is restored from a backup, since the lost cluster has continued after the backup. It is no command, because it
-// happens before the first snapshot, and so before the log.
+// It is for a table restored from a backup, because the lost cluster kept running after the backup.
+// It is not a command: it runs before the new cluster's first snapshot, and so before its log.
 func (t *Table) BumpEpoch(least uint64) (uint64, error) {
 	epoch := max(EpochOf(t.grants.LastToken()+1<<(epochBits-1))+1, least)
 	if epoch > MaxEpoch {
@@ -37,11 +38,11 @@ func (t *Table) BumpEpoch(least uint64) (uint64, error) {
 	return epoch, nil
 }
 
-// RenewAll starts the whole lifetime of every session, hold and claim on a task anew, and the grace of every place in a queue. Ending later
-// than planned is safe.
+// RenewAll restarts the TTL of every session, lease and task claim, and the grace period of every
+// waiter. Expiring late is safe.
 //
-// A table that is restored from a backup needs it: the holder of a hold that was about to end may have renewed it after the backup, and
-// still rely on that. Like BumpEpoch, it is no command.
+// A table restored from a backup needs this, because a holder may have renewed its lease after the
+// backup and still rely on it. Like BumpEpoch, it is not a command.
 func (t *Table) RenewAll() {
 	t.grants.Sessions(func(s *grant.Session) bool {
 		t.grants.RenewSession(s, 0)

@@ -7,8 +7,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// expectedWait returns how long a place in the queue of l (1 is the head) may take, from how long the lock was held before, or 0 if nothing
-// is remembered. For a rate, it follows from the permits: every place counts as wanting take of them.
+// expectedWait estimates the wait at a position in the queue of l (1 is the head) from the lock's
+// history, or returns 0 if there is none. For a rate limit it is computed from the window, assuming
+// that every waiter takes take permits.
 func (t *Table) expectedWait(l *grant.Lock, place int, take uint32) time.Duration {
 	if l.Fixed() && l.Per() > 0 {
 		return max(t.rateWait(l, uint64(place)*uint64(take)), l.BlockedUntil().Sub(t.Now()))
@@ -38,9 +39,9 @@ func (t *Table) expectedWait(l *grant.Lock, place int, take uint32) time.Duratio
 	return wait
 }
 
-// rateWait returns how long it takes until so many permits of the rate l can have been taken.
+// rateWait returns how long it takes until the rate limit l can have granted need permits.
 func (t *Table) rateWait(l *grant.Lock, need uint64) time.Duration {
-	rounds := (need - 1) / uint64(l.Slots()) // in which all are taken
+	rounds := (need - 1) / uint64(l.Slots()) // full windows
 	if rounds > uint64(maxDuration/l.Per()) {
 		return maxDuration
 	}
@@ -53,7 +54,8 @@ func (t *Table) rateWait(l *grant.Lock, need uint64) time.Duration {
 	return wait + time.Duration(rounds)*per
 }
 
-// divideByConcurrency divides the time that the holds would take one after the other by how many can hold l at the same time.
+// divideByConcurrency divides the total duration of sequential leases by the number of leases that
+// can hold l at once.
 func divideByConcurrency(micros uint64, l *grant.Lock) uint64 {
 	taken, holders := min(l.Taken(), uint64(l.Slots())), uint64(l.Holders().Len())
 	if holders == 0 || taken == holders {
@@ -64,7 +66,8 @@ func divideByConcurrency(micros uint64, l *grant.Lock) uint64 {
 	return quotient
 }
 
-// expectedForWaiter is expectedWait for the place c, which has that position; of a set, it is the longest of the locks that it needs.
+// expectedForWaiter estimates the wait of c at the given position. For a set, it is the longest
+// wait among the locks that the set needs.
 func (t *Table) expectedForWaiter(c *grant.Claim, position int) time.Duration {
 	if c.SetSize() == 0 {
 		return t.expectedWait(c.Lock(), position, c.Take())
@@ -72,11 +75,11 @@ func (t *Table) expectedForWaiter(c *grant.Claim, position int) time.Duration {
 	return worstNeeded(c, func(m *grant.Claim) time.Duration { return t.expectedWait(m.Lock(), t.place(m), m.Take()) })
 }
 
-// Expected returns how long an acquire that joined the queue of a lock now might wait, and false if nothing is known
-// because no past hold of the lock is remembered. (A known wait may be 0: the lock is free, or held for longer than usual.)
+// Expected estimates the wait of a new request for a lock. It returns false if the lock has no
+// history. A known wait can be 0, if the lock is free or has been held for longer than usual.
 func (t *Table) Expected(name string) (time.Duration, bool) { return t.expectedForNewcomer(name, 1) }
 
-// expectedForNewcomer is Expected for an acquire of so many permits.
+// expectedForNewcomer is like Expected for a request of take permits.
 func (t *Table) expectedForNewcomer(name string, take uint32) (time.Duration, bool) {
 	l := t.grants.Lock(name)
 	if l != nil && l.Fixed() && l.Per() > 0 {
@@ -91,7 +94,7 @@ func (t *Table) expectedForNewcomer(name string, take uint32) (time.Duration, bo
 	return t.expectedWait(l, l.Waiters().Len()+1, take), true
 }
 
-// expected is joining for an outcome, where 0 stands for not known.
+// expected is like expectedForNewcomer, but returns 0 for an unknown wait.
 func (t *Table) expected(name string, take uint32) time.Duration {
 	d, _ := t.expectedForNewcomer(name, take)
 	return d

@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// PastHold is a hold that has ended.
+// PastHold is a lease that has ended.
 type PastHold struct {
 	Owner        string
 	Mode         Mode
@@ -17,15 +17,16 @@ type PastHold struct {
 	Token        uint64
 	Since, Ended Time
 	Waited       time.Duration
-	// How it ended: EventReleased, EventExpired, EventBroken or EventHandedOver. By and Reason as in the event.
+	// How is EventReleased, EventExpired, EventBroken or EventHandedOver. By and Reason are as in
+	// that event.
 	How        EventKind
 	By, Reason string
-	// The calendar times of Since and Ended, in nanoseconds since 1970; 0: not known.
+	// Since and Ended in nanoseconds since the Unix epoch; 0 if unknown.
 	SinceWall, EndedWall int64
 }
 
-// History returns up to limit of the remembered past holds of a lock, newest first. It takes time in proportion to what is
-// remembered of the lock.
+// History returns up to limit past leases of a lock, newest first. It takes time linear in the
+// lock's history.
 func (t *Table) History(name string, limit int) []PastHold {
 	l := t.past.byLock[name]
 	if l == nil || limit <= 0 {
@@ -56,18 +57,18 @@ func (t *Table) pastHold(p *past) PastHold {
 	return h
 }
 
-// Explanation is the chain of who waits for whom behind a lock: its first holder waits for the first lock of the chain, the client that has
-// this lock waits for the next one, and so on.
+// Explanation is the chain of waits behind a lock: its first holder waits for the chain's first
+// lock, whose holder waits for the next, and so on.
 type Explanation struct {
 	Chain
-	// The last step leads back to a client that is already in the chain.
+	// Loop is true if the last step leads back to a client in the chain.
 	Loop bool
-	// There are more steps than the limit.
+	// More is true if the chain was truncated.
 	More bool
 }
 
-// Explain follows the waits that begin with the first holder of a lock, for up to limit steps. If a session waits for several locks, the
-// one for which it has waited longest counts.
+// Explain follows the waits from the first holder of a lock, for up to limit steps. Where a session
+// waits for several locks, it follows the oldest wait.
 func (t *Table) Explain(name string, limit int) Explanation {
 	var e Explanation
 	l := t.grants.Lock(name)
@@ -100,8 +101,8 @@ func (t *Table) Explain(name string, limit int) Explanation {
 	return e
 }
 
-// oldestWaiter returns the oldest place that a session has in the queue of a lock, or nil. A private session (nil) that holds waits
-// for nothing.
+// oldestWaiter returns the oldest waiter of s, or nil. A private session (nil) that holds a lock
+// waits for nothing.
 func oldestWaiter(s *grant.Session) *grant.Claim {
 	if s == nil {
 		return nil
@@ -109,7 +110,7 @@ func oldestWaiter(s *grant.Session) *grant.Claim {
 	return s.OldestWaiter()
 }
 
-// blockedMember returns the first claim of the set of w that cannot be granted now. If w belongs to no set, it returns w.
+// blockedMember returns the first claim in the set of w that cannot be granted now, or w.
 func blockedMember(w *grant.Claim) *grant.Claim {
 	for m := range w.Members() {
 		if l := m.Lock(); w.SetSize() > 0 && (l.Waiters().First() != m || !l.Grantable(m.Mode(), m.Take())) {
@@ -119,8 +120,9 @@ func blockedMember(w *grant.Claim) *grant.Claim {
 	return w
 }
 
-// blockedBy returns the claim that keeps the waiter w from its lock: the first holder or, if w would be compatible with the holders, the
-// head of the queue. by is nil if nobody does: then w waits for a delay, or for the permits of a rate.
+// blockedBy returns the claim that blocks the waiter w: the first holder or, if w is compatible
+// with the holders, the head of the queue. by is nil if w waits only for a lock delay, a paused
+// limit or a rate limit.
 func blockedBy(w *grant.Claim) (step Wait, by *grant.Claim) {
 	l := w.Lock()
 	by = l.Holders().First()
@@ -132,12 +134,12 @@ func blockedBy(w *grant.Claim) (step Wait, by *grant.Claim) {
 	return waitFor(w, by), by
 }
 
-// waitFor says that by keeps w from its lock.
+// waitFor returns the edge from w to the claim that blocks it.
 func waitFor(w, by *grant.Claim) Wait {
 	return Wait{Owner: ownerName(w), Lock: w.Lock().Name(), HeldBy: ownerName(by), Token: by.Token(), Queued: by.Waiting()}
 }
 
-// cycle returns the cycle that would be closed if the session of c, a draft, waited for c, or nil.
+// cycle returns the cycle that queueing the draft c would close, or nil.
 func cycle(c *grant.Claim) *Chain {
 	steps := deadlock.Cycle(c)
 	if steps == nil {
@@ -150,8 +152,9 @@ func cycle(c *grant.Claim) *Chain {
 	return chain
 }
 
-// cycleOfSet returns the cycle that would be closed if s waited for the set or the pool of a, or nil. own is a claim that s already has on
-// one of the locks: then it would wait for itself, unless the pool has enough other locks.
+// cycleOfSet returns the cycle that queueing the set or pool of a would close, or nil. own is an
+// existing claim of s on one of its locks. A set then waits for itself; a pool may have enough
+// other locks.
 func cycleOfSet(s *grant.Session, ws []grant.LockRequest, own *grant.Claim, a *command.Acquire) *Chain {
 	switch {
 	case own != nil && a.GetEnough() == 0:

@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// opHandOver is in the remembered replies of sessions. The numbers below it are for the operations of requests.go.
+// opHandOver identifies HandOver in stored replies; see requests.go.
 const opHandOver uint32 = 16
 
 func (t *Table) handOver(h *command.HandOver) Outcome {
@@ -25,7 +25,8 @@ func (t *Table) handOver(h *command.HandOver) Outcome {
 	})
 }
 
-// handOverTo ends the hold c in favour of the first waiter of that owner. Finding it takes a walk through the queue.
+// handOverTo ends the lease c in favour of the first waiter with the given owner. It walks the
+// queue.
 func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 	l := c.Lock()
 	w := l.Waiters().First()
@@ -43,8 +44,7 @@ func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 	return Outcome{Code: Released, Released: 1}
 }
 
-// waitsHereOnly reports whether the session of the place w waits for nothing but this lock in this mode, so that it waits for
-// nothing any more once w is granted.
+// waitsHereOnly reports whether the session of w has nothing else to wait for once w is granted.
 func waitsHereOnly(w *grant.Claim) bool {
 	s, l := w.Session(), w.Lock()
 	if w.SetSize() > 0 || s == nil || s.NumWaiting() == 1 {
@@ -59,7 +59,7 @@ func waitsHereOnly(w *grant.Claim) bool {
 	return together == s.NumWaiting()
 }
 
-// CheckHandOver returns the first rule that h breaks, or nil.
+// CheckHandOver validates a HandOver.
 func CheckHandOver(s *command.Settings, h *command.HandOver) error {
 	if h.GetRequest() != 0 && h.GetSession() == "" {
 		return errRequest

@@ -7,25 +7,25 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// past is a hold that has ended. It does not change, except for its place in history.
+// past is a lease that has ended. It is immutable, except for its links in the history.
 type past struct {
 	name, owner string
 	token       uint64
 	since       Time
 	ended       Time
 	waited      time.Duration
-	cause       *cause // by whom and why, or nil
+	cause       *cause // who ended it and why, or nil
 	permits     Permits
 	slots       uint32
 	mode        uint8
-	how         uint8 // EventKind
+	how         uint8 // an EventKind
 
-	lock    *lockHistory // the list that it is in, as long as it is remembered
-	next    *past        // the lock's next younger one
-	dropped uint64       // its number among all dropped ones, from 1; 0: it is remembered
+	lock    *lockHistory // the list that it is in, until it is dropped
+	next    *past        // the next newer lease of the same lock
+	dropped uint64       // 0 until it is dropped; then the value of history.drops
 }
 
-// cause is who ended a hold, and why: an operator, or a holder that handed it over. Several holds may share it.
+// cause says who ended a lease and why, for a break or a hand-over. Several leases can share one.
 type cause struct{ by, reason string }
 
 func (o *cause) textBytes() uint64 {
@@ -39,29 +39,30 @@ func (p *past) textBytes() uint64 {
 	return uint64(len(p.name)+len(p.owner)+permitText(p.permits.Take)) + p.cause.textBytes()
 }
 
-// micros is how long the hold took. Sums of nanoseconds could overflow.
+// micros returns the duration of the lease in microseconds, because sums of nanoseconds could
+// overflow.
 func (p *past) micros() int64 { return p.ended.Sub(p.since).Microseconds() }
 
-// history remembers holds that have ended, by age and by lock. The list by age only grows at its end and shrinks at its front, so that a
-// snapshot can read its part meanwhile. A hold that is dropped from the middle gets a growing number, which shows a snapshot whether that
-// happened before it began.
+// history stores past leases by age and by lock. The list by age is only appended to and trimmed at
+// the front, so a snapshot can read it concurrently. A lease that is dropped from the middle gets
+// an increasing number, from which a snapshot can tell whether the drop preceded it.
 type history struct {
-	list   []*past // oldest first; the first is not dropped
-	n      int     // those that are not dropped
+	list   []*past // oldest first; the first element is never a dropped one
+	n      int     // leases that have not been dropped
 	drops  uint64
 	text   uint64
 	byLock map[string]*lockHistory
-	spare  *lockHistory // an unused one, for the next lock
+	spare  *lockHistory // an unused value, to save an allocation
 }
 
-// lockHistory is what is remembered of one lock.
+// lockHistory is the history of one lock.
 type lockHistory struct {
 	oldest, newest *past
 	n              int
-	micros         int64 // of all holds
+	micros         int64 // the total duration of its leases
 }
 
-// add remembers p, and drops the lock's oldest beyond most.
+// add appends p, and drops the lock's oldest leases beyond most.
 func (h *history) add(p *past, most int) {
 	if h.byLock == nil {
 		h.byLock = make(map[string]*lockHistory)
@@ -88,7 +89,7 @@ func (h *history) add(p *past, most int) {
 	h.trim()
 }
 
-// drop forgets the oldest hold of l.
+// drop drops the oldest lease of l.
 func (h *history) drop(l *lockHistory) {
 	p := l.oldest
 	l.oldest = p.next
@@ -104,19 +105,20 @@ func (h *history) drop(l *lockHistory) {
 	h.text -= p.textBytes()
 }
 
-// prune forgets holds that ended before retention, and the oldest ones beyond most holds or so many bytes of text.
+// prune drops leases older than retention, and the oldest ones beyond most leases or text bytes.
 func (h *history) prune(now Time, retention time.Duration, most int, text uint64) {
 	for h.n > 0 {
 		p := h.list[0]
 		if h.n <= most && h.text <= text && p.ended.Add(retention) > now {
 			return
 		}
-		h.drop(p.lock) // the oldest of all is the oldest of its lock
+		h.drop(p.lock) // the oldest lease overall is also the oldest of its lock
 		h.trim()
 	}
 }
 
-// trim removes dropped holds from the front of the list, and all of them when they have become the greater part of it.
+// trim removes dropped leases from the front of the list, and compacts the list once most of it has
+// been dropped.
 func (h *history) trim() {
 	for len(h.list) > 0 && h.list[0].dropped != 0 {
 		h.list = h.list[1:]
@@ -136,7 +138,7 @@ func (h *history) trim() {
 	}
 }
 
-// mean returns how long the remembered holds of a lock took in the mean, in microseconds, and how many they are.
+// mean returns the mean duration of a lock's past leases in microseconds, and their number.
 func (h *history) mean(name string) (micros int64, n int) {
 	l := h.byLock[name]
 	if l == nil {
@@ -145,17 +147,17 @@ func (h *history) mean(name string) (micros int64, n int) {
 	return l.micros / int64(l.n), l.n
 }
 
-// keepsHistory reports whether past holds are remembered: a server of version 1 does not, and must get the same state from the
-// same log.
+// keepsHistory reports whether past leases are recorded. A version 1 server does not record them,
+// and must derive the same state from the same log.
 func (t *Table) keepsHistory() bool { return t.level >= 2 }
 
-// leaseStart is when a counted hold began, and how long it had waited.
+// leaseStart is when a reentrant lease was first granted, and how long it had waited.
 type leaseStart struct {
 	since  Time
 	waited time.Duration
 }
 
-// before reports whether f counts instead of g. If g is nil, it does.
+// before reports whether f takes precedence over g, which may be nil.
 func (f *leaseStart) before(g *leaseStart) bool {
 	return g == nil || f.since < g.since || f.since == g.since && f.waited > g.waited
 }
@@ -167,17 +169,20 @@ func (f *leaseStart) record() *command.FirstGrant {
 	return &command.FirstGrant{Since: int64(f.since), Waited: int64(f.waited)}
 }
 
-// inheritedStart returns when the counted hold of c began, if its first key has already ended, or nil. Each claim of a set has its own.
+// inheritedStart returns the start that c inherited from an already released key of the same
+// reentrant lease, or nil. Each claim of a set has its own.
 func inheritedStart(c *grant.Claim) *leaseStart {
 	f, _ := c.UserData().(*leaseStart)
 	return f
 }
 
-// minUndeliveredInHistory: an undelivered hold that has lasted this long is remembered, since it has kept others waiting.
+// An undelivered lease that lasted minUndeliveredInHistory is recorded anyway, because it kept
+// other clients waiting.
 const minUndeliveredInHistory = time.Second
 
-// remember records the end of the hold c, which is out of the list of its lock, but not yet forgotten. For a counted hold, only the last
-// end counts; the earlier ones pass on when it began. counts is false if the hold was taken back undelivered.
+// remember records the lease c, which has left its lock, in the history. A reentrant lease is
+// recorded when its last key ends; earlier keys pass on its start. counts is false for a revoked,
+// undelivered grant.
 func (t *Table) remember(c *grant.Claim, kind EventKind, counts bool) {
 	first := leaseStart{c.Since(), c.Waited()}
 	if passed := inheritedStart(c); passed != nil && (!counts || passed.before(&first)) {
@@ -200,7 +205,8 @@ func (t *Table) remember(c *grant.Claim, kind EventKind, counts bool) {
 	t.prunePastLeases()
 }
 
-// otherHold returns another key of the counted hold of c, or nil. c is no longer in a list of its lock. It walks the shorter of two lists.
+// otherHold returns another key of the reentrant lease c, or nil. c has already left its lock. It
+// walks the holders or the session's claims, whichever is shorter.
 func otherHold(c *grant.Claim) *grant.Claim {
 	s, l := c.Session(), c.Lock()
 	if s == nil || l.Slots() > 0 {
@@ -222,7 +228,7 @@ func otherHold(c *grant.Claim) *grant.Claim {
 	return nil
 }
 
-// pruneHistory forgets the past holds and the readings of the calendar that are too old or too many by now.
+// pruneHistory drops past leases and wall-clock readings that exceed their limits.
 func (t *Table) pruneHistory() {
 	if t.keepsHistory() {
 		t.prunePastLeases()

@@ -6,11 +6,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// historyChunkLen is how many past holds a record has. Every server must read what others have written, so it never changes.
+// historyChunkLen is the number of past leases per snapshot record. It is part of the format and
+// must not change.
 const historyChunkLen = 1024
 
-// collectHistory collects the next chunk of past holds, or returns false if there is none. A past hold never changes. Only whether it is
-// remembered has to be looked at now.
+// collectHistory collects the next chunk of past leases, or returns false if none are left. A past
+// lease is immutable, so only its dropped mark has to be read now.
 func (s *Snapshot) collectHistory() bool {
 	var holds []*past
 	for len(s.past) > 0 && len(holds) < historyChunkLen {
@@ -48,18 +49,18 @@ func (p *past) record() *command.PastHold {
 
 func (r *restorer) restoreHistory(x *command.HistoryRecord) error {
 	if n := len(x.GetHolds()); n == 0 || n > historyChunkLen || r.count.GetHistory()%historyChunkLen != 0 {
-		return bad("its past holds are not in chunks")
+		return bad("a history record has the wrong size")
 	}
 	for _, h := range x.GetHolds() {
 		how := EventKind(h.GetHow())
 		ordered := how == EventBroken || how == EventHandedOver
 		switch {
 		case h.GetHow() > 255 || how != EventReleased && how != EventExpired && !ordered:
-			return bad("a past hold has ended in an impossible way")
+			return bad("a past lease has an invalid end reason")
 		case !ordered && h.GetBy()+h.GetReason() != "":
-			return bad("a past hold has ended by an order that nobody gave")
+			return bad("a past lease has an operator or reason, but was not broken or handed over")
 		case h.GetMode() != Exclusive && h.GetMode() != Shared:
-			return bad("a past hold has an unknown mode")
+			return bad("a past lease has an unknown mode")
 		}
 		p := &past{
 			name: h.GetName(), owner: h.GetOwner(), token: h.GetToken(), since: Time(h.GetSince()), ended: Time(h.GetEnded()),

@@ -8,15 +8,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// CheckInvariants returns what must never be: two conflicting holds, an eligible waiter that waits, a list, count, index
-// or timer that disagrees with another. It takes time in proportion to the state; tests call it after every step, Restore
-// once.
+// CheckInvariants verifies that no leases conflict, that no eligible waiter is left waiting, and
+// that all lists, counters, indexes and timers agree. It takes time linear in the state. Restore
+// calls it once, and tests call it after every step.
 func (t *Table) CheckInvariants() error {
 	c := checker{t: t, all: map[string]share{}}
 	var manual []*grant.Lock
 	var alarms []grant.Alarm
 	t.tasks.Scan(func(name string, x *task) bool {
-		c.must(name == x.name(), "task %q is filed under %q", x.name(), name)
+		c.must(name == x.name(), "task %q is indexed under %q", x.name(), name)
 		manual = append(manual, x.lock)
 		if x.seq != 0 {
 			alarms = append(alarms, x)
@@ -36,10 +36,10 @@ func (t *Table) CheckInvariants() error {
 	return errors.Join(append(c.errs, err)...)
 }
 
-// checker checks what the table remembers, except for holds and places.
+// checker verifies the state that this package keeps beside the grant table.
 type checker struct {
 	t      *Table
-	of     string // the lock or task at hand
+	of     string // the lock or task being checked
 	asks   int
 	limits int
 	sets   int
@@ -48,7 +48,7 @@ type checker struct {
 	errs   []error
 }
 
-// share counts the claims for the token of x.
+// share recomputes the quota usage of the access token of x.
 func (c *checker) share(x *grant.Claim, claims, holds int) {
 	if name := accessTokenOf(x.Owner()); name != "" {
 		s := c.all[name]
@@ -56,22 +56,22 @@ func (c *checker) share(x *grant.Claim, claims, holds int) {
 	}
 }
 
-// must records a broken invariant. It keeps only the first few.
+// must records a violation, keeping only the first few.
 func (c *checker) must(ok bool, format string, args ...any) {
 	if !ok && len(c.errs) < 8 {
 		c.errs = append(c.errs, fmt.Errorf(format, args...))
 	}
 }
 
-// mustOf records what is wrong with the present lock or task. It takes no arguments to format, since preparing them for each of a million
-// correct locks would take long.
+// mustOf records a violation for the current lock or task. It takes no format arguments, because
+// boxing them for a million valid locks would be slow.
 func (c *checker) mustOf(ok bool, what string) {
 	if !ok {
 		c.must(false, "%q: %s", c.of, what)
 	}
 }
 
-// lock checks what is remembered with the claims on a lock or task.
+// lock checks the data that is attached to a lock or task and its claims.
 func (c *checker) lock(l *grant.Lock) {
 	c.of = l.Name()
 	for h := l.Holders().First(); h != nil; h = h.Next() {
@@ -83,10 +83,10 @@ func (c *checker) lock(l *grant.Lock) {
 	if l.Limited() {
 		c.limits++
 		x, _ := c.t.limited.Get(l.Name())
-		c.mustOf(x == l && c.t.level >= 4, "its limit is not listed, or newer than the level")
+		c.mustOf(x == l && c.t.level >= 4, "its limit is not indexed, or is newer than the level")
 	}
 	if !l.Manual() {
-		c.mustOf(CheckName(c.t.settings, l.Name()) == nil || len(l.Name()) > int(c.t.settings.GetMaxName()), "it has an impossible name")
+		c.mustOf(CheckName(c.t.settings, l.Name()) == nil || len(l.Name()) > int(c.t.settings.GetMaxName()), "it has an invalid name")
 		c.ask(l)
 	}
 }
@@ -94,7 +94,7 @@ func (c *checker) lock(l *grant.Lock) {
 func (c *checker) claim(x *grant.Claim) {
 	c.mustOf(c.t.level >= 4 || x.Take() == 1 && x.Numbers() == "", "its permits are newer than the level")
 	c.mustOf(!c.t.spent.has(x.Key()), "it has a claim with a spent key")
-	c.mustOf(x.Session() != nil || x.Primary().TTL() >= MinTTL, "it has a claim without a lifetime")
+	c.mustOf(x.Session() != nil || x.Primary().TTL() >= MinTTL, "it has a claim without a TTL")
 	c.leaseStart(x)
 	if !x.Waiting() {
 		c.share(x, 0, 1)
@@ -108,7 +108,7 @@ func (c *checker) claim(x *grant.Claim) {
 	}
 }
 
-// ask checks what the holders of l are asked.
+// ask checks the release request of l.
 func (c *checker) ask(l *grant.Lock) {
 	a := c.t.asks[l]
 	if a == nil {
@@ -116,24 +116,24 @@ func (c *checker) ask(l *grant.Lock) {
 	}
 	c.asks++
 	c.text += a.textBytes()
-	c.mustOf(a.lock == l && l.Holders().Len() > 0, "nobody is there to be asked")
-	c.mustOf(a.at >= 0 && a.at <= c.t.Now() && a.until > c.t.Now(), "holders are asked at the wrong time")
+	c.mustOf(a.lock == l && l.Holders().Len() > 0, "it has a release request but no holder")
+	c.mustOf(a.at >= 0 && a.at <= c.t.Now() && a.until > c.t.Now(), "its release request has an invalid time")
 }
 
-// leaseStart checks when a counted hold began.
+// leaseStart checks the inherited start of a reentrant lease.
 func (c *checker) leaseStart(x *grant.Claim) {
 	f := inheritedStart(x)
 	if f == nil {
 		return
 	}
 	l := x.Lock()
-	c.mustOf(c.t.level >= 2 && x.Session() != nil && l.Slots() == 0 && !l.Manual() && !x.Waiting(), "a hold that cannot be counted")
-	c.mustOf(f.since >= 0 && f.since <= c.t.Now() && f.waited >= 0, "a counted hold began at an impossible time")
+	c.mustOf(c.t.level >= 2 && x.Session() != nil && l.Slots() == 0 && !l.Manual() && !x.Waiting(), "a claim that cannot be reentrant has an inherited start")
+	c.mustOf(f.since >= 0 && f.since <= c.t.Now() && f.waited >= 0, "a reentrant lease has an invalid start")
 }
 
 func (c *checker) session(s *grant.Session) {
 	c.text += sessionTextBytes(s)
-	c.must(s.TTL() >= MinTTL, "a session has no lifetime")
+	c.must(s.TTL() >= MinTTL, "a session has no TTL")
 	c.must(!c.t.spent.has(s.Key()), "a session's id is spent")
 	low := repliesOf(s).forgotten
 	for _, p := range repliesOf(s).list {
@@ -142,22 +142,22 @@ func (c *checker) session(s *grant.Session) {
 	}
 }
 
-// rest checks what belongs to no lock, task or session.
+// rest checks the state that belongs to no lock, task or session.
 func (c *checker) rest() {
 	t := c.t
-	c.must(t.needs() <= t.level, "level %d with something of version %d", t.level, t.needs())
+	c.must(t.needs() <= t.level, "level %d with content of version %d", t.level, t.needs())
 	c.must(c.limits == t.limited.Len(), "%d limits, listed as %d", c.limits, t.limited.Len())
-	c.must(c.asks == len(t.asks), "%d locks with an ask, %d in the index", c.asks, len(t.asks))
+	c.must(c.asks == len(t.asks), "%d locks with a release request, %d in the index", c.asks, len(t.asks))
 	c.must(c.sets == t.sets, "%d sets, counted as %d", c.sets, t.sets)
 	c.must(c.text == t.text, "%d bytes of text, counted as %d", c.text, t.text)
-	c.must(maps.Equal(c.all, t.shares), "tokens have %v, counted as %v", c.all, t.shares)
+	c.must(maps.Equal(c.all, t.shares), "access tokens use %v, counted as %v", c.all, t.shares)
 	c.must(t.spent.n == len(t.spent.index), "%d spent keys, %d in the index", t.spent.n, len(t.spent.index))
 	c.history()
 	c.broken()
 	for i, a := range t.calendar {
-		c.must(a.now >= 0 && a.now <= t.Now() && (i == 0 || a.now > t.calendar[i-1].now), "the calendar is out of order")
-		c.must(a.wall >= 0 && a.wall <= maxCalendar, "the calendar is out of bounds")
+		c.must(a.now >= 0 && a.now <= t.Now() && (i == 0 || a.now > t.calendar[i-1].now), "wall-clock readings are out of order")
+		c.must(a.wall >= 0 && a.wall <= maxCalendar, "a wall-clock reading is out of range")
 	}
-	c.must(len(t.calendar) <= maxReadings, "%d readings of the calendar", len(t.calendar))
-	c.must(len(t.calendar) < 2 || t.calendar[1].now.Add(HistoryRetention(t.settings)) > t.Now(), "the calendar goes back too far")
+	c.must(len(t.calendar) <= maxReadings, "%d wall-clock readings", len(t.calendar))
+	c.must(len(t.calendar) < 2 || t.calendar[1].now.Add(HistoryRetention(t.settings)) > t.Now(), "a wall-clock reading is past its retention")
 }

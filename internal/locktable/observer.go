@@ -2,17 +2,17 @@ package locktable
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
-// observer is the table as the observer of its grants: it turns changes of holds and places into events, past holds, spent keys and images for
-// snapshots.
+// observer implements grant.Observer. It turns changes of claims into events, history, spent keys,
+// quota usage and snapshot images.
 type observer struct{ *Table }
 
-// Changing keeps an image of l for the snapshots that are being written.
+// Changing saves an image of l for snapshots in progress.
 func (t observer) Changing(l *grant.Lock) { t.beforeChange(l) }
 
-// ChangingSession does the same for a session.
+// ChangingSession saves an image of s for snapshots in progress.
 func (t observer) ChangingSession(s *grant.Session) { t.beforeSessionChange(s) }
 
-// Granted tells of a new hold.
+// Granted emits the event for a new lease or task claim.
 func (t observer) Granted(c *grant.Claim) {
 	t.addUsage(c, 0, 1)
 	if c.Lock().Manual() {
@@ -29,7 +29,7 @@ func (t *Table) emitGrant(c *grant.Claim, kind EventKind) *Event {
 	return e
 }
 
-// Ended tells of a hold that has ended, and remembers it.
+// Ended emits the event for a lease that has ended, and records it in the history.
 func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 	t.addUsage(c, 0, -1)
 	l := c.Lock()
@@ -50,13 +50,14 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 	}
 }
 
-// endings are the events of the ways in which holds of locks, and places in their queues, end.
+// endings maps the reason why a lease or wait ended to its event.
 var endings = [...]EventKind{
 	grant.Released: EventReleased, grant.Expired: EventExpired, grant.Broken: EventBroken, grant.HandedOver: EventHandedOver,
 	grant.Cancelled: EventCancelled, grant.TimedOut: EventTimedOut, grant.Withdrawn: EventWithdrawn,
 }
 
-// Left tells of a place that is gone. If its wait ran out, the event describes the lock before the next grant.
+// Left emits the event for a waiter that has left. After a timeout, the event describes the lock
+// before the next grant.
 func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	l := c.Lock()
 	if l.Manual() {
@@ -70,7 +71,7 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	}
 }
 
-// Forgotten spends the key, and gives back the room of the texts.
+// Forgotten releases the resources of c and spends its key.
 func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	t.untrack(c)
 	if h == grant.Broken && !c.Lock().Manual() {
@@ -85,14 +86,14 @@ func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	t.spend(c.Key())
 }
 
-// Reshape counts the place of a pool anew, as the hold that it becomes.
+// Reshape recounts a pool that loses some of its locks.
 func (t observer) Reshape(c *grant.Claim, settle func()) {
 	t.untrack(c)
 	settle()
 	t.track(c)
 }
 
-// SessionEnds tells of a session that was not renewed in time.
+// SessionEnds releases the resources of s, and emits an event if it expired.
 func (t observer) SessionEnds(s *grant.Session, h grant.EndReason) {
 	n := s.Attrs()
 	t.text -= sessionTextBytes(s)
@@ -101,13 +102,13 @@ func (t observer) SessionEnds(s *grant.Session, h grant.EndReason) {
 	}
 }
 
-// SessionEnded spends the id.
+// SessionEnded spends the session ID.
 func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key()) }
 
-// Serve is for a task whose claimant or waiters have gone.
+// Serve handles a task that has lost its claimant or a waiter.
 func (t observer) Serve(l *grant.Lock) { t.serveTask(l) }
 
-// Fire is for all deadlines other than those of holds, places and sessions.
+// Fire handles the alarms of tasks and release requests.
 func (t observer) Fire(a grant.Alarm) {
 	switch x := a.(type) {
 	case *task:
@@ -118,7 +119,7 @@ func (t observer) Fire(a grant.Alarm) {
 	}
 }
 
-// emitClaim adds an event about c, which the caller completes before there is another one.
+// emitClaim appends an event about c. The result is valid until the next event is appended.
 func (t *Table) emitClaim(c *grant.Claim, kind EventKind) *Event {
 	l := c.Lock()
 	t.events = append(t.events, Event{

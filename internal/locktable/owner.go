@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// Owners are the names that clients give themselves. If the server has verified a client, its identity stands before the owner in the same
-// text, since both are always shown together. No client can send the character between them.
+// An owner is the name that a client gives itself. The verified identity of an authenticated client
+// is stored in the same string, before identitySeparator, because the two are always shown
+// together. Clients cannot send that character.
 const identitySeparator = "\x1f"
 
-// MaxIdentity is how many bytes an identity has at most.
+// MaxIdentity is the maximum length of an identity in bytes.
 const MaxIdentity = 256
 
-// Verified joins the verified identity of a client ("": there is none) and the owner that it names.
+// Verified joins a client's verified identity, which may be empty, and its owner.
 func Verified(identity, owner string) string {
 	if identity == "" {
 		return owner
@@ -21,7 +22,7 @@ func Verified(identity, owner string) string {
 	return identity + identitySeparator + owner
 }
 
-// SplitOwner is the reverse of Verified.
+// SplitOwner is the inverse of Verified.
 func SplitOwner(verifiedOwner string) (identity, owner string) {
 	if i := strings.IndexByte(verifiedOwner, identitySeparator[0]); i >= 0 {
 		return verifiedOwner[:i], verifiedOwner[i+1:]
@@ -29,7 +30,7 @@ func SplitOwner(verifiedOwner string) (identity, owner string) {
 	return "", verifiedOwner
 }
 
-// checkIdentity checks the identity before an owner, and returns the owner.
+// checkIdentity validates the identity part and returns the owner part.
 func checkIdentity(verifiedOwner string) (owner string, err error) {
 	identity, owner := SplitOwner(verifiedOwner)
 	if len(identity) > MaxIdentity {
@@ -38,7 +39,7 @@ func checkIdentity(verifiedOwner string) (owner string, err error) {
 	return owner, checkText("the identity", identity, false)
 }
 
-// effectiveOwner returns the owner of a claim: its own or, if it names none, that of its session.
+// effectiveOwner returns the owner of a claim, falling back to the owner of its session.
 func effectiveOwner(own, session string) string {
 	identity, owner := SplitOwner(own)
 	if owner != "" || session == "" {
@@ -51,7 +52,7 @@ func effectiveOwner(own, session string) string {
 	return Verified(identity, owner)
 }
 
-// Spoken is an owner for people, with its identity in brackets; "" if there is neither.
+// Spoken formats a verified owner for display, as "owner (identity)". It omits empty parts.
 func Spoken(verifiedOwner string) string {
 	identity, owner := SplitOwner(verifiedOwner)
 	switch {

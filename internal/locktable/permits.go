@@ -10,22 +10,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// Numbers are those of some permits, in ascending order.
+// Numbers is a list of permit numbers.
 type Numbers = grant.Numbers
 
-// ToNumbers returns list, which is in ascending order, as Numbers.
+// ToNumbers converts a list to Numbers.
 func ToNumbers(list []uint32) Numbers { return grant.ToNumbers(list) }
 
-// MaxNumbered is how many permits a hold may take at most to be told their numbers.
+// MaxNumbered is the largest number of permits for which a lease gets permit numbers.
 const MaxNumbered = grant.MaxNumbered
 
-// Permits are the permits of a semaphore that a hold has or a place asks for. They are zero for a readers-writer lock.
+// Permits are the semaphore permits of a lease or waiter. They are zero for a read-write lock.
 type Permits struct {
 	Take uint32
-	// After how long they come back, whatever becomes of the hold, or 0: with the hold.
+	// Per is the window of a rate limit, or 0.
 	Per time.Duration
-	// Which permits a hold has; none if it takes more than MaxNumbered, or was granted below level 4. An outcome about a set has those of
-	// all its locks, joined by JoinNumbers, and no Take.
+	// Numbers is empty for a lease that takes more than MaxNumbered or was granted below level 4.
+	// In the outcome for a set, it has the numbers of all locks (see JoinNumbers), and Take is 0.
 	Numbers Numbers
 }
 
@@ -36,7 +36,7 @@ func permitsOf(c *grant.Claim) Permits {
 	return Permits{c.Take(), c.Lock().Per(), c.Numbers()}
 }
 
-// permitsInOutcome returns what an outcome says about the permits of c.
+// permitsInOutcome returns the permits of c, or of its whole set, for an outcome.
 func permitsInOutcome(c *grant.Claim) Permits {
 	if c.SetSize() == 0 {
 		return permitsOf(c)
@@ -48,7 +48,8 @@ func permitsInOutcome(c *grant.Claim) Permits {
 	return Permits{Numbers: JoinNumbers(all)}
 }
 
-// JoinNumbers makes one text of the permits of each lock of a set, in the order of the names. It is empty if there are none.
+// JoinNumbers joins the permit numbers of the locks of a set, each preceded by their count. The
+// result is empty if no lock has any.
 func JoinNumbers(all []Numbers) (joined Numbers) {
 	if !slices.ContainsFunc(all, func(n Numbers) bool { return n != "" }) {
 		return ""
@@ -59,7 +60,7 @@ func JoinNumbers(all []Numbers) (joined Numbers) {
 	return joined
 }
 
-// SplitNumbers is the reverse of JoinNumbers.
+// SplitNumbers is the inverse of JoinNumbers.
 func SplitNumbers(joined Numbers) (all []Numbers) {
 	for joined != "" {
 		var count, n Numbers
@@ -70,10 +71,10 @@ func SplitNumbers(joined Numbers) (all []Numbers) {
 	return all
 }
 
-// taking is how many permits a command with take n asks for.
+// taking returns the number of permits that a command's take field requests.
 func taking(n uint32) uint32 { return max(1, n) }
 
-// record returns the form in a snapshot, where take is left out for a single permit.
+// record converts p for a snapshot, which omits take for a single permit.
 func (p Permits) record() (take uint32, numbers []uint32) {
 	if p.Take > 1 {
 		take = p.Take
@@ -81,24 +82,25 @@ func (p Permits) record() (take uint32, numbers []uint32) {
 	return take, p.Numbers.List()
 }
 
-// restorePermits reads those of a lock with so many slots.
+// restorePermits is the inverse of record, for a lock with the given size.
 func restorePermits(slots, take uint32, numbers []uint32) (Permits, error) {
 	if slots == 0 {
 		if take != 0 || len(numbers) > 0 {
-			return Permits{}, bad("a claim has permits of a lock without any")
+			return Permits{}, bad("a claim has permits, but its lock is not a semaphore")
 		}
 		return Permits{}, nil
 	}
 	if take == 1 || len(numbers) > MaxNumbered {
-		return Permits{}, bad("the permits of a claim are not in the form in which they are written")
+		return Permits{}, bad("the permits of a claim are not canonically encoded")
 	}
 	return Permits{Take: taking(take), Numbers: ToNumbers(numbers)}, nil
 }
 
-// A number in a snapshot takes up to so many bytes.
+// permitBytes is the maximum size of a permit number in a snapshot.
 const permitBytes = 5
 
-// permitText is how much of MaxTextBytes the numbers of that many permits take, except for the first. A place already counts it.
+// permitText returns how much of MaxTextBytes the numbers of take permits use, beyond the first. It
+// is reserved while the claim waits.
 func permitText(take uint32) int {
 	if take > MaxNumbered {
 		return 0
@@ -106,20 +108,20 @@ func permitText(take uint32) int {
 	return int(taking(take)-1) * permitBytes
 }
 
-// checkPer checks after how long permits come back.
+// checkPer validates the window of a rate limit.
 func checkPer(slots uint32, per time.Duration) error {
 	switch {
 	case per == 0:
 		return nil
 	case slots == 0:
-		return errors.New("per says after how long the slots come back: say how many slots there are")
+		return errors.New("per sets the window of a rate limit and requires slots")
 	}
 	return checkDuration("per", per, MinTTL, int64(maxPer))
 }
 
-// checkTake checks how many of the slots somebody wants.
+// checkTake validates the number of permits that a request takes.
 func checkTake(slots, take uint32) error {
-	if slots > 0 && take > slots { // without slots, a limit may say how many there are
+	if slots > 0 && take > slots { // without slots, an operator's limit may set the size
 		return errors.New("to take " + strconv.FormatUint(uint64(take), 10) + " of " + strconv.FormatUint(uint64(slots), 10) + " slots is impossible")
 	}
 	return nil
@@ -134,14 +136,14 @@ func (t *Table) mismatch(l *grant.Lock) Outcome {
 	return o
 }
 
-// raiseLevel lifts the level to v.
+// raiseLevel raises the cluster version to at least v.
 func (t *Table) raiseLevel(v uint32) {
 	if t.level = max(t.level, v); t.level >= 4 {
 		t.grants.EnableNumbering()
 	}
 }
 
-// wanted is what an acquire of a single lock, or a member of one of a set, says about the lock.
+// wanted describes one requested lock. It is a *command.Acquire or a *command.SetMember.
 type wanted interface {
 	GetName() string
 	GetMode() command.Mode
@@ -150,7 +152,7 @@ type wanted interface {
 	GetPer() int64
 }
 
-// lockRequest is what w asks for. If the lock has a limit, the limit counts, not the slots of w.
+// lockRequest resolves w. An operator's limit overrides its slots and per.
 func (t *Table) lockRequest(w wanted) grant.LockRequest {
 	out := grant.LockRequest{
 		Name: w.GetName(), Slots: w.GetSlots(), Per: time.Duration(w.GetPer()), Mode: grant.Mode(w.GetMode()), Take: taking(w.GetTake()),
@@ -162,7 +164,8 @@ func (t *Table) lockRequest(w wanted) grant.LockRequest {
 	return out
 }
 
-// is reports whether c, on its one lock, is what w asks for. From level 4 on, a limit may have changed the slots of a semaphore.
+// is reports whether the single claim c matches w. From level 4, a limit may have changed the size
+// of a semaphore since the original request.
 func (t *Table) is(c *grant.Claim, w wanted) bool {
 	l := c.Lock()
 	return l.Name() == w.GetName() && (l.Slots() == w.GetSlots() || t.level >= 4 && l.Slots() > 0) && Mode(c.Mode()) == w.GetMode() && c.Take() == taking(w.GetTake())

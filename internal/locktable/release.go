@@ -9,7 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// claimOf returns the claim of key on the lock with that name ("": on any lock or task), or nil. For a set, it is the primary claim.
+// claimOf returns the single or primary claim of key if it includes the named lock, and otherwise
+// nil. An empty name matches any lock or task.
 func (t *Table) claimOf(name, key string) *grant.Claim {
 	k, ok := ParseKey(key)
 	if !ok {
@@ -22,7 +23,8 @@ func (t *Table) claimOf(name, key string) *grant.Claim {
 	return c
 }
 
-// inSession runs do as a numbered request of the session, if one is named. If there is a claim, it must belong to the session.
+// inSession runs do as a deduplicated request of the session id, if one is given. The claim c, if
+// any, must belong to that session.
 func (t *Table) inSession(id string, q request, c *grant.Claim, do func() Outcome) Outcome {
 	if id == "" {
 		return do()
@@ -85,7 +87,7 @@ func (t *Table) renew(r *command.Renew) Outcome {
 	})
 }
 
-// renewHold renews the session that c lives in. So the client knows of its hold.
+// renewHold renews the session that owns c, which also confirms that the grant was delivered.
 func (t *Table) renewHold(c *grant.Claim, ttl time.Duration) Outcome {
 	if c.Waiting() {
 		return Outcome{Code: NotHeld}
@@ -106,7 +108,8 @@ func (t *Table) renewHold(c *grant.Claim, ttl time.Duration) Outcome {
 	return o
 }
 
-// abandon takes back a hold or place whose answer has not reached the client. The key is not spent: the client may use it again.
+// abandon rolls back a lease or waiter whose response did not reach the client. The key is not
+// spent, so the client can retry with it.
 func (t *Table) abandon(a *command.Abandon) Outcome {
 	c := t.claimOf("", a.GetKey())
 	switch {
@@ -119,7 +122,7 @@ func (t *Table) abandon(a *command.Abandon) Outcome {
 	return Outcome{Code: Done}
 }
 
-// poll starts the grace of waiters anew.
+// poll restarts the grace period of waiters.
 func (t *Table) poll(p *command.Poll) {
 	for _, k := range p.GetKeys() {
 		if c := t.claimOf("", k); c != nil && c.Waiting() {

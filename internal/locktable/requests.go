@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// The operations that may carry a request number. The values are stored in snapshots.
+// The operations that can carry a sequence number. The values are stored in snapshots.
 const (
 	opAcquire uint32 = iota + 1
 	opRelease
@@ -16,33 +16,34 @@ const (
 	opRenewSession
 )
 
-// request says what a numbered call asked for.
+// request identifies a call in a shared session, for deduplication.
 type request struct {
-	number uint64 // 0: the call has no number
+	number uint64 // the sequence number, or 0
 	op     uint32
 	key    string
 }
 
-// reply is the remembered outcome of a request.
+// reply is the stored outcome of a request.
 type reply struct {
 	request
 	code     Code
 	released int
 }
 
-// replies are the last requests of a session by ascending number, and where memory ends.
+// replies holds a session's latest replies, sorted by sequence number. All numbers up to forgotten
+// have been dropped.
 type replies struct {
 	forgotten uint64
 	list      []reply
 }
 
-// find returns the position of the reply to a number, and whether it is there.
+// find returns the index of the reply to number, and whether it exists.
 func (r *replies) find(number uint64) (int, bool) {
 	i := sort.Search(len(r.list), func(i int) bool { return r.list[i].number >= number })
 	return i, i < len(r.list) && r.list[i].number == number
 }
 
-// put remembers p, in place of an older reply to its number, and forgets the smallest numbers beyond most.
+// put stores or replaces p, and drops the lowest numbers beyond most.
 func (r *replies) put(p reply, most int) {
 	i, ok := r.find(p.number)
 	if ok {
@@ -56,8 +57,8 @@ func (r *replies) put(p reply, most int) {
 	}
 }
 
-// markSpent records that the hold or place of a numbered acquire has ended. So a repetition of the acquire cannot bring another one, even
-// when the key is forgotten elsewhere.
+// markSpent records that the claim of k has ended, so that a retry of its acquire cannot create
+// another one even after the spent key has been forgotten.
 func (r *replies) markSpent(k Key) {
 	for i := range r.list {
 		if p := &r.list[i]; (p.op == opAcquire || p.op == opClaimTask) && p.key == string(k[:]) {
@@ -66,7 +67,7 @@ func (r *replies) markSpent(k Key) {
 	}
 }
 
-// numbered runs do unless q was answered before, and remembers the answer.
+// numbered deduplicates q: it returns the stored outcome, or runs do and stores the result.
 func (t *Table) numbered(s *grant.Session, q request, do func() Outcome) Outcome {
 	if q.number == 0 {
 		return do()
@@ -87,10 +88,10 @@ func (t *Table) numbered(s *grant.Session, q request, do func() Outcome) Outcome
 	}
 	o := do()
 	if known && o.Code == KeyInUse {
-		return o // another request has the same number and key; the reply of the first one stays
+		return o // a different request reuses the number and key; keep the first reply
 	}
 	if o.Code == SlotPassed {
-		return o // no decision yet: the gateway repeats the request for the present slot, with the same number
+		return o // not final: the frontend retries with the current slot and the same number
 	}
 	t.beforeSessionChange(s)
 	q.key = strings.Clone(q.key)
@@ -98,7 +99,7 @@ func (t *Table) numbered(s *grant.Session, q request, do func() Outcome) Outcome
 	return o
 }
 
-// replay returns the outcome of a request that was executed before, or false if it has to be executed (again).
+// replay returns the outcome of a retried request, or false if it must be executed again.
 func (t *Table) replay(s *grant.Session, p reply) (Outcome, bool) {
 	switch {
 	case p.code == Renewed:
@@ -106,7 +107,8 @@ func (t *Table) replay(s *grant.Session, p reply) (Outcome, bool) {
 	case p.code == KeySpent, p.code == Broken:
 		return t.unlessBroken(p.key, p.code), true
 	case (p.op == opAcquire || p.op == opClaimTask) && (p.code == Granted || p.code == Waiting):
-		// The state of the key is the answer. If it was taken back without being spent, the request had no effect.
+		// The current state of the key decides. If the claim was revoked without spending the key,
+		// the request had no effect.
 		return Outcome{}, false
 	default:
 		return Outcome{Code: p.code, Released: p.released}, true

@@ -17,18 +17,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// ErrBadSnapshot marks a snapshot that is damaged, cut short, or of a newer version than this server knows; then the error
-// wraps command.ErrNotUnderstood as well.
+// ErrBadSnapshot means that a snapshot is corrupt, truncated, or of a newer version. In the last
+// case the error also wraps command.ErrNotUnderstood.
 var ErrBadSnapshot = errors.New("bad snapshot")
 
-// One lock with all its claims is one record: at most so many bytes.
+// maxRecordBytes bounds one record, such as a lock with all its claims.
 const maxRecordBytes = 1<<30 + 1<<24
 
-// Restore reads what a Snapshot wrote and returns a table that goes on exactly as the original would. The error wraps ErrBadSnapshot, or
-// the error of r.
+// Restore reads a snapshot and returns a table that behaves exactly like the original. The error
+// wraps ErrBadSnapshot or the error of r.
 func Restore(r io.Reader) (*Table, error) { return RestoreUpTo(r, command.Version) }
 
-// RestoreUpTo is Restore for a server that knows versions up to newest.
+// RestoreUpTo is like Restore for a server that supports versions up to newest.
 func RestoreUpTo(r io.Reader, newest uint32) (*Table, error) {
 	rs := restorer{newest: newest, in: bufio.NewReaderSize(r, 1<<16), sum: sha256.New(), sets: make(map[*grant.Claim][]string)}
 	if err := rs.run(); err != nil {
@@ -44,22 +44,22 @@ func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrBadSnapshot, fmt.Errorf(format, args...))
 }
 
-// restorer reads the records of a snapshot in their order: header, sessions, locks, spent keys, tasks, past holds, broken keys,
-// trailer.
+// restorer reads the records of a snapshot, in the order given by the part constants.
 type restorer struct {
 	newest uint32
 	in     *bufio.Reader
 	sum    hash.Hash
 	buf    bytes.Buffer
-	again  []byte // buf, encoded once more
-	length []byte // of buf, as it stands before it
+	again  []byte // buf, re-encoded
+	length []byte // the length prefix of buf
 	table  *Table
 	grants *grant.Loader
 	part   part
-	last   string // the last name or id of this part
+	last   string // the last name or ID in this part
 	count  command.SnapshotTrailer
-	sets   map[*grant.Claim][]string // first claims of sets, with the names of the locks that are still to come
-	cause  *cause                    // the last one that was read
+	// incomplete sets by primary claim, with the names still expected
+	sets  map[*grant.Claim][]string
+	cause *cause // the last cause that was read
 }
 
 func (r *restorer) run() error {
@@ -76,10 +76,10 @@ func (r *restorer) run() error {
 		r.sum.Write(raw)
 	}
 	if _, err := r.in.ReadByte(); err != io.EOF {
-		return bad("something follows its end")
+		return bad("it has data after its trailer")
 	}
 	if len(r.sets) > 0 {
-		return bad("a set is not on all its locks")
+		return bad("a set is missing from some of its locks")
 	}
 	if v := r.table.needs(); v > r.table.level {
 		return bad("it has format version %d, but its content is of version %d", r.table.level, v)
@@ -114,7 +114,7 @@ func (r *restorer) restoreRecord(rec *command.Record) error {
 	return bad("%w: it has a record that this server does not know", command.ErrNotUnderstood)
 }
 
-// inPart calls f after checking that the parts come in order, and the records of a part too.
+// inPart checks that the parts, and the records within a part, are in order, and then calls f.
 func (r *restorer) inPart(p part, id string, f func() error) error {
 	if p < r.part || (p == r.part && id != "" && id <= r.last) {
 		return bad("its records are out of order")
@@ -133,7 +133,7 @@ func (r *restorer) restoreHeader(h *command.SnapshotHeader) error {
 	case h.GetNow() < 0:
 		return bad("its clock is negative")
 	case h.GetLastToken() >= maxToken || h.GetLastSeq() >= maxToken:
-		return bad("its counters are at their end")
+		return bad("its counters are out of range")
 	}
 	if err := CheckSettings(h.GetSettings()); err != nil {
 		return bad("%w", err)
@@ -170,7 +170,7 @@ func (r *restorer) restoreSession(x *command.SessionRecord) error {
 
 func (r *restorer) restoreLock(x *command.LockRecord) error {
 	if (x.GetBlockedUntil() != 0) != (x.GetBlockedSeq() != 0) {
-		return bad("a delay is half there")
+		return bad("a lock delay is incomplete")
 	}
 	l := r.grants.Lock(x.GetName(), x.GetSlots(), x.GetLimited(), Time(x.GetBlockedUntil()), x.GetBlockedSeq())
 	if l.Limited() {
@@ -178,7 +178,7 @@ func (r *restorer) restoreLock(x *command.LockRecord) error {
 	}
 	if p := x.GetRate(); p != nil {
 		if len(p.GetFrom()) != len(p.GetCount()) {
-			return bad("the permits of a rate are half there")
+			return bad("a rate-limit window is incomplete")
 		}
 		uses := make([]grant.Use, len(p.GetFrom()))
 		for i := range uses {
@@ -213,9 +213,9 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 	case !ok:
 		return bad("a key is malformed")
 	case r.table.grants.Find(key) != nil:
-		return bad("a key stands for two things")
+		return bad("a key has two claims")
 	case !wellFormed(x, waiting) || l.Manual() && len(x.GetSet()) > 0 || (x.GetTerms() != nil) != (l.Manual() && waiting):
-		return bad("a holder or waiter has what only the other can have")
+		return bad("a claim has fields that do not apply to it")
 	case x.GetMode() != Exclusive && x.GetMode() != Shared:
 		return bad("a claim has an unknown mode")
 	case len(x.GetSet()) > maxMaxSet:
@@ -244,7 +244,8 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 	return nil
 }
 
-// userDataOf returns what the table keeps with the claim x: the terms of a place for a task, or when a counted hold began.
+// userDataOf returns the data to attach to the claim x: the terms of a task waiter, or the start of
+// a reentrant lease.
 func userDataOf(x *command.Claim) any {
 	switch {
 	case x.GetTerms() != nil:
@@ -262,7 +263,7 @@ func waitUntil(x *command.Claim) Time {
 	return Time(x.GetWaitUntil())
 }
 
-// awaitMembers notes the names of the locks that are still to come for the set of c.
+// awaitMembers records which locks of the set of c have not been read yet.
 func (r *restorer) awaitMembers(c *grant.Claim, names []string) {
 	if len(names) > 0 {
 		r.sets[c] = names
@@ -271,7 +272,7 @@ func (r *restorer) awaitMembers(c *grant.Claim, names []string) {
 	delete(r.sets, c)
 }
 
-// restoreMember reads a claim of a set whose first claim was read before.
+// restoreMember restores a claim of a set whose primary has already been read.
 func (r *restorer) restoreMember(l *grant.Lock, key Key, x *command.Claim, waiting bool) error {
 	first := r.table.grants.Find(key)
 	names := r.sets[first]
@@ -281,7 +282,7 @@ func (r *restorer) restoreMember(l *grant.Lock, key Key, x *command.Claim, waiti
 	case x.GetMode() != Exclusive && x.GetMode() != Shared:
 		return bad("a claim has an unknown mode")
 	case waiting != first.Waiting():
-		return bad("a set waits and holds")
+		return bad("a set has both leases and waiters")
 	}
 	p, err := restorePermits(l.Slots(), x.GetTake(), x.GetPermits())
 	if err != nil {
@@ -302,7 +303,7 @@ func (r *restorer) restoreMember(l *grant.Lock, key Key, x *command.Claim, waiti
 	return nil
 }
 
-// wellFormed reports whether exactly those fields of x are set that its state has a meaning for.
+// wellFormed reports whether x has only the fields that apply to a waiter, or to a lease.
 func wellFormed(x *command.Claim, waiting bool) bool {
 	if waiting {
 		until := x.GetWaitUntil()
@@ -315,12 +316,12 @@ func wellFormed(x *command.Claim, waiting bool) bool {
 
 func (r *restorer) restoreSpent(x *command.SpentRecord) error {
 	if n := len(x.GetKeys()); n == 0 || n > spentRecordLen || r.count.GetSpent()%spentRecordLen != 0 {
-		return bad("its spent keys are not in chunks")
+		return bad("a record of spent keys has the wrong size")
 	}
 	for _, s := range x.GetKeys() {
 		key, ok := ParseKey(s.GetKey())
 		if !ok || r.table.spent.has(key) {
-			return bad("a spent key is malformed, or there twice")
+			return bad("a spent key is malformed or duplicated")
 		}
 		r.table.spent.add(key, Time(s.GetAt()))
 		r.count.Spent++
@@ -330,11 +331,11 @@ func (r *restorer) restoreSpent(x *command.SpentRecord) error {
 
 func (r *restorer) restoreTrailer(x *command.SnapshotTrailer) error {
 	if !bytes.Equal(x.GetSha256(), r.sum.Sum(nil)) {
-		return bad("its checksum does not fit")
+		return bad("its checksum does not match")
 	}
 	r.count.Sha256 = x.GetSha256()
 	if !proto.Equal(x, &r.count) {
-		return bad("its counts do not fit")
+		return bad("its record counts do not match")
 	}
 	r.part = partEnd
 	return nil

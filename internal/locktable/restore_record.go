@@ -14,29 +14,30 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// read returns the bytes of the next record, which are valid until the next call.
+// read returns the next record. The bytes are valid until the next call.
 func (r *restorer) read() ([]byte, error) {
 	n, err := binary.ReadUvarint(r.in)
 	if err != nil {
-		return nil, bad("it is cut short: %w", err)
+		return nil, bad("it is truncated: %w", err)
 	}
 	if n > maxRecordBytes {
 		return nil, bad("a record of %d bytes", n)
 	}
 	r.buf.Reset()
 	if _, err := io.CopyN(&r.buf, r.in, int64(n)); err != nil {
-		return nil, bad("it is cut short: %w", err)
+		return nil, bad("it is truncated: %w", err)
 	}
 	return r.buf.Bytes(), nil
 }
 
-// restoreRaw restores the record in r.buf.
+// restoreRaw decodes and restores one record.
 func (r *restorer) restoreRaw(raw []byte) error {
 	if taken, err := r.restorePlain(raw); taken || err != nil {
 		return err
 	}
 	var rec command.Record
-	// A record with unknown fields has other bytes without them, which isCanonical notices. So other records need no search for unknown fields.
+	// Discarding unknown fields changes the encoding, which isCanonical detects. Valid records
+	// therefore need no search for unknown fields.
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, &rec); err != nil {
 		return bad("%w", err)
 	}
@@ -46,15 +47,15 @@ func (r *restorer) restoreRaw(raw []byte) error {
 	return r.restoreRecord(&rec)
 }
 
-// isCanonical reports whether raw is how this server writes rec.
+// isCanonical reports whether raw is exactly how this server encodes rec.
 func (r *restorer) isCanonical(rec *command.Record, raw []byte) bool {
 	again, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(r.again[:0], rec)
 	r.again = again
 	return err == nil && bytes.Equal(again, raw)
 }
 
-// refuse says what is wrong with a record that this server would have written differently: it has fields of a newer server, or another
-// encoding.
+// refuse returns the error for a record that is not canonical: it either has fields of a newer
+// version or is encoded differently.
 func (r *restorer) refuse(raw []byte) error {
 	var rec command.Record
 	if err := proto.Unmarshal(raw, &rec); err != nil {
@@ -63,10 +64,11 @@ func (r *restorer) refuse(raw []byte) error {
 	if r.isCanonical(&rec, raw) && hasUnknown(rec.ProtoReflect()) {
 		return bad("%w: it has a field that this server does not know; run a newer server on this data", command.ErrNotUnderstood)
 	}
-	return bad("a record is not in the form in which records are written")
+	return bad("a record is not canonically encoded")
 }
 
-// restorePlain reads a record by command.PlainLock, if the only thing that can be wrong with it is its order.
+// restorePlain is the fast path for a command.PlainLock. It declines any record that could be
+// invalid for a reason other than its order.
 func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
 	if r.part == partHeader {
 		return false, nil
@@ -88,7 +90,7 @@ func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
 	})
 }
 
-// hasUnknown reports whether m or a message in it has a field that this version does not know.
+// hasUnknown reports whether m or any message inside it has unknown fields.
 func hasUnknown(m protoreflect.Message) bool {
 	found := len(m.GetUnknown()) > 0
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// sessionState is what the table keeps with a shared session.
+// sessionState is the data that this package attaches to a shared session.
 type sessionState struct {
 	opened  Time
 	replies replies
@@ -52,7 +52,7 @@ func openOutcome(s *grant.Session) Outcome {
 }
 
 func (t *Table) renewSession(r *command.RenewSession) Outcome {
-	// The request's session is the renewed one, so a request number always has its session.
+	// The sequence number belongs to the session being renewed.
 	if err := checkRenewal(t.settings, r.GetTtl(), r.GetId(), r.GetRequest()); err != nil {
 		return invalid(err)
 	}
@@ -70,7 +70,7 @@ func (t *Table) renewSession(r *command.RenewSession) Outcome {
 	})
 }
 
-// privateHold returns the hold whose private session has that id, or nil.
+// privateHold returns the lease of the private session id, or nil.
 func (t *Table) privateHold(id string) *grant.Claim {
 	if c := t.privateClaim(id); c != nil && !c.Waiting() {
 		return c
@@ -78,7 +78,7 @@ func (t *Table) privateHold(id string) *grant.Claim {
 	return nil
 }
 
-// privateClaim returns the hold or place whose private session has that id, or nil.
+// privateClaim returns the lease or waiter of the private session id, or nil.
 func (t *Table) privateClaim(id string) *grant.Claim {
 	k, ok := ParseKey(id)
 	if !ok {
@@ -90,7 +90,7 @@ func (t *Table) privateClaim(id string) *grant.Claim {
 	return nil
 }
 
-// renewPrivate renews a hold whose client thereby knows of it.
+// renewPrivate renews a private lease, which also confirms that its grant was delivered.
 func (t *Table) renewPrivate(c *grant.Claim, ttl time.Duration) Outcome {
 	t.grants.Renew(c, ttl)
 	t.delivered(c, 0)
@@ -115,7 +115,8 @@ func (t *Table) endSession(e *command.EndSession) Outcome {
 	return Outcome{Code: Ended, Released: t.releaseClaim(c)}
 }
 
-// releaseClaim ends the hold or place c because its owner wants it, and returns the number of holds that ended.
+// releaseClaim ends the lease or waiter c at its owner's request, and returns the number of leases
+// that ended.
 func (t *Table) releaseClaim(c *grant.Claim) (released int) {
 	if c.Waiting() {
 		t.grants.Remove(c, grant.Cancelled, true)

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// on reports whether the lock of c, or one of its set, has that name.
+// on reports whether c, or a claim of its set, is on the named lock.
 func on(c *grant.Claim, name string) bool {
 	for m := range c.Members() {
 		if m.Lock().Name() == name {
@@ -30,17 +30,17 @@ func lockNames(c *grant.Claim) []string {
 	return out
 }
 
-// JoinNames returns the names of locks as one text, SplitNames the names in it: they have no line ends.
+// JoinNames joins lock names with newlines, which no name contains.
 func JoinNames(names []string) string { return strings.Join(names, "\n") }
 
-// SplitNames is the reverse of JoinNames.
+// SplitNames is the inverse of JoinNames.
 func SplitNames(all string) []string { return strings.Split(all, "\n") }
 
-// A name in the record of a claim takes its bytes and a few more.
+// nameOverhead is the encoding overhead of a name in a claim's snapshot record.
 const nameOverhead = 4
 
-// setTextBytes is how many bytes a snapshot needs to connect the claims of the set of c: the primary has all names, and each other claim
-// the name of the primary's lock.
+// setTextBytes returns the snapshot bytes that link the claims of a set: the primary lists all
+// names, and each other claim names the primary's lock.
 func setTextBytes(c *grant.Claim) uint64 {
 	n := (c.SetSize() - 1) * (len(c.Primary().Lock().Name()) + nameOverhead)
 	for m := range c.Members() {
@@ -49,7 +49,8 @@ func setTextBytes(c *grant.Claim) uint64 {
 	return uint64(n)
 }
 
-// isRetryOfSet reports whether a names the locks of the set of c, each in its mode, or of a pool those that c got.
+// isRetryOfSet reports whether a matches the set of c. For a pool, c may have only some of the
+// requested locks.
 func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	asked := ByName(a.GetSet())
 	want, enough := len(asked), int(a.GetEnough())
@@ -57,7 +58,7 @@ func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	case c.Waiting() && c.Enough() != enough:
 		return false
 	case !c.Waiting() && enough == 1:
-		want = 0 // a hold on one lock is no set
+		want = 0 // a lease on one lock is not a set
 	case !c.Waiting() && enough > 1:
 		want = enough
 	}
@@ -73,7 +74,7 @@ func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	return true
 }
 
-// ByName returns the members of a set in the order of their names.
+// ByName returns the members of a set sorted by name. It does not modify ms.
 func ByName(ms []*command.SetMember) []*command.SetMember {
 	byName := func(a, b *command.SetMember) int { return strings.Compare(a.GetName(), b.GetName()) }
 	if slices.IsSortedFunc(ms, byName) {
@@ -84,14 +85,14 @@ func ByName(ms []*command.SetMember) []*command.SetMember {
 	return out
 }
 
-// numLocks is how many holds or places a asks for.
+// numLocks returns the number of locks that a names.
 func numLocks(a *command.Acquire) int { return max(1, len(a.GetSet())) }
 
-// checkSet checks what an acquire of a set says about its locks.
+// checkSet validates the locks of a multi-lock acquire.
 func checkSet(s *command.Settings, a *command.Acquire) error {
 	switch {
 	case a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0:
-		return errors.New("a set of locks has no name, mode, slots, per or take beside those of its locks")
+		return errors.New("a multi-lock request takes name, mode, slots, per, take and tree for each lock, not for the whole request")
 	case len(a.GetSet()) > MaxSet(s):
 		return errors.New("a set names at most " + strconv.Itoa(MaxSet(s)) + " locks")
 	case a.GetEnough() > 0 && int(a.GetEnough()) >= len(a.GetSet()):
@@ -109,7 +110,7 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 			return err
 		}
 		if a.GetEnough() > 0 && m.GetMode() != Exclusive {
-			return errors.New("the locks of a pool are not shared")
+			return errors.New("the locks of a pool cannot be acquired in shared mode")
 		}
 		last = m.GetName()
 	}
@@ -185,8 +186,8 @@ func (t *Table) queueSet(c *grant.Claim) Outcome {
 	return t.waitingOutcome(c, worstNeeded(c, func(m *grant.Claim) int { return m.Lock().Waiters().Len() })) // all others came before
 }
 
-// worstNeeded returns the greatest value of f over the locks of c. For a pool, only the locks with the lowest values count, as many as are
-// wanted.
+// worstNeeded returns the maximum of f over the locks of c. For a pool that needs n locks, it is
+// the nth smallest value.
 func worstNeeded[T cmp.Ordered](c *grant.Claim, f func(m *grant.Claim) T) T {
 	said := make([]T, 0, c.SetSize())
 	for m := range c.Members() {
@@ -244,7 +245,7 @@ func (t *Table) checkSetCapacity(ws []grant.LockRequest, a *command.Acquire, fre
 	return 0, false
 }
 
-// firstOwnClaim returns the first claim of s on one of the locks, in the order of their names, or nil. A nil s has none.
+// firstOwnClaim returns the first claim that s has on one of the locks, or nil. s may be nil.
 func firstOwnClaim(s *grant.Session, ws []grant.LockRequest) *grant.Claim {
 	if s == nil || s.Len() == 0 {
 		return nil
@@ -260,7 +261,7 @@ func firstOwnClaim(s *grant.Session, ws []grant.LockRequest) *grant.Claim {
 	return nil
 }
 
-// claimOn returns a hold, or else the first place, of s on l, or nil.
+// claimOn returns a lease of s on l, or else its first waiter, or nil.
 func claimOn(s *grant.Session, l *grant.Lock) *grant.Claim {
 	if c := s.HoldOn(l); c != nil {
 		return c

@@ -10,10 +10,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// All limits of the lock table, as they are until a Configure changes them. The door's limits (sizes of headers and
-// bodies, connections) stand in the server's own file.
+// The default limits of the lock table, which a Configure can change, and its fixed limits. The
+// frontends define their own limits on headers, bodies and connections.
 const (
-	// A day always has 24 hours here.
 	day = 24 * time.Hour
 
 	defaultMaxTTL         = 366 * day
@@ -35,28 +34,28 @@ const (
 	defaultMaxMetadata    = 4 << 10
 	defaultMaxSlots       = 1_000_000
 
-	// MinTTL is the shortest lifetime; shorter wishes are rounded up to it by the door.
+	// MinTTL is the shortest TTL. Frontends round shorter values up.
 	MinTTL = time.Millisecond
-	// MaxAskingWait is the longest wait of an acquire whose client asks again and again, and so passes others in the queue.
+	// MaxAskingWait is the longest wait of a polling client, which can overtake waiters.
 	MaxAskingWait = time.Second
 
-	// Durations beyond this are refused in settings, so that a clock plus a duration cannot overflow.
+	// maxDuration bounds durations in settings, so that adding one to the clock cannot overflow.
 	maxDuration = 100 * 366 * day
-	// A lock with all its claims is one record of a snapshot, whose size is limited. So there must be room for all texts and for as many
-	// claims as a lock can have (at most three times 1<<16, of less than 220 bytes).
+	// A lock with all its claims is one snapshot record, whose size is limited. The record must
+	// have space for all strings and for up to 3<<16 claims of less than 220 bytes each.
 	maxTextBytes = 1<<30 - 3<<16*200
-	// All locks of a set are looked at whenever one of them is.
+	// maxMaxSet bounds Settings.MaxSet, because examining one lock of a set examines all of them.
 	maxMaxSet = 1024
-	// MaxRate is how many permits a rate has at most: more than other semaphores, since these permits have no numbers. They come back
-	// within a year.
+	// MaxRate is the largest size of a rate limit. It exceeds that of other semaphores because its
+	// permits have no numbers. The window is at most maxPer.
 	MaxRate = 1_000_000_000
 	maxPer  = 366 * day
-	// Many strings of this length must fit into a log entry.
+	// Many strings of this length must fit in one log entry.
 	maxStringLimit = 64 << 10
 )
 
-// DefaultSettings returns the limits of a new table. The caller owns the result. The fields of version 2 are left 0, which
-// stands for their defaults: a cluster whose members know version 1 only can be given these settings.
+// DefaultSettings returns a new copy of the default limits. The fields of version 2 are 0, which
+// selects their defaults, so that a version 1 cluster can use the result.
 func DefaultSettings() *command.Settings {
 	return &command.Settings{
 		MaxTtl:               int64(defaultMaxTTL),
@@ -80,7 +79,8 @@ func DefaultSettings() *command.Settings {
 	}
 }
 
-// CheckSettings returns what is wrong with s, or nil. Every field of version 1 must be set: settings are replaced as a whole.
+// CheckSettings validates s. Every field of version 1 must be set, because settings are replaced as
+// a whole.
 func CheckSettings(s *command.Settings) error {
 	if s == nil {
 		return errors.New("settings are missing")
@@ -125,11 +125,11 @@ func CheckSettings(s *command.Settings) error {
 	return checkOptionalSettings(s)
 }
 
-// SameSettings reports whether a and b allow the same.
+// SameSettings reports whether a and b are equal after applying defaults.
 func SameSettings(a, b *command.Settings) bool { return proto.Equal(withDefaults(a), withDefaults(b)) }
 
-// The limits that came with version 2 of the settings. In settings, 0 always stands for these values, so they must never change: settings
-// of version 1 do not have the fields, and all servers must read them alike.
+// The defaults of the settings that version 2 added. A field of 0 selects them, so they must never
+// change: all servers must interpret the same settings alike.
 const (
 	defaultMaxSet            = 64
 	defaultMaxTasks          = 1_000_000
@@ -139,24 +139,25 @@ const (
 	defaultHistoryRetention  = 7 * day
 )
 
-// MaxSet returns how many locks an acquire may name.
+// MaxSet returns the maximum number of locks in one acquire.
 func MaxSet(s *command.Settings) int { return orDefault(s.GetMaxSet(), defaultMaxSet) }
 
-// MaxTasks returns how many tasks may be known.
+// MaxTasks returns the maximum number of task records.
 func MaxTasks(s *command.Settings) int { return orDefault(s.GetMaxTasks(), defaultMaxTasks) }
 
-// MaxResult returns how many bytes a task's result, error or progress, or a reason, may have.
+// MaxResult returns the maximum size in bytes of a task's result, error or progress, and of a
+// reason.
 func MaxResult(s *command.Settings) int { return orDefault(s.GetMaxResult(), defaultMaxResult) }
 
-// MaxHistory returns how many past holds are remembered in all.
+// MaxHistory returns the total number of past leases that are retained.
 func MaxHistory(s *command.Settings) int { return orDefault(s.GetMaxHistory(), defaultMaxHistory) }
 
-// MaxHistoryPerLock returns how many past holds of one lock are remembered.
+// MaxHistoryPerLock returns the number of past leases that are retained per lock.
 func MaxHistoryPerLock(s *command.Settings) int {
 	return orDefault(s.GetMaxHistoryPerLock(), defaultMaxHistoryPerLock)
 }
 
-// HistoryRetention returns how long past holds are remembered.
+// HistoryRetention returns how long past leases are retained.
 func HistoryRetention(s *command.Settings) time.Duration {
 	if d := s.GetHistoryRetention(); d != 0 {
 		return time.Duration(d)
@@ -171,11 +172,11 @@ func orDefault(n uint32, standard int) int {
 	return standard
 }
 
-// historyTextLimit is how many bytes of text past holds may take, and as many again the reasons of broken keys. This room is separate, so that
-// the memory never causes a refusal.
+// historyTextLimit returns the bytes available for the strings of past leases and, separately, for
+// the reasons of broken keys. Neither counts against MaxTextBytes, so they never cause a rejection.
 func historyTextLimit(s *command.Settings) uint64 { return s.GetMaxTextBytes() / 8 }
 
-// withDefaults returns a copy of s in which no field of version 2 is 0.
+// withDefaults returns a copy of s with the defaults of version 2 filled in.
 func withDefaults(s *command.Settings) *command.Settings {
 	if s == nil {
 		return nil
@@ -187,7 +188,7 @@ func withDefaults(s *command.Settings) *command.Settings {
 	return c
 }
 
-// checkOptionalSettings checks the fields of version 2, each of which may be 0.
+// checkOptionalSettings validates the fields of version 2, which may be 0.
 func checkOptionalSettings(s *command.Settings) error {
 	for _, n := range []struct {
 		name        string

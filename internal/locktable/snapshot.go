@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// needs is the version of what is in the table: at most its level.
+// needs returns the lowest level that can represent the table's content.
 func (t *Table) needs() uint32 {
 	if t.access.Changes > 0 {
 		return 3
@@ -27,38 +27,41 @@ func (t *Table) needs() uint32 {
 	return settingsLevel(t.settings)
 }
 
-// Snapshot writes a table, in the form of the table's level, as it was when the snapshot was taken, while entries are applied in between.
-// The maps are copied on write. If a lock or session is about to change before it was written, its image is kept. All calls but Encode must
-// be serialised with those to the table.
+// Snapshot writes a point-in-time copy of a table, in the format of the table's level, while
+// further entries are applied.
+//
+// The indexes are copied on write. Before a lock, session or task that has not been written yet
+// changes, the table saves its image (see beforeChange). The other parts are append-only or
+// immutable. All methods except Encode must be serialised with calls to the table.
 type Snapshot struct {
 	table    *Table
 	part     part
-	cursor   string // the last name or id written in this part
-	written  int    // spent keys
+	cursor   string // the last name or ID written in this part
+	written  int    // spent keys written so far
 	header   *command.SnapshotHeader
 	sessions *btree.Map[string, *grant.Session]
 	locks    *btree.Map[string, *grant.Lock]
 	spent    spentKeys
 	tasks    *btree.Map[string, *task]
 	past     []*past
-	dropped  uint64 // past holds that had been dropped
+	dropped  uint64 // history.drops at the start
 	broken   []brokenKey
 
 	taskImages    map[*grant.Lock]*command.TaskRecord
 	lockImages    map[*grant.Lock]*lockImage
 	sessionImages map[*grant.Session]*command.SessionRecord
 
-	collected []piece // by Collect, for Encode
+	collected []piece // filled by Collect for Encode
 	sum       hash.Hash
 	buf       []byte
 	trailer   command.SnapshotTrailer
 }
 
-// piece is a record on its way out.
+// piece is a collected record that has not been encoded yet.
 type piece struct {
-	lock  lockImage              // if the others are nil
-	other *command.Record        // nil: a lock
-	later func() *command.Record // nil, or makes a record that never changes, or one that depends on all before
+	lock  lockImage              // used if both other fields are nil
+	other *command.Record        // any record but a lock
+	later func() *command.Record // builds the record during Encode
 }
 
 // part is the section of the snapshot that is being written.
@@ -76,8 +79,8 @@ const (
 	partEnd
 )
 
-// Snapshot begins a snapshot of the present state. It takes constant time. There can be several at a time, each of which
-// costs a little with every first change of a lock until it is closed.
+// Snapshot starts a snapshot in constant time. Several can be open at once. Until it is closed,
+// each adds a small cost to the first change of every lock.
 func (t *Table) Snapshot() *Snapshot {
 	s := t.newSnapshot()
 	t.snapshots = append(t.snapshots, s)
@@ -105,13 +108,14 @@ func (t *Table) newSnapshot() *Snapshot {
 	}
 }
 
-// Close ends the snapshot, written to its end or not. It can be called again.
+// Close ends the snapshot, whether or not it is complete. It is idempotent.
 func (s *Snapshot) Close() {
 	s.table.snapshots = slices.DeleteFunc(s.table.snapshots, func(x *Snapshot) bool { return x == s })
 }
 
-// Next returns the next chunk of up to most records (a record is a session, a lock or task with all its claims, a thousand
-// spent keys or past holds, or a broken key), valid until the next call, or io.EOF after the last one.
+// Next returns the next chunk of up to most records, or io.EOF after the last one. The chunk is
+// valid until the next call. A record is a session, a lock or task with all its claims, a broken
+// key, a receipt, or about a thousand spent keys or past leases.
 func (s *Snapshot) Next(most int) ([]byte, error) {
 	if err := s.Collect(most); err != nil {
 		return nil, err
@@ -119,8 +123,9 @@ func (s *Snapshot) Next(most int) ([]byte, error) {
 	return s.Encode()
 }
 
-// Collect is the part of Next during which the table must not change: it collects the content of the records, and looks at a thousand past
-// holds at most. It returns io.EOF when all were written. Encode follows.
+// Collect is the first half of Next, during which the table must not change. It gathers the
+// records' content, and visits about a thousand past leases at most. It returns io.EOF after the
+// last record. Call Encode next.
 func (s *Snapshot) Collect(most int) error {
 	if s.part == partEnd {
 		return io.EOF
@@ -130,13 +135,14 @@ func (s *Snapshot) Collect(most int) error {
 	for len(s.collected) < most && s.part != partEnd {
 		s.collectSome(most)
 		if s.part == partHistory && len(s.collected) > 0 {
-			break // which looks at up to a thousand past holds
+			break // one chunk of history per call
 		}
 	}
 	return nil
 }
 
-// Encode returns the bytes of what Collect has collected, valid until the next call. The table may go on meanwhile.
+// Encode serializes what Collect gathered. The result is valid until the next call. The table may
+// change concurrently.
 func (s *Snapshot) Encode() ([]byte, error) {
 	s.buf = s.buf[:0]
 	for i := range s.collected {
@@ -147,7 +153,8 @@ func (s *Snapshot) Encode() ([]byte, error) {
 	return s.buf, nil
 }
 
-// collectSome collects records of the present part, until there are most, and goes to the next part when there are fewer.
+// collectSome collects records of the current part up to a total of most, and advances to the next
+// part when this one is exhausted.
 func (s *Snapshot) collectSome(most int) {
 	switch s.part {
 	case partHeader:
@@ -183,7 +190,8 @@ func (s *Snapshot) collectSome(most int) {
 
 func (s *Snapshot) collect(r *command.Record) { s.collected = append(s.collected, piece{other: r}) }
 
-// collectLater leaves the record to Encode, since its content no longer changes.
+// collectLater defers building a record to Encode. Its content must be immutable, or depend only on
+// earlier records.
 func (s *Snapshot) collectLater(make func() *command.Record) {
 	s.collected = append(s.collected, piece{later: make})
 }
@@ -236,7 +244,7 @@ func (s *Snapshot) collectLocks(most int) {
 	})
 }
 
-// collectSpent needs no look at the keys: those that are in this snapshot stay as they are.
+// collectSpent defers reading the keys, because those in the snapshot never change.
 func (s *Snapshot) collectSpent(most int) {
 	for len(s.collected) < most && s.written < s.spent.n {
 		from, n := s.written, min(spentRecordLen, s.spent.n-s.written)
@@ -275,7 +283,7 @@ func (s *Snapshot) encode(p *piece) error {
 	return nil
 }
 
-// beforeChange must be called before l, one of its claims or what is remembered with them changes.
+// beforeChange must be called before l, one of its claims or their attached data changes.
 func (t *Table) beforeChange(l *grant.Lock) {
 	for _, s := range t.snapshots {
 		if l.Manual() {
@@ -286,21 +294,21 @@ func (t *Table) beforeChange(l *grant.Lock) {
 	}
 }
 
-// beforeSessionChange must be called before s or what is remembered with it changes.
+// beforeSessionChange must be called before s or its attached data changes.
 func (t *Table) beforeSessionChange(s *grant.Session) {
 	for _, x := range t.snapshots {
 		x.keepSession(s)
 	}
 }
 
-// existedAtStart reports whether x was among all when the snapshot began. Nobody asks for images of what has come since, so that they would pile up for as
-// long as somebody reads a backup.
+// existedAtStart reports whether x existed when the snapshot started. Images of newer objects would
+// never be written, and would pile up while a slow client reads a backup.
 func existedAtStart[T comparable](all *btree.Map[string, T], name string, x T) bool {
 	found, _ := all.Get(name)
 	return found == x
 }
 
-// keepLock keeps the image of l if l is still to be written.
+// keepLock saves the image of l if it has not been written yet.
 func (s *Snapshot) keepLock(l *grant.Lock) {
 	if s.part > partLocks || (s.part == partLocks && s.cursor != "" && l.Name() <= s.cursor) {
 		return
@@ -311,7 +319,7 @@ func (s *Snapshot) keepLock(l *grant.Lock) {
 	}
 }
 
-// keepSession keeps the image of x if x is still to be written.
+// keepSession saves the image of x if it has not been written yet.
 func (s *Snapshot) keepSession(x *grant.Session) {
 	if s.part > partSessions || (s.part == partSessions && s.cursor != "" && x.ID() <= s.cursor) {
 		return
@@ -335,10 +343,10 @@ func sessionRecord(x *grant.Session) *command.SessionRecord {
 	return r
 }
 
-// lockImage is a lock as it is to be written.
+// lockImage is the snapshot content of a lock.
 type lockImage struct {
 	plain  command.PlainLock
-	record *command.LockRecord // nil: plain is all
+	record *command.LockRecord // nil if plain describes the lock
 }
 
 func (t *Table) lockImage(l *grant.Lock) lockImage {
@@ -352,7 +360,7 @@ func (t *Table) lockImage(l *grant.Lock) lockImage {
 	}}
 }
 
-// lockRecord is l with all its claims, and what its holders are asked.
+// lockRecord converts l, its claims and its release request for a snapshot.
 func (t *Table) lockRecord(l *grant.Lock) *command.LockRecord {
 	r := &command.LockRecord{Name: l.Name(), Slots: l.Slots(), BlockedUntil: int64(l.BlockedUntil()), BlockedSeq: l.BlockedSeq(), Limited: l.Limited()}
 	if per, uses, seq := l.Rate(); per > 0 {
@@ -373,7 +381,7 @@ func (t *Table) lockRecord(l *grant.Lock) *command.LockRecord {
 	return r
 }
 
-// waitForever stands for Never in a snapshot.
+// waitForever encodes Never in a snapshot.
 const waitForever = -1
 
 func claimRecord(c *grant.Claim) *command.Claim {
@@ -406,8 +414,8 @@ func claimRecord(c *grant.Claim) *command.Claim {
 	return r
 }
 
-// Hash returns the SHA-256 of the state. Equal tables have equal hashes, and it is the checksum that a snapshot of this
-// moment ends with. It takes time in proportion to the state.
+// Hash returns the SHA-256 of the state, which is also the checksum in a snapshot's trailer. Equal
+// tables have equal hashes. It takes time linear in the state.
 func (t *Table) Hash() [sha256.Size]byte {
 	s := t.newSnapshot()
 	for {

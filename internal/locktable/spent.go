@@ -4,15 +4,16 @@ import "time"
 
 const spentChunkLen = 256
 
-// spentRecordLen is how many keys a record of a snapshot has. Every server must read what others have written, so it never changes.
+// spentRecordLen is the number of keys per snapshot record. It is part of the format and must not
+// change.
 const spentRecordLen = 1024
 
-// spentKeys remembers keys that have ended, for a while and up to a number. It is a queue of chunks that only grow at their end, so that a
-// snapshot can read its part meanwhile.
+// spentKeys remembers recently used lock keys, so that a delayed retry cannot acquire a lock again.
+// It is a queue of append-only chunks, so a snapshot can read it concurrently.
 type spentKeys struct {
 	index  map[Key]struct{}
 	chunks []*spentChunk
-	head   int // position of the oldest key in the first chunk
+	head   int // index of the oldest key in the first chunk
 	n      int
 	broken brokenKeys
 }
@@ -42,7 +43,7 @@ func (s *spentKeys) add(k Key, at Time) {
 	s.n++
 }
 
-// prune forgets keys that are older than retention, and the oldest ones beyond most.
+// prune drops keys older than retention, and the oldest ones beyond most.
 func (s *spentKeys) prune(now Time, retention time.Duration, most int) {
 	for s.n > 0 && (s.n > most || s.chunks[0][s.head].at.Add(retention) <= now) {
 		delete(s.index, s.chunks[0][s.head].key)
@@ -58,7 +59,7 @@ func (s *spentKeys) prune(now Time, retention time.Duration, most int) {
 	}
 }
 
-// clone returns a view of the present content that later calls do not change. Its index is absent.
+// clone returns a view of the current keys, without the index, that later calls do not change.
 func (s *spentKeys) clone() spentKeys {
 	c := *s
 	c.index, c.broken.index = nil, nil
@@ -66,7 +67,7 @@ func (s *spentKeys) clone() spentKeys {
 	return c
 }
 
-// slice appends up to most keys, from position i on, to out.
+// slice returns up to most keys, starting with the ith oldest.
 func (s *spentKeys) slice(i, most int) []spentKey {
 	var out []spentKey
 	for ; i < s.n && len(out) < most; i++ {

@@ -10,10 +10,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// Table is the state of all locks. Its owner serialises all calls.
+// Table is the replicated state of all locks, sessions and tasks. It is not safe for concurrent
+// use.
 type Table struct {
-	grants   *grant.Table // who holds what, until when, and who is next
-	level    uint32       // the version of commands that all members know, as the log says
+	grants   *grant.Table // leases, queues and deadlines
+	level    uint32       // the cluster version
 	settings *command.Settings
 
 	spent    spentKeys
@@ -22,20 +23,20 @@ type Table struct {
 	past     history
 	calendar readings
 	access   *AccessTokens
-	shares   map[string]share               // by the name of a token
-	limited  btree.Map[string, *grant.Lock] // the locks that have a limit
+	shares   map[string]share               // quota usage by access token name
+	limited  btree.Map[string, *grant.Lock] // locks with an operator's limit
 
-	// Derived from the above.
-	text uint64 // bytes of owners, metadata, results and the like; not of the names of locks
+	// Derived state.
+	text uint64 // bytes of owners, metadata and results; grants counts lock names
 	sets int    // sets that hold or wait
 
-	// The snapshots that are being written: they must see things as they were.
+	// snapshots are those in progress.
 	snapshots []*Snapshot
 
-	// Of the entry that is being applied.
+	// State of the entry being applied.
 	outcomes []Outcome
 	events   []Event
-	cause    *cause // behind the holds that are being ended, or nil
+	cause    *cause // why leases are being broken or handed over, or nil
 }
 
 // New returns an empty table with the given settings, which must pass CheckSettings.
@@ -54,22 +55,23 @@ func (t *Table) Now() Time { return t.grants.Now() }
 // Settings returns the replicated limits. They must not be modified.
 func (t *Table) Settings() *command.Settings { return t.settings }
 
-// Level returns the version up to which commands may be applied: 1, or what a Raise has raised it to.
+// Level returns the cluster version: the newest format version whose commands may be applied.
 func (t *Table) Level() uint32 { return t.level }
 
-// NextDeadline returns the time of the earliest deadline, and false if nothing can expire.
+// NextDeadline returns the earliest deadline, or false if nothing can expire.
 func (t *Table) NextDeadline() (Time, bool) { return t.grants.NextDeadline() }
 
-// NextCheck returns a time before which nothing expires, and false if nothing can. Mostly that is the next deadline. It is earlier when a
-// great many deadlines have moved: each call sorts only a bounded number of them, so that no entry takes long.
+// NextCheck returns a time before which nothing expires, or false if nothing can expire. It is
+// usually the next deadline. It is earlier after very many renewals, because each call re-sorts
+// only a bounded number of deadlines.
 func (t *Table) NextCheck() (Time, bool) { return t.grants.NextCheck(maxSettled) }
 
-// maxSettled is a multiple of what one entry can renew.
+// maxSettled bounds the work of NextCheck. It is a multiple of what one entry can renew.
 const maxSettled = 1 << 11
 
-// Apply moves the clock to now (never back), takes note of the polls among cmds, fires what is due, and executes the rest of
-// cmds in order. It returns one outcome per command and the events in the order in which things happened; both are valid
-// until the next call.
+// Apply applies one log entry. It advances the clock to now, processes the polls among cmds, fires
+// the deadlines that are due, and executes the other commands in order. It returns one outcome per
+// command, and the events in order. Both slices are valid until the next call.
 func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	clear(t.events)
 	t.outcomes, t.events = t.outcomes[:0], t.events[:0]
@@ -77,7 +79,8 @@ func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	t.pruneSpent()
 	t.pruneHistory()
 	for _, c := range cmds {
-		// A client that polls is there, even if the entry is so late that the grace has ended before.
+		// A poll proves that the client is connected, even if this entry is so late that the grace
+		// period has ended.
 		if p := c.GetPoll(); p != nil {
 			t.poll(p)
 		}
@@ -102,7 +105,7 @@ func (t *Table) execute(c *command.Command) Outcome {
 	case *command.Command_Abandon:
 		return t.abandon(op.Abandon)
 	case *command.Command_Poll:
-		return Outcome{Code: Done} // track before
+		return Outcome{Code: Done} // Apply has already processed it
 	case *command.Command_OpenSession:
 		return t.openSession(op.OpenSession)
 	case *command.Command_RenewSession:
@@ -118,7 +121,8 @@ func (t *Table) execute(c *command.Command) Outcome {
 	return t.executeNewer(c)
 }
 
-// executeNewer executes what came after version 1. Whoever writes such a command must make sure that the level allows it.
+// executeNewer executes commands that are newer than version 1. The proposer must have checked that
+// the level allows them.
 func (t *Table) executeNewer(c *command.Command) Outcome {
 	switch op := c.GetOp().(type) {
 	case *command.Command_ClaimTask:
@@ -152,7 +156,7 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 	case *command.Command_RemoveLimit:
 		return t.removeLimit(op.RemoveLimit)
 	}
-	// command.Decode refuses unknown commands. If one comes in another way, that is a bug, which must not be replicated.
+	// command.Decode rejects unknown commands, so this is a bug, and must not be replicated.
 	panic("locktable: unknown command")
 }
 

@@ -8,34 +8,36 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// task is the record of one task. Its manual lock has the claimant as its only holder, and those who wait; so sessions, deadlines,
-// polls, attachments and spent keys work as for locks.
+// task is the record of one task. Its claimant is the only holder of a manual lock, and its waiters
+// are in that lock's queue, so sessions, deadlines, polls, request IDs and spent keys work as for
+// locks.
 type task struct {
 	lock     *grant.Lock
 	status   TaskStatus
 	attempts uint32
 	terms    taskTerms // of the newest attempt
-	token    uint64    // of the newest attempt
-	// Of the newest run, in calendar time; 0, 0: none.
+	token    uint64    // the fencing token of the newest attempt
+	// The period of the newest scheduled run in wall-clock time; 0 without a schedule.
 	slotStart, slotEnd int64
 	text, progress     string
-	// The owner of the newest claim; empty while the task runs, since the claim has it.
+	// The newest claimant. Both are empty while the task runs, because the claim has them.
 	owner, metadata string
 	since, ended    Time
-	// Open: from when on it can be claimed. Over: when the record goes (Never: it stays). Running: 0.
+	// at is when an open task becomes claimable, or when the record of an ended task expires
+	// (possibly Never). It is 0 while the task runs.
 	at  Time
-	seq uint64 // of the timer; 0: not armed
+	seq uint64 // the timer's sequence number; 0 if it is not armed
 	grant.HeapIndex
-	// It is open and can be claimed, but no waiting client may have it. That stays so when one of them leaves, so that the queue need not
-	// be searched each time.
+	// passedOver means that the task is claimable, but by none of its waiters. A departing waiter
+	// does not change that, so the queue need not be searched again.
 	passedOver bool
-	// The key that finished an attempt last, and how. The zero key: none.
+	// The key that last finished an attempt (zero if none), and its verdict.
 	finisher       Key
 	finisherFailed bool
-	lastRun        Time // when the newest run that was done or failed ended, or noRun
+	lastRun        Time // when the last run was done or failed, or noRun
 }
 
-// taskTerms are the terms of a claim on its task.
+// taskTerms are the options of a task claim.
 type taskTerms struct {
 	keep, retryDelay, atLeast time.Duration
 	maxAttempts               uint32
@@ -44,23 +46,25 @@ type taskTerms struct {
 
 const noRun Time = -1
 
-// Due is when the task can be claimed again, or when its record goes.
+// Due implements grant.Alarm.
 func (x *task) Due() Time { return x.at }
 
-// TieBreak is the number of the timer.
+// TieBreak implements grant.Alarm.
 func (x *task) TieBreak() uint64 { return x.seq }
 
 func (x *task) name() string { return x.lock.Name() }
 
-// over reports whether nobody can claim the task, unless an operator settles it or its next slot begins.
+// over reports whether the current run has ended. Only an operator or a new run makes the task
+// claimable again.
 func (x *task) over() bool { return x.status >= TaskDone }
 
-// textBytes is how much of MaxTextBytes x takes. The finishing key counts from the beginning, so that an attempt can always be finished.
+// textBytes returns how much of MaxTextBytes x uses. Space for the finishing key is reserved from
+// the start, so that an attempt can always be finished.
 func (x *task) textBytes() uint64 {
 	return uint64(len(x.name()) + len(x.owner) + len(x.metadata) + len(x.text) + len(x.progress) + KeyLen)
 }
 
-// allow reports whether terms leave x one more attempt.
+// allow reports whether terms permit another attempt.
 func (x *task) allow(terms *taskTerms) bool {
 	return terms.maxAttempts == 0 || x.attempts < terms.maxAttempts
 }
@@ -70,7 +74,7 @@ func (t *Table) taskNamed(name string) *task {
 	return x
 }
 
-// taskOf returns the task that l belongs to, or nil if l is a plain lock or its task is forgotten.
+// taskOf returns the task of l, or nil if l is an ordinary lock or its task was deleted.
 func (t *Table) taskOf(l *grant.Lock) *task {
 	if !l.Manual() {
 		return nil
@@ -88,14 +92,14 @@ func (t *Table) newTask(name string) *task {
 	return x
 }
 
-// rewrite lets change change texts of x.
+// rewrite calls change, which modifies strings of x, and updates the text usage.
 func (t *Table) rewrite(x *task, change func()) {
 	t.text -= x.textBytes()
 	change()
 	t.text += x.textBytes()
 }
 
-// armTask makes the timer of x fire at x.at, if that is to come.
+// armTask arms the timer of x if x.at is in the future.
 func (t *Table) armTask(x *task) {
 	if x.at > t.Now() && x.at < Never {
 		x.seq = t.grants.NextSeq()
@@ -108,7 +112,7 @@ func (t *Table) disarmTask(x *task) {
 	x.seq = 0
 }
 
-// fireTask makes x claimable after a delay, or forgets it after its time.
+// fireTask handles the end of a retry delay or of the record's retention.
 func (t *Table) fireTask(x *task) {
 	t.beforeChange(x.lock)
 	if !x.over() {
@@ -117,7 +121,7 @@ func (t *Table) fireTask(x *task) {
 		return
 	}
 	if at := t.slotOver(x); at > t.Now() {
-		// The calendar was set back, so that the slot lasts longer than it seemed.
+		// The wall clock was set back, so the slot has not ended yet.
 		x.at = at
 		t.armTask(x)
 		return
@@ -125,7 +129,8 @@ func (t *Table) fireTask(x *task) {
 	t.forgetTask(x)
 }
 
-// reaches returns when the calendar will show wall, in cluster time, as far as known now; no earlier than now.
+// reaches returns the cluster time at which the wall clock is expected to show wall, or now if that
+// has passed.
 func (t *Table) reaches(wall int64) Time {
 	if present, ok := t.Calendar(t.Now()); ok && wall > present {
 		return t.Now().Add(time.Duration(wall - present))
@@ -133,7 +138,7 @@ func (t *Table) reaches(wall int64) Time {
 	return t.Now()
 }
 
-// slotOver returns when the slot of x ends, or the present if it has none.
+// slotOver returns when the slot of x ends, or now if it has none.
 func (t *Table) slotOver(x *task) Time {
 	if x.slotEnd == 0 {
 		return t.Now()
@@ -141,7 +146,7 @@ func (t *Table) slotOver(x *task) Time {
 	return t.reaches(x.slotEnd)
 }
 
-// earliestNextRun returns from when on another run of x may begin by the spacing of its runs.
+// earliestNextRun returns when the minimum interval between runs allows the next one.
 func (x *task) earliestNextRun(atLeast time.Duration) Time {
 	if x.lastRun == noRun {
 		return 0
@@ -149,7 +154,7 @@ func (x *task) earliestNextRun(atLeast time.Duration) Time {
 	return x.lastRun.Add(max(atLeast, x.terms.atLeast))
 }
 
-// startAttempt records that c has got its task. The terms of c count from now on.
+// startAttempt records that c has claimed its task. The terms of c apply from now on.
 func (t *Table) startAttempt(c *grant.Claim) {
 	x := t.taskOf(c.Lock())
 	if terms := termsOf(c); terms != nil {
@@ -165,10 +170,10 @@ func (t *Table) startAttempt(c *grant.Claim) {
 	t.emitGrant(c, EventTaskClaimed)
 }
 
-// endAttempt records that c has ended: the task is done, or the attempt has failed, was lost or taken back.
+// endAttempt records that the claim c has ended: it succeeded, failed, was lost or was revoked.
 func (t *Table) endAttempt(c *grant.Claim, h grant.EndReason, spent bool) {
 	if h == grant.Broken {
-		return // with its record, see forgetTask
+		return // the record is being deleted; see forgetTask
 	}
 	x := t.taskOf(c.Lock())
 	t.rewrite(x, func() { x.owner, x.metadata = ownerName(c), c.Metadata() })
@@ -191,7 +196,7 @@ func (t *Table) endAttempt(c *grant.Claim, h grant.EndReason, spent bool) {
 	t.emitClaim(c, kind).HeldFor = t.Now().Sub(c.Since())
 }
 
-// setLost records that the attempt has failed or was lost. There may be another one.
+// setLost handles a failed or lost attempt, which may be retried.
 func (t *Table) setLost(x *task, kind EventKind) {
 	switch {
 	case kind == EventTaskLost && x.terms.atMostOnce:
@@ -219,7 +224,7 @@ func (t *Table) setOver(x *task, status TaskStatus) {
 	t.armTask(x)
 }
 
-// leftTask tells of a place that is gone.
+// leftTask emits the event for a waiter that has left.
 func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 	kind := EventTaskCancelled
 	if h == grant.TimedOut {
@@ -228,8 +233,8 @@ func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 	t.emitClaim(c, kind).Waited = t.Now().Sub(c.Since())
 }
 
-// serveTask answers the clients that wait for the task of l if it is over, or gives the claim to the first of them that may have it. It may
-// walk over all of them, of whom there are Settings.MaxWaitersPerLock at most, once for each end of an attempt or delay.
+// serveTask answers the waiters of a task whose run has ended, or grants the claim to the first
+// eligible one. It may walk the whole queue, but only once per attempt or retry delay.
 func (t *Table) serveTask(l *grant.Lock) {
 	x := t.taskOf(l)
 	switch {
@@ -250,12 +255,13 @@ func (t *Table) serveTask(l *grant.Lock) {
 		if x.passedOver = w == nil; w != nil {
 			t.grants.GrantManual(w)
 		} else if x.attempts == 0 && x.lastRun == noRun && !l.InUse() {
-			t.forgetTask(x) // its only attempt was taken back
+			t.forgetTask(x) // its only attempt was revoked
 		}
 	}
 }
 
-// firstEligible returns the first waiter whose session lives and whose terms leave another attempt.
+// firstEligible returns the first waiter whose session is alive and whose terms permit another
+// attempt.
 func (x *task) firstEligible(now Time) *grant.Claim {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
 		if (w.Session() == nil || w.Session().Deadline() > now) && x.allow(termsOf(w)) {
@@ -265,8 +271,8 @@ func (x *task) firstEligible(now Time) *grant.Claim {
 	return nil
 }
 
-// forgetTask removes the record of x and ends the claim on it, if there is one. If somebody waits, it begins anew as if the
-// task had never been known; the caller serves it.
+// forgetTask deletes the record of x and ends its claim, if any. If there are waiters, the record
+// is reset instead, and the caller must serve it.
 func (t *Table) forgetTask(x *task) {
 	t.beforeChange(x.lock)
 	t.emitForgotten(x)
@@ -283,7 +289,7 @@ func (t *Table) forgetTask(x *task) {
 	t.text += x.textBytes()
 }
 
-// emitForgotten adds the event that the record of x is removed, with the claim on it.
+// emitForgotten emits the event for the deletion of x.
 func (t *Table) emitForgotten(x *task) {
 	if c := x.lock.Holders().First(); c != nil {
 		t.emitClaim(c, EventTaskForgotten).HeldFor = t.Now().Sub(c.Since())
@@ -294,7 +300,7 @@ func (t *Table) emitForgotten(x *task) {
 	})
 }
 
-// withTask adds the state of the task to an outcome.
+// withTask adds the task's state to the outcomes that report it.
 func (t *Table) withTask(o Outcome, name string) Outcome {
 	switch o.Code {
 	case NotClaimable, NotClaimant, Finished, Renewed, TaskChanged:
@@ -305,7 +311,7 @@ func (t *Table) withTask(o Outcome, name string) Outcome {
 	return o
 }
 
-// describeTask returns the state of a task. Without a record its status is 0.
+// describeTask returns the state of a task. Its status is 0 if there is no record.
 func (t *Table) describeTask(name string) *TaskInfo {
 	if x := t.taskNamed(name); x != nil {
 		return t.taskInfo(x)
@@ -313,7 +319,7 @@ func (t *Table) describeTask(name string) *TaskInfo {
 	return &TaskInfo{Name: strings.Clone(name)}
 }
 
-// taskFor returns the state of the task that c stands for, or nil if that is a lock.
+// taskFor returns the state of the task that c claims, or nil if c claims a lock.
 func (t *Table) taskFor(c *grant.Claim) *TaskInfo {
 	if x := t.taskOf(c.Lock()); x != nil {
 		return t.taskInfo(x)
@@ -344,7 +350,7 @@ func (t *Table) taskInfo(x *task) *TaskInfo {
 	return i
 }
 
-// Task tells about the task of that name, or returns false if there is no record of it.
+// Task describes a task. It returns false if there is no record.
 func (t *Table) Task(name string) (TaskInfo, bool) {
 	x := t.taskNamed(name)
 	if x == nil {
@@ -353,8 +359,8 @@ func (t *Table) Task(name string) (TaskInfo, bool) {
 	return *t.taskInfo(x), true
 }
 
-// Tasks tells about up to limit tasks whose names begin with prefix and come after the name after, in the byte order of
-// names.
+// Tasks lists up to limit tasks whose names start with prefix and sort after the name after, in
+// byte order.
 func (t *Table) Tasks(prefix, after string, limit int) []TaskInfo {
 	var out []TaskInfo
 	t.tasks.Ascend(max(prefix, after), func(name string, x *task) bool {
@@ -369,13 +375,13 @@ func (t *Table) Tasks(prefix, after string, limit int) []TaskInfo {
 	return out
 }
 
-// termsOf returns what c, which waits for a task, says about it, or nil.
+// termsOf returns the terms of a waiter for a task, or nil.
 func termsOf(c *grant.Claim) *taskTerms {
 	terms, _ := c.UserData().(*taskTerms)
 	return terms
 }
 
-// newTerms returns what a says about the task.
+// newTerms returns the terms of a.
 func newTerms(a *command.ClaimTask) taskTerms {
 	return taskTerms{
 		keep: max(time.Duration(a.GetKeep()), -1), retryDelay: time.Duration(a.GetRetryDelay()), atLeast: time.Duration(a.GetAtLeast()),

@@ -19,7 +19,8 @@ func (t *Table) claimTask(a *command.ClaimTask) Outcome {
 	return t.withTask(o, a.GetName())
 }
 
-// claimKey answers for a known key, refuses a spent one, and asks for the task with a fresh one.
+// claimKey handles a retry with a known key, rejects a spent key, and claims the task for a new
+// key.
 func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	x := t.taskNamed(a.GetName())
 	if c := t.grants.Find(key); c != nil {
@@ -38,7 +39,7 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	return t.claimFor(&r, x, a)
 }
 
-// claimFor gives the task to a new key, refuses it, or lets it wait. x is nil if the task is not known.
+// claimFor grants the task to a new key, queues the key, or rejects it. x is nil for a new task.
 func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcome {
 	if a.GetSlotEnd() != 0 {
 		if present, ok := t.Calendar(t.Now()); !ok || present < a.GetSlotStart() || present >= a.GetSlotEnd() {
@@ -66,12 +67,12 @@ func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcom
 	return t.grantedOutcome(t.track(t.grants.Grant(grant.LockRequest{Lock: x.lock}, r)))
 }
 
-// startsNewRun reports whether a names a slot that begins after that of the newest run of x, so that it asks for a new run.
+// startsNewRun reports whether a requests a new run of x, by naming a later slot.
 func (x *task) startsNewRun(a *command.ClaimTask) bool {
 	return x.status != TaskRunning && a.GetSlotEnd() != 0 && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
 }
 
-// claimable reports whether a may have the claim on x now.
+// claimable reports whether a can claim x now.
 func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
 	if x.startsNewRun(a) {
 		return x.earliestNextRun(time.Duration(a.GetAtLeast())) <= t.Now()
@@ -80,7 +81,7 @@ func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
 	return x.status == TaskOpen && x.at <= t.Now() && x.allow(&terms)
 }
 
-// waitForTask refuses a claim that does not want to wait or has nothing to wait for, and gives any other a place.
+// waitForTask queues a claim, or rejects it if it does not wait or has nothing to wait for.
 func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Outcome {
 	switch {
 	case x.startsNewRun(a):
@@ -104,7 +105,7 @@ func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Out
 	return t.waitingOutcome(c, x.lock.Waiters().Len())
 }
 
-// checkTaskCapacity is full for one more claim on x (nil: a new task).
+// checkTaskCapacity checks the limits for one more claim on x, which is nil for a new task.
 func (t *Table) checkTaskCapacity(x *task, a *command.ClaimTask) (Code, bool) {
 	if x == nil {
 		return t.full(a, len(a.GetName())+KeyLen)

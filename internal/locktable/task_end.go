@@ -10,20 +10,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// The numbered operations on tasks, see requests.go.
+// The task operations that can carry a sequence number; see requests.go.
 const (
 	opClaimTask uint32 = iota + 5
 	opFinishTask
 	opRenewTask
 )
 
-// CheckTaskName returns what is wrong with a task's name, or nil. The rules are those of CheckName.
+// CheckTaskName validates a task name by the rules of CheckName.
 func CheckTaskName(s *command.Settings, name string) error {
 	return checkName(s, "the task's name", name)
 }
 
-// CheckTaskText returns what is wrong with a result, an error or a progress, or nil: up to Settings.MaxResult bytes of UTF-8
-// without control characters other than tabs and line ends.
+// CheckTaskText validates a result, error or progress report: up to Settings.MaxResult bytes of
+// UTF-8 without control characters, except tabs and line breaks.
 func CheckTaskText(s *command.Settings, text string) error {
 	if len(text) > MaxResult(s) {
 		return errors.New("the text is longer than " + strconv.Itoa(MaxResult(s)) + " bytes")
@@ -31,7 +31,7 @@ func CheckTaskText(s *command.Settings, text string) error {
 	return checkText("the text", text, true)
 }
 
-// CheckClaimTask returns the first rule that a breaks, or nil.
+// CheckClaimTask validates a ClaimTask.
 func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
 	if err := CheckTaskName(s, a.GetName()); err != nil {
 		return err
@@ -50,21 +50,21 @@ func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
 		what  string
 		value int64
 	}{
-		{"the time to keep the record", max(a.GetKeep(), 0)},
-		{"the delay before another attempt", a.GetRetryDelay()},
-		{"the time between runs", a.GetAtLeast()},
+		{"the retention (keep)", max(a.GetKeep(), 0)},
+		{"the retry delay", a.GetRetryDelay()},
+		{"the minimum interval between runs", a.GetAtLeast()},
 	} {
 		if err := checkDuration(d.what, time.Duration(d.value), 0, int64(maxDuration)); err != nil {
 			return err
 		}
 	}
 	if start, end := a.GetSlotStart(), a.GetSlotEnd(); (start != 0 || end != 0) && (start < 0 || start >= end) {
-		return errors.New("the slot must begin at 0 or later and end after its beginning")
+		return errors.New("the scheduled run must start at 0 or later and end after its start")
 	}
 	return checkOwner(s, a.GetOwner(), a.GetMetadata())
 }
 
-// claimantOf returns the claim of key on the task x, or nil.
+// claimantOf returns the claim on x if key holds it, and otherwise nil.
 func (t *Table) claimantOf(x *task, key string) *grant.Claim {
 	k, ok := ParseKey(key)
 	if x == nil || !ok {
@@ -76,7 +76,8 @@ func (t *Table) claimantOf(x *task, key string) *grant.Claim {
 	return nil
 }
 
-// byClaimant runs do for the claimant, as a numbered request of the session if one is named.
+// byClaimant runs do with the task and the claim of key, either of which may be nil. If a session
+// is given, the request is deduplicated.
 func (t *Table) byClaimant(name, key, session string, q request, do func(x *task, c *grant.Claim) Outcome) Outcome {
 	run := func() Outcome {
 		x := t.taskNamed(name)
@@ -113,7 +114,7 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 	})
 }
 
-// retriedFinish answers a FinishTask whose key has no claim.
+// retriedFinish handles a FinishTask whose key holds no claim. It succeeds if it is a retry.
 func retriedFinish(x *task, f *command.FinishTask) Outcome {
 	if key, ok := ParseKey(f.GetKey()); ok && x != nil && x.finisher == key && x.finisherFailed == f.GetFailed() {
 		return Outcome{Code: Finished}
@@ -138,7 +139,8 @@ func (t *Table) finishAttempt(x *task, c *grant.Claim, f *command.FinishTask) Ou
 	return o
 }
 
-// replacementFits reports whether a text may be replaced by another one. A shorter one always may.
+// replacementFits reports whether there is space to replace old with text. A string that is not
+// longer always fits.
 func (t *Table) replacementFits(old, text string) bool {
 	return len(text) <= len(old) || t.textFits(len(text)-len(old))
 }
@@ -204,7 +206,7 @@ func (t *Table) settleTask(s *command.SettleTask) Outcome {
 	case x == nil:
 		return Outcome{Code: NoTask}
 	case x.token == s.GetToken() && x.status == to && x.text == s.GetText() && (to != TaskOpen || x.attempts == 0):
-		return Outcome{Code: Done, Task: t.taskInfo(x)} // the task is already in this state
+		return Outcome{Code: Done, Task: t.taskInfo(x)} // a retry
 	case x.token != s.GetToken() || x.status != TaskUnknown && x.status != TaskFailed:
 		return t.withTask(Outcome{Code: TaskChanged}, s.GetName())
 	case !t.replacementFits(x.text, s.GetText()):

@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// settingsLevel returns the oldest format version that has what s says.
+// settingsLevel returns the lowest format version that can represent s.
 func settingsLevel(s *command.Settings) uint32 {
 	return command.Current.Of(command.FromConfigure(&command.Configure{Settings: s}))
 }
@@ -32,7 +32,7 @@ func (s *Snapshot) collectTasks(most int) {
 	})
 }
 
-// keepTask keeps the image of the task that l belongs to if it has yet to be written.
+// keepTask saves the image of the task of l if it has not been written yet.
 func (s *Snapshot) keepTask(l *grant.Lock) {
 	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && l.Name() <= s.cursor) {
 		return
@@ -87,9 +87,9 @@ func (r *restorer) restoreTask(x *command.TaskRecord) error {
 	case !ok && x.GetFinisher() != "":
 		return bad("a finishing key is malformed")
 	case !ok && x.GetFinisherFailed():
-		return bad("nobody finished, but failed")
+		return bad("a task has a verdict but no finishing key")
 	case x.GetTimerAt() != waitForever && (x.GetTimerAt() < 0 || Time(x.GetTimerAt()) == Never):
-		return bad("a task has an impossible time")
+		return bad("a task has an invalid time")
 	}
 	s := &task{
 		lock: grant.NewManual(x.GetName()), status: TaskStatus(x.GetStatus()), attempts: x.GetAttempts(),

@@ -181,7 +181,7 @@ func TestInvalidTokenFiles(t *testing.T) {
 		"tokens:\n- name: “a”\n  rights: [admin]":                                              "typographic quotes",
 		"tokens:\n- name: a\n  rights: [“admin”]":                                              "typographic quotes",
 		"tokens:\n- name: a b\n  rights: [admin]":                                              `"a b": the name of a token has no blank`,
-		"tokens:\n- name: a\n  rights: [admin]\n  issuer: x":                                   "an issuer needs 1 to 100 claims",
+		"tokens:\n- name: a\n  rights: [admin]\n  issuer: x":                                   "an OIDC issuer requires 1 to 100 claims",
 		"tokens:\n- name: a\n  rights: [admin]\n  claims: {x: y}":                              "has an audience or claims, but no issuer",
 		"tokens:\n- name: a\n  rights: [admin]\n  issuer: \"http://a.test\"\n  claims: {x: y}": "with https://",
 		"tokens:\n\t- name: a":                                                                 "line 2",

@@ -6,8 +6,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// cycle returns a shortest way from the asker through the processes that are left and back to it. If there is none, it returns nil: then
-// others wait for each other, and the asker only waits for them.
+// cycle returns a shortest cycle through the requester among the processes that the reduction left.
+// It returns nil if there is none: other processes are deadlocked, and the requester merely waits
+// for them.
 func (r *reduction) cycle(me *process) []Step {
 	queue := []*process{me}
 	for i := 0; i < len(queue); i++ {
@@ -21,7 +22,7 @@ func (r *reduction) cycle(me *process) []Step {
 		var steps []Step
 		p.places(func(c *grant.Claim) {
 			if p.granted[c] || steps != nil || c.Lock().Slots() == 0 && c.Enough() == 0 && seen[lockAndMode{c.Lock(), c.Mode()}] {
-				return // granted with an earlier one
+				return // granted together with an earlier waiter
 			}
 			if c.Enough() == 0 {
 				seen[lockAndMode{c.Lock(), c.Mode()}] = true
@@ -46,13 +47,13 @@ func (r *reduction) cycle(me *process) []Step {
 	return nil
 }
 
-// lockAndMode: two places of a session that have it in common count as one.
+// lockAndMode identifies the waiters of one session that are granted together.
 type lockAndMode struct {
 	lock *grant.Lock
 	mode grant.Mode
 }
 
-// way is the way from the asker to p, with one more step.
+// way returns the path from the requester to p, extended by last.
 func (p *process) way(last Step) []Step {
 	out := []Step{last}
 	for ; p.from != nil; p = p.from {
@@ -62,8 +63,8 @@ func (p *process) way(last Step) []Step {
 	return out
 }
 
-// forEachBlocker calls f for each claim that keeps c from being granted, first for holders and then for the queue, until f returns false. It
-// leaves out claims for which an earlier call for the lock has already called f.
+// forEachBlocker calls f for each claim on the lock of c that blocks c, holders first, until f
+// returns false. It skips claims that an earlier call for the same lock has reported.
 func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) {
 	l := r.locks[c.Lock()]
 	class := c.Mode()
@@ -71,7 +72,8 @@ func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) 
 		class = grant.Exclusive
 	}
 	s := &l.searched[class]
-	if !s.begun || c.Take() > s.take && !l.compatible(c) { // a holder that leaves room for fewer permits may be in the way of c
+	// a holder that did not block a smaller request may block c
+	if !s.begun || c.Take() > s.take && !l.compatible(c) {
 		*s = search{begun: true, take: c.Take(), next: l.lock.Waiters().First(), seen: make(map[*grant.Claim]bool)}
 		for h := l.lock.Holders().First(); h != nil && !l.compatible(c); h = h.Next() {
 			r.visits++
@@ -82,11 +84,11 @@ func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) 
 	}
 	s.take = min(s.take, c.Take())
 	if s.seen[c] {
-		return // an earlier search has found all before it
+		return // an earlier search has covered the queue up to c
 	}
 	for ; s.next != nil && s.next != c; s.next = s.next.Next() {
 		r.visits++
-		if s.next.Enough() > 0 { // it may get another lock
+		if s.next.Enough() > 0 { // a pool may get another lock instead
 			r.include(r.owner(s.next))
 			r.reduce(func() bool { return false })
 		}
@@ -98,13 +100,13 @@ func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) 
 	}
 }
 
-// conflicts reports whether two claims on the same lock cannot hold it at the same time.
+// conflicts reports whether two claims on the same lock can exclude each other.
 func conflicts(a, b *grant.Claim) bool {
 	return a.Lock().Slots() > 0 || a.Mode() == grant.Exclusive || b.Mode() == grant.Exclusive
 }
 
-// blocksInQueue reports whether b, before c in the queue of l, is in the way of c. Waiting tells whether b is in what is
-// left of the queue.
+// blocksInQueue reports whether b, which is ahead of c in the queue of l, blocks c. waiting says
+// whether the reduction has left b in the queue.
 func (r *reduction) blocksInQueue(l *lockState, b, c *grant.Claim, waiting bool) bool {
 	if p := r.existing(b); p != nil && p.granted[b] {
 		return !p.ended && b.Enough() == 0 && conflicts(b, c) && !l.compatible(c)
@@ -112,7 +114,7 @@ func (r *reduction) blocksInQueue(l *lockState, b, c *grant.Claim, waiting bool)
 	return waiting && (conflicts(b, c) || b.SetSize() > 0)
 }
 
-// existing returns the process that c belongs to, or nil if the reduction has not met it.
+// existing returns the process of c, or nil if the reduction has not created it.
 func (r *reduction) existing(c *grant.Claim) *process {
 	if c.Session() != nil {
 		return r.sessions[c.Session()]

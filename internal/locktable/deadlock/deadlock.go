@@ -1,30 +1,34 @@
-// Package deadlock answers one question: would a session that is about to wait for a lock wait for itself? It changes nothing.
+// Package deadlock detects whether a request that is about to wait would deadlock. It never
+// modifies the lock table.
 //
-// It reduces the graph of who waits for whom (Holt, Some deadlock properties of computer systems, 1972). A process is a session or a
-// private claim. A process that waits for nothing ends, and the heads of the queues get what it held, by the rules of package grant. This
-// is repeated until the asker has all that it waits for, or nothing changes. In the second case, the processes that are left wait for each
-// other, and a shortest way from the asker back to itself is searched among them.
+// It uses graph reduction (Holt, "Some deadlock properties of computer systems", 1972). A process
+// is a shared session or a private claim. A process that waits for nothing ends, and its locks go
+// to the heads of their queues by the rules of package grant. This repeats until the requester has
+// all its locks or nothing changes. In the second case the remaining processes are stuck, and a
+// breadth-first search finds a shortest cycle through the requester.
 //
-// The reduction includes only what matters to the asker: a lock if an included process waits for it, and its queue up to the last such
-// process. It visits each claim a bounded number of times. It ignores lock delays and deadlines, since these end automatically.
+// The reduction includes only what matters to the requester: a lock if an included process waits
+// for it, and its queue up to the last such process. It visits each claim a bounded number of
+// times. It ignores lock delays, paused limits and deadlines, which end without any process acting.
 package deadlock
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
-// MaxVisits bounds the work for one question, in claims looked at. Beyond it the asker may wait, even if that closes a cycle: its wait and
-// the lifetimes of the others have an end in any case.
+// MaxVisits bounds the number of claims that one check visits. Beyond it the requester may wait
+// even if that closes a cycle, which timeouts and TTLs will then break.
 const MaxVisits = 1 << 15
 
-// With more holds than this, looking whether somebody waits for one of them would cost more than it saves.
+// cheapHolds is the number of leases above which Possible would cost more than it saves.
 const cheapHolds = 64
 
-// Step is one step of a cycle: By keeps Waiter from its lock.
+// Step is an edge of a cycle: By blocks Waiter.
 type Step struct {
 	Waiter, By *grant.Claim
 }
 
-// Possible reports whether a session (nil: a private one) that is about to wait for l (nil: for a set) can be part of a cycle at all: that
-// takes a client that already waits for a lock on which the session has a claim. It takes little time.
+// Possible is a cheap test of whether session s could close a cycle by waiting at the end of the
+// queue of l. That requires another client to wait for a lock that s holds or waits for. s is nil
+// for a private session, and l is nil for a set.
 func Possible(s *grant.Session, l *grant.Lock) bool {
 	if s == nil || s.Len() == 0 {
 		return false
@@ -40,8 +44,7 @@ func Possible(s *grant.Session, l *grant.Lock) bool {
 	return false
 }
 
-// Cycle returns the cycle that would be closed if the session of c waited for c, which is a draft, and for the other members of its
-// set. It is nil if there is none.
+// Cycle returns the cycle that queueing the draft claim c would close, or nil.
 func Cycle(c *grant.Claim) []Step {
 	r := &reduction{
 		asker: c.Session(), locks: make(map[*grant.Lock]*lockState), sessions: make(map[*grant.Session]*process),
@@ -64,5 +67,5 @@ func Cycle(c *grant.Claim) []Step {
 	return r.cycle(me)
 }
 
-// numLocks returns the number of locks that c is on.
+// numLocks returns the number of locks that c claims.
 func numLocks(c *grant.Claim) int { return max(1, c.SetSize()) }

@@ -2,61 +2,64 @@ package deadlock
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
-// reduction is the state of a reduction. Its maps are never iterated.
+// reduction is the state of one graph reduction. Its maps are never iterated, so it is
+// deterministic.
 type reduction struct {
 	asker    *grant.Session
 	locks    map[*grant.Lock]*lockState
 	sessions map[*grant.Session]*process
-	private  map[*grant.Claim]*process // by their primary claims
-	gone     map[*grant.Session]bool   // ended when their only place was granted, without becoming processes
-	pending  []*lockState              // whose queues are to be looked at
-	holders  []*process                // to be included
-	visits   int
+	private  map[*grant.Claim]*process // by primary claim
+	// ended when their only waiter was granted, without becoming processes
+	gone    map[*grant.Session]bool
+	pending []*lockState // locks whose queues must be examined
+	holders []*process   // processes that must be included
+	visits  int
 }
 
-// over reports whether the reduction has reached MaxVisits. It may be incomplete then.
+// over reports whether the reduction has exceeded MaxVisits and may be incomplete.
 func (r *reduction) over() bool { return r.visits > MaxVisits }
 
-// process is a session, or a private claim, that holds or will hold an included lock, and waits.
+// process is a shared session or a private claim that waits, and that holds or will hold an
+// included lock.
 type process struct {
-	session  *grant.Session // nil: private
-	private  *grant.Claim   // its primary claim; nil: a session
-	draft    *grant.Claim   // of the asker: the claim that is asked about
-	waitsFor int            // places that are not granted
+	session  *grant.Session // nil for a private claim
+	private  *grant.Claim   // the primary claim, or nil for a shared session
+	draft    *grant.Claim   // the requester's new claim
+	waitsFor int            // waiters not yet granted
 	ended    bool
-	included bool // the locks that it waits for are
+	included bool // the locks that it waits for have been included
 	granted  map[*grant.Claim]bool
 
-	// Of the search for a cycle.
+	// State of the cycle search.
 	found bool
 	from  *process
 	step  Step
 }
 
-// lockState is the state of an included lock.
+// lockState is the simulated state of an included lock.
 type lockState struct {
 	lock    *grant.Lock
-	head    *grant.Claim // of what is left of the queue
-	draft   *grant.Claim // of the asker, behind the queue
+	head    *grant.Claim // the first waiter that has not been granted
+	draft   *grant.Claim // the requester's new claim
 	holders int
-	taken   uint64     // permits that they have
-	mode    grant.Mode // of the holders
-	wanted  int        // places of included processes in the queue
+	taken   uint64     // permits of the remaining holders
+	mode    grant.Mode // mode of the remaining holders
+	wanted  int        // waiters that belong to included processes
 	pending bool
 
-	// For the search for a cycle: how far the queue was searched, once for readers and once for all others.
+	// searched is the progress of the cycle search, separately for exclusive and shared waiters.
 	searched [2]search
 }
 
 type search struct {
 	begun   bool
-	take    uint32 // the fewest permits of a claim for which it was searched
+	take    uint32 // the smallest request that was searched for
 	next    *grant.Claim
-	waiting bool                  // next is not before the head
-	seen    map[*grant.Claim]bool // claims that may come again
+	waiting bool                  // next is at or behind head
+	seen    map[*grant.Claim]bool // waiters that the search has passed
 }
 
-// reduce ends processes and grants what they held, until done returns true or nothing changes.
+// reduce ends processes and grants their locks until done returns true or nothing changes.
 func (r *reduction) reduce(done func() bool) {
 	for !done() && !r.over() {
 		if n := len(r.holders); n > 0 {
@@ -83,8 +86,8 @@ func (r *reduction) markPending(l *lockState) {
 	}
 }
 
-// ofSession returns the process of s, and makes it if there is none. The process waits for all places of the session: if there are several,
-// the session becomes a process before the first of them is granted.
+// ofSession returns the process of s, creating it if necessary. A new process waits for all waiters
+// of the session, so a session with several must get its process before the first one is granted.
 func (r *reduction) ofSession(s *grant.Session) *process {
 	p := r.sessions[s]
 	if p == nil {
@@ -94,7 +97,7 @@ func (r *reduction) ofSession(s *grant.Session) *process {
 	return p
 }
 
-// ofPrivate returns the process that is the private session of c.
+// ofPrivate returns the process of the private primary claim c.
 func (r *reduction) ofPrivate(c *grant.Claim) *process {
 	p := r.private[c]
 	if p == nil {
@@ -107,7 +110,7 @@ func (r *reduction) ofPrivate(c *grant.Claim) *process {
 	return p
 }
 
-// owner returns the process that c belongs to.
+// owner returns the process of c.
 func (r *reduction) owner(c *grant.Claim) *process {
 	if c.Session() != nil {
 		return r.ofSession(c.Session())
@@ -115,7 +118,7 @@ func (r *reduction) owner(c *grant.Claim) *process {
 	return r.ofPrivate(c.Primary())
 }
 
-// places calls f for each place of p, in the order in which they came.
+// places calls f for each waiter of p, oldest first.
 func (p *process) places(f func(*grant.Claim)) {
 	switch {
 	case p.private != nil:
@@ -136,7 +139,7 @@ func (p *process) places(f func(*grant.Claim)) {
 	}
 }
 
-// include includes p: the locks that it waits for, and who holds them.
+// include adds p to the reduction, with the locks that it waits for and their holders.
 func (r *reduction) include(p *process) {
 	if p.included {
 		return
@@ -155,7 +158,7 @@ func (r *reduction) include(p *process) {
 	})
 }
 
-// includeLock returns the state of l, made if it is new.
+// includeLock returns the state of l, creating it if necessary.
 func (r *reduction) includeLock(l *grant.Lock) *lockState {
 	x := r.locks[l]
 	if x != nil {
@@ -177,7 +180,7 @@ func (r *reduction) includeLock(l *grant.Lock) *lockState {
 	return x
 }
 
-// holder returns the process that holds h, or nil if it ends, or has ended.
+// holder returns the process of the lease h, or nil if it waits for nothing or has ended.
 func (r *reduction) holder(h *grant.Claim) *process {
 	if h.Session() == nil || h.Session().NumWaiting() == 0 && h.Session() != r.asker {
 		return nil
@@ -191,7 +194,7 @@ func (r *reduction) holder(h *grant.Claim) *process {
 	return nil
 }
 
-// grantWaiters grants l to the heads of its queue.
+// grantWaiters grants l to the eligible waiters at the head of its queue.
 func (r *reduction) grantWaiters(l *lockState) {
 	for l.wanted > 0 {
 		if r.visits++; r.over() {
@@ -212,14 +215,15 @@ func (r *reduction) grantWaiters(l *lockState) {
 	}
 }
 
-// skipPlain passes over a queue of private claims on one lock, when each of them ends as soon as it is granted.
+// skipPlain skips a queue that consists of private single-lock claims, each of which ends as soon
+// as it is granted.
 func (l *lockState) skipPlain() {
 	if l.lock.Waiters().Linked() == 0 && (l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
 		l.head = nil
 	}
 }
 
-// first is the head of what is left of the queue.
+// first returns the first waiter that has not been granted.
 func (l *lockState) first() *grant.Claim {
 	if l.head != nil {
 		return l.head
@@ -235,13 +239,14 @@ func (l *lockState) pass(c *grant.Claim) {
 	}
 }
 
-// passed reports whether c, the head of a queue, was granted already, with another place of its session or of its pool.
+// passed reports whether c was already granted, with another waiter of its session or pool.
 func (r *reduction) passed(c *grant.Claim) bool {
 	p := r.existing(c)
 	return p != nil && p.granted[c]
 }
 
-// eligible reports whether c, the head of the queue of l, would be granted. The other locks of a set are included.
+// eligible reports whether c, the head of the queue of l, can be granted. It includes the other
+// locks of a set.
 func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
 	if c.Enough() == 0 && !l.compatible(c) {
 		return false
@@ -272,7 +277,8 @@ func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
 	return true
 }
 
-// compatible reports whether c can join the holders that are left. The permits of a rate come back automatically.
+// compatible reports whether c fits beside the remaining holders. A rate limit always fits, because
+// its permits return over time.
 func (l *lockState) compatible(c *grant.Claim) bool {
 	switch {
 	case l.holders == 0 || l.lock.Per() > 0:
@@ -283,7 +289,7 @@ func (l *lockState) compatible(c *grant.Claim) bool {
 	return c.Mode() == grant.Shared && l.mode == grant.Shared
 }
 
-// grant gives l, or all locks of its set, to c. A process that has all that it waits for ends.
+// grant grants c on all its locks. A process that has nothing more to wait for ends.
 func (r *reduction) grant(l *lockState, c *grant.Claim) {
 	if c.SetSize() == 0 && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.asker && r.sessions[c.Session()] == nil {
 		if c.Session().Len() > 1 {
@@ -293,7 +299,7 @@ func (r *reduction) grant(l *lockState, c *grant.Claim) {
 		return
 	}
 	if c.SetSize() == 0 && c.Session() == nil {
-		l.pass(c) // it concerns no other lock, and ends at once
+		l.pass(c) // it involves no other lock and ends at once
 		return
 	}
 	p := r.owner(c)
@@ -317,8 +323,8 @@ func (r *reduction) grant(l *lockState, c *grant.Claim) {
 	}
 }
 
-// take makes c a holder of l. A pool counts as holding none of its locks, since nobody knows which it will get: so no wait that could end
-// is refused.
+// take makes c a holder of l. A pool is assumed to hold none of its locks, because which ones it
+// will get is unknown. A wait that could succeed is therefore never rejected.
 func (r *reduction) take(p *process, l *lockState, c *grant.Claim) {
 	if p.granted == nil {
 		p.granted = make(map[*grant.Claim]bool)
@@ -334,7 +340,7 @@ func (r *reduction) take(p *process, l *lockState, c *grant.Claim) {
 	l.mode = c.Mode()
 }
 
-// grantSameSession grants the other places that the session has for the lock in the same mode.
+// grantSameSession grants the session's other waiters for the lock in the same mode.
 func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
 	if p.session == nil || l.lock.Slots() > 0 || c.Enough() > 0 {
 		return
@@ -351,7 +357,7 @@ func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
 	}
 }
 
-// end lets p release all that it holds, on the included locks.
+// end releases everything that p holds on the included locks.
 func (r *reduction) end(p *process) {
 	p.ended = true
 	release := func(c *grant.Claim) {
@@ -362,7 +368,7 @@ func (r *reduction) end(p *process) {
 		}
 	}
 	switch {
-	case p == r.sessions[r.asker]: // the question is answered
+	case p == r.sessions[r.asker]: // the check is complete
 	case p.private != nil:
 		for c := range p.private.Members() {
 			release(c)

@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// LockRequest is a lock that is asked for, and how.
+// LockRequest names a lock and says how it is to be held.
 type LockRequest struct {
 	Name  string
 	Slots uint32
-	Per   time.Duration // after which permits come back, or 0: with their hold
+	Per   time.Duration // the window of a rate limit, or 0
 	Mode  Mode
-	Take  uint32 // permits of a semaphore
-	Lock  *Lock  // nil: nobody knows it yet
+	Take  uint32 // the number of semaphore permits
+	Lock  *Lock  // nil if the table does not know the lock
 }
 
-// Free reports whether the lock can be granted at once: it can have one more holder, and nobody waits for it. Those who wait for a
-// manual lock do not count.
+// Free reports whether the lock can be granted at once: the request fits beside the holders, and
+// the queue is empty. The queue of a manual lock is ignored.
 func (w LockRequest) Free() bool {
 	l := w.Lock
 	return l == nil || (l.waiters.n == 0 || l.manual) && l.Grantable(w.Mode, w.Take)
 }
 
-// Grant gives a lock that is free to a new key.
+// Grant grants a free lock to a new key.
 func (t *Table) Grant(w LockRequest, r *Request) *Claim {
 	mustBeFree(w)
 	c := t.newClaim(t.prepare(w), w.Mode, w.Take, r)
@@ -36,8 +36,8 @@ func mustBeFree(w LockRequest) {
 	}
 }
 
-// Reenter counts one more hold of a session that holds the lock already: with the same token, before all waiters, and even during
-// a delay.
+// Reenter adds a reentrant lease for a session that already holds the lock. The lease has the same
+// fencing token, and is granted ahead of all waiters and even during a lock delay.
 func (t *Table) Reenter(held *Claim, r *Request) *Claim {
 	t.observer.Changing(held.lock)
 	c := t.newClaim(held.lock, held.mode, 1, r)
@@ -45,13 +45,13 @@ func (t *Table) Reenter(held *Claim, r *Request) *Claim {
 	return c
 }
 
-// WaitDeadlines is how long a place in a queue lasts: until the wait is over (Never: it has no end), or the client has not been heard
-// of by the end of its grace.
+// WaitDeadlines bound a wait. Until is its timeout (Never for none), and Grace is the time by which
+// the client must poll again.
 type WaitDeadlines struct{ Until, Grace Time }
 
-// Queue gives a new key a place in the queue. With together, that is right behind the place that its session already has there in the same
-// mode: both are granted together, and if the first is given up, the other keeps its position. If its client has polled before, passes says
-// where the place is. Otherwise it is at the end of the queue.
+// Queue adds a waiter for a new key. With together, it goes directly behind its session's last
+// waiter in the same mode: both are granted together, and if the first gives up, the second keeps
+// the position. For a client that has been polling, see pollerPosition.
 func (t *Table) Queue(w LockRequest, r *Request, p WaitDeadlines, together bool) *Claim {
 	c := t.newClaim(t.prepare(w), w.Mode, w.Take, r)
 	t.joinQueue(c, together)
@@ -69,14 +69,18 @@ func (t *Table) joinQueue(c *Claim, together bool) {
 	t.countWaiter(c)
 }
 
-// maxOvertaken is how many places at the head of a queue a client that polls can pass. Behind them, its short wait would be in vain.
+// maxOvertaken is how far from the head a polling client can be inserted. Further back, its short
+// wait would time out anyway.
 const maxOvertaken = 100
 
-// pollingWeight is how often the time counts for which a client has polled: locks mostly become free while it is away.
+// pollingWeight multiplies the time that a client has been polling, because the lock usually
+// becomes free while the client is between attempts.
 const pollingWeight = 3
 
-// pollerPosition returns the first of the places at the head that came after the client of c had asked first, or nil. So that c makes nobody wait
-// for more than before, it must be exclusive, for one lock and one permit, and passes no place that is for more.
+// pollerPosition returns the waiter before which a polling client is inserted, or nil: the first
+// one near the head that arrived after the client started polling. So that the insertion adds no
+// dependencies between locks, c must be exclusive and for one permit of one lock, and so must that
+// waiter.
 func (t *Table) pollerPosition(c *Claim) *Claim {
 	if c.since == t.now {
 		return nil
@@ -101,7 +105,8 @@ func (t *Table) countWaiter(c *Claim) {
 	}
 }
 
-// lastOfSession returns the last of the places that are granted together with c, which has no place yet, or nil. A pool may get another lock.
+// lastOfSession returns the last waiter that would be granted together with c, which is not queued
+// yet, or nil. Pools are excluded because they may get another lock.
 func (c *Claim) lastOfSession() (last *Claim) {
 	if c.session == nil || c.session.waiting == 0 || c.lock.slots > 0 || c.lock.manual || c.set() != nil {
 		return nil
@@ -114,7 +119,7 @@ func (c *Claim) lastOfSession() (last *Claim) {
 	return last
 }
 
-// RestartWait starts the wait and the grace of the place c anew.
+// RestartWait sets new deadlines for the waiter c.
 func (t *Table) RestartWait(c *Claim, p WaitDeadlines) {
 	t.observer.Changing(c.lock)
 	t.await(c, p)
@@ -126,14 +131,14 @@ func (t *Table) await(c *Claim, p WaitDeadlines) {
 	t.timers.arm(c, t.now)
 }
 
-// Poll starts the grace of the place c anew: its client was heard of.
+// Poll restarts the grace period of the waiter c.
 func (t *Table) Poll(c *Claim, grace Time) {
 	t.observer.Changing(c.lock)
 	c.deadline = grace
 	t.timers.arm(c, t.now)
 }
 
-// GrantSet gives a set of locks that are all free to a new key, with one token. They come in the order of their names.
+// GrantSet grants a set of free locks, sorted by name, to a new key with one fencing token.
 func (t *Table) GrantSet(ws []LockRequest, r *Request) *Claim {
 	for _, w := range ws {
 		mustBeFree(w)
@@ -146,8 +151,9 @@ func (t *Table) GrantSet(ws []LockRequest, r *Request) *Claim {
 	return c
 }
 
-// QueueSet gives a new key a place at the end of the queue of each of its locks, also of those that are free. Since it takes them
-// in one step, two sets never wait for each other. It gets them all (enough = 0), or the first that it can have, if so many are enough.
+// QueueSet queues a new key for each of its locks, even the free ones. Because it joins all queues
+// in one step, two sets never wait for each other. The key gets all the locks if enough is 0, and
+// otherwise the first that many that become available.
 func (t *Table) QueueSet(ws []LockRequest, enough int, r *Request, p WaitDeadlines) *Claim {
 	c := t.newSet(ws, r)
 	c.set().enough = enough
@@ -158,7 +164,8 @@ func (t *Table) QueueSet(ws []LockRequest, enough int, r *Request, p WaitDeadlin
 	return c
 }
 
-// newSet makes the claims of a fresh key and returns their primary. They are in no list of their locks yet.
+// newSet creates the claims of a new key and returns the primary. They are not yet linked to their
+// locks.
 func (t *Table) newSet(ws []LockRequest, r *Request) *Claim {
 	s := &set{members: make([]*Claim, 0, len(ws))}
 	for i, w := range ws {
@@ -175,8 +182,8 @@ func (t *Table) newSet(ws []LockRequest, r *Request) *Claim {
 	return s.members[0]
 }
 
-// prepare returns the lock that w is about, made if nobody knows it, as one that somebody is about to hold or wait for. It panics
-// where two locks of one name, or a lock of two kinds, could come to have two holders.
+// prepare returns the lock for a new claim, creating it if necessary. It panics on a request that
+// could lead to conflicting holders: a duplicate lock object, or a different kind of lock.
 func (t *Table) prepare(w LockRequest) *Lock {
 	l := w.Lock
 	switch {
@@ -190,20 +197,20 @@ func (t *Table) prepare(w LockRequest) *Lock {
 	case l.retained() || l.manual:
 		t.observer.Changing(l)
 	default:
-		panic("grant: the lock is forgotten")
+		panic("grant: the lock was deleted")
 	}
 	l.slots = w.Slots
 	t.setPer(l, w.Per)
 	return l
 }
 
-// Fits reports whether l has as many permits as w says, and of the same kind.
+// Fits reports whether l is the kind of lock that w requests.
 func (l *Lock) Fits(w LockRequest) bool { return l.slots == w.Slots && l.Per() == w.Per }
 
 func (t *Table) newLock(name string) *Lock {
 	l := &Lock{name: strings.Clone(name)}
 	if _, known := t.locks.Set(l.name, l); known {
-		panic("grant: the lock is known")
+		panic("grant: the lock already exists")
 	}
 	t.nameBytes += uint64(len(l.name))
 	return l

@@ -7,14 +7,14 @@ import (
 	"slices"
 )
 
-// Check returns what must never be: two conflicting holds, an eligible waiter that waits, a list, count, index or timer that disagrees with
-// another. manual are all manual locks with claims, alarms the armed alarms of the user. visit is called with each lock. It takes time in
-// proportion to the state.
+// Check verifies the table's invariants: no leases conflict, no eligible waiter is left waiting,
+// and all lists, counters, indexes and timers agree. The caller passes its manual locks and armed
+// alarms. visit is called for each lock. Check takes time linear in the state.
 func (t *Table) Check(manual []*Lock, alarms []Alarm, visit func(l *Lock)) error {
 	c := checker{t: t, seqs: make([]uint64, 0, t.keys.n+t.sessions.Len()), inSession: make(map[*Claim]bool)}
 	t.locks.Scan(func(name string, l *Lock) bool {
 		c.of = name
-		c.must(name == l.name && !l.manual, "it is filed under another name, or should not be filed")
+		c.must(name == l.name && !l.manual, "it is indexed under another name, or is manual")
 		c.lock(l)
 		visit(l)
 		return true
@@ -22,12 +22,12 @@ func (t *Table) Check(manual []*Lock, alarms []Alarm, visit func(l *Lock)) error
 	for _, l := range manual {
 		c.of = l.name
 		c.claims(l)
-		c.must(l.manual && l.slots == 0 && l.activeDelay() == nil && l.holders.n <= 1, "a manual lock is like others")
+		c.must(l.manual && l.slots == 0 && l.activeDelay() == nil && l.holders.n <= 1, "a manual lock has permits, a delay or several holders")
 		visit(l)
 	}
 	t.sessions.Scan(func(id string, s *Session) bool {
 		c.of = "a session"
-		c.must(id == s.id && id == s.key.Reveal(), "it is filed under another id")
+		c.must(id == s.id && id == s.key.Reveal(), "it is indexed under another id")
 		c.session(s)
 		return true
 	})
@@ -44,13 +44,13 @@ func (t *Table) Check(manual []*Lock, alarms []Alarm, visit func(l *Lock)) error
 
 type checker struct {
 	t    *Table
-	of   string   // what is at hand
-	seqs []uint64 // all that were met
-	// Claims of sessions that were seen among holders and waiters. One that is seen twice without being in a session would be
-	// twice in one queue, which then had no end.
+	of   string   // the object being checked
+	seqs []uint64 // all sequence numbers seen
+	// inSession holds the session claims that were found on locks. Other claims need no duplicate
+	// check: one that appeared twice in a list would make that list cyclic.
 	inSession map[*Claim]bool
-	// What was counted; of claims on locks those of a set one by one, of keys a set as one.
-	counts                [2]Counts // plain, manual
+	// Recomputed counters. A set counts once per lock in counts, and once in keys.
+	counts                [2]Counts // ordinary locks, manual locks
 	inSets, members, keys int
 	inSessions, timers    int
 	uses                  int
@@ -58,8 +58,8 @@ type checker struct {
 	errs                  []error
 }
 
-// must records what is wrong with the present lock or session; it keeps only the first few. It takes no arguments to format, since
-// preparing them for each of a million correct locks would take long.
+// must records a violation for the current object, keeping only the first few. It takes no format
+// arguments, because boxing them for a million valid locks would be slow.
 func (c *checker) must(ok bool, what string) {
 	if !ok && len(c.errs) < 8 {
 		c.errs = append(c.errs, fmt.Errorf("%q: %s", c.of, what))
@@ -68,10 +68,10 @@ func (c *checker) must(ok bool, what string) {
 
 func (c *checker) lock(l *Lock) {
 	c.nameBytes += uint64(len(l.name))
-	c.must(l.retained() && (!l.limited || l.slots > 0), "it is kept although nothing is known of it")
-	c.must(!l.pending && len(c.t.pending) == 0, "it is still to be looked at")
+	c.must(l.retained() && (!l.limited || l.slots > 0), "it is retained without state, or has a limit without permits")
+	c.must(!l.pending && len(c.t.pending) == 0, "it is still pending")
 	if d := l.activeDelay(); d != nil {
-		c.must(d.until > c.t.now, "it is still blocked")
+		c.must(d.until > c.t.now, "its lock delay is overdue")
 		c.timer(d)
 		c.seq(d.seq)
 	}
@@ -106,27 +106,27 @@ func (c *checker) list(l *Lock, q *List, check func(*Lock, *Claim)) (n int) {
 	linked := 0
 	for x := q.head; x != nil; x = x.next {
 		n++
-		c.must(q != &l.waiters || c.t.Position(x, math.MaxInt) == n, "it counts the places of its queue wrongly")
+		c.must(q != &l.waiters || c.t.Position(x, math.MaxInt) == n, "a queue position is wrong")
 		if x.linked() {
 			linked++
 		}
 		c.claim(l, x)
 		check(l, x)
 	}
-	c.must(n == q.Len() && linked == q.Linked(), "it counts its holders or waiters wrongly")
+	c.must(n == q.Len() && linked == q.Linked(), "its count of holders or waiters is wrong")
 	return n
 }
 
 func (c *checker) holder(l *Lock, h *Claim) {
-	c.must(!h.Waiting() && h.token <= c.t.lastToken, "a holder has a token that was not given")
-	c.must(h.since <= c.t.now, "a hold begins in the future")
+	c.must(!h.Waiting() && h.token <= c.t.lastToken, "a holder has a fencing token that was never issued")
+	c.must(h.since <= c.t.now, "a lease starts in the future")
 	_, deadline := h.Lease()
-	c.must(deadline > c.t.now, "an expired hold")
+	c.must(deadline > c.t.now, "a lease is overdue")
 	c.must(l.slots > 0 || h.mode == l.holders.head.mode, "holders in both modes")
 	c.timerIf(h.session == nil && h.Primary() == h, h)
 }
 
-// permits checks that no more permits are taken than there are, and none twice.
+// permits checks that the semaphore is not overcommitted and that no permit is held twice.
 func (c *checker) permits(l *Lock) {
 	sum, n := uint64(0), 0
 	var lowest freeList
@@ -134,49 +134,50 @@ func (c *checker) permits(l *Lock) {
 		sum += uint64(h.Take())
 		last := uint32(0)
 		for x := range h.Numbers().All() {
-			c.must(x > last && x <= maxNumber, "the numbers of permits are out of order")
+			c.must(x > last && x <= maxNumber, "permit numbers are out of order")
 			last = x
 			n++
 			lowest.reserve(x)
 		}
-		c.must(h.Numbers() == "" || h.Numbers().Len() == int(h.Take()), "a hold has numbers for some of its permits")
+		c.must(h.Numbers() == "" || h.Numbers().Len() == int(h.Take()), "a lease has numbers for only some of its permits")
 	}
-	c.must(lowest.count() == n, "two holds have one permit")
-	c.must((sum <= uint64(l.slots) || l.limited) && sum == l.Taken(), "more permits are taken than there are, or they are counted wrongly")
+	c.must(lowest.count() == n, "two leases have the same permit")
+	c.must((sum <= uint64(l.slots) || l.limited) && sum == l.Taken(), "it is overcommitted, or its permit count is wrong")
 	if l.extra != nil {
-		c.must(lowest.same(&l.extra.permits.free), "it looks for free permits in the wrong place")
+		c.must(lowest.same(&l.extra.permits.free), "its free list is wrong")
 	}
 }
 
-// rate checks the permits that come back by time.
+// rate checks the window of a rate limit.
 func (c *checker) rate(l *Lock, r *rate) {
 	sum, last := uint64(0), Time(-1)
 	for _, u := range r.uses {
-		c.must(u.From > last && u.Count > 0 && u.From.Add(r.per) > c.t.now, "permits come back out of order")
+		c.must(u.From > last && u.Count > 0 && u.From.Add(r.per) > c.t.now, "its window has an invalid bucket")
 		sum, last = sum+u.Count, u.From
 	}
 	c.uses += len(r.uses)
-	c.must(r.lock == l && r.per > 0 && sum == l.Taken(), "it counts the permits of its rate wrongly")
+	c.must(r.lock == l && r.per > 0 && sum == l.Taken(), "the permit count of its window is wrong")
 	c.timerIf(sum > 0, r)
 	c.seq(r.seq)
 }
 
-// conflicts checks mutual exclusion, and that the holds of one lock share a token only as one counted hold.
+// conflicts checks mutual exclusion, and that leases share a fencing token only if they are
+// reentrant.
 func (c *checker) conflicts(l *Lock) {
 	owner := make(map[uint64]*Session)
 	tokens := make(map[*Session]uint64)
 	for h := l.holders.head; h != nil; h = h.next {
 		if s, ok := owner[h.token]; ok {
-			c.must(s != nil && s == h.session && l.slots == 0, "two grants of one token")
+			c.must(s != nil && s == h.session && l.slots == 0, "two grants have the same fencing token")
 		}
 		owner[h.token] = h.session
 		if token, ok := tokens[h.session]; ok && h.session != nil && l.slots == 0 {
-			c.must(token == h.token, "a session holds with two tokens")
+			c.must(token == h.token, "a session holds it with two fencing tokens")
 		}
 		tokens[h.session] = h.token
 	}
 	if l.slots == 0 && l.holders.head.mode == Exclusive {
-		c.must(len(owner) == 1, "two exclusive holds")
+		c.must(len(owner) == 1, "it has two exclusive leases")
 	}
 }
 
@@ -193,9 +194,9 @@ func (c *checker) waiter(l *Lock, w *Claim) {
 
 func (c *checker) claim(l *Lock, x *Claim) {
 	c.must(x.lock == l, "it has a claim of another lock")
-	c.must(c.t.keys.get(x.key) == x.Primary(), "it has a claim that its key does not find")
+	c.must(c.t.keys.get(x.key) == x.Primary(), "it has a claim that is not in the key index")
 	c.must(l.slots == 0 || x.mode == Exclusive, "a shared permit")
-	c.must(x.Take() == 1 && x.Numbers() == "" || l.slots > 0 && (x.Take() <= l.slots || !x.Waiting()), "it takes permits that are not there")
+	c.must(x.Take() == 1 && x.Numbers() == "" || l.slots > 0 && (x.Take() <= l.slots || !x.Waiting()), "a claim takes more permits than exist")
 	c.must(!x.Waiting() || x.Numbers() == "", "a waiter has permits")
 	if x.set() != nil {
 		c.inSets++
@@ -212,13 +213,13 @@ func (c *checker) claim(l *Lock, x *Claim) {
 	}
 }
 
-// set checks what the claims of a set, of which x is the first, share.
+// set checks the fields that the claims of a set share. x is the primary.
 func (c *checker) set(x *Claim) {
 	set := x.set()
 	if set == nil {
 		return
 	}
-	c.must(set.enough == 0 || x.Waiting() && set.enough > 0 && set.enough < len(set.members), "a set wants more locks than it names, or has more than it wants")
+	c.must(set.enough == 0 || x.Waiting() && set.enough > 0 && set.enough < len(set.members), "a pool needs more locks than it has, or was not resolved by its grant")
 	last := ""
 	for _, m := range set.members {
 		c.must(m.set() == set && m.key == x.key && m.session == x.session && m.token == x.token && m.seq == x.seq && m.since == x.since,
@@ -226,13 +227,13 @@ func (c *checker) set(x *Claim) {
 		c.must(m.lock.name > last, "a set is out of order")
 		last = m.lock.name
 		c.must(m == x || m.deadline == 0 && m.ttl == 0 && m.requestID == 0, "a set has two primary claims")
-		c.must(c.t.Lock(last) == m.lock, "a set is on a lock that is forgotten")
+		c.must(c.t.Lock(last) == m.lock, "a set includes a deleted lock")
 		c.members++
 	}
 }
 
 func (c *checker) seq(n uint64) {
-	c.must(n > 0 && n <= c.t.lastSeq, "a number was not given yet")
+	c.must(n > 0 && n <= c.t.lastSeq, "a sequence number was never issued")
 	c.seqs = append(c.seqs, n)
 }
 
@@ -257,8 +258,8 @@ func (c *checker) session(s *Session) {
 			}
 		}
 	}
-	c.must(oldest == s.oldest, "it takes another place for its oldest")
-	c.must(n == s.n && keys == s.keys && waiting == s.waiting, "it counts its claims wrongly")
+	c.must(oldest == s.oldest, "its oldest waiter is wrong")
+	c.must(n == s.n && keys == s.keys && waiting == s.waiting, "its claim counts are wrong")
 	c.inSessions += n
 }
 
@@ -266,11 +267,11 @@ func (c *checker) timer(x Alarm) {
 	c.timers++
 	i := int(*x.heapIndex())
 	ok := i > 0 && i <= c.t.timers.items.n && c.t.timers.items.at(i-1).what == x
-	c.must(ok, "something has no timer")
+	c.must(ok, "a deadline has no timer")
 	c.must(!ok || c.t.timers.items.at(i-1).at <= x.Due(), "a timer is late")
 }
 
-// timerIf checks that x has a timer, or none.
+// timerIf checks that x has a timer exactly if has is true.
 func (c *checker) timerIf(has bool, x Alarm) {
 	if has {
 		c.timer(x)
@@ -282,12 +283,12 @@ func (c *checker) timerIf(has bool, x Alarm) {
 func (c *checker) indexes() {
 	slices.Sort(c.seqs)
 	for i := 1; i < len(c.seqs); i++ {
-		c.must(c.seqs[i] != c.seqs[i-1], "a number is not unique")
+		c.must(c.seqs[i] != c.seqs[i-1], "a sequence number is not unique")
 	}
-	c.must(len(c.inSession) == c.inSessions, "claims name a session that does not have them")
-	c.must(c.keys == c.t.keys.n, "it counts its keys wrongly")
-	c.must(c.inSets == c.members, "claims are of a set that does not have them")
-	c.must(c.timers == c.t.timers.items.n, "there is a timer for nothing")
-	c.must(c.nameBytes == c.t.nameBytes && c.uses == c.t.uses, "it counts the bytes of names or rates wrongly")
-	c.must(c.counts[0] == c.t.plain && c.counts[1] == c.t.manual, "it counts its claims wrongly")
+	c.must(len(c.inSession) == c.inSessions, "a claim is missing from its session")
+	c.must(c.keys == c.t.keys.n, "its key count is wrong")
+	c.must(c.inSets == c.members, "a claim is missing from its set")
+	c.must(c.timers == c.t.timers.items.n, "a timer has no owner")
+	c.must(c.nameBytes == c.t.nameBytes && c.uses == c.t.uses, "its size of names or windows is wrong")
+	c.must(c.counts[0] == c.t.plain && c.counts[1] == c.t.manual, "its claim counts are wrong")
 }

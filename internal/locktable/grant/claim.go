@@ -6,40 +6,41 @@ import (
 	"time"
 )
 
-// Claim is what a key stands for: a hold (token > 0) or a place in a queue (token = 0). A million of them must fit
-// into memory, so what most claims lack lives in extra.
+// Claim is a lease (token > 0) or a waiter (token = 0) on one lock. Millions must fit in memory, so
+// fields that most claims do not need are in extra.
 type Claim struct {
 	key        Key
 	lock       *Lock
-	session    *Session // nil: private, the key is the session
-	prev, next *Claim   // among the lock's holders or waiters
-	extra      *extra   // nil: all zero
+	session    *Session // nil for a private session, whose ID is the key
+	prev, next *Claim   // links in the lock's holders or waiters
+	extra      *extra   // nil if all its fields are zero
 	token      uint64
 	seq        uint64
-	since      Time // of the grant; while waiting, of joining the queue
+	since      Time // the time of the grant, or of a waiter's arrival
 	ttl        time.Duration
-	// Private hold: when it expires. Waiter: when its grace ends. Hold in a shared session: unused.
+	// deadline is when a private lease expires or a waiter's grace period ends. A lease in a shared
+	// session does not use it.
 	deadline  Time
 	requestID uint64
 	timer     HeapIndex
 	mode      Mode
 }
 
-// extra is the part of a claim that a plain hold does without.
+// extra holds the fields that a plain lease does not need.
 type extra struct {
 	Attrs
 	lockDelay time.Duration
-	until     Time          // of a waiter: when its wait ends
-	waited    time.Duration // of a hold: how long it stood in the queue
-	set       *set          // nil: plain
-	permits   *permitState  // nil: one, without a number
-	number    uint64        // of a place, see Table.Place
+	until     Time          // when a waiter times out
+	waited    time.Duration // how long a lease was queued
+	set       *set          // nil for a single lock
+	permits   *permitState  // nil for one unnumbered permit
+	number    uint64        // see Table.Position
 	sameHash  *Claim        // see keyIndex
-	// Among the claims of the session.
+	// Links in the session's list of claims.
 	sessionPrev, sessionNext *Claim
 }
 
-// Attrs are what a claim or a session carries for the user of the package, who alone reads it.
+// Attrs is data that the caller attaches to a claim or session. This package does not interpret it.
 type Attrs struct {
 	Owner, Metadata string
 	UserData        any
@@ -47,61 +48,61 @@ type Attrs struct {
 
 var noExtra extra
 
-// Key returns the key that stands for c.
+// Key returns the lock key of c.
 func (c *Claim) Key() Key { return c.key }
 
-// Lock returns the lock that c holds or waits for; of a set, each claim has its own.
+// Lock returns the lock that c holds or waits for. Each claim of a set has its own.
 func (c *Claim) Lock() *Lock { return c.lock }
 
 // Session returns the shared session that c belongs to, or nil.
 func (c *Claim) Session() *Session { return c.session }
 
-// Next returns the claim behind c among the holders or waiters of its lock, or nil.
+// Next returns the next holder or waiter of the same lock, or nil.
 func (c *Claim) Next() *Claim { return c.next }
 
-// NextInSession returns the next younger claim of the session, or nil.
+// NextInSession returns the next newer claim of the session, or nil.
 func (c *Claim) NextInSession() *Claim { return c.extra.sessionNext }
 
-// Token returns the fencing token of a hold, or 0.
+// Token returns the fencing token of a lease, or 0 for a waiter.
 func (c *Claim) Token() uint64 { return c.token }
 
-// Seq returns the number by which claims are told apart; the claims of a set share it.
+// Seq returns the sequence number of c, which the claims of a set share.
 func (c *Claim) Seq() uint64 { return c.seq }
 
-// Mode returns how c shares its lock.
+// Mode returns whether c is exclusive or shared.
 func (c *Claim) Mode() Mode { return c.mode }
 
-// linked reports whether c may have to do with other locks than its own, or take several permits.
+// linked reports whether c can depend on other locks, or takes several permits.
 func (c *Claim) linked() bool { return c.session != nil || c.set() != nil || c.Take() > 1 }
 
-// Since returns when c was granted, or when it joined the queue.
+// Since returns when c was granted or, for a waiter, when it arrived.
 func (c *Claim) Since() Time { return c.since }
 
-// Waiting reports whether c is a place in a queue.
+// Waiting reports whether c is a waiter.
 func (c *Claim) Waiting() bool { return c.token == 0 }
 
 // Queued reports whether c waits for a lock that is not manual.
 func (c *Claim) Queued() bool { return c.token == 0 && !c.lock.manual }
 
-// Plain reports whether c has nothing beside a key, a mode, a token, a lifetime of its own and an attachment.
+// Plain reports whether c has only a key, a mode, a fencing token, a TTL and a request ID.
 func (c *Claim) Plain() bool { return c.extra == nil && c.session == nil }
 
-// Waited returns how long the hold c had stood in the queue.
+// Waited returns how long the lease c was queued.
 func (c *Claim) Waited() time.Duration { return c.details().waited }
 
-// WaitUntil returns when the wait of the place c ends, or Never.
+// WaitUntil returns when the waiter c times out, or Never.
 func (c *Claim) WaitUntil() Time { return c.details().until }
 
 // LockDelay returns how long the lock is blocked if the holder is lost.
 func (c *Claim) LockDelay() time.Duration { return c.details().lockDelay }
 
-// Owner returns what the request said.
+// Owner returns the owner that the request named.
 func (c *Claim) Owner() string { return c.details().Owner }
 
-// Metadata returns what the request said.
+// Metadata returns the metadata of the request.
 func (c *Claim) Metadata() string { return c.details().Metadata }
 
-// UserData returns what the user keeps with c. Each claim of a set has its own.
+// UserData returns the caller's data for c. Each claim of a set has its own.
 func (c *Claim) UserData() any {
 	if c.extra == nil {
 		return nil
@@ -109,10 +110,10 @@ func (c *Claim) UserData() any {
 	return c.extra.UserData
 }
 
-// RequestID returns the connection that c came by, as far as it counts yet.
+// RequestID identifies the request that can still abandon c, or is 0.
 func (c *Claim) RequestID() uint64 { return c.requestID }
 
-// Lease returns the lifetime and the deadline of the session that c lives in.
+// Lease returns the TTL and deadline of the session that owns c.
 func (c *Claim) Lease() (time.Duration, Time) {
 	if c.session != nil {
 		return c.session.ttl, c.session.deadline
@@ -121,13 +122,14 @@ func (c *Claim) Lease() (time.Duration, Time) {
 	return c.ttl, c.deadline
 }
 
-// TTL returns the lifetime that c itself was given; 0 in a shared session.
+// TTL returns the TTL of a private claim, or 0 in a shared session.
 func (c *Claim) TTL() time.Duration { return c.ttl }
 
-// Deadline returns when a private hold expires, or until when one that waits must be heard of.
+// Deadline returns when a private lease expires, or when a waiter's grace period ends.
 func (c *Claim) Deadline() Time { return c.deadline }
 
-// Due is the earlier of the two deadlines of a waiter, and the only one of a private hold.
+// Due implements Alarm. For a waiter it is the earlier of the timeout and the end of the grace
+// period.
 func (c *Claim) Due() Time {
 	if c.Waiting() {
 		return min(c.deadline, c.extra.until)
@@ -135,7 +137,7 @@ func (c *Claim) Due() Time {
 	return c.deadline
 }
 
-// TieBreak is the number of c.
+// TieBreak implements Alarm.
 func (c *Claim) TieBreak() uint64  { return c.seq }
 func (c *Claim) heapIndex() *int32 { return c.timer.heapIndex() }
 
@@ -146,7 +148,7 @@ func (c *Claim) ensureExtra() *extra {
 	return c.extra
 }
 
-// details returns c's extra to read; of a set, that of its primary.
+// details returns the extra fields for reading; for a set, those of the primary.
 func (c *Claim) details() *extra {
 	switch {
 	case c.extra == nil:
@@ -157,12 +159,12 @@ func (c *Claim) details() *extra {
 	return c.extra
 }
 
-// set ties the claims of one key on several locks together. They share key, session, token, seq and since. The first one,
-// the primary, has what they need once: it is in the key index and has the timer, the deadlines, the lifetime, the attachment
-// and the texts.
+// set links the claims that one key has on several locks. They share key, session, token, seq and
+// since. The first claim is the primary: it is in the key index, and has the timer, deadlines, TTL,
+// request ID, options and attributes.
 type set struct {
-	members []*Claim // in the order of the names of their locks; at least one
-	enough  int      // of places of a pool: how many of the locks are wanted; 0: all
+	members []*Claim // sorted by lock name; never empty
+	enough  int      // for a waiting pool, how many locks it needs; otherwise 0
 }
 
 func (c *Claim) set() *set {
@@ -172,7 +174,7 @@ func (c *Claim) set() *set {
 	return c.extra.set
 }
 
-// Primary returns the claim that has what c shares with others: the first of its set, or c itself.
+// Primary returns the first claim of the set of c, or c itself.
 func (c *Claim) Primary() *Claim {
 	if c.extra == nil || c.extra.set == nil {
 		return c
@@ -180,7 +182,7 @@ func (c *Claim) Primary() *Claim {
 	return c.extra.set.members[0]
 }
 
-// SetSize returns the number of locks of the set of c, or 0.
+// SetSize returns the number of locks in the set of c, or 0.
 func (c *Claim) SetSize() int {
 	if s := c.set(); s != nil {
 		return len(s.members)
@@ -188,7 +190,7 @@ func (c *Claim) SetSize() int {
 	return 0
 }
 
-// Enough returns how many locks of its set the place c waits for, or 0 if it is for all of them.
+// Enough returns how many locks a waiting pool needs, or 0 if c is not one.
 func (c *Claim) Enough() int {
 	if s := c.set(); s != nil {
 		return s.enough
@@ -196,7 +198,7 @@ func (c *Claim) Enough() int {
 	return 0
 }
 
-// Members yields the claims of the set of c in the order of the names of their locks, or c alone.
+// Members yields the claims of the set of c in name order, or just c.
 func (c *Claim) Members() iter.Seq[*Claim] {
 	return func(yield func(*Claim) bool) {
 		s := c.set()
@@ -212,7 +214,7 @@ func (c *Claim) Members() iter.Seq[*Claim] {
 	}
 }
 
-// keep leaves s, whose claims stand in no queue, with the locks of got, which are some of them in their order.
+// keep shrinks s to the locks of got, a subsequence of its members. None of them may be queued.
 func (s *set) keep(got []*Claim) {
 	for i, m := range got {
 		to := s.members[i]
@@ -229,18 +231,18 @@ func (s *set) keep(got []*Claim) {
 	}
 }
 
-// Request is who asks for a lock, and on what terms.
+// Request identifies a client and the terms on which it claims a lock.
 type Request struct {
 	Key       Key
-	Session   *Session // nil: private
+	Session   *Session // nil for a private session
 	TTL       time.Duration
 	LockDelay time.Duration
-	Polled    time.Duration // for how long already, see Table.Queue
+	Polled    time.Duration // how long the client has been polling; see Table.Queue
 	RequestID uint64
-	Attrs     Attrs // Texts are copied: those in a command may be small parts of something large.
+	Attrs     Attrs // strings are copied, so that they do not pin a command's buffer
 }
 
-// newClaim makes the claim of a fresh key, of a set its primary. It is in no list of its lock yet.
+// newClaim creates the primary claim of a new key. It is not yet linked to its lock.
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
 		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
@@ -252,7 +254,7 @@ func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c.setTake(take, "", 0)
 	if r.Session != nil {
 		if !r.Session.timer.Armed() {
-			panic("grant: the session has ended, so that nothing would end its claim")
+			panic("grant: claim in a session that has ended")
 		}
 		t.observer.ChangingSession(r.Session)
 		r.Session.link(c)
@@ -261,20 +263,20 @@ func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	return c
 }
 
-// sibling makes another claim of the set that c leads.
+// sibling creates another claim of the set whose primary is c.
 func (c *Claim) sibling(l *Lock, m Mode, take uint32) *Claim {
 	s := &Claim{key: c.key, lock: l, session: c.session, token: c.token, seq: c.seq, since: c.since, mode: m, extra: &extra{set: c.set()}}
 	s.setTake(take, "", 0)
 	return s
 }
 
-// SetRequestID makes a the attachment of c.
+// SetRequestID sets the request ID of c.
 func (t *Table) SetRequestID(c *Claim, a uint64) {
 	t.observer.Changing(c.lock)
 	c.requestID = a
 }
 
-// SetUserData has c keep x for the user.
+// SetUserData attaches x to c.
 func (t *Table) SetUserData(c *Claim, x any) {
 	t.observer.Changing(c.lock)
 	c.ensureExtra().UserData = x

@@ -1,48 +1,55 @@
 // Package grant decides who holds a lock, until when, and who is next.
 //
-// Nothing outside this directory can write a field of a lock, a claim or a session. So no other code can make a second holder,
-// change the order of a queue or move a deadline. To be sure of these three promises, read:
+// A claim is a lease or a waiter on one lock. No other package can modify a lock, claim or session,
+// so no other code can create a conflicting holder, reorder a queue or move a deadline. These files
+// implement the guarantees:
 //
-//	hold.go, lock.go      mutual exclusion: hold is the only way to become a holder; rate.go the same over time
-//	serve.go, enter.go    order: who joins a queue where, and who is granted next
-//	table.go, timers.go   expiry: what happens when a deadline has come
-//	claim.go, session.go  what a key stands for, and the leases that claims live in
+//	hold.go, lock.go, rate.go  mutual exclusion; hold is the only way to become a holder
+//	acquire.go, serve.go       order: where a waiter joins a queue, and who is granted next
+//	table.go, timers.go        expiry
+//	claim.go, session.go       claims and the sessions that own them
 //
-// The other files do not decide: load.go reads a snapshot, keyindex.go finds the claim of a key, numbers.go the lowest free numbers, types.go has the words, and
-// check.go looks whether all of this is as it must be. The user of the package, who is told everything as an Observer, turns
-// commands into calls, and these into answers and events.
+// The caller turns commands into calls, and learns of every change through an [Observer].
 //
-// # Rules
+// # Locks
 //
-// Locks. With slots = 0 a lock is a readers-writer lock: one exclusive hold, or any number of shared ones. With slots = N it is a
-// semaphore of N permits, of which a hold takes one or several, those with the lowest free numbers. The permits of a rate have no numbers.
-// They come back when their time is over, whatever becomes of the holds. A lock that nobody holds or waits for has no kind, unless Limit has
-// made it a semaphore that stays one.
+// A lock with slots = 0 is a read-write lock: it has one exclusive lease or any number of shared
+// ones. A lock with slots = N is a semaphore of N permits. A lease takes one or more of them and
+// gets the lowest free permit numbers. A rate limit is a semaphore whose permits have no numbers
+// and return after a time window instead of on release. An idle lock has no kind, unless it has an
+// operator's limit or used permits. A paused limit grants nothing.
 //
-// Queue. A new claim is granted at once if nobody waits and its hold conflicts with no other; otherwise it joins the end of the
-// queue, or the place right behind those of its session in the same mode. The head of the queue is granted as soon as it
-// conflicts with nobody, and nobody overtakes it, with two exceptions. Reenter: a session that holds a readers-writer lock gets it
-// again in the same mode, as one hold, counted, with one token. HandOver: a holder names its successor. When a waiter is granted,
-// the other places of its session in the same mode are granted with it.
+// The caller grants a manual lock itself, to one holder at a time. Its sessions, deadlines and keys
+// work as for other locks.
 //
-// Looking at queues again. Whatever ends a hold, a place or a delay puts the lock, or for a set its locks in the order of their
-// names, at the end of a list; the list is worked off from its front, after the claims concerned are gone. When the queue of a lock
-// is looked at and its head is a set that is granted, the other locks of the set are put on the list too. A lock is on the list at
-// most once at a time.
+// # Queues
 //
-// Sets. A key may stand for claims on several locks. It waits in all their queues from the same moment on, also of those that are
-// free, and is granted when it is the head of all of them and conflicts with nobody. Whatever ends one of its claims ends all. If some of
-// the locks are enough, a pool, it is granted as soon as this is so for as many, and leaves the other queues.
+// A request is granted at once if the queue is empty and the request fits beside the holders.
+// Otherwise it joins the end of the queue, or goes directly behind its session's waiters in the
+// same mode. The head of a queue is granted as soon as it fits, together with the other waiters of
+// its session in the same mode. Two operations bypass the queue: [Table.Reenter] grants a
+// read-write lock again to a session that holds it, and [Table.HandOver] grants it to a successor.
 //
-// Tokens. Each grant but a re-entrant one takes the next integer, over all locks.
+// When a lease, waiter or lock delay ends, its locks are appended to the pending list in name
+// order, unless they are already on it. Once all the claims concerned have ended, the pending
+// queues are examined in order. Granting a set appends its other locks.
 //
-// Deadlines. A private hold expires at its last grant or renewal plus its ttl, and a shared session with all its claims at its
-// opening or last renewal plus its ttl. All claims of a session go before any queue is looked at, and a session that is overdue is
-// granted nothing. A place ends when its wait is over, or when its client was not heard of by the end of its grace.
+// # Sets and pools
 //
-// Delay. A lock whose holder was lost, by expiry or by force, is granted to nobody for as long as that holder had asked for, but to
-// a session that still holds it.
+// One key can claim a set of locks. It joins all their queues in one step, even those of free
+// locks, and is granted when it is the head of all of them and fits everywhere. Whatever ends one
+// of its claims ends them all. A pool is a set that needs only some of its locks. It is granted as
+// soon as enough are available, and leaves the other queues.
 //
-// Manual locks. The user grants a manual lock itself, with Give, to one at a time and by rules of its own; sessions, deadlines and
-// keys are as for all others.
+// # Fencing tokens and deadlines
+//
+// Every grant except a reentrant one takes the next fencing token from a single counter.
+//
+// A private lease expires one TTL after its grant or last renewal. A shared session expires, with
+// all its claims, one TTL after it was opened or last renewed. All claims of a session end before
+// any queue is examined, and an expired session is never granted anything. A waiter leaves when its
+// wait times out, or when its client has not polled by the end of the grace period.
+//
+// If a lease expires or is broken, its lock delay keeps the lock from being granted, except to a
+// session that still holds it.
 package grant

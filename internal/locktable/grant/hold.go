@@ -2,8 +2,9 @@ package grant
 
 import "fmt"
 
-// hold makes c, which is in no list, a holder with the given token. It is the only way to become one. Two holders that exclude
-// each other are worse than a server that stands still, so it panics rather than grant such a hold.
+// hold makes the unlinked claim c a holder with the given fencing token. It is the only way to
+// become a holder. It panics rather than violate mutual exclusion, because conflicting holders are
+// worse than a stopped server.
 func (t *Table) hold(c *Claim, token uint64) {
 	l := c.lock
 	if !l.mayHold(c, token) {
@@ -30,8 +31,8 @@ func (t *Table) hold(c *Claim, token uint64) {
 	t.observer.Granted(c)
 }
 
-// mayHold reports whether c conflicts with nobody who holds l: there is none, or they agree in their modes or leave a permit, or
-// they are all one counted hold of the session of c.
+// mayHold reports whether c is compatible with the holders of l, or is a reentrant lease of the
+// session that holds l.
 func (l *Lock) mayHold(c *Claim, token uint64) bool {
 	if l.Compatible(c.mode, c.Take()) {
 		return true
@@ -40,8 +41,8 @@ func (l *Lock) mayHold(c *Claim, token uint64) bool {
 	return l.slots == 0 && !l.manual && c.session != nil && h.session == c.session && h.mode == c.mode && h.token == token
 }
 
-// takePermits gives c its permits: the lowest numbers that are free, unless there are too many of them to be told. Those of a rate have
-// no numbers.
+// takePermits assigns permits to c. They get the lowest free numbers, unless they belong to a rate
+// limit or there are more than MaxNumbered.
 func (t *Table) takePermits(c *Claim) {
 	if r := c.lock.rate(); r != nil {
 		part := Time(max(1, r.per/bucketsPerWindow))
@@ -56,7 +57,7 @@ func (t *Table) takePermits(c *Claim) {
 	}
 }
 
-// countHolder counts the newest holder of l.
+// countHolder updates the counters for the newest holder of l.
 func (t *Table) countHolder(l *Lock) {
 	counts := t.counts(l)
 	if counts.Holders++; l.holders.n == 1 {
@@ -71,7 +72,8 @@ func (t *Table) counts(l *Lock) *Counts {
 	return &t.plain
 }
 
-// end ends the hold or the place c on all its locks, and forgets its key. The caller has the queues looked at.
+// end removes the primary claim c from all its locks and forgets its key. The caller must serve the
+// queues afterwards.
 func (t *Table) end(c *Claim, h EndReason, spent bool) {
 	for m := range c.Members() {
 		t.leave(m, h, spent)
@@ -87,7 +89,7 @@ func (t *Table) end(c *Claim, h EndReason, spent bool) {
 	t.observer.Forgotten(c, h, spent)
 }
 
-// leave takes c from among the holders or waiters of its lock.
+// leave removes c from the holders or waiters of its lock.
 func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 	l := c.lock
 	t.observer.Changing(l)
@@ -97,7 +99,7 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 		return
 	}
 	if !spent {
-		t.Used(c, 0) // its client never knew of it
+		t.Used(c, 0) // the grant was never delivered
 	}
 	l.holders.remove(c)
 	if l.slots > 0 && l.rate() == nil {
@@ -116,14 +118,14 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 	t.observer.Ended(c, h, spent)
 }
 
-// Remove ends the hold or the place c, and grants what has fallen free to whoever is next. If spent, the key must never stand for
-// anything again.
+// Remove ends the lease or waiter c and grants its locks to the next waiters. spent says that the
+// key must not be used again.
 func (t *Table) Remove(c *Claim, h EndReason, spent bool) {
 	t.end(c, h, spent)
 	t.serve(c)
 }
 
-// RemoveAll is Remove for several claims whose keys are spent. Nothing is granted before all are gone.
+// RemoveAll ends several claims and spends their keys. Nothing is granted until all have ended.
 func (t *Table) RemoveAll(cs []*Claim, h EndReason) {
 	for _, c := range cs {
 		t.markAllPending(c)
@@ -132,14 +134,15 @@ func (t *Table) RemoveAll(cs []*Claim, h EndReason) {
 	t.grantPending()
 }
 
-// HandOver ends the hold c and grants the waiter w its lock before all others. The caller has made sure that w can have it.
+// HandOver ends the lease c and grants the lock to the waiter w, ahead of the queue. The caller
+// must have checked that w can hold it.
 func (t *Table) HandOver(c, w *Claim) {
 	t.end(c, HandedOver, true)
 	t.grantWaiter(w)
 	t.serve(c)
 }
 
-// GrantManual grants the manual lock that w waits for.
+// GrantManual grants a manual lock to its waiter w.
 func (t *Table) GrantManual(w *Claim) {
 	t.mustBeManual(w.lock)
 	t.observer.Changing(w.lock)
@@ -147,7 +150,7 @@ func (t *Table) GrantManual(w *Claim) {
 	t.hold(w, t.nextToken())
 }
 
-// Take is Remove for a claim on a manual lock, which it does not Serve.
+// RemoveManual is like Remove for a claim on a manual lock, but does not call Observer.Serve.
 func (t *Table) RemoveManual(c *Claim, h EndReason, spent bool) {
 	t.mustBeManual(c.lock)
 	t.end(c, h, spent)
@@ -155,6 +158,6 @@ func (t *Table) RemoveManual(c *Claim, h EndReason, spent bool) {
 
 func (*Table) mustBeManual(l *Lock) {
 	if !l.manual {
-		panic("grant: only manual locks are given and taken")
+		panic("grant: the lock is not manual")
 	}
 }

@@ -2,21 +2,22 @@ package grant
 
 import "hash/maphash"
 
-// keyIndex finds the claim of a key. For each key it has only a hash of 8 bytes, which saves memory; the key itself is in the claim.
-// Clients choose the keys, so the hash has a secret seed; the content of the table does not depend on it. Go's maps never give memory back,
-// so the index moves to a new map when most of the old one has become empty.
+// keyIndex maps lock keys to claims. To save memory it stores only an 8-byte hash of each key; the
+// key itself is in the claim. Clients choose keys, so the hash is randomly seeded, which does not
+// affect the table's behaviour. Go maps never shrink, so the index is rebuilt when it becomes
+// mostly empty.
 type keyIndex struct {
 	m    map[uint64]*Claim
-	n    int // keys
-	peak int // the most that m had
+	n    int // number of keys
+	peak int // the largest size that m has had
 	seed maphash.Seed
-	mask uint64 // of the hash that counts: all of it, but in tests
+	mask uint64 // applied to hashes; all ones except in tests
 }
 
-// Below this many keys a map is too small to be worth moving.
+// keyIndexSmall is the size below which rebuilding the map is not worthwhile.
 const keyIndexSmall = 1 << 16
 
-var keyIndexMask = ^uint64(0) // tests make it small, so that hashes meet
+var keyIndexMask = ^uint64(0) // tests narrow it to force collisions
 
 func (x *keyIndex) hash(k *Key) uint64 { return maphash.Bytes(x.seed, k[:]) & x.mask }
 
@@ -31,7 +32,7 @@ func (x *keyIndex) get(k Key) *Claim {
 	return c
 }
 
-// sameHash returns the next claim whose key has the same hash as that of c. There is hardly ever one.
+// sameHash returns the next claim in the collision chain of c, which is almost always nil.
 func (c *Claim) sameHash() *Claim {
 	if c.extra == nil {
 		return nil
@@ -39,7 +40,7 @@ func (c *Claim) sameHash() *Claim {
 	return c.extra.sameHash
 }
 
-// put adds c, whose key is not there yet.
+// put adds c. Its key must not be in the index.
 func (x *keyIndex) put(c *Claim) {
 	if x.m == nil {
 		x.m, x.seed, x.mask = make(map[uint64]*Claim), maphash.MakeSeed(), keyIndexMask
@@ -53,7 +54,7 @@ func (x *keyIndex) put(c *Claim) {
 	x.peak = max(x.peak, len(x.m))
 }
 
-// remove takes c, which is there, out.
+// remove removes c, which must be in the index.
 func (x *keyIndex) remove(c *Claim) {
 	h := x.hash(&c.key)
 	x.n--

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Loader fills an empty table from a snapshot of another one. It checks nothing: call Check afterwards.
+// Loader fills an empty table from a snapshot. It validates nothing; call Table.Check afterwards.
 type Loader struct {
 	t *Table
-	// The claims of each session, which are linked at the end, in the order of their numbers.
+	// claims collects each session's claims, which Done links in sequence order.
 	claims map[*Session][]*Claim
 }
 
-// Load begins to fill t, which must be new.
+// Load returns a Loader for t, which must be empty.
 func (t *Table) Load(now Time, lastToken, lastSeq uint64) *Loader {
 	t.now, t.lastToken, t.lastSeq = now, lastToken, lastSeq
 	return &Loader{t: t, claims: make(map[*Session][]*Claim)}
 }
 
-// Session adds a shared session. Its texts are kept as they are.
+// Session adds a shared session. It does not copy the strings in n.
 func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n Attrs) *Session {
 	s := &Session{id: id.Reveal(), key: id, seq: seq, ttl: ttl, deadline: deadline, attrs: n}
 	l.t.sessions.Set(s.id, s)
@@ -27,7 +27,7 @@ func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n
 	return s
 }
 
-// Rate makes x a rate, with the permits that have yet to come back.
+// Rate makes x a rate limit with the given window.
 func (l *Loader) Rate(x *Lock, per time.Duration, uses []Use, seq uint64) {
 	x.ensureExtra().rate = &rate{lock: x, per: per, seq: seq}
 	for _, u := range uses {
@@ -35,7 +35,7 @@ func (l *Loader) Rate(x *Lock, per time.Duration, uses []Use, seq uint64) {
 	}
 }
 
-// Lock adds a lock whose name comes after all others, and which is blocked until that time, or not if that is 0.
+// Lock adds a lock. Locks must be added in name order. blockedUntil is 0 without a lock delay.
 func (l *Loader) Lock(name string, slots uint32, limited bool, blockedUntil Time, blockedSeq uint64) *Lock {
 	x := &Lock{name: name, slots: slots, limited: limited}
 	l.t.locks.Load(name, x)
@@ -47,20 +47,20 @@ func (l *Loader) Lock(name string, slots uint32, limited bool, blockedUntil Time
 	return x
 }
 
-// ClaimState is the state of a claim.
+// ClaimState is the stored state of a claim.
 type ClaimState struct {
-	Token, Seq      uint64 // Token is 0 for a place in a queue.
+	Token, Seq      uint64 // Token is 0 for a waiter
 	Since, Deadline Time
-	Until           Time          // of a place: when its wait ends
-	Waited          time.Duration // of a hold
+	Until           Time          // when a waiter times out
+	Waited          time.Duration // how long a lease was queued
 	InSet           bool
-	Enough          int     // of the set, see Claim.Enough
-	Take            uint32  // permits of a semaphore
-	Numbers         Numbers // of a hold: which
-	From            Time    // of a hold of a rate: since when they count
+	Enough          int     // see Claim.Enough
+	Take            uint32  // see Claim.Take
+	Numbers         Numbers // see Claim.Numbers
+	From            Time    // see Claim.From
 }
 
-// Claim adds a claim whose key is not in use, behind all others on x; of a set, its primary.
+// Claim appends a single or primary claim to the holders or waiters of x. Its key must be unused.
 func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 	c := &Claim{
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
@@ -81,7 +81,7 @@ func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 	return c
 }
 
-// Member adds another claim of the set of c, which keeps more for the user.
+// Member adds another claim to the set whose primary is c.
 func (l *Loader) Member(c *Claim, x *Lock, m Mode, take uint32, n Numbers, from Time, more any) *Claim {
 	other := c.sibling(x, m, take)
 	other.setTake(take, n, from)
@@ -91,7 +91,7 @@ func (l *Loader) Member(c *Claim, x *Lock, m Mode, take uint32, n Numbers, from 
 	return other
 }
 
-// add puts c among the holders or waiters of its lock.
+// add appends c to the holders or waiters of its lock.
 func (l *Loader) add(c *Claim) {
 	if c.session != nil {
 		l.claims[c.session] = append(l.claims[c.session], c)
@@ -112,7 +112,7 @@ func (l *Loader) add(c *Claim) {
 	l.t.countHolder(c.lock)
 }
 
-// Done gives every session its claims. Everything was added.
+// Done builds the derived state. It must be called after everything has been added.
 func (l *Loader) Done() {
 	for s, cs := range l.claims {
 		slices.SortStableFunc(cs, func(a, b *Claim) int { return cmp.Compare(a.seq, b.seq) })

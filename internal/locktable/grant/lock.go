@@ -5,62 +5,64 @@ import (
 	"time"
 )
 
-// Lock is one named lock while anybody holds it or waits for it, or while a delay blocks it.
+// Lock is a named lock. It exists only while it has claims, a lock delay, a limit or used permits.
 type Lock struct {
 	name    string
-	slots   uint32 // 0: a readers-writer lock; otherwise so many permits
-	pending bool   // its queue is to be looked at
+	slots   uint32 // the size of a semaphore; 0 for a read-write lock
+	pending bool   // it is in Table.pending
 	manual  bool
-	limited bool // slots are what Limit has said
+	limited bool // an operator's limit set slots
 	holders List
 	waiters List
-	extra   *lockExtra // nil: all zero
+	extra   *lockExtra // nil if all its fields are zero
 }
 
-// more is the part of a lock that most do without.
+// lockExtra holds the fields that most locks do not need.
 type lockExtra struct {
-	delay   *lockDelay // nil: none
+	delay   *lockDelay // nil without a lock delay
 	permits permits
-	rate    *rate // nil: permits come back with their holds
+	rate    *rate // nil unless the lock is a rate limit
 }
 
-// permits are those of a semaphore that its holders have, or that have yet to come back.
+// permits tracks the semaphore permits that are in use.
 type permits struct {
 	taken uint64
-	free  freeList // for those that have numbers
+	free  freeList // for numbered permits
 }
 
-// NewManual returns a lock that is in no table. The user of the package grants it, by rules of its own and to one at a time.
+// NewManual returns a lock that is not in any table. The caller decides whom to grant it to, one
+// holder at a time.
 func NewManual(name string) *Lock { return &Lock{name: strings.Clone(name), manual: true} }
 
 // Name returns the name of l.
 func (l *Lock) Name() string { return l.name }
 
-// Slots returns how many permits l has, or 0 for a readers-writer lock. It means nothing unless that is Fixed.
+// Slots returns the size of a semaphore, or 0 for a read-write lock. It is meaningful only while l
+// is Fixed.
 func (l *Lock) Slots() uint32 { return l.slots }
 
 // Manual reports whether l was made by NewManual.
 func (l *Lock) Manual() bool { return l.manual }
 
-// Holders returns who holds l, in the order of the grants.
+// Holders returns the leases on l in the order of their grants.
 func (l *Lock) Holders() *List { return &l.holders }
 
 // Waiters returns the queue of l.
 func (l *Lock) Waiters() *List { return &l.waiters }
 
-// Limited reports whether Limit has said how many permits l has.
+// Limited reports whether an operator's limit sets the size of l.
 func (l *Lock) Limited() bool { return l.limited }
 
-// retained reports whether there is anything to remember about l.
+// retained reports whether l has any state that the table must keep.
 func (l *Lock) retained() bool { return l.Fixed() || l.activeDelay() != nil }
 
-// Fixed reports whether the kind of l is fixed: somebody uses it, permits have yet to come back, or Limit has said it.
+// Fixed reports whether the kind of l cannot change, because l has claims, used permits or a limit.
 func (l *Lock) Fixed() bool { return l.InUse() || l.limited || l.Taken() > 0 }
 
-// InUse reports whether anybody holds l or waits for it.
+// InUse reports whether l has holders or waiters.
 func (l *Lock) InUse() bool { return l.holders.n+l.waiters.n > 0 }
 
-// Taken returns how many permits of l are taken; 0 of a readers-writer lock.
+// Taken returns the number of permits in use; 0 for a read-write lock.
 func (l *Lock) Taken() uint64 {
 	if l.extra == nil {
 		return 0
@@ -68,7 +70,7 @@ func (l *Lock) Taken() uint64 {
 	return l.extra.permits.taken
 }
 
-// activeDelay returns the delay that keeps l from being granted, or nil.
+// activeDelay returns the lock delay of l, or nil.
 func (l *Lock) activeDelay() *lockDelay {
 	if l.extra == nil {
 		return nil
@@ -83,7 +85,7 @@ func (l *Lock) ensureExtra() *lockExtra {
 	return l.extra
 }
 
-// BlockedUntil returns when the delay ends that keeps l from being granted, or 0 if there is none.
+// BlockedUntil returns when the lock delay of l ends, or 0 if there is none.
 func (l *Lock) BlockedUntil() Time {
 	if d := l.activeDelay(); d != nil {
 		return d.until
@@ -91,7 +93,7 @@ func (l *Lock) BlockedUntil() Time {
 	return 0
 }
 
-// BlockedSeq returns the number of the delay, or 0.
+// BlockedSeq returns the sequence number of the lock delay, or 0.
 func (l *Lock) BlockedSeq() uint64 {
 	if d := l.activeDelay(); d != nil {
 		return d.seq
@@ -99,13 +101,13 @@ func (l *Lock) BlockedSeq() uint64 {
 	return 0
 }
 
-// Grantable reports whether one more hold in that mode, or of so many permits, would conflict with none of the present ones, and no
-// delay blocks l.
+// Grantable reports whether a lease with the given mode and number of permits fits beside the
+// holders, and l is neither delayed nor paused.
 func (l *Lock) Grantable(m Mode, take uint32) bool {
 	return l.activeDelay() == nil && l.Compatible(m, take)
 }
 
-// Compatible is Grantable without a look at delays.
+// Compatible reports whether such a lease fits beside the holders.
 func (l *Lock) Compatible(m Mode, take uint32) bool {
 	switch {
 	case l.holders.n == 0 && l.Taken() == 0:
@@ -125,14 +127,14 @@ type lockDelay struct {
 	timer HeapIndex
 }
 
-// Due is when the delay ends.
+// Due implements Alarm.
 func (d *lockDelay) Due() Time { return d.until }
 
-// TieBreak is the number of the delay.
+// TieBreak implements Alarm.
 func (d *lockDelay) TieBreak() uint64  { return d.seq }
 func (d *lockDelay) heapIndex() *int32 { return d.timer.heapIndex() }
 
-// startDelay keeps l from being granted for d from now, unless it is blocked for longer already.
+// startDelay delays l for d from now. It never shortens an existing delay.
 func (t *Table) startDelay(l *Lock, d time.Duration) {
 	if d <= 0 {
 		return
@@ -145,29 +147,29 @@ func (t *Table) startDelay(l *Lock, d time.Duration) {
 	l.extra.delay.until = max(l.extra.delay.until, until)
 }
 
-// endDelay ends the delay d.
+// endDelay ends d and serves the queue.
 func (t *Table) endDelay(d *lockDelay) {
 	t.observer.Changing(d.lock)
 	d.lock.extra.delay = nil
 	t.serveQueue(d.lock)
 }
 
-// List is a list of claims from which any can be taken. The prev of the head is the tail, which saves a pointer in each
-// lock; the next of the tail is nil.
+// List is an intrusive doubly linked list of claims. The head's prev is the tail, which saves a
+// pointer per list; the tail's next is nil.
 type List struct {
 	head   *Claim
 	n      int32
 	linked int32 // see Linked
 }
 
-// First returns the head, or nil. Claim.Next leads to the others.
+// First returns the head, or nil. Use Claim.Next to iterate.
 func (q *List) First() *Claim { return q.head }
 
 // Len returns the number of claims.
 func (q *List) Len() int { return int(q.n) }
 
-// Linked returns how many of the claims belong to shared sessions or sets, and so may have to do with other locks, or take several
-// permits.
+// Linked returns the number of claims that can depend on other locks, through a shared session or a
+// set, or that take several permits.
 func (q *List) Linked() int { return int(q.linked) }
 
 func (q *List) push(c *Claim) {
@@ -201,7 +203,7 @@ func (q *List) insert(c, next *Claim) {
 func (q *List) remove(c *Claim) {
 	switch {
 	case c.prev == nil:
-		panic("grant: the claim has ended before")
+		panic("grant: the claim has already ended")
 	case c == q.head:
 		if q.head = c.next; q.head != nil {
 			q.head.prev = c.prev

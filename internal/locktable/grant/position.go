@@ -2,20 +2,22 @@ package grant
 
 import "slices"
 
-// Places in a queue have numbers, so that a position can be told without a walk through the queue. After a place in the middle has left or
-// joined, the numbers no longer count the places: then the queue has gaps.
+// Each waiter has a number, so that its position can be computed without walking the queue. Numbers
+// ascend from head to tail. Removals and insertions in the middle are recorded as gaps, and the
+// position is the distance from the head's number, corrected by the gaps.
 
-// gaps are the numbers at which a queue has one place removed, and those at which it has one inserted, in order.
+// gaps lists, in ascending order, the numbers at which waiters were removed or inserted.
 type gaps struct{ removed, inserted []uint64 }
 
-// firstNumber is that of a place in an empty queue. Places that come before others have lower numbers.
+// firstNumber is the number of a waiter in an empty queue. It leaves room for insertions at the
+// head.
 const firstNumber = 1 << 32
 
-// A queue is numbered anew when it has as many gaps as places, and these.
+// A queue is renumbered when its gaps exceed its length by spareGaps.
 const spareGaps = 32
 
-// Position returns where the place c stands in its queue, from 1 on, or most if that is removed. Apart from the places that a session has right
-// behind each other, it takes no longer in a long queue.
+// Position returns the position of the waiter c, starting at 1 and capped at limit. It walks only
+// over waiters that share the number of c, and over at most limit of them.
 func (t *Table) Position(c *Claim, limit int) int {
 	q, n := &c.lock.waiters, 1
 	for p := c; p != q.head && p.prev.extra.number == c.extra.number && n < limit; p = p.prev {
@@ -30,8 +32,8 @@ func (t *Table) Position(c *Claim, limit int) int {
 	return min(n, limit)
 }
 
-// assignNumber gives c, which has just joined the queue, the number before the first one or behind the last one. In the middle it shares that of
-// the place before it.
+// assignNumber numbers a newly queued waiter. One in the middle shares the number of its
+// predecessor.
 func (t *Table) assignNumber(c *Claim) {
 	x := c.ensureExtra()
 	switch q := &c.lock.waiters; {
@@ -47,7 +49,7 @@ func (t *Table) assignNumber(c *Claim) {
 	}
 }
 
-// retireNumber comes after the place with the number n has left the queue of l.
+// retireNumber records that the waiter with number n has left the queue of l.
 func (t *Table) retireNumber(l *Lock, n uint64) {
 	q := &l.waiters
 	if q.head == nil {
@@ -66,7 +68,7 @@ func (t *Table) retireNumber(l *Lock, n uint64) {
 	}
 }
 
-// shift changes the gaps of l, and numbers its places anew if there are too many.
+// shift updates the gaps of l, and renumbers the queue if there are too many.
 func (t *Table) shift(l *Lock, change func(g *gaps)) {
 	g := t.gaps[l]
 	if g == nil {
@@ -87,7 +89,7 @@ func (t *Table) shift(l *Lock, change func(g *gaps)) {
 	}
 }
 
-// change adds n to one list, or takes it from the other.
+// change cancels n in from if it is there, and otherwise adds it to to.
 func change(to, from []uint64, n uint64) (newTo, newFrom []uint64) {
 	if i, found := slices.BinarySearch(from, n); found {
 		return to, slices.Delete(from, i, i+1)
@@ -96,17 +98,18 @@ func change(to, from []uint64, n uint64) (newTo, newFrom []uint64) {
 	return slices.Insert(to, i, n), from
 }
 
-// inRange returns the numbers from first to last.
+// inRange returns the elements of ns in [first, last].
 func inRange(ns []uint64, first, last uint64) []uint64 {
 	low, _ := slices.BinarySearch(ns, first)
 	high, _ := slices.BinarySearch(ns, last+1)
 	return ns[low:high]
 }
 
-// OldestWaiter returns the oldest claim that waits for a lock which is not manual, or nil.
+// OldestWaiter returns the session's oldest waiter for a lock that is not manual, or nil.
 func (s *Session) OldestWaiter() *Claim { return s.oldest }
 
-// removeWaiter no longer counts the place c. On its way to the next place, it passes each claim once in the life of s.
+// removeWaiter records that c no longer waits. The search for the next oldest waiter passes each
+// claim only once in the life of s.
 func (s *Session) removeWaiter(c *Claim) {
 	s.waiting--
 	if c != s.oldest {

@@ -2,11 +2,10 @@ package grant
 
 import "slices"
 
-// serve looks at the queues of all locks of c, which has left them. Everything that ends a hold or a place calls it once,
-// after the change.
+// serve examines the queues of all locks of c, which has just ended.
 func (t *Table) serve(c *Claim) {
 	if c.set() == nil {
-		t.grantWaiters(c.lock) // as if it had been alone on the list
+		t.grantWaiters(c.lock) // equivalent to marking it pending first
 	} else {
 		t.markAllPending(c)
 	}
@@ -15,14 +14,14 @@ func (t *Table) serve(c *Claim) {
 	}
 }
 
-// markAllPending puts the locks of c on the list of locks to look at, in the order of their names.
+// markAllPending marks the locks of c as pending, in name order.
 func (t *Table) markAllPending(c *Claim) {
 	for m := range c.Members() {
 		t.markPending(m.lock)
 	}
 }
 
-// serveQueue looks at the queue of l, and at those that it makes way on.
+// serveQueue examines the queue of l, and any other queues that its grants affect.
 func (t *Table) serveQueue(l *Lock) {
 	t.markPending(l)
 	t.grantPending()
@@ -35,8 +34,8 @@ func (t *Table) markPending(l *Lock) {
 	}
 }
 
-// grantPending works off the list of locks to look at. Grants may put further locks on the list, but only when a set leaves its queues, so
-// the list comes to an end.
+// grantPending examines the queues of all pending locks. A grant can mark further locks, but only
+// by removing a waiter, so the loop terminates.
 func (t *Table) grantPending() {
 	for i := 0; i < len(t.pending); i++ {
 		l := t.pending[i]
@@ -47,7 +46,8 @@ func (t *Table) grantPending() {
 	t.pending = t.pending[:0]
 }
 
-// grantWaiters grants l to the waiters that have become eligible, from the head of the queue, and forgets l if it is idle.
+// grantWaiters grants l to the eligible waiters at the head of its queue, and deletes l if it has
+// no state left.
 func (t *Table) grantWaiters(l *Lock) {
 	if l.manual {
 		t.observer.Serve(l)
@@ -62,8 +62,9 @@ func (t *Table) grantWaiters(l *Lock) {
 	}
 }
 
-// firstAlive returns the head of the queue, passing over sessions that are overdue: in a late entry, the lock may become free before their
-// deadline fires, but a dead session is granted nothing.
+// firstAlive returns the first waiter whose session has not expired. In a late entry the lock can
+// become free before the session's timer fires, but an expired session must not be granted
+// anything.
 func (t *Table) firstAlive(l *Lock) *Claim {
 	w := l.waiters.head
 	for w != nil && w.session != nil && w.session.deadline <= t.now {
@@ -72,7 +73,8 @@ func (t *Table) firstAlive(l *Lock) *Claim {
 	return w
 }
 
-// eligible reports whether the head of a queue can be granted: a set, if it is the head of all its queues, or of enough of them.
+// eligible reports whether w, the head of a queue, can be granted. A set must be eligible on all
+// its locks, and a pool on enough of them.
 func (t *Table) eligible(w *Claim) bool {
 	s := w.set()
 	if s == nil {
@@ -92,13 +94,13 @@ func (t *Table) eligible(w *Claim) bool {
 	return true
 }
 
-// memberEligible reports whether m, of a set, is the head of its queue and conflicts with nobody.
+// memberEligible reports whether m is the head of its queue and can hold its lock.
 func (t *Table) memberEligible(m *Claim) bool {
 	return m.lock.Grantable(m.mode, m.Take()) && t.firstAlive(m.lock) == m
 }
 
-// grantWaiter gives w its hold, and with it the other places of the same session that only wait for the session itself. Of a
-// set, the other locks are to be looked at: it has made way.
+// grantWaiter grants w, and the other waiters of its session for the same lock and mode. The other
+// locks of a set become pending, because their queues have a new head.
 func (t *Table) grantWaiter(w *Claim) {
 	token := t.nextToken()
 	if w.set() == nil {
@@ -130,7 +132,7 @@ func (t *Table) grantWaiter(w *Claim) {
 	}
 }
 
-// choose returns those of s that are granted: all, or the first that can be, as many as are enough.
+// choose returns the members of s to grant: all of a set, or the first eligible ones of a pool.
 func (t *Table) choose(s *set) []*Claim {
 	if s.enough == 0 {
 		return s.members
@@ -150,8 +152,8 @@ func (t *Table) grantQueued(w *Claim, token uint64) {
 	t.hold(w, token)
 }
 
-// grantSameSession grants the places that the session of w, which has just come to hold its lock, has in the queue in the same
-// mode.
+// grantSameSession grants the other waiters that the session of the new holder w has for the same
+// lock and mode.
 func (t *Table) grantSameSession(w *Claim) {
 	if w.session == nil || w.session.waiting == 0 || w.lock.slots > 0 {
 		return
@@ -164,7 +166,7 @@ func (t *Table) grantSameSession(w *Claim) {
 	}
 }
 
-// leaveQueue takes c out of the queue that it stands in.
+// leaveQueue removes c from its queue.
 func (t *Table) leaveQueue(c *Claim) {
 	c.lock.waiters.remove(c)
 	t.retireNumber(c.lock, c.extra.number)

@@ -5,57 +5,57 @@ import (
 	"time"
 )
 
-// Session is a shared session: a lease that holds any number of claims.
+// Session is a shared session: one TTL for any number of claims.
 type Session struct {
 	id       string
-	key      Key // id again, in the form in which ids are compared with keys
+	key      Key // the ID as a Key, for comparison with lock keys
 	seq      uint64
 	ttl      time.Duration
 	deadline Time
 	attrs    Attrs
 
-	head, tail *Claim // all claims, in the order of seq; the members of a set one after the other
+	head, tail *Claim // all claims by seq; the members of a set are adjacent
 	n          int
-	keys       int // how many they are when a set counts as one
-	waiting    int // how many of the n wait for locks that are not manual
+	keys       int // like n, but a set counts once
+	waiting    int // waiters for locks that are not manual
 	timer      HeapIndex
-	oldest     *Claim // of those places, or nil
+	oldest     *Claim // the oldest of those waiters, or nil
 }
 
-// ID returns the id of s.
+// ID returns the session ID.
 func (s *Session) ID() string { return s.id }
 
-// Key returns the id of s as a key.
+// Key returns the session ID as a Key.
 func (s *Session) Key() Key { return s.key }
 
-// Seq returns the number of s.
+// Seq returns the sequence number of s.
 func (s *Session) Seq() uint64 { return s.seq }
 
-// TTL returns the lifetime that a renewal gives.
+// TTL returns the time to live that a renewal grants.
 func (s *Session) TTL() time.Duration { return s.ttl }
 
 // Deadline returns when s expires unless it is renewed.
 func (s *Session) Deadline() Time { return s.deadline }
 
-// Attrs returns what the user keeps with s.
+// Attrs returns the caller's data for s.
 func (s *Session) Attrs() Attrs { return s.attrs }
 
-// First returns the oldest claim, or nil. Claim.NextInSession leads to the others.
+// First returns the oldest claim, or nil. Use Claim.NextInSession to iterate.
 func (s *Session) First() *Claim { return s.head }
 
-// Len returns the number of claims, those of a set one by one.
+// Len returns the number of claims. A set counts once per lock.
 func (s *Session) Len() int { return s.n }
 
-// Keys returns the number of keys that stand for the claims.
+// Keys returns the number of lock keys. A set counts once.
 func (s *Session) Keys() int { return s.keys }
 
-// NumWaiting returns how many claims wait for locks that are not manual.
+// NumWaiting returns the number of waiters for locks that are not manual.
 func (s *Session) NumWaiting() int { return s.waiting }
 
-// Due is when s expires.
+// Due implements Alarm.
 func (s *Session) Due() Time { return s.deadline }
 
-// TieBreak is the number of s.
+// TieBreak implements Alarm.
 func (s *Session) TieBreak() uint64  { return s.seq }
 func (s *Session) heapIndex() *int32 { return s.timer.heapIndex() }
 
@@ -93,7 +93,7 @@ func (s *Session) unlink(c *Claim) {
 	}
 }
 
-// all returns the claims of s, oldest first; of a set, its primary.
+// all returns the single and primary claims of s, oldest first.
 func (s *Session) all() []*Claim {
 	cs := make([]*Claim, 0, s.keys)
 	for c := s.head; c != nil; c = c.extra.sessionNext {
@@ -104,7 +104,8 @@ func (s *Session) all() []*Claim {
 	return cs
 }
 
-// WaitersOn returns the places of s in the queue of l, oldest first. It walks the shorter of the two lists.
+// WaitersOn returns the waiters of s for l. It walks the queue or the session's claims, whichever
+// is shorter.
 func (s *Session) WaitersOn(l *Lock) []*Claim {
 	var cs []*Claim
 	if l.waiters.Len() < s.n {
@@ -123,7 +124,8 @@ func (s *Session) WaitersOn(l *Lock) []*Claim {
 	return cs
 }
 
-// HoldOn returns one of the holds of s on l, or nil. It walks the shorter of the two lists.
+// HoldOn returns a lease of s on l, or nil. It walks the holders or the session's claims, whichever
+// is shorter.
 func (s *Session) HoldOn(l *Lock) *Claim {
 	if l.holders.Len() < s.n {
 		for c := l.holders.head; c != nil; c = c.next {
@@ -141,7 +143,7 @@ func (s *Session) HoldOn(l *Lock) *Claim {
 	return nil
 }
 
-// OpenSession begins a shared session. The id is not in use.
+// OpenSession creates a shared session. The ID must be unused.
 func (t *Table) OpenSession(id Key, ttl time.Duration, n Attrs) *Session {
 	n.Owner, n.Metadata = strings.Clone(n.Owner), strings.Clone(n.Metadata)
 	s := &Session{id: id.Reveal(), key: id, seq: t.NextSeq(), ttl: ttl, deadline: t.now.Add(ttl), attrs: n}
@@ -150,7 +152,7 @@ func (t *Table) OpenSession(id Key, ttl time.Duration, n Attrs) *Session {
 	return s
 }
 
-// RenewSession starts the lifetime of s anew, with another length unless ttl is 0.
+// RenewSession restarts the TTL of s. A positive ttl replaces it.
 func (t *Table) RenewSession(s *Session, ttl time.Duration) {
 	t.observer.ChangingSession(s)
 	if ttl > 0 {
@@ -160,7 +162,7 @@ func (t *Table) RenewSession(s *Session, ttl time.Duration) {
 	t.timers.arm(s, t.now)
 }
 
-// Renew starts the lifetime of the private hold c anew, with another length unless ttl is 0.
+// Renew restarts the TTL of the private lease c. A positive ttl replaces it.
 func (t *Table) Renew(c *Claim, ttl time.Duration) {
 	t.observer.Changing(c.lock)
 	if ttl > 0 {
@@ -170,7 +172,7 @@ func (t *Table) Renew(c *Claim, ttl time.Duration) {
 	t.timers.arm(c, t.now)
 }
 
-// RenewAll starts the lifetimes of all private holds on l anew, and the grace of all who wait.
+// RenewAll restarts the TTL of every private lease on l and the grace period of every waiter.
 func (t *Table) RenewAll(l *Lock, grace Time) {
 	t.observer.Changing(l)
 	for c := l.holders.head; c != nil; c = c.next {
@@ -186,8 +188,9 @@ func (t *Table) RenewAll(l *Lock, grace Time) {
 	}
 }
 
-// EndSession ends the session with all that lives in it, its holds as h, and returns the number of their keys. No queue is looked
-// at before all claims of the session are gone: nothing is granted to a dead session.
+// EndSession ends s, its leases (with reason h) and its waiters, and returns the number of keys
+// that held a lease. No queue is served until all its claims have ended, so nothing is granted to
+// the ending session.
 func (t *Table) EndSession(s *Session, h EndReason) (ended int) {
 	t.observer.ChangingSession(s)
 	t.timers.disarm(s)

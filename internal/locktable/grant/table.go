@@ -6,90 +6,94 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Table is who holds what, until when, and who is next. Its user serialises all calls.
+// Table holds all locks, claims and sessions. It is not safe for concurrent use.
 type Table struct {
 	now       Time
 	lastToken uint64
 	lastSeq   uint64
-	locks     btree.Map[string, *Lock] // those that are not manual
+	locks     btree.Map[string, *Lock] // excludes manual locks
 	sessions  btree.Map[string, *Session]
 	observer  Observer
-	numbered  bool // the permits of semaphores have numbers
+	numbered  bool // semaphore permits get numbers
 
-	// Derived from the above.
+	// Derived state.
 	keys          keyIndex
 	timers        timers
 	plain, manual Counts
 	nameBytes     uint64
-	uses          int             // moments of all rates
-	gaps          map[*Lock]*gaps // of few queues
+	uses          int             // buckets in all rate-limit windows
+	gaps          map[*Lock]*gaps // only for queues that have gaps
 
-	pending []*Lock // whose queues are to be looked at
+	pending []*Lock // locks whose queues must be examined
 }
 
 // New returns an empty table.
 func New(o Observer) *Table { return &Table{observer: o} }
 
-// MaxNumbered is how many permits a hold may take at most to be told their numbers.
+// MaxNumbered is the largest number of permits for which a lease gets permit numbers.
 const MaxNumbered = 1000
 
-// EnableNumbering gives numbers to the permits that are taken from now on.
+// EnableNumbering assigns numbers to the permits of future grants.
 func (t *Table) EnableNumbering() { t.numbered = true }
 
-// Counts counts claims, those of a set one by one.
+// Counts counts claims. A set counts once per lock.
 type Counts struct {
-	Held             int // locks that somebody holds
+	Held             int // locks with at least one holder
 	Holders, Waiters int
 }
 
-// Observer is told what happens, at the moment itself: what it reads of the table is as it stands between this step and the
-// next one. It changes nothing in the table, unless a method says so.
+// Observer is notified of each change synchronously, so it sees the table between two steps. It
+// must not modify the table, except where a method allows it.
 type Observer interface {
-	// Changing comes before l or one of its claims changes, ChangingSession before s itself does.
+	// Changing is called before l or one of its claims changes, and ChangingSession before s does.
 	Changing(l *Lock)
 	ChangingSession(s *Session)
-	// Granted: c holds its lock from now on.
+	// Granted is called when c has become a holder.
 	Granted(c *Claim)
-	// Ended: the hold c is no longer among the holders of its lock. Left: the same of a place in a queue.
+	// Ended is called when the lease c has left its lock, and Left when the waiter c has.
 	Ended(c *Claim, h EndReason, spent bool)
 	Left(c *Claim, h EndReason)
-	// Forgotten: the key of c stands for nothing any more. If it is spent, it must never stand for anything again.
+	// Forgotten is called when the key of c has been removed. A spent key must not be used again.
 	Forgotten(c *Claim, h EndReason, spent bool)
-	// Reshape: settle leaves c, which had places for a pool, with the locks that it gets, and in no queue.
+	// Reshape must call settle, which removes locks from the pool of c.
 	Reshape(c *Claim, settle func())
-	// SessionEnds comes before the ends of its claims, SessionEnded after them and before anything is granted.
+	// SessionEnds is called before the claims of s end. SessionEnded is called after they have
+	// ended, before anything is granted.
 	SessionEnds(s *Session, h EndReason)
 	SessionEnded(s *Session)
-	// Serve: the manual lock l may be free, or its queue shorter. The observer may Give it, and Take claims on it.
+	// Serve is called when a manual lock has lost a holder or a waiter. It may call GrantManual and
+	// RemoveManual.
 	Serve(l *Lock)
-	// Fire: the alarm a, which is no longer armed, is due. The observer may do anything that a command may.
+	// Fire is called when one of the caller's alarms is due and has been disarmed. It may modify
+	// the table.
 	Fire(a Alarm)
 }
 
-// Now returns the time of the table.
+// Now returns the table's clock.
 func (t *Table) Now() Time { return t.now }
 
-// LastToken returns the newest token.
+// LastToken returns the newest fencing token.
 func (t *Table) LastToken() uint64 { return t.lastToken }
 
-// LastSeq returns the newest number of a claim, a session, a delay or an alarm.
+// LastSeq returns the newest sequence number of a claim, session, lock delay or alarm.
 func (t *Table) LastSeq() uint64 { return t.lastSeq }
 
-// Plain counts the claims on all locks that are not manual, and Manual those on manual ones.
+// LockCounts counts the claims on locks that are not manual.
 func (t *Table) LockCounts() Counts { return t.plain }
 
-// Manual is described with Plain.
+// ManualCounts counts the claims on manual locks.
 func (t *Table) ManualCounts() Counts { return t.manual }
 
-// Claims returns the number of all claims.
+// Claims returns the total number of claims.
 func (t *Table) Claims() int {
 	return t.plain.Holders + t.plain.Waiters + t.manual.Holders + t.manual.Waiters
 }
 
-// NameBytes returns how long the names of all locks are that are not manual, and what is remembered of rates.
+// NameBytes returns the size of the names of all locks that are not manual, plus the size of all
+// rate-limit windows.
 func (t *Table) NameBytes() uint64 { return t.nameBytes + uint64(t.uses)*useBytes }
 
-// Lock returns the lock of that name, or nil if nobody holds it or waits for it and no delay blocks it.
+// Lock returns the named lock, or nil if the table has no state for it.
 func (t *Table) Lock(name string) *Lock {
 	l, _ := t.locks.Get(name)
 	return l
@@ -98,21 +102,21 @@ func (t *Table) Lock(name string) *Lock {
 // NumLocks returns the number of locks.
 func (t *Table) NumLocks() int { return t.locks.Len() }
 
-// Locks calls f for each lock from that name on, in the order of names, until f returns false.
+// Locks calls f for each lock in name order, starting at from, until f returns false.
 func (t *Table) Locks(from string, f func(name string, l *Lock) bool) {
 	t.locks.Ascend(from, f)
 }
 
-// CopyLocks returns all locks as they are filed now. It takes constant time.
+// CopyLocks returns a copy-on-write copy of the lock index in constant time.
 func (t *Table) CopyLocks() *btree.Map[string, *Lock] { return t.locks.Copy() }
 
-// Session returns the shared session with that id, or nil.
+// Session returns the shared session with the given ID, or nil.
 func (t *Table) Session(id string) *Session {
 	s, _ := t.sessions.Get(id)
 	return s
 }
 
-// Sessions calls f for each shared session, in the order of ids, until f returns false.
+// Sessions calls f for each shared session in ID order, until f returns false.
 func (t *Table) Sessions(f func(s *Session) bool) {
 	t.sessions.Scan(func(_ string, s *Session) bool { return f(s) })
 }
@@ -120,16 +124,16 @@ func (t *Table) Sessions(f func(s *Session) bool) {
 // NumSessions returns the number of shared sessions.
 func (t *Table) NumSessions() int { return t.sessions.Len() }
 
-// CopySessions returns all sessions as they are filed now. It takes constant time.
+// CopySessions returns a copy-on-write copy of the session index in constant time.
 func (t *Table) CopySessions() *btree.Map[string, *Session] { return t.sessions.Copy() }
 
-// Find returns what the key stands for, of a set its primary claim, or nil.
+// Find returns the single or primary claim of k, or nil.
 func (t *Table) Find(k Key) *Claim { return t.keys.get(k) }
 
-// Advance moves the time on, never back.
+// Advance moves the clock forward to now. It never moves it back.
 func (t *Table) Advance(now Time) { t.now = max(t.now, now) }
 
-// SkipTokens makes the next token greater than last, which no token has reached yet.
+// SkipTokens ensures that the next fencing token is greater than last.
 func (t *Table) SkipTokens(last uint64) { t.lastToken = max(t.lastToken, last) }
 
 func (t *Table) nextToken() uint64 {
@@ -137,13 +141,13 @@ func (t *Table) nextToken() uint64 {
 	return t.lastToken
 }
 
-// NextSeq returns a number that nothing has yet, for the user's alarms.
+// NextSeq returns a new sequence number. The caller uses it for its alarms.
 func (t *Table) NextSeq() uint64 {
 	t.lastSeq++
 	return t.lastSeq
 }
 
-// Expire ends everything that is due, in the order of deadlines, and of those that are equal in the order of TieBreak.
+// Expire fires all alarms that are due, ordered by deadline and then by TieBreak.
 func (t *Table) Expire() {
 	for x := t.timers.pop(t.now); x != nil; x = t.timers.pop(t.now) {
 		switch x := x.(type) {
@@ -163,7 +167,8 @@ func (t *Table) Expire() {
 	}
 }
 
-// expireClaim ends a private hold, or a place whose wait or grace is over. Of two that end together, the wait counts.
+// expireClaim ends a private lease or a waiter. If a waiter's timeout and grace period end
+// together, it has timed out.
 func (t *Table) expireClaim(c *Claim) {
 	h := Expired
 	if c.Waiting() {
@@ -174,15 +179,15 @@ func (t *Table) expireClaim(c *Claim) {
 	t.Remove(c, h, !c.Waiting())
 }
 
-// Arm makes a ring at a.Due(), also when that has changed.
+// Arm schedules or reschedules a to fire at a.Due().
 func (t *Table) Arm(a Alarm) { t.timers.arm(a, t.now) }
 
-// Disarm keeps a from ringing.
+// Disarm cancels a.
 func (t *Table) Disarm(a Alarm) { t.timers.disarm(a) }
 
-// NextDeadline returns the time of the earliest deadline, and false if nothing can expire.
+// NextDeadline returns the earliest deadline, or false if nothing can expire.
 func (t *Table) NextDeadline() (Time, bool) { return t.timers.next(math.MaxInt) }
 
-// NextCheck returns a time before which nothing expires, and false if nothing can. It puts up to most deadlines that have moved
-// in order; if there are more, the time may be too early.
+// NextCheck returns a time before which nothing expires, or false if nothing can expire. It
+// re-sorts at most limit postponed deadlines; if there are more, the result may be too early.
 func (t *Table) NextCheck(limit int) (Time, bool) { return t.timers.next(limit) }

@@ -2,26 +2,27 @@ package grant
 
 import "container/heap"
 
-// Alarm is something with a deadline: a claim, a shared session, the delay of a lock, or something of the user's, which embeds a
-// timerSlot.
+// Alarm is anything with a deadline: a claim, a shared session, a lock delay, a rate-limit window,
+// or a type of the caller that embeds HeapIndex.
 type Alarm interface {
-	// Due is the deadline as it is now.
+	// Due returns the current deadline.
 	Due() Time
-	// TieBreak says which of two equal deadlines is first: that with the smaller number.
+	// TieBreak orders equal deadlines; the smaller value fires first.
 	TieBreak() uint64
 	heapIndex() *int32
 }
 
-// HeapIndex is where the heap keeps the position of an alarm, plus one; 0 means that it is not armed.
+// HeapIndex is an alarm's position in the timer heap plus one, or 0 if it is not armed.
 type HeapIndex struct{ index int32 }
 
 func (s *HeapIndex) heapIndex() *int32 { return &s.index }
 
-// Armed reports whether the alarm is to ring.
+// Armed reports whether the alarm is scheduled.
 func (s *HeapIndex) Armed() bool { return s.index > 0 }
 
-// timers is the one heap of deadlines. A deadline that moves to later, as every renewal makes it, is left where it is for half of its time,
-// so that most renewals cost nothing here. It is moved at the latest when it comes to the top.
+// timers is the heap of all deadlines. A postponed deadline keeps its old position for up to half
+// of its time, so most renewals do not touch the heap. At the latest, it is re-sorted when it
+// reaches the top.
 type timers struct{ items timerHeap }
 
 type timer struct {
@@ -29,8 +30,8 @@ type timer struct {
 	what Alarm
 }
 
-// arm makes sure that x fires at x.Due(). It does not leave all of them until they come to the top: after a restore, a million equal
-// deadlines would be moved in one step.
+// arm ensures that x fires at x.Due(). Postponed deadlines are not all left until they reach the
+// top, because after a restore a million equal ones would be re-sorted in one step.
 func (t *timers) arm(x Alarm, now Time) {
 	if i := int(*x.heapIndex()); i > 0 {
 		if due, item := x.Due(), t.items.at(i-1); due < item.at || item.at-now <= due-item.at {
@@ -44,14 +45,14 @@ func (t *timers) arm(x Alarm, now Time) {
 	heap.Fix(&t.items, i)
 }
 
-// disarm removes x.
+// disarm removes x if it is armed.
 func (t *timers) disarm(x Alarm) {
 	if i := *x.heapIndex(); i > 0 {
 		t.remove(int(i - 1))
 	}
 }
 
-// remove takes out the item at i. (heap.Push and heap.Pop would allocate for each timer.)
+// remove deletes the item at index i. It avoids heap.Pop, which would allocate.
 func (t *timers) remove(i int) {
 	last := t.items.n - 1
 	t.items.Swap(i, last)
@@ -62,8 +63,8 @@ func (t *timers) remove(i int) {
 	}
 }
 
-// next returns a time before which nothing is due: the earliest deadline, unless more than most deadlines that have moved are to
-// be put in their places to find it.
+// next returns the earliest deadline, or an earlier time if finding it would require re-sorting
+// more than limit postponed deadlines.
 func (t *timers) next(limit int) (Time, bool) {
 	for range limit {
 		if t.items.n == 0 || t.isExact() {
@@ -76,7 +77,8 @@ func (t *timers) next(limit int) (Time, bool) {
 	return t.items.at(0).at, true
 }
 
-// isExact reports whether the deadline at the top is the earliest, or puts it in its place.
+// isExact reports whether the top of the heap has its current deadline. If not, it re-sorts that
+// item.
 func (t *timers) isExact() bool {
 	top := t.items.at(0)
 	due := top.what.Due()
@@ -88,7 +90,7 @@ func (t *timers) isExact() bool {
 	return false
 }
 
-// pop takes out the thing with the earliest (deadline, tie-break) if it is due by now.
+// pop removes and returns the earliest alarm if it is due by now, and otherwise returns nil.
 func (t *timers) pop(now Time) Alarm {
 	for t.items.n > 0 && t.items.at(0).at <= now {
 		if t.isExact() {
@@ -102,8 +104,8 @@ func (t *timers) pop(now Time) Alarm {
 
 const timerChunkLen = 1024
 
-// timerHeap implements heap.Interface; only heap.Fix is used on it. It lives in chunks: a slice would be copied when it grows,
-// 24 MB with a million deadlines, while the table stands still.
+// timerHeap implements heap.Interface for heap.Fix only. It is stored in chunks, because growing a
+// slice of a million deadlines would copy 24 MB while the table is locked.
 type timerHeap struct {
 	chunks []*[timerChunkLen]timer
 	n      int
@@ -111,7 +113,7 @@ type timerHeap struct {
 
 func (h *timerHeap) at(i int) *timer { return &h.chunks[i/timerChunkLen][i%timerChunkLen] }
 
-// push adds x at the end and returns its position.
+// push appends x and returns its index.
 func (h *timerHeap) push(x timer) int {
 	if h.n == len(h.chunks)*timerChunkLen {
 		h.chunks = append(h.chunks, new([timerChunkLen]timer))
@@ -121,7 +123,7 @@ func (h *timerHeap) push(x timer) int {
 	return h.n - 1
 }
 
-// cut takes the last one out. A chunk that is empty is kept for the next ones, a second one is not.
+// cut removes the last item. It keeps at most one empty chunk.
 func (h *timerHeap) cut() {
 	h.n--
 	*h.at(h.n) = timer{}

@@ -2,8 +2,8 @@ package grant
 
 import "time"
 
-// Time is a reading of the cluster clock: nanoseconds since the cluster began. It never moves backwards and says
-// nothing about the time of day.
+// Time is a reading of the cluster clock, in nanoseconds since the cluster was created. It is
+// monotonic and unrelated to the time of day.
 type Time int64
 
 // Never is later than every deadline.
@@ -20,14 +20,14 @@ func (t Time) Add(d time.Duration) Time {
 // Sub returns the duration t-u.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t - u) }
 
-// KeyLen is the length of keys and of session ids, in characters of [0-9A-Za-z].
+// KeyLen is the length of lock keys and session IDs, which consist of [0-9A-Za-z].
 const KeyLen = 32
 
-// Key is the secret that proves a hold or a place in a queue. It formats as "(secret)" so that it cannot reach a log by
-// accident.
+// Key is a lock key: the secret that proves ownership of a claim. It formats as "(secret)", so that
+// it cannot be logged by accident.
 type Key [KeyLen]byte
 
-// ParseKey returns the key that s spells, or false if s is not 32 characters of [0-9A-Za-z].
+// ParseKey converts s to a Key. It returns false unless s is 32 characters of [0-9A-Za-z].
 func ParseKey(s string) (Key, bool) {
 	var k Key
 	if len(s) != KeyLen {
@@ -40,7 +40,7 @@ func ParseKey(s string) (Key, bool) {
 	return k, true
 }
 
-// WellFormed reports whether k consists of what keys may consist of.
+// WellFormed reports whether k contains only valid characters.
 func (k *Key) WellFormed() bool {
 	for _, c := range k {
 		if !keyAlphabet[c] {
@@ -50,7 +50,7 @@ func (k *Key) WellFormed() bool {
 	return true
 }
 
-// keyAlphabet tells which bytes a key may consist of. Each command has a key to be checked.
+// keyAlphabet is a lookup table, because every command's key is validated.
 var keyAlphabet = func() (in [256]bool) {
 	for _, c := range "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz" {
 		in[c] = true
@@ -58,7 +58,7 @@ var keyAlphabet = func() (in [256]bool) {
 	return in
 }()
 
-// Reveal returns the key in clear, for the client that it belongs to.
+// Reveal returns the key as a string. Only its owner may see it.
 func (k Key) Reveal() string { return string(k[:]) }
 
 // String hides the key.
@@ -67,37 +67,38 @@ func (Key) String() string { return "(secret)" }
 // GoString hides the key.
 func (Key) GoString() string { return "(secret)" }
 
-// Mode says how a hold shares its lock with others.
+// Mode says whether a lease is exclusive or shared.
 type Mode uint8
 
-// The modes of a readers-writer lock. A permit of a semaphore is exclusive.
+// The modes of a read-write lock. Semaphore permits are Exclusive.
 const (
 	Exclusive Mode = iota
 	Shared
 )
 
-// EndReason says how a hold or a place in a queue ended.
+// EndReason says why a lease or a wait ended.
 type EndReason uint8
 
 const (
-	// Released: the owner gave it up, or ended its session.
+	// Released means that the owner released the lease or ended its session.
 	Released EndReason = iota + 1
-	// Expired: its session was not renewed in time.
+	// Expired means that the session was not renewed in time.
 	Expired
-	// Broken: somebody else ordered it.
+	// Broken means that an operator ended the lease.
 	Broken
-	// HandedOver: in favour of a waiter.
+	// HandedOver means that the lease was released in favour of a chosen waiter.
 	HandedOver
-	// Cancelled: a place was given up or lost.
+	// Cancelled means that a waiter gave up or was lost.
 	Cancelled
-	// TimedOut: the wait of a place ran out.
+	// TimedOut means that a wait timed out.
 	TimedOut
-	// Finished, Failed: the holder of a manual lock says that its work is over.
+	// Finished and Failed mean that the holder of a manual lock reported the end of its work.
 	Finished
 	Failed
-	// Withdrawn: a place went since its key got enough other locks of its pool.
+	// Withdrawn means that a pool left the queue of one of its locks.
 	Withdrawn
 )
 
-// crashed reports whether the holder may not know that it has lost its hold, so that its lock delay counts.
+// crashed reports whether the holder may be unaware that it lost the lease, so that its lock delay
+// applies.
 func (h EndReason) crashed() bool { return h == Expired || h == Broken }
