@@ -96,11 +96,11 @@ func TestCheckAccess(t *testing.T) {
 		t.Error(err)
 	}
 	for says, change := range map[string]func(a *command.AccessToken){
-		"1 to 100 bytes":        func(a *command.AccessToken) { a.Name = strings.Repeat("x", 101) },
-		"no blank":              func(a *command.AccessToken) { a.Name = "a/b" },
-		"1 to 100 rights":       func(a *command.AccessToken) { a.Rights = nil },
-		"either a secret":       func(a *command.AccessToken) { a.Issuer = "https://issuer.example" },
-		"needs 1 to 100 claims": func(a *command.AccessToken) { a.Sha256, a.Issuer = nil, "https://issuer.example" },
+		"1 to 100 bytes":           func(a *command.AccessToken) { a.Name = strings.Repeat("x", 101) },
+		"a space":                  func(a *command.AccessToken) { a.Name = "a/b" },
+		"1 to 100 permissions":     func(a *command.AccessToken) { a.Rights = nil },
+		"exactly one of a secret":  func(a *command.AccessToken) { a.Issuer = "https://issuer.example" },
+		"requires 1 to 100 claims": func(a *command.AccessToken) { a.Sha256, a.Issuer = nil, "https://issuer.example" },
 		"1 to 100 values": func(a *command.AccessToken) {
 			a.Sha256, a.Issuer, a.Claims = nil, "https://issuer.example", []*command.Claimed{{Name: "sub"}}
 		},

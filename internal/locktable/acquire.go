@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -8,46 +9,49 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
+// An Acquire goes through these steps:
+//
+//  1. acquire validates it and deduplicates it by sequence number.
+//  2. grantKey handles a retry with a known key, and rejects a spent key or a missing session.
+//  3. enter, or enterSet for several locks, checks the kind of lock and the limits, and then grants
+//     the lock, rejects the request as Held or Deadlock, or queues it.
+//
+// Nothing changes until all checks have passed. The order of the checks is part of the replicated
+// behaviour; see the package documentation.
+
 func (t *Table) acquire(a *command.Acquire) Outcome {
 	if err := CheckAcquire(t.settings, a); err != nil {
 		return invalid(err)
 	}
-	o := t.once(a, opAcquire, func() Outcome { return t.acquireKey(Key([]byte(a.GetKey())), a) }) // CheckAcquire has looked at the key
-	if o.Code == Held && o.Holder == nil {
-		o.Holder, o.Expected = t.describeFor(a)
-	}
-	return o
-}
-
-// acquireKey answers an acquire. Of a pool it says which locks it got.
-func (t *Table) acquireKey(key Key, a *command.Acquire) Outcome {
-	o := t.grantKey(key, a)
-	if a.GetEnough() > 0 && o.Code == Granted {
+	key := Key([]byte(a.GetKey())) // validated by CheckAcquire
+	o := t.once(a, opAcquire, func() Outcome { return t.grantKey(key, a) })
+	switch {
+	case o.Code == Held && o.Holder == nil: // replayed
+		return t.heldNow(a)
+	case o.Code == Granted && a.GetEnough() > 0:
 		o.Locks = JoinNames(lockNames(t.grants.Find(key)))
 	}
 	return o
 }
 
-// grantKey answers for a known key, refuses a spent one, and asks for the lock for a fresh one.
 func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 	if c := t.grants.Find(key); c != nil {
 		if !t.isRetryOf(a, c) {
-			return Outcome{Code: KeyInUse}
+			return *t.keyInUse()
 		}
-		return t.again(c, a, func() Outcome {
-			o := Outcome{Code: Held}
-			o.Holder, o.Expected = t.describeFor(a)
-			return o
-		})
+		return t.retry(c, a, func() Outcome { return t.heldNow(a) })
 	}
-	r := grant.Request{LockDelay: time.Duration(a.GetLockDelay()), Polled: time.Duration(a.GetAsked())}
-	if o, refused := t.fresh(&r, key, a, numLocks(a)); refused {
-		return o
+	r := grant.Request{Options: optionsOf(a), Polled: time.Duration(a.GetAsked())}
+	if o := t.prepareRequest(&r, key, a, numLocks(a)); o != nil {
+		return *o
+	}
+	if len(a.GetSet()) > 0 {
+		return t.enterSet(&r, a)
 	}
 	return t.enter(&r, a)
 }
 
-// isRetryOf reports whether c is what a asks for.
+// isRetryOf reports whether a requests the same as the existing claim c.
 func (t *Table) isRetryOf(a *command.Acquire, c *grant.Claim) bool {
 	switch {
 	case sharedID(c) != a.GetSession() || c.Lock().Manual():
@@ -58,85 +62,69 @@ func (t *Table) isRetryOf(a *command.Acquire, c *grant.Claim) bool {
 	return t.is(c, a)
 }
 
-// enter grants the lock to a new key, refuses it, or puts it into the queue.
+// enter handles a new key that requests a single lock.
 func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
-	if len(a.GetSet()) > 0 {
-		return t.enterSet(r, a)
+	ws := []grant.LockRequest{t.lockRequest(a)}
+	if o := t.checkLocksFit(ws); o != nil {
+		return *o
 	}
-	w := t.lockRequest(a)
-	l := w.Lock
-	if o, no := t.checkFit(w); no {
-		return o
-	}
-	if l != nil && r.Session != nil && w.Slots == 0 {
-		if held := r.Session.HoldOn(l); held != nil {
-			return t.reenter(held, r, a)
-		}
+	w := ws[0]
+	var held *grant.Claim
+	if w.Lock != nil && r.Session != nil && w.Slots == 0 {
+		held = r.Session.HoldOn(w.Lock)
 	}
 	switch {
-	case l == nil && t.grants.NumLocks() >= int(t.settings.GetMaxLocks()):
-		return Outcome{Code: TooManyLocks}
-	case !w.Free():
-		return t.queue(w, r, a)
+	case held != nil && held.Mode() != w.Mode:
+		return *t.reject(ModeMismatch, w.Name, "this session holds lock %q in %s mode and cannot also acquire it in %s mode",
+			w.Name, held.Mode(), w.Mode)
+	case held == nil && !w.Free():
+		return t.queue(ws, r, a)
 	}
-	if code, full := t.checkHoldCapacity(l, a); full {
-		return Outcome{Code: code}
+	if o := cmp.Or(t.checkLockSpace(ws, 0, false), t.checkTableSpace(r, 1, lockText(w)), t.checkQuota(r, ws, false)); o != nil {
+		return *o
+	}
+	if held != nil {
+		return t.grantedOutcome(t.track(t.grants.Reenter(held, r)))
 	}
 	return t.grantedOutcome(t.track(t.grants.Grant(w, r)))
 }
 
-// checkLockCapacity is full for one more claim on l (nil: a new lock).
-func (t *Table) checkLockCapacity(l *grant.Lock, a *command.Acquire) (Code, bool) {
-	text := permitText(a.GetTake())
-	if l == nil {
-		text += len(a.GetName())
+// queue handles a request for a single lock, ws[0], that is not available.
+func (t *Table) queue(ws []grant.LockRequest, r *grant.Request, a *command.Acquire) Outcome {
+	w := ws[0]
+	if a.GetWait() == 0 {
+		return t.held(w)
 	}
-	return t.full(a, text)
-}
-
-// checkHoldCapacity is checkLockCapacity a claim that would hold l at once.
-func (t *Table) checkHoldCapacity(l *grant.Lock, a *command.Acquire) (Code, bool) {
-	if l != nil && l.Holders().Len() >= int(t.settings.GetMaxHoldersPerLock()) {
-		return TooManyHolders, true
+	if o := cmp.Or(t.checkLockSpace(ws, 0, true), t.checkQuota(r, ws, true), t.checkTableSpace(r, 1, lockText(w))); o != nil {
+		return *o
 	}
-	return t.checkLockCapacity(l, a)
-}
-
-// reenter counts one more hold of a session that holds the lock already.
-func (t *Table) reenter(held *grant.Claim, r *grant.Request, a *command.Acquire) Outcome {
-	if Mode(held.Mode()) != a.GetMode() {
-		return Outcome{Code: ModeMismatch}
-	}
-	if code, full := t.checkHoldCapacity(held.Lock(), a); full {
-		return Outcome{Code: code}
-	}
-	return t.grantedOutcome(t.track(t.grants.Reenter(held, r)))
-}
-
-// queue refuses an acquire that does not want to wait, and gives any other a place.
-func (t *Table) queue(w grant.LockRequest, r *grant.Request, a *command.Acquire) Outcome {
-	l := w.Lock
-	switch {
-	case a.GetWait() == 0:
-		return Outcome{Code: Held, Holder: t.describeLock(l), Expected: t.expectedWait(l, l.Waiters().Len()+1, w.Take)}
-	case l.Waiters().Len() >= int(t.settings.GetMaxWaitersPerLock()):
-		return Outcome{Code: TooManyWaiters}
-	case t.exceedsQuota(a.GetOwner(), 1, true):
-		return Outcome{Code: ShareUsed}
-	}
-	if code, full := t.checkLockCapacity(l, a); full {
-		return Outcome{Code: code}
-	}
-	if t.level >= 2 && deadlock.Possible(r.Session, l) {
+	if t.level >= 2 && deadlock.Possible(r.Session, w.Lock) {
 		if cycle := cycle(grant.Draft(w, r.Session, a.GetOwner())); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
-	c := t.track(t.grants.Queue(w, r, t.waitDeadlines(a.GetWait()), t.level >= 2))
-	t.emitClaim(c, EventQueued).Waited = t.Now().Sub(c.Since())
-	n := l.Waiters().Len()
-	if c.Next() != nil {
-		n = t.position(c)
+	return t.queued(t.grants.Queue(w, r, t.waitDeadlines(a.GetWait()), t.level >= 2))
+}
+
+// queued accounts for the new waiter c, emits its events and returns its outcome.
+func (t *Table) queued(c *grant.Claim) Outcome {
+	t.track(c)
+	for m := range c.Members() {
+		t.emitClaim(m, EventQueued).Waited = t.Now().Sub(m.Since())
 	}
-	return t.waitingOutcome(c, n)
+	// At the end of a queue the exact position is known, even beyond CountedPositions.
+	return t.waitingOutcome(c, worstNeeded(c, func(m *grant.Claim) int {
+		if m.Next() == nil {
+			return m.Lock().Waiters().Len()
+		}
+		return t.place(m)
+	}))
+}
+
+// lockText returns the text that a claim for w adds, apart from its owner and metadata.
+func lockText(w grant.LockRequest) int {
+	if w.Lock == nil {
+		return len(w.Name) + permitText(w.Take)
+	}
+	return permitText(w.Take)
 }

@@ -1,13 +1,17 @@
 package locktable
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// asker is a request for a claim: a *command.Acquire, or a *command.ClaimTask.
-type asker interface {
+// This file has the steps that Acquire and ClaimTask share. A function that returns *Outcome
+// returns a rejection, or nil if the request may proceed.
+
+// claimRequest is a *command.Acquire or a *command.ClaimTask.
+type claimRequest interface {
 	GetKey() string
 	GetSession() string
 	GetRequest() uint64
@@ -18,8 +22,21 @@ type asker interface {
 	GetMetadata() string
 }
 
-// once answers a by do. If its session has given a number to it, a repetition gets the same answer.
-func (t *Table) once(a asker, op uint32, do func() Outcome) Outcome {
+// reject returns a rejection that explains its cause. lock names the lock concerned, if any. Below
+// level 5, outcomes carry only the code.
+func (t *Table) reject(code Code, lock, format string, args ...any) *Outcome {
+	if t.level < 5 {
+		return &Outcome{Code: code}
+	}
+	return &Outcome{Code: code, Locks: lock, Detail: fmt.Sprintf(format, args...)}
+}
+
+func (t *Table) keyInUse() *Outcome {
+	return t.reject(KeyInUse, "", "this key belongs to a request with other locks, options or another session; use a new key for each request")
+}
+
+// once runs do, deduplicated if a has a sequence number.
+func (t *Table) once(a claimRequest, op uint32, do func() Outcome) Outcome {
 	if a.GetRequest() == 0 {
 		return do()
 	}
@@ -37,15 +54,16 @@ func (t *Table) noSession(id string) Outcome {
 	return Outcome{Code: NoSession}
 }
 
-// again answers a, whose key has the claim c already. If a does not want to wait for it any longer, it is refused as refuse says.
-func (t *Table) again(c *grant.Claim, a asker, refuse func() Outcome) Outcome {
+// retry handles a request whose key already has the claim c. If the request no longer wants to wait,
+// the waiter leaves and giveUp provides the outcome.
+func (t *Table) retry(c *grant.Claim, a claimRequest, giveUp func() Outcome) Outcome {
 	switch {
 	case !c.Waiting():
 		t.delivered(c, a.GetRequestId())
 		return t.grantedOutcome(c)
 	case a.GetWait() == 0:
 		t.grants.Remove(c, grant.TimedOut, false)
-		return refuse()
+		return giveUp()
 	case c.RequestID() != a.GetRequestId():
 		t.emitClaim(c, EventSuperseded)
 		t.grants.SetRequestID(c, a.GetRequestId())
@@ -54,38 +72,42 @@ func (t *Table) again(c *grant.Claim, a asker, refuse func() Outcome) Outcome {
 	return t.waitingOutcome(c, t.position(c))
 }
 
-// delivered records that the client knows of its hold c, since it has asked for it again. A request with the same attachment proves
-// nothing: it is the same request, sent twice by its gateway.
+// delivered records that the client knows about its lease c, because it sent another request for it.
+// The same request ID proves nothing: the node may have proposed one request twice.
 func (t *Table) delivered(c *grant.Claim, requestID uint64) {
 	if c.RequestID() != requestID {
 		t.grants.SetRequestID(c, 0)
 	}
 }
 
-// fresh completes the request r for a, whose key has no claim, unless it is refused for its key or its session. claims is how many it asks for.
-func (t *Table) fresh(r *grant.Request, key Key, a asker, claims int) (o Outcome, refused bool) {
+// prepareRequest fills in r for a new key that wants the given number of claims, and checks the key
+// and the session.
+func (t *Table) prepareRequest(r *grant.Request, key Key, a claimRequest, claims int) *Outcome {
 	switch {
 	case t.spent.has(key):
-		return t.unlessBroken(a.GetKey(), KeySpent), true
+		o := t.unlessBroken(a.GetKey(), KeySpent)
+		return &o
 	case t.grants.Session(a.GetKey()) != nil:
-		return Outcome{Code: KeyInUse}, true
+		return t.reject(KeyInUse, "", "this key is the ID of a session; use a new key for each request")
 	}
 	r.Key, r.TTL, r.RequestID = key, time.Duration(a.GetTtl()), a.GetRequestId()
 	r.Attrs.Owner, r.Attrs.Metadata = a.GetOwner(), a.GetMetadata()
 	if a.GetSession() == "" {
-		return o, false
+		return nil
 	}
 	r.Session = t.grants.Session(a.GetSession())
-	switch {
+	switch limit := int(t.settings.GetMaxKeysPerSession()); {
 	case r.Session == nil:
-		return t.noSession(a.GetSession()), true
-	case r.Session.Len()+claims > int(t.settings.GetMaxKeysPerSession()):
-		return Outcome{Code: TooManyKeys}, true
+		o := t.noSession(a.GetSession())
+		return &o
+	case r.Session.Len()+claims > limit:
+		return t.reject(TooManyKeys, "", "the session holds or waits for %d locks and tasks, and %d more would exceed the limit of %d",
+			r.Session.Len(), claims, limit)
 	}
-	return o, false
+	return nil
 }
 
-// sharedID returns the id of the shared session of c, or "".
+// sharedID returns the ID of the shared session of c, or "".
 func sharedID(c *grant.Claim) string {
 	if s := c.Session(); s != nil {
 		return s.ID()
@@ -93,56 +115,7 @@ func sharedID(c *grant.Claim) string {
 	return ""
 }
 
-// full reports whether, and in which way, the table is too full for one more claim, which takes so much text beside that of its notes.
-func (t *Table) full(a asker, text int) (Code, bool) {
-	switch {
-	case t.grants.Claims() >= int(t.settings.GetMaxClaims()):
-		return TooManyKeys, true
-	case !t.textFits(text + len(a.GetOwner()) + len(a.GetMetadata())):
-		return TooMuchText, true
-	case t.exceedsQuota(a.GetOwner(), 1, false):
-		return ShareUsed, true
-	}
-	return 0, false
-}
-
-// track adds the texts of the new claim c, which Forgotten subtracts.
-func (t *Table) track(c *grant.Claim) *grant.Claim {
-	t.text += textBytes(c)
-	t.addUsage(c, lockCount(c), 0)
-	if c.SetSize() > 0 {
-		t.sets++
-	}
-	return c
-}
-
-// untrack is the reverse of counted.
-func (t *Table) untrack(c *grant.Claim) {
-	t.text -= textBytes(c)
-	t.addUsage(c, -lockCount(c), 0)
-	if c.SetSize() > 0 {
-		t.sets--
-	}
-}
-
-// textBytes is how much of MaxTextBytes c takes, with all claims of its set.
-func textBytes(c *grant.Claim) uint64 {
-	n := uint64(len(c.Owner()) + len(c.Metadata()))
-	for m := range c.Members() {
-		n += uint64(permitText(m.Take()))
-	}
-	if c.SetSize() > 0 {
-		n += setTextBytes(c)
-	}
-	return n
-}
-
-// textFits reports whether so many bytes of text may be added.
-func (t *Table) textFits(text int) bool {
-	return t.text+t.grants.NameBytes()+uint64(text) <= t.settings.GetMaxTextBytes()
-}
-
-// waitDeadlines returns how long a place lasts that waits from now on.
+// waitDeadlines returns the deadlines of a wait that starts now.
 func (t *Table) waitDeadlines(wait int64) grant.WaitDeadlines {
 	until := Never
 	if wait > 0 {
@@ -151,5 +124,5 @@ func (t *Table) waitDeadlines(wait int64) grant.WaitDeadlines {
 	return grant.WaitDeadlines{Until: until, Grace: t.grace()}
 }
 
-// grace returns until when a waiting client has to give a sign of life.
+// grace returns the end of a grace period that starts now.
 func (t *Table) grace() Time { return t.Now().Add(time.Duration(t.settings.GetWaiterGrace())) }

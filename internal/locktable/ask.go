@@ -38,8 +38,8 @@ func (t *Table) ask(c *command.Ask) Outcome {
 	if old != nil && old.says(c) {
 		return Outcome{Code: Done, Holder: t.describeLock(l)}
 	}
-	if !t.textFits(len(c.GetOwner()) + len(c.GetReason())) {
-		return Outcome{Code: TooMuchText}
+	if o := t.checkTextSpace(len(c.GetOwner()) + len(c.GetReason())); o != nil {
+		return *o
 	}
 	t.beforeChange(l)
 	t.dropAsk(l)

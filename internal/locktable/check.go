@@ -103,7 +103,7 @@ func CheckAcquire(s *command.Settings, a *command.Acquire) error {
 	if err := checkPolling(s, a); err != nil {
 		return err
 	}
-	if err := checkDuration("the lock delay", time.Duration(a.GetLockDelay()), 0, s.GetMaxLockDelay()); err != nil {
+	if err := checkOptions(s, optionsOf(a)); err != nil {
 		return err
 	}
 	return checkOwner(s, a.GetOwner(), a.GetMetadata())
@@ -163,7 +163,7 @@ func checkLocks(s *command.Settings, a *command.Acquire) error {
 	return checkKind(s, a)
 }
 
-func checkKind(s *command.Settings, w wanted) error {
+func checkKind(s *command.Settings, w lockSpec) error {
 	mode, slots, most := w.GetMode(), w.GetSlots(), s.GetMaxSlots()
 	if w.GetPer() != 0 {
 		most = MaxRate
@@ -174,7 +174,7 @@ func checkKind(s *command.Settings, w wanted) error {
 	case slots > 0 && mode == Shared:
 		return errors.New("a semaphore cannot be acquired in shared mode; omit slots or mode")
 	case slots > most:
-		return errors.New("the slots must be at most " + strconv.Itoa(int(most)))
+		return fmt.Errorf("the slots must be at most %d, not %d", most, slots)
 	}
 	if err := checkPer(slots, time.Duration(w.GetPer())); err != nil {
 		return err

@@ -3,7 +3,6 @@ package locktable
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
@@ -11,19 +10,46 @@ import (
 
 // This file builds the descriptions of locks and waiters in outcomes.
 
-// describe describes a lock, which may be free by now, to a rejected client.
-func (t *Table) describe(name string) *Holder {
-	if l := t.grants.Lock(name); l != nil {
-		return t.describeLock(l)
+// held returns the outcome Held for w. The lock may be free by now.
+func (t *Table) held(w grant.LockRequest) Outcome {
+	o := Outcome{Code: Held, Holder: &Holder{}}
+	if w.Lock != nil {
+		o.Holder, o.Expected = t.describeLock(w.Lock), t.expected(w.Name, w.Take)
 	}
-	return &Holder{}
+	return o
+}
+
+// heldSet returns the outcome Held for the first lock that blocks a set, or else for its first lock.
+// For a pool it prefers the lock with the shortest expected wait.
+func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, enough int) Outcome {
+	if enough > 0 {
+		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {
+			return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take))
+		})
+	}
+	w := ws[max(0, slices.IndexFunc(ws, func(w grant.LockRequest) bool {
+		return !w.Free() || w.Lock != nil && r.Session != nil && enough == 0 && claimOn(r.Session, w.Lock) != nil
+	}))]
+	o := t.held(w)
+	if t.level >= 5 {
+		o.Locks = w.Name
+	}
+	return o
+}
+
+// heldNow returns the outcome Held for a retry, describing the lock as it is now.
+func (t *Table) heldNow(a *command.Acquire) Outcome {
+	if len(a.GetSet()) == 0 {
+		return t.held(t.lockRequest(a))
+	}
+	return t.heldSet(&grant.Request{Session: t.grants.Session(a.GetSession())}, t.lockRequests(a), int(a.GetEnough()))
 }
 
 // describeLock describes l to a rejected client.
 func (t *Table) describeLock(l *grant.Lock) *Holder {
 	h := &Holder{Holders: l.Holders().Len(), Waiters: l.Waiters().Len()}
 	if l.Fixed() {
-		h.Slots, h.Taken, h.Per = l.Slots(), l.Taken(), l.Per()
+		h.Slots, h.Taken, h.Per, h.Paused = l.Slots(), l.Taken(), l.Per(), l.Paused()
 	}
 	if c := l.Holders().First(); c != nil {
 		h.Owner, h.Metadata = t.displayOwner(c), c.Metadata()
@@ -35,30 +61,6 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 	return h
 }
 
-// describeSet describes the first lock that blocks a set of session s, or else its first lock, and
-// estimates the wait. For a pool it prefers the lock with the shortest expected wait.
-func (t *Table) describeSet(s *grant.Session, ws []grant.LockRequest, enough int) (*Holder, time.Duration) {
-	if enough > 0 {
-		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {
-			return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take))
-		})
-	}
-	for _, w := range ws {
-		if w.Lock != nil && (!w.Free() || s != nil && enough == 0 && claimOn(s, w.Lock) != nil) {
-			return t.describeLock(w.Lock), t.expected(w.Name, w.Take)
-		}
-	}
-	return t.describe(ws[0].Name), t.expected(ws[0].Name, ws[0].Take)
-}
-
-// describeFor describes the lock that a rejected acquire requested, or one lock of its set.
-func (t *Table) describeFor(a *command.Acquire) (*Holder, time.Duration) {
-	if len(a.GetSet()) > 0 {
-		return t.describeSet(t.grants.Session(a.GetSession()), t.lockRequests(a), int(a.GetEnough()))
-	}
-	return t.describe(a.GetName()), t.expected(a.GetName(), taking(a.GetTake()))
-}
-
 // waitingOutcome returns the outcome for the waiter c.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedForWaiter(c, position)}
@@ -68,7 +70,7 @@ func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 
 // grantedOutcome returns the outcome for the lease c.
 func (t *Table) grantedOutcome(c *grant.Claim) Outcome {
-	o := Outcome{Code: Granted, Task: t.taskFor(c), Permits: permitsInOutcome(c), Token: c.Token(), Waited: c.Waited()}
+	o := Outcome{Code: Granted, Task: t.taskFor(c), Permits: permitsInOutcome(c), Members: membersOf(c), Token: c.Token(), Waited: c.Waited()}
 	o.TTL, o.Deadline = c.Lease()
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o

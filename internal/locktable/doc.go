@@ -174,6 +174,12 @@
 // neither side may be a set, and the successor's session must wait for nothing else, so that
 // overtaking closes no cycle. Otherwise the outcome is NoSuccessor and nothing changes.
 //
+// # Transactions
+//
+// Conditional releases or renews a lease that it identifies by metadata instead of by key, and Txn
+// changes several locks atomically if they are still as its proposer read them. The Redis frontend
+// uses both. Their rules are in conditional.go and txn.go.
+//
 // # History and expected waits
 //
 // Ended leases are recorded, up to Settings.MaxHistoryPerLock per lock and MaxHistory in total, for

@@ -44,7 +44,7 @@ func (t *Table) BumpEpoch(least uint64) (uint64, error) {
 // A table restored from a backup needs this, because a holder may have renewed its lease after the
 // backup and still rely on it. Like BumpEpoch, it is not a command.
 func (t *Table) RenewAll() {
-	t.grants.Sessions(func(s *grant.Session) bool {
+	t.grants.Sessions("", func(s *grant.Session) bool {
 		t.grants.RenewSession(s, 0)
 		return true
 	})

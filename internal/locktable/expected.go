@@ -11,6 +11,9 @@ import (
 // history, or returns 0 if there is none. For a rate limit it is computed from the window, assuming
 // that every waiter takes take permits.
 func (t *Table) expectedWait(l *grant.Lock, place int, take uint32) time.Duration {
+	if l.Paused() {
+		return 0
+	}
 	if l.Fixed() && l.Per() > 0 {
 		return max(t.rateWait(l, uint64(place)*uint64(take)), l.BlockedUntil().Sub(t.Now()))
 	}
@@ -82,6 +85,9 @@ func (t *Table) Expected(name string) (time.Duration, bool) { return t.expectedF
 // expectedForNewcomer is like Expected for a request of take permits.
 func (t *Table) expectedForNewcomer(name string, take uint32) (time.Duration, bool) {
 	l := t.grants.Lock(name)
+	if l != nil && l.Paused() {
+		return 0, false
+	}
 	if l != nil && l.Fixed() && l.Per() > 0 {
 		return t.expectedWait(l, l.Waiters().Len()+1, take), true
 	}

@@ -157,6 +157,8 @@ func seal(body []byte) []byte {
 			tr.History += uint64(len(r.GetHistory().GetHolds()))
 		case r.GetBroken() != nil:
 			tr.Broken++
+		case r.GetReceipt() != nil:
+			tr.Receipts++
 		}
 	}
 	sum := sha256.Sum256(body)

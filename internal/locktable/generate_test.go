@@ -86,6 +86,9 @@ func (g *generator) now() Time {
 
 // entry draws the commands of one entry.
 func (g *generator) entry() []*command.Command {
+	if g.limits && g.c.Intn(300) == 0 { // alone, because the judge learns of new sessions only after an entry
+		return []*command.Command{command.FromEndSessions(&command.EndSessions{})}
+	}
 	n := 1
 	switch g.c.Intn(8) {
 	case 0:
@@ -106,7 +109,7 @@ func (g *generator) command() *command.Command {
 	if !g.plain && g.c.Intn(10) == 0 {
 		return g.operator()
 	}
-	if g.limits && g.c.Intn(40) == 0 {
+	if g.limits && g.c.Intn(25) == 0 {
 		return g.limitCommand()
 	}
 	if !g.plain && g.c.Intn(100) < g.tasks {
@@ -333,6 +336,13 @@ func (g *generator) release() *command.Command {
 	if g.limits && g.c.Intn(3) == 0 {
 		r.Used = proto.Uint32(uint32(g.c.Intn(6)))
 	}
+	if g.limits && g.c.Intn(6) == 0 {
+		r.Usage = []*command.Usage{{Name: pick(g.c, testLocks[1:]), Used: uint32(g.c.Intn(6))}}
+	}
+	if len(g.m.receipts) > 0 && g.c.Intn(2) == 0 {
+		p := pick(g.c, g.m.receipts)
+		r.Key, r.Name, r.Used, session = p.key, pick(g.c, []string{"", p.lock}), proto.Uint32(uint32(g.c.Intn(6))), p.session
+	}
 	if session != "" {
 		if r.Request = g.number(); r.GetRequest() > 0 {
 			r.Session = session
@@ -392,8 +402,21 @@ func (g *generator) configure() *command.Command {
 // limitCommand sets the limit of a lock, mostly of the semaphore, or removes it.
 func (g *generator) limitCommand() *command.Command {
 	name := pick(g.c, []string{"a", "b", "b", "c", "c", "c", "c", "."})
-	if g.c.Intn(2) == 0 {
+	p := &command.PutLimit{Name: name, Slots: uint32(g.c.Intn(5)), Per: pick(g.c, []int64{0, 0, 2e9, 3e9, 8e9})}
+	switch g.c.Intn(12) {
+	case 0, 1, 2, 3:
 		return command.FromRemoveLimit(&command.RemoveLimit{Name: name})
+	case 4:
+		return command.FromResetLock(&command.ResetLock{Name: name, LockDelay: g.c.Intn(2) == 0})
+	case 5:
+		return command.FromResetLock(&command.ResetLock{Prefix: true, LockDelay: g.c.Intn(2) == 0})
+	case 6:
+		p.Slots, p.Pause = 0, true
+	case 7:
+		p.Slots, p.KeepSlots = 0, true
 	}
-	return command.FromPutLimit(&command.PutLimit{Name: name, Slots: uint32(g.c.Intn(5)), Per: pick(g.c, []int64{0, 0, 2e9, 3e9, 8e9})})
+	if g.c.Intn(3) == 0 {
+		p.Per, p.KeepPer = 0, true
+	}
+	return command.FromPutLimit(p)
 }

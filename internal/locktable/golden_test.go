@@ -80,16 +80,15 @@ func scriptName(file string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(filepath.ToSlash(file), "testdata/"), ".script")
 }
 
-// scriptLevel is the level at which a script begins: 2 or 4 if its directory is about what came with that version, and otherwise 1, so
-// that what these scripts say stays as it was.
+// scriptLevel returns the level at which a script starts: the one that introduced the subject of its
+// directory, so that the scripts keep checking the behaviour of that level.
 func scriptLevel(file string) uint32 {
-	if filepath.Base(filepath.Dir(file)) == "txn" {
-		return TxnLevel
-	}
-	if slices.Contains([]string{"permits", "limited", "rates", "pools"}, filepath.Base(filepath.Dir(file))) {
+	switch filepath.Base(filepath.Dir(file)) {
+	case "txn", "operate", "usage", "priority", "revisions", "trees":
+		return 5
+	case "permits", "limited", "rates", "pools":
 		return 4
-	}
-	if slices.Contains([]string{"sets", "deadlock", "asking", "breaking", "handover", "history", "calendar", "tasks", "schedules"}, filepath.Base(filepath.Dir(file))) {
+	case "sets", "deadlock", "asking", "breaking", "handover", "history", "calendar", "tasks", "schedules":
 		return 2
 	}
 	return 1

@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -35,13 +36,35 @@ func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 			break
 		}
 	}
-	if w == nil || l.Holders().Len() != 1 || l.BlockedUntil() != 0 || c.SetSize() > 0 || l.Per() > 0 || !waitsHereOnly(w) {
-		return Outcome{Code: NoSuccessor}
+	if why := cannotHandOver(c, w, to); why != "" {
+		return *t.reject(NoSuccessor, l.Name(), "cannot hand over %q: %s", l.Name(), why)
 	}
 	t.cause = &cause{by: strings.Clone(to)}
 	t.grants.HandOver(c, w)
 	t.cause = nil
 	return Outcome{Code: Released, Released: 1}
+}
+
+// cannotHandOver explains why the lease c cannot pass to w, the first waiter with the owner to, or
+// returns "". w may be nil.
+func cannotHandOver(c, w *grant.Claim, to string) string {
+	switch l := c.Lock(); {
+	case c.SetSize() > 0:
+		return "the key holds it as part of a multi-lock"
+	case l.Per() > 0:
+		return "it is a rate limit"
+	case l.Paused():
+		return "its limit is 0"
+	case l.Holders().Len() != 1:
+		return "it has other holders"
+	case l.BlockedUntil() != 0:
+		return "a lock delay is in effect"
+	case w == nil:
+		return fmt.Sprintf("no waiter has the owner %q", to)
+	case !waitsHereOnly(w):
+		return fmt.Sprintf("%q is also waiting for other locks", to)
+	}
+	return ""
 }
 
 // waitsHereOnly reports whether the session of w has nothing else to wait for once w is granted.

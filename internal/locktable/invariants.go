@@ -12,7 +12,7 @@ import (
 // that all lists, counters, indexes and timers agree. It takes time linear in the state. Restore
 // calls it once, and tests call it after every step.
 func (t *Table) CheckInvariants() error {
-	c := checker{t: t, all: map[string]share{}}
+	c := checker{t: t, counters: newCounters()}
 	var manual []*grant.Lock
 	var alarms []grant.Alarm
 	t.tasks.Scan(func(name string, x *task) bool {
@@ -28,7 +28,7 @@ func (t *Table) CheckInvariants() error {
 		alarms = append(alarms, a)
 	}
 	err := t.grants.Check(manual, alarms, c.lock)
-	t.grants.Sessions(func(s *grant.Session) bool {
+	t.grants.Sessions("", func(s *grant.Session) bool {
 		c.session(s)
 		return true
 	})
@@ -38,22 +38,12 @@ func (t *Table) CheckInvariants() error {
 
 // checker verifies the state that this package keeps beside the grant table.
 type checker struct {
-	t      *Table
-	of     string // the lock or task being checked
-	asks   int
-	limits int
-	sets   int
-	text   uint64
-	all    map[string]share
-	errs   []error
-}
-
-// share recomputes the quota usage of the access token of x.
-func (c *checker) share(x *grant.Claim, claims, holds int) {
-	if name := accessTokenOf(x.Owner()); name != "" {
-		s := c.all[name]
-		c.all[name] = share{s.claims + claims, s.holds + holds}
-	}
+	t        *Table
+	of       string // the lock or task being checked
+	asks     int
+	limits   int
+	counters // recomputed
+	errs     []error
 }
 
 // must records a violation, keeping only the first few.
@@ -80,6 +70,8 @@ func (c *checker) lock(l *grant.Lock) {
 	for w := l.Waiters().First(); w != nil; w = w.Next() {
 		c.claim(w)
 	}
+	c.addUsageOf(chargedTo(l), quotaUsage{idle: 1})
+	c.mustOf(c.t.level >= 5 || !l.Paused() && l.Sponsor() == "", "its state is newer than the level")
 	if l.Limited() {
 		c.limits++
 		x, _ := c.t.limited.Get(l.Name())
@@ -97,14 +89,10 @@ func (c *checker) claim(x *grant.Claim) {
 	c.mustOf(x.Session() != nil || x.Primary().TTL() >= MinTTL, "it has a claim without a TTL")
 	c.leaseStart(x)
 	if !x.Waiting() {
-		c.share(x, 0, 1)
+		c.addUsage(x.Owner(), quotaUsage{holds: 1})
 	}
 	if x.Primary() == x {
-		c.text += textBytes(x)
-		c.share(x, lockCount(x), 0)
-		if x.SetSize() > 0 {
-			c.sets++
-		}
+		c.count(x, 1)
 	}
 }
 
@@ -132,7 +120,7 @@ func (c *checker) leaseStart(x *grant.Claim) {
 }
 
 func (c *checker) session(s *grant.Session) {
-	c.text += sessionTextBytes(s)
+	c.countSession(s, 1)
 	c.must(s.TTL() >= MinTTL, "a session has no TTL")
 	c.must(!c.t.spent.has(s.Key()), "a session's id is spent")
 	low := repliesOf(s).forgotten
@@ -150,7 +138,8 @@ func (c *checker) rest() {
 	c.must(c.asks == len(t.asks), "%d locks with a release request, %d in the index", c.asks, len(t.asks))
 	c.must(c.sets == t.sets, "%d sets, counted as %d", c.sets, t.sets)
 	c.must(c.text == t.text, "%d bytes of text, counted as %d", c.text, t.text)
-	c.must(maps.Equal(c.all, t.shares), "access tokens use %v, counted as %v", c.all, t.shares)
+	c.must(maps.Equal(c.usage, t.usage), "access tokens use %v, counted as %v", c.usage, t.usage)
+	c.must(maps.Equal(c.fanOut, t.fanOut), "the fan-out of a lock is wrong")
 	c.must(t.spent.n == len(t.spent.index), "%d spent keys, %d in the index", t.spent.n, len(t.spent.index))
 	c.history()
 	c.broken()

@@ -4,6 +4,7 @@ package locktable
 func (c *checker) task(x *task) {
 	c.must(CheckTaskName(c.t.settings, x.name()) == nil || len(x.name()) > int(c.t.settings.GetMaxName()), "task %q has an invalid name", x.name())
 	c.text += x.textBytes()
+	c.addUsageOf(accessTokenOf(c.t.taskInfo(x).Owner), quotaUsage{tasks: 1})
 	c.must(x.status >= TaskOpen && x.status <= TaskUnknown, "task %q has an unknown status", x.name())
 	c.must(x.terms.sane(), "task %q has invalid terms", x.name())
 	c.must(x.terms.maxAttempts == 0 || x.attempts <= x.terms.maxAttempts, "task %q: %d attempts of %d", x.name(), x.attempts, x.terms.maxAttempts)
@@ -18,7 +19,7 @@ func (c *checker) task(x *task) {
 		c.must(h.Token() == x.token && h.Since() == x.since, "task %q: a bad claim", x.name())
 		c.must(x.owner == "" && x.metadata == "" && x.ended == 0 && x.attempts > 0, "task %q is running but has inconsistent fields", x.name())
 		c.must(termsOf(h) == nil, "task %q: its claimant still has the terms of a waiter", x.name())
-		c.must(h.Mode() == 0 && h.LockDelay() == 0, "task %q: its claim has a mode or lock delay", x.name())
+		c.must(h.Mode() == 0 && h.Options() == (Options{}), "task %q: its claim has a mode or lock delay", x.name())
 	}
 	c.taskWaiters(x)
 }
@@ -43,7 +44,7 @@ func (c *checker) taskTimer(x *task) {
 func (c *checker) taskWaiters(x *task) {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
 		c.must(termsOf(w) != nil && termsOf(w).sane(), "task %q: a waiter without terms", x.name())
-		c.must(w.Mode() == 0 && w.LockDelay() == 0, "task %q: a waiter has a mode or lock delay", x.name())
+		c.must(w.Mode() == 0 && w.Options() == (Options{}), "task %q: a waiter has a mode or lock delay", x.name())
 	}
 	n := x.lock.Waiters().Len()
 	c.must(n == 0 || !x.over(), "task %q has ended but has %d waiters", x.name(), n)

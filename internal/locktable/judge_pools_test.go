@@ -18,6 +18,15 @@ func (j *judge) withdrawn(e Event) error {
 	if p == nil || p.enough == 0 {
 		return fmt.Errorf("it had no place for a pool")
 	}
+	if e.Reason != "" { // the limit became too low, and the pool keeps waiting for its other locks
+		j.unqueue(me)
+		for other, q := range j.place {
+			if other.key == e.Key {
+				q.set--
+			}
+		}
+		return nil
+	}
 	if _, known := j.settling[e.Key]; !known {
 		j.settling[e.Key] = p.enough
 		j.poolWaits++

@@ -15,6 +15,7 @@ type jRate struct {
 }
 
 type jUse struct {
+	key   Key
 	token uint64
 	at    Time
 	n     uint64
@@ -41,7 +42,7 @@ func (j *judge) rated(e Event) error {
 		r = &jRate{per: e.Permits.Per}
 		j.rates[e.Lock] = r
 	}
-	r.uses = append(r.uses, jUse{e.Token, j.now, uint64(e.Permits.Take)})
+	r.uses = append(r.uses, jUse{e.Key, e.Token, j.now, uint64(e.Permits.Take)})
 	sum := uint64(0)
 	for _, u := range r.uses {
 		if u.at.Add(r.per) > j.now {
@@ -71,8 +72,31 @@ func (j *judge) reallyUsed(e Event, cmds []*command.Command, takenBack bool) {
 			continue
 		}
 		for _, c := range cmds {
-			if x := c.GetRelease(); x != nil && x.Used != nil && x.GetKey() == e.Key.Reveal() && (x.GetName() == "" || x.GetName() == e.Lock) {
-				u.n = uint64(x.GetUsed())
+			if x := c.GetRelease(); x.GetKey() == e.Key.Reveal() {
+				u.lower(x, e.Lock)
+			}
+		}
+	}
+}
+
+// lower applies a usage report that may be for lock. The judge tracks a lower bound of the usage.
+func (u *jUse) lower(r *command.Release, lock string) {
+	if r.Used != nil {
+		u.n = min(u.n, uint64(r.GetUsed()))
+	}
+	for _, x := range r.GetUsage() {
+		if x.GetName() == lock {
+			u.n = min(u.n, uint64(x.GetUsed()))
+		}
+	}
+}
+
+// lateUsage applies a usage report to the earlier leases of its key.
+func (j *judge) lateUsage(r *command.Release) {
+	for lock, rate := range j.rates {
+		for i := range rate.uses {
+			if u := &rate.uses[i]; u.key.Reveal() == r.GetKey() {
+				u.lower(r, lock)
 			}
 		}
 	}

@@ -152,6 +152,9 @@ func (j *judge) announce(cmds []*command.Command, outs []Outcome) {
 			}
 		}
 		j.announceClaim(c.GetClaimTask(), outs[i])
+		if r := c.GetRelease(); r != nil && outs[i].Released > 0 {
+			j.lateUsage(r)
+		}
 		if o := c.GetOpenSession(); o != nil && outs[i].Code == Opened {
 			j.opening[o.GetId()] = outs[i].Deadline
 			if j.sessionOwners[o.GetId()] == nil {
@@ -165,6 +168,10 @@ func (j *judge) announce(cmds []*command.Command, outs []Outcome) {
 func (j *judge) event(e Event, cmds []*command.Command) error {
 	if e.Kind == EventLimitSet || e.Kind == EventLimitRemoved {
 		return nil // outcome looks at the command
+	}
+	if e.Kind == EventReset {
+		delete(j.rates, e.Lock)
+		return nil
 	}
 	if e.Kind == EventWithdrawn {
 		return j.withdrawn(e)
@@ -196,7 +203,7 @@ func (j *judge) event(e Event, cmds []*command.Command) error {
 		return nil
 	case EventSessionExpired:
 		s := j.sessions[e.Key.Reveal()]
-		if s == nil || s.deadline > j.now {
+		if s == nil || s.deadline > j.now && (len(cmds) != 1 || cmds[0].GetEndSessions() == nil) {
 			return fmt.Errorf("S5: the session was alive")
 		}
 		delete(j.sessions, e.Key.Reveal())

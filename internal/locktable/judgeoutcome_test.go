@@ -18,7 +18,7 @@ func (j *judge) outcome(c *command.Command, o Outcome, events []Event) error {
 	switch op := c.GetOp().(type) {
 	case *command.Command_PutLimit:
 		if o.Code == Done {
-			j.resized(op.PutLimit.GetName(), op.PutLimit.GetSlots())
+			j.resized(op.PutLimit.GetName(), o.Slots)
 			delete(j.rates, op.PutLimit.GetName()) // what comes back by another time is another rate
 		}
 	case *command.Command_RemoveLimit:

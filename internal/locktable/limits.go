@@ -1,7 +1,10 @@
 package locktable
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,34 +12,76 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// CheckLimit returns the first rule that p breaks, or nil.
+// CheckLimit validates a PutLimit, as far as possible without knowing the lock.
 func CheckLimit(s *command.Settings, p *command.PutLimit) error {
 	if err := CheckName(s, p.GetName()); err != nil {
 		return err
 	}
-	if p.GetSlots() == 0 {
-		return errors.New("a limit has 1 slot or more")
+	implicit := p.GetPause() || p.GetKeepSlots()
+	switch {
+	case !implicit && p.GetSlots() == 0:
+		return errors.New("a limit must have at least 1 slot, or pause the lock")
+	case implicit && p.GetSlots() != 0, p.GetPause() && p.GetKeepSlots(), p.GetKeepPer() && p.GetPer() != 0:
+		return errors.New("a limit cannot both keep a value and change it")
 	}
-	return checkKind(s, &command.SetMember{Slots: p.GetSlots(), Per: p.GetPer()})
+	kind := &command.SetMember{Slots: max(1, p.GetSlots()), Per: p.GetPer()}
+	if p.GetKeepPer() {
+		kind.Per = int64(MinTTL) // it may be a rate limit
+	}
+	return checkKind(s, kind)
 }
 
 func (t *Table) putLimit(p *command.PutLimit) Outcome {
 	if err := CheckLimit(t.settings, p); err != nil {
 		return invalid(err)
 	}
-	l := t.grants.Lock(p.GetName())
-	switch {
-	case l != nil && l.InUse() && (l.Slots() == 0 || (l.Per() > 0) != (p.GetPer() > 0)):
-		return Outcome{Code: ModeMismatch}
-	case l == nil && t.grants.NumLocks() >= int(t.settings.GetMaxLocks()):
-		return Outcome{Code: TooManyLocks}
-	case l == nil && !t.textFits(len(p.GetName())):
-		return Outcome{Code: TooMuchText}
+	w, paused, err := t.resolveLimit(p)
+	if err != nil {
+		return invalid(err)
 	}
-	t.emit(Event{Kind: EventLimitSet, Lock: p.GetName(), Slots: p.GetSlots(), Permits: Permits{Per: time.Duration(p.GetPer())}})
-	l = t.grants.Limit(grant.LockRequest{Name: p.GetName(), Slots: p.GetSlots(), Per: time.Duration(p.GetPer()), Lock: l})
+	l := w.Lock
+	if l == nil {
+		if o := cmp.Or(t.checkNewLocks(1), t.checkTextSpace(len(w.Name))); o != nil {
+			return *o
+		}
+	} else if l.InUse() && (l.Slots() == 0 || (l.Per() > 0) != (w.Per > 0)) {
+		return *t.reject(ModeMismatch, w.Name, "lock %q is in use as %s and cannot become %s until it is idle",
+			w.Name, kindOfLock(l), kindOfRequest(w))
+	}
+	e := Event{Kind: EventLimitSet, Lock: w.Name, Slots: w.Slots, Permits: Permits{Per: w.Per}}
+	if paused {
+		e.Slots = 0
+	}
+	t.emit(e)
+	l = t.grants.SetLimit(w, paused, t.level >= 5)
 	t.limited.Set(l.Name(), l)
-	return Outcome{Code: Done}
+	if t.level < 5 {
+		return Outcome{Code: Done}
+	}
+	return Outcome{Code: Done, Slots: e.Slots, Permits: e.Permits}
+}
+
+// resolveLimit returns the limit that p sets, with the values that it keeps. A paused lock keeps
+// its size, so that it remains a semaphore.
+func (t *Table) resolveLimit(p *command.PutLimit) (w grant.LockRequest, paused bool, err error) {
+	l := t.grants.Lock(p.GetName())
+	w = grant.LockRequest{Name: p.GetName(), Slots: max(1, p.GetSlots()), Per: time.Duration(p.GetPer()), Lock: l}
+	if l == nil || !l.Fixed() || l.Slots() == 0 {
+		if p.GetKeepSlots() {
+			return w, false, fmt.Errorf("lock %q has no limit yet, so slots is required", w.Name)
+		}
+	} else {
+		if p.GetKeepPer() {
+			w.Per = l.Per()
+		}
+		if p.GetKeepSlots() || p.GetPause() && (l.Per() > 0) == (w.Per > 0) {
+			w.Slots, paused = l.Slots(), l.Paused()
+		}
+	}
+	if p.GetPause() {
+		return w, true, nil
+	}
+	return w, paused, checkKind(t.settings, &command.SetMember{Slots: w.Slots, Per: int64(w.Per)})
 }
 
 func (t *Table) removeLimit(r *command.RemoveLimit) Outcome {
@@ -45,38 +90,106 @@ func (t *Table) removeLimit(r *command.RemoveLimit) Outcome {
 		return Outcome{Code: NotHeld}
 	}
 	t.emit(Event{Kind: EventLimitRemoved, Lock: l.Name()})
-	t.grants.Limit(grant.LockRequest{Name: l.Name(), Lock: l})
+	t.grants.RemoveLimit(l)
 	return Outcome{Code: Done}
 }
 
-// checkFit refuses a wish that the lock, as it is used or limited, can never grant.
-func (t *Table) checkFit(w grant.LockRequest) (Outcome, bool) {
+// maxBatch bounds the objects and claims that one batch of ResetLock or EndSessions visits.
+const maxBatch = 1 << 14
+
+// CheckResetLock validates a ResetLock. A prefix may be empty.
+func CheckResetLock(s *command.Settings, r *command.ResetLock) error {
+	if r.GetPrefix() {
+		return checkText("the prefix", r.GetName(), false)
+	}
+	return CheckName(s, r.GetName())
+}
+
+func (t *Table) resetLock(r *command.ResetLock) Outcome {
+	if err := CheckResetLock(t.settings, r); err != nil {
+		return invalid(err)
+	}
+	o, work := Outcome{Code: Done}, 0
+	var batch []*grant.Lock
+	t.grants.Locks(max(r.GetName(), r.GetAfter()), func(name string, l *grant.Lock) bool {
+		if name != r.GetName() && (!r.GetPrefix() || !strings.HasPrefix(name, r.GetName())) {
+			return false
+		}
+		if name > r.GetAfter() && (l.Fixed() && l.Per() > 0 || r.GetLockDelay() && l.BlockedUntil() != 0) {
+			batch = append(batch, l)
+			work += l.Holders().Len() + l.Waiters().Len()
+		}
+		if work++; work >= maxBatch && r.GetPrefix() {
+			o.Locks = name
+		}
+		return o.Locks == ""
+	})
+	if o.Released = len(batch); o.Released == 0 && !r.GetPrefix() {
+		return Outcome{Code: NotHeld}
+	}
+	for _, l := range batch {
+		t.emit(Event{Kind: EventReset, Lock: l.Name()})
+		t.grants.Reset(l, r.GetLockDelay())
+	}
+	t.grants.ServePending()
+	return o
+}
+
+// checkFit rejects a request that the lock, as it is used or limited, can never grant.
+func (t *Table) checkFit(w grant.LockRequest) *Outcome {
 	l := w.Lock
 	switch {
 	case l != nil && l.Fixed() && !l.Fits(w), w.Slots > 0 && w.Mode == grant.Shared:
-		return t.mismatch(l), true
+		o := t.reject(ModeMismatch, w.Name, "lock %q is in use as %s, but you requested %s", w.Name, kindOfLock(l), kindOfRequest(w))
+		if t.level >= 4 {
+			o.Slots, o.Permits.Per = l.Slots(), l.Per()
+		}
+		return o
 	case w.Slots == 0 && w.Take > 1:
-		return invalid(errNoSlots), true
-	case w.Slots > 0 && w.Take > w.Slots:
-		return Outcome{Code: TooFewSlots, Slots: w.Slots}, true
+		o := invalid(fmt.Errorf("take %d requires a semaphore, but lock %q has no limit; pass slots", w.Take, w.Name))
+		return &o
+	case exceedsLimit(w):
+		o := t.reject(TooFewSlots, w.Name, "the limit of lock %q is %d slots, fewer than the %d that you requested", w.Name, w.Slots, w.Take)
+		o.Slots = w.Slots
+		return o
 	}
-	return Outcome{}, false
+	return nil
 }
 
-var errNoSlots = errors.New("take says how many of the slots to take, and the lock has no limit: say how many slots there are")
+// exceedsLimit reports whether w takes more permits than the lock's limit. A paused lock accepts any
+// request, because its next size is unknown.
+func exceedsLimit(w grant.LockRequest) bool {
+	return w.Slots > 0 && w.Take > w.Slots && !w.Lock.Paused()
+}
 
-// Limits describes up to limit locks that have a limit and whose names begin with prefix and come after the name after, in the byte order
-// of names. It shows no holders and no waiters.
+// kindOfLock names the kind of l for an error message.
+func kindOfLock(l *grant.Lock) string {
+	return kindOfRequest(grant.LockRequest{Slots: l.Slots(), Per: l.Per()})
+}
+
+// kindOfRequest names the kind of lock that w requests for an error message.
+func kindOfRequest(w grant.LockRequest) string {
+	switch {
+	case w.Mode == grant.Shared:
+		return "a shared lock"
+	case w.Per > 0:
+		return fmt.Sprintf("a rate limit of %d slots per %s seconds", w.Slots, seconds(w.Per))
+	case w.Slots > 0:
+		return fmt.Sprintf("a semaphore with %d slots", w.Slots)
+	}
+	return "a lock without slots"
+}
+
+// Limits lists up to limit locks that have an operator's limit and whose names start with prefix and
+// sort after the name after, in byte order. It omits holders and waiters.
 func (t *Table) Limits(prefix, after string, limit int) []LockInfo {
-	var out []LockInfo
-	t.limited.Ascend(max(prefix, after), func(name string, l *grant.Lock) bool {
-		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
-			return false
-		}
-		if name > after {
-			out = append(out, t.lockInfo(l, 0))
-		}
-		return true
-	})
-	return out
+	return t.listLocks(t.limited.Ascend, prefix, after, limit, 0)
+}
+
+// AllLimits is like Limits, but also lists the rate limits that clients have defined.
+func (t *Table) AllLimits(prefix, after string, limit int) []LockInfo {
+	all := append(t.Limits(prefix, after, limit), t.listLocks(t.grants.Rates, prefix, after, limit, 0)...)
+	slices.SortFunc(all, func(a, b LockInfo) int { return strings.Compare(a.Name, b.Name) })
+	all = slices.CompactFunc(all, func(a, b LockInfo) bool { return a.Name == b.Name })
+	return all[:min(len(all), max(0, limit))]
 }

@@ -32,7 +32,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 		}
 		step := Wait{Owner: m.effectiveOwner(w), Lock: w.lock}
 		hs, head := m.holders(w.lock), m.waiters(w.lock)[0]
-		conflict := w.slots > 0 && w.per == 0 && m.taken(w.lock)+uint64(w.take) > uint64(w.slots) ||
+		conflict := len(hs) > 0 && w.slots > 0 && w.per == 0 && m.taken(w.lock)+uint64(w.take) > uint64(w.slots) ||
 			w.slots == 0 && slices.ContainsFunc(hs, func(h *mClaim) bool { return w.mode == Exclusive || h.mode == Exclusive })
 		switch {
 		case conflict:

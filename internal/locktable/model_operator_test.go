@@ -148,7 +148,7 @@ func (m *model) handOver(h *command.HandOver) Outcome {
 		return m.notHeld(h.GetKey())
 	}
 	i := slices.IndexFunc(m.waiters(c.lock), func(w *mClaim) bool { return m.effectiveOwner(w) == h.GetTo() })
-	if i < 0 || len(m.holders(c.lock)) > 1 || m.block(c.lock) != nil || m.rate(c.lock) != nil {
+	if i < 0 || len(m.holders(c.lock)) > 1 || m.block(c.lock) != nil || m.rate(c.lock) != nil || m.paused(c.lock) {
 		return Outcome{Code: NoSuccessor}
 	}
 	w := m.waiters(c.lock)[i]
@@ -300,6 +300,9 @@ func (m *model) History(lock string, limit int) []PastHold {
 
 // expect says how long a place may take.
 func (m *model) expect(lock string, place int, take uint32) time.Duration {
+	if m.paused(lock) {
+		return 0
+	}
 	if r := m.rate(lock); r != nil {
 		return m.expectRate(r, place*int(take))
 	}
@@ -341,7 +344,7 @@ func (m *model) expect(lock string, place int, take uint32) time.Duration {
 }
 
 func (m *model) Expected(lock string) (time.Duration, bool) {
-	if len(m.pastOf(lock)) == 0 && m.rate(lock) == nil {
+	if len(m.pastOf(lock)) == 0 && m.rate(lock) == nil || m.paused(lock) {
 		return 0, false
 	}
 	return m.expectedForNewcomer(lock, 1), true

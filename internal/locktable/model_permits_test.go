@@ -115,3 +115,15 @@ func (c *mClaim) takes() uint32 {
 func (m *model) sameSlots(c *mClaim, slots uint32) bool {
 	return c.slots == slots || m.level >= 4 && c.slots > 0
 }
+
+// members returns Outcome.Members for c.
+func (c *mClaim) members() *Members {
+	if !slices.ContainsFunc(c.group, func(x *mClaim) bool { return x.slots > 0 }) {
+		return nil
+	}
+	out := &Members{}
+	for _, x := range c.group {
+		out.Locks = append(out.Locks, Member{Name: x.lock, Slots: x.slots, Per: x.per})
+	}
+	return out
+}

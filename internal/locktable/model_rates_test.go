@@ -1,8 +1,12 @@
 package locktable
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // Rates in the naive model: each permit that was taken counts until its time is over.
@@ -150,4 +154,126 @@ func (m *model) expectRate(r *mRate, need int) time.Duration {
 		wait = max(wait, b.until.Sub(m.now))
 	}
 	return wait
+}
+
+// usage returns the usage that r reports by lock name, or false if r is invalid. c is nil if the
+// key has no claim.
+func (m *model) usage(r *command.Release, c *mClaim) (map[string]uint32, bool) {
+	used := map[string]uint32{}
+	for _, u := range r.GetUsage() {
+		if _, twice := used[u.GetName()]; twice || len(r.GetUsage()) > int(mOr(m.settings.GetMaxSet(), 64)) ||
+			c != nil && c.held && !slices.Contains(c.locks(), u.GetName()) {
+			return nil, false
+		}
+		used[u.GetName()] = u.GetUsed()
+	}
+	var rates []string
+	switch {
+	case r.Used == nil, c != nil && !c.held, c == nil && len(m.receipts) == 0:
+		return used, true
+	case c != nil:
+		for _, x := range c.all() {
+			if x.per > 0 {
+				rates = append(rates, x.lock)
+			}
+		}
+	case r.GetName() != "" && (!m.known(r.GetName()) || slices.ContainsFunc(m.rates, func(x *mRate) bool { return x.lock == r.GetName() })):
+		rates = []string{r.GetName()}
+	default:
+		for _, p := range m.receipts {
+			if p.key == r.GetKey() {
+				rates = append(rates, p.lock)
+			}
+		}
+	}
+	if slices.Contains(rates, r.GetName()) || m.level < 5 && r.GetName() != "" {
+		rates = []string{r.GetName()}
+	}
+	for _, lock := range rates {
+		if _, twice := used[lock]; twice {
+			return nil, false
+		}
+		used[lock] = r.GetUsed()
+	}
+	return used, len(rates) < 2 || m.level < 5
+}
+
+// mReceipt is a lost lease on a rate limit.
+type mReceipt struct {
+	*mClaim
+	window uint64
+	until  Time
+}
+
+func (m *model) issueReceipt(c *mClaim) {
+	if m.level < 5 || c.per == 0 || c.from < 0 {
+		return
+	}
+	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.key == c.key && p.lock == c.lock })
+	window := m.rates[slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == c.lock })].seq
+	m.receipts = append(m.receipts, mReceipt{c, window, c.from.Add(c.per)})
+	m.pruneReceipts()
+}
+
+func (m *model) pruneReceipts() {
+	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.until <= m.now })
+	slices.SortFunc(m.receipts, func(a, b mReceipt) int {
+		return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.key+a.lock, b.key+b.lock))
+	})
+	m.receipts = m.receipts[:min(len(m.receipts), int(m.settings.GetMaxSpent()))]
+}
+
+// redeem applies late usage to the receipts of a key, and returns 1 if any of it counted.
+func (m *model) redeem(key string, used map[string]uint32) (recorded int) {
+	var touched []string
+	for _, p := range m.receipts {
+		n, reported := used[p.lock]
+		if r := m.rate(p.lock); p.key == key && reported && r != nil && r.seq == p.window {
+			if slices.ContainsFunc(r.uses, func(u mUse) bool { return u.from == p.from }) {
+				recorded = 1
+			}
+			m.reallyUsed(p.mClaim, n)
+			touched = append(touched, p.lock)
+		}
+	}
+	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.key == key })
+	slices.Sort(touched)
+	m.look(touched...)
+	return recorded
+}
+
+func (m *model) resetLock(r *command.ResetLock) Outcome {
+	if !r.GetPrefix() && !m.okName(r.GetName()) {
+		return mInvalid
+	}
+	var names []string
+	for _, x := range m.rates {
+		if m.rate(x.lock) != nil {
+			names = append(names, x.lock)
+		}
+	}
+	for _, b := range m.blocks {
+		if r.GetLockDelay() {
+			names = append(names, b.lock)
+		}
+	}
+	slices.Sort(names)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return name != r.GetName() && !(r.GetPrefix() && strings.HasPrefix(name, r.GetName()))
+	})
+	if len(names) == 0 && !r.GetPrefix() {
+		return Outcome{Code: NotHeld}
+	}
+	for _, name := range names {
+		m.events = append(m.events, Event{Kind: EventReset, Lock: name})
+		if i := slices.IndexFunc(m.rates, func(x *mRate) bool { return x.lock == name }); i >= 0 {
+			m.rates[i].uses, m.rates[i].seq = nil, m.nextSeq()
+			for _, c := range m.holders(name) {
+				c.from = -1
+			}
+		}
+		m.blocks = slices.DeleteFunc(m.blocks, func(b *mBlock) bool { return b.lock == name && r.GetLockDelay() })
+	}
+	m.look(names...)
+	return Outcome{Code: Done, Released: len(names)}
 }

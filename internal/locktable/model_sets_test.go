@@ -105,6 +105,9 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 		return c.lock == a.GetName() && c.mode == a.GetMode() && m.sameSlots(c, a.GetSlots()) && c.take == mTake(a.GetTake())
 	}
 	set := mSorted(a.GetSet())
+	if c.enough > 0 && m.level >= 5 { // it may have skipped some locks
+		set = slices.DeleteFunc(set, func(x *command.SetMember) bool { return !slices.Contains(c.locks(), x.GetName()) })
+	}
 	if len(set) != len(c.group) {
 		return false
 	}
@@ -177,7 +180,11 @@ func (m *model) takeOf(a *command.Acquire, lock string) uint32 {
 func (m *model) refusedAsHeld(a *command.Acquire) Outcome {
 	a = m.limited(a) // a request number that comes again has not been looked at
 	lock := m.forEachBlocker(a)
-	return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, m.takeOf(a, lock))}
+	o := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, m.takeOf(a, lock))}
+	if a.GetSet() != nil && m.level >= 5 {
+		o.Locks = lock
+	}
+	return o
 }
 
 // expectPlace says how long the place c may take: as long as on the worst of its locks.
@@ -286,7 +293,7 @@ func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free
 		if !free && len(m.waiters(x.GetName())) >= int(m.settings.GetMaxWaitersPerLock()) {
 			return TooManyWaiters, true
 		}
-		if free && len(m.holders(x.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) {
+		if free && len(m.holders(x.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) || m.crowded(x.GetName()) {
 			return TooManyHolders, true
 		}
 	}

@@ -207,6 +207,8 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 		return Outcome{Code: NotClaimable, Task: m.tellTask(x.name)}
 	case !free && len(m.waitersFor(x)) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
+	case !free && m.crowded(mTaskMark+x.name):
+		return Outcome{Code: TooManyHolders}
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
 		return Outcome{Code: TooManyKeys}
 	case text > m.settings.GetMaxTextBytes():

@@ -29,7 +29,8 @@ type model struct {
 	access map[string]bool // names of tokens
 	limits []mLimit
 	mRates
-	loose map[string]bool // sessions that got a lock of a pool while they waited for something else
+	receipts []mReceipt
+	loose    map[string]bool // sessions that got a lock of a pool while they waited for something else
 }
 
 // mClaim is a key with a place or a hold.
@@ -100,6 +101,7 @@ func (m *model) Now() Time { return m.now }
 func (m *model) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	m.now = max(m.now, now)
 	m.events, m.graphs = nil, nil
+	m.pruneReceipts()
 	m.pruneHistory()
 	for _, c := range cmds {
 		if p := c.GetPoll(); p != nil {
@@ -125,7 +127,11 @@ func (m *model) run(c *command.Command) Outcome {
 		return m.acquire(op.Acquire)
 	case *command.Command_Release:
 		r := op.Release
-		return m.numbered(r.GetSession(), r.GetRequest(), "release", r.GetKey(), func() Outcome { return m.release(r) })
+		return m.releaseCommand(r)
+	case *command.Command_EndSessions:
+		return m.endSessions()
+	case *command.Command_ResetLock:
+		return m.resetLock(op.ResetLock)
 	case *command.Command_Renew:
 		r := op.Renew
 		if !m.okTTL(r.GetTtl(), true) {

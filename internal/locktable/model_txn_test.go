@@ -32,7 +32,7 @@ func (m *model) conditional(c *command.Conditional) Outcome {
 		case c.GetTtl() > 0:
 			return m.renewClaim(h, c.GetTtl())
 		default:
-			return m.release(&command.Release{Key: h.key})
+			return m.releaseCommand(&command.Release{Key: h.key})
 		}
 	}
 	if a != nil {
@@ -154,7 +154,7 @@ func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
 	case holders[0].mode != Exclusive:
 		return &Outcome{Code: ModeMismatch}
 	case startsLease(l):
-		if holders[0].group != nil || a.GetPer() > 0 || m.block(name) != nil {
+		if holders[0].group != nil || a.GetPer() > 0 || m.block(name) != nil || m.paused(name) {
 			return &Outcome{Code: ModeMismatch}
 		}
 	case holders[0].session != session || a.GetSlots() > 0:

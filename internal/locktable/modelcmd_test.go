@@ -221,7 +221,7 @@ func (m *model) attach(c *mClaim, a *command.Acquire) {
 }
 
 func (m *model) granted(c *mClaim) Outcome {
-	o := Outcome{Code: Granted, Permits: c.allPermits(), Token: c.token, Waited: c.waited}
+	o := Outcome{Code: Granted, Permits: c.allPermits(), Members: c.members(), Token: c.token, Waited: c.waited}
 	o.Mode, o.Slots = c.shown()
 	o.TTL, o.Deadline = m.lifetime(c)
 	return o
@@ -298,7 +298,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 		return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(a.GetTake()))}
 	case !free && len(waiters) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
-	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()):
+	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()), m.crowded(lock):
 		return Outcome{Code: TooManyHolders}
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
 		return Outcome{Code: TooManyKeys}
@@ -336,17 +336,43 @@ func (m *model) newClaim(a *command.Acquire, lock string, w mWanted) *mClaim {
 	return c
 }
 
-func (m *model) release(r *command.Release) Outcome {
+func (m *model) releaseCommand(r *command.Release) Outcome {
 	c := m.claimOn(r.GetKey(), r.GetName())
-	if c == nil || r.GetRequest() > 0 && c.session != r.GetSession() {
-		return m.notHeld(r.GetKey())
+	used, ok := m.usage(r, c)
+	if !ok {
+		return mInvalid
 	}
-	for _, x := range c.all() {
-		if r.Used != nil && (r.GetName() == "" || r.GetName() == x.lock) {
-			m.reallyUsed(x, r.GetUsed())
+	recorded := 0
+	if c == nil && reportsUsage(r) {
+		recorded = m.redeem(r.GetKey(), used)
+	}
+	o := m.numbered(r.GetSession(), r.GetRequest(), "release", r.GetKey(), func() Outcome {
+		if c == nil || r.GetRequest() > 0 && c.session != r.GetSession() {
+			return m.notHeld(r.GetKey())
 		}
+		for _, x := range c.all() {
+			if n, reported := used[x.lock]; reported {
+				m.reallyUsed(x, n)
+			}
+		}
+		return Outcome{Code: Released, Released: m.endClaims([]*mClaim{c}, EventReleased, nil)}
+	})
+	o.Released = max(o.Released, recorded)
+	return o
+}
+
+// endSessions ends all shared sessions: the model has no access tokens.
+func (m *model) endSessions() Outcome {
+	all := slices.SortedFunc(slices.Values(m.sessions), func(a, b *mSession) int { return cmp.Compare(a.id, b.id) })
+	for _, s := range all {
+		m.endSession(s, EventExpired)
 	}
-	return Outcome{Code: Released, Released: m.endClaims([]*mClaim{c}, EventReleased, nil)}
+	return Outcome{Code: Ended, Released: len(all)}
+}
+
+// crowded reports whether holders and waiters together have reached their limit.
+func (m *model) crowded(lock string) bool {
+	return m.level >= 5 && len(m.holders(lock))+len(m.waiters(lock)) >= int(m.settings.GetMaxHoldersPerLock()+m.settings.GetMaxWaitersPerLock())
 }
 
 func (m *model) renew(r *command.Renew) Outcome {
@@ -479,6 +505,7 @@ func (m *model) configure(c *command.Configure) Outcome {
 		return mInvalid
 	}
 	m.settings = s
+	m.pruneReceipts()
 	m.forgetSpent()
 	m.pruneHistory()
 	return Outcome{Code: Done}

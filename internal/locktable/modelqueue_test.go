@@ -64,6 +64,9 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 			released++
 			for _, x := range c.all() {
 				m.event(kind, x)
+				if kind == EventExpired || kind == EventBroken {
+					m.issueReceipt(x)
+				}
 				m.rememberHold(x, kind, true)
 			}
 		} else {
@@ -112,12 +115,12 @@ func (m *model) eligible(lock string, mode Mode, slots, take uint32) bool {
 	if r := m.rate(lock); r != nil && m.endless {
 		return true // what is taken comes back
 	}
-	if m.block(lock) != nil {
+	if m.block(lock) != nil || m.paused(lock) {
 		return false
 	}
 	holders := m.holders(lock)
 	if slots > 0 {
-		return m.taken(lock)+uint64(mTake(take)) <= uint64(slots)
+		return m.taken(lock)+uint64(mTake(take)) <= uint64(slots) || m.endless && len(holders) == 0
 	}
 	if mode == Exclusive {
 		return len(holders) == 0
@@ -177,7 +180,7 @@ func (m *model) makeHolder(c *mClaim, token uint64) {
 // holder tells a refused client about the lock.
 func (m *model) holder(lock string) *Holder {
 	hs := m.holders(lock)
-	h := &Holder{Holders: len(hs), Waiters: len(m.waiters(lock)), Taken: m.taken(lock)}
+	h := &Holder{Holders: len(hs), Waiters: len(m.waiters(lock)), Taken: m.taken(lock), Paused: m.paused(lock)}
 	h.Slots, h.Per, _ = m.kind(lock)
 	if len(hs) == 0 {
 		if b := m.block(lock); b != nil {

@@ -10,13 +10,14 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	if !m.known(name) {
 		return LockInfo{}, false
 	}
-	l := LockInfo{Name: name, Taken: m.taken(name), Limited: m.limit(name) > 0, NumHolders: len(hs), NumWaiters: len(ws)}
+	l := LockInfo{Name: name, Taken: m.taken(name), Limited: m.limit(name) > 0, Paused: m.paused(name), NumHolders: len(hs), NumWaiters: len(ws)}
 	if b != nil {
 		l.BlockedUntil = b.until
 	}
 	l.Slots, l.Per, _ = m.kind(name)
 	for _, c := range hs {
 		h := HolderInfo{Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Slots: c.slots, Token: c.token, Since: c.since, Set: len(c.group), Permits: c.permitsOf()}
+		h.LockDelay = c.delay
 		h.TTL, h.Deadline = m.lifetime(c)
 		l.Holders = append(l.Holders, h)
 	}
@@ -24,7 +25,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	for i, c := range ws {
 		l.Waiters = append(l.Waiters, WaiterInfo{
 			Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,
-			Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
+			Options: Options{LockDelay: c.delay}, Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
 		})
 	}
 	l.Holders = l.Holders[:min(limit, len(l.Holders))]

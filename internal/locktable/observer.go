@@ -1,23 +1,34 @@
 package locktable
 
-import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
 
 // observer implements grant.Observer. It turns changes of claims into events, history, spent keys,
 // quota usage and snapshot images.
 type observer struct{ *Table }
 
-// Changing saves an image of l for snapshots in progress.
-func (t observer) Changing(l *grant.Lock) { t.beforeChange(l) }
+// Changing saves an image of l for snapshots in progress, and suspends its quota charge.
+func (t observer) Changing(l *grant.Lock) {
+	t.beforeChange(l)
+	t.uncharge(l)
+}
 
 // ChangingSession saves an image of s for snapshots in progress.
 func (t observer) ChangingSession(s *grant.Session) { t.beforeSessionChange(s) }
 
 // Granted emits the event for a new lease or task claim.
 func (t observer) Granted(c *grant.Claim) {
-	t.addUsage(c, 0, 1)
+	t.addUsage(c.Owner(), quotaUsage{holds: 1})
 	if c.Lock().Manual() {
 		t.startAttempt(c)
 		return
+	}
+	if l := c.Lock(); l.Per() > 0 && !l.Limited() && l.Sponsor() == "" {
+		t.sponsor(c)
 	}
 	t.emitGrant(c, EventGranted)
 }
@@ -31,7 +42,7 @@ func (t *Table) emitGrant(c *grant.Claim, kind EventKind) *Event {
 
 // Ended emits the event for a lease that has ended, and records it in the history.
 func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
-	t.addUsage(c, 0, -1)
+	t.addUsage(c.Owner(), quotaUsage{holds: -1})
 	l := c.Lock()
 	if l.Manual() {
 		t.endAttempt(c, h, spent)
@@ -41,6 +52,12 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 	e.HeldFor = t.Now().Sub(c.Since())
 	if t.cause != nil {
 		e.By, e.Reason = t.cause.by, t.cause.reason
+	}
+	if h.Lost() {
+		t.issueReceipt(c)
+		if c.Options().LockDelay > 0 && l.Per() == 0 {
+			t.sponsor(c)
+		}
 	}
 	if t.keepsHistory() {
 		t.remember(c, e.Kind, spent || t.level >= 4 && e.HeldFor >= minUndeliveredInHistory)
@@ -53,7 +70,7 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 // endings maps the reason why a lease or wait ended to its event.
 var endings = [...]EventKind{
 	grant.Released: EventReleased, grant.Expired: EventExpired, grant.Broken: EventBroken, grant.HandedOver: EventHandedOver,
-	grant.Cancelled: EventCancelled, grant.TimedOut: EventTimedOut, grant.Withdrawn: EventWithdrawn,
+	grant.Cancelled: EventCancelled, grant.TimedOut: EventTimedOut, grant.Withdrawn: EventWithdrawn, grant.Evicted: EventCancelled,
 }
 
 // Left emits the event for a waiter that has left. After a timeout, the event describes the lock
@@ -66,8 +83,11 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	}
 	e := t.emitClaim(c, endings[h])
 	e.Waited = t.Now().Sub(c.Since())
-	if h == grant.TimedOut {
+	switch {
+	case h == grant.TimedOut:
 		e.Holder, e.Expected = t.describeLock(l), t.expectedWait(l, l.Waiters().Len()+1, c.Take())
+	case (h == grant.Evicted || h == grant.Withdrawn) && t.level >= 5 && l.Limited() && !l.Paused() && c.Take() > l.Slots():
+		e.Reason = fmt.Sprintf("the limit of lock %q was set to %d slots, fewer than the %d that the request needs", l.Name(), l.Slots(), c.Take())
 	}
 }
 
@@ -96,7 +116,7 @@ func (t observer) Reshape(c *grant.Claim, settle func()) {
 // SessionEnds releases the resources of s, and emits an event if it expired.
 func (t observer) SessionEnds(s *grant.Session, h grant.EndReason) {
 	n := s.Attrs()
-	t.text -= sessionTextBytes(s)
+	t.countSession(s, -1)
 	if h == grant.Expired {
 		t.emit(Event{Kind: EventSessionExpired, Key: s.Key(), Owner: n.Owner, Metadata: n.Metadata})
 	}
@@ -122,6 +142,9 @@ func (t observer) Fire(a grant.Alarm) {
 // emitClaim appends an event about c. The result is valid until the next event is appended.
 func (t *Table) emitClaim(c *grant.Claim, kind EventKind) *Event {
 	l := c.Lock()
+	if len(t.events) == cap(t.events) {
+		t.events = slices.Grow(t.events, len(t.events)) // append would grow a large burst in small steps
+	}
 	t.events = append(t.events, Event{
 		Kind: kind, Lock: l.Name(), Key: c.Key(), RequestID: c.Primary().RequestID(), Mode: Mode(c.Mode()), Slots: l.Slots(),
 		Permits: permitsOf(c), Token: c.Token(), Owner: t.displayOwner(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.taskFor(c),

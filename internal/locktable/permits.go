@@ -2,8 +2,8 @@ package locktable
 
 import (
 	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -50,14 +50,15 @@ func permitsInOutcome(c *grant.Claim) Permits {
 
 // JoinNumbers joins the permit numbers of the locks of a set, each preceded by their count. The
 // result is empty if no lock has any.
-func JoinNumbers(all []Numbers) (joined Numbers) {
+func JoinNumbers(all []Numbers) Numbers {
 	if !slices.ContainsFunc(all, func(n Numbers) bool { return n != "" }) {
 		return ""
 	}
+	parts := make([]Numbers, 0, 2*len(all))
 	for _, n := range all {
-		joined += ToNumbers([]uint32{uint32(n.Len())}) + n
+		parts = append(parts, grant.Range(uint32(n.Len()), uint32(n.Len())), n)
 	}
-	return joined
+	return grant.Concat(parts...)
 }
 
 // SplitNumbers is the inverse of JoinNumbers.
@@ -96,6 +97,43 @@ func restorePermits(slots, take uint32, numbers []uint32) (Permits, error) {
 	return Permits{Take: taking(take), Numbers: ToNumbers(numbers)}, nil
 }
 
+// storesRanges reports whether a snapshot stores the numbers of a claim as ranges, which keeps the
+// image of a lock small.
+func (t *Table) storesRanges(take uint32) bool { return t.level >= 5 && take > 2 }
+
+// putPermits writes the permits of a claim to its snapshot record.
+func (t *Table) putPermits(r *command.Claim, p Permits) {
+	if !t.storesRanges(p.Take) {
+		r.Take, r.Permits = p.record()
+		return
+	}
+	r.Take = p.Take
+	for first, last := range p.Numbers.Ranges() {
+		r.PermitRanges = append(r.PermitRanges, first, last)
+	}
+}
+
+// claimPermits is the inverse of putPermits, for a claim on l.
+func (t *Table) claimPermits(l *grant.Lock, x *command.Claim) (Permits, error) {
+	p, err := restorePermits(l.Slots(), x.GetTake(), x.GetPermits())
+	if err != nil {
+		return p, err
+	}
+	var parts []Numbers
+	for ranges := x.GetPermitRanges(); len(ranges) >= 2 && ranges[0] <= ranges[1]; ranges = ranges[2:] {
+		parts = append(parts, grant.Range(ranges[0], ranges[1]))
+	}
+	if t.storesRanges(p.Take) {
+		p.Numbers = grant.Concat(parts...)
+	}
+	var again command.Claim
+	t.putPermits(&again, p)
+	if p.Numbers.Len() > MaxNumbered || !slices.Equal(again.GetPermits(), x.GetPermits()) || !slices.Equal(again.GetPermitRanges(), x.GetPermitRanges()) {
+		return p, bad("the permits of a claim are not canonically encoded")
+	}
+	return p, nil
+}
+
 // permitBytes is the maximum size of a permit number in a snapshot.
 const permitBytes = 5
 
@@ -122,18 +160,9 @@ func checkPer(slots uint32, per time.Duration) error {
 // checkTake validates the number of permits that a request takes.
 func checkTake(slots, take uint32) error {
 	if slots > 0 && take > slots { // without slots, an operator's limit may set the size
-		return errors.New("to take " + strconv.FormatUint(uint64(take), 10) + " of " + strconv.FormatUint(uint64(slots), 10) + " slots is impossible")
+		return fmt.Errorf("cannot take %d of %d slots", take, slots)
 	}
 	return nil
-}
-
-// mismatch refuses an acquire that says other slots than those of l, or none.
-func (t *Table) mismatch(l *grant.Lock) Outcome {
-	o := Outcome{Code: ModeMismatch}
-	if t.level >= 4 {
-		o.Slots, o.Permits.Per = l.Slots(), l.Per()
-	}
-	return o
 }
 
 // raiseLevel raises the cluster version to at least v.
@@ -143,8 +172,8 @@ func (t *Table) raiseLevel(v uint32) {
 	}
 }
 
-// wanted describes one requested lock. It is a *command.Acquire or a *command.SetMember.
-type wanted interface {
+// lockSpec describes one requested lock. It is a *command.Acquire or a *command.SetMember.
+type lockSpec interface {
 	GetName() string
 	GetMode() command.Mode
 	GetSlots() uint32
@@ -153,7 +182,7 @@ type wanted interface {
 }
 
 // lockRequest resolves w. An operator's limit overrides its slots and per.
-func (t *Table) lockRequest(w wanted) grant.LockRequest {
+func (t *Table) lockRequest(w lockSpec) grant.LockRequest {
 	out := grant.LockRequest{
 		Name: w.GetName(), Slots: w.GetSlots(), Per: time.Duration(w.GetPer()), Mode: grant.Mode(w.GetMode()), Take: taking(w.GetTake()),
 		Lock: t.grants.Lock(w.GetName()),
@@ -166,7 +195,24 @@ func (t *Table) lockRequest(w wanted) grant.LockRequest {
 
 // is reports whether the single claim c matches w. From level 4, a limit may have changed the size
 // of a semaphore since the original request.
-func (t *Table) is(c *grant.Claim, w wanted) bool {
+func (t *Table) is(c *grant.Claim, w lockSpec) bool {
 	l := c.Lock()
 	return l.Name() == w.GetName() && (l.Slots() == w.GetSlots() || t.level >= 4 && l.Slots() > 0) && Mode(c.Mode()) == w.GetMode() && c.Take() == taking(w.GetTake())
+}
+
+// membersOf describes the locks of the set of c. It returns nil if they are all ordinary locks.
+func membersOf(c *grant.Claim) *Members {
+	special := false
+	for m := range c.Members() {
+		special = special || m.Lock().Slots() > 0
+	}
+	if !special || c.SetSize() == 0 {
+		return nil
+	}
+	locks := make([]Member, 0, c.SetSize())
+	for m := range c.Members() {
+		l := m.Lock()
+		locks = append(locks, Member{Name: l.Name(), Slots: l.Slots(), Per: l.Per()})
+	}
+	return &Members{Locks: locks}
 }

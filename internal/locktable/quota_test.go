@@ -80,7 +80,66 @@ func TestShares(t *testing.T) {
 	}
 	table.Apply(1e12, nil) // everything expires, also what is granted by that
 	table.Apply(2e12, nil)
-	if err := table.CheckInvariants(); err != nil || len(table.shares) != 0 {
-		t.Error(err, table.shares)
+	if err := table.CheckInvariants(); err != nil || table.usage["web"] != (quotaUsage{tasks: 1}) {
+		t.Error(err, table.usage)
 	}
+}
+
+// quotaTable returns a table with an access token "web" that has all quotas set to 2, and a function
+// that runs a script as that access token and checks the last outcome.
+func quotaTable(t *testing.T) (*Table, func(script string, want Code)) {
+	table := newTable(testSettings())
+	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccessToken().GetAccessToken())
+	a.MaxLocks, a.MaxSessions, a.MaxTasks = 2, 2, 2
+	table.Apply(0, []*command.Command{command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})})
+	return table, func(script string, want Code) {
+		t.Helper()
+		if o, _ := run(t, table, strings.ReplaceAll(script, "@web", "owner="+Verified("web", "x"))); o.Code != want {
+			t.Fatalf("%s: got %+v, want code %d", script, o, want)
+		}
+		if _, err := snapshotRestore(table); err != nil {
+			t.Fatal(err)
+		}
+		if err := table.CheckInvariants(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestIdleRateLimitsCountAgainstTheQuota(t *testing.T) {
+	table, expect := quotaTable(t)
+	const rate = " slots=5 per=100 ttl=1 @web"
+	expect("acquire a r1"+rate+"; release a; acquire b r2"+rate+"; release b", Released)
+	expect("acquire c r3"+rate, ShareUsed)
+	expect("acquire c r1"+rate+"; release c", Released) // it can still use its own
+	if l, _ := table.Lock("r1", 0); l.ChargedTo != "web" {
+		t.Errorf("got ChargedTo %q, want web", l.ChargedTo)
+	}
+	expect("reset r1; acquire d r3"+rate+"; release d", Released)
+	expect("limit r2 5 keep; acquire e r4"+rate+"; release e", Released)
+	expect("acquire f db ttl=1 @web", ShareUsed)
+	table.Apply(200e9, nil)
+	expect("acquire f set=x,y ttl=1 @web", Granted)
+}
+
+func TestLockDelaysCountAgainstTheQuota(t *testing.T) {
+	table, expect := quotaTable(t)
+	expect("acquire a set=x,y ttl=1 lock-delay=100 @web", Granted)
+	table.Apply(2e9, nil)
+	expect("acquire b z ttl=1 @web", ShareUsed)
+	expect("reset x delay; acquire b z ttl=1 @web", Granted)
+}
+
+func TestSessionAndTaskQuotas(t *testing.T) {
+	table, expect := quotaTable(t)
+	expect("session open other ttl=9; session open s1 ttl=9 @web; session open s2 ttl=9 @web", Opened)
+	expect("session open s3 ttl=9 @web", ShareUsed)
+	table.Apply(0, []*command.Command{command.FromEndSessions(&command.EndSessions{AccessToken: "web"})})
+	expect("session open s3 ttl=9 @web", Opened)
+	expect("session renew other", Renewed)
+
+	expect("task claim a t1 ttl=1 keep=-1 @web; task finish a t1; task claim b t2 ttl=1 @web; task fail b t2", Finished)
+	expect("task claim c t3 ttl=1 @web", ShareUsed)
+	expect("task claim c t2 ttl=1 @web", Granted)
+	expect("task forget t1; task claim d t3 ttl=1 @web", Granted)
 }

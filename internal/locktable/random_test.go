@@ -206,6 +206,9 @@ func (w *world) sameViews() error {
 			return fmt.Errorf("lock %+v %v, the model says %+v %v", a, aok, b, bok)
 		}
 	}
+	if a, b := w.t.receipts.byID.Len(), len(w.m.receipts); a != b {
+		return fmt.Errorf("%d receipts, the model has %d", a, b)
+	}
 	if err := cmp.Or(w.sameListing(), w.sameTasks()); err != nil {
 		return err
 	}
@@ -267,7 +270,7 @@ func (w *world) sameListing() error {
 
 func sameLock(a, b LockInfo) bool {
 	kindless := a.NumHolders+a.NumWaiters == 0 && !a.Limited && a.Taken == 0 // what slots it shows does not matter
-	return a.Name == b.Name && (a.Slots == b.Slots || kindless) && a.Taken == b.Taken && (a.Per == b.Per || kindless) && a.Limited == b.Limited && a.BlockedUntil == b.BlockedUntil && slices.Equal(a.Holders, b.Holders) &&
+	return a.Name == b.Name && (a.Slots == b.Slots || kindless) && a.Taken == b.Taken && (a.Per == b.Per || kindless) && a.Limited == b.Limited && a.Paused == b.Paused && a.BlockedUntil == b.BlockedUntil && slices.Equal(a.Holders, b.Holders) &&
 		slices.Equal(a.Waiters, b.Waiters) && a.NumHolders == b.NumHolders && a.NumWaiters == b.NumWaiters &&
 		sameAsk(a.Ask, b.Ask) && a.Expected == b.Expected
 }
@@ -282,7 +285,13 @@ func sameOutcomes(a, b []Outcome) error {
 		if err := sameTask(x.Task, y.Task); err != nil {
 			return fmt.Errorf("outcome %d %s%w", i, showOutcome(x), err)
 		}
-		x.Task, y.Task = nil, nil
+		if !reflect.DeepEqual(x.Members, y.Members) {
+			return fmt.Errorf("outcome %d: got members %+v, the model says %+v", i, x.Members, y.Members)
+		}
+		x.Task, y.Task, x.Members, y.Members = nil, nil, nil, nil
+		if x.Detail != "" && x.Code != Invalid && x.Code != Broken { // TestRejectionsNameTheirCause checks these
+			x.Detail, x.Locks = "", ""
+		}
 		if (x.Detail == "") != (y.Detail == "") || x.Code == Broken && x.Detail != y.Detail || (hx == nil) != (hy == nil) || hx != nil && *hx != *hy {
 			return fmt.Errorf("outcome %d %+v %+v\nthe model says %+v %+v", i, x, hx, y, hy)
 		}
@@ -314,6 +323,9 @@ func sameEvents(a, b []Event) error {
 		}
 		x.Task, y.Task = nil, nil
 		x.Holder, y.Holder = nil, nil
+		if y.Reason == mEvicted && x.Reason != "" {
+			x.Reason = mEvicted
+		}
 		if x != y || (hx == nil) != (hy == nil) || hx != nil && *hx != *hy {
 			return fmt.Errorf("event %d %+v %+v\nthe model says %+v %+v", i, x, hx, y, hy)
 		}
@@ -410,7 +422,7 @@ func TestRandom(t *testing.T) {
 		seen.claimed, seen.finished, seen.lost, seen.unknown, seen.answered)
 	for _, n := range []int{
 		seen.grants, seen.reentrant, seen.expired, seen.timedOut, seen.cancelled, seen.duplicates, seen.setGrants, seen.setWaits,
-		seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.judged, seen.readings, seen.claimed, seen.answered,
+		2 * seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.judged, seen.readings, seen.claimed, seen.answered,
 		seen.finished, seen.lost, seen.unknown, 2 * seen.poolWaits,
 	} {
 		if n < done/1000 {

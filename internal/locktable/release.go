@@ -1,8 +1,6 @@
 package locktable
 
 import (
-	"errors"
-	"strconv"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -41,31 +39,42 @@ func (t *Table) inSession(id string, q request, c *grant.Claim, do func() Outcom
 	})
 }
 
-var errUsed = errors.New("used must be at most " + strconv.Itoa(MaxRate))
-
 func (t *Table) release(r *command.Release) Outcome {
-	if r.GetRequest() != 0 && r.GetSession() == "" {
-		return invalid(errRequest)
-	}
-	if r.GetUsed() > MaxRate {
-		return invalid(errUsed)
+	if err := CheckRelease(t.settings, r); err != nil {
+		return invalid(err)
 	}
 	c := t.claimOf(r.GetName(), r.GetKey())
-	if c == nil && r.GetSession() == "" {
-		return t.notHeld(r.GetKey())
+	if c == nil {
+		return t.releaseUnknown(r)
 	}
-	q := request{number: r.GetRequest(), op: opRelease, key: r.GetKey()}
-	return t.inSession(r.GetSession(), q, c, func() Outcome {
-		if c == nil {
-			return t.notHeld(r.GetKey())
-		}
+	used, err := t.usageOfClaim(r, c)
+	if err != nil {
+		return invalid(err)
+	}
+	return t.inSession(r.GetSession(), releaseCall(r), c, func() Outcome {
 		for m := range c.Members() {
-			if r.Used != nil && (r.GetName() == "" || r.GetName() == m.Lock().Name()) {
-				t.grants.Used(m, r.GetUsed())
+			if count, reported := used[m.Lock().Name()]; reported {
+				t.grants.Used(m, count)
 			}
 		}
 		return Outcome{Code: Released, Released: t.releaseClaim(c)}
 	})
+}
+
+func releaseCall(r *command.Release) request {
+	return request{number: r.GetRequest(), op: opRelease, key: r.GetKey()}
+}
+
+// releaseUnknown handles a Release whose key has no claim. It may be a retry, or report the usage of
+// a lease that was lost.
+func (t *Table) releaseUnknown(r *command.Release) Outcome {
+	recorded, err := t.redeemReceipts(r)
+	if err != nil {
+		return invalid(err)
+	}
+	o := t.inSession(r.GetSession(), releaseCall(r), nil, func() Outcome { return t.notHeld(r.GetKey()) })
+	o.Released = max(o.Released, recorded)
+	return o
 }
 
 func (t *Table) renew(r *command.Renew) Outcome {

@@ -254,7 +254,7 @@ var lastOf = map[uint32]struct {
 	2: {NoSuccessor, EventTaskForgotten},
 	3: {AccessChanged, EventTaskForgotten},
 	4: {TooFewSlots, EventLimitRemoved},
-	5: {TooFewSlots, EventLimitRemoved},
+	5: {TooFewSlots, EventReset},
 }
 
 func newCoverage(version uint32) coverage {
@@ -263,7 +263,7 @@ func newCoverage(version uint32) coverage {
 		cmd := (&command.Command{}).ProtoReflect()
 		f := cmd.Descriptor().Fields().Get(i)
 		cmd.Set(f, cmd.NewField(f))
-		if f.Name() != "raise" && command.Current.Of(cmd.Interface().(*command.Command)) <= min(version, 4) {
+		if f.Name() != "raise" && command.Current.Of(cmd.Interface().(*command.Command)) <= version {
 			c[string(f.Name())] = true
 		}
 	}

@@ -77,6 +77,10 @@ func showOutcome(o Outcome) string {
 		if o.Slots > 0 {
 			return fmt.Sprintf("mode mismatch, there are %d slots%s\n", o.Slots, permits(o.Permits))
 		}
+	case NotHeld:
+		if o.Released > 0 {
+			return "not held, usage recorded\n"
+		}
 	case TooFewSlots:
 		return fmt.Sprintf("there are only %d slots\n", o.Slots)
 	case Conflict:
@@ -125,6 +129,9 @@ func showHolder(h *Holder, now Time) string {
 	if h.Holders == 0 && h.Deadline != 0 {
 		by = " by delay"
 	}
+	if h.Paused {
+		return fmt.Sprintf("paused holders=%d waiters=%d", h.Holders, h.Waiters)
+	}
 	if h.Per > 0 {
 		by += fmt.Sprintf(" taken=%d/%d", h.Taken, h.Slots)
 	}
@@ -162,6 +169,8 @@ func showEvent(e Event) string {
 		return fmt.Sprintf("superseded %s via=%d\n", what, e.RequestID)
 	case EventLimitSet:
 		return fmt.Sprintf("limit %s slots=%d%s\n", e.Lock, e.Slots, permits(e.Permits))
+	case EventReset:
+		return fmt.Sprintf("reset %s\n", e.Lock)
 	case EventLimitRemoved:
 		return fmt.Sprintf("no limit %s\n", e.Lock)
 	case EventSessionExpired:

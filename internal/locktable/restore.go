@@ -108,6 +108,8 @@ func (r *restorer) restoreRecord(rec *command.Record) error {
 		return r.inPart(partHistory, "", func() error { return r.restoreHistory(kind.History) })
 	case *command.Record_Broken:
 		return r.inPart(partBroken, "", func() error { return r.restoreBroken(kind.Broken) })
+	case *command.Record_Receipt:
+		return r.inPart(partReceipts, kind.Receipt.GetKey()+kind.Receipt.GetName(), func() error { return r.restoreReceipt(kind.Receipt) })
 	case *command.Record_Trailer:
 		return r.inPart(partTrailer, "", func() error { return r.restoreTrailer(kind.Trailer) })
 	}
@@ -163,7 +165,7 @@ func (r *restorer) restoreSession(x *command.SessionRecord) error {
 	s := r.grants.Session(key, x.GetSeq(), time.Duration(x.GetTtl()), Time(x.GetDeadline()), grant.Attrs{
 		Owner: x.GetOwner(), Metadata: x.GetMetadata(), UserData: m,
 	})
-	r.table.text += sessionTextBytes(s)
+	r.table.countSession(s, 1)
 	r.count.Sessions++
 	return nil
 }
@@ -172,7 +174,10 @@ func (r *restorer) restoreLock(x *command.LockRecord) error {
 	if (x.GetBlockedUntil() != 0) != (x.GetBlockedSeq() != 0) {
 		return bad("a lock delay is incomplete")
 	}
-	l := r.grants.Lock(x.GetName(), x.GetSlots(), x.GetLimited(), Time(x.GetBlockedUntil()), x.GetBlockedSeq())
+	l := r.grants.Lock(x.GetName(), grant.LockState{
+		Slots: x.GetSlots(), Limited: x.GetLimited(), Paused: x.GetPaused(), Sponsor: x.GetSponsor(),
+		BlockedUntil: Time(x.GetBlockedUntil()), BlockedSeq: x.GetBlockedSeq(),
+	})
 	if l.Limited() {
 		r.table.limited.Set(l.Name(), l)
 	}
@@ -199,6 +204,7 @@ func (r *restorer) restoreLock(x *command.LockRecord) error {
 			return err
 		}
 	}
+	r.table.addUsageOf(chargedTo(l), quotaUsage{idle: 1})
 	r.count.Locks++
 	return nil
 }
@@ -223,23 +229,20 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 	case session == nil && x.GetSession() != "":
 		return bad("a claim belongs to no session")
 	}
-	p, err := restorePermits(l.Slots(), x.GetTake(), x.GetPermits())
+	p, err := r.table.claimPermits(l, x)
 	if err != nil {
 		return err
 	}
 	c := r.grants.Claim(l, grant.Mode(x.GetMode()), &grant.Request{
-		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), LockDelay: time.Duration(x.GetLockDelay()), RequestID: x.GetRequestId(),
+		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), Options: optionsOf(x), RequestID: x.GetRequestId(),
 		Attrs: grant.Attrs{Owner: x.GetOwner(), Metadata: x.GetMetadata(), UserData: userDataOf(x)},
 	}, grant.ClaimState{
 		Token: x.GetToken(), Seq: x.GetSeq(), Since: Time(x.GetSince()), Deadline: Time(x.GetDeadline()), Until: waitUntil(x),
 		Waited: time.Duration(x.GetWaited()), InSet: len(x.GetSet()) > 0, Enough: int(x.GetEnough()), Take: p.Take, Numbers: p.Numbers, From: Time(x.GetFrom()),
 	})
-	if len(x.GetSet()) > 0 {
-		r.awaitMembers(c, x.GetSet()[1:])
-	}
-	r.table.track(c)
+	r.awaitMembers(c, x.GetSet()[min(1, len(x.GetSet())):])
 	if !waiting {
-		r.table.addUsage(c, 0, 1)
+		r.table.addUsage(c.Owner(), quotaUsage{holds: 1})
 	}
 	return nil
 }
@@ -263,13 +266,15 @@ func waitUntil(x *command.Claim) Time {
 	return Time(x.GetWaitUntil())
 }
 
-// awaitMembers records which locks of the set of c have not been read yet.
+// awaitMembers records which locks of the primary claim c have not been read yet. Once there are
+// none, it adds c to the counters.
 func (r *restorer) awaitMembers(c *grant.Claim, names []string) {
 	if len(names) > 0 {
 		r.sets[c] = names
 		return
 	}
 	delete(r.sets, c)
+	r.table.track(c)
 }
 
 // restoreMember restores a claim of a set whose primary has already been read.
@@ -284,19 +289,17 @@ func (r *restorer) restoreMember(l *grant.Lock, key Key, x *command.Claim, waiti
 	case waiting != first.Waiting():
 		return bad("a set has both leases and waiters")
 	}
-	p, err := restorePermits(l.Slots(), x.GetTake(), x.GetPermits())
+	p, err := r.table.claimPermits(l, x)
 	if err != nil {
 		return err
 	}
-	r.table.text -= textBytes(first)
-	known := lockCount(first)
+
 	c := r.grants.Member(first, l, grant.Mode(x.GetMode()), p.Take, p.Numbers, Time(x.GetFrom()), userDataOf(x))
-	r.table.text += textBytes(first)
-	r.table.addUsage(first, lockCount(first)-known, 0)
+
 	if !waiting {
-		r.table.addUsage(first, 0, 1)
+		r.table.addUsage(first.Owner(), quotaUsage{holds: 1})
 	}
-	if !proto.Equal(claimRecord(c), x) {
+	if !proto.Equal(r.table.claimRecord(c), x) {
 		return bad("the claims of a set differ")
 	}
 	r.awaitMembers(first, names[1:])
@@ -308,7 +311,7 @@ func wellFormed(x *command.Claim, waiting bool) bool {
 	if waiting {
 		until := x.GetWaitUntil()
 		return x.GetToken() == 0 && x.GetWaited() == 0 && x.GetFirst() == nil && (until == waitForever || until > 0 && Time(until) < Never) &&
-			(x.GetEnough() == 0 || int(x.GetEnough()) < len(x.GetSet()))
+			(x.GetEnough() == 0 || int(x.GetEnough()) <= len(x.GetSet()))
 	}
 	return x.GetToken() != 0 && x.GetWaitUntil() == 0 && x.GetWaited() >= 0 && x.GetEnough() == 0 &&
 		(x.GetSession() == "" || x.GetDeadline() == 0)

@@ -82,7 +82,7 @@ func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
 		return false, nil
 	}
 	return true, r.inPart(partLocks, p.Name, func() error {
-		r.grants.Claim(r.grants.Lock(p.Name, p.Slots, false, 0, 0), grant.Mode(p.Mode), &grant.Request{
+		r.grants.Claim(r.grants.Lock(p.Name, grant.LockState{Slots: p.Slots}), grant.Mode(p.Mode), &grant.Request{
 			Key: key, TTL: time.Duration(p.TTL), RequestID: p.RequestId,
 		}, grant.ClaimState{Token: p.Token, Seq: p.Seq, Since: Time(p.Since), Deadline: Time(p.Deadline)})
 		r.count.Locks++

@@ -234,7 +234,16 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 		if p.opt["used"] != "" {
 			r.Used = proto.Uint32(uint32(p.number("used")))
 		}
+		for report := range strings.SplitSeq(p.take("usage"), ",") {
+			if name, used, ok := strings.Cut(report, ":"); ok {
+				n, _ := strconv.Atoi(used)
+				r.Usage = append(r.Usage, &command.Usage{Name: name, Used: uint32(n)})
+			}
+		}
 		return command.FromRelease(r)
+	case "reset":
+		name, prefix := strings.CutSuffix(word(0), "*")
+		return command.FromResetLock(&command.ResetLock{Name: name, Prefix: prefix, LockDelay: word(1) == "delay"})
 	case "renew":
 		return command.FromRenew(&command.Renew{
 			Key: pad(word(0)), Name: word(1), Ttl: p.seconds("ttl"), Session: pad(p.take("session")), Request: p.number("request"),
@@ -260,7 +269,9 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 			return command.FromRemoveLimit(&command.RemoveLimit{Name: word(0)})
 		}
 		slots, _ := strconv.Atoi(word(1))
-		return command.FromPutLimit(&command.PutLimit{Name: word(0), Slots: uint32(slots), Per: p.seconds("per")})
+		return command.FromPutLimit(&command.PutLimit{
+			Name: word(0), Slots: uint32(slots), Per: p.seconds("per"), Pause: word(1) == "pause", KeepSlots: word(1) == "keep", KeepPer: word(2) == "keep",
+		})
 	case "raise":
 		version, _ := strconv.Atoi(word(0))
 		return command.FromRaise(&command.Raise{Version: uint32(version)})

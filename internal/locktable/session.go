@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -17,9 +18,11 @@ func stateOf(s *grant.Session) *sessionState { return s.Attrs().UserData.(*sessi
 
 func repliesOf(s *grant.Session) *replies { return &stateOf(s).replies }
 
-func sessionTextBytes(s *grant.Session) uint64 {
+// countSession adds s to the counters, or with sign = -1 removes it.
+func (u *counters) countSession(s *grant.Session, sign int) {
 	n := s.Attrs()
-	return uint64(len(n.Owner) + len(n.Metadata))
+	u.text += uint64(sign * (len(n.Owner) + len(n.Metadata)))
+	u.addUsage(n.Owner, quotaUsage{sessions: sign})
 }
 
 func (t *Table) openSession(o *command.OpenSession) Outcome {
@@ -34,16 +37,16 @@ func (t *Table) openSession(o *command.OpenSession) Outcome {
 	case t.spent.has(id):
 		return Outcome{Code: KeySpent}
 	case t.grants.Find(id) != nil:
-		return Outcome{Code: KeyInUse}
-	case t.grants.NumSessions() >= int(t.settings.GetMaxSessions()):
-		return Outcome{Code: TooManySessions}
-	case !t.textFits(len(o.GetOwner()) + len(o.GetMetadata())):
-		return Outcome{Code: TooMuchText}
+		return *t.reject(KeyInUse, "", "this session ID is in use as a lock key; use a new ID")
+
+	}
+	if rejected := cmp.Or(t.checkNewSessions(1), t.checkTextSpace(len(o.GetOwner())+len(o.GetMetadata())), t.checkSessionQuota(o.GetOwner())); rejected != nil {
+		return *rejected
 	}
 	s := t.grants.OpenSession(id, time.Duration(o.GetTtl()), grant.Attrs{
 		Owner: o.GetOwner(), Metadata: o.GetMetadata(), UserData: &sessionState{opened: t.Now()},
 	})
-	t.text += sessionTextBytes(s)
+	t.countSession(s, 1)
 	return openOutcome(s)
 }
 
@@ -113,6 +116,28 @@ func (t *Table) endSession(e *command.EndSession) Outcome {
 		return Outcome{Code: NoSession}
 	}
 	return Outcome{Code: Ended, Released: t.releaseClaim(c)}
+}
+
+// endSessions expires a batch of the shared sessions of an access token. Their clients do not know,
+// so lock delays apply.
+func (t *Table) endSessions(e *command.EndSessions) Outcome {
+	o, work := Outcome{Code: Ended}, 0
+	var batch []*grant.Session
+	t.grants.Sessions(e.GetAfter(), func(s *grant.Session) bool {
+		if s.ID() > e.GetAfter() && accessTokenOf(s.Attrs().Owner) == e.GetAccessToken() {
+			batch = append(batch, s)
+			work += s.Len()
+		}
+		if work++; work >= maxBatch {
+			o.Locks = s.ID()
+		}
+		return o.Locks == ""
+	})
+	for _, s := range batch {
+		t.grants.EndSession(s, grant.Expired)
+	}
+	o.Released = len(batch)
+	return o
 }
 
 // releaseClaim ends the lease or waiter c at its owner's request, and returns the number of leases

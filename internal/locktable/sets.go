@@ -3,8 +3,8 @@ package locktable
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -57,6 +57,8 @@ func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	switch {
 	case c.Waiting() && c.Enough() != enough:
 		return false
+	case c.Waiting() && enough > 0 && t.level >= 5:
+		want = min(want, c.SetSize()) // it may have skipped some locks
 	case !c.Waiting() && enough == 1:
 		want = 0 // a lease on one lock is not a set
 	case !c.Waiting() && enough > 1:
@@ -94,9 +96,9 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 	case a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0:
 		return errors.New("a multi-lock request takes name, mode, slots, per, take and tree for each lock, not for the whole request")
 	case len(a.GetSet()) > MaxSet(s):
-		return errors.New("a set names at most " + strconv.Itoa(MaxSet(s)) + " locks")
+		return fmt.Errorf("a request names at most %d locks, and this one names %d", MaxSet(s), len(a.GetSet()))
 	case a.GetEnough() > 0 && int(a.GetEnough()) >= len(a.GetSet()):
-		return errors.New("a pool names more locks than are wanted")
+		return fmt.Errorf("a pool must name more locks than it acquires, but this one acquires %d of %d", a.GetEnough(), len(a.GetSet()))
 	}
 	last := ""
 	for _, m := range ByName(a.GetSet()) {
@@ -104,10 +106,10 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 			return err
 		}
 		if m.GetName() == last {
-			return errors.New("a set names each lock once")
+			return fmt.Errorf("lock %q is named twice", last)
 		}
 		if err := checkKind(s, m); err != nil {
-			return err
+			return fmt.Errorf("lock %q: %w", m.GetName(), err)
 		}
 		if a.GetEnough() > 0 && m.GetMode() != Exclusive {
 			return errors.New("the locks of a pool cannot be acquired in shared mode")
@@ -117,132 +119,100 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 	return nil
 }
 
+// lockRequests resolves the locks of a set, in name order. A pool skips the locks whose limit is too
+// low for it, provided that enough remain.
 func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
-	out := make([]grant.LockRequest, 0, len(a.GetSet()))
+	ws := make([]grant.LockRequest, 0, len(a.GetSet()))
 	for _, m := range ByName(a.GetSet()) {
-		out = append(out, t.lockRequest(m))
+		ws = append(ws, t.lockRequest(m))
 	}
-	return out
+	if a.GetEnough() > 0 && t.level >= 5 && slices.ContainsFunc(ws, exceedsLimit) {
+		if usable := slices.DeleteFunc(slices.Clone(ws), exceedsLimit); len(usable) >= int(a.GetEnough()) {
+			return usable
+		}
+	}
+	return ws
 }
 
-// enterSet is enter for a set.
+// enterSet handles a new key that requests a set or a pool.
 func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
-	ws := t.lockRequests(a)
-	if o, refused := t.checkSetFits(ws); refused {
-		return o
+	ws, enough := t.lockRequests(a), int(a.GetEnough())
+	if o := t.checkLocksFit(ws); o != nil {
+		return *o
 	}
-	own, free := firstOwnClaim(r.Session, ws), t.freeOf(a)
-	if own != nil && a.GetEnough() == 0 {
-		free = nil
+	own := firstOwnClaim(r.Session, ws)
+	if free := t.freeOf(a, ws); free != nil && (own == nil || enough > 0) {
+		return t.grantSet(free, r, enough == 1)
 	}
-	if free == nil && a.GetWait() == 0 {
-		o := Outcome{Code: Held}
-		o.Holder, o.Expected = t.describeSet(r.Session, ws, int(a.GetEnough()))
-		return o
+	if a.GetWait() == 0 {
+		return t.heldSet(r, ws, enough)
 	}
-	if free != nil {
-		ws = free
-	}
-	if code, full := t.checkSetCapacity(ws, a, free != nil); full {
-		return Outcome{Code: code}
-	}
-	switch {
-	case free != nil && a.GetEnough() == 1:
-		return t.grantedOutcome(t.track(t.grants.Grant(free[0], r)))
-	case free != nil:
-		return t.grantedOutcome(t.track(t.grants.GrantSet(free, r)))
+	if o := cmp.Or(t.checkLockSpace(ws, cmp.Or(enough, len(ws)), true), t.checkTableSpace(r, len(ws), setText(ws)), t.checkQuota(r, ws, true)); o != nil {
+		return *o
 	}
 	if cycle := cycleOfSet(r.Session, ws, own, a); cycle != nil {
 		return Outcome{Code: Deadlock, Cycle: cycle}
 	}
-	return t.queueSet(t.track(t.grants.QueueSet(ws, int(a.GetEnough()), r, t.waitDeadlines(a.GetWait()))))
+	return t.queued(t.grants.QueueSet(ws, enough, r, t.waitDeadlines(a.GetWait())))
 }
 
-// freeOf returns the locks that a gets at once, in the order of their names: all of its set, or, of a pool, the first that are free as a
-// names them. It returns nil if they are not enough.
-func (t *Table) freeOf(a *command.Acquire) []grant.LockRequest {
-	enough := int(a.GetEnough())
-	if enough == 0 {
-		enough = len(a.GetSet())
+// grantSet grants free locks to a new key. With single, the one lock of a pool becomes an ordinary
+// lease.
+func (t *Table) grantSet(ws []grant.LockRequest, r *grant.Request, single bool) Outcome {
+	size, text := len(ws), setText(ws)
+	if single {
+		size, text = 0, lockText(ws[0])
 	}
-	free := make([]grant.LockRequest, 0, enough)
+	if o := cmp.Or(t.checkLockSpace(ws, size, false), t.checkTableSpace(r, len(ws), text), t.checkQuota(r, ws, false)); o != nil {
+		return *o
+	}
+	if single {
+		return t.grantedOutcome(t.track(t.grants.Grant(ws[0], r)))
+	}
+	return t.grantedOutcome(t.track(t.grants.GrantSet(ws, r)))
+}
+
+// freeOf returns the locks among ws that a gets at once, in name order, or nil if too few are free.
+// A pool gets the first free ones in the order in which it names them.
+func (t *Table) freeOf(a *command.Acquire, ws []grant.LockRequest) []grant.LockRequest {
+	byName := func(a, b grant.LockRequest) int { return strings.Compare(a.Name, b.Name) }
+	needed := cmp.Or(int(a.GetEnough()), len(ws))
+	free := make([]grant.LockRequest, 0, needed)
 	for _, m := range a.GetSet() {
-		if w := t.lockRequest(m); len(free) < enough && w.Free() {
-			free = append(free, w)
+		if i, ok := slices.BinarySearchFunc(ws, grant.LockRequest{Name: m.GetName()}, byName); ok && ws[i].Free() {
+			if free = append(free, ws[i]); len(free) == needed {
+				slices.SortFunc(free, byName)
+				return free
+			}
 		}
 	}
-	if len(free) < enough {
-		return nil
-	}
-	slices.SortFunc(free, func(a, b grant.LockRequest) int { return strings.Compare(a.Name, b.Name) })
-	return free
+	return nil
 }
 
-// queueSet tells of the new place c of a set.
-func (t *Table) queueSet(c *grant.Claim) Outcome {
-	for m := range c.Members() {
-		t.emitClaim(m, EventQueued)
+// setText returns the text that a set for ws adds, apart from its owner and metadata.
+func setText(ws []grant.LockRequest) int {
+	text := (len(ws) - 1) * (len(ws[0].Name) + nameOverhead)
+	for _, w := range ws {
+		text += len(w.Name) + nameOverhead + lockText(w)
 	}
-	return t.waitingOutcome(c, worstNeeded(c, func(m *grant.Claim) int { return m.Lock().Waiters().Len() })) // all others came before
+	return text
 }
 
 // worstNeeded returns the maximum of f over the locks of c. For a pool that needs n locks, it is
 // the nth smallest value.
 func worstNeeded[T cmp.Ordered](c *grant.Claim, f func(m *grant.Claim) T) T {
-	said := make([]T, 0, c.SetSize())
+	if c.SetSize() == 0 {
+		return f(c)
+	}
+	values := make([]T, 0, c.SetSize())
 	for m := range c.Members() {
-		said = append(said, f(m))
+		values = append(values, f(m))
 	}
-	slices.Sort(said)
+	slices.Sort(values)
 	if n := c.Enough(); n > 0 {
-		return said[n-1]
+		return values[n-1]
 	}
-	return said[len(said)-1]
-}
-
-// checkSetFits looks for a lock of another kind, and for room for locks that are not known yet.
-func (t *Table) checkSetFits(ws []grant.LockRequest) (Outcome, bool) {
-	unknown := 0
-	for _, w := range ws {
-		if o, no := t.checkFit(w); no {
-			return o, true
-		}
-		if w.Lock == nil {
-			unknown++
-		}
-	}
-	return Outcome{Code: TooManyLocks}, unknown > 0 && t.grants.NumLocks()+unknown > int(t.settings.GetMaxLocks())
-}
-
-// checkSetCapacity reports whether, and in which way, the table is too full for a set that is free, or that has to wait.
-func (t *Table) checkSetCapacity(ws []grant.LockRequest, a *command.Acquire, free bool) (Code, bool) {
-	text := len(a.GetOwner()) + len(a.GetMetadata())
-	if !free || a.GetEnough() != 1 {
-		text += (len(ws) - 1) * (len(ws[0].Name) + nameOverhead)
-		for _, w := range ws {
-			text += len(w.Name) + nameOverhead
-		}
-	}
-	for _, w := range ws {
-		text += permitText(w.Take)
-		switch {
-		case w.Lock == nil:
-			text += len(w.Name)
-		case free && w.Lock.Holders().Len() >= int(t.settings.GetMaxHoldersPerLock()):
-			return TooManyHolders, true
-		case !free && w.Lock.Waiters().Len() >= int(t.settings.GetMaxWaitersPerLock()):
-			return TooManyWaiters, true
-		}
-	}
-	switch {
-	case t.grants.Claims()+len(ws) > int(t.settings.GetMaxClaims()):
-		return TooManyKeys, true
-	case !t.textFits(text):
-		return TooMuchText, true
-	case t.exceedsQuota(a.GetOwner(), len(ws), !free):
-		return ShareUsed, true
-	}
-	return 0, false
+	return values[len(values)-1]
 }
 
 // firstOwnClaim returns the first claim that s has on one of the locks, or nil. s may be nil.

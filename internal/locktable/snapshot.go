@@ -46,6 +46,7 @@ type Snapshot struct {
 	past     []*past
 	dropped  uint64 // history.drops at the start
 	broken   []brokenKey
+	receipts *btree.Map[string, *receipt]
 
 	taskImages    map[*grant.Lock]*command.TaskRecord
 	lockImages    map[*grant.Lock]*lockImage
@@ -75,6 +76,7 @@ const (
 	partTasks
 	partHistory
 	partBroken
+	partReceipts
 	partTrailer
 	partEnd
 )
@@ -102,6 +104,7 @@ func (t *Table) newSnapshot() *Snapshot {
 		past:          t.past.list,
 		dropped:       t.past.drops,
 		broken:        t.spent.broken.list,
+		receipts:      t.receipts.byID.Copy(),
 		lockImages:    make(map[*grant.Lock]*lockImage),
 		sessionImages: make(map[*grant.Session]*command.SessionRecord),
 		sum:           sha256.New(),
@@ -178,6 +181,9 @@ func (s *Snapshot) collectSome(most int) {
 		}
 	case partBroken:
 		s.collectBroken(most)
+		s.enterIfFewer(most, partReceipts)
+	case partReceipts:
+		s.collectReceipts(most)
 		s.enterIfFewer(most, partTrailer)
 	case partTrailer:
 		s.collectLater(func() *command.Record {
@@ -351,7 +357,8 @@ type lockImage struct {
 
 func (t *Table) lockImage(l *grant.Lock) lockImage {
 	c := l.Holders().First()
-	if l.Holders().Len() != 1 || l.Waiters().Len() > 0 || l.BlockedUntil() != 0 || l.Limited() || l.Per() > 0 || !c.Plain() || t.asks[l] != nil {
+	if l.Holders().Len() != 1 || l.Waiters().Len() > 0 || l.BlockedUntil() != 0 || l.Limited() || l.Per() > 0 ||
+		l.Sponsor() != "" || !c.Plain() || t.asks[l] != nil {
 		return lockImage{record: t.lockRecord(l)}
 	}
 	return lockImage{plain: command.PlainLock{
@@ -362,7 +369,10 @@ func (t *Table) lockImage(l *grant.Lock) lockImage {
 
 // lockRecord converts l, its claims and its release request for a snapshot.
 func (t *Table) lockRecord(l *grant.Lock) *command.LockRecord {
-	r := &command.LockRecord{Name: l.Name(), Slots: l.Slots(), BlockedUntil: int64(l.BlockedUntil()), BlockedSeq: l.BlockedSeq(), Limited: l.Limited()}
+	r := &command.LockRecord{
+		Name: l.Name(), Slots: l.Slots(), BlockedUntil: int64(l.BlockedUntil()), BlockedSeq: l.BlockedSeq(),
+		Limited: l.Limited(), Paused: l.Paused(), Sponsor: l.Sponsor(),
+	}
 	if per, uses, seq := l.Rate(); per > 0 {
 		r.Rate = &command.Rate{Per: int64(per), Seq: seq}
 		for _, u := range uses {
@@ -370,10 +380,10 @@ func (t *Table) lockRecord(l *grant.Lock) *command.LockRecord {
 		}
 	}
 	for c := l.Holders().First(); c != nil; c = c.Next() {
-		r.Holders = append(r.Holders, claimRecord(c))
+		r.Holders = append(r.Holders, t.claimRecord(c))
 	}
 	for c := l.Waiters().First(); c != nil; c = c.Next() {
-		r.Waiters = append(r.Waiters, claimRecord(c))
+		r.Waiters = append(r.Waiters, t.claimRecord(c))
 	}
 	if a := t.asks[l]; a != nil {
 		r.Ask = &command.AskRecord{Owner: a.owner, Reason: a.reason, At: int64(a.at), Until: int64(a.until)}
@@ -384,12 +394,12 @@ func (t *Table) lockRecord(l *grant.Lock) *command.LockRecord {
 // waitForever encodes Never in a snapshot.
 const waitForever = -1
 
-func claimRecord(c *grant.Claim) *command.Claim {
+func (t *Table) claimRecord(c *grant.Claim) *command.Claim {
 	r := &command.Claim{
 		Key: c.Key().Reveal(), Seq: c.Seq(), Mode: Mode(c.Mode()), Token: c.Token(), Since: int64(c.Since()), Session: sharedID(c),
 		First: inheritedStart(c).record(),
 	}
-	r.Take, r.Permits = permitsOf(c).record()
+	t.putPermits(r, permitsOf(c))
 	r.From = int64(c.From())
 	if c.Primary() != c {
 		r.Set = []string{c.Primary().Lock().Name()}
@@ -398,7 +408,8 @@ func claimRecord(c *grant.Claim) *command.Claim {
 	if c.SetSize() > 0 {
 		r.Set, r.Enough = lockNames(c), uint32(c.Enough())
 	}
-	r.Ttl, r.LockDelay, r.RequestId = int64(c.TTL()), int64(c.LockDelay()), c.RequestID()
+	r.Ttl, r.RequestId = int64(c.TTL()), c.RequestID()
+	putOptions(r, c.Options())
 	r.Owner, r.Metadata = c.Owner(), c.Metadata()
 	if !c.Waiting() {
 		r.Waited = int64(c.Waited())

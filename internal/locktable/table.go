@@ -23,20 +23,20 @@ type Table struct {
 	past     history
 	calendar readings
 	access   *AccessTokens
-	shares   map[string]share               // quota usage by access token name
 	limited  btree.Map[string, *grant.Lock] // locks with an operator's limit
 
-	// Derived state.
-	text uint64 // bytes of owners, metadata and results; grants counts lock names
-	sets int    // sets that hold or wait
+	receipts receipts
+
+	counters
 
 	// snapshots are those in progress.
 	snapshots []*Snapshot
 
 	// State of the entry being applied.
-	outcomes []Outcome
-	events   []Event
-	cause    *cause // why leases are being broken or handed over, or nil
+	outcomes  []Outcome
+	events    []Event
+	cause     *cause               // why leases are being broken or handed over, or nil
+	uncharged map[*grant.Lock]bool // see uncharge
 }
 
 // New returns an empty table with the given settings, which must pass CheckSettings.
@@ -44,7 +44,7 @@ func New(s *command.Settings) *Table {
 	if err := CheckSettings(s); err != nil {
 		panic("locktable: " + err.Error())
 	}
-	t := &Table{level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}}
+	t := &Table{level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}, counters: newCounters()}
 	t.grants = grant.New(observer{t})
 	return t
 }
@@ -66,6 +66,9 @@ func (t *Table) NextDeadline() (Time, bool) { return t.grants.NextDeadline() }
 // only a bounded number of deadlines.
 func (t *Table) NextCheck() (Time, bool) { return t.grants.NextCheck(maxSettled) }
 
+// maxIdleEvents is the capacity above which the event buffer is freed after a burst.
+const maxIdleEvents = 1 << 12
+
 // maxSettled bounds the work of NextCheck. It is a multiple of what one entry can renew.
 const maxSettled = 1 << 11
 
@@ -74,9 +77,13 @@ const maxSettled = 1 << 11
 // command, and the events in order. Both slices are valid until the next call.
 func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	clear(t.events)
+	if cap(t.events) > maxIdleEvents && len(t.events) < cap(t.events)/4 {
+		t.events = nil
+	}
 	t.outcomes, t.events = t.outcomes[:0], t.events[:0]
 	t.grants.Advance(now)
 	t.pruneSpent()
+	t.pruneReceipts()
 	t.pruneHistory()
 	for _, c := range cmds {
 		// A poll proves that the client is connected, even if this entry is so late that the grace
@@ -86,8 +93,10 @@ func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 		}
 	}
 	t.grants.Expire()
+	t.recharge()
 	for _, c := range cmds {
 		o := t.execute(c)
+		t.recharge()
 		o.Now = t.Now()
 		t.outcomes = append(t.outcomes, o)
 	}
@@ -155,6 +164,10 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 		return t.putLimit(op.PutLimit)
 	case *command.Command_RemoveLimit:
 		return t.removeLimit(op.RemoveLimit)
+	case *command.Command_ResetLock:
+		return t.resetLock(op.ResetLock)
+	case *command.Command_EndSessions:
+		return t.endSessions(op.EndSessions)
 	}
 	// command.Decode rejects unknown commands, so this is a bug, and must not be replicated.
 	panic("locktable: unknown command")
@@ -166,6 +179,7 @@ func (t *Table) configure(c *command.Configure) Outcome {
 	}
 	t.settings = proto.CloneOf(c.GetSettings())
 	t.pruneSpent()
+	t.pruneReceipts()
 	t.pruneHistory()
 	return Outcome{Code: Done}
 }

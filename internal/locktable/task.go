@@ -34,7 +34,8 @@ type task struct {
 	// The key that last finished an attempt (zero if none), and its verdict.
 	finisher       Key
 	finisherFailed bool
-	lastRun        Time // when the last run was done or failed, or noRun
+	lastRun        Time   // when the last run was done or failed, or noRun
+	chargedTo      string // the access token of the newest claimant; derived
 }
 
 // taskTerms are the options of a task claim.
@@ -163,6 +164,7 @@ func (t *Table) startAttempt(c *grant.Claim) {
 	}
 	t.disarmTask(x)
 	t.rewrite(x, func() { x.owner, x.metadata, x.progress = "", "", "" })
+	t.chargeTask(x, ownerName(c))
 	x.status, x.at = TaskRunning, 0
 	x.attempts++
 	x.token = c.Token()
@@ -281,6 +283,7 @@ func (t *Table) forgetTask(x *task) {
 		t.grants.RemoveManual(c, grant.Broken, true)
 	}
 	t.text -= x.textBytes()
+	t.chargeTask(x, "")
 	if !x.lock.InUse() {
 		t.tasks.Delete(x.name())
 		return

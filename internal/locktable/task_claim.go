@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -25,16 +26,16 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	x := t.taskNamed(a.GetName())
 	if c := t.grants.Find(key); c != nil {
 		if x == nil || x.lock != c.Lock() || sharedID(c) != a.GetSession() {
-			return Outcome{Code: KeyInUse}
+			return *t.keyInUse()
 		}
-		return t.again(c, a, func() Outcome { return Outcome{Code: NotClaimable} })
+		return t.retry(c, a, func() Outcome { return Outcome{Code: NotClaimable} })
 	}
 	if x != nil && x.finisher == key {
 		return Outcome{Code: NotClaimable}
 	}
 	var r grant.Request
-	if o, refused := t.fresh(&r, key, a, 1); refused {
-		return o
+	if o := t.prepareRequest(&r, key, a, 1); o != nil {
+		return *o
 	}
 	return t.claimFor(&r, x, a)
 }
@@ -48,12 +49,12 @@ func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcom
 	}
 	switch {
 	case x == nil && t.tasks.Len() >= MaxTasks(t.settings):
-		return Outcome{Code: TooManyTasks}
+		return *t.reject(TooManyTasks, "", "the server has %d task records, and allows %d; delete some that have ended", t.tasks.Len(), MaxTasks(t.settings))
 	case x != nil && !t.claimable(x, a):
 		return t.waitForTask(r, x, a)
 	}
-	if code, full := t.checkTaskCapacity(x, a); full {
-		return Outcome{Code: code}
+	if o := t.checkTaskCapacity(r, x, a); o != nil {
+		return *o
 	}
 	if x == nil {
 		x = t.newTask(a.GetName())
@@ -90,13 +91,10 @@ func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Out
 		return o
 	case a.GetWait() == 0 || x.over():
 		return Outcome{Code: NotClaimable, Task: t.taskInfo(x)}
-	case x.lock.Waiters().Len() >= int(t.settings.GetMaxWaitersPerLock()):
-		return Outcome{Code: TooManyWaiters}
-	case t.exceedsQuota(a.GetOwner(), 1, true):
-		return Outcome{Code: ShareUsed}
 	}
-	if code, full := t.checkTaskCapacity(x, a); full {
-		return Outcome{Code: code}
+	ws := []grant.LockRequest{{Name: x.name(), Lock: x.lock}}
+	if o := cmp.Or(t.checkLockSpace(ws, 0, true), t.checkQuota(r, ws, true), t.checkTableSpace(r, 1, 0)); o != nil {
+		return *o
 	}
 	terms := newTerms(a)
 	r.Attrs.UserData = &terms
@@ -105,10 +103,11 @@ func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Out
 	return t.waitingOutcome(c, x.lock.Waiters().Len())
 }
 
-// checkTaskCapacity checks the limits for one more claim on x, which is nil for a new task.
-func (t *Table) checkTaskCapacity(x *task, a *command.ClaimTask) (Code, bool) {
-	if x == nil {
-		return t.full(a, len(a.GetName())+KeyLen)
+// checkTaskCapacity checks the limits for a claim on x, which is nil for a new task.
+func (t *Table) checkTaskCapacity(r *grant.Request, x *task, a *command.ClaimTask) *Outcome {
+	quota := t.checkQuota(r, make([]grant.LockRequest, 1), false)
+	if x != nil {
+		return cmp.Or(t.checkTableSpace(r, 1, 0), quota)
 	}
-	return t.full(a, 0)
+	return cmp.Or(t.checkTableSpace(r, 1, len(a.GetName())+KeyLen), quota, t.checkTaskQuota(a.GetOwner()))
 }

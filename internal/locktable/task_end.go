@@ -123,8 +123,8 @@ func retriedFinish(x *task, f *command.FinishTask) Outcome {
 }
 
 func (t *Table) finishAttempt(x *task, c *grant.Claim, f *command.FinishTask) Outcome {
-	if !t.replacementFits(x.text, f.GetText()) {
-		return Outcome{Code: TooMuchText}
+	if o := t.checkReplacement(x.text, f.GetText()); o != nil {
+		return *o
 	}
 	t.beforeChange(x.lock)
 	t.rewrite(x, func() { x.text = strings.Clone(f.GetText()) })
@@ -139,10 +139,13 @@ func (t *Table) finishAttempt(x *task, c *grant.Claim, f *command.FinishTask) Ou
 	return o
 }
 
-// replacementFits reports whether there is space to replace old with text. A string that is not
-// longer always fits.
-func (t *Table) replacementFits(old, text string) bool {
-	return len(text) <= len(old) || t.textFits(len(text)-len(old))
+// checkReplacement checks that there is space to replace old with text. A string that is not longer
+// always fits.
+func (t *Table) checkReplacement(old, text string) *Outcome {
+	if len(text) <= len(old) {
+		return nil
+	}
+	return t.checkTextSpace(len(text) - len(old))
 }
 
 func (t *Table) renewTask(r *command.RenewTask) Outcome {
@@ -154,11 +157,11 @@ func (t *Table) renewTask(r *command.RenewTask) Outcome {
 	}
 	q := request{number: r.GetRequest(), op: opRenewTask, key: r.GetKey()}
 	return t.byClaimant(r.GetName(), r.GetKey(), r.GetSession(), q, func(x *task, c *grant.Claim) Outcome {
-		switch {
-		case c == nil:
+		if c == nil {
 			return Outcome{Code: NotClaimant}
-		case r.Progress != nil && !t.replacementFits(x.progress, r.GetProgress()):
-			return Outcome{Code: TooMuchText}
+		}
+		if o := t.checkReplacement(x.progress, r.GetProgress()); o != nil {
+			return *o
 		}
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
 		if r.Progress != nil && r.GetProgress() != x.progress {
@@ -179,8 +182,10 @@ func (t *Table) forgetTaskCommand(f *command.ForgetTask) Outcome {
 	switch {
 	case x == nil:
 		return Outcome{Code: NoTask}
-	case f.GetToken() != 0 && f.GetToken() != x.token, f.GetToken() == 0 && x.status == TaskRunning:
-		return t.withTask(Outcome{Code: TaskChanged}, f.GetName())
+	case f.GetToken() != 0 && f.GetToken() != x.token:
+		return t.staleToken(x, f.GetToken())
+	case f.GetToken() == 0 && x.status == TaskRunning:
+		return t.withTask(*t.reject(TaskChanged, "", "task %q is running; to delete it anyway, pass its fencing token %d", x.name(), x.token), x.name())
 	}
 	t.forgetTask(x)
 	t.serveTask(x.lock)
@@ -207,10 +212,13 @@ func (t *Table) settleTask(s *command.SettleTask) Outcome {
 		return Outcome{Code: NoTask}
 	case x.token == s.GetToken() && x.status == to && x.text == s.GetText() && (to != TaskOpen || x.attempts == 0):
 		return Outcome{Code: Done, Task: t.taskInfo(x)} // a retry
-	case x.token != s.GetToken() || x.status != TaskUnknown && x.status != TaskFailed:
-		return t.withTask(Outcome{Code: TaskChanged}, s.GetName())
-	case !t.replacementFits(x.text, s.GetText()):
-		return Outcome{Code: TooMuchText}
+	case x.token != s.GetToken():
+		return t.staleToken(x, s.GetToken())
+	case x.status != TaskUnknown && x.status != TaskFailed:
+		return t.withTask(*t.reject(TaskChanged, "", "task %q cannot be settled, because its status is neither failed nor unknown", x.name()), x.name())
+	}
+	if o := t.checkReplacement(x.text, s.GetText()); o != nil {
+		return *o
 	}
 	return t.settleAs(x, to, s.GetText())
 }
@@ -231,4 +239,9 @@ func (t *Table) settleAs(x *task, to TaskStatus, text string) Outcome {
 		t.serveTask(x.lock)
 	}
 	return Outcome{Code: Done, Task: e.Task}
+}
+
+// staleToken rejects a command that names another fencing token than the newest one of x.
+func (t *Table) staleToken(x *task, token uint64) Outcome {
+	return t.withTask(*t.reject(TaskChanged, "", "the newest attempt of task %q has fencing token %d, not %d", x.name(), x.token, token), x.name())
 }

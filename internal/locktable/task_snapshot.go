@@ -22,7 +22,7 @@ func (s *Snapshot) collectTasks(most int) {
 		}
 		image := s.taskImages[x.lock]
 		if image == nil {
-			image = x.record()
+			image = s.table.taskRecord(x)
 		}
 		delete(s.taskImages, x.lock)
 		s.collect(&command.Record{Kind: &command.Record_Task{Task: image}})
@@ -38,11 +38,11 @@ func (s *Snapshot) keepTask(l *grant.Lock) {
 		return
 	}
 	if x := s.table.taskOf(l); x != nil && s.taskImages[l] == nil && existedAtStart(s.tasks, x.name(), x) {
-		s.taskImages[l] = x.record()
+		s.taskImages[l] = s.table.taskRecord(x)
 	}
 }
 
-func (x *task) record() *command.TaskRecord {
+func (t *Table) taskRecord(x *task) *command.TaskRecord {
 	r := &command.TaskRecord{
 		Name: x.name(), Status: uint32(x.status), Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
 		AtMostOnce: x.terms.atMostOnce, Keep: int64(x.terms.keep), RetryDelay: int64(x.terms.retryDelay),
@@ -57,10 +57,10 @@ func (x *task) record() *command.TaskRecord {
 		r.Finisher = x.finisher.Reveal()
 	}
 	if c := x.lock.Holders().First(); c != nil {
-		r.Claimant = claimRecord(c)
+		r.Claimant = t.claimRecord(c)
 	}
 	for c := x.lock.Waiters().First(); c != nil; c = c.Next() {
-		w := claimRecord(c)
+		w := t.claimRecord(c)
 		w.Terms = termsOf(c).record()
 		r.Waiters = append(r.Waiters, w)
 	}
@@ -110,6 +110,7 @@ func (r *restorer) restoreTask(x *command.TaskRecord) error {
 		r.table.grants.Arm(s)
 	}
 	r.count.Tasks++
+	r.table.chargeTask(s, s.owner)
 	return r.restoreTaskClaims(s, x)
 }
 
@@ -118,6 +119,7 @@ func (r *restorer) restoreTaskClaims(s *task, x *command.TaskRecord) error {
 		if err := r.restoreClaim(s.lock, x.GetClaimant(), false); err != nil {
 			return err
 		}
+		r.table.chargeTask(s, ownerName(s.lock.Holders().First()))
 	}
 	for _, w := range x.GetWaiters() {
 		if err := r.restoreClaim(s.lock, w, true); err != nil {

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -152,8 +153,8 @@ func (t *Table) txn(x *command.Txn) Outcome {
 			return o
 		}
 	}
-	if code, full := t.checkTxnCapacity(x.GetOwner(), usage); full {
-		return Outcome{Code: code}
+	if o := t.checkTxnCapacity(x.GetOwner(), usage); o != nil {
+		return *o
 	}
 	return t.applyTxn(x)
 }
@@ -182,7 +183,10 @@ func (t *Table) retriedTxn(x *command.Txn) (o Outcome, retry bool) {
 }
 
 // txnUsage is what the acquires of a Txn add to the table.
-type txnUsage struct{ locks, sessions, claims, quota, text int }
+type txnUsage struct {
+	locks, sessions, claims, text int
+	quota                         []grant.LockRequest // the acquires that count against the quota
+}
 
 // admitTxnLock rejects a change that is impossible, and otherwise adds it to u.
 func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o Outcome, rejected bool) {
@@ -202,17 +206,15 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 		return Outcome{Code: KeyInUse}, true
 	}
 	w := t.lockRequest(a)
-	if o, rejected := t.checkFit(w); rejected {
-		return o, true
+	if o := t.checkFit(w); o != nil {
+		return *o, true
 	}
 	u.claims++
-	u.quota++
+	u.quota = append(u.quota, w)
 	u.text += len(a.GetOwner()) + len(a.GetMetadata())
 	switch lock := w.Lock; {
 	case holder == nil && !w.Free():
-		o.Holder, o.Expected = t.describeFor(a)
-		o.Code = Held
-		return o, true
+		return t.held(w), true
 	case holder == nil:
 		if lock == nil {
 			u.locks++
@@ -224,13 +226,13 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 	case Mode(holder.Mode()) != Exclusive:
 		return Outcome{Code: ModeMismatch}, true
 	case startsLease(l): // a replacement
-		if holder.SetSize() > 0 || lock.Per() > 0 || lock.BlockedUntil() != 0 || lock.Limited() && lock.Slots() == 0 {
+		if holder.SetSize() > 0 || lock.Per() > 0 || lock.BlockedUntil() != 0 || lock.Paused() {
 			return Outcome{Code: ModeMismatch}, true
 		}
 		u.claims--
 		u.text -= int(textBytes(holder))
 		if accessTokenOf(holder.Owner()) == accessTokenOf(a.GetOwner()) {
-			u.quota--
+			u.quota = u.quota[:len(u.quota)-1]
 		}
 	case sharedID(holder) != session || lock.Slots() > 0:
 		return Outcome{Code: ModeMismatch}, true
@@ -263,21 +265,15 @@ func identityOf(owner string) string {
 	return identity
 }
 
-func (t *Table) checkTxnCapacity(owner string, u txnUsage) (code Code, full bool) {
-	exceeds := func(used, more int, limit uint32) bool { return more > 0 && used+more > int(limit) }
-	switch s := t.settings; {
-	case exceeds(t.grants.NumLocks(), u.locks, s.GetMaxLocks()):
-		return TooManyLocks, true
-	case exceeds(t.grants.NumSessions(), u.sessions, s.GetMaxSessions()):
-		return TooManySessions, true
-	case exceeds(t.grants.Claims(), u.claims, s.GetMaxClaims()):
-		return TooManyKeys, true
-	case u.text > 0 && !t.textFits(u.text):
-		return TooMuchText, true
-	case u.quota > 0 && t.exceedsQuota(owner, u.quota, false):
-		return ShareUsed, true
+func (t *Table) checkTxnCapacity(owner string, u txnUsage) *Outcome {
+	if o := cmp.Or(t.checkNewLocks(u.locks), t.checkNewSessions(u.sessions), t.checkNewClaims(u.claims)); o != nil {
+		return o
 	}
-	return 0, false
+	quota := t.checkQuota(&grant.Request{Attrs: grant.Attrs{Owner: owner}}, u.quota, false)
+	if u.text <= 0 {
+		return quota
+	}
+	return cmp.Or(t.checkTextSpace(u.text), quota)
 }
 
 // applyTxn applies a Txn that has passed all checks.

@@ -340,7 +340,7 @@ const (
 	EventLimitSet
 	EventLimitRemoved
 	// EventWithdrawn means that a pool left the queue of Lock, because it got other locks or
-	// because the lock's limit became too low for it.
+	// because the lock's limit became too low for it. In the second case, Reason says so.
 	EventWithdrawn
 	// EventReset means that an operator emptied the lock's rate-limit window or ended its delay.
 	EventReset

@@ -9,6 +9,7 @@ import (
 
 // HolderInfo describes a lease. It contains no lock key.
 type HolderInfo struct {
+	Options
 	Owner, Metadata string
 	Mode            Mode
 	Slots           uint32
@@ -21,6 +22,7 @@ type HolderInfo struct {
 
 // WaiterInfo describes a waiter. It contains no lock key.
 type WaiterInfo struct {
+	Options
 	Owner, Metadata string
 	Mode            Mode
 	Permits         Permits
@@ -65,6 +67,7 @@ type LockInfo struct {
 // KeyInfo describes a lease or waiter to its owner. For a set, Lock, Mode and Slots are those of
 // the first lock, and Position is the worst position.
 type KeyInfo struct {
+	Options
 	Lock            string
 	Names           []string // the locks of a set, in name order
 	Enough          int      // for a waiting pool, how many of them it needs
@@ -142,8 +145,13 @@ func (t *Table) Lock(name string, limit int) (LockInfo, bool) {
 // Locks lists up to limit locks whose names start with prefix and sort after the name after, in
 // byte order. Each has at most perLock holders and perLock waiters.
 func (t *Table) Locks(prefix, after string, limit, perLock int) []LockInfo {
+	return t.listLocks(t.grants.Locks, prefix, after, limit, perLock)
+}
+
+// listLocks is like Locks for the index that ascend iterates.
+func (t *Table) listLocks(ascend func(string, func(string, *grant.Lock) bool), prefix, after string, limit, perLock int) []LockInfo {
 	var out []LockInfo
-	t.grants.Locks(max(prefix, after), func(name string, l *grant.Lock) bool {
+	ascend(max(prefix, after), func(name string, l *grant.Lock) bool {
 		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
 			return false
 		}
@@ -173,22 +181,17 @@ func (t *Table) Owners(name string, limit int, f func(owner string) bool) (n int
 }
 
 // Newest returns the highest fencing token among the lock's leases that last beyond now, or 0.
-func (t *Table) Newest(name string, now Time) (token uint64) {
-	l := t.grants.Lock(name)
-	if l == nil {
-		return 0
+func (t *Table) Newest(name string, now Time) uint64 {
+	if l := t.grants.Lock(name); l != nil {
+		return l.NewestToken(now)
 	}
-	for c := l.Holders().First(); c != nil; c = c.Next() {
-		if _, deadline := c.Lease(); deadline > now {
-			token = max(token, c.Token())
-		}
-	}
-	return token
+	return 0
 }
 
 func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 	i := LockInfo{
-		Name: l.Name(), Slots: l.Slots(), Per: l.Per(), Taken: l.Taken(), Limited: l.Limited(), BlockedUntil: l.BlockedUntil(), NumHolders: l.Holders().Len(), NumWaiters: l.Waiters().Len(),
+		Name: l.Name(), Slots: l.Slots(), Per: l.Per(), Taken: l.Taken(), Limited: l.Limited(), Paused: l.Paused(),
+		ChargedTo: chargedTo(l), BlockedUntil: l.BlockedUntil(), NumHolders: l.Holders().Len(), NumWaiters: l.Waiters().Len(),
 		Ask: t.askOf(l), Expected: t.expected(l.Name(), 1),
 	}
 	for c := l.Holders().First(); c != nil && len(i.Holders) < limit; c = c.Next() {
@@ -205,7 +208,7 @@ func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 	h := HolderInfo{
 		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Slots: c.Lock().Slots(), Token: c.Token(), Since: c.Since(),
-		Set: c.SetSize(), Permits: permitsOf(c),
+		Set: c.SetSize(), Permits: permitsOf(c), Options: c.Options(),
 	}
 	h.TTL, h.Deadline = c.Lease()
 	return h
@@ -214,7 +217,7 @@ func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 func (t *Table) waiterInfo(c *grant.Claim, position int) WaiterInfo {
 	return WaiterInfo{
 		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Position: position, Since: c.Since(), WaitUntil: c.WaitUntil(),
-		Set: c.SetSize(), Enough: c.Enough(), Permits: permitsOf(c),
+		Set: c.SetSize(), Enough: c.Enough(), Permits: permitsOf(c), Options: c.Options(),
 	}
 }
 
@@ -229,7 +232,7 @@ func (t *Table) Key(k Key) (KeyInfo, bool) {
 
 func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	i := KeyInfo{Lock: c.Lock().Name(), Held: !c.Waiting(), Token: c.Token(), Mode: Mode(c.Mode()), Slots: c.Lock().Slots(), Since: c.Since()}
-	i.Permits = permitsInOutcome(c)
+	i.Permits, i.Members, i.Options = permitsInOutcome(c), membersOf(c), c.Options()
 	if c.SetSize() > 0 {
 		i.Names, i.Enough = lockNames(c), c.Enough()
 	}

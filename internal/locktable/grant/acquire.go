@@ -188,7 +188,7 @@ func (t *Table) prepare(w LockRequest) *Lock {
 	l := w.Lock
 	switch {
 	case l == nil:
-		l = t.newLock(w.Name)
+		l = t.newLock(w)
 	case l.Fixed():
 		if !l.Fits(w) {
 			panic("grant: the lock is of another kind")
@@ -207,8 +207,8 @@ func (t *Table) prepare(w LockRequest) *Lock {
 // Fits reports whether l is the kind of lock that w requests.
 func (l *Lock) Fits(w LockRequest) bool { return l.slots == w.Slots && l.Per() == w.Per }
 
-func (t *Table) newLock(name string) *Lock {
-	l := &Lock{name: strings.Clone(name)}
+func (t *Table) newLock(w LockRequest) *Lock {
+	l := &Lock{name: strings.Clone(w.Name)}
 	if _, known := t.locks.Set(l.name, l); known {
 		panic("grant: the lock already exists")
 	}
@@ -216,39 +216,8 @@ func (t *Table) newLock(name string) *Lock {
 	return l
 }
 
-// Limit has a lock that nobody uses, or whose permits come back in the same way, keep so many permits, whatever its users say, and also
-// while nobody uses it. Places for more permits than that are lost. With no slots, the limit ends: the lock keeps its permits until nobody
-// uses it.
-func (t *Table) Limit(w LockRequest) *Lock {
-	l := w.Lock
-	switch {
-	case l == nil:
-		l = t.newLock(w.Name)
-	case l.InUse() && (l.slots == 0 || w.Slots > 0 && (l.Per() > 0) != (w.Per > 0)):
-		panic("grant: the lock is in use without such permits")
-	default:
-		t.observer.Changing(l)
-	}
-	if l.limited = w.Slots > 0; l.limited {
-		l.slots = w.Slots
-		t.setPer(l, w.Per)
-	} else if l.rate() == nil {
-		l.slots = max(l.slots, uint32(l.Taken()))
-	}
-	t.markPending(l)
-	for c := l.waiters.head; c != nil; {
-		heavy := c
-		if c = c.next; heavy.Take() > l.slots {
-			t.markAllPending(heavy)
-			t.end(heavy.Primary(), Cancelled, false)
-		}
-	}
-	t.grantPending()
-	return l
-}
-
-// Draft returns a claim as it would stand in the queue if a session had it. It is in no table and in no list, and good for
-// questions only. The lock is known.
+// Draft returns a hypothetical waiter for deadlock detection. It is not in the table or in any
+// queue. The lock must be known.
 func Draft(w LockRequest, s *Session, owner string) *Claim {
 	c := &Claim{lock: w.Lock, session: s, mode: w.Mode, extra: &extra{Attrs: Attrs{Owner: owner}}}
 	c.setTake(w.Take, "", 0)
@@ -269,4 +238,13 @@ func DraftSet(ws []LockRequest, enough int, s *Session, owner string) *Claim {
 		}
 	}
 	return set.members[0]
+}
+
+// deleteLock removes l, which has no state left, from the table.
+func (t *Table) deleteLock(l *Lock) {
+	t.locks.Delete(l.name)
+	t.nameBytes -= uint64(len(l.name))
+	if l.rate() != nil {
+		t.rates.Delete(l.name)
+	}
 }

@@ -53,7 +53,7 @@ type checker struct {
 	counts                [2]Counts // ordinary locks, manual locks
 	inSets, members, keys int
 	inSessions, timers    int
-	uses                  int
+	uses, rates           int
 	nameBytes             uint64
 	errs                  []error
 }
@@ -69,6 +69,7 @@ func (c *checker) must(ok bool, what string) {
 func (c *checker) lock(l *Lock) {
 	c.nameBytes += uint64(len(l.name))
 	c.must(l.retained() && (!l.limited || l.slots > 0), "it is retained without state, or has a limit without permits")
+	c.must(l.limited || !l.paused, "it is paused without a limit")
 	c.must(!l.pending && len(c.t.pending) == 0, "it is still pending")
 	if d := l.activeDelay(); d != nil {
 		c.must(d.until > c.t.now, "its lock delay is overdue")
@@ -133,12 +134,12 @@ func (c *checker) permits(l *Lock) {
 	for h := l.holders.head; h != nil; h = h.next {
 		sum += uint64(h.Take())
 		last := uint32(0)
-		for x := range h.Numbers().All() {
-			c.must(x > last && x <= maxNumber, "permit numbers are out of order")
-			last = x
-			n++
-			lowest.reserve(x)
+		for first, end := range h.Numbers().Ranges() {
+			c.must(first > last && end <= maxNumber, "permit numbers are out of order")
+			last = end
+			lowest.reserve(first, end)
 		}
+		n += h.Numbers().Len()
 		c.must(h.Numbers() == "" || h.Numbers().Len() == int(h.Take()), "a lease has numbers for only some of its permits")
 	}
 	c.must(lowest.count() == n, "two leases have the same permit")
@@ -156,6 +157,9 @@ func (c *checker) rate(l *Lock, r *rate) {
 		sum, last = sum+u.Count, u.From
 	}
 	c.uses += len(r.uses)
+	c.rates++
+	indexed, _ := c.t.rates.Get(l.name)
+	c.must(indexed == l, "it is not in the index of rate limits")
 	c.must(r.lock == l && r.per > 0 && sum == l.Taken(), "the permit count of its window is wrong")
 	c.timerIf(sum > 0, r)
 	c.seq(r.seq)
@@ -196,7 +200,7 @@ func (c *checker) claim(l *Lock, x *Claim) {
 	c.must(x.lock == l, "it has a claim of another lock")
 	c.must(c.t.keys.get(x.key) == x.Primary(), "it has a claim that is not in the key index")
 	c.must(l.slots == 0 || x.mode == Exclusive, "a shared permit")
-	c.must(x.Take() == 1 && x.Numbers() == "" || l.slots > 0 && (x.Take() <= l.slots || !x.Waiting()), "a claim takes more permits than exist")
+	c.must(x.Take() == 1 && x.Numbers() == "" || l.slots > 0 && (x.Take() <= l.slots || !x.Waiting() || l.paused), "a claim takes more permits than exist")
 	c.must(!x.Waiting() || x.Numbers() == "", "a waiter has permits")
 	if x.set() != nil {
 		c.inSets++
@@ -219,7 +223,7 @@ func (c *checker) set(x *Claim) {
 	if set == nil {
 		return
 	}
-	c.must(set.enough == 0 || x.Waiting() && set.enough > 0 && set.enough < len(set.members), "a pool needs more locks than it has, or was not resolved by its grant")
+	c.must(set.enough == 0 || x.Waiting() && set.enough > 0 && set.enough <= len(set.members), "a pool needs more locks than it has, or was not resolved by its grant")
 	last := ""
 	for _, m := range set.members {
 		c.must(m.set() == set && m.key == x.key && m.session == x.session && m.token == x.token && m.seq == x.seq && m.since == x.since,
@@ -289,6 +293,6 @@ func (c *checker) indexes() {
 	c.must(c.keys == c.t.keys.n, "its key count is wrong")
 	c.must(c.inSets == c.members, "a claim is missing from its set")
 	c.must(c.timers == c.t.timers.items.n, "a timer has no owner")
-	c.must(c.nameBytes == c.t.nameBytes && c.uses == c.t.uses, "its size of names or windows is wrong")
+	c.must(c.nameBytes == c.t.nameBytes && c.uses == c.t.uses && c.rates == c.t.rates.Len(), "its size of names or windows is wrong")
 	c.must(c.counts[0] == c.t.plain && c.counts[1] == c.t.manual, "its claim counts are wrong")
 }

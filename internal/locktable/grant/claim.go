@@ -24,20 +24,28 @@ type Claim struct {
 	requestID uint64
 	timer     HeapIndex
 	mode      Mode
+	// reentered means that an earlier holder of the lock may have a higher fencing token.
+	reentered bool
 }
 
 // extra holds the fields that a plain lease does not need.
 type extra struct {
 	Attrs
-	lockDelay time.Duration
-	until     Time          // when a waiter times out
-	waited    time.Duration // how long a lease was queued
-	set       *set          // nil for a single lock
-	permits   *permitState  // nil for one unnumbered permit
-	number    uint64        // see Table.Position
-	sameHash  *Claim        // see keyIndex
+	Options
+	until    Time          // when a waiter times out
+	waited   time.Duration // how long a lease was queued
+	set      *set          // nil for a single lock
+	permits  *permitState  // nil for one unnumbered permit
+	number   uint64        // see Table.Position
+	sameHash *Claim        // see keyIndex
 	// Links in the session's list of claims.
 	sessionPrev, sessionNext *Claim
+}
+
+// Options are the options of a request that stay with its claim.
+type Options struct {
+	// LockDelay is how long the lock stays blocked if the lease expires or is broken.
+	LockDelay time.Duration
 }
 
 // Attrs is data that the caller attaches to a claim or session. This package does not interpret it.
@@ -93,8 +101,8 @@ func (c *Claim) Waited() time.Duration { return c.details().waited }
 // WaitUntil returns when the waiter c times out, or Never.
 func (c *Claim) WaitUntil() Time { return c.details().until }
 
-// LockDelay returns how long the lock is blocked if the holder is lost.
-func (c *Claim) LockDelay() time.Duration { return c.details().lockDelay }
+// Options returns the options of c.
+func (c *Claim) Options() Options { return c.details().Options }
 
 // Owner returns the owner that the request named.
 func (c *Claim) Owner() string { return c.details().Owner }
@@ -233,10 +241,10 @@ func (s *set) keep(got []*Claim) {
 
 // Request identifies a client and the terms on which it claims a lock.
 type Request struct {
-	Key       Key
-	Session   *Session // nil for a private session
-	TTL       time.Duration
-	LockDelay time.Duration
+	Key     Key
+	Session *Session // nil for a private session
+	TTL     time.Duration
+	Options
 	Polled    time.Duration // how long the client has been polling; see Table.Queue
 	RequestID uint64
 	Attrs     Attrs // strings are copied, so that they do not pin a command's buffer
@@ -247,8 +255,8 @@ func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
 		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
 	}
-	if r.LockDelay != 0 || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
-		c.extra = &extra{Attrs: r.Attrs, lockDelay: r.LockDelay}
+	if r.Options != (Options{}) || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
+		c.extra = &extra{Attrs: r.Attrs, Options: r.Options}
 		c.extra.Owner, c.extra.Metadata = strings.Clone(r.Attrs.Owner), strings.Clone(r.Attrs.Metadata)
 	}
 	c.setTake(take, "", 0)

@@ -14,7 +14,7 @@ func (t *Table) hold(c *Claim, token uint64) {
 	if waited := t.now.Sub(c.since); waited > 0 && primary {
 		c.ensureExtra().waited = waited
 	}
-	c.token, c.since = token, t.now
+	c.token, c.since, c.reentered = token, t.now, token < t.lastToken
 	if l.slots > 0 {
 		t.takePermits(c)
 	}
@@ -104,16 +104,16 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 	l.holders.remove(c)
 	if l.slots > 0 && l.rate() == nil {
 		l.extra.permits.taken -= uint64(c.Take())
-		for x := range c.Numbers().All() {
-			l.extra.permits.free.release(x)
+		for first, last := range c.Numbers().Ranges() {
+			l.extra.permits.free.release(first, last)
 		}
 	}
 	counts := t.counts(l)
 	if counts.Holders--; l.holders.n == 0 {
 		counts.Held--
 	}
-	if h.crashed() {
-		t.startDelay(l, c.details().lockDelay)
+	if h.Lost() {
+		t.startDelay(l, c.Options().LockDelay)
 	}
 	t.observer.Ended(c, h, spent)
 }
@@ -131,7 +131,7 @@ func (t *Table) RemoveAll(cs []*Claim, h EndReason) {
 		t.markAllPending(c)
 		t.end(c, h, true)
 	}
-	t.grantPending()
+	t.ServePending()
 }
 
 // HandOver ends the lease c and grants the lock to the waiter w, ahead of the queue. The caller

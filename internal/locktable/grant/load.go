@@ -29,19 +29,31 @@ func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n
 
 // Rate makes x a rate limit with the given window.
 func (l *Loader) Rate(x *Lock, per time.Duration, uses []Use, seq uint64) {
-	x.ensureExtra().rate = &rate{lock: x, per: per, seq: seq}
+	l.t.newRate(x, per, seq)
 	for _, u := range uses {
 		l.t.adjust(x.extra.rate, u.From, int64(u.Count))
 	}
 }
 
-// Lock adds a lock. Locks must be added in name order. blockedUntil is 0 without a lock delay.
-func (l *Loader) Lock(name string, slots uint32, limited bool, blockedUntil Time, blockedSeq uint64) *Lock {
-	x := &Lock{name: name, slots: slots, limited: limited}
+// LockState is the stored state of a lock, apart from its claims and window.
+type LockState struct {
+	Slots           uint32
+	Limited, Paused bool
+	BlockedUntil    Time // 0 without a lock delay
+	BlockedSeq      uint64
+	Sponsor         string
+}
+
+// Lock adds a lock. Locks must be added in name order.
+func (l *Loader) Lock(name string, s LockState) *Lock {
+	x := &Lock{name: name, slots: s.Slots, limited: s.Limited, paused: s.Paused}
 	l.t.locks.Load(name, x)
 	l.t.nameBytes += uint64(len(name))
-	if blockedUntil != 0 {
-		x.ensureExtra().delay = &lockDelay{lock: x, until: blockedUntil, seq: blockedSeq}
+	if s.Sponsor != "" {
+		x.ensureExtra().sponsor = s.Sponsor
+	}
+	if s.BlockedUntil != 0 {
+		x.ensureExtra().delay = &lockDelay{lock: x, until: s.BlockedUntil, seq: s.BlockedSeq}
 		l.t.timers.arm(x.extra.delay, l.t.now)
 	}
 	return x
@@ -66,8 +78,8 @@ func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
 		requestID: r.RequestID, mode: m,
 	}
-	if r.Attrs != (Attrs{}) || r.LockDelay != 0 || s.Waited != 0 || s.Token == 0 || s.InSet {
-		c.extra = &extra{Attrs: r.Attrs, lockDelay: r.LockDelay, until: s.Until, waited: s.Waited}
+	if r.Attrs != (Attrs{}) || r.Options != (Options{}) || s.Waited != 0 || s.Token == 0 || s.InSet {
+		c.extra = &extra{Attrs: r.Attrs, Options: r.Options, until: s.Until, waited: s.Waited}
 	}
 	c.setTake(s.Take, s.Numbers, s.From)
 	if s.InSet {
@@ -104,9 +116,12 @@ func (l *Loader) add(c *Claim) {
 	if c.lock.slots > 0 && c.lock.rate() == nil {
 		p := &c.lock.ensureExtra().permits
 		p.taken += uint64(c.Take())
-		for x := range c.Numbers().All() {
-			p.free.reserve(x)
+		for first, last := range c.Numbers().Ranges() {
+			p.free.reserve(first, last)
 		}
+	}
+	if first := c.lock.holders.head; first != nil {
+		c.reentered = first.prev.reentered || first.prev.token > c.token
 	}
 	c.lock.holders.push(c)
 	l.t.countHolder(c.lock)

@@ -12,6 +12,7 @@ type Lock struct {
 	pending bool   // it is in Table.pending
 	manual  bool
 	limited bool // an operator's limit set slots
+	paused  bool // the limit is 0; slots keeps its previous value
 	holders List
 	waiters List
 	extra   *lockExtra // nil if all its fields are zero
@@ -21,7 +22,8 @@ type Lock struct {
 type lockExtra struct {
 	delay   *lockDelay // nil without a lock delay
 	permits permits
-	rate    *rate // nil unless the lock is a rate limit
+	rate    *rate  // nil unless the lock is a rate limit
+	sponsor string // see Lock.Sponsor
 }
 
 // permits tracks the semaphore permits that are in use.
@@ -52,6 +54,37 @@ func (l *Lock) Waiters() *List { return &l.waiters }
 
 // Limited reports whether an operator's limit sets the size of l.
 func (l *Lock) Limited() bool { return l.limited }
+
+// Paused reports whether an operator has set the limit of l to 0.
+func (l *Lock) Paused() bool { return l.paused }
+
+// Sponsor returns the name that SetSponsor recorded. It is cleared when a lock delay ends, unless l
+// is a rate limit.
+func (l *Lock) Sponsor() string {
+	if l.extra == nil {
+		return ""
+	}
+	return l.extra.sponsor
+}
+
+// SetSponsor records who is accountable for l while it is idle. The observer may call it while l
+// is changing.
+func (*Table) SetSponsor(l *Lock, name string) { l.ensureExtra().sponsor = strings.Clone(name) }
+
+// NewestToken returns the highest fencing token among the leases that last beyond now, or 0. It
+// searches from the newest lease, so it rarely visits more than one.
+func (l *Lock) NewestToken(now Time) (token uint64) {
+	c := l.holders.head
+	for range l.holders.n {
+		c = c.prev
+		if _, deadline := c.Lease(); deadline > now {
+			if token = max(token, c.token); !c.reentered {
+				break
+			}
+		}
+	}
+	return token
+}
 
 // retained reports whether l has any state that the table must keep.
 func (l *Lock) retained() bool { return l.Fixed() || l.activeDelay() != nil }
@@ -104,7 +137,7 @@ func (l *Lock) BlockedSeq() uint64 {
 // Grantable reports whether a lease with the given mode and number of permits fits beside the
 // holders, and l is neither delayed nor paused.
 func (l *Lock) Grantable(m Mode, take uint32) bool {
-	return l.activeDelay() == nil && l.Compatible(m, take)
+	return l.activeDelay() == nil && !l.paused && l.Compatible(m, take)
 }
 
 // Compatible reports whether such a lease fits beside the holders.
@@ -147,11 +180,15 @@ func (t *Table) startDelay(l *Lock, d time.Duration) {
 	l.extra.delay.until = max(l.extra.delay.until, until)
 }
 
-// endDelay ends d and serves the queue.
+// endDelay ends d. The caller must call ServePending.
 func (t *Table) endDelay(d *lockDelay) {
-	t.observer.Changing(d.lock)
-	d.lock.extra.delay = nil
-	t.serveQueue(d.lock)
+	l := d.lock
+	t.observer.Changing(l)
+	t.timers.disarm(d)
+	if l.extra.delay = nil; l.rate() == nil {
+		l.extra.sponsor = ""
+	}
+	t.markPending(l)
 }
 
 // List is an intrusive doubly linked list of claims. The head's prev is the tail, which saves a

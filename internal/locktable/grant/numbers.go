@@ -8,59 +8,106 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Numbers are those of some permits, in ascending order. They never change, and two that are equal are ==.
+// Numbers is an immutable list of permit numbers. It is stored as ranges of consecutive numbers, so
+// its cost does not depend on how many permits a lease takes. Equal lists compare equal with ==.
 type Numbers string
 
 const (
-	numberLen = 4
+	rangeLen  = 8 // the first and last number, big-endian
 	maxNumber = 1 << 30
 )
 
-// ToNumbers returns list, which is in ascending order, as Numbers.
+// appendRange appends the numbers from first to last to b, extending the last range if possible.
+func appendRange(b []byte, first, last uint32) []byte {
+	if n := len(b); n > 0 && first > 0 && binary.BigEndian.Uint32(b[n-4:]) == first-1 {
+		return binary.BigEndian.AppendUint32(b[:n-4], last)
+	}
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, first), last)
+}
+
+// ToNumbers converts a list to Numbers.
 func ToNumbers(list []uint32) Numbers {
-	b := make([]byte, 0, len(list)*numberLen)
+	var b []byte
 	for _, x := range list {
-		b = binary.BigEndian.AppendUint32(b, x)
+		b = appendRange(b, x, x)
 	}
 	return Numbers(b)
 }
 
-// Len returns how many they are.
-func (n Numbers) Len() int { return len(n) / numberLen }
-
-// Cut returns the first numbers, up to count, and the others.
-func (n Numbers) Cut(count int) (first, others Numbers) {
-	at := min(count*numberLen, len(n))
-	return n[:at], n[at:]
+// Concat returns the numbers of all parts, in order.
+func Concat(parts ...Numbers) Numbers {
+	var b []byte
+	for _, n := range parts {
+		for first, last := range n.Ranges() {
+			b = appendRange(b, first, last)
+		}
+	}
+	return Numbers(b)
 }
 
-// All yields the numbers.
-func (n Numbers) All() iter.Seq[uint32] {
-	return func(yield func(uint32) bool) {
-		for i := 0; i < len(n); i += numberLen {
-			if !yield(uint32(n[i])<<24 | uint32(n[i+1])<<16 | uint32(n[i+2])<<8 | uint32(n[i+3])) {
+// Range returns the numbers from first to last.
+func Range(first, last uint32) Numbers { return Numbers(appendRange(nil, first, last)) }
+
+// Ranges yields the first and last number of each range.
+func (n Numbers) Ranges() iter.Seq2[uint32, uint32] {
+	return func(yield func(first, last uint32) bool) {
+		for rest := n; rest != ""; rest = rest[rangeLen:] {
+			both := binary.BigEndian.Uint64([]byte(rest[:rangeLen]))
+			if !yield(uint32(both>>32), uint32(both)) {
 				return
 			}
 		}
 	}
 }
 
-// List returns the numbers as a slice of the caller's, or nil.
-func (n Numbers) List() (list []uint32) {
-	for x := range n.All() {
-		list = append(list, x)
+// Len returns how many numbers there are.
+func (n Numbers) Len() (count int) {
+	for first, last := range n.Ranges() {
+		count += int(last-first) + 1
+	}
+	return count
+}
+
+// Cut splits n after count numbers.
+func (n Numbers) Cut(count int) (head, tail Numbers) {
+	at := 0
+	for first, last := range n.Ranges() {
+		size := int(last-first) + 1
+		if count == 0 {
+			break
+		}
+		if count < size {
+			split := first + uint32(count)
+			return n[:at] + Range(first, split-1), Range(split, last) + n[at+rangeLen:]
+		}
+		count, at = count-size, at+rangeLen
+	}
+	return n[:at], n[at:]
+}
+
+// List returns the numbers as a new slice, or nil if there are none.
+func (n Numbers) List() []uint32 {
+	list := slices.Grow([]uint32(nil), n.Len())
+	for first, last := range n.Ranges() {
+		for x := first; x < last; x++ {
+			list = append(list, x)
+		}
+		list = append(list, last)
 	}
 	return list
 }
 
-// permitState is how many permits of a semaphore a claim takes, and which it has. It never changes.
+// All yields the numbers.
+func (n Numbers) All() iter.Seq[uint32] { return slices.Values(n.List()) }
+
+// permitState describes the semaphore permits of a claim. It is immutable.
 type permitState struct {
 	count   uint32
 	numbers Numbers
-	from    Time // of a rate: when they begin to count
+	from    Time // see Claim.From
 }
 
-// Take returns how many permits of a semaphore c takes. Of a readers-writer lock it is 1.
+// Take returns the number of semaphore permits that c takes. It is 1 on a read-write lock.
 func (c *Claim) Take() uint32 {
 	if c.extra == nil || c.extra.permits == nil {
 		return 1
@@ -68,7 +115,7 @@ func (c *Claim) Take() uint32 {
 	return c.extra.permits.count
 }
 
-// Numbers returns which permits the hold c has, if they have numbers.
+// Numbers returns the permit numbers of the lease c, if it has any.
 func (c *Claim) Numbers() Numbers {
 	if c.extra == nil || c.extra.permits == nil {
 		return ""
@@ -76,7 +123,8 @@ func (c *Claim) Numbers() Numbers {
 	return c.extra.permits.numbers
 }
 
-// From returns since when the permits of the hold c count, if it is one of a rate, or 0.
+// From identifies the bucket of the rate-limit window that counts the permits of the lease c. It is
+// 0 on other locks, and negative after a reset.
 func (c *Claim) From() Time {
 	if c.extra == nil || c.extra.permits == nil {
 		return 0
@@ -84,109 +132,110 @@ func (c *Claim) From() Time {
 	return c.extra.permits.from
 }
 
-// setTake sets how many permits c takes: those with these numbers or, for a rate, from that moment on. A single one needs no record.
+// setTake sets the permits of c. A single unnumbered permit needs no allocation.
 func (c *Claim) setTake(count uint32, n Numbers, from Time) {
 	if count > 1 || n != "" || from != 0 {
 		c.ensureExtra().permits = &permitState{count, n, from}
 	}
 }
 
-// freeList finds the lowest free numbers, from 1 on. Its size is in proportion to the taken numbers.
+// freeList allocates the lowest free permit numbers, starting at 1. Each operation takes
+// logarithmic time per range.
 type freeList struct {
-	last uint32                     // the greatest that is taken; 0: none is
-	gaps *btree.Map[uint32, uint32] // runs of free numbers below it: by the end of each, its beginning
+	last uint32                     // the highest number in use, or 0
+	gaps *btree.Map[uint32, uint32] // the free ranges below it, from last number to first
 }
 
-// take takes the lowest free numbers.
+// take allocates the count lowest free numbers.
 func (f *freeList) take(count uint32) Numbers {
-	b := make([]byte, 0, count*numberLen)
-	for range count {
-		x := f.last + 1
-		if f.gaps != nil && f.gaps.Len() > 0 {
-			_, x, _ = f.gaps.Min()
+	b := make([]byte, 0, rangeLen)
+	for count > 0 {
+		first, last := f.last+1, f.last+count
+		if gapLast, gapFirst, ok := f.gapFrom(0); ok {
+			first, last = gapFirst, min(gapLast, gapFirst+count-1)
 		}
-		f.reserve(x)
-		b = binary.BigEndian.AppendUint32(b, x)
+		f.reserve(first, last)
+		b, count = appendRange(b, first, last), count-(last-first+1)
 	}
 	return Numbers(b)
 }
 
-// reserve takes x, if it is not taken already.
-func (f *freeList) reserve(x uint32) {
-	if x > f.last {
-		f.gap(f.last+1, x-1)
-		f.last = x
+// reserve allocates a range. It does nothing unless the whole range is free.
+func (f *freeList) reserve(first, last uint32) {
+	if first > f.last {
+		f.addGap(f.last+1, first-1)
+		f.last = last
 		return
 	}
-	if end, begin, ok := f.gapFrom(x); ok && begin <= x {
-		f.gaps.Delete(end)
-		f.gap(begin, x-1)
-		f.gap(x+1, end)
+	if gapLast, gapFirst, ok := f.gapFrom(last); ok && gapFirst <= first {
+		f.gaps.Delete(gapLast)
+		f.addGap(gapFirst, first-1)
+		f.addGap(last+1, gapLast)
 	}
 }
 
-// release makes x, which is taken, free.
-func (f *freeList) release(x uint32) {
-	begin, end := x, x
+// release frees a range that is in use, merging it with adjacent gaps.
+func (f *freeList) release(first, last uint32) {
 	if f.gaps != nil {
-		if before, ok := f.gaps.Delete(x - 1); ok {
-			begin = before
+		if before, ok := f.gaps.Delete(first - 1); ok {
+			first = before
 		}
 	}
-	if x == f.last {
-		f.last = begin - 1
+	if last == f.last {
+		if f.last = first - 1; f.last == 0 {
+			f.gaps = nil
+		}
 		return
 	}
-	if e, b, ok := f.gapFrom(x); ok && b == x+1 {
-		f.gaps.Delete(e)
-		end = e
+	if gapLast, gapFirst, ok := f.gapFrom(last); ok && gapFirst == last+1 {
+		last = gapLast
 	}
-	f.gap(begin, end)
+	f.addGap(first, last)
 }
 
-// gap notes that the numbers from begin to end are free, if there are any.
-func (f *freeList) gap(begin, end uint32) {
-	if begin > end {
+// addGap records a free range, unless it is empty. It replaces a gap with the same last number.
+func (f *freeList) addGap(first, last uint32) {
+	if first > last {
 		return
 	}
 	if f.gaps == nil {
 		f.gaps = new(btree.Map[uint32, uint32])
 	}
-	f.gaps.Set(end, begin)
+	f.gaps.Set(last, first)
 }
 
 // gapFrom returns the first gap that does not end before x.
-func (f *freeList) gapFrom(x uint32) (end, begin uint32, ok bool) {
+func (f *freeList) gapFrom(x uint32) (last, first uint32, ok bool) {
 	if f.gaps != nil {
-		f.gaps.Ascend(x, func(e, b uint32) bool {
-			end, begin, ok = e, b, true
+		f.gaps.Ascend(x, func(l, f uint32) bool {
+			last, first, ok = l, f, true
 			return false
 		})
 	}
-	return end, begin, ok
+	return last, first, ok
 }
 
-// count returns how many numbers are taken.
+// allGaps returns the last and first numbers of all gaps.
+func (f *freeList) allGaps() (lasts, firsts []uint32) {
+	if f.gaps == nil {
+		return nil, nil
+	}
+	return f.gaps.KeyValues()
+}
+
+// count returns how many numbers are in use.
 func (f *freeList) count() int {
 	n := int(f.last)
-	if f.gaps != nil {
-		f.gaps.Scan(func(end, begin uint32) bool {
-			n -= int(end - begin + 1)
-			return true
-		})
+	lasts, firsts := f.allGaps()
+	for i := range lasts {
+		n -= int(lasts[i] - firsts[i] + 1)
 	}
 	return n
 }
 
-// same reports whether f and g find the same numbers.
+// same reports whether f and g have the same numbers in use.
 func (f *freeList) same(g *freeList) bool {
-	gaps := func(f *freeList) (ends, begins []uint32) {
-		if f.gaps == nil {
-			return nil, nil
-		}
-		return f.gaps.KeyValues()
-	}
-	ends, begins := gaps(f)
-	otherEnds, otherBegins := gaps(g)
-	return f.last == g.last && slices.Equal(ends, otherEnds) && slices.Equal(begins, otherBegins)
+	lasts, firsts := f.allGaps()
+	otherLasts, otherFirsts := g.allGaps()
+	return f.last == g.last && slices.Equal(lasts, otherLasts) && slices.Equal(firsts, otherFirsts)
 }

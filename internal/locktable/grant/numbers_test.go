@@ -17,8 +17,10 @@ func TestLowestFreeNumbers(t *testing.T) {
 	for step := range 20_000 {
 		if len(held) > 0 && (rng.Intn(2) == 0 || len(taken) > 200) {
 			i := rng.Intn(len(held))
+			for first, last := range held[i].Ranges() {
+				f.release(first, last)
+			}
 			for x := range held[i].All() {
-				f.release(x)
 				delete(taken, x)
 			}
 			held = slices.Delete(held, i, i+1)
@@ -45,8 +47,8 @@ func TestLowestFreeNumbers(t *testing.T) {
 		if step%100 == 0 {
 			var g freeList
 			for _, i := range rng.Perm(len(held)) {
-				for x := range held[i].All() {
-					g.reserve(x)
+				for first, last := range held[i].Ranges() {
+					g.reserve(first, last)
 				}
 			}
 			if !f.same(&g) {
@@ -94,3 +96,32 @@ type silent struct{ recorder }
 
 func (*silent) Granted(*Claim)                {}
 func (*silent) Ended(*Claim, EndReason, bool) {}
+
+func TestNumbersCutAndConcat(t *testing.T) {
+	list := []uint32{0, 1, 2, 7, 9, 10, 3, 4, 0, 0}
+	n := ToNumbers(list)
+	if !slices.Equal(n.List(), list) || n.Len() != len(list) {
+		t.Fatalf("got %v of length %d, want %v", n.List(), n.Len(), list)
+	}
+	for i := range len(list) + 1 {
+		if head, tail := n.Cut(i); head != ToNumbers(list[:i]) || tail != ToNumbers(list[i:]) || Concat(head, tail) != n {
+			t.Errorf("Cut(%d): got %v and %v", i, head.List(), tail.List())
+		}
+	}
+}
+
+func TestIdleRateLimitFreesItsBuckets(t *testing.T) {
+	table := New(new(silent))
+	l := table.SetLimit(LockRequest{Name: "api", Slots: 1e6, Per: 1000}, false, true)
+	for i := range 999 {
+		table.Advance(Time(i))
+		table.Remove(table.Grant(LockRequest{Lock: l, Slots: 1e6, Per: 1000, Take: 1}, request("a", 10)), Released, true)
+	}
+	for now := Time(1000); now < 2000; now++ {
+		table.Advance(now)
+		table.Expire()
+		if _, uses, _ := l.Rate(); cap(uses) > 4*len(uses) {
+			t.Fatalf("got capacity %d for %d buckets, want at most four times as much", cap(uses), len(uses))
+		}
+	}
+}

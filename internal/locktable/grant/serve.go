@@ -2,6 +2,9 @@ package grant
 
 import "slices"
 
+// maxIdlePending is the largest capacity that the empty pending list keeps.
+const maxIdlePending = 1024
+
 // serve examines the queues of all locks of c, which has just ended.
 func (t *Table) serve(c *Claim) {
 	if c.set() == nil {
@@ -10,7 +13,7 @@ func (t *Table) serve(c *Claim) {
 		t.markAllPending(c)
 	}
 	if len(t.pending) > 0 {
-		t.grantPending()
+		t.ServePending()
 	}
 }
 
@@ -24,7 +27,7 @@ func (t *Table) markAllPending(c *Claim) {
 // serveQueue examines the queue of l, and any other queues that its grants affect.
 func (t *Table) serveQueue(l *Lock) {
 	t.markPending(l)
-	t.grantPending()
+	t.ServePending()
 }
 
 func (t *Table) markPending(l *Lock) {
@@ -34,16 +37,18 @@ func (t *Table) markPending(l *Lock) {
 	}
 }
 
-// grantPending examines the queues of all pending locks. A grant can mark further locks, but only
+// ServePending examines the queues of all pending locks. A grant can mark further locks, but only
 // by removing a waiter, so the loop terminates.
-func (t *Table) grantPending() {
+func (t *Table) ServePending() {
 	for i := 0; i < len(t.pending); i++ {
 		l := t.pending[i]
 		l.pending = false
 		t.grantWaiters(l)
 	}
 	clear(t.pending)
-	t.pending = t.pending[:0]
+	if t.pending = t.pending[:0]; cap(t.pending) > maxIdlePending {
+		t.pending = nil
+	}
 }
 
 // grantWaiters grants l to the eligible waiters at the head of its queue, and deletes l if it has
@@ -57,8 +62,7 @@ func (t *Table) grantWaiters(l *Lock) {
 		t.grantWaiter(w)
 	}
 	if !l.retained() {
-		t.locks.Delete(l.name)
-		t.nameBytes -= uint64(len(l.name))
+		t.deleteLock(l)
 	}
 }
 
@@ -117,11 +121,13 @@ func (t *Table) grantWaiter(w *Claim) {
 		}
 	}
 	for _, m := range s.members {
-		if t.leaveQueue(m); !slices.Contains(got, m) {
-			t.observer.Left(m, Withdrawn)
+		if s.enough > 0 && !slices.Contains(got, m) {
+			t.withdraw(m)
+		} else {
+			t.leaveQueue(m)
 		}
 	}
-	if len(got) < len(s.members) {
+	if s.enough > 0 {
 		t.observer.Reshape(s.members[0], func() { s.keep(got) })
 	}
 	for _, m := range s.members {
@@ -164,6 +170,12 @@ func (t *Table) grantSameSession(w *Claim) {
 			t.hold(c, w.token)
 		}
 	}
+}
+
+// withdraw removes m, a waiter of a pool, from the queue of a lock that the pool will not get.
+func (t *Table) withdraw(m *Claim) {
+	t.leaveQueue(m)
+	t.observer.Left(m, Withdrawn)
 }
 
 // leaveQueue removes c from its queue.

@@ -206,6 +206,6 @@ func (t *Table) EndSession(s *Session, h EndReason) (ended int) {
 		}
 	}
 	t.observer.SessionEnded(s)
-	t.grantPending()
+	t.ServePending()
 	return ended
 }

@@ -18,6 +18,7 @@ type Table struct {
 
 	// Derived state.
 	keys          keyIndex
+	rates         btree.Map[string, *Lock] // the locks that have a window
 	timers        timers
 	plain, manual Counts
 	nameBytes     uint64
@@ -116,9 +117,9 @@ func (t *Table) Session(id string) *Session {
 	return s
 }
 
-// Sessions calls f for each shared session in ID order, until f returns false.
-func (t *Table) Sessions(f func(s *Session) bool) {
-	t.sessions.Scan(func(_ string, s *Session) bool { return f(s) })
+// Sessions calls f for each shared session in ID order, starting at from, until f returns false.
+func (t *Table) Sessions(from string, f func(s *Session) bool) {
+	t.sessions.Ascend(from, func(_ string, s *Session) bool { return f(s) })
 }
 
 // NumSessions returns the number of shared sessions.
@@ -157,6 +158,7 @@ func (t *Table) Expire() {
 			t.EndSession(x, Expired)
 		case *lockDelay:
 			t.endDelay(x)
+			t.ServePending()
 		case *rate:
 			t.observer.Changing(x.lock)
 			t.expireUses(x, t.now.Add(-x.per))

@@ -76,6 +76,14 @@ const (
 	Shared
 )
 
+// String returns "exclusive" or "shared".
+func (m Mode) String() string {
+	if m == Shared {
+		return "shared"
+	}
+	return "exclusive"
+}
+
 // EndReason says why a lease or a wait ended.
 type EndReason uint8
 
@@ -97,8 +105,10 @@ const (
 	Failed
 	// Withdrawn means that a pool left the queue of one of its locks.
 	Withdrawn
+	// Evicted means that a limit became too low for a waiter.
+	Evicted
 )
 
-// crashed reports whether the holder may be unaware that it lost the lease, so that its lock delay
+// Lost reports whether the holder may be unaware that it lost the lease, so that its lock delay
 // applies.
-func (h EndReason) crashed() bool { return h == Expired || h == Broken }
+func (h EndReason) Lost() bool { return h == Expired || h == Broken }

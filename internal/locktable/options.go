@@ -1,0 +1,34 @@
+package locktable
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// This file is the only place in this package that knows the fields of Options. To add an acquire
+// option, add it to grant.Options and to the Acquire and Claim messages, and handle it here.
+
+// Options are the options of an acquire that stay with its claim.
+type Options = grant.Options
+
+// optionsMessage is a *command.Acquire or a *command.Claim.
+type optionsMessage interface {
+	GetLockDelay() int64
+}
+
+// optionsOf reads the options from a command or a snapshot record.
+func optionsOf(m optionsMessage) Options {
+	return Options{LockDelay: time.Duration(m.GetLockDelay())}
+}
+
+// putOptions writes o to a snapshot record.
+func putOptions(r *command.Claim, o Options) {
+	r.LockDelay = int64(o.LockDelay)
+}
+
+// checkOptions validates the options of an acquire.
+func checkOptions(s *command.Settings, o Options) error {
+	return checkDuration("the lock delay", o.LockDelay, 0, s.GetMaxLockDelay())
+}

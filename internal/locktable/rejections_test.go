@@ -1,0 +1,130 @@
+package locktable
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// run applies script commands to table, one entry each, and returns the last outcome and events.
+func run(tb testing.TB, table *Table, script string) (o Outcome, events []Event) {
+	tb.Helper()
+	for line := range strings.SplitSeq(script, ";") {
+		c, err := parseCommand(strings.Fields(line))
+		if err != nil {
+			tb.Fatal(err)
+		}
+		outs, e := table.Apply(table.Now(), []*command.Command{c})
+		o, events = outs[0], e
+	}
+	return o, events
+}
+
+func TestRejectionsNameTheirCause(t *testing.T) {
+	for _, c := range []struct{ script, lock, detail string }{
+		{"acquire a db ttl=1; acquire b set=a,db:3 ttl=1", "db", `lock "db" is in use as a lock without slots, but you requested a semaphore with 3 slots`},
+		{"limit db 2 per=60; acquire a db shared ttl=1", "db", "is in use as a rate limit of 2 slots per 60 seconds, but you requested a shared lock"},
+		{"session open s ttl=1; acquire a db session=s; acquire b db shared session=s", "db", "in exclusive mode and cannot also acquire it in shared mode"},
+		{"acquire a db ttl=1; limit db 3", "db", "cannot become a semaphore with 3 slots"},
+		{"limit b 2; acquire a set=a,b:3of3 ttl=1", "b", `the limit of lock "b" is 2 slots, fewer than the 3`},
+		{"configure max-waiters=1; acquire a db ttl=1; acquire b db ttl=1 wait=1; acquire c set=a,db ttl=1 wait=1", "db", "has 1 waiters, and the limit is 1"},
+		{"configure max-locks=1; acquire a set=a,b ttl=1", "", "allows 1"},
+		{"configure max-claims=1; acquire a set=a,b ttl=1", "", "the server has 0 leases and waiters"},
+		{"configure max-keys=1; session open s ttl=1; acquire a set=a,b session=s", "", "the session holds or waits for 0"},
+		{"configure max-text=3; acquire a long ttl=1", "", "this request needs 4 more"},
+		{"acquire a db ttl=1; hand-over a db to=bob", "db", `no waiter has the owner "bob"`},
+		{"acquire a db shared ttl=1; acquire b db shared ttl=1; hand-over a db to=bob", "db", "it has other holders"},
+		{"task claim a t ttl=1; task forget t", "", "pass its fencing token 1"},
+		{"task claim a t ttl=1; task settle t done token=7", "", "has fencing token 1, not 7"},
+	} {
+		if o, _ := run(t, newTable(testSettings()), c.script); o.Locks != c.lock || !strings.Contains(o.Detail, c.detail) {
+			t.Errorf("%s: got lock %q and detail %q, want %q and %q", c.script, o.Locks, o.Detail, c.lock, c.detail)
+		}
+	}
+}
+
+func TestEvictedWaiterLearnsTheLimit(t *testing.T) {
+	_, events := run(t, newTable(testSettings()), "limit z 4; acquire a z ttl=1; acquire b set=db,z:4of4 ttl=1 wait=1; limit z 2")
+	o := WaitOutcome(0, events[1:])
+	if o.Code != TooFewSlots || o.Slots != 2 || o.Locks != "z" || !strings.Contains(o.Detail, "was set to 2 slots") {
+		t.Errorf("got %+v, want TooFewSlots for z with 2 slots", o)
+	}
+}
+
+func TestGrantedSetDescribesItsLimits(t *testing.T) {
+	o, events := run(t, newTable(testSettings()), "limit z 4 per=60; acquire a set=z,db ttl=1")
+	want := []Member{{Name: "db"}, {Name: "z", Slots: 4, Per: time.Minute}}
+	for _, o := range []Outcome{o, WaitOutcome(0, events)} {
+		if o.Members == nil || !slices.Equal(o.Members.Locks, want) {
+			t.Errorf("got %+v, want %+v", o.Members, want)
+		}
+	}
+}
+
+func TestFanOutIsLimited(t *testing.T) {
+	s := DefaultSettings()
+	s.MaxSet = 1000
+	table, a := newTable(s), &command.Acquire{Ttl: 1e9}
+	for i := range s.GetMaxSet() {
+		a.Set = append(a.Set, &command.SetMember{Name: fmt.Sprintf("%03d", i), Mode: Shared})
+	}
+	for i := range MaxFanOut/1000 + 1 {
+		a.Key = benchKey(i)
+		outs, _ := table.Apply(0, []*command.Command{command.FromAcquire(a)})
+		if got, want := outs[0].Code == TooManyHolders, i == MaxFanOut/1000; got != want {
+			t.Fatalf("set %d: got %s", i, showOutcome(outs[0]))
+		}
+	}
+	table.Apply(2e9, nil) // all expire
+	table.Apply(3e9, nil)
+	table.Apply(4e9, nil)
+	if len(table.fanOut) > 0 || cap(table.events) > maxIdleEvents {
+		t.Errorf("got %d counters and space for %d events in an empty table", len(table.fanOut), cap(table.events))
+	}
+}
+
+func TestAllLimitsIncludesClientRateLimits(t *testing.T) {
+	table := newTable(testSettings())
+	run(t, table, "limit a 1; limit c 1 per=9; acquire k b ttl=1 slots=1 per=9; release k; acquire l bb ttl=1; limit d 1")
+	var got []string
+	for _, l := range slices.Concat(table.AllLimits("", "", 2), table.AllLimits("", "b", 5)) {
+		got = append(got, l.Name)
+	}
+	if want := []string{"a", "b", "c", "d"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestBatchCommandsReturnACursor(t *testing.T) {
+	const n = maxBatch + 10
+	table := newTable(benchSettings())
+	for i := range n {
+		table.Apply(0, []*command.Command{
+			command.FromOpenSession(&command.OpenSession{Id: sessionID(i), Ttl: 1e9}),
+			command.FromAcquire(&command.Acquire{Name: fmt.Sprint("r", i), Key: benchKey(i), Ttl: 1e9, Slots: 1, Per: 1e12}),
+			command.FromRelease(&command.Release{Key: benchKey(i)}),
+		})
+	}
+	for _, batch := range []func(after string) *command.Command{
+		func(after string) *command.Command {
+			return command.FromResetLock(&command.ResetLock{Name: "r", Prefix: true, After: after})
+		},
+		func(after string) *command.Command {
+			return command.FromEndSessions(&command.EndSessions{After: after})
+		},
+	} {
+		outs, _ := table.Apply(0, []*command.Command{batch("")})
+		first := outs[0]
+		outs, _ = table.Apply(0, []*command.Command{batch(first.Locks)})
+		if first.Released != maxBatch || outs[0].Released != n-maxBatch || outs[0].Locks != "" {
+			t.Errorf("got batches of %d and %d, then cursor %q", first.Released, outs[0].Released, outs[0].Locks)
+		}
+	}
+	if s := table.Stats(); s.Locks+s.Sessions > 0 {
+		t.Errorf("got %+v, want no locks and no sessions", s)
+	}
+}
