@@ -65,7 +65,7 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	if err := o.check(names); err != nil {
 		return nil, err
 	}
-	user := ctx
+	callerCtx := ctx
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return nil, err
@@ -82,13 +82,13 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 		}
 	}
 	for restarts := 0; ; {
-		l, again, err := a.poll(ctx, user)
+		l, again, err := a.poll(ctx, callerCtx)
 		switch {
 		case again:
 		case err != nil && restarts < maxRestarts && a.mayRestart(err):
 			// The lock was granted and expired before the client learned of the grant.
 			restarts++
-			a.body.Key, a.late, a.left = NewKey(), false, false
+			a.body.Key, a.late, a.onServer = NewKey(), false, false
 		default:
 			return l, err
 		}
@@ -109,14 +109,14 @@ func (a *acquisition) mayRestart(err error) bool {
 
 // acquisition is an acquire in progress: a series of requests with the same lock key.
 type acquisition struct {
-	client *Client
-	o      *lockOptions
-	names  []string
-	path   string
-	body   acquireBody
-	waits  waitState
-	late   bool // the grant arrived too late to be returned to the caller
-	left   bool // the server may have a waiter or a lease for the lock key
+	client   *Client
+	o        *lockOptions
+	names    []string
+	path     string
+	body     acquireBody
+	waits    waitState
+	late     bool // the grant arrived too late to be returned to the caller
+	onServer bool // the server may have a waiter or a lease for the lock key
 }
 
 func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acquisition {
@@ -154,7 +154,7 @@ func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acqui
 }
 
 // poll sends one request: the first one, or a long poll that keeps the queue position.
-func (a *acquisition) poll(ctx, user context.Context) (l *Lease, again bool, err error) {
+func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool, err error) {
 	r := a.request()
 	var g granted
 	res := a.client.do(ctx, r, func(body []byte) bool {
@@ -162,21 +162,21 @@ func (a *acquisition) poll(ctx, user context.Context) (l *Lease, again bool, err
 	})
 	switch {
 	case res.response != nil && g.Waiting:
-		a.left = true
+		a.onServer = true
 		a.waits.n++
 		a.reportPlace(&g)
 		return nil, true, nil
 	case res.response != nil:
 		a.o.storeResponse(res.response)
-		l, err = a.granted(ctx, user, res.response, &g)
+		l, err = a.granted(ctx, callerCtx, res.response, &g)
 		return l, false, err
 	case a.o.session != nil && res.sequenceRejected():
 		a.o.session.skip()
-		a.left = true // the retry carries the same lock key, so it finds what the first request did
+		a.onServer = true // the retry carries the same lock key, so it finds what the first request did
 		return nil, true, nil
 	}
-	a.left = a.left && res.err != nil || res.maybeApplied
-	a.giveUp(user)
+	a.onServer = a.onServer && res.err != nil || res.maybeApplied
+	a.giveUp(callerCtx)
 	return nil, false, res.asError()
 }
 
@@ -205,9 +205,9 @@ func (a *acquisition) reportPlace(g *granted) {
 
 // giveUp releases, in the background, any queue position or undelivered grant that the acquire may
 // have left on the server.
-func (a *acquisition) giveUp(user context.Context) {
-	if a.left && a.o.key == "" {
-		a.client.abandon(user, a.releaseRequest())
+func (a *acquisition) giveUp(callerCtx context.Context) {
+	if a.onServer && a.o.key == "" {
+		a.client.abandon(callerCtx, a.releaseRequest())
 	}
 }
 
@@ -215,7 +215,7 @@ func (a *acquisition) giveUp(user context.Context) {
 // the server finds nothing, abandon retries, because the abandoned request may still be in flight.
 // If the caller's context is done, the process may be about to exit, so abandon waits for the first
 // response.
-func (c *Client) abandon(user context.Context, r *request) {
+func (c *Client) abandon(callerCtx context.Context, r *request) {
 	responded := make(chan struct{})
 	started := c.inBackground(func(ctx context.Context) {
 		res := c.release(ctx, r)
@@ -227,8 +227,8 @@ func (c *Client) abandon(user context.Context, r *request) {
 			res = c.release(ctx, r)
 		}
 	})
-	if started && user.Err() != nil {
-		awaitDone(user, responded)
+	if started && callerCtx.Err() != nil {
+		awaitDone(callerCtx, responded)
 	}
 }
 
@@ -249,10 +249,10 @@ func sleep(ctx context.Context, d time.Duration) bool {
 }
 
 // granted turns a grant into a running lease.
-func (a *acquisition) granted(ctx, user context.Context, by *response, g *granted) (*Lease, error) {
-	a.left = true
+func (a *acquisition) granted(ctx, callerCtx context.Context, by *response, g *granted) (*Lease, error) {
+	a.onServer = true
 	if err := a.client.checkSameCluster(ctx, by.from); err != nil {
-		a.giveUp(user)
+		a.giveUp(callerCtx)
 		return nil, err
 	}
 	l := &Lease{
@@ -262,7 +262,7 @@ func (a *acquisition) granted(ctx, user context.Context, by *response, g *grante
 	for _, lock := range l.locks {
 		l.names = append(l.names, lock.Name)
 	}
-	l.renewer = a.client.newRenewer(user, l)
+	l.renewer = a.client.newRenewer(callerCtx, l)
 	l.renewer.renew = l.renew
 	var err error
 	if l.session != nil {
@@ -273,7 +273,7 @@ func (a *acquisition) granted(ctx, user context.Context, by *response, g *grante
 	}
 	if err != nil {
 		a.late = ctx.Err() == nil && !errors.Is(err, ErrRefused)
-		a.giveUp(user)
+		a.giveUp(callerCtx)
 		return nil, err
 	}
 	return l, nil

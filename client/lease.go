@@ -175,7 +175,7 @@ func (l *Lease) startRelease() {
 		defer close(l.released)
 		l.renewer.wait() // wait for any renewal in progress
 		res := k.run(ctx)
-		// a rejected sequence number says nothing about the lock
+		// A rejected sequence number says nothing about the lock.
 		for l.session != nil && res.sequenceRejected() {
 			l.session.skip()
 			res = l.client.release(ctx, l.releaseRequest())

@@ -152,7 +152,7 @@ func (a *taskResponse) UnmarshalJSON(b []byte) error {
 // claim polls until the task is claimed or finished. It returns the claim, the task's result or an
 // error.
 func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *waitState) (*Claim, *Done, error) {
-	user := ctx
+	callerCtx := ctx
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -161,14 +161,14 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 	body := o.body(c.config.owner)
 	abandon := func() {
 		if o.key == "" {
-			c.abandonTask(user, name, body.Key)
+			c.abandonTask(callerCtx, name, body.Key)
 		}
 	}
-	for left := false; ; left = true {
+	for queued := false; ; queued = true {
 		a, res := c.pollTask(ctx, name, o, &body, waits)
 		switch {
 		case res.response == nil:
-			if res.maybeApplied || left && res.err != nil {
+			if res.maybeApplied || queued && res.err != nil {
 				abandon()
 			}
 			return nil, nil, res.asError()
@@ -185,7 +185,7 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 				abandon()
 				return nil, nil, err
 			}
-			claim, err := c.claimed(ctx, user, name, body, a, res.response.sent)
+			claim, err := c.claimed(ctx, callerCtx, name, body, a, res.response.sent)
 			if err != nil {
 				abandon()
 			}
@@ -198,7 +198,7 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 // granted claim is reported as failed: no work has started, so another client may run even an
 // at-most-once task. If there is no claim, the queue position is given up. Like abandon, it waits
 // for a response if the process may be about to exit.
-func (c *Client) abandonTask(user context.Context, name, key string) {
+func (c *Client) abandonTask(callerCtx context.Context, name, key string) {
 	fail := &request{
 		method: http.MethodPost, path: taskPath(name) + "/fail",
 		body: toJSON(map[string]string{"key": key, "error": "the client abandoned the claim before starting the task"}),
@@ -219,8 +219,8 @@ func (c *Client) abandonTask(user context.Context, name, key string) {
 			}
 		}
 	})
-	if started && user.Err() != nil {
-		awaitDone(user, responded)
+	if started && callerCtx.Err() != nil {
+		awaitDone(callerCtx, responded)
 	}
 }
 
@@ -272,12 +272,12 @@ func (a *taskResponse) outcome() (*Done, error) {
 	return nil, both(ErrHeld, fmt.Errorf("the task is %s, attempt %d by %q", a.Status, a.TaskInfo.Attempt, a.Owner))
 }
 
-func (c *Client) claimed(ctx, user context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
+func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
 		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End,
 	}
-	claim.renewer = c.newRenewer(user, claim)
+	claim.renewer = c.newRenewer(callerCtx, claim)
 	claim.renewer.renew = claim.renew
 	claim.renewer.acknowledge(sent, &a.granted)
 	if err := claim.renewer.begin(ctx); err != nil {

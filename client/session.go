@@ -58,18 +58,18 @@ func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, e
 	if body.Owner == "" {
 		body.Owner = c.config.owner
 	}
-	user := ctx
+	callerCtx := ctx
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 	s := &Session{client: c, id: body.ID, callerID: o.key != "", leases: map[*Lease]struct{}{}, ended: make(chan struct{})}
-	s.renewer = c.newRenewer(user, s)
+	s.renewer = c.newRenewer(callerCtx, s)
 	s.renewer.renew = s.renew
 	err = s.open(ctx, body)
 	if err != nil && o.key == "" {
-		c.abandon(user, s.endRequest())
+		c.abandon(callerCtx, s.endRequest())
 	}
 	if err != nil {
 		return nil, err

@@ -60,14 +60,14 @@ func TestMisuseFailsTheTest(t *testing.T) {
 // logRecorder is a testing.TB that records its log.
 type logRecorder struct {
 	testing.TB
-	mu      sync.Mutex // guards said
-	message []string
+	mu    sync.Mutex // guards lines
+	lines []string
 }
 
 func (l *logRecorder) Logf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.message = append(l.message, fmt.Sprintf(format, args...))
+	l.lines = append(l.lines, fmt.Sprintf(format, args...))
 }
 
 func TestVerbose(t *testing.T) {
@@ -77,7 +77,7 @@ func TestVerbose(t *testing.T) {
 		s := ddtest.Start(l, ddtest.Verbose())
 		want(t, acquire(t, s, "a", `{}`), 200, "")
 	})
-	if all := strings.Join(l.message, "\n"); !strings.Contains(all, "msg=request") || strings.HasSuffix(all, "\n") {
+	if all := strings.Join(l.lines, "\n"); !strings.Contains(all, "msg=request") || strings.HasSuffix(all, "\n") {
 		t.Errorf("got the log %q, want request lines without trailing newlines", all)
 	}
 }
