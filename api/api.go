@@ -4,7 +4,7 @@ package api
 
 import _ "embed" // for the document
 
-//go:generate go test -run TestDocumentsAgree . -args -update
+//go:generate go test -run TestGenerated . -args -update
 
 // YAML is openapi.yaml. It must not be changed by the caller.
 //

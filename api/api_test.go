@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"flag"
 	"os"
@@ -14,9 +13,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/api"
 )
 
-var update = flag.Bool("update", false, "write openapi.json anew from openapi.yaml")
+var update = flag.Bool("update", false, "regenerate the files that derive from openapi.yaml")
 
-func TestDocumentsAgree(t *testing.T) {
+func TestGeneratedJSONIsCurrent(t *testing.T) {
 	want := toJSON(t, api.YAML)
 	if *update {
 		if err := os.WriteFile("openapi.json", want, 0o644); err != nil {
@@ -25,24 +24,27 @@ func TestDocumentsAgree(t *testing.T) {
 		return
 	}
 	if !bytes.Equal(want, api.JSON) {
-		t.Fatal("openapi.json does not say what openapi.yaml says; run go generate ./api")
+		t.Fatal("openapi.json is out of date; run go generate ./api")
 	}
 }
 
+// The YAML is loaded as well as the JSON, because only a strict YAML parser rejects duplicate keys.
 func TestDocumentIsValid(t *testing.T) {
-	doc, err := openapi3.NewLoader().LoadFromData(api.JSON)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := doc.Validate(context.Background(), openapi3.EnableExamplesValidation()); err != nil {
-		t.Fatal(err)
-	}
-	if !doc.IsOpenAPI31OrLater() {
-		t.Error("the document is not OpenAPI 3.1")
+	for name, data := range map[string][]byte{"openapi.yaml": api.YAML, "openapi.json": api.JSON} {
+		doc, err := openapi3.NewLoader().LoadFromData(data)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if err := doc.Validate(t.Context(), openapi3.EnableExamplesValidation()); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if !doc.IsOpenAPI31OrLater() {
+			t.Errorf("%s is not OpenAPI 3.1", name)
+		}
 	}
 }
 
-// toJSON keeps the order of the YAML document.
+// toJSON converts YAML to JSON and preserves the order of keys.
 func toJSON(t *testing.T, data []byte) []byte {
 	t.Helper()
 	var doc yaml.Node

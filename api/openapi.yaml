@@ -2,47 +2,56 @@ openapi: 3.1.0
 info:
   title: DoubleDutch
   version: "1"
-  summary: A lock service that keeps its word.
+  summary: A distributed lock service with fair queues and fencing tokens.
   license:
     name: Apache-2.0
     identifier: Apache-2.0
-  description: |
-    Whoever gets the **key** of a lock holds it until the key is given back or its time is up. Three interfaces stand
-    side by side on the same locks: the *seed* interface (plain text, two paths), the *classic* interface (query
-    parameters) and *v1* (JSON, with everything).
+  description: |-
+    DoubleDutch provides mutexes, read-write locks, semaphores, rate limits and run-once tasks.
+    Every grant is a lease: it lasts until the holder releases it or its TTL expires. The holder
+    proves ownership with a secret **lock key**, which is not the lock's name. Three APIs operate on
+    the same locks: the *v1* API (JSON, all features), the *text* API (`/getLock`) and the *classic*
+    API (`/getlock`).
 
-    **Names.** A lock's name is 1 to 512 bytes of UTF-8 without control characters, and neither `.` nor `..`. In a path it
-    is percent-encoded; a slash in a name is sent as `%2F`. Paths are taken as they are sent: nothing is cleaned, folded
-    or redirected.
+    **Names.** A lock name is 1 to 512 bytes of UTF-8 without control characters, and cannot be `.`
+    or `..`. Percent-encode it in paths; a slash is `%2F`. The server never cleans or redirects a
+    path.
 
-    **Times** are seconds, with decimals where wanted. `expires_in` is rounded down to the millisecond. Believe in a hold
-    until the moment you *sent* the request plus `expires_in`, and never longer; renew at a third of the `ttl`.
+    **Durations** are in seconds and may have decimals. `expires_in` is rounded down to the
+    millisecond. Treat a lease as valid only until the time you *sent* the request plus
+    `expires_in`, and renew it after a third of its `ttl`.
 
-    **Tokens** grow with every grant, over all locks. Hand the token to whatever the lock protects, and let that refuse
-    everything older than the newest it has seen.
+    **Fencing tokens** increase with every grant, across all locks. Pass the fencing token to the
+    protected resource, and have the resource reject any fencing token lower than the highest it has
+    seen.
 
-    **Repeating is harmless.** Bring a key of your own (32 random characters of `0-9A-Za-z`) and a repeated acquire is the
-    same acquire. Inside a session, number the requests with `Idempotency-Key`: 1, 2, 3, … An acquire with a number needs a
-    key of your own as well.
+    **Retries** are idempotent if you supply your own lock key (32 random characters from
+    `0-9A-Za-z`): an acquire with the same key is the same acquire. Within a session, you can also
+    send a sequence number (1, 2, 3, …) in `Idempotency-Key`. An acquire with a sequence number must
+    supply its own lock key.
 
-    **Waiting.** A request that waits is answered when the lock is granted, the wait has run out, or the server stops
-    (503 with `Retry-After`; a client that comes back with its own key within the grace still has its place). A client
-    that closes its connection, or its sending half, leaves the queue within a second and gets no answer.
+    **Waiting.** A request with `wait` blocks until the lock is granted, the wait times out, or the
+    server shuts down. A shutdown returns 503 with `Retry-After`; a client that retries with its own
+    lock key within the grace period keeps its queue position. A client that closes its connection,
+    or only the sending half, leaves the queue within a second and gets no response.
 
-    **Waiting in slices.** With `poll` a request that waits is answered after so many seconds at the latest: if its key still
-    waits then, with 202 (of a task, 200) and `waiting: true`. The place stays for `keeps_place_for` seconds; the client sends the
-    same request again in time, with the same key and what is left of its wait, to any node. A grant that comes in between is
-    found by the next request. With `poll` and a key of the client's own, a connection that breaks does not give up the place
-    either: whoever does not want it any more releases the key.
+    **Long polling.** With `poll`, a waiting request returns after at most that many seconds, with
+    status 202 (200 for a task) and `waiting: true`. The server keeps the queue position for
+    `keeps_place_for` seconds. Within that time, send the same request to any node, with the same
+    lock key and the remaining wait. If the lock was granted in between, that request returns the
+    grant. With `poll` and a client-supplied key, a broken connection does not cancel the wait; to
+    cancel it, release the key.
 
-    **Methods.** GET of v1 and of the server's own pages answers HEAD as well; the seed and classic interfaces do not. What
-    a path does not take is answered with 405 and `Allow`, and a path that is not here with 404, in the form of its interface.
+    **Methods.** The v1 API and the server's own pages support HEAD wherever they support GET,
+    except for event streams and backups. An unsupported method returns 405 with `Allow`, and an
+    unknown path returns 404, in the error format of the respective API.
 
-    **Queries.** The members of a v1 request may stand in its query as well; the body counts first. The seed and classic interfaces
-    take each other's words there, and those of v1 (`ttl`, `wait`, `name`, `key`). Unknown parameters of a POST are ignored.
+    **Query parameters.** The fields of a v1 request body can also be sent as query parameters; the
+    body takes precedence. The text and classic APIs accept each other's parameter names and the v1
+    names `ttl`, `wait`, `name` and `key`. Unknown query parameters of a POST are ignored.
 
-    **Errors** of v1 are problem documents (RFC 9457) with a stable `code`. Clients must ignore members that they do not
-    know in answers; the server refuses members that it does not know in requests.
+    **Errors** in v1 are problem documents (RFC 9457) with a stable `code`. Clients must ignore
+    unknown fields in responses. The server rejects unknown fields in request bodies.
 servers:
   - url: /
     description: This server
@@ -51,25 +60,30 @@ security:
   - bearer: []
 tags:
   - name: seed
-    description: Plain text over GET. Bodies are exact, with no newline. Unknown query parameters are ignored.
+    description: |-
+      The text API: plain text over GET. Response bodies have no trailing newline. Unknown query
+      parameters are ignored.
   - name: classic
-    description: Query parameters and JSON. Unknown query parameters are ignored.
+    description: |-
+      The classic API: query parameters in, JSON out. Unknown query parameters are ignored.
   - name: terraform
-    description: For the backend `http` of Terraform and OpenTofu. Errors have the form of a lock, the only one that they read.
+    description: |-
+      State locking for the `http` backend of Terraform and OpenTofu. Errors are formatted as lock
+      objects, the only format that these tools display.
   - name: locks
-    description: Acquire, renew, release and look.
+    description: Acquire, renew, release and inspect locks, semaphores and rate limits.
   - name: sessions
-    description: One lease for many locks.
+    description: A session is one lease that covers many locks.
   - name: tasks
-    description: Things to be done once, or once per slot of a schedule.
+    description: Tasks run once, or once per scheduled run.
   - name: events
-    description: What happens, as it happens.
+    description: Server-sent event streams of changes to locks and tasks.
   - name: cluster
-    description: Members and leadership, for operators.
+    description: Cluster membership, leadership and backups, for operators.
   - name: tokens
-    description: Who is let in, and what they may do, for administrators.
+    description: Access tokens and their permissions, for administrators.
   - name: server
-    description: How the server is.
+    description: Health checks, metrics and documentation.
 paths:
   /getLock/{name}:
     parameters:
@@ -77,10 +91,10 @@ paths:
     get:
       operationId: seedGetLock
       tags: [seed]
-      summary: Take a lock for 30 seconds
-      description: |
-        Answers the key of the lock, or `false` if somebody else holds it. HEAD is not answered, and takes nothing. Where the
-        server's maximum is less than 30 seconds, it is the lifetime.
+      summary: Acquire a lock for 30 seconds
+      description: |-
+        Returns the lock key, or `false` if another client holds the lock. If the server's maximum
+        TTL is less than 30 seconds, that maximum applies. HEAD is not supported.
       security:
         - {}
         - bearer: []
@@ -113,7 +127,9 @@ paths:
       - name: lifetime
         in: path
         required: true
-        description: Seconds that the lock is held, as plain decimal digits with an optional fraction; greater than 0. Less than a millisecond counts as one.
+        description: |-
+          The TTL in seconds, as decimal digits with an optional fraction. It must be greater than
+          0, and is rounded up to at least one millisecond.
         schema:
           type: string
           pattern: ^[0-9]+(\.[0-9]+)?$
@@ -121,8 +137,8 @@ paths:
     get:
       operationId: seedGetLockLifetime
       tags: [seed]
-      summary: Take a lock for a lifetime of your own
-      description: Like `/getLock/{name}`, with the lifetime in the path.
+      summary: Acquire a lock with a given TTL
+      description: The same as `/getLock/{name}`, with the TTL in the path.
       security:
         - {}
         - bearer: []
@@ -155,15 +171,15 @@ paths:
       - name: key
         in: path
         required: true
-        description: What `/getLock` answered.
+        description: The lock key that `/getLock` returned.
         schema:
           type: string
         example: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
     get:
       operationId: seedReleaseLock
       tags: [seed]
-      summary: Give a lock back
-      description: Answers `released`, or `false` if that key does not hold that lock.
+      summary: Release a lock
+      description: Returns `released`, or `false` if the key does not hold the lock.
       security:
         - {}
         - bearer: []
@@ -172,7 +188,7 @@ paths:
         - $ref: "#/components/parameters/Auth"
       responses:
         "200":
-          description: The lock was released, or was not held by this key.
+          description: Whether the lock was released.
           content:
             text/plain:
               schema:
@@ -196,7 +212,7 @@ paths:
     get:
       operationId: classicGetLock
       tags: [classic]
-      summary: Take a lock
+      summary: Acquire a lock
       security:
         - {}
         - bearer: []
@@ -206,14 +222,16 @@ paths:
         - $ref: "#/components/parameters/Timeout"
         - name: lifetime
           in: query
-          description: Seconds that the lock is held; greater than 0. Without it, 30 or the server's maximum if that is less.
+          description: |-
+            The TTL in seconds, greater than 0. The default is 30, or the server's maximum if that
+            is lower.
           schema:
             type: string
             pattern: ^[0-9]+(\.[0-9]+)?$
         - $ref: "#/components/parameters/Auth"
       responses:
         "200":
-          description: The lock was acquired, or not.
+          description: Whether the lock was acquired.
           content:
             application/json:
               schema:
@@ -226,7 +244,7 @@ paths:
                     type: string
                   sessiontoken:
                     type: string
-                    description: The key of the lock; empty if it was not acquired.
+                    description: The lock key, or an empty string if the lock was not acquired.
                     pattern: ^([0-9A-Za-z]{32})?$
                   lockacquired:
                     type: boolean
@@ -255,7 +273,7 @@ paths:
     delete:
       operationId: classicReleaseLock
       tags: [classic]
-      summary: Give a lock back
+      summary: Release a lock
       security:
         - {}
         - bearer: []
@@ -265,7 +283,7 @@ paths:
         - name: token
           in: query
           required: true
-          description: The `sessiontoken` that `/getlock` answered.
+          description: The lock key, which `/getlock` returned as `sessiontoken`.
           schema:
             type: string
         - $ref: "#/components/parameters/Auth"
@@ -277,7 +295,9 @@ paths:
               schema:
                 $ref: "#/components/schemas/ClassicReleased"
         "400":
-          description: That token does not hold that lock (`lockreleased` is false), or a parameter is wrong (`error`).
+          description: |-
+            The key does not hold the lock (`lockreleased` is false), or a parameter is invalid (see
+            `error`).
           content:
             application/json:
               schema:
@@ -300,10 +320,11 @@ paths:
     get:
       operationId: classicStatus
       tags: [classic]
-      summary: All locks that are held
-      description: |
-        In name order. The list is read in steps while it is sent: a lock that comes or goes meanwhile may be missed. Where an
-        API key is set and the parameter `auth` is missing, the answer is 400, as it always was here; a wrong key is 401.
+      summary: List held locks
+      description: |-
+        Locks are sorted by name. The list is read in batches while it is sent, so it may miss a
+        lock that is acquired or released meanwhile. If the server requires authentication, a
+        missing `auth` parameter returns 400 and a wrong one returns 401.
       security:
         - {}
         - bearer: []
@@ -312,7 +333,7 @@ paths:
         - $ref: "#/components/parameters/Auth"
       responses:
         "200":
-          description: The locks.
+          description: The held locks.
           content:
             application/json:
               schema:
@@ -334,12 +355,12 @@ paths:
                           type: string
                         sessiontoken:
                           type: string
-                          description: Always the same word; keys are shown to nobody.
+                          description: Always `redacted`. Lock keys are never disclosed.
                           const: redacted
                         remaining:
                           type: number
                           minimum: 0
-                          description: Seconds until the lock falls free unless it is renewed.
+                          description: Seconds until the lease expires unless it is renewed.
               example:
                 servername: DoubleDutch/1.0.0
                 status: ok
@@ -364,15 +385,17 @@ paths:
       - $ref: "#/components/parameters/Name"
       - name: auth
         in: query
-        description: The API key, for clients that have another password for their state. It counts before the headers.
+        description: |-
+          The API key or access token, for clients that use the HTTP password for their state
+          storage. It takes precedence over the headers.
         schema:
           type: string
     post:
       operationId: terraformLock
       tags: [terraform]
-      summary: Lock for a run of Terraform
-      description: |
-        The method `LOCK` is answered alike. The `ID` stands for the hold, so that a repeated request finds its own lock.
+      summary: Lock a Terraform state
+      description: |-
+        The `LOCK` method is equivalent. The `ID` identifies the lease, so retries are idempotent.
       security:
         - {}
         - bearer: []
@@ -381,13 +404,15 @@ paths:
       parameters:
         - name: ttl
           in: query
-          description: How long the lock lasts, such as `12h`. It is not renewed, and by default lasts as long as the server allows.
+          description: |-
+            The TTL, such as `12h`. Terraform does not renew its lock, so the default is the
+            server's maximum.
           schema:
             type: string
           example: 12h
         - name: wait
           in: query
-          description: How long to stand in the queue, such as `10m`.
+          description: How long to wait in the queue, such as `10m`.
           schema:
             type: string
             default: "0"
@@ -399,7 +424,7 @@ paths:
               $ref: "#/components/schemas/TerraformLock"
       responses:
         "200":
-          description: The run has the lock. Terraform does not read the body.
+          description: The lock was acquired. Terraform ignores the body.
           content:
             application/json:
               schema:
@@ -418,10 +443,10 @@ paths:
     delete:
       operationId: terraformUnlock
       tags: [terraform]
-      summary: Unlock after a run of Terraform
-      description: |
-        The method `UNLOCK` is answered alike. The body has the `ID` of the lock. `terraform force-unlock` sends none: that ends the hold of
-        whoever has the lock, if the address says `force=true`.
+      summary: Unlock a Terraform state
+      description: |-
+        The `UNLOCK` method is equivalent. The body contains the lock's `ID`. `terraform
+        force-unlock` sends no body; that force-releases the lock if the URL has `force=true`.
       security:
         - {}
         - bearer: []
@@ -430,7 +455,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: An empty body is an order to force the lock open.
+          description: Treat an empty body as a request to force-release the lock.
           schema:
             type: boolean
             default: false
@@ -441,7 +466,7 @@ paths:
               $ref: "#/components/schemas/TerraformLock"
       responses:
         "200":
-          description: The lock is free, or the next in the queue has it.
+          description: The lock was released.
           content:
             text/plain:
               schema:
@@ -454,33 +479,37 @@ paths:
       operationId: listLocks
       tags: [locks]
       summary: List locks
-      description: Locks that are held, waited for or blocked, in the byte order of their names, a page at a time.
+      description: Returns one page of the locks that are in use, sorted bytewise by name.
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin so.
+          description: Return only names that start with this prefix.
           schema:
             type: string
         - name: contains
           in: query
-          description: |
-            Only names that contain this, in upper or lower case. A search looks at 100,000 locks at most and may answer with a page that is
-            not full, or empty: go on with its `cursor`.
+          description: |-
+            Return only names that contain this string, ignoring case. One request scans at most
+            100,000 locks, so a page may be short or empty; continue with its `cursor`.
           schema:
             type: string
         - name: candidates
           in: query
-          description: With `true`, only locks for which one of the first ten waiting clients waits without an end, as candidates of an election do.
+          description: |-
+            Return only locks where one of the first ten waiters has no timeout, as election
+            candidates do.
           schema:
             type: boolean
         - name: owner
           in: query
-          description: Only locks with a holder or a waiting client whose owner contains this, in upper or lower case.
+          description: |-
+            Return only locks with a holder or waiter whose owner contains this string, ignoring
+            case.
           schema:
             type: string
         - name: limit
           in: query
-          description: How many at most.
+          description: The maximum number of results.
           schema:
             type: integer
             minimum: 1
@@ -488,13 +517,14 @@ paths:
             default: 100
         - name: cursor
           in: query
-          description: The `cursor` of the page before.
+          description: The `cursor` from the previous page.
           schema:
             type: string
         - $ref: "#/components/parameters/Consistency"
       responses:
         "200":
-          description: A page. Of each lock at most ten holders and waiters are shown; the counts are whole.
+          description: |-
+            One page of locks. Each lists at most ten holders and ten waiters; the counts are exact.
           content:
             application/json:
               schema:
@@ -507,9 +537,9 @@ paths:
                       $ref: "#/components/schemas/Lock"
                   cursor:
                     type: string
-                    description: |
-                      Ask with this for what follows. Missing on the last page, unless that is exactly full: then it is there, and
-                      the page after it is empty.
+                    description: |-
+                      Pass this to get the next page. The last page has no cursor, unless it is
+                      exactly full; the page after it is then empty.
                   consistency:
                     $ref: "#/components/schemas/Consistency"
                   applied_index:
@@ -531,13 +561,19 @@ paths:
     post:
       operationId: acquireSet
       tags: [locks]
-      summary: Acquire many locks at once, or any of several
-      description: |
-        With `names`, all of the locks or none; with `any`, as many of them as `count` says, and the answer names them. They have one key, one
-        token and one lifetime. A request that waits has a place in the queue of each of its locks, taken in one step, so that sets never
-        deadlock among each other. One for `any` leaves the other queues when it has enough. It never passes another in a queue. Whatever renews, releases or ends it on one
-        lock does so on all: name any of its locks, or use `/v1/holds`. Names are acquired as given, no lock twice, at most 64 (by
-        the server's settings). Repeating is harmless as for a single lock.
+      summary: Acquire several locks atomically, or some from a pool
+      description: |-
+        With `names`, acquires all the locks or none. With `any`, acquires `count` of the locks and
+        reports which. The locks share one lock key, one fencing token and one TTL.
+
+        A waiting request joins the queues of all its locks in one step, so multi-lock requests
+        cannot deadlock with each other. It never overtakes another waiter. A pool request leaves
+        the remaining queues once it has enough locks, and skips locks that have too few permits for
+        it.
+
+        Renewing or releasing any of the locks applies to all of them; you can also use `/v1/holds`.
+        A request can name at most 64 locks by default, each only once. Retries are idempotent in
+        the same way as for a single lock.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -552,13 +588,13 @@ paths:
               wait: 10
       responses:
         "200":
-          description: All locks are yours.
+          description: The locks were acquired.
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/SetGrant"
         "202":
-          description: The set still waits, and `poll` is over. Ask again.
+          description: The `poll` time has elapsed and the request is still queued. Send it again.
           content:
             application/json:
               schema:
@@ -574,9 +610,9 @@ paths:
         "408":
           $ref: "#/components/responses/BodyTimeout"
         "409":
-          description: |
-            None of the locks was acquired. As for a single lock; with `held`, `holder` is that of a lock that is not free, and `name`, if
-            known, says which. `deadlock`: the set would wait for itself, directly or through others; `cycle` says how.
+          description: |-
+            No lock was acquired. The codes are the same as for a single lock. If it is known which
+            lock caused the rejection, `name` identifies it, and `holder` describes its holder.
           content:
             application/problem+json:
               schema:
@@ -606,12 +642,12 @@ paths:
       operationId: acquireLock
       tags: [locks]
       summary: Acquire a lock
-      description: |
-        Tries, or waits up to `wait` seconds. An empty body is `{}`: an exclusive hold of 30 seconds (or the server's maximum
-        if that is less), without waiting.
+      description: |-
+        Acquires the lock, waiting up to `wait` seconds if it is held. An empty body requests an
+        exclusive lease with the default TTL, without waiting.
 
-        The same `key` again is the same request: it answers with the same grant (the hold is not renewed by it) or keeps
-        the same place in the queue. With `Idempotency-Key`, `key` must be there.
+        A retry with the same `key` returns the same grant without renewing it, or keeps the same
+        queue position. With `Idempotency-Key`, `key` is required.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -621,29 +657,29 @@ paths:
               $ref: "#/components/schemas/Acquire"
             examples:
               try:
-                summary: Try, for a minute
+                summary: Try once, with a TTL of one minute
                 value:
                   ttl: 60
                   owner: worker-7
               wait:
-                summary: Wait up to ten seconds, with a key of one's own
+                summary: Wait up to ten seconds, with a client-supplied lock key
                 value:
                   ttl: 60
                   wait: 10
                   key: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
               semaphore:
-                summary: One of three permits
+                summary: Acquire one of three permits
                 value:
                   slots: 3
       responses:
         "200":
-          description: The lock is yours.
+          description: The lock was acquired.
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/Grant"
         "202":
-          description: The key still waits, and `poll` is over. Ask again.
+          description: The `poll` time has elapsed and the request is still queued. Send it again.
           content:
             application/json:
               schema:
@@ -659,23 +695,32 @@ paths:
         "408":
           $ref: "#/components/responses/BodyTimeout"
         "409":
-          description: |
-            The lock was not acquired. `held`: it is not free, and the wait, if any, has run out (with what there is to know about
-            the holder, and the length of the queue; `blocked_for` if nobody holds it but a `lock_delay` blocks it; neither if it
-            was held when the repeated request was first asked and is free by now). `mode_mismatch`: its users use it with
-            another number of slots or without, or the session named holds it in the other mode. `deadlock`: the request would wait for itself, directly or through others
-            (`cycle` says how). `key_spent`: the key's hold has ended. `key_in_use`: the key stands for something else. `cancelled`: the place in the queue was lost.
-            `session_private`: the session named is no shared one. `request_too_old`: the request's outcome is forgotten. `broken`:
-            an operator ended the hold of this key.
+          description: |-
+            The lock was not acquired.
+
+            - `held`: the lock is unavailable and the wait, if any, timed out. `holder` describes
+              the holder, and `blocked_for` a lock delay. Both are absent if the lock is paused, or
+              if this is a replayed request and the lock is free by now.
+            - `mode_mismatch`: the lock is in use with different `slots` or `per`, or the session
+              holds it in the other mode.
+            - `too_few_slots`: `take` exceeds the lock's limit, possibly because the limit was
+              lowered during the wait.
+            - `deadlock`: the request would wait for its own session; see `cycle`.
+            - `key_spent`: the lease of this lock key has already ended.
+            - `key_in_use`: the lock key belongs to a different request.
+            - `cancelled`: the request was removed from the queue.
+            - `session_private`: `session` is a lock key, not a session ID.
+            - `request_too_old`: the outcome of this sequence number is no longer stored.
+            - `broken`: an operator force-released the lease of this lock key.
           content:
             application/problem+json:
               schema:
                 $ref: "#/components/schemas/Problem"
               example:
                 type: urn:doubledutch:problem:held
-                title: The lock is held
+                title: Lock is held
                 status: 409
-                detail: Somebody else holds the lock.
+                detail: Lock "my-lock" is held by another client.
                 code: held
                 holder:
                   owner: worker-3
@@ -705,13 +750,17 @@ paths:
     get:
       operationId: showLock
       tags: [locks]
-      summary: Who holds a lock, and who waits
-      description: A lock that nobody uses is free, and not an error. At most 1000 holders and waiters are shown; the counts are whole. Keys never are.
+      summary: Get a lock's holders and waiters
+      description: |-
+        An unused lock is reported as free, not as an error. The response lists at most 1,000
+        holders and 1,000 waiters; the counts are exact. It never contains lock keys.
       parameters:
         - $ref: "#/components/parameters/Consistency"
         - name: Lock-Key
           in: header
-          description: Your key, if you have one for this lock. Then the answer tells your `hold` or your `place`.
+          description: |-
+            Your lock key. If it holds or waits for this lock, the response includes `hold` or
+            `place`.
           schema:
             $ref: "#/components/schemas/Key"
       responses:
@@ -737,30 +786,30 @@ paths:
       operationId: releaseLock
       tags: [locks]
       summary: Release a lock
-      description: Ends the hold of the key, or gives up its place in the queue.
+      description: |-
+        Ends the lease of the lock key, or removes the key from the queue.
+
+        If the lease has already expired, the response is 404. Reported usage is still recorded as
+        long as the permits are within the rate limit's window; the problem document then has
+        `usage_recorded`.
       parameters:
         - name: Lock-Key
           in: header
           required: true
-          description: The key that the lock was acquired with.
+          description: The lock key from the acquire.
           schema:
             $ref: "#/components/schemas/Key"
         - name: Lock-Session
           in: header
-          description: The session that the key belongs to; needed with `Idempotency-Key` only.
+          description: The session that owns the lock key. Required only with `Idempotency-Key`.
           schema:
             $ref: "#/components/schemas/Key"
-        - name: used
-          in: query
-          description: Of a rate, how many permits were really used. What is left comes back at once, and what is more counts as taken, too.
-          schema:
-            type: integer
-            minimum: 0
-            maximum: 1000000000
+        - $ref: "#/components/parameters/Used"
+        - $ref: "#/components/parameters/Usage"
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
         "200":
-          description: The hold has ended.
+          description: The lock was released.
           content:
             application/json:
               schema:
@@ -788,6 +837,8 @@ paths:
           $ref: "#/components/responses/TooMany"
         "500":
           $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
         "503":
           $ref: "#/components/responses/Unavailable"
   /v1/locks/{name}/renew:
@@ -796,8 +847,8 @@ paths:
     post:
       operationId: renewLock
       tags: [locks]
-      summary: Renew a hold
-      description: The lifetime of the hold, or of the session that it belongs to, starts anew.
+      summary: Renew a lease
+      description: Restarts the TTL of the lease, or of the session that owns it.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -814,13 +865,14 @@ paths:
                 ttl:
                   $ref: "#/components/schemas/NewTTL"
                 session:
-                  description: The session that the key belongs to; needed with `Idempotency-Key` only.
+                  description: |-
+                    The session that owns the lock key. Required only with `Idempotency-Key`.
                   $ref: "#/components/schemas/Key"
             example:
               key: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
       responses:
         "200":
-          description: Renewed.
+          description: The lease was renewed.
           content:
             application/json:
               schema:
@@ -867,15 +919,15 @@ paths:
     get:
       operationId: lockHistory
       tags: [locks]
-      summary: Who held a lock before
-      description: |
-        The present holders, and the holds that have ended, newest first. By default the last 32 of each lock are remembered, for
-        a week; holds whose end was before the cluster learned to remember are not. With `at`, only those that there were at that
-        time of day, by the cluster's calendar.
+      summary: Get a lock's history
+      description: |-
+        Returns the current holders and the past leases, newest first. By default, the server keeps
+        the last 32 leases of each lock for a week. With `at`, it returns only the leases that were
+        active at that time, according to the cluster's wall clock.
       parameters:
         - name: limit
           in: query
-          description: How many past holds at most.
+          description: The maximum number of past leases.
           schema:
             type: integer
             minimum: 1
@@ -883,8 +935,9 @@ paths:
             default: 100
         - name: at
           in: query
-          description: |
-            A time of day (RFC 3339). Only who held the lock then is told. Without a fraction, it is the whole second.
+          description: |-
+            Return only the leases that were active at this time (RFC 3339). A time without a
+            fraction covers the whole second.
           schema:
             type: string
             format: date-time
@@ -892,7 +945,7 @@ paths:
         - $ref: "#/components/parameters/Consistency"
       responses:
         "200":
-          description: The holds.
+          description: The current and past leases.
           content:
             application/json:
               schema:
@@ -915,11 +968,12 @@ paths:
     post:
       operationId: askHolders
       tags: [locks]
-      summary: Ask the holders to make way
-      description: |
-        The holders are told in the answers to their renewals (`asked`), and whoever follows the events is told at once. Nothing
-        else happens: it is theirs to release the lock. The newest request counts; asking the same again changes nothing. It goes
-        with the last hold, or when its time is over.
+      summary: Ask the holders to release a lock
+      description: |-
+        The holders see the request as `asked` in their next renewal response, and it appears in
+        event streams immediately. It is advisory: the lock stays held until the holders release it.
+        A newer request replaces an older one, and repeating a request has no effect. The request is
+        cleared when the last lease ends or `within` has elapsed.
       requestBody:
         required: true
         content:
@@ -934,19 +988,21 @@ paths:
                 reason:
                   type: string
                   minLength: 1
-                  description: Why, in free text, up to 16 KiB; shown to whoever looks at the lock.
+                  description: |-
+                    Why the lock is needed, in up to 16 KiB of text. Anyone who may read the lock
+                    can see it.
                 within:
                   type: number
                   exclusiveMinimum: 0
                   default: 60
-                  description: Seconds that the holders are asked to take at most.
+                  description: Seconds within which the holders should release the lock.
             example:
               owner: ops@night
-              reason: The nightly backup must begin.
+              reason: The nightly backup needs the lock.
               within: 60
       responses:
         "200":
-          description: The holders are asked.
+          description: The request was recorded.
           content:
             application/json:
               schema:
@@ -958,7 +1014,7 @@ paths:
                     const: true
                   holder:
                     $ref: "#/components/schemas/Holder"
-                    description: Who was asked; of several holders the first.
+                    description: The first holder.
                   holder_count:
                     type: integer
                     minimum: 0
@@ -992,11 +1048,12 @@ paths:
     post:
       operationId: handOver
       tags: [locks]
-      summary: Hand a lock over to one who waits for it
-      description: |
-        Releases the hold in favour of the first waiter of the owner named, past those before it in the queue. Only the only hold
-        of a lock can be handed over. If nobody of that owner waits who could hold it now, nothing changes (`no_successor`).
-        Repeating it without `Idempotency-Key` answers `not_held` once it is done, as releasing does.
+      summary: Hand a lock over to a chosen waiter
+      description: |-
+        Releases the lock and grants it to the first waiter with the given owner, ahead of the rest
+        of the queue. The lock must have exactly one holder. If there is no eligible waiter, nothing
+        changes and the response is `no_successor`. Without `Idempotency-Key`, a retry of a
+        successful handover returns `not_held`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -1013,16 +1070,17 @@ paths:
                 to:
                   type: string
                   minLength: 1
-                  description: The owner that the successor, or its session, has named.
+                  description: The `owner` of the waiter, or of its session.
                 session:
-                  description: The session that the key belongs to; needed with `Idempotency-Key` only.
+                  description: |-
+                    The session that owns the lock key. Required only with `Idempotency-Key`.
                   $ref: "#/components/schemas/Key"
             example:
               key: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
               to: worker-8
       responses:
         "200":
-          description: The hold has ended, and the successor has the lock.
+          description: The lock was handed over.
           content:
             application/json:
               schema:
@@ -1043,9 +1101,10 @@ paths:
         "408":
           $ref: "#/components/responses/BodyTimeout"
         "409":
-          description: |
-            `no_successor`: nobody of that owner waits for the lock who could hold it now, or this is not its only hold. `broken`:
-            the hold was ended by an operator. Otherwise as for every request by key and number.
+          description: |-
+            `no_successor`: no eligible waiter has that owner, or the lock has other holders.
+            `broken`: an operator force-released the lease. Other codes are the same as for a
+            release.
           content:
             application/problem+json:
               schema:
@@ -1072,36 +1131,40 @@ paths:
     delete:
       operationId: breakHolds
       tags: [locks]
-      summary: Break the holds of a lock
-      description: |
-        For operators, when the holder cannot be asked or does not hear. The holds end as if they had expired (a `lock_delay` applies),
-        and who waits is granted. Nothing stops the holder itself: only a resource that looks at tokens is safe from it. It learns from the
-        answer to its next renewal (`broken`, with the reason). The break is in the history of the lock and in the server's log.
+      summary: Force-release a lock
+      description: |-
+        For operators, when a holder does not respond. The leases end as if they had expired, so a
+        `lock_delay` applies, and the next waiter acquires the lock. This does not stop the holder:
+        only a resource that checks fencing tokens is protected from it. The holder's next renewal
+        fails with `broken` and the reason. The operation is recorded in the lock's history and the
+        server log.
 
-        With `token`, only holds with that token or an older one are broken, so that a repetition cannot hit the next holder.
-        Without it, the server takes the newest token at the moment.
+        With `token`, only leases up to that fencing token are ended, so a retry cannot affect the
+        next holder. The default is the highest fencing token among the current holders.
       parameters:
         - name: reason
           in: query
           required: true
-          description: Why, in free text; the holder, the history and the log are told.
+          description: |-
+            Why the lock is force-released. It is reported to the holder, and recorded in the
+            history and the server log.
           schema:
             type: string
             minLength: 1
-          example: The machine is gone.
+          example: The host is down.
         - name: owner
           in: query
-          description: Who orders it.
+          description: The operator's name.
           schema:
             $ref: "#/components/schemas/Owner"
         - name: token
           in: query
-          description: Only holds with a token up to this one.
+          description: End only the leases whose fencing token is at most this value.
           schema:
             $ref: "#/components/schemas/Token"
       responses:
         "200":
-          description: The holds have ended.
+          description: The leases were ended.
           content:
             application/json:
               schema:
@@ -1111,7 +1174,7 @@ paths:
                   broken:
                     type: integer
                     minimum: 1
-                    description: How many keys held.
+                    description: The number of leases that were ended.
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -1135,16 +1198,22 @@ paths:
       operationId: listLimits
       tags: [locks]
       summary: List limits
-      description: The locks that have a limit, in the byte order of their names, a page at a time.
+      description: Returns one page of the limits that operators have set, sorted bytewise by name.
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin so.
+          description: Return only names that start with this prefix.
           schema:
             type: string
+        - name: all
+          in: query
+          description: Also return the rate limits that clients have defined, including idle ones.
+          schema:
+            type: boolean
+            default: false
         - name: limit
           in: query
-          description: How many at most.
+          description: The maximum number of results.
           schema:
             type: integer
             minimum: 1
@@ -1152,12 +1221,12 @@ paths:
             default: 100
         - name: cursor
           in: query
-          description: The `cursor` of the page before.
+          description: The `cursor` from the previous page.
           schema:
             type: string
       responses:
         "200":
-          description: A page of limits.
+          description: One page of limits.
           content:
             application/json:
               schema:
@@ -1170,7 +1239,8 @@ paths:
                       $ref: "#/components/schemas/Limit"
                   cursor:
                     type: string
-                    description: There may be more; pass it on to get them.
+                    description: |-
+                      Pass this to get the next page. It is absent if there are no more results.
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -1189,7 +1259,7 @@ paths:
     get:
       operationId: showLimit
       tags: [locks]
-      summary: The limit of a lock
+      summary: Get a lock's limit
       responses:
         "200":
           description: The limit.
@@ -1214,11 +1284,16 @@ paths:
     put:
       operationId: putLimit
       tags: [locks]
-      summary: Limit how many hold a lock
-      description: |
-        Sets how many slots the lock has, whatever its users say in `slots`. The limit stays while nobody uses the lock. A higher limit lets
-        waiting clients in at once. A lower limit takes nothing from anybody: the next client gets in when enough slots are free. A client
-        that waits for more slots than there are by then loses its place. It takes the right `break`.
+      summary: Set a concurrency limit or rate limit
+      description: |-
+        Replaces the lock's limit. Without `per`, it is a concurrency limit; to change one field and
+        keep the other, use PATCH. The limit overrides the `slots` and `per` that clients send, and
+        persists while the lock is unused.
+
+        Raising the limit admits waiters immediately. Lowering it does not revoke any lease: new
+        requests wait until enough permits are free, and a waiter that needs more permits than the
+        new limit fails with `too_few_slots`. A limit of 0 pauses the lock: holders continue and
+        waiters stay queued. Requires the `break` permission.
       requestBody:
         required: true
         content:
@@ -1230,16 +1305,16 @@ paths:
               properties:
                 slots:
                   type: integer
-                  minimum: 1
+                  minimum: 0
                 per:
                   $ref: "#/components/schemas/Per"
             examples:
               slots:
-                summary: At most 20 at a time
+                summary: At most 20 concurrent holders
                 value:
                   slots: 20
               rate:
-                summary: At most 5,000 an hour
+                summary: At most 5,000 permits per hour
                 value:
                   slots: 5000
                   per: 3600
@@ -1259,7 +1334,69 @@ paths:
         "408":
           $ref: "#/components/responses/BodyTimeout"
         "409":
-          description: "`mode_mismatch`: the lock is in use without slots, or its slots come back in another way."
+          description: "`mode_mismatch`: the limit would change the type of a lock that is in use."
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/Problem"
+        "413":
+          $ref: "#/components/responses/BodyTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMedia"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    patch:
+      operationId: patchLimit
+      tags: [locks]
+      summary: Update a limit
+      description: |-
+        The same as PUT, but omitted fields keep their current values. If the lock has no limit yet,
+        this creates one. Requires the `break` permission.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              minProperties: 1
+              properties:
+                slots:
+                  type: integer
+                  minimum: 0
+                  description: The number of permits. 0 pauses the lock.
+                per:
+                  type: number
+                  minimum: 0
+                  description: |-
+                    The rate-limit window in seconds. 0 makes the limit a concurrency limit.
+            example:
+              slots: 10000
+      responses:
+        "200":
+          description: The limit.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Limit"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "408":
+          $ref: "#/components/responses/BodyTimeout"
+        "409":
+          description: "`mode_mismatch`: the limit would change the type of a lock that is in use."
           content:
             application/problem+json:
               schema:
@@ -1281,11 +1418,13 @@ paths:
     delete:
       operationId: removeLimit
       tags: [locks]
-      summary: Remove the limit of a lock
-      description: The lock keeps its slots until nobody uses it. It takes the right `break`.
+      summary: Remove a lock's limit
+      description: |-
+        The lock keeps its current number of permits until it is no longer in use. Requires the
+        `break` permission.
       responses:
         "200":
-          description: The lock has no limit any more.
+          description: The limit was removed.
           content:
             application/json:
               schema:
@@ -1311,22 +1450,88 @@ paths:
           $ref: "#/components/responses/NotYetSupported"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/limits/{name}/reset:
+    parameters:
+      - $ref: "#/components/parameters/Name"
+    post:
+      operationId: resetLimit
+      tags: [locks]
+      summary: Reset a rate limit
+      description: |-
+        Clears the usage in a rate limit's window, so that all its permits are available again. This
+        also works for a rate limit that clients have defined; if it is idle, it is deleted and no
+        longer counts against any quota. Requires the `break` permission.
+      parameters:
+        - name: prefix
+          in: query
+          description: |-
+            Reset all rate limits whose names start with `name`. Requires the permission for the
+            whole prefix.
+          schema:
+            type: boolean
+            default: false
+        - name: lock_delay
+          in: query
+          description: Also end lock delays.
+          schema:
+            type: boolean
+            default: false
+      responses:
+        "200":
+          description: The locks were reset.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [reset, count]
+                properties:
+                  reset:
+                    type: boolean
+                    const: true
+                  count:
+                    type: integer
+                    minimum: 0
+                    description: The number of locks that were reset.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NoLimit"
+        "408":
+          $ref: "#/components/responses/BodyTimeout"
+        "413":
+          $ref: "#/components/responses/BodyTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMedia"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/holds:
     parameters:
       - name: Lock-Key
         in: header
         required: true
-        description: The key.
+        description: The lock key.
         schema:
           $ref: "#/components/schemas/Key"
     get:
       operationId: showHolds
       tags: [locks]
-      summary: What a key stands for
-      description: The lock that the key holds or waits for, without naming it.
+      summary: Look up a lease by its lock key
+      description: Returns the locks that the key holds or waits for.
       responses:
         "200":
-          description: What the key stands for.
+          description: The state of the lock key.
           content:
             application/json:
               schema:
@@ -1335,7 +1540,7 @@ paths:
                 properties:
                   held:
                     type: boolean
-                    description: Whether the key holds something, or waits for it.
+                    description: True if the key holds the locks, false if it is waiting.
                   ttl:
                     $ref: "#/components/schemas/TTL"
                   expires_in:
@@ -1363,10 +1568,16 @@ paths:
     delete:
       operationId: releaseHolds
       tags: [locks]
-      summary: Release everything that a key holds
+      summary: Release a lease by its lock key
+      description: |-
+        Releases all locks of the key. Usage is reported as for `DELETE /v1/locks/{name}`; `used`
+        applies to the only rate limit of the lease.
+      parameters:
+        - $ref: "#/components/parameters/Used"
+        - $ref: "#/components/parameters/Usage"
       responses:
         "200":
-          description: The hold has ended, or the place in the queue was given up.
+          description: The lease was released, or the key was removed from the queue.
           content:
             application/json:
               schema:
@@ -1392,13 +1603,15 @@ paths:
           $ref: "#/components/responses/TooMany"
         "500":
           $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
         "503":
           $ref: "#/components/responses/Unavailable"
   /v1/holds/renew:
     post:
       operationId: renewHolds
       tags: [locks]
-      summary: Renew everything that a key holds
+      summary: Renew a lease by its lock key
       requestBody:
         required: true
         content:
@@ -1414,7 +1627,7 @@ paths:
                   $ref: "#/components/schemas/NewTTL"
       responses:
         "200":
-          description: Renewed.
+          description: The lease was renewed.
           content:
             application/json:
               schema:
@@ -1460,10 +1673,11 @@ paths:
       operationId: openSession
       tags: [sessions]
       summary: Open a session
-      description: |
-        A session is one lease for many locks. It is renewed as one; when it ends or expires, all its holds and places go in
-        the same moment. A session may acquire a lock again that it holds in the same mode, with another key: the lock is
-        free when each key was released.
+      description: |-
+        A session is one lease that covers many locks. One request renews them all, and when the
+        session ends or expires, all its locks are released and its waits are cancelled atomically.
+        Locks are reentrant within a session: it can acquire a lock again in the same mode with a
+        new lock key, and the lock becomes free when every key has been released.
       requestBody:
         content:
           application/json:
@@ -1478,7 +1692,7 @@ paths:
                 metadata:
                   $ref: "#/components/schemas/Metadata"
                 id:
-                  description: An id of your own, which makes repeating this request harmless.
+                  description: A client-supplied session ID, which makes retries idempotent.
                   $ref: "#/components/schemas/Key"
             example:
               ttl: 15
@@ -1516,8 +1730,8 @@ paths:
     get:
       operationId: showSession
       tags: [sessions]
-      summary: What a session holds
-      description: At most 1000 of its locks are listed, oldest first; `key_count` is whole.
+      summary: Get a session and its locks
+      description: The response lists at most 1,000 locks, oldest first; `key_count` is exact.
       responses:
         "200":
           description: The session, with the locks that it holds or waits for.
@@ -1544,11 +1758,11 @@ paths:
                   key_count:
                     type: integer
                     minimum: 0
-                    description: How many keys the session has, each a hold or a place in a queue.
+                    description: The number of leases and waits in the session.
                   locks:
                     type: array
                     maxItems: 1000
-                    description: One for each key.
+                    description: One entry for each lock key.
                     items:
                       $ref: "#/components/schemas/SessionLock"
         "401":
@@ -1567,10 +1781,10 @@ paths:
       operationId: endSession
       tags: [sessions]
       summary: End a session
-      description: Releases all that it holds and gives up all its places.
+      description: Releases all locks of the session and cancels its waits.
       responses:
         "200":
-          description: The session is over.
+          description: The session was ended.
           content:
             application/json:
               schema:
@@ -1580,7 +1794,7 @@ paths:
                   released:
                     type: integer
                     minimum: 0
-                    description: How many keys held something.
+                    description: The number of leases that were released.
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -1603,7 +1817,7 @@ paths:
     post:
       operationId: renewSession
       tags: [sessions]
-      summary: Keep a session alive
+      summary: Renew a session
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -1649,18 +1863,18 @@ paths:
       operationId: listTasks
       tags: [tasks]
       summary: List tasks
-      description: |
-        In the order of their names, one page at a time: as long as there is a `cursor`, pass it on to get the next page. Results,
-        errors and progress are left out; look at the single task for them.
+      description: |-
+        Returns one page of tasks, sorted by name. The list omits results, errors and progress; get
+        the individual task for those.
       parameters:
         - name: prefix
           in: query
-          description: Only tasks whose names begin so.
+          description: Return only tasks whose names start with this prefix.
           schema:
             type: string
         - name: limit
           in: query
-          description: How many tasks a page has at most.
+          description: The maximum number of results.
           schema:
             type: integer
             minimum: 1
@@ -1668,12 +1882,12 @@ paths:
             default: 100
         - name: cursor
           in: query
-          description: Where the last page ended.
+          description: The `cursor` from the previous page.
           schema:
             type: string
       responses:
         "200":
-          description: A page of tasks.
+          description: One page of tasks.
           content:
             application/json:
               schema:
@@ -1686,7 +1900,8 @@ paths:
                       $ref: "#/components/schemas/Task"
                   cursor:
                     type: string
-                    description: There are more; pass it on to get them.
+                    description: |-
+                      Pass this to get the next page. It is absent if there are no more results.
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -1704,21 +1919,30 @@ paths:
       - name: name
         in: path
         required: true
-        description: The task's name, percent-encoded. The rules are those of locks' names; a task and a lock of one name have nothing to do with each other.
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
         schema:
           type: string
     post:
       operationId: claimTask
       tags: [tasks]
       summary: Claim a task
-      description: |
-        Asks for permission to do the task. The answer is always 200 and says in `status` how it stands: `claimed` (it is yours
-        to do; the key, which is a secret, reports the end), `running` (somebody else does it), `done`, `failed`, `unknown` (an
-        at-most-once task whose claimant was lost), or `open` (the next attempt has to wait). With `wait`, the answer comes when the
-        task is over or yours, or when the wait has run out; with `poll` also before that, with `waiting: true`.
+      description: |-
+        Requests the right to run the task. The response is 200, and its `status` is one of:
 
-        With `every` or `cron` the claim is for the present slot of that schedule by the calendar of the cluster: the task is done
-        once per slot, however many machines ask and whatever their clocks say. The same `key` again is the same request.
+        - `claimed`: run the task, and report the outcome with the returned key, which is a secret.
+        - `running`: another client is running it.
+        - `done` or `failed`: the task has finished.
+        - `unknown`: the client that ran an at-most-once task was lost.
+        - `open`: the next attempt cannot start yet.
+
+        With `wait`, the request blocks until the task finishes, the claim is granted or the wait
+        times out. With `poll`, it can return earlier with `waiting: true`.
+
+        With `every` or `cron`, the claim is for the current scheduled run, according to the
+        cluster's wall clock. The task runs once per scheduled run, regardless of how many clients
+        ask and what their clocks say. A retry with the same `key` is idempotent.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -1728,20 +1952,20 @@ paths:
               $ref: "#/components/schemas/Claim"
             examples:
               migration:
-                summary: One of several replicas does it, the others wait for the result
+                summary: One replica runs the migration while the others wait for its result
                 value:
                   ttl: 60
                   wait: 300
                   max_attempts: 3
               nightly:
-                summary: Once each night, whoever comes first
+                summary: The first client to ask runs the job each night
                 value:
                   cron: 30 2 * * *
                   zone: Europe/Zurich
                   ttl: 600
       responses:
         "200":
-          description: How the task stands.
+          description: The claim, or the current state of the task.
           content:
             application/json:
               schema:
@@ -1753,7 +1977,9 @@ paths:
         "403":
           $ref: "#/components/responses/Forbidden"
         "404":
-          description: The session named is gone (`no_session`), or the record went while this was asked (`no_task`).
+          description: |-
+            `no_session`: the session does not exist. `no_task`: the task was deleted during the
+            request.
           content:
             application/problem+json:
               schema:
@@ -1761,9 +1987,10 @@ paths:
         "408":
           $ref: "#/components/responses/BodyTimeout"
         "409":
-          description: |
-            `key_spent`: the key's claim has ended. `key_in_use`: the key stands for something else. `cancelled`: the place among those
-            who wait was lost. `session_private`, `request_too_old`: as for locks.
+          description: |-
+            `key_spent`: the claim of this key has already ended. `key_in_use`: the key belongs to a
+            different request. `cancelled`: the request was removed from the queue.
+            `session_private` and `request_too_old` mean the same as for locks.
           content:
             application/problem+json:
               schema:
@@ -1789,7 +2016,7 @@ paths:
     get:
       operationId: showTask
       tags: [tasks]
-      summary: How a task stands
+      summary: Get a task
       responses:
         "200":
           description: The task.
@@ -1814,19 +2041,21 @@ paths:
     delete:
       operationId: forgetTask
       tags: [tasks]
-      summary: Forget the record of a task
-      description: |
-        For operators. Afterwards the task is as if nobody had ever claimed it. A running task is forgotten only by its token; its
-        claimant has lost the claim.
+      summary: Delete a task's record
+      description: |-
+        For operators. Afterwards, the task behaves as if it had never been claimed. Deleting a
+        running task requires its fencing token, and revokes the claim.
       parameters:
         - name: token
           in: query
-          description: Only if this is still the newest token of the task. Without it, the record that is there when this is asked, unless the task runs.
+          description: |-
+            Delete the record only if this is still the task's latest fencing token. Without it, the
+            current record is deleted unless the task is running.
           schema:
             $ref: "#/components/schemas/Token"
       responses:
         "200":
-          description: The record is gone.
+          description: The record was deleted.
           content:
             application/json:
               schema:
@@ -1861,16 +2090,18 @@ paths:
       - name: name
         in: path
         required: true
-        description: The task's name, percent-encoded. The rules are those of locks' names; a task and a lock of one name have nothing to do with each other.
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
         schema:
           type: string
     post:
       operationId: completeTask
       tags: [tasks]
-      summary: Report that a task is done
-      description: |
-        Refused as `not_claimant` when the claim was lost; then nothing changes. Repeating it gets the same answer as long as the
-        record is kept and nobody else finished an attempt.
+      summary: Mark a task as done
+      description: |-
+        If the claim was lost, nothing changes and the response is `not_claimant`. Retries are
+        idempotent as long as the record exists and no other attempt has finished.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -1886,16 +2117,18 @@ paths:
                   $ref: "#/components/schemas/Key"
                 result:
                   type: string
-                  description: What came of it, for those who wait or ask later; up to 16 KiB.
+                  description: |-
+                    The result, in up to 16 KiB of text. Waiting and later clients receive it.
                 session:
                   $ref: "#/components/schemas/Key"
-                  description: The session that the claim is in; needed with `Idempotency-Key` only.
+                  description: |-
+                    The session that owns the claim. Required only with `Idempotency-Key`.
             example:
               key: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
               result: schema is at version 42
       responses:
         "200":
-          description: The attempt has ended; the task is done.
+          description: The task is done.
           content:
             application/json:
               schema:
@@ -1938,15 +2171,18 @@ paths:
       - name: name
         in: path
         required: true
-        description: The task's name, percent-encoded. The rules are those of locks' names; a task and a lock of one name have nothing to do with each other.
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
         schema:
           type: string
     post:
       operationId: failTask
       tags: [tasks]
-      summary: Report that an attempt failed
-      description: |
-        The task is `open` again, if an attempt is left, and can be claimed after its `retry_delay`; otherwise it has `failed`.
+      summary: Mark an attempt as failed
+      description: |-
+        If attempts remain, the task becomes `open` and can be claimed again after its
+        `retry_delay`. Otherwise it becomes `failed`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -1962,16 +2198,17 @@ paths:
                   $ref: "#/components/schemas/Key"
                 error:
                   type: string
-                  description: What went wrong; up to 16 KiB.
+                  description: The error, in up to 16 KiB of text.
                 session:
                   $ref: "#/components/schemas/Key"
-                  description: The session that the claim is in; needed with `Idempotency-Key` only.
+                  description: |-
+                    The session that owns the claim. Required only with `Idempotency-Key`.
             example:
               key: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
               error: the database is read-only
       responses:
         "200":
-          description: The attempt has ended; how the task stands now.
+          description: The task's new status.
           content:
             application/json:
               schema:
@@ -2015,13 +2252,15 @@ paths:
       - name: name
         in: path
         required: true
-        description: The task's name, percent-encoded. The rules are those of locks' names; a task and a lock of one name have nothing to do with each other.
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
         schema:
           type: string
     post:
       operationId: renewTask
       tags: [tasks]
-      summary: Renew a claim, and tell how far it is
+      summary: Renew a task claim and report progress
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -2039,16 +2278,18 @@ paths:
                   $ref: "#/components/schemas/NewTTL"
                 progress:
                   type: string
-                  description: How far it is, for whoever looks; up to 16 KiB. Replaces what was told before.
+                  description: |-
+                    A progress report in up to 16 KiB of text. It replaces the previous report.
                 session:
                   $ref: "#/components/schemas/Key"
-                  description: The session that the claim is in; needed with `Idempotency-Key` only.
+                  description: |-
+                    The session that owns the claim. Required only with `Idempotency-Key`.
             example:
               key: 7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u
               progress: 3 of 7 tables
       responses:
         "200":
-          description: The lifetime started anew.
+          description: The claim was renewed.
           content:
             application/json:
               schema:
@@ -2094,16 +2335,19 @@ paths:
       - name: name
         in: path
         required: true
-        description: The task's name, percent-encoded. The rules are those of locks' names; a task and a lock of one name have nothing to do with each other.
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
         schema:
           type: string
     post:
       operationId: settleTask
       tags: [tasks]
-      summary: Decide about a task that is unknown or failed
-      description: |
-        For operators. `done`: it was done after all. `failed`: it was not. `retry`: it can be claimed again, with all its attempts.
-        Repeating it gets the same answer as long as the task stands as it was settled.
+      summary: Resolve an unknown or failed task
+      description: |-
+        For operators. The verdict `done` marks the task as done, `failed` marks it as failed, and
+        `retry` makes it claimable again with all its attempts. Retries are idempotent as long as
+        the task has not changed since.
       requestBody:
         required: true
         content:
@@ -2118,20 +2362,20 @@ paths:
                   enum: [done, failed, retry]
                 token:
                   $ref: "#/components/schemas/Token"
-                  description: The token of the attempt that the verdict is about.
+                  description: The fencing token of the attempt that the verdict applies to.
                 result:
                   type: string
-                  description: With `done`, what came of it.
+                  description: The result. Allowed only with the verdict `done`.
                 error:
                   type: string
-                  description: With `failed` or `retry`, what went wrong.
+                  description: The error. Allowed only with the verdicts `failed` and `retry`.
             example:
               verdict: done
               token: 42
-              result: seen in the bank statement
+              result: confirmed in the bank statement
       responses:
         "200":
-          description: How the task stands now.
+          description: The task's new status.
           content:
             application/json:
               schema:
@@ -2170,13 +2414,14 @@ paths:
     post:
       operationId: verifyToken
       tags: [locks]
-      summary: Is a token still good
-      description: |
-        For a resource that cannot remember the newest token it has seen: whether the token is the greatest of those that hold the
-        lock now. Of a lock that is shared, or a semaphore, only the newest holder's is. The answer is already history when it
-        arrives: comparing tokens in the resource itself is safer.
+      summary: Verify fencing tokens
+      description: |-
+        For resources that cannot store the highest fencing token they have seen. A fencing token is
+        valid if it is the highest among the lock's current holders, so for a shared lock or a
+        semaphore only the newest holder's is valid. The response can be out of date by the time it
+        arrives; comparing fencing tokens inside the resource is safer.
 
-        With `tokens`, up to 1000 are looked at in the same moment, and `valid` says whether all of them are good.
+        With `tokens`, up to 1,000 fencing tokens are checked against the same state.
       requestBody:
         required: true
         content:
@@ -2208,7 +2453,7 @@ paths:
                       token: 42
       responses:
         "200":
-          description: Whether it is.
+          description: The result of the check.
           content:
             application/json:
               schema:
@@ -2217,10 +2462,10 @@ paths:
                 properties:
                   valid:
                     type: boolean
-                    description: Whether the token is good, or all of the tokens are.
+                    description: Whether all the given fencing tokens are valid.
                   results:
                     type: array
-                    description: With `tokens`, each of them, in the order in which they were sent.
+                    description: With `tokens`, one result per fencing token, in request order.
                     items:
                       type: object
                       required: [name, token, valid]
@@ -2245,6 +2490,8 @@ paths:
           $ref: "#/components/responses/UnsupportedMedia"
         "421":
           $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
         "500":
           $ref: "#/components/responses/Internal"
         "503":
@@ -2253,14 +2500,17 @@ paths:
     get:
       operationId: forwardAuth
       tags: [locks]
-      summary: Let a reverse proxy ask whether a token is still good
-      description: |
-        For nginx (`auth_request`), Traefik (ForwardAuth) and others that guard a resource: 200 if the token in the header `Lock-Token`
-        is good, as for `/v1/verify`. **Every method** is answered alike, and a body is not read. The proxy says by `name` which lock
-        guards the resource; otherwise the header `Lock-Name` does, which a client can set, too. If both are there, they must agree.
+      summary: Verify a fencing token for a reverse proxy
+      description: |-
+        For nginx (`auth_request`), Traefik (ForwardAuth) and similar proxies. Returns 200 if the
+        fencing token in the `Lock-Token` header is valid, as defined for `/v1/verify`. **All
+        methods** are equivalent, and the body is not read. The proxy names the lock in the `name`
+        parameter. Otherwise the `Lock-Name` header names it, but note that the proxy's client can
+        set that header. If both are present, they must match.
 
-        Where an API key is set, the proxy gives it as the parameter `auth`, which goes before the header `Authorization`: that may be the
-        client's, for the resource. Other parameters are ignored beside `name`, and refused without it: it may have been misspelt.
+        The proxy passes its API key or access token in the `auth` parameter. It takes precedence
+        over the `Authorization` header, which may come from the proxy's client. Other parameters
+        are ignored if `name` is present, and rejected otherwise in case `name` was misspelled.
       security:
         - {}
         - bearer: []
@@ -2268,21 +2518,21 @@ paths:
       parameters:
         - name: name
           in: query
-          description: The lock that guards the resource.
+          description: The lock that protects the resource.
           schema:
             type: string
         - $ref: "#/components/parameters/LockToken"
-        - $ref: "#/components/parameters/LockName"
+        - $ref: "#/components/parameters/LockNameHeader"
       responses:
         "200":
-          description: The token is good. There is no body.
+          description: The fencing token is valid. The body is empty.
           headers:
             Lock-Name:
-              description: The lock that was asked about.
+              description: The name of the lock.
               schema:
                 type: string
             Lock-Token:
-              description: The token.
+              description: The fencing token.
               schema:
                 $ref: "#/components/schemas/Token"
           content:
@@ -2292,19 +2542,25 @@ paths:
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
-          description: "`token_missing`: the header `Lock-Token` is missing, or nobody said which lock it is about. `unauthorized`: the API key is missing or wrong."
+          description: |-
+            `token_missing`: the request lacks the `Lock-Token` header or the lock's name.
+            `unauthorized`: the API key or access token is missing or invalid.
           content:
             application/problem+json:
               schema:
                 $ref: "#/components/schemas/Problem"
         "403":
-          description: "`stale_token`: the token is not that of the newest hold of the lock, or that hold has ended; or the headers name another lock than the proxy."
+          description: |-
+            `stale_token`: the fencing token does not belong to the lock's newest active lease, or
+            the `Lock-Name` header differs from the proxy's `name` parameter.
           content:
             application/problem+json:
               schema:
                 $ref: "#/components/schemas/Problem"
         "421":
           $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
         "500":
           $ref: "#/components/responses/Internal"
         "503":
@@ -2314,30 +2570,31 @@ paths:
       - name: path
         in: path
         required: true
-        description: Any path, of any number of segments. It means nothing.
+        description: Any path, with any number of segments. It is ignored.
         schema:
           type: string
     get:
       operationId: forwardAuthBelow
       tags: [locks]
-      summary: The same, with a path of the proxy's client behind it
-      description: |
-        For Envoy (`ext_authz` over HTTP), which puts its `path_prefix` before the path that its client asked for and keeps the method.
-        **Every method** is answered alike. The query is the client's and ignored: the proxy sets `Lock-Name` and, where there is an API
-        key, `Authorization` (`headers_to_add`, which override the client's).
+      summary: Verify a fencing token for a proxy that appends the client's path
+      description: |-
+        For Envoy (`ext_authz` over HTTP), which appends its client's path to `path_prefix` and
+        keeps the method. **All methods** are equivalent. The query comes from the proxy's client
+        and is ignored. The proxy must set `Lock-Name` and, if needed, `Authorization` with
+        `headers_to_add`, which overrides the client's headers.
       parameters:
         - $ref: "#/components/parameters/LockToken"
-        - $ref: "#/components/parameters/LockName"
+        - $ref: "#/components/parameters/LockNameHeader"
       responses:
         "200":
-          description: The token is good. There is no body.
+          description: The fencing token is valid. The body is empty.
           headers:
             Lock-Name:
-              description: The lock that was asked about.
+              description: The name of the lock.
               schema:
                 type: string
             Lock-Token:
-              description: The token.
+              description: The fencing token.
               schema:
                 $ref: "#/components/schemas/Token"
           content:
@@ -2347,19 +2604,25 @@ paths:
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
-          description: "`token_missing`: the header `Lock-Token` is missing, or nobody said which lock it is about. `unauthorized`: the API key is missing or wrong."
+          description: |-
+            `token_missing`: the request lacks the `Lock-Token` header or the lock's name.
+            `unauthorized`: the API key or access token is missing or invalid.
           content:
             application/problem+json:
               schema:
                 $ref: "#/components/schemas/Problem"
         "403":
-          description: "`stale_token`: the token is not that of the newest hold of the lock, or that hold has ended; or the headers name another lock than the proxy."
+          description: |-
+            `stale_token`: the fencing token does not belong to the lock's newest active lease, or
+            the `Lock-Name` header differs from the proxy's `name` parameter.
           content:
             application/problem+json:
               schema:
                 $ref: "#/components/schemas/Problem"
         "421":
           $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
         "500":
           $ref: "#/components/responses/Internal"
         "503":
@@ -2368,18 +2631,19 @@ paths:
     get:
       operationId: showAttention
       tags: [locks]
-      summary: Which locks need attention
-      description: |
-        What somebody should look at first: refused deadlocks, holds that last longer than usual while others wait, holds that nobody
-        renews, lost leases, long queues, lifetimes that are too short, and clients that ask again and again where they could wait. Each
-        finding has its figures and says what to change.
+      summary: Get lock diagnostics
+      description: |-
+        Reports likely problems: rejected deadlocks, unusually long leases that have waiters, leases
+        that are not being renewed, lost leases, long queues, TTLs that are too short, and clients
+        that poll instead of waiting. Each finding includes figures and advice.
 
-        The node looks at all locks as it has them, so it also answers without a leader. With many locks it repeats an answer for a while:
-        `looked_at` says from when it is. What went wrong earlier than this node's start, or an hour ago, is not in it.
+        The node reads its local state, so this works without a leader. With many locks, the result
+        is cached for a while; `looked_at` says when it was computed. It covers incidents from the
+        last hour, since this node started.
       parameters:
         - name: limit
           in: query
-          description: How many findings at most.
+          description: The maximum number of findings.
           schema:
             type: integer
             minimum: 1
@@ -2400,14 +2664,16 @@ paths:
                       $ref: "#/components/schemas/Finding"
                   counts:
                     type: object
-                    description: How many findings of each kind there are, those included that are not in the answer.
+                    description: |-
+                      The total number of findings of each kind, including those that are not
+                      listed.
                     additionalProperties:
                       type: integer
                       minimum: 0
                   locks:
                     type: integer
                     minimum: 0
-                    description: How many locks the node looked at.
+                    description: The number of locks that were examined.
                   looked_at:
                     type: string
                     format: date-time
@@ -2433,30 +2699,35 @@ paths:
     get:
       operationId: allEvents
       tags: [events]
-      summary: What happens, in all locks and tasks
-      description: |
-        A stream of server-sent events (`text/event-stream`), from now on. The `event` of each is its kind, its `data` one line of
-        JSON, the schema `Event`, and its `id` the place in the log, the same on every node. A client that lost its connection
-        sends the last id that it got as `Last-Event-ID` to any node, and goes on from there; `EventSource` does so by itself. The
-        event `missed` says that events have passed that the node no longer has (it keeps the newest 16384): look at the present
-        state, and go on. Every 15 seconds without an event comes a comment. A client that reads too slowly gets `missed` and is cut
-        off; it can come back with the id of that.
+      summary: Watch all locks and tasks
+      description: |-
+        Streams server-sent events (`text/event-stream`). For each event, `event` is its kind,
+        `data` is one line of JSON (schema `Event`), and `id` is its position in the Raft log, which
+        is the same on every node. To resume after a disconnect, send the last ID as `Last-Event-ID`
+        to any node; `EventSource` does this automatically.
+
+        A node keeps the latest 16,384 events. If a client needs older ones, it gets a `missed`
+        event and should read the current state before it continues. A client that reads too slowly
+        gets `missed` and is disconnected; it can resume from that event's ID. An idle stream
+        carries a comment every 15 seconds.
       parameters:
         - name: prefix
           in: query
-          description: Only locks and tasks whose names begin so.
+          description: Stream only the events of names that start with this prefix.
           schema:
             type: string
         - name: of
           in: query
-          description: Only locks, or only tasks.
+          description: Stream only lock events, or only task events.
           schema:
             type: string
             enum: [locks, tasks]
         - $ref: "#/components/parameters/LastEventID"
       responses:
         "200":
-          description: The stream. It ends when the client leaves, the server stops, or the client is too slow.
+          description: |-
+            The event stream. It ends when the client disconnects or falls behind, or when the
+            server shuts down.
           content:
             text/event-stream:
               schema:
@@ -2485,14 +2756,15 @@ paths:
     get:
       operationId: lockEvents
       tags: [events]
-      summary: What happens to a lock
-      description: |
-        As `/v1/events`, for one lock.
+      summary: Watch a lock
+      description: The same as `/v1/events`, for one lock.
       parameters:
         - $ref: "#/components/parameters/LastEventID"
       responses:
         "200":
-          description: The stream. It ends when the client leaves, the server stops, or the client is too slow.
+          description: |-
+            The event stream. It ends when the client disconnects or falls behind, or when the
+            server shuts down.
           content:
             text/event-stream:
               schema:
@@ -2520,20 +2792,23 @@ paths:
       - name: name
         in: path
         required: true
-        description: The task's name, percent-encoded. The rules are those of locks' names; a task and a lock of one name have nothing to do with each other.
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
         schema:
           type: string
     get:
       operationId: taskEvents
       tags: [events]
-      summary: What happens to a task
-      description: |
-        As `/v1/events`, for one task.
+      summary: Watch a task
+      description: The same as `/v1/events`, for one task.
       parameters:
         - $ref: "#/components/parameters/LastEventID"
       responses:
         "200":
-          description: The stream. It ends when the client leaves, the server stops, or the client is too slow.
+          description: |-
+            The event stream. It ends when the client disconnects or falls behind, or when the
+            server shuts down.
           content:
             text/event-stream:
               schema:
@@ -2562,8 +2837,10 @@ paths:
     get:
       operationId: showCluster
       tags: [cluster]
-      summary: Who is in the cluster, and how they are
-      description: As the node that answers knows it; also without a majority. A single server is a cluster of one.
+      summary: Get the cluster's members and their status
+      description: |-
+        Returns this node's view, and works without a quorum. A single server is reported as a
+        cluster of one.
       parameters:
         - $ref: "#/components/parameters/StateHash"
       responses:
@@ -2589,13 +2866,14 @@ paths:
     get:
       operationId: showClusterID
       tags: [cluster]
-      summary: Which cluster it is
-      description: |
-        All members say the same. A client that is given several addresses compares what they say, since two clusters would grant the
-        same lock twice. The answer takes no look at the other members.
+      summary: Get the cluster ID
+      description: |-
+        All members return the same ID, without contacting each other. A client with several
+        addresses should compare their IDs, because two separate clusters would each grant the same
+        lock.
       responses:
         "200":
-          description: The cluster's id.
+          description: The cluster ID.
           content:
             application/json:
               schema:
@@ -2620,11 +2898,12 @@ paths:
     post:
       operationId: changeMember
       tags: [cluster]
-      summary: Take a node into the cluster, or let a member vote
-      description: |
-        With `add`, a node that waits for it (`doubledutch serve --join wait`) becomes a member; it votes when it has caught up. To
-        add it again is harmless. With `promote`, a member votes at once. A node that was started with the address of a member
-        (`doubledutch serve --join HOST:PORT`) needs neither.
+      summary: Add or promote a member
+      description: |-
+        With `add`, a node that was started with `doubledutch serve --join wait` becomes a member,
+        and becomes a voter once it has caught up. Adding it again has no effect. With `promote`, a
+        member becomes a voter immediately. A node that was started with `--join HOST:PORT` joins by
+        itself and needs neither.
       requestBody:
         required: true
         content:
@@ -2639,9 +2918,9 @@ paths:
                       $ref: "#/components/schemas/NodeName"
                     address:
                       type: string
-                      description: |
-                        Where the node waits and the others will reach it, as `HOST:PORT`. Unspecified, link-local and multicast
-                        addresses are refused.
+                      description: |-
+                        The node's peer address, as `HOST:PORT`. Unspecified, link-local and
+                        multicast addresses are rejected.
                 - type: object
                   additionalProperties: false
                   required: [promote]
@@ -2658,7 +2937,7 @@ paths:
                   promote: n4
       responses:
         "200":
-          description: It is a member, or a voter.
+          description: The node was added or promoted.
           content:
             application/json:
               schema:
@@ -2701,11 +2980,13 @@ paths:
     delete:
       operationId: removeMember
       tags: [cluster]
-      summary: Take a member out of the cluster
-      description: The node stops when it learns of it. The last voter cannot be removed, nor a member without which no majority answers.
+      summary: Remove a member
+      description: |-
+        The removed node shuts down when it learns of the removal. The server refuses to remove the
+        last voter, or a member that is needed for a quorum.
       responses:
         "200":
-          description: It is no member any more.
+          description: The member was removed.
           content:
             application/json:
               schema:
@@ -2733,7 +3014,7 @@ paths:
     post:
       operationId: transferLeadership
       tags: [cluster]
-      summary: Hand leadership over
+      summary: Transfer leadership
       requestBody:
         content:
           application/json:
@@ -2742,13 +3023,13 @@ paths:
               additionalProperties: false
               properties:
                 to:
-                  description: Who shall lead; without it, the node that is most up to date.
+                  description: The new leader. The default is the most up-to-date node.
                   $ref: "#/components/schemas/NodeName"
             example:
               to: n2
       responses:
         "200":
-          description: Another node leads, or will in a moment.
+          description: The leadership transfer has completed or is about to.
           content:
             application/json:
               schema:
@@ -2782,14 +3063,15 @@ paths:
     post:
       operationId: setCalendar
       tags: [cluster]
-      summary: Set the calendar anew
-      description: |
-        Schedules and times of day go by the calendar of the cluster, which follows the leader's wall clock forward and never goes
-        back. If a leader's clock was far ahead for a while, correct it and ask for this: the calendar is set from the clock of the
-        present leader, also backwards. Slots that came in between have passed.
+      summary: Reset the cluster's wall clock
+      description: |-
+        Schedules and timestamps use the cluster's wall clock, which follows the leader's clock and
+        never moves backwards. If a leader's clock was far ahead, correct it and then call this
+        endpoint: it sets the cluster's wall clock to the current leader's clock, even if that is
+        earlier. Scheduled runs that were claimed in between count as past.
       responses:
         "200":
-          description: The calendar is set.
+          description: The wall clock was set.
           content:
             application/json:
               schema:
@@ -2825,16 +3107,17 @@ paths:
     get:
       operationId: backUpCluster
       tags: [cluster]
-      summary: Everything, for a restore
-      description: |
-        A backup of everything that was acknowledged before the request, by whichever node; any node gives it, and nobody waits
-        meanwhile. `doubledutch backup` asks for it and checks it, `doubledutch restore` begins a new cluster with it.
+      summary: Download a backup
+      description: |-
+        The backup contains every write that was acknowledged before the request. Any node can
+        produce it, without blocking clients. `doubledutch backup` downloads and verifies it, and
+        `doubledutch restore` bootstraps a new cluster from it.
 
-        **It contains the keys of all holds and places: treat it as a secret.** A server without an API key gives it to clients
-        on its own machine only.
+        **A backup contains all lock keys, so treat it as a secret.** A server without
+        authentication sends it only to loopback clients.
 
-        The file says itself where it ends and has a checksum over all of it; an answer that was cut off is no backup. A node
-        makes one backup at a time; a second request is refused as `overloaded`.
+        The file has an end marker and a checksum, so truncation is detected. A node produces one
+        backup at a time, and rejects a second request with `overloaded`.
       responses:
         "200":
           description: The backup.
@@ -2856,11 +3139,11 @@ paths:
     get:
       operationId: healthz
       tags: [server]
-      summary: Does the process work
+      summary: Liveness probe
       security: []
       responses:
         "200":
-          description: It does.
+          description: The process is running.
           content:
             text/plain:
               schema:
@@ -2872,11 +3155,11 @@ paths:
     get:
       operationId: readyz
       tags: [server]
-      summary: Can locks be had here
+      summary: Readiness probe
       security: []
       responses:
         "200":
-          description: They can.
+          description: The node is ready to serve requests.
           content:
             text/plain:
               schema:
@@ -2890,11 +3173,13 @@ paths:
     get:
       operationId: listTokens
       tags: [tokens]
-      summary: Who is let in
-      description: All tokens, in the order of their names; there are 1000 at most. Secrets are kept as hashes only, and are not shown.
+      summary: List access tokens
+      description: |-
+        Returns all access tokens, sorted by name; there can be at most 1,000. The server stores
+        only hashes of their secrets, and does not return them.
       responses:
         "200":
-          description: The tokens.
+          description: The access tokens.
           content:
             application/json:
               schema:
@@ -2922,11 +3207,13 @@ paths:
     get:
       operationId: showOwnToken
       tags: [tokens]
-      summary: What the caller may do
-      description: For every caller that is let in, whatever its rights are.
+      summary: Get the caller's permissions
+      description: Available to every authenticated caller.
       responses:
         "200":
-          description: The caller's own token. For the API key, and where everybody is let in, there is no `name`, and the right is admin.
+          description: |-
+            The caller's access token. For the API key, and on a server without authentication,
+            `name` is absent and the permission is `admin`.
           content:
             application/json:
               schema:
@@ -2935,7 +3222,9 @@ paths:
                 properties:
                   api_key:
                     type: boolean
-                    description: Whether the server has an API key as well. Without one, it refuses to lose its last administrator.
+                    description: |-
+                      Whether the server has an API key. If it has none, it refuses to remove its
+                      last administrator.
                   identity:
                     $ref: "#/components/schemas/Identity"
                   name:
@@ -2952,6 +3241,10 @@ paths:
                     $ref: "#/components/schemas/MaxWaiting"
                   max_requests:
                     $ref: "#/components/schemas/MaxRequests"
+                  max_sessions:
+                    $ref: "#/components/schemas/MaxSessions"
+                  max_tasks:
+                    $ref: "#/components/schemas/MaxTasks"
               example:
                 identity: ci-web
                 name: ci-web
@@ -2979,10 +3272,10 @@ paths:
     get:
       operationId: showToken
       tags: [tokens]
-      summary: One token
+      summary: Get an access token
       responses:
         "200":
-          description: The token, without its secret.
+          description: The access token, without its secret.
           content:
             application/json:
               schema:
@@ -3004,13 +3297,14 @@ paths:
     post:
       operationId: createToken
       tags: [tokens]
-      summary: Create a token
-      description: |
-        Callers prove that they are this token with its `secret`, which the server makes: it is in this answer and nowhere else. With an
-        `issuer` or a `certificate` there is no secret. A name that exists is refused.
+      summary: Create an access token
+      description: |-
+        The server generates the `secret` and returns it only in this response. An access token with
+        an `issuer` or a `certificate` has no secret. The name must not be in use.
 
-        A server without an API key is open to all until it has a token. So the first one there needs the right `admin` and a secret, and must
-        not expire; and the last such token cannot be revoked or lose its right.
+        A server without an API key allows everything until its first access token is created. That
+        access token must therefore have the `admin` permission, a secret and no expiry, and the
+        last such access token cannot be revoked or demoted.
       requestBody:
         required: true
         content:
@@ -3019,12 +3313,12 @@ paths:
               $ref: "#/components/schemas/AccessChange"
             examples:
               secret:
-                summary: With a secret, for 90 days
+                summary: With a secret, valid for 90 days
                 value:
                   rights: ["lock:web/*", "look:*"]
                   expires_in: 7776000
               issuer:
-                summary: Without a secret, for the jobs of one repository
+                summary: With OIDC, for the CI jobs of one repository
                 value:
                   rights: ["lock:web/*"]
                   issuer: https://issuer.example
@@ -3034,7 +3328,7 @@ paths:
                     ref: [refs/heads/main, refs/tags/*]
       responses:
         "200":
-          description: The token, with its secret.
+          description: The access token, including its secret.
           content:
             application/json:
               schema:
@@ -3066,11 +3360,12 @@ paths:
     delete:
       operationId: revokeToken
       tags: [tokens]
-      summary: Revoke a token
-      description: From now on it lets nobody in. What its callers hold stays theirs until it is released or expires.
+      summary: Revoke an access token
+      description: |-
+        The access token is rejected from now on. Its leases stay in place until they expire.
       responses:
         "200":
-          description: It is revoked.
+          description: The access token was revoked.
           content:
             application/json:
               schema:
@@ -3106,8 +3401,8 @@ paths:
     post:
       operationId: changeToken
       tags: [tokens]
-      summary: Change what a token allows
-      description: What the body leaves out stays as it is. A list replaces the whole list. The secret stays the same.
+      summary: Update an access token
+      description: Omitted fields and the secret stay unchanged. A list replaces the existing list.
       requestBody:
         content:
           application/json:
@@ -3118,7 +3413,7 @@ paths:
               expires: never
       responses:
         "200":
-          description: The token as it is now.
+          description: The updated access token.
           content:
             application/json:
               schema:
@@ -3155,11 +3450,12 @@ paths:
     post:
       operationId: rotateToken
       tags: [tokens]
-      summary: Give a token a new secret
-      description: The old secret stops working at once. Rights, expiry and limits stay.
+      summary: Rotate an access token's secret
+      description: |-
+        The old secret stops working immediately. Permissions, expiry and quotas stay unchanged.
       responses:
         "200":
-          description: The token, with its new secret.
+          description: The access token, including its new secret.
           content:
             application/json:
               schema:
@@ -3190,14 +3486,56 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "507":
           $ref: "#/components/responses/DiskFull"
+  /v1/tokens/{name}/sessions:
+    parameters:
+      - $ref: "#/components/parameters/AccessName"
+    delete:
+      operationId: endTokenSessions
+      tags: [tokens]
+      summary: End all sessions of an access token
+      description: |-
+        Expires the sessions that were opened with the access token, together with their leases.
+        This also works after the access token has been revoked.
+      responses:
+        "200":
+          description: The sessions were ended.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ended]
+                properties:
+                  ended:
+                    type: integer
+                    minimum: 0
+                    description: The number of sessions that were ended.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NoToken"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /metrics:
     get:
       operationId: metrics
       tags: [server]
-      summary: Counters and gauges for Prometheus
+      summary: Get Prometheus metrics
       responses:
         "200":
-          description: The text format. No label carries a name or a key.
+          description: |-
+            The metrics, in the Prometheus text format. Labels never contain lock names or keys.
           content:
             text/plain:
               schema:
@@ -3216,10 +3554,10 @@ paths:
     get:
       operationId: openapiJSON
       tags: [server]
-      summary: This document as JSON
+      summary: Get this document as JSON
       responses:
         "200":
-          description: The document.
+          description: The OpenAPI document.
           content:
             application/json:
               schema:
@@ -3238,10 +3576,10 @@ paths:
     get:
       operationId: openapiYAML
       tags: [server]
-      summary: This document as YAML
+      summary: Get this document as YAML
       responses:
         "200":
-          description: The document.
+          description: The OpenAPI document.
           content:
             application/yaml: {}
         "401":
@@ -3258,11 +3596,13 @@ paths:
     get:
       operationId: frontPage
       tags: [server]
-      summary: The console for browsers; for others, what this is and the first commands to try
+      summary: Get the web console or a short introduction
       security: []
       responses:
         "200":
-          description: The console for browsers (`Accept` with text/html), text for the others. Neither shows anything of a lock.
+          description: |-
+            The web console if `Accept` includes `text/html`, and a plain-text introduction
+            otherwise. Neither contains lock data.
           content:
             text/plain:
               schema:
@@ -3276,8 +3616,10 @@ paths:
     get:
       operationId: consoleFile
       tags: [server]
-      summary: The files of the console
-      description: The same on every server. The page asks this server for what it shows, with the API key that its user types.
+      summary: Get a static file of the web console
+      description: |-
+        The files are the same on every server. The console fetches its data through this API, with
+        the credentials that the user enters.
       security: []
       parameters:
         - name: file
@@ -3302,7 +3644,7 @@ paths:
               schema:
                 type: string
         "404":
-          description: The page has no such file.
+          description: The file does not exist.
           content:
             application/problem+json:
               schema:
@@ -3314,22 +3656,23 @@ components:
     bearer:
       type: http
       scheme: bearer
-      description: The API key of the server, or the secret of a token.
+      description: The server's API key, the secret of an access token, or an OIDC token.
     basic:
       type: http
       scheme: basic
-      description: The same as the password, under any user name, for Terraform.
+      description: The same credential as the password, with any user name. For Terraform.
     query:
       type: apiKey
       in: query
       name: auth
-      description: The same, for the clients of the seed and classic interfaces, which have no other way.
+      description: |-
+        The same credential as a query parameter, for clients of the text and classic APIs.
   parameters:
     Name:
       name: name
       in: path
       required: true
-      description: The lock's name, percent-encoded; a slash in it is `%2F`.
+      description: The lock name, percent-encoded. A slash is `%2F`.
       schema:
         type: string
         minLength: 1
@@ -3339,7 +3682,7 @@ components:
       name: lockname
       in: query
       required: true
-      description: The lock's name.
+      description: The lock name.
       schema:
         type: string
         minLength: 1
@@ -3349,13 +3692,15 @@ components:
       name: id
       in: path
       required: true
-      description: The session's id. It is a secret like a key.
+      description: The session ID. Like a lock key, it is a secret.
       schema:
         $ref: "#/components/schemas/Key"
     Timeout:
       name: timeout
       in: query
-      description: Seconds to wait for the lock; 0 does not wait, a negative number waits as long as the connection lasts.
+      description: |-
+        Seconds to wait for the lock. 0 does not wait, and a negative value waits as long as the
+        connection stays open.
       schema:
         type: string
         pattern: ^-?[0-9]+(\.[0-9]+)?$
@@ -3363,15 +3708,16 @@ components:
     Auth:
       name: auth
       in: query
-      description: The API key, where one is set and does not come as a bearer token.
+      description: The API key or access token, as an alternative to the `Authorization` header.
       schema:
         type: string
     Consistency:
       name: consistency
       in: query
-      description: |
-        `linearizable` (the default): the answer has everything that was acknowledged before the request, by whichever node.
-        `stale`: what this node has, marked with `applied_index` and `age`; it is answered without a majority as well.
+      description: |-
+        A `linearizable` read reflects every write that was acknowledged before it began. A `stale`
+        read returns this node's local state together with `applied_index` and `age`, and works
+        without a quorum.
       schema:
         type: string
         enum: [linearizable, stale]
@@ -3379,16 +3725,17 @@ components:
     StateHash:
       name: state_hash
       in: query
-      description: |
-        Whether the answer shall have a hash of this node's copy of the locks, to compare it with others'. The node stands still
-        while it is made, about a second for a million locks.
+      description: |-
+        Include a hash of this node's lock table, for comparison with other nodes. The node pauses
+        while it computes the hash, for about one second per million locks.
       schema:
         type: boolean
         default: false
     LastEventID:
       name: Last-Event-ID
       in: header
-      description: The id of the last event that the client got; the stream goes on after it. Without it, the stream begins now.
+      description: |-
+        Resume the stream after this event. Without it, the stream starts with the next event.
       schema:
         type: string
         pattern: ^[0-9]+-[0-9]+$
@@ -3396,7 +3743,7 @@ components:
       name: name
       in: path
       required: true
-      description: The token's name.
+      description: The name of the access token.
       schema:
         $ref: "#/components/schemas/AccessName"
       example: ci-web
@@ -3404,17 +3751,19 @@ components:
       name: name
       in: path
       required: true
-      description: The node's name.
+      description: The node name.
       schema:
         $ref: "#/components/schemas/NodeName"
       example: n3
     IdempotencyKey:
       name: Idempotency-Key
       in: header
-      description: |
-        The number of this request inside its session: 1 or more, each number once, growing. The same number again gets the same
-        outcome without a second effect. Only with a session; without one, the key itself makes repeating harmless. An acquire
-        with a number must bring its own `key`, the same one each time.
+      description: |-
+        A per-session sequence number, not the usual opaque string: start at 1 and increase it for
+        each new request. A retry with the same number returns the original outcome and has no
+        further effect. Allowed only with a session; without one, the lock key makes retries
+        idempotent. An acquire with a sequence number must supply its own `key`, and the same one on
+        each retry.
       schema:
         type: integer
         minimum: 1
@@ -3424,10 +3773,34 @@ components:
       description: The fencing token.
       schema:
         $ref: "#/components/schemas/Token"
-    LockName:
+    Used:
+      name: used
+      in: query
+      description: |-
+        The actual usage of a rate limit, in permits. Unused permits are refunded immediately, and
+        any excess is charged to the window.
+      schema:
+        type: integer
+        minimum: 0
+        maximum: 1000000000
+    Usage:
+      name: usage
+      in: query
+      description: |-
+        The actual usage of one rate limit of a multi-lock lease, as `COUNT:LOCK`. Repeat the
+        parameter for each lock.
+      schema:
+        type: array
+        items:
+          type: string
+          pattern: "^[0-9]+:.+$"
+      example: ["731:llm-input", "120:llm-output"]
+    LockNameHeader:
       name: Lock-Name
       in: header
-      description: The lock that the token is of, as it is, in UTF-8. Not needed if the proxy names it.
+      description: |-
+        The name of the lock, in UTF-8 without percent-encoding. Not needed if the proxy passes
+        `name`.
       schema:
         type: string
   schemas:
@@ -3462,38 +3835,43 @@ components:
           $ref: "#/components/schemas/Token"
     Key:
       type: string
-      description: 32 characters of `0-9A-Za-z` from a cryptographic source. A secret.
+      description: |-
+        A secret of 32 characters from `0-9A-Za-z`, generated with a cryptographically secure
+        source.
       pattern: ^[0-9A-Za-z]{32}$
       examples: [7pVb2nQk9XcL4mTz8RwYs1DfGh6JaE3u]
     Mode:
       type: string
       enum: [exclusive, shared]
-      description: |
-        `exclusive`: alone. `shared`: together with others that want it shared. Both kinds wait in the same queue, and nobody
-        is overtaken in it. Only a session that holds the lock already must not ask for it in the other mode: it would wait for
-        itself (`mode_mismatch`).
+      description: |-
+        An `exclusive` (write) lease excludes all others; `shared` (read) leases can be held
+        together. Both modes wait in one FIFO queue. A session that holds a lock cannot request it
+        in the other mode (`mode_mismatch`).
     Slots:
       type: integer
       minimum: 1
-      description: Makes the lock a semaphore with so many permits. All its holders and waiters must name the same number, otherwise `mode_mismatch`. If the lock has a limit, that counts instead.
+      description: |-
+        Makes the lock a semaphore with this many permits. All its clients must pass the same value
+        (`mode_mismatch`), unless an operator has set a limit, which takes precedence.
     Per:
       type: number
       exclusiveMinimum: 0
-      description: |
-        Makes a rate of the semaphore: each permit comes back so many seconds after it was granted, whatever becomes of the hold. So in any
-        time of that length at most `slots` permits are granted, which can be up to 1,000,000,000 then. They have no numbers. All users of the
-        lock must name the same time, or it has a limit.
+      description: |-
+        Makes the semaphore a sliding-window rate limit with a window of this many seconds: at most
+        `slots` permits (up to 1,000,000,000) are granted in any window, regardless of releases. All
+        its clients must pass the same value, unless an operator has set a limit.
     Take:
       type: integer
       minimum: 1
       default: 1
-      description: |
-        How many permits of a semaphore the hold takes. First come, first served: a client that wants many is not overtaken by
-        clients that want few. All permits of a hold come back together.
+      description: |-
+        The number of permits to acquire (the weight). A waiter that needs many permits is not
+        overtaken by waiters that need few.
     Permits:
       type: array
-      description: |
-        Which permits of a semaphore the hold has, from 1 on: the lowest numbers that were free. Missing if it takes more than 1,000.
+      description: |-
+        The numbers of the semaphore permits that the lease holds: the lowest that were free,
+        starting at 1. Absent for rate limits, and if the lease holds more than 1,000 permits.
       items:
         type: integer
         minimum: 1
@@ -3501,87 +3879,123 @@ components:
       type: integer
       minimum: 1
       maximum: 9007199254740991
-      description: |
-        The fencing token; greater for every later grant, over all locks. After a restore from a backup tokens go on at a higher
-        multiple of 2^40, so be ready for up to 16 digits.
+      description: |-
+        The fencing token. It increases with every grant, across all locks. After a restore from a
+        backup, fencing tokens continue at a higher multiple of 2^40, so allow for 16 digits.
     TTL:
       type: number
       exclusiveMinimum: 0
-      description: Seconds that the hold or session lasts from its grant or last renewal.
+      description: |-
+        The TTL of the lease or session in seconds, counted from the grant or the last renewal.
     WantedTTL:
       type: number
       exclusiveMinimum: 0
-      description: Seconds that it lasts unless it is renewed; 30, or the server's maximum if that is less, when it is left out. Less than a millisecond counts as one.
+      description: |-
+        The TTL in seconds, rounded up to at least one millisecond. The default is 30, or the
+        server's maximum if that is lower.
     NewTTL:
       type: number
       exclusiveMinimum: 0
-      description: A new lifetime in seconds. Without it, the lifetime stays what it was.
+      description: The new TTL in seconds. The default is the current TTL.
     ExpiresIn:
       type: number
       minimum: 0
-      description: Seconds that are left, rounded down to the millisecond. Count them from the moment that the request was sent.
+      description: |-
+        The remaining time in seconds, rounded down to the millisecond. Count it from when you sent
+        the request.
     Poll:
       type: number
       exclusiveMinimum: 0
-      description: |
-        Seconds after which the answer comes at the latest, wherever the key stands then; the client asks again for the rest of its
-        wait. Goes with a `wait` other than 0. Any length will do; shorter than what proxies on the way bear, and than the `ttl`.
+      description: |-
+        Long polling: return after at most this many seconds, even if the request is still queued.
+        Requires a nonzero `wait`. Keep it below `ttl` and below the idle timeout of any proxy.
     KeepsPlaceFor:
       type: number
       minimum: 0
-      description: |
-        Seconds for which the place stays, at least, if nobody asks again; rounded down to the millisecond. Most often 7 to 15, less if the wait ends before.
+      description: |-
+        The queue grace period: the minimum number of seconds for which the position is kept without
+        another request. It is usually 7 to 15, and less if the wait ends sooner.
     Since:
       type: string
       format: date-time
-      description: When it began, by the cluster's calendar, or, where that is not known, by the clock of the server that answers. For people; nothing is decided by it.
+      description: |-
+        The start time according to the cluster's wall clock, or the responding node's clock if the
+        cluster has none yet. It is informational only.
     Owner:
       type: string
-      description: Who it is, in free text, up to 256 bytes; shown to whoever looks at the lock.
+      description: |-
+        A label for the client, in up to 256 bytes of text. Anyone who may read the lock can see it.
     Identity:
       type: string
-      description: |
-        As whom the server knows the client that this is about: the name of its token, followed by what an issuer calls it. `owner` is
-        what the client says of itself. Missing for the API key, and on a server that lets everybody in.
+      description: |-
+        The authenticated identity of the client: the name of its access token, followed by its OIDC
+        subject if it has one. Unlike `owner`, the client cannot choose it. Absent for the API key
+        and on a server without authentication.
       example: ci-web
     Metadata:
       type: string
-      description: Anything else, up to 4096 bytes; shown to whoever looks at the lock.
+      description: Up to 4,096 bytes of free text. Anyone who may read the lock can see it.
     AccessName:
       type: string
       minLength: 1
       maxLength: 100
       pattern: '^[^ /\\?#%]+$'
-      description: The name of a token, up to 100 bytes.
+      description: The name of an access token, up to 100 bytes long.
     Rights:
       type: array
       minItems: 1
       maxItems: 100
-      description: |
-        What it allows, each as `right:name`, or `right:prefix*` for all names that begin so. The rights are `look`, `lock`, `task` and `break`;
-        each includes `look`. `admin` stands alone and is every right on every name.
+      description: |-
+        The permissions, each written as `permission:name` or `permission:prefix*`. The permissions
+        are `look` (read), `lock`, `task` and `break`, and each includes `look`. `read` is accepted
+        as another name for `look`. `admin` takes no name and allows everything.
       items:
         type: string
       example: ["lock:web/*", "look:*"]
     Expires:
       type: string
       format: date-time
-      description: When it stops being let in. Missing if it does not expire.
+      description: When the access token expires. Absent if it never does.
     MaxLocks:
       type: integer
       minimum: 0
-      description: How many locks and tasks all its clients may hold and wait for at a time. Missing if there is no limit.
+      description: |-
+        Quota: the number of locks and tasks that all clients of the access token may hold or wait
+        for. The idle rate limits that they created count too. Absent or 0 means unlimited.
     MaxWaiting:
       type: integer
       minimum: 0
-      description: How many places in queues they may have at a time. Missing if there is no limit.
+      description: "Quota: the number of waiters. Absent or 0 means unlimited."
     MaxRequests:
       type: integer
       minimum: 0
-      description: How many requests a second each node takes from them. Missing if there is no limit.
+      description: |-
+        Quota: requests per second on each node, not counting renewals and releases. Absent or 0
+        means unlimited.
+    MaxSessions:
+      type: integer
+      minimum: 0
+      description: "Quota: the number of open sessions. Absent or 0 means unlimited."
+    MaxTasks:
+      type: integer
+      minimum: 0
+      description: |-
+        Quota: the number of task records, including finished ones. Absent or 0 means unlimited.
+    CurrentSlots:
+      type: integer
+      minimum: 0
+      description: |-
+        The number of permits of a semaphore or rate limit. 0 means that an operator has paused the
+        lock.
+    ChargedTo:
+      type: string
+      description: |-
+        The access token whose `max_locks` quota this lock counts against while it is idle.
     Claims:
       type: object
-      description: The claims that an issuer's token must have, each with the values that will do. A value may end with a star.
+      description: |-
+        The JWT claims that an OIDC token must have, each with its accepted values. A value may end
+        in the wildcard `*`.
       additionalProperties:
         type: array
         minItems: 1
@@ -3593,7 +4007,7 @@ components:
     Access:
       type: object
       required: [name, rights, created]
-      description: A token that lets callers in.
+      description: An access token.
       properties:
         name:
           $ref: "#/components/schemas/AccessName"
@@ -3609,27 +4023,36 @@ components:
           $ref: "#/components/schemas/MaxWaiting"
         max_requests:
           $ref: "#/components/schemas/MaxRequests"
+        max_sessions:
+          $ref: "#/components/schemas/MaxSessions"
+        max_tasks:
+          $ref: "#/components/schemas/MaxTasks"
         issuer:
           type: string
-          description: Instead of a secret, the OpenID Connect issuer whose tokens are let in, with these `claims`.
+          description: |-
+            The OIDC issuer whose OIDC tokens authenticate as this access token, if they match
+            `claims`. Replaces the secret.
         audience:
           type: string
-          description: The audience that the issuer's tokens must be for.
+          description: The audience that the OIDC tokens must have.
         claims:
           $ref: "#/components/schemas/Claims"
         certificate:
           type: string
-          description: "Instead of a secret, whose client certificates are let in: a DNS name, URI, e-mail address or common name."
+          description: |-
+            The name in the client certificates that authenticate as this access token: a DNS name,
+            URI, email address or common name. Replaces the secret.
         created:
           type: string
           format: date-time
         by:
           type: string
-          description: Who created it.
+          description: The principal that created the access token.
         secret:
           type: string
           pattern: ^ddt_[0-9A-Za-z]{32,}$
-          description: "What callers send as `Authorization: Bearer`. Only in the answer to the request that made it."
+          description: |-
+            The value for `Authorization: Bearer`. It is returned only when it is generated.
     AccessChange:
       type: object
       additionalProperties: false
@@ -3638,44 +4061,78 @@ components:
           $ref: "#/components/schemas/Rights"
         expires:
           type: string
-          description: When it stops being let in, as a time such as `2027-01-31T00:00:00Z`, or `never`.
+          description: The expiry time, such as `2027-01-31T00:00:00Z`, or `never`.
         expires_in:
           type: number
           exclusiveMinimum: 0
-          description: The same in seconds from now.
+          description: The expiry time in seconds from now.
         max_locks:
           $ref: "#/components/schemas/MaxLocks"
         max_waiting:
           $ref: "#/components/schemas/MaxWaiting"
         max_requests:
           $ref: "#/components/schemas/MaxRequests"
+        max_sessions:
+          $ref: "#/components/schemas/MaxSessions"
+        max_tasks:
+          $ref: "#/components/schemas/MaxTasks"
         issuer:
           type: string
-          description: Instead of a secret, the OpenID Connect issuer whose tokens are let in, with these `claims`.
+          description: |-
+            The OIDC issuer whose OIDC tokens authenticate as this access token, if they match
+            `claims`. Replaces the secret.
         audience:
           type: string
-          description: The audience that the issuer's tokens must be for.
+          description: The audience that the OIDC tokens must have.
         claims:
           $ref: "#/components/schemas/Claims"
         certificate:
           type: string
-          description: "Instead of a secret, whose client certificates are let in: a DNS name, URI, e-mail address or common name."
-    Acquire:
+          description: |-
+            The name in the client certificates that authenticate as this access token: a DNS name,
+            URI, email address or common name. Replaces the secret.
+    LeaseOptions:
       type: object
-      additionalProperties: false
+      description: The acquire options that apply to the whole request.
       properties:
         ttl:
           $ref: "#/components/schemas/WantedTTL"
-          description: Seconds that the hold lasts unless it is renewed; 30, or the server's maximum if that is less, when it is left out. Must be left out with a `session`.
+          description: |-
+            The TTL in seconds. The default is 30, or the server's maximum if that is lower. Not
+            allowed with `session`.
         wait:
           type: number
           default: 0
-          description: Seconds to stand in the queue; 0 tries only, a negative number waits as long as the connection lasts (with `poll`, as long as somebody asks).
+          description: |-
+            Seconds to wait in the queue. 0 does not wait. A negative value waits as long as the
+            connection stays open or, with `poll`, as long as the client keeps polling.
         poll:
           $ref: "#/components/schemas/Poll"
         key:
           $ref: "#/components/schemas/Key"
-          description: A key of your own, which makes repeating this request harmless. Without one the server makes it. Required with `Idempotency-Key`.
+          description: |-
+            A client-supplied lock key, which makes retries idempotent. By default the server
+            generates one. Required with `Idempotency-Key`.
+        session:
+          $ref: "#/components/schemas/Key"
+          description: |-
+            The session that will own the lease, instead of a TTL of its own. Single locks are
+            reentrant within a session; multi-lock requests are not.
+        owner:
+          $ref: "#/components/schemas/Owner"
+        metadata:
+          $ref: "#/components/schemas/Metadata"
+        lock_delay:
+          type: number
+          minimum: 0
+          default: 0
+          description: |-
+            Seconds for which the lock stays unavailable if this lease expires or is force-released.
+            A normal release has no delay.
+    LockOptions:
+      type: object
+      description: The acquire options that apply to one lock.
+      properties:
         mode:
           $ref: "#/components/schemas/Mode"
           default: exclusive
@@ -3685,18 +4142,12 @@ components:
           $ref: "#/components/schemas/Per"
         take:
           $ref: "#/components/schemas/Take"
-        session:
-          $ref: "#/components/schemas/Key"
-          description: The id of the session that shall hold the lock. Without one the hold has a lifetime of its own.
-        owner:
-          $ref: "#/components/schemas/Owner"
-        metadata:
-          $ref: "#/components/schemas/Metadata"
-        lock_delay:
-          type: number
-          minimum: 0
-          default: 0
-          description: Seconds during which the lock is granted to nobody after this hold expired or was broken (and was not released).
+    Acquire:
+      type: object
+      allOf:
+        - $ref: "#/components/schemas/LeaseOptions"
+        - $ref: "#/components/schemas/LockOptions"
+      unevaluatedProperties: false
     Grant:
       type: object
       required: [name, key, token, ttl, expires_in, mode, waited]
@@ -3747,11 +4198,11 @@ components:
         position:
           type: integer
           minimum: 1
-          description: 1 is the head of the queue.
+          description: The queue position, starting at 1.
         queue_length:
           type: integer
           minimum: 1
-          description: How many wait.
+          description: The number of waiters.
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         waited:
@@ -3776,7 +4227,7 @@ components:
         set:
           type: integer
           minimum: 2
-          description: It is that of a set of so many locks.
+          description: The number of locks in the request, if it is a multi-lock request.
         identity:
           $ref: "#/components/schemas/Identity"
         owner:
@@ -3796,7 +4247,9 @@ components:
         held_for:
           type: number
           minimum: 0
-          description: Seconds that it has been held. Unlike `since`, this is not by a clock that somebody may set.
+          description: |-
+            Seconds for which the lease has been held. Unlike `since`, it is unaffected by clock
+            changes.
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
@@ -3808,11 +4261,11 @@ components:
         set:
           type: integer
           minimum: 2
-          description: It is that of a set of so many locks.
+          description: The number of locks in the request, if it is a multi-lock request.
         count:
           type: integer
           minimum: 1
-          description: It wants so many of these locks, not all.
+          description: The number of locks that a pool request needs.
         identity:
           $ref: "#/components/schemas/Identity"
         owner:
@@ -3826,61 +4279,67 @@ components:
         position:
           type: integer
           minimum: 1
-          description: 1 is next.
+          description: The queue position, starting at 1.
         since:
           $ref: "#/components/schemas/Since"
         waited:
           type: number
           minimum: 0
-          description: Seconds that it has waited.
+          description: Seconds spent in the queue so far.
         gives_up_in:
           type: number
           minimum: 0
-          description: Seconds until its wait runs out. Missing if it waits as long as its connection lasts.
+          description: Seconds until the wait times out. Absent if it has no timeout.
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
     Finding:
       type: object
       required: [kind, text, advice, figures]
-      description: One thing about a lock that deserves attention.
+      description: A diagnostic finding about a lock.
       properties:
         kind:
           type: string
           enum: [deadlock, long_hold, expiring, lost_lease, long_queue, short_ttl, polling]
         lock:
           type: string
-          description: The name of the lock. Missing where the answer is about one lock.
+          description: The lock name. Absent in a response about a single lock.
         text:
           type: string
-          description: The fact, for people.
+          description: A human-readable description.
         advice:
           type: string
-          description: What to do, or which setting to change, for people.
+          description: A human-readable recommendation.
         figures:
           type: object
-          description: The numbers in `text`. Times are in seconds.
+          description: The numbers that appear in `text`. Durations are in seconds.
           additionalProperties:
             type: number
     Limit:
       type: object
-      required: [name, slots, taken, queue_length]
+      required: [name, slots, taken, queue_length, limited]
       properties:
         name:
           type: string
         slots:
           type: integer
-          minimum: 1
-          description: How many slots the lock has.
+          minimum: 0
+          description: The number of permits. 0 means that the lock is paused.
         per:
           $ref: "#/components/schemas/Per"
         taken:
           type: integer
           minimum: 0
-          description: How many are taken. After the limit was lowered, these can be more than there are.
+          description: |-
+            The number of permits in use. It can exceed `slots` after the limit was lowered.
         queue_length:
           type: integer
           minimum: 0
-          description: How many clients wait.
+          description: The number of waiters.
+        limited:
+          type: boolean
+          description: True if an operator set the limit, false if clients defined it.
+        charged_to:
+          $ref: "#/components/schemas/ChargedTo"
     Lock:
       type: object
       required: [name, held, holder_count, holders, queue_length, queue]
@@ -3890,17 +4349,19 @@ components:
         held:
           type: boolean
         slots:
-          $ref: "#/components/schemas/Slots"
+          $ref: "#/components/schemas/CurrentSlots"
         per:
           $ref: "#/components/schemas/Per"
         taken:
           type: integer
           minimum: 0
-          description: Of a semaphore, how many permits are taken.
+          description: The number of permits in use, for a semaphore or rate limit.
         limited:
           type: boolean
           const: true
-          description: There if `slots` is a limit that an operator has set.
+          description: Present if `slots` is a limit set by an operator.
+        charged_to:
+          $ref: "#/components/schemas/ChargedTo"
         holder_count:
           type: integer
           minimum: 0
@@ -3919,32 +4380,38 @@ components:
           $ref: "#/components/schemas/BlockedFor"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
-          description: Seconds that one who joins the queue now may have to wait, from how long the lock was held before. Missing if that is not known or there is nothing to wait for.
+          description: |-
+            The estimated wait for a new request in seconds, based on past leases. Absent if it is
+            unknown or the lock is free.
         asked:
           $ref: "#/components/schemas/Asked"
         waits_for:
           type: array
           maxItems: 32
-          description: What the first holder itself waits for, then the one who keeps it from it, and so on. Missing if the holder waits for nothing.
+          description: |-
+            The wait chain: the lock that the first holder is waiting for, the lock that its holder
+            is waiting for, and so on. Absent if the holder is not waiting.
           items:
             $ref: "#/components/schemas/Wait"
         waits_in_circle:
           type: boolean
           const: true
-          description: There if the last step of `waits_for` leads back to one who is in it already.
+          description: Present if `waits_for` ends in a cycle (a deadlock).
         waits_cut_off:
           type: boolean
           const: true
-          description: There if `waits_for` has more steps than are told.
+          description: Present if `waits_for` is truncated.
         attention:
           type: array
-          description: What deserves attention about this lock, the most important first. Missing if nothing does. Listings do not have it.
+          description: |-
+            Diagnostic findings about the lock, the most important first. Absent if there are none,
+            and in listings.
           items:
             $ref: "#/components/schemas/Finding"
         hold:
           type: object
           required: [token, since, ttl, expires_in]
-          description: There if the key of the header `Lock-Key` holds the lock.
+          description: Present if the key in the `Lock-Key` header holds the lock.
           properties:
             token:
               $ref: "#/components/schemas/Token"
@@ -3957,18 +4424,18 @@ components:
         place:
           type: object
           required: [position, since]
-          description: There if the key of the header `Lock-Key` waits for the lock.
+          description: Present if the key in the `Lock-Key` header is waiting for the lock.
           properties:
             position:
               type: integer
               minimum: 1
-              description: 1 is next.
+              description: The queue position, starting at 1.
             since:
               $ref: "#/components/schemas/Since"
             gives_up_in:
               type: number
               minimum: 0
-              description: Seconds until the wait runs out. Missing if it lasts as long as the connection.
+              description: Seconds until the wait times out. Absent if it has no timeout.
             expected_wait:
               $ref: "#/components/schemas/ExpectedWait"
         consistency:
@@ -3993,15 +4460,16 @@ components:
     BlockedFor:
       type: number
       minimum: 0
-      description: Seconds until the lock's delay after an expiry or a break has passed.
+      description: Seconds until the lock delay ends.
     ExpectedWait:
       type: number
       minimum: 0
-      description: Seconds that it may take yet, from how long the lock was held before. A guess and no promise; missing if nothing is known.
+      description: |-
+        The estimated remaining wait in seconds, based on past leases. Absent if it is unknown.
     Asked:
       type: object
       required: [reason, since, within, due_in]
-      description: What the holders of the lock are asked, if anything.
+      description: A pending request that the holders release the lock.
       properties:
         identity:
           $ref: "#/components/schemas/Identity"
@@ -4014,38 +4482,40 @@ components:
         within:
           type: number
           minimum: 0
-          description: Seconds that they are asked to take at most, from `since` on.
+          description: Seconds after `since` within which the holders should release the lock.
         due_in:
           type: number
           minimum: 0
-          description: Seconds that are left of that.
+          description: Seconds that remain of `within`.
       example:
         owner: ops@night
-        reason: The nightly backup must begin.
+        reason: The nightly backup needs the lock.
         since: "2026-11-24T02:03:00.000Z"
         within: 60
         due_in: 41.5
     Wait:
       type: object
       required: [owner, waits_for, held_by]
-      description: Who waits for what, and who keeps it from him.
+      description: One step of a wait chain.
       properties:
         owner:
           type: string
-          description: Who waits; empty if that was not said.
+          description: The owner of the waiter. Empty if it has none.
         waits_for:
           type: string
           description: The lock.
         held_by:
           type: string
-          description: The owner of its first holder, or, with `queued`, of who is before it in the queue; empty if that was not said.
+          description: |-
+            The owner of the lock's first holder or, with `queued`, of the waiter ahead in the
+            queue. Empty if it has none.
         token:
           $ref: "#/components/schemas/Token"
-          description: The token of that hold.
+          description: The holder's fencing token.
         queued:
           type: boolean
           const: true
-          description: There if `held_by` waits itself, before it in the queue.
+          description: Present if `held_by` is a waiter ahead in the queue, not a holder.
     PastHold:
       type: object
       required: [token, mode, since, ended, held_for, waited, end]
@@ -4074,21 +4544,22 @@ components:
         held_for:
           type: number
           minimum: 0
-          description: Seconds.
+          description: Seconds for which the lease was held.
         waited:
           type: number
           minimum: 0
-          description: Seconds that it had stood in the queue.
+          description: Seconds spent in the queue.
         end:
           type: string
           enum: [released, expired, revoked, handed_over]
-          description: "`revoked`: an operator broke it."
+          description: How the lease ended. `revoked` means that an operator force-released it.
         by:
           type: string
-          description: Who broke it; or to whom it was handed over.
+          description: |-
+            The operator who force-released the lease, or the owner that it was handed over to.
         reason:
           type: string
-          description: Why it was broken.
+          description: The reason for the force-release.
     History:
       type: object
       required: [name, holder_count, holders, holds]
@@ -4098,24 +4569,25 @@ components:
         at:
           type: string
           format: date-time
-          description: The time of day that was asked about.
+          description: The value of the `at` parameter.
         holder_count:
           type: integer
           minimum: 0
         holders:
           type: array
-          description: Those who hold the lock now (with `at`, and did then).
+          description: The current holders. With `at`, only those that already held the lock then.
           items:
             $ref: "#/components/schemas/Holder"
         holds:
           type: array
-          description: Holds that have ended, newest first (with `at`, those that there were then).
+          description: The past leases, newest first. With `at`, only those that were active then.
           items:
             $ref: "#/components/schemas/PastHold"
         remembered_since:
           type: string
           format: date-time
-          description: When the oldest hold began that is remembered of this lock. Missing if none is.
+          description: |-
+            The start of the oldest lease in the lock's history. Absent if the history is empty.
         consistency:
           $ref: "#/components/schemas/Consistency"
         applied_index:
@@ -4136,7 +4608,7 @@ components:
             waited: 0
             end: revoked
             by: ops@night
-            reason: The machine is gone.
+            reason: The host is down.
         remembered_since: "2026-11-24T02:00:00.000Z"
     SessionLock:
       type: object
@@ -4144,20 +4616,22 @@ components:
       properties:
         names:
           type: array
-          description: Of a set, all its locks; then `name`, `mode` and `slots` are those of the first.
+          description: |-
+            All locks of a multi-lock request. `name`, `mode` and `slots` then describe the first.
           items:
             type: string
         name:
           type: string
         held:
           type: boolean
-          description: Held, or waited for.
+          description: True if the lock is held, false if the key is waiting.
         mode:
           $ref: "#/components/schemas/Mode"
         task:
           type: boolean
           const: true
-          description: There if it is a claim on a task or a place among those who wait for one; it has no mode.
+          description: |-
+            Present if the key claims or waits for a task instead of a lock. `mode` is then absent.
         slots:
           $ref: "#/components/schemas/Slots"
         per:
@@ -4171,7 +4645,7 @@ components:
         position:
           type: integer
           minimum: 1
-          description: The place in the queue; 1 is next.
+          description: The queue position, starting at 1.
         since:
           $ref: "#/components/schemas/Since"
         expected_wait:
@@ -4180,7 +4654,9 @@ components:
           $ref: "#/components/schemas/Asked"
     AcquireSet:
       type: object
-      additionalProperties: false
+      allOf:
+        - $ref: "#/components/schemas/LeaseOptions"
+      unevaluatedProperties: false
       oneOf:
         - required: [names]
         - required: [any]
@@ -4188,63 +4664,33 @@ components:
         names:
           type: array
           minItems: 1
-          description: The locks, each once. A name alone is acquired exclusively.
+          description: The locks to acquire, each listed once. A plain name is acquired exclusively.
           items:
             $ref: "#/components/schemas/WantedLock"
         any:
           type: array
           minItems: 1
-          description: |
-            A pool: locks of which `count` are wanted, each once. The first that are free are taken, in this order; whoever waits takes the first
-            that fall free. A shared mode does not go with it.
+          description: |-
+            A pool of locks, each listed once, of which `count` are acquired. Free locks are chosen
+            in list order, and a waiter gets the first that become free. Shared mode is not allowed.
           items:
             $ref: "#/components/schemas/WantedLock"
         count:
           type: integer
           minimum: 1
           default: 1
-          description: How many locks of `any` to take.
-        ttl:
-          $ref: "#/components/schemas/WantedTTL"
-        wait:
-          type: number
-          default: 0
-          description: Seconds to stand in the queues; 0 tries only, a negative number waits as long as the connection lasts (with `poll`, as long as somebody asks).
-        poll:
-          $ref: "#/components/schemas/Poll"
-        key:
-          $ref: "#/components/schemas/Key"
-          description: A key of your own, which makes repeating this request harmless.
-        session:
-          $ref: "#/components/schemas/Key"
-          description: The id of the session that shall hold the locks. Sets are not re-entrant.
-        owner:
-          $ref: "#/components/schemas/Owner"
-        metadata:
-          $ref: "#/components/schemas/Metadata"
-        lock_delay:
-          type: number
-          minimum: 0
-          default: 0
-          description: Seconds during which the locks are granted to nobody after this hold expired.
+          description: The number of locks to acquire from `any`.
     WantedLock:
       oneOf:
         - type: string
         - type: object
-          additionalProperties: false
+          allOf:
+            - $ref: "#/components/schemas/LockOptions"
+          unevaluatedProperties: false
           required: [name]
           properties:
             name:
               type: string
-            mode:
-              $ref: "#/components/schemas/Mode"
-              default: exclusive
-            slots:
-              $ref: "#/components/schemas/Slots"
-            per:
-              $ref: "#/components/schemas/Per"
-            take:
-              $ref: "#/components/schemas/Take"
     SetGrant:
       type: object
       required: [key, token, ttl, expires_in, names, waited]
@@ -4259,7 +4705,8 @@ components:
           $ref: "#/components/schemas/ExpiresIn"
         names:
           type: array
-          description: The locks that you have, in the order in which they were asked for.
+          description: |-
+            The acquired locks, in request order. `slots` and `per` reflect an operator's limit.
           items:
             type: object
             required: [name, mode]
@@ -4297,7 +4744,7 @@ components:
       properties:
         names:
           type: array
-          description: The locks, in the order in which they were asked for.
+          description: The requested locks, in request order.
           items:
             type: object
             required: [name, mode]
@@ -4320,11 +4767,11 @@ components:
         position:
           type: integer
           minimum: 1
-          description: 1 is the head of the queue. It is that in the queue where the set stands furthest back.
+          description: The worst of the request's queue positions, starting at 1.
         queue_length:
           type: integer
           minimum: 1
-          description: How many wait in the longest of the queues.
+          description: The length of the longest queue.
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         waited:
@@ -4351,10 +4798,12 @@ components:
     ClaimableIn:
       type: number
       minimum: 0
-      description: Seconds until the task can be claimed (again), rounded up to the millisecond. Of a task that is over, there only if it is scheduled.
+      description: |-
+        Seconds until the task can be claimed, rounded up to the millisecond. For a finished task,
+        it is present only if the task has a schedule.
     Slot:
       type: object
-      description: The slot of the schedule that the newest run belongs to, by the calendar of the cluster.
+      description: The period of the latest scheduled run, according to the cluster's wall clock.
       required: [start, end]
       properties:
         start:
@@ -4369,52 +4818,67 @@ components:
       properties:
         ttl:
           $ref: "#/components/schemas/WantedTTL"
-          description: Seconds that the claim lasts unless it is renewed; 30 when it is left out. Must be left out with a `session`.
+          description: The TTL of the claim in seconds; 30 by default. Not allowed with `session`.
         wait:
           type: number
           default: 0
-          description: Seconds to wait until the task is over or yours; 0 only asks, a negative number waits as long as the connection lasts (with `poll`, as long as somebody asks).
+          description: |-
+            Seconds to wait until the task finishes or the claim is granted. 0 does not wait. A
+            negative value waits as long as the connection stays open or, with `poll`, as long as
+            the client keeps polling.
         poll:
           $ref: "#/components/schemas/Poll"
         keep:
           type: number
           default: -1
-          description: Seconds that the record stays after the task is over; 0 forgets it at once, a negative number keeps it for ever. A slot's record stays until the slot has ended in any case.
+          description: |-
+            Retention: seconds for which the record is kept after the task finishes. 0 deletes it
+            immediately, and a negative value keeps it forever. The record of a scheduled run is
+            always kept until its period ends.
         max_attempts:
           type: integer
           minimum: 1
-          description: How many attempts there may be; any number when it is left out. Attempts whose claimant was lost count.
+          description: |-
+            The maximum number of attempts, including those whose claim expired. Unlimited by
+            default.
         retry_delay:
           type: number
           minimum: 0
           default: 0
-          description: Seconds from the end of a failed or lost attempt until the next can begin.
+          description: Seconds between the end of a failed or lost attempt and the next attempt.
         at_most_once:
           type: boolean
           default: false
-          description: When the claimant is lost, the task becomes `unknown` instead of being given to the next one.
+          description: If the claim expires, mark the task as `unknown` instead of retrying it.
         every:
           type: number
           minimum: 1
-          description: The task is to be done once in each slot of so many seconds; slots begin at the multiples of it since 1970, UTC.
+          description: |-
+            Run the task once per interval of this many seconds. Intervals are aligned to the Unix
+            epoch.
         cron:
           type: string
-          description: The task is to be done once after each time of this cron expression, with five fields. Excludes `every`.
+          description: |-
+            Run the task once for each time that matches this five-field cron expression. Not
+            allowed with `every`.
         zone:
           type: string
           default: UTC
-          description: The time zone of `cron`, by its name in the time zone database.
+          description: The IANA time zone in which `cron` is evaluated.
         at_least:
           type: number
           minimum: 0
           default: 0
-          description: Seconds from the end of the last run that was done or failed until the next can begin, whatever the schedule says.
+          description: |-
+            The minimum interval in seconds between the end of one run and the start of the next,
+            regardless of the schedule.
         key:
           $ref: "#/components/schemas/Key"
-          description: A key of your own, which makes repeating this request harmless. Required with `Idempotency-Key`.
+          description: |-
+            A client-supplied key, which makes retries idempotent. Required with `Idempotency-Key`.
         session:
           $ref: "#/components/schemas/Key"
-          description: The id of the session that shall have the claim.
+          description: The session that will own the claim.
         owner:
           $ref: "#/components/schemas/Owner"
         metadata:
@@ -4439,7 +4903,7 @@ components:
         attempt:
           type: integer
           minimum: 1
-          description: Which attempt of the run this is.
+          description: The number of this attempt within the run, starting at 1.
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
@@ -4449,7 +4913,7 @@ components:
           minimum: 0
         error:
           type: string
-          description: What went wrong in the last attempt, if there was one.
+          description: The error of the previous attempt, if there was one.
         slot:
           $ref: "#/components/schemas/Slot"
       example:
@@ -4472,7 +4936,13 @@ components:
         attempt:
           type: integer
           minimum: 0
-          description: Attempts of this run that were begun, the running one included.
+          description: The number of attempts started in this run, including a running one.
+        skipped:
+          type: boolean
+          const: true
+          description: |-
+            Present if a client skipped the scheduled run because it was too late to start
+            (`start_within`). The status is then `done`, and `result` gives the reason.
         max_attempts:
           type: integer
           minimum: 1
@@ -4481,58 +4951,60 @@ components:
           const: true
         token:
           $ref: "#/components/schemas/Token"
-          description: The token of the newest attempt.
+          description: The fencing token of the latest attempt.
         since:
           $ref: "#/components/schemas/Since"
-          description: When the newest attempt began.
+          description: When the latest attempt started.
         identity:
           $ref: "#/components/schemas/Identity"
         owner:
           $ref: "#/components/schemas/Owner"
-          description: Who has, or had, the newest claim.
+          description: The owner of the latest claim.
         metadata:
           $ref: "#/components/schemas/Metadata"
         progress:
           type: string
-          description: What the claimant of the newest attempt told last.
+          description: The last progress report of the latest attempt.
         result:
           type: string
-          description: Of a task that is done, what came of it.
+          description: The result of a task that is done.
         error:
           type: string
-          description: What went wrong in the last attempt that ended badly.
+          description: The error of the last unsuccessful attempt.
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
           $ref: "#/components/schemas/ExpiresIn"
-          description: Of a running task, seconds until the claim is lost unless it is renewed.
+          description: For a running task, seconds until the claim expires unless it is renewed.
         ended:
           type: string
           format: date-time
-          description: When the newest attempt ended.
+          description: When the latest attempt ended.
         claimable_in:
           $ref: "#/components/schemas/ClaimableIn"
         forgotten_in:
           type: number
           minimum: 0
-          description: Seconds until the record goes. Missing if it stays.
+          description: Seconds until the record is deleted. Absent if it is kept forever.
         slot:
           $ref: "#/components/schemas/Slot"
         queue_length:
           type: integer
           minimum: 0
-          description: How many wait for the task.
+          description: The number of waiters.
         waiting:
           type: boolean
           const: true
-          description: The claim still waits, and its `poll` is over. Ask again. In the answer to a claim only, as the members below.
+          description: |-
+            The `poll` time has elapsed and the claim is still queued. Send it again. This field,
+            `key`, `position` and `keeps_place_for` appear only in the response to a claim.
         key:
           $ref: "#/components/schemas/Key"
-          description: That of the claim which waits.
+          description: The key of the waiting claim.
         position:
           type: integer
           minimum: 1
-          description: 1 is the first of those who wait.
+          description: The queue position, starting at 1.
         keeps_place_for:
           $ref: "#/components/schemas/KeepsPlaceFor"
       example:
@@ -4548,7 +5020,7 @@ components:
         queue_length: 0
     TaskBriefly:
       type: object
-      description: With `not_claimant` and `task_changed`, how the task stands.
+      description: With `not_claimant` and `task_changed`, the current state of the task.
       required: [status, attempt]
       properties:
         status:
@@ -4560,25 +5032,33 @@ components:
           $ref: "#/components/schemas/Token"
     Event:
       type: object
-      description: |
-        The `data` of an event. Kinds of locks: `granted`, `released`, `expired`, `revoked`, `handed_over`, `queued`, `cancelled`,
-        `timed_out`, `withdrawn` (a place for a pool, whose client got another lock), `asked`, `limit_set`, `limit_removed`. Of tasks: `task_claimed`, `task_progress`, `task_done`, `task_failed` (an attempt), `task_lost` (its
-        claimant), `task_taken_back`, `task_settled`, `task_forgotten`. New kinds may come; ignore those that you do not know. The
-        event `missed` has a `detail` only.
+      description: |-
+        The `data` of an event.
+
+        Lock events are `granted`, `released`, `expired`, `revoked`, `handed_over`, `queued`,
+        `cancelled`, `timed_out`, `withdrawn` (a pool request left this queue because it acquired
+        another lock), `asked`, `limit_set`, `limit_removed` and `reset`.
+
+        Task events are `task_claimed`, `task_progress`, `task_done`, `task_failed` (an attempt
+        failed), `task_lost` (the claim expired), `task_taken_back` (an undelivered claim was
+        revoked), `task_settled` and `task_forgotten`.
+
+        Ignore unknown kinds; more may be added. The `missed` event has only `detail`.
       properties:
         name:
           type: string
-          description: The lock or task.
+          description: The name of the lock or task.
         at:
           type: string
           format: date-time
-          description: When, by the calendar of the cluster; missing as long as it has none.
+          description: |-
+            The time according to the cluster's wall clock. Absent if the cluster has none yet.
         token:
           $ref: "#/components/schemas/Token"
         mode:
           $ref: "#/components/schemas/Mode"
         slots:
-          $ref: "#/components/schemas/Slots"
+          $ref: "#/components/schemas/CurrentSlots"
         per:
           $ref: "#/components/schemas/Per"
         take:
@@ -4594,7 +5074,7 @@ components:
         set:
           type: integer
           minimum: 2
-          description: The hold or place is that of a set of so many locks.
+          description: The number of locks in the request, if it is a multi-lock request.
         ttl:
           $ref: "#/components/schemas/TTL"
         waited:
@@ -4605,16 +5085,18 @@ components:
           minimum: 0
         by:
           type: string
-          description: Who broke it, asked for it, or got it.
+          description: |-
+            The operator who force-released the lock, the client that asked for it, or the owner
+            that it was handed over to.
         reason:
           type: string
         within:
           type: number
           minimum: 0
-          description: Of `asked`, in how many seconds.
+          description: For `asked`, seconds within which the holders should release the lock.
         status:
           $ref: "#/components/schemas/TaskStatus"
-          description: Of tasks, how the task stands after it; of `task_forgotten`, before it.
+          description: The task's status after the event or, for `task_forgotten`, before it.
         attempt:
           type: integer
           minimum: 0
@@ -4629,15 +5111,17 @@ components:
     Consistency:
       type: string
       const: stale
-      description: There if the answer may be behind; `applied_index` and `age` say how far.
+      description: Present if the response may be stale. `applied_index` and `age` say by how much.
     AppliedIndex:
       type: integer
       minimum: 0
-      description: The newest entry of the replicated log that the node has applied.
+      description: The index of the last Raft log entry that the node has applied.
     Age:
       type: number
       minimum: 0
-      description: The answer has everything that was acknowledged so many seconds ago or earlier; 0 if the node leads. It is very large if the node can't know yet.
+      description: |-
+        The response reflects every write that was acknowledged at least this many seconds ago. It
+        is 0 on the leader, and very large if the node cannot tell yet.
     NodeName:
       type: string
       pattern: ^[0-9A-Za-z_-]{1,64}$
@@ -4650,13 +5134,13 @@ components:
           type: string
         name:
           type: string
-          description: The name of the node that answers; empty if it is no member (any more).
+          description: The name of the responding node. Empty if it is not a member.
         leader:
           $ref: "#/components/schemas/NodeName"
-          description: Who leads, as far as this node knows. Missing if it knows of no leader.
+          description: The leader, as far as this node knows. Absent if it knows of none.
         volatile:
           type: boolean
-          description: Everything is kept in memory, and nothing survives a restart.
+          description: True in in-memory mode, where no state survives a restart.
         applied_index:
           $ref: "#/components/schemas/AppliedIndex"
         level:
@@ -4667,9 +5151,9 @@ components:
             $ref: "#/components/schemas/Member"
         state_hash:
           type: object
-          description: |
-            Only on request. Nodes that have applied the same entries have the same hash. While entries are applied, the index may
-            lag behind by one.
+          description: |-
+            Present on request. Nodes that have applied the same entries have the same hash. While
+            an entry is being applied, the index may lag by one.
           required: [applied_index, sha256]
           properties:
             applied_index:
@@ -4718,34 +5202,38 @@ components:
           $ref: "#/components/schemas/NodeName"
         address:
           type: string
-          description: Where the other nodes reach it. A node that was never given an address has its id here.
+          description: The peer address. A node that has never had an address shows its ID.
         voter:
           type: boolean
-          description: Whether it counts for majorities. A node that joins does once it has caught up.
+          description: |-
+            Whether the member counts towards the quorum. A new member becomes a voter once it has
+            caught up.
         leader:
           type: boolean
         reachable:
           type: boolean
-          description: Whether it answered within a second. What follows is there only if it did.
+          description: |-
+            Whether the member responded within a second. The remaining fields are present only if
+            it did.
         applied_index:
           $ref: "#/components/schemas/AppliedIndex"
         last_contact:
           type: number
           minimum: 0
-          description: Seconds since it heard from the leader; 0 for the leader.
+          description: Seconds since the member last heard from the leader; 0 for the leader.
         disk_full:
           type: boolean
         version:
           type: string
-          description: Of its program.
+          description: The version of the member's binary.
         knows_level:
           $ref: "#/components/schemas/Level"
     Level:
       type: integer
       minimum: 1
-      description: |
-        A version of what the log may hold. The cluster works at the newest one that all members know; what came with a later one is
-        refused as `not_yet_supported`.
+      description: |-
+        A cluster version. The cluster runs at the highest version that all members support, and
+        rejects newer features with `not_yet_supported`.
     ClassicReleased:
       type: object
       required: [servername, lockname, lockreleased]
@@ -4779,106 +5267,118 @@ components:
           maximum: 599
         detail:
           type: string
-          description: One sentence about this case, for people.
+          description: |-
+            A human-readable explanation. Its wording may change; programs should use `code`.
         code:
           $ref: "#/components/schemas/Code"
         field:
           type: string
-          description: The member, parameter or header that is wrong.
+          description: The invalid field, parameter or header.
         holder:
           $ref: "#/components/schemas/Holder"
-          description: With `held`, who has the lock; of several holders the first.
+          description: With `held`, the first holder.
         blocked_for:
           $ref: "#/components/schemas/BlockedFor"
         holder_count:
           type: integer
           minimum: 0
-          description: With `held`, how many hold the lock; 0 if it is blocked, or free by now.
+          description: |-
+            With `held`, the number of holders. It is 0 if the lock is delayed, paused or free by
+            now.
+        usage_recorded:
+          type: boolean
+          const: true
+          description: |-
+            Present if a release failed because the lease had already ended, but the usage that it
+            reported was recorded.
         slots:
           type: integer
-          minimum: 1
-          description: With `mode_mismatch`, with how many slots the lock is in use; with `held`, of a semaphore, how many permits there are.
+          minimum: 0
+          description: |-
+            With `held`, `mode_mismatch` and `too_few_slots`, the lock's number of permits; 0 if it
+            is paused.
         per:
           $ref: "#/components/schemas/Per"
         taken:
           type: integer
           minimum: 0
-          description: With `held`, of a semaphore, how many permits are taken.
+          description: With `held`, the number of permits in use.
         queue_length:
           type: integer
           minimum: 0
         waited:
           type: number
           minimum: 0
-          description: Seconds spent in the queue before the wait ran out.
+          description: Seconds spent in the queue before the wait timed out.
         name:
           type: string
-          description: With `held` for a set, which of its locks stands in the way, if it is known.
+          description: For a multi-lock request, the lock that caused the rejection, if it is known.
         cycle:
           type: array
-          description: With `deadlock`, who waits for whom, from the one who asked back to it.
+          description: With `deadlock`, the wait cycle, starting and ending at the requester.
           items:
             $ref: "#/components/schemas/Wait"
         task:
           $ref: "#/components/schemas/TaskBriefly"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
-          description: With `held`, the seconds that one who joins the queue now may have to wait, if that is known.
+          description: With `held`, the estimated wait for a new request in seconds, if it is known.
         by:
           type: string
-          description: With `broken`, who ordered it, if that was said.
+          description: With `broken`, the operator who force-released the lease, if known.
         reason:
           type: string
-          description: With `broken`, why, if that is still remembered.
+          description: With `broken`, the reason, if it is still stored.
     Code:
       type: string
-      description: |
-        What went wrong, for programs. A code never changes its meaning; new ones may come.
+      description: |-
+        A machine-readable error code. A code never changes its meaning, but new codes may be added.
 
-        | code | status | meaning |
+        | Code | Status | Meaning |
         |---|---|---|
-        | `invalid_request` | 400 | a rule was broken; the detail says which |
-        | `invalid_name` | 400 | the lock's name cannot be one |
-        | `invalid_body` | 400 | the body is not one JSON object |
-        | `invalid_field` | 400 | a member, parameter or header, named in `field`, is wrong, unknown, twice there or missing |
-        | `unauthorized` | 401 | the API key or token is missing, wrong, revoked or expired |
-        | `forbidden` | 403 | the token lacks a right, which `detail` names |
-        | `token_missing` | 401 | the fencing token, or the name of its lock, is missing |
-        | `stale_token` | 403 | the fencing token is not that of the newest hold of the lock, or that hold has ended |
-        | `cross_site` | 403 | a page of another web site made the request |
-        | `not_found` | 404 | nothing is at this path |
-        | `not_held` | 404 | the key does not hold the lock (any more) |
-        | `no_session` | 404 | the session does not exist (any more) |
-        | `no_task` | 404 | there is no record of the task (any more) |
-        | `method_not_allowed` | 405 | the header `Allow` says which methods are |
-        | `body_timeout` | 408 | the body did not arrive in time |
-        | `held` | 409 | the lock is held, or blocked by a `lock_delay`, and the wait, if any, has run out |
-        | `broken` | 409 | an operator ended the hold of this key; `by` and `reason` say who and why |
-        | `no_successor` | 409 | nobody of that owner waits who could hold the lock now, or it is not its only hold |
-        | `cancelled` | 409 | the place in the queue was given up, or went with its session |
-        | `deadlock` | 409 | the acquire would wait for itself, directly or through others; `cycle` says how |
-        | `not_claimant` | 409 | the key does not have the claim on the task (any more); nothing changed |
-        | `task_changed` | 409 | the task has another token, or stands so that this does not apply to it |
-        | `too_few_slots` | 409 | the lock has a limit of fewer slots than you want to take; `slots` says how many |
-        | `mode_mismatch` | 409 | the lock is in use with another number of slots or without, or the session holds it in the other mode |
-        | `key_spent` | 409 | the key's hold, or the session, has ended; make a new key |
-        | `key_in_use` | 409 | the key or id stands for something else |
-        | `session_private` | 409 | the id is the key of a single hold, not a session |
-        | `request_too_old` | 409 | the outcome of the request with this number is forgotten |
-        | `refused` | 409 | the cluster does not take the change; the detail says why |
-        | `body_too_large` | 413 | more than 64 KiB |
-        | `unsupported_media_type` | 415 | the body does not say that it is JSON |
-        | `wrong_host` | 421 | the server does not answer for the host that was asked for |
-        | `request_mismatch` | 422 | the request number was used for something else |
-        | `too_many_locks`, `too_many_holders`, `too_many_waiters`, `too_many_sessions`, `too_many_keys`, `too_many_tasks`, `too_many_streams`, `too_much_text` | 429 | a limit was reached |
-        | `share_used`, `too_fast` | 429 | your token has as many locks, or asks as often, as it may |
-        | `overloaded` | 429 | more is asked than can be done; ask again |
-        | `internal` | 500 | a mistake of the server |
-        | `not_yet_supported` | 501 | some node of the cluster runs a version that does not know this; the detail says which |
-        | `unavailable` | 503 | the server stops, or cannot decide at the moment; nothing happened |
-        | `unknown` | 503 | it is not known whether the request took effect; repeating it with the same key is safe |
-        | `slot_passed` | 503 | the present slot of the schedule could not be found out; ask again |
-        | `disk_full` | 507 | nothing new is taken on; renewing and releasing work |
+        | `invalid_request` | 400 | The request violates a rule or exceeds a server limit; see `detail`. |
+        | `invalid_name` | 400 | The lock or task name is invalid. |
+        | `invalid_body` | 400 | The body is not a single JSON object. |
+        | `invalid_field` | 400 | The field, parameter or header named in `field` is invalid, unknown, repeated or missing. |
+        | `unauthorized` | 401 | The API key or access token is missing, invalid, revoked or expired. |
+        | `token_missing` | 401 | The fencing token or the lock name is missing. |
+        | `forbidden` | 403 | The access token lacks the permission named in `detail`. |
+        | `stale_token` | 403 | The fencing token does not belong to the lock's newest active lease. |
+        | `cross_site` | 403 | The request came from a web page of another origin. |
+        | `not_found` | 404 | The path, limit or access token does not exist. |
+        | `not_held` | 404 | The lock key does not hold the lock. |
+        | `no_session` | 404 | The session does not exist. |
+        | `no_task` | 404 | The task has no record. |
+        | `method_not_allowed` | 405 | The path does not support the method; see the `Allow` header. |
+        | `body_timeout` | 408 | The request body did not arrive in time. |
+        | `held` | 409 | The lock is unavailable, and the wait, if any, timed out. |
+        | `broken` | 409 | An operator force-released the lease; see `by` and `reason`. |
+        | `no_successor` | 409 | The handover has no eligible waiter, or the lock has other holders. |
+        | `cancelled` | 409 | The waiter was removed from the queue, for example because its session ended. |
+        | `deadlock` | 409 | The request would wait for its own session; see `cycle`. |
+        | `not_claimant` | 409 | The key does not hold the task claim. Nothing was changed. |
+        | `task_changed` | 409 | The request does not match the task's current fencing token or status. |
+        | `too_few_slots` | 409 | `take` exceeds the lock's limit; see `slots`. |
+        | `mode_mismatch` | 409 | The lock is in use with different `slots` or `per`, or the session holds it in the other mode. |
+        | `key_spent` | 409 | The lock key or session ID has already been used. Generate a new one. |
+        | `key_in_use` | 409 | The lock key or session ID belongs to a different request. |
+        | `session_private` | 409 | The ID is the lock key of a single lease, not a session. |
+        | `request_too_old` | 409 | The outcome of this sequence number is no longer stored. |
+        | `refused` | 409 | The change to the cluster or its access tokens was rejected; see `detail`. |
+        | `body_too_large` | 413 | The body exceeds 64 KiB. |
+        | `unsupported_media_type` | 415 | The `Content-Type` is not `application/json`. |
+        | `wrong_host` | 421 | The `Host` header is not allowed. |
+        | `request_mismatch` | 422 | The sequence number was used for a different request. |
+        | `too_many_locks`, `too_many_holders`, `too_many_waiters`, `too_many_sessions`, `too_many_keys`, `too_many_tasks`, `too_many_streams`, `too_much_text` | 429 | A server limit was reached. |
+        | `share_used` | 429 | A quota of the access token is exhausted. |
+        | `too_fast` | 429 | The access token exceeded its requests per second. |
+        | `overloaded` | 429 | The server is overloaded. Retry with backoff. |
+        | `internal` | 500 | An internal error occurred; see the server log. |
+        | `not_yet_supported` | 501 | The feature requires all nodes to be upgraded; `detail` names those that are not. |
+        | `unavailable` | 503 | The node is shutting down or has no quorum. Nothing was changed. |
+        | `unknown` | 503 | The request may or may not have taken effect. A retry with the same lock key is safe. |
+        | `slot_passed` | 503 | The scheduled run passed while the claim was processed. Retry. |
+        | `disk_full` | 507 | The disk is nearly full. Renewals and releases still work. |
       enum:
         - invalid_request
         - invalid_name
@@ -4932,32 +5432,34 @@ components:
         - not_yet_supported
   headers:
     RetryAfter:
-      description: Seconds to wait before asking again.
+      description: Seconds to wait before retrying.
       required: true
       schema:
         type: integer
         minimum: 1
     Challenge:
-      description: Asks for a bearer token.
+      description: The authentication challenge.
       required: true
       schema:
         type: string
   responses:
     TerraformRefusal:
-      description: No. `ID` and the rest tell who has the lock, and `Info` says why not.
+      description: |-
+        The request was rejected. `Info` gives the reason, and the other fields describe the current
+        holder.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/TerraformLock"
     SeedLock:
-      description: The key of the lock (32 characters), or `false`.
+      description: The lock key (32 characters), or `false`.
       content:
         text/plain:
           schema:
             type: string
             pattern: ^([0-9A-Za-z]{32}|false)$
     Lease:
-      description: The session lives.
+      description: The session and its TTL.
       content:
         application/json:
           schema:
@@ -4973,15 +5475,15 @@ components:
               asked:
                 $ref: "#/components/schemas/Asked"
     PlainBadRequest:
-      description: "The request is not valid. Nothing was acquired."
+      description: The request is invalid. Nothing was acquired.
       content:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainUnauthorized:
-      description: "The API key or token is missing, wrong, revoked or expired."
+      description: The API key or access token is missing, invalid, revoked or expired.
       headers:
         WWW-Authenticate:
           $ref: "#/components/headers/Challenge"
@@ -4989,26 +5491,27 @@ components:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainForbidden:
-      description: "A page of another web site made the request."
+      description: |-
+        The access token lacks a permission, or the request came from a web page of another origin.
       content:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainWrongHost:
-      description: "The server does not answer for that host."
+      description: The `Host` header is not allowed.
       content:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainTooMany:
-      description: "A limit was reached, or the server is overloaded."
+      description: A server limit or quota was reached, or the server is overloaded.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5016,18 +5519,18 @@ components:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainInternal:
-      description: "A mistake of the server."
+      description: An internal error occurred.
       content:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainUnavailable:
-      description: "The server stops, cannot decide at the moment, or could not learn the outcome."
+      description: The node is shutting down, has no quorum, or could not determine the outcome.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5035,10 +5538,10 @@ components:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     PlainDiskFull:
-      description: "The disk is nearly full. Renewing and releasing work."
+      description: The disk is nearly full. Renewals and releases still work.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5046,16 +5549,16 @@ components:
         text/plain:
           schema:
             type: string
-            description: One sentence.
+            description: A human-readable error message.
             minLength: 1
     ClassicBadRequest:
-      description: "The request is not valid. Nothing was acquired."
+      description: The request is invalid. Nothing was acquired.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicUnauthorized:
-      description: "The API key or token is missing, wrong, revoked or expired."
+      description: The API key or access token is missing, invalid, revoked or expired.
       headers:
         WWW-Authenticate:
           $ref: "#/components/headers/Challenge"
@@ -5064,19 +5567,20 @@ components:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicForbidden:
-      description: "A page of another web site made the request."
+      description: |-
+        The access token lacks a permission, or the request came from a web page of another origin.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicWrongHost:
-      description: "The server does not answer for that host."
+      description: The `Host` header is not allowed.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicTooMany:
-      description: "A limit was reached, or the server is overloaded."
+      description: A server limit or quota was reached, or the server is overloaded.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5085,13 +5589,13 @@ components:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicInternal:
-      description: "A mistake of the server."
+      description: An internal error occurred.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicUnavailable:
-      description: "The server stops, cannot decide at the moment, or could not learn the outcome."
+      description: The node is shutting down, has no quorum, or could not determine the outcome.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5100,7 +5604,7 @@ components:
           schema:
             $ref: "#/components/schemas/ClassicError"
     ClassicDiskFull:
-      description: "The disk is nearly full. Renewing and releasing work."
+      description: The disk is nearly full. Renewals and releases still work.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5109,13 +5613,13 @@ components:
           schema:
             $ref: "#/components/schemas/ClassicError"
     BadRequest:
-      description: "The request is not valid. Nothing was acquired."
+      description: The request is invalid. Nothing was acquired.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     Unauthorized:
-      description: "The API key or token is missing, wrong, revoked or expired."
+      description: The API key or access token is missing, invalid, revoked or expired.
       headers:
         WWW-Authenticate:
           $ref: "#/components/headers/Challenge"
@@ -5124,38 +5628,40 @@ components:
           schema:
             $ref: "#/components/schemas/Problem"
     Forbidden:
-      description: "The token lacks a right, or a page of another web site made the request."
+      description: |-
+        The access token lacks a permission, or the request came from a web page of another origin.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     NoLimit:
-      description: "The lock has no limit."
+      description: The lock has no limit.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     NoToken:
-      description: "There is no token of this name."
+      description: The access token does not exist.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     TokenRefused:
-      description: |
-        `refused`: there is a token of this name, it has no secret to replace, or nobody could manage tokens any more; the detail says which.
+      description: |-
+        `refused`: the name is in use, the access token has no secret to rotate, or the change would
+        leave no administrator; see `detail`.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     WrongHost:
-      description: "The server does not answer for that host."
+      description: The `Host` header is not allowed.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     TooMany:
-      description: "A limit was reached, or the server is overloaded."
+      description: A server limit or quota was reached, or the server is overloaded.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5164,19 +5670,21 @@ components:
           schema:
             $ref: "#/components/schemas/Problem"
     Internal:
-      description: "A mistake of the server."
+      description: An internal error occurred.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     NotYetSupported:
-      description: "`not_yet_supported`: a node of the cluster runs a version that does not know this yet; the detail says which. Upgrade it."
+      description: |-
+        `not_yet_supported`: the feature requires all nodes to be upgraded; `detail` names those
+        that are not.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     Unavailable:
-      description: "The server stops, cannot decide at the moment, or could not learn the outcome."
+      description: The node is shutting down, has no quorum, or could not determine the outcome.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5185,7 +5693,7 @@ components:
           schema:
             $ref: "#/components/schemas/Problem"
     DiskFull:
-      description: "The disk is nearly full. Renewing and releasing work."
+      description: The disk is nearly full. Renewals and releases still work.
       headers:
         Retry-After:
           $ref: "#/components/headers/RetryAfter"
@@ -5194,73 +5702,86 @@ components:
           schema:
             $ref: "#/components/schemas/Problem"
     NotHeld:
-      description: "The key does not hold the lock, or nobody does (`not_held`), or the session named is gone (`no_session`)."
+      description: |-
+        `not_held`: the lock key does not hold the lock, or the lock has no holder. `no_session`:
+        the session does not exist.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     NoSession:
-      description: "There is no such session (any more)."
+      description: The session does not exist.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     NoTask:
-      description: "There is no record of the task (`no_task`)."
+      description: "`no_task`: the task has no record."
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     NotClaimant:
-      description: "The key does not have the claim (`not_claimant`), or the request's number is too old (`request_too_old`), or the session named is not one (`session_private`). Nothing changed."
+      description: |-
+        Nothing was changed. `not_claimant`: the key does not hold the claim. `request_too_old`: the
+        outcome of the sequence number is no longer stored. `session_private`: `session` is not a
+        session ID.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     TaskConflict:
-      description: "The task has another token by now, or stands so that this does not apply to it (`task_changed`); `task` says how."
+      description: |-
+        `task_changed`: the request does not match the task's current fencing token or status; see
+        `task`.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     BodyTimeout:
-      description: "The body did not arrive in time."
+      description: The request body did not arrive in time.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     BodyTooLarge:
-      description: "The body is larger than 64 KiB."
+      description: The request body exceeds 64 KiB.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     UnsupportedMedia:
-      description: "The body does not say that it is JSON."
+      description: The `Content-Type` is not `application/json`.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     ClusterRefused:
-      description: The cluster does not take the change (`refused`); the detail says why.
+      description: "`refused`: the cluster rejected the change; see `detail`."
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     RequestConflict:
-      description: "The hold was ended by an operator (`broken`), the request's number is too old (`request_too_old`), or the key or session named stands for something else."
+      description: |-
+        `broken`: an operator force-released the lease. `request_too_old`: the outcome of the
+        sequence number is no longer stored. `key_in_use`, `session_private`: the lock key or
+        session ID belongs to something else.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     SessionConflict:
-      description: "The id is spent or in use, or is the key of a single hold (which an operator may have ended: `broken`), or the request's number is too old."
+      description: |-
+        `key_spent`, `key_in_use`: the ID has been used. `session_private`: the ID is a lock key.
+        `broken`: an operator force-released that key's lease. `request_too_old`: the outcome of the
+        sequence number is no longer stored.
       content:
         application/problem+json:
           schema:
             $ref: "#/components/schemas/Problem"
     RequestMismatch:
-      description: "The request's number was used for another request."
+      description: The sequence number was used for a different request.
       content:
         application/problem+json:
           schema:

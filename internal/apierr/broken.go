@@ -20,22 +20,9 @@ func BrokenIn(t *locktable.Table, key locktable.Key) *BrokenBy {
 
 // Err is CodeBroken, with the reason.
 func (b *BrokenBy) Err() error {
-	r := New(CodeBroken, Sentence(brokenSentence+" by "+orOperator(b.By)+": "+b.Reason))
+	r := New(CodeBroken, Sentence(brokenPrefix+" by "+cmp.Or(locktable.Spoken(b.By), "an operator")+": "+b.Reason))
 	r.Broken = b
 	return r
 }
 
-const brokenSentence = "The hold of this key was ended"
-
-// orOperator names who gave an order, in a sentence.
-func orOperator(by string) string {
-	return cmp.Or(locktable.Spoken(by), "an operator")
-}
-
-// brokenDetail is the sentence for an outcome Broken.
-func brokenDetail(out *locktable.Outcome) string {
-	if out.Detail == "" {
-		return outcomes[locktable.Broken].Detail
-	}
-	return Sentence(brokenSentence + " " + out.Detail)
-}
+const brokenPrefix = "The lease was force-released"

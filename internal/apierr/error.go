@@ -2,6 +2,7 @@ package apierr
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,6 +29,8 @@ type Error struct {
 	Task *locktable.TaskInfo
 	// Broken is set with CodeBroken, if it is remembered by whom and why.
 	Broken *BrokenBy
+	// UsageRecorded is set if a release failed but the usage that it reported was recorded.
+	UsageRecorded bool
 	// Cause is for the log, never for the client.
 	Cause error
 }
@@ -89,4 +92,15 @@ func Indeterminate(err error) bool {
 // Internal returns a CodeInternal error. The cause is logged, and never sent to the client.
 func Internal(cause error) *Error {
 	return &Error{Code: CodeInternal, Detail: internalDetail, Cause: cause}
+}
+
+// maxQuoted is how many bytes of a name a message repeats.
+const maxQuoted = 100
+
+// Quote quotes a name for a message, shortened if it is long.
+func Quote(name string) string {
+	if len(name) > maxQuoted {
+		name = strings.ToValidUTF8(name[:maxQuoted], "") + "…"
+	}
+	return strconv.Quote(name)
 }

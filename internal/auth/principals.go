@@ -39,6 +39,7 @@ func (a *Authenticator) currentIndex() *principalIndex {
 	if idx == nil || idx.from != now {
 		idx = newPrincipalIndex(now)
 		a.index.Store(idx)
+		a.throttle.prune(idx)
 	}
 	return idx
 }

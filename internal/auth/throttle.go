@@ -1,20 +1,25 @@
 package auth
 
 import (
+	"fmt"
+	"maps"
 	"sync"
 
 	"golang.org/x/time/rate"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// throttle keeps those with one token from asking this node for more than their share. Renewing and releasing are not counted.
+// throttle enforces the max_requests quota of each access token on this node.
 type throttle struct {
-	mu     sync.Mutex // guards what follows
-	limits map[string]*rate.Limiter
+	mu       sync.Mutex               // guards limiters
+	limiters map[string]*rate.Limiter // by the name of the access token
 }
 
-// Throttle counts a request, unless the token of its caller has had as many in this second as it may.
+// Throttle counts one request against the caller's max_requests quota, and returns CodeTooFast if
+// the quota is used up. Renewals and releases must not be throttled, or a busy client would lose
+// its locks.
 func (a *Authenticator) Throttle(caller Caller) error {
 	if caller.credential == nil {
 		return nil
@@ -24,25 +29,32 @@ func (a *Authenticator) Throttle(caller Caller) error {
 		return errNotReady
 	}
 	p := idx.current(caller.credential.principal)
-	if p == nil || p.token.GetMaxRequests() == 0 || a.throttle.allows(p) {
+	if p == nil || p.token.GetMaxRequests() == 0 || a.throttle.limiter(p.token).Allow() {
 		return nil
 	}
-	return errTooFast
+	return apierr.New(apierr.CodeTooFast, fmt.Sprintf(
+		"Rate limit exceeded: access token %q allows %d requests per second on each node. Retry shortly.",
+		p.token.GetName(), p.token.GetMaxRequests()))
 }
 
-var errTooFast = apierr.New(apierr.CodeTooFast, "Your token asks this node for more in a second than it may; ask again in a moment.")
-
-func (t *throttle) allows(p *principal) bool {
-	most := int(p.token.GetMaxRequests())
+func (t *throttle) limiter(token *command.AccessToken) *rate.Limiter {
+	perSecond := int(token.GetMaxRequests())
 	t.mu.Lock()
-	l := t.limits[p.token.GetName()]
-	if l == nil || l.Burst() != most {
-		if t.limits == nil {
-			t.limits = make(map[string]*rate.Limiter)
+	defer t.mu.Unlock()
+	l := t.limiters[token.GetName()]
+	if l == nil || l.Burst() != perSecond {
+		if t.limiters == nil {
+			t.limiters = make(map[string]*rate.Limiter)
 		}
-		l = rate.NewLimiter(rate.Limit(most), most)
-		t.limits[p.token.GetName()] = l
+		l = rate.NewLimiter(rate.Limit(perSecond), perSecond)
+		t.limiters[token.GetName()] = l
 	}
-	t.mu.Unlock()
-	return l.Allow()
+	return l
+}
+
+// prune drops the limiters of access tokens that no longer exist.
+func (t *throttle) prune(idx *principalIndex) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.limiters, func(name string, _ *rate.Limiter) bool { return idx.byName[name] == nil })
 }

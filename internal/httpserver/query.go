@@ -86,7 +86,7 @@ func (m *Field[T]) readParam(into *T, values []string) error {
 	if err == nil {
 		return nil
 	}
-	if v := jsontext.Value(values[0]); v.IsValid() && v.Kind() != '"' && v.Kind() != 'n' {
+	if v := jsontext.Value(trimLeadingZeros(values[0])); v.IsValid() && v.Kind() != '"' && v.Kind() != 'n' {
 		return m.Read(into, v)
 	}
 	if m.Read(into, listOf(texts)) == nil {
@@ -155,4 +155,13 @@ func readTimeout(values []string) (time.Duration, error) {
 		}
 	}
 	return 0, apierr.InvalidField("timeout", "The timeout must be one number of seconds, such as 10 or 0.5; a negative one waits as long as the connection lasts.")
+}
+
+// trimLeadingZeros turns a number such as 010, which JSON does not allow, into 10. Numbers in a
+// query are always decimal, as they are in flags and configuration files.
+func trimLeadingZeros(s string) string {
+	for len(s) > 1 && s[0] == '0' && service.Digits(s[1:2]) {
+		s = s[1:]
+	}
+	return s
 }

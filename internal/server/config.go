@@ -40,6 +40,9 @@ type Config struct {
 	// TLSClientCA is a PEM file with the authorities of client certificates, read again in the same way; empty: the server asks for no
 	// certificates.
 	TLSClientCA string
+	// PeerCert, PeerKey and PeerCA are the PEM files of the peer port. The node uses them; the
+	// server only monitors their expiry.
+	PeerCert, PeerKey, PeerCA string
 	// IssuerCA is a PEM file with authorities for the addresses of OpenID Connect issuers, in addition to those of the system.
 	IssuerCA string
 	// IssuerKeys is the file that keeps the keys of these issuers over a restart; empty: there is none.
@@ -101,7 +104,8 @@ func New(c Config) (*Server, error) {
 	}
 	s.use(c.Backend)
 	s.stats.watch(c.Backend)
-	s.stats.registry.MustRegister(newAttentionGauges(s))
+	s.certs = newCertMonitor(&c)
+	s.stats.registry.MustRegister(newAttentionGauges(s), s.certs)
 	s.http = httpserver.NewServer(s.handler, s.cert, c.Logger)
 	return s, nil
 }
@@ -183,23 +187,24 @@ func (s *Server) MayOpen(known *locktable.AccessTokens) error {
 // How often an operator is reminded that the door stands open.
 const warnInterval = time.Hour
 
-// warnPeriodically warns now and each hour until the server ends, as long as there is a risk.
-func (s *Server) warnPeriodically(risk func() string) {
-	warn := func() {
-		if r := risk(); r != "" {
-			s.log.Warn("listening on the network with --insecure", "address", strings.Join(s.exposed, ", "), "risk", r)
-		}
-	}
-	warn()
-	tick := time.NewTicker(warnInterval)
+// repeat calls f now and then at every interval, until the server shuts down.
+func (s *Server) repeat(interval time.Duration, f func()) {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
+		f()
 		select {
 		case <-tick.C:
-			warn()
 		case <-s.ended:
 			return
 		}
+	}
+}
+
+// warnInsecure logs the risk of the current configuration, if there is one.
+func (s *Server) warnInsecure(risk string) {
+	if risk != "" {
+		s.log.Warn("listening on the network with --insecure", "address", strings.Join(s.exposed, ", "), "risk", risk)
 	}
 }
 

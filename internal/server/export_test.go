@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"net"
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
@@ -28,3 +29,7 @@ func (s *Server) MarkStopping()                      { s.stopping.Store(true) }
 func (s *Server) RejectConn(nc net.Conn, perIP bool) { s.rejectConn(nc, perIP) }
 func (m *Metrics) Watch(b Backend)                   { m.watch(b) }
 func (m *Metrics) ObserveRequest(protocol string)    { m.observePort(protocol, "lock", "ok", 0) }
+
+var NewCertMonitor = newCertMonitor
+
+func (m *certMonitor) Warn(log *slog.Logger) { m.warn(log) }

@@ -113,7 +113,7 @@ func (g *gauges) countLimits() (full, left int) {
 		g.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
 			page := t.Limits("", after, limitsStep)
 			for i := range page {
-				if page[i].Taken >= uint64(page[i].Slots) {
+				if page[i].Paused || page[i].Taken >= uint64(page[i].Slots) {
 					full++
 				} else {
 					left++

@@ -14,7 +14,7 @@ func TestInsecureRemindsEachHour(t *testing.T) {
 		logs := &bytes.Buffer{}
 		s := &Server{log: slog.New(slog.NewTextHandler(logs, nil)), ended: make(chan struct{}), config: Config{Listen: ":80"}}
 		done := make(chan struct{})
-		go func() { defer close(done); s.warnPeriodically(func() string { return riskOf(false, true) }) }()
+		go func() { defer close(done); s.repeat(warnInterval, func() { s.warnInsecure(riskOf(false, true)) }) }()
 		time.Sleep(2*time.Hour + time.Minute)
 		close(s.ended)
 		<-done

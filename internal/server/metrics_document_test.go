@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
@@ -38,7 +40,11 @@ func documentedMetrics(t *testing.T, path string) []string {
 
 // TestMetricsAreDocumented: the documents list what is served, no more and no less, each once.
 func TestMetricsAreDocumented(t *testing.T) {
-	srv := servertest.Start(t)
+	srv := servertest.Start(t, func(c *server.Config) {
+		dir := t.TempDir()
+		c.PeerCert, c.PeerKey = dir+"/cert.pem", dir+"/key.pem"
+		servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
+	})
 	srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // there is a calendar from now on
 	srv.Metrics.ObserveRequest("toy")                     // as if there were a door with a port of its own
 	families, err := srv.Metrics.Gather()

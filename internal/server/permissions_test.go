@@ -28,6 +28,9 @@ var routePermissions = map[string]string{
 	"GET /v1/limits":                    "anyone",
 	"GET /v1/limits/{name}":             "look lock task break",
 	"PUT /v1/limits/{name}":             "break",
+	"PATCH /v1/limits/{name}":           "break",
+	"POST /v1/limits/{name}/reset":      "break",
+	"DELETE /v1/tokens/{name}/sessions": "",
 	"DELETE /v1/limits/{name}":          "break",
 	"GET /v1/holds":                     "anyone", // who has the keys. With one, the name of its lock decides
 	"DELETE /v1/holds":                  "anyone",

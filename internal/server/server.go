@@ -30,6 +30,7 @@ type Server struct {
 	loopback bool
 	exposed  []string             // addresses that others can reach
 	cert     *netutil.Certificate // nil without TLS
+	certs    *certMonitor
 	issuers  *oidc.Issuers
 	limiter  *netutil.Limiter
 	http     *httpserver.Server
@@ -87,8 +88,9 @@ func (s *Server) Serve() error {
 		return errors.New("serve: Listen comes first")
 	}
 	if len(s.exposed) > 0 {
-		go s.warnPeriodically(s.risk)
+		go s.repeat(warnInterval, func() { s.warnInsecure(s.risk()) })
 	}
+	go s.repeat(expiryCheckInterval, func() { s.certs.warn(s.log) })
 	for _, p := range s.ports {
 		go p.accept()
 	}

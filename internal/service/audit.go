@@ -33,6 +33,8 @@ const (
 	ActionRemoveToken = "remove_token"
 	ActionPutLimit    = "put_limit"
 	ActionRemoveLimit = "remove_limit"
+	ActionResetLimit  = "reset_limit"
+	ActionEndSessions = "end_sessions"
 	ActionKill        = "kill" // a connection, with all that it holds
 )
 
@@ -98,7 +100,7 @@ func (s *Service) proposeAudited(c Client, o *AuditEvent, cmd *command.Command) 
 		if out, err = s.propose(c, cmd); err != nil {
 			return err
 		}
-		if o.Holds = out.Released; out.Code != locktable.Released && out.Code != locktable.Renewed && out.Code != locktable.Done {
+		if o.Holds = out.Released; out.Code != locktable.Released && out.Code != locktable.Renewed && out.Code != locktable.Done && out.Code != locktable.Ended {
 			no = apierr.FromOutcome(&out)
 		}
 		return no
@@ -179,6 +181,10 @@ func auditEventOf(c *command.Command) *AuditEvent {
 		return &AuditEvent{Action: ActionRemoveToken, Name: op.RemoveAccessToken.GetName()}
 	case *command.Command_PutLimit:
 		return &AuditEvent{Action: ActionPutLimit, Name: op.PutLimit.GetName(), Detail: describeLimit(op.PutLimit)}
+	case *command.Command_ResetLock:
+		return &AuditEvent{Action: ActionResetLimit, Name: resetTarget(op.ResetLock)}
+	case *command.Command_EndSessions:
+		return &AuditEvent{Action: ActionEndSessions, Name: op.EndSessions.GetAccessToken()}
 	case *command.Command_RemoveLimit:
 		return &AuditEvent{Action: ActionRemoveLimit, Name: op.RemoveLimit.GetName()}
 	}
@@ -188,6 +194,9 @@ func auditEventOf(c *command.Command) *AuditEvent {
 // describeLimit returns the audit detail for a new limit.
 func describeLimit(l *command.PutLimit) string {
 	detail := "slots: " + strconv.FormatUint(uint64(l.GetSlots()), 10)
+	if l.GetKeepSlots() {
+		detail = "slots unchanged"
+	}
 	if l.GetPer() > 0 {
 		detail += " per " + SecondsText(time.Duration(l.GetPer())) + " seconds"
 	}

@@ -70,6 +70,8 @@ func requiredFor(c *command.Command) (acl.Permission, []string) {
 		return acl.Break, one(op.HandOver.GetName())
 	case *command.Command_PutLimit:
 		return acl.Break, one(op.PutLimit.GetName())
+	case *command.Command_ResetLock:
+		return acl.Break, []string{resetTarget(op.ResetLock)}
 	case *command.Command_RemoveLimit:
 		return acl.Break, one(op.RemoveLimit.GetName())
 	}
@@ -119,4 +121,13 @@ func (s *Service) stampOwner(caller auth.Caller, owner string) (string, error) {
 		return "", apierr.New(apierr.CodeInvalidRequest, "The owner contains a control character.")
 	}
 	return locktable.Verified(identity, owner), nil
+}
+
+// resetTarget returns the lock that r resets, or "prefix*". A permission's name cannot contain "*",
+// so only a permission on the whole prefix matches the latter.
+func resetTarget(r *command.ResetLock) string {
+	if r.GetPrefix() {
+		return r.GetName() + "*"
+	}
+	return r.GetName()
 }

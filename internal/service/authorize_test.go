@@ -15,6 +15,7 @@ func TestEveryCommandHasARule(t *testing.T) {
 		"claim_task": acl.Task, "finish_task": acl.Task, "renew_task": acl.Task, "forget_task": acl.Task, "settle_task": acl.Task,
 		"ask": acl.Break, "break": acl.Break, "hand_over": acl.Break,
 		"put_access_token": acl.Admin, "remove_access_token": acl.Admin, "put_limit": acl.Break, "remove_limit": acl.Break, "configure": acl.Admin, "raise": acl.Admin,
+		"reset_lock": acl.Break, "end_sessions": acl.Admin,
 		"calendar": acl.Read,  // the leader's own clock; with force, which sets it back, it is for administrators
 		"abandon":  acl.Admin, // these two are between the nodes
 		"poll":     acl.Admin,

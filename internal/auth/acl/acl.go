@@ -22,6 +22,9 @@ const (
 	Admin Permission = "admin" // tokens, members of the cluster, backups
 )
 
+// readAlias is accepted in place of "look". It is never stored, because older nodes would ignore it.
+const readAlias Permission = "read"
+
 // All are the rights that somebody can be given.
 var All = []Permission{Read, Lock, Task, Break, Admin}
 
@@ -48,6 +51,9 @@ func Parse(s string) (Grant, error) {
 func parseStored(s string) (Grant, error) {
 	right, name, named := strings.Cut(strings.TrimSpace(s), ":")
 	g := Grant{Permission: Permission(strings.ToLower(strings.TrimSpace(right)))}
+	if g.Permission == readAlias {
+		g.Permission = Read
+	}
 	if !slices.Contains(All, g.Permission) {
 		return g, fmt.Errorf("%q is no right; there are look, lock, task, break and admin", right)
 	}

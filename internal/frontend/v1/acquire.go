@@ -179,10 +179,11 @@ func (s *Frontend) respondAcquired(c *call, a *command.Acquire, policy service.P
 		if set {
 			return s.multiLockError(a, &refused)
 		}
-		if out.Code == locktable.Held {
-			refused.Slots = a.GetSlots() // the outcome does not say that the request was for permits
+		e := apierr.From(s.svc.KeyError(c, a.GetKey(), &refused))
+		if e.Code == apierr.CodeHeld {
+			e.Detail = apierr.HeldDetail(a.GetName(), &refused)
 		}
-		return s.svc.KeyError(c, a.GetKey(), &refused)
+		return e
 	}
 	return nil
 }

@@ -17,8 +17,6 @@ const (
 	maxEventStreams = 1000
 	// The greatest token: every program can read numbers up to this.
 	maxToken = 1<<53 - 1
-	// Names of a set that the door reads; the setting max_set is stricter.
-	maxSetNames = 1024
 	// Tokens that one request can verify.
 	maxVerified = 1000
 	// How many locks one step of a streamed listing reads under the table's protection.

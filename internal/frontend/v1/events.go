@@ -39,6 +39,7 @@ var eventNames = map[locktable.EventKind]string{
 	locktable.EventAsked:         "asked",
 	locktable.EventLimitSet:      "limit_set",
 	locktable.EventLimitRemoved:  "limit_removed",
+	locktable.EventReset:         "reset",
 	locktable.EventTaskClaimed:   "task_claimed",
 	locktable.EventTaskProgress:  "task_progress",
 	locktable.EventTaskDone:      "task_done",
@@ -224,6 +225,9 @@ func appendEvent(b []byte, e *node.StampedEvent) []byte {
 	}
 	if e.Task == nil {
 		b = appendPermits(appendKind(b, e.Mode, e.Slots, e.Permits.Per), e.Permits)
+	}
+	if e.Kind == locktable.EventLimitSet && e.Slots == 0 { // paused
+		b = appendSlots(b, 0, e.Permits.Per)
 	}
 	if who := appendOwner(nil, e.Owner, e.Metadata); len(who) > 0 {
 		b = append(append(b, ','), who[:len(who)-1]...)

@@ -28,7 +28,6 @@ var (
 	errTooLong  = errors.New("must be at most " + strconv.Itoa(service.MaxSeconds) + " seconds")
 	errPositive = errors.New("must be greater than 0")
 	errNegative = errors.New("must not be negative")
-	errSlots    = errors.New("must be a whole number, 1 or more")
 	errMode     = errors.New(`must be "exclusive" or "shared"`)
 )
 
@@ -86,15 +85,38 @@ func readDelay(v jsontext.Value) (time.Duration, error) {
 	return d, err
 }
 
-func readSlots(v jsontext.Value) (uint32, error) {
-	if v.Kind() != '0' {
-		return 0, errSlots
-	}
+// readUint32 reads a whole number that is at least least.
+func readUint32(v jsontext.Value, least uint32) (uint32, error) {
 	n, err := strconv.ParseUint(string(v), 10, 32)
-	if err != nil || n == 0 {
-		return 0, errSlots
+	switch {
+	case errors.Is(err, strconv.ErrRange):
+		return 0, fmt.Errorf("is %s, but the maximum is %d", httpserver.Truncate(string(v)), uint32(math.MaxUint32))
+	case err != nil || uint32(n) < least:
+		return 0, fmt.Errorf("must be a whole number, %d or more", least)
 	}
 	return uint32(n), nil
+}
+
+func readCount(v jsontext.Value) (uint32, error) { return readUint32(v, 1) }
+
+// readPermits reads a number of permits. If the number fits in a command, the lock table checks it
+// against the maximum for the type of lock.
+func readPermits(v jsontext.Value, least uint32) (uint32, error) {
+	n, err := readUint32(v, least)
+	if err != nil && service.Digits(string(v)) && string(v) != "0" {
+		err = fmt.Errorf("is %s, but even a rate limit can have at most %d permits", httpserver.Truncate(string(v)), locktable.MaxRate)
+	}
+	return n, err
+}
+
+func readSlots(v jsontext.Value) (uint32, error) { return readPermits(v, 1) }
+
+// optional wraps a reader for a field whose absence differs from its zero value.
+func optional[V any](read func(jsontext.Value) (V, error)) func(jsontext.Value) (*V, error) {
+	return func(v jsontext.Value) (*V, error) {
+		x, err := read(v)
+		return &x, err
+	}
 }
 
 // readPer reads after how long slots come back.

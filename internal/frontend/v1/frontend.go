@@ -96,6 +96,8 @@ func (s *Frontend) routes() []httpserver.Route {
 		{Method: http.MethodDelete, Pattern: "/v1/locks/{name}/holders", Requires: acl.Break, AuditAction: service.ActionBreak, Handle: s.breakHolds},
 		{Method: http.MethodGet, Pattern: "/v1/limits", Head: true, Requires: httpserver.CheckedByHandler, Handle: s.listLimits},
 		{Method: http.MethodPut, Pattern: "/v1/limits/{name}", Requires: acl.Break, AuditAction: service.ActionPutLimit, Handle: s.putLimit},
+		{Method: http.MethodPatch, Pattern: "/v1/limits/{name}", Requires: acl.Break, AuditAction: service.ActionPutLimit, Handle: s.patchLimit},
+		{Method: http.MethodPost, Pattern: "/v1/limits/{name}/reset", Requires: acl.Break, AuditAction: service.ActionResetLimit, Handle: s.resetLimit},
 		{Method: http.MethodGet, Pattern: "/v1/limits/{name}", Head: true, Requires: acl.Read, Handle: s.showLimit},
 		{Method: http.MethodDelete, Pattern: "/v1/limits/{name}", Requires: acl.Break, AuditAction: service.ActionRemoveLimit, Handle: s.removeLimit},
 		{Method: http.MethodGet, Pattern: "/v1/holds", Head: true, Requires: httpserver.CheckedByHandler, Handle: s.showHolds},
@@ -119,6 +121,7 @@ func (s *Frontend) routes() []httpserver.Route {
 		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionCreateToken, Handle: s.createToken},
 		{Method: http.MethodGet, Pattern: "/v1/tokens/{name}", Head: true, Requires: acl.Admin, Handle: s.showToken},
 		{Method: http.MethodDelete, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionRemoveToken, Handle: s.revokeToken},
+		{Method: http.MethodDelete, Pattern: "/v1/tokens/{name}/sessions", Requires: acl.Admin, AuditAction: service.ActionEndSessions, Handle: s.endTokenSessions},
 		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/change", Requires: acl.Admin, AuditAction: service.ActionChangeToken, Handle: s.updateToken},
 		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}/rotate", Requires: acl.Admin, AuditAction: service.ActionRotateToken, Handle: s.rotateToken},
 

@@ -70,11 +70,18 @@ func (s *Frontend) releaseHolds(c *call) error {
 	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
 	}
-	info, _, err := s.lookUpKey(c, key)
-	if err != nil {
+	r := &command.Release{Key: key}
+	if err := s.readUsage(c, r); err != nil {
 		return err
 	}
-	return s.release(c, &command.Release{Name: nameOf(&info), Key: key})
+	info, _, err := s.lookUpKey(c, key)
+	switch hasUsage := r.Used != nil || len(r.GetUsage()) > 0; {
+	case err != nil && !hasUsage: // usage is recorded even if the lease has expired
+		return err
+	case r.Used == nil || len(info.Names) == 0: // with several locks, the lock table decides which one "used" means
+		r.Name = nameOf(&info)
+	}
+	return s.release(c, r)
 }
 
 // appendNames appends the locks of a key.

@@ -3,6 +3,7 @@ package v1
 import (
 	"encoding/base64"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -74,7 +75,7 @@ func endList(c *call, b []byte, last string, more bool, st *staleness) error {
 
 // listLocks answers GET /v1/locks.
 func (s *Frontend) listLocks(c *call) error {
-	q, err := readListQuery(c)
+	q, err := readListQuery(c, nil)
 	if err != nil {
 		return err
 	}
@@ -142,9 +143,10 @@ type listQuery struct {
 	cut    bool            // it has left out the last locks of the step
 }
 
-func readListQuery(c *call) (listQuery, error) {
+// readListQuery reads the parameters of every listing, and those in extra.
+func readListQuery(c *call, extra params) (listQuery, error) {
 	q := listQuery{limit: defaultListLimit}
-	err := readQuery(c, params{
+	known := params{
 		"prefix":         asText(&q.prefix),
 		"contains":       asLower(&q.contains),
 		"owner":          asLower(&q.owner),
@@ -155,7 +157,9 @@ func readListQuery(c *call) (listQuery, error) {
 			q.after, err = decodeCursor(value)
 			return err
 		},
-	})
+	}
+	maps.Copy(known, extra)
+	err := readQuery(c, known)
 	return q, err
 }
 

@@ -2,6 +2,7 @@ package v1
 
 import (
 	"net/http"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -60,24 +61,42 @@ func (s *Frontend) releaseLock(c *call) error {
 	if err := s.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
 	}
-	used, err := usedParam(c)
-	if err != nil {
+	r := &command.Release{Name: c.Params[0], Key: key, Session: session, Request: request}
+	if err := s.readUsage(c, r); err != nil {
 		return err
 	}
-	return s.release(c, &command.Release{Name: c.Params[0], Key: key, Session: session, Request: request, Used: used})
+	return s.release(c, r)
 }
 
-// usedParam returns how many slots of a rate were really used, or nil if the client does not say it. Other parameters mean nothing here.
-func usedParam(c *call) (*uint32, error) {
-	if c.R.URL.RawQuery == "" {
-		return nil, nil
+// readUsage reads the actual usage of rate limits into r: "used=N" for the lock that r names, and
+// one "usage=N:LOCK" for each other lock of the lease. Other parameters are ignored.
+func (s *Frontend) readUsage(c *call, r *command.Release) error {
+	q, err := c.Query()
+	if err != nil || q == nil {
+		return err
 	}
-	used := -1
-	err := readQuery(c, params{"used": asNumber(&used, 0, locktable.MaxRate), otherParams: nil})
-	if used < 0 {
-		return nil, err
+	n := -1
+	readNumber := asNumber(&n, 0, locktable.MaxRate)
+	if err := readQuery(c, params{"used": readNumber, otherParams: nil}); err != nil {
+		return err
 	}
-	return proto.Uint32(uint32(used)), err
+	if n >= 0 {
+		r.Used = proto.Uint32(uint32(n))
+	}
+	for _, value := range q["usage"] {
+		count, name, ok := strings.Cut(value, ":")
+		if !ok {
+			return apierr.InvalidField("usage", `The parameter "usage" must have the form COUNT:LOCK, such as 731:llm-tokens.`)
+		}
+		if err := readNumber(count); err != nil {
+			return apierr.InvalidField("usage", `The count in the parameter "usage" `+err.Error()+".")
+		}
+		if err := s.svc.CheckName(c, name); err != nil {
+			return err
+		}
+		r.Usage = append(r.Usage, &command.Usage{Name: name, Used: uint32(n)})
+	}
+	return nil
 }
 
 func (s *Frontend) release(c *call, r *command.Release) error {
@@ -86,8 +105,12 @@ func (s *Frontend) release(c *call, r *command.Release) error {
 		return err
 	}
 	if out.Code != locktable.Released {
-		refused := out
-		return s.keyError(c, r.GetKey(), &refused)
+		rejected := out // so that out stays on the stack
+		e := apierr.From(s.keyError(c, r.GetKey(), &rejected))
+		if e.UsageRecorded = out.Released > 0; e.UsageRecorded {
+			e.Detail += " The reported usage was recorded."
+		}
+		return e
 	}
 	return respond(c, `{"released":true}`)
 }

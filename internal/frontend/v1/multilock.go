@@ -2,8 +2,9 @@ package v1
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -16,13 +17,15 @@ import (
 
 var errNames = errors.New(`must be an array, each of whose elements is a name or an object such as {"name": "a", "mode": "shared"}`)
 
-// readSet reads the names of a set, each a string or an object. The table checks how many names there may be, and their form.
+// readSet reads the locks of a multi-lock request. The lock table validates their number and names.
 func readSet(v jsontext.Value) ([]*command.SetMember, error) {
-	set, err := readList(v, errNames, maxSetNames, readSetName)
-	for i, m := range set {
-		if slices.ContainsFunc(set[:i], func(o *command.SetMember) bool { return o.GetName() == m.GetName() }) {
-			return nil, errors.New("has the name of element " + strconv.Itoa(i+1) + " twice")
+	set, err := readList(v, errNames, math.MaxInt, readSetName)
+	seen := make(map[string]bool, len(set))
+	for _, m := range set {
+		if seen[m.GetName()] {
+			return nil, errors.New("lists the lock " + apierr.Quote(m.GetName()) + " more than once")
 		}
+		seen[m.GetName()] = true
 	}
 	return set, err
 }
@@ -50,19 +53,20 @@ func readSetName(v jsontext.Value) (*command.SetMember, error) {
 	return m, nil
 }
 
-// multiLockError is the refusal of a set, with the lock that is not free.
+// multiLockError converts the rejection of a multi-lock acquire, and names the lock that caused it.
 func (s *Frontend) multiLockError(a *command.Acquire, out *locktable.Outcome) error {
-	err := apierr.FromOutcome(out)
-	e := apierr.From(err)
-	if e.Code != apierr.CodeHeld || out.Holder == nil || out.Holder.Token == 0 {
-		return err
+	e := apierr.From(apierr.FromOutcome(out))
+	if slices.ContainsFunc(a.GetSet(), func(m *command.SetMember) bool { return m.GetName() == out.Locks }) {
+		e.HeldName = out.Locks
+	} else if out.Code == locktable.Held && out.Holder != nil && out.Holder.Token != 0 {
+		e.HeldName = s.heldName(a.GetSet(), out.Holder.Token)
 	}
-	if name := s.heldName(a.GetSet(), out.Holder.Token); name != "" {
-		e.HeldName = name
-		e.Detail = "Somebody else holds " + strconv.Quote(name) + ", one of the locks of the set."
-		if a.GetEnough() > 0 {
-			e.Detail = "Too few of the locks are free. Somebody else holds " + strconv.Quote(name) + "."
-		}
+	if e.Code != apierr.CodeHeld || e.HeldName == "" {
+		return e
+	}
+	e.Detail = apierr.HeldDetail(e.HeldName, out)
+	if a.GetEnough() > 0 {
+		e.Detail = fmt.Sprintf("Fewer than %d of the %d locks in the pool are free. %s", a.GetEnough(), len(a.GetSet()), e.Detail)
 	}
 	return e
 }
@@ -71,7 +75,7 @@ func (s *Frontend) multiLockError(a *command.Acquire, out *locktable.Outcome) er
 func (s *Frontend) heldName(names []*command.SetMember, token uint64) (name string) {
 	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
 		for _, m := range names {
-			l, _ := t.Lock(m.GetName(), maxShown)
+			l, _ := t.Lock(m.GetName(), 1)
 			if slices.ContainsFunc(l.Holders, func(h locktable.HolderInfo) bool { return h.Token == token }) {
 				name = m.GetName()
 				return
@@ -89,7 +93,7 @@ func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte
 	b = appendString(b, `{"key":`, a.GetKey())
 	b = appendNumber(b, `,"token":`, out.Token)
 	b = appendLease(b, out)
-	b = appendSetNames(b, `,"names":`, granted(a, out), permits)
+	b = appendSetNames(b, `,"names":`, granted(a, out), permits, out.Members)
 	return append(appendMillis(b, `,"waited":`, out.Waited), '}')
 }
 
@@ -103,12 +107,18 @@ func granted(a *command.Acquire, out *locktable.Outcome) []*command.SetMember {
 }
 
 // appendSetNames appends the member names, as the client asked for them, with the permits that it has.
-func appendSetNames(b []byte, before string, set []*command.SetMember, all locktable.Numbers) []byte {
+func appendSetNames(b []byte, before string, set []*command.SetMember, all locktable.Numbers, effective *locktable.Members) []byte {
 	permits := permitsByName(set, all)
 	return appendList(b, before, set, func(b []byte, each **command.SetMember) []byte {
 		m := *each
 		b = appendString(b, `{"name":`, m.GetName())
-		b = appendKind(b, m.GetMode(), m.GetSlots(), time.Duration(m.GetPer()))
+		slots, per := m.GetSlots(), time.Duration(m.GetPer())
+		if effective != nil { // an operator's limit overrides the request
+			if i := slices.IndexFunc(effective.Locks, func(l locktable.Member) bool { return l.Name == m.GetName() }); i >= 0 {
+				slots, per = effective.Locks[i].Slots, effective.Locks[i].Per
+			}
+		}
+		b = appendKind(b, m.GetMode(), slots, per)
 		return append(appendPermits(b, locktable.Permits{Take: m.GetTake(), Numbers: permits[m.GetName()]}), '}')
 	})
 }

@@ -58,3 +58,15 @@ func slotsIn(a *command.Acquire, out *locktable.Outcome) uint32 {
 	}
 	return a.GetSlots()
 }
+
+// appendUsage appends the size and the current usage of a semaphore or rate limit, and nothing for
+// other locks.
+func appendUsage(b []byte, slots uint32, per time.Duration, taken uint64, paused bool) []byte {
+	switch {
+	case paused:
+		slots = 0
+	case slots == 0:
+		return b
+	}
+	return appendNumber(appendSlots(b, slots, per), `,"taken":`, taken)
+}

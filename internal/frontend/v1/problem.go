@@ -44,6 +44,9 @@ func appendProblem(b []byte, e *apierr.Error, clock *wallClock) []byte {
 	}
 	b = appendText(b, "name", e.HeldName)
 	b = appendBroken(b, e.Broken)
+	if e.UsageRecorded {
+		b = append(b, `,"usage_recorded":true`...)
+	}
 	if e.Held != nil {
 		b = appendHeldBy(b, e.Held, clock)
 	}
@@ -68,10 +71,7 @@ func appendHeldBy(b []byte, out *locktable.Outcome, clock *wallClock) []byte {
 	case apierr.BlockedFor(out) > 0:
 		b = appendMillis(b, `,"blocked_for":`, apierr.BlockedFor(out))
 	}
-	if h.Slots > 0 {
-		b = appendSlots(b, h.Slots, h.Per)
-		b = appendNumber(b, `,"taken":`, h.Taken)
-	}
+	b = appendUsage(b, h.Slots, h.Per, h.Taken, h.Paused)
 	b = appendNumber(b, `,"holder_count":`, h.Holders)
 	b = appendNumber(b, `,"queue_length":`, h.Waiters)
 	b = appendMillis(b, `,"waited":`, out.Waited)

@@ -20,7 +20,7 @@ func appendGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 // appendWaiting answers a client whose key still waits at the end of its poll.
 func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	if len(a.GetSet()) > 0 {
-		b = appendSetNames(b, `{"names":`, a.GetSet(), "")
+		b = appendSetNames(b, `{"names":`, a.GetSet(), "", nil)
 	} else {
 		b = appendString(b, `{"name":`, a.GetName())
 	}
@@ -78,13 +78,11 @@ func appendSince(b []byte, since locktable.Time, clock *wallClock) []byte {
 func appendLock(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
 	b = appendString(b, `{"name":`, l.Name)
 	b = appendBool(b, `,"held":`, l.NumHolders > 0)
-	if l.Slots > 0 {
-		b = appendSlots(b, l.Slots, l.Per)
-		b = appendNumber(b, `,"taken":`, l.Taken)
-	}
+	b = appendUsage(b, l.Slots, l.Per, l.Taken, l.Paused)
 	if l.Limited {
 		b = append(b, `,"limited":true`...)
 	}
+	b = appendText(b, "charged_to", l.ChargedTo)
 	b = appendHolders(b, l, clock)
 	b = appendQueue(b, l, clock)
 	if l.BlockedUntil > clock.now {

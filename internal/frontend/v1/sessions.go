@@ -3,6 +3,7 @@ package v1
 import (
 	"net/http"
 	"time"
+	"unicode/utf8"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -133,4 +134,30 @@ func (s *Frontend) showSession(c *call) error {
 	}
 	c.Buf = appendSession(c.Buf[:0], c.Params[0], &info, &clock)
 	return c.JSON(http.StatusOK)
+}
+
+// endTokenSessions handles DELETE /v1/tokens/{name}/sessions. The access token need not exist any
+// more, because its sessions outlive its revocation.
+func (s *Frontend) endTokenSessions(c *call) error {
+	if err := readQuery(c, nil); err != nil {
+		return err
+	}
+	if c.Params[0] == "" || !utf8.ValidString(c.Params[0]) {
+		return errNoToken
+	}
+	ended := 0
+	for after := ""; ; {
+		out, err := s.svc.Do(c, command.FromEndSessions(&command.EndSessions{AccessToken: c.Params[0], After: after}))
+		switch {
+		case err != nil:
+			return err
+		case out.Code != locktable.Ended:
+			return apierr.FromOutcome(&out)
+		}
+		ended += out.Released
+		if after = out.Locks; after == "" {
+			c.Buf = append(appendNumber(c.Buf[:0], `{"ended":`, ended), '}')
+			return c.JSON(http.StatusOK)
+		}
+	}
 }

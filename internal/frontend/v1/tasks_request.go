@@ -48,19 +48,10 @@ var claimFields = []field[claimBody]{
 }
 
 var (
-	errCount = errors.New("must be a whole number, 1 or more")
 	errBool  = errors.New("must be true or false")
 	errEmpty = errors.New("must not be empty")
 	errToken = errors.New("must be a token, a whole number of 1 or more")
 )
-
-func readCount(v jsontext.Value) (uint32, error) {
-	n, err := readSlots(v)
-	if err != nil {
-		return 0, errCount
-	}
-	return n, nil
-}
 
 func readBool(v jsontext.Value) (bool, error) {
 	switch v.Kind() {

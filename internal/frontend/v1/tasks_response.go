@@ -3,6 +3,7 @@ package v1
 import (
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -75,7 +76,7 @@ func (s *Frontend) showTask(c *call) error {
 
 // listTasks answers GET /v1/tasks. Results, errors and progress are left out: a page of them could be large.
 func (s *Frontend) listTasks(c *call) error {
-	q, err := readListQuery(c)
+	q, err := readListQuery(c, nil)
 	if err != nil {
 		return err
 	}
@@ -108,6 +109,9 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	b = appendString(b, `{"name":`, t.Name)
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	if isSkipped(t) {
+		b = append(b, `,"skipped":true`...)
+	}
 	if t.MaxAttempts > 0 {
 		b = appendNumber(b, `,"max_attempts":`, t.MaxAttempts)
 	}
@@ -202,4 +206,13 @@ func describeTask(t *locktable.TaskInfo) string {
 		return "Its claimant was lost, and nobody knows how far it came."
 	}
 	return "There is no record of it."
+}
+
+// skippedPrefix starts the result with which the client libraries complete a scheduled run that is
+// too late to start.
+const skippedPrefix = "not run: the run of "
+
+// isSkipped reports whether the latest run of a scheduled task was skipped rather than executed.
+func isSkipped(t *locktable.TaskInfo) bool {
+	return t.Status == locktable.TaskDone && t.SlotEnd != 0 && strings.HasPrefix(t.Text, skippedPrefix)
 }

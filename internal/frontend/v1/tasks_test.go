@@ -324,3 +324,16 @@ func TestVerify(t *testing.T) {
 	}
 	srv.Problem(400, apierr.CodeInvalidName, "POST", "/v1/verify", `{"name":"..","token":1}`)
 }
+
+func TestSkippedRunIsMarked(t *testing.T) {
+	srv := servertest.Start(t)
+	for i, result := range []string{"ok", "not run: the run of 2026-12-26 01:30 UTC would start too late"} {
+		path := fmt.Sprint("/v1/tasks/job", i)
+		srv.OK("POST", path, `{"cron":"0 0 1 1 *","key":"`+key(i)+`"}`)
+		srv.OK("POST", path+"/complete", `{"key":"`+key(i)+`","result":"`+result+`"}`)
+	}
+	tasks := parts(t, srv.OK("GET", "/v1/tasks", ""), "tasks")
+	if tasks[0]["skipped"] != nil || tasks[1]["skipped"] != true || tasks[1]["status"] != "done" {
+		t.Errorf("got %v, want only the second task to be skipped", tasks)
+	}
+}

@@ -3,7 +3,6 @@ package v1
 import (
 	"bytes"
 	"errors"
-	"strconv"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -59,6 +58,8 @@ var tokenFields = []field[tokenBody]{
 	tokenField("certificate", readNonEmpty, func(a *command.AccessToken, x string) { a.Certificate = x }),
 	tokenField("max_locks", readQuota, func(a *command.AccessToken, x uint32) { a.MaxLocks = x }),
 	tokenField("max_waiting", readQuota, func(a *command.AccessToken, x uint32) { a.MaxWaiting = x }),
+	tokenField("max_sessions", readQuota, func(a *command.AccessToken, x uint32) { a.MaxSessions = x }),
+	tokenField("max_tasks", readQuota, func(a *command.AccessToken, x uint32) { a.MaxTasks = x }),
 	tokenField("max_requests", readQuota, func(a *command.AccessToken, x uint32) { a.MaxRequests = x }),
 }
 
@@ -101,7 +102,6 @@ var (
 	errTexts  = errors.New("must be a list of strings")
 	errClaims = errors.New(`must be an object of names with lists of values, such as {"repository": ["acme/web"]}`)
 	errExpiry = errors.New(`must be a time such as "2027-01-31T00:00:00Z", or "never"`)
-	errQuota  = errors.New("must be a whole number; 0 stands for no limit")
 )
 
 // readTexts reads a list of strings.
@@ -188,10 +188,5 @@ func readExpiry(v jsontext.Value) (time.Time, error) {
 // latest is the last moment that the state can hold.
 var latest = time.Unix(0, 1<<63-1)
 
-func readQuota(v jsontext.Value) (uint32, error) {
-	n, err := strconv.ParseUint(string(v), 10, 32)
-	if err != nil || v.Kind() != '0' {
-		return 0, errQuota
-	}
-	return uint32(n), nil
-}
+// readQuota reads a quota, where 0 means unlimited.
+func readQuota(v jsontext.Value) (uint32, error) { return readUint32(v, 0) }

@@ -41,21 +41,20 @@ func attributesOf(a *command.AccessToken) []attribute {
 	if a.GetExpires() != 0 {
 		expires = time.Unix(0, a.GetExpires()).UTC().Format(timeFormat)
 	}
-	limit := func(n uint32) string {
-		if n == 0 {
-			return ""
-		}
-		return strconv.FormatUint(uint64(n), 10)
-	}
-	return []attribute{
+	attributes := []attribute{
 		{"rights", strings.Join(a.GetRights(), ", ")},
 		{"expires", expires},
 		{"issuer", a.GetIssuer()},
 		{"audience", a.GetAudience()},
 		{"claims", strings.Join(claims, ", ")},
 		{"certificate", a.GetCertificate()},
-		{"max_locks", limit(a.GetMaxLocks())},
-		{"max_waiting", limit(a.GetMaxWaiting())},
-		{"max_requests", limit(a.GetMaxRequests())},
 	}
+	for _, q := range quotasOf(a) {
+		text := ""
+		if q.n > 0 {
+			text = strconv.FormatUint(uint64(q.n), 10)
+		}
+		attributes = append(attributes, attribute{q.name, text})
+	}
+	return attributes
 }

@@ -33,12 +33,9 @@ func appendPermissions(b []byte, a *command.AccessToken, now time.Time) []byte {
 		b = appendTime(b, `,"expires":`, at)
 		b = appendMillis(b, `,"expires_in":`, at.Sub(now))
 	}
-	for _, limit := range [...]struct {
-		name string
-		n    uint32
-	}{{`,"max_locks":`, a.GetMaxLocks()}, {`,"max_waiting":`, a.GetMaxWaiting()}, {`,"max_requests":`, a.GetMaxRequests()}} {
-		if limit.n > 0 {
-			b = appendNumber(b, limit.name, limit.n)
+	for _, q := range quotasOf(a) {
+		if q.n > 0 {
+			b = appendNumber(appendString(b, ",", q.name), ":", q.n)
 		}
 	}
 	return b
@@ -52,4 +49,19 @@ func appendSelf(b []byte, a *command.AccessToken, identity string, now time.Time
 	b[start] = '{' // instead of the comma
 	b = appendText(b, "name", a.GetName())
 	return appendText(b, "identity", identity)
+}
+
+type quota struct {
+	name string
+	n    uint32 // 0 means unlimited
+}
+
+func quotasOf(a *command.AccessToken) []quota {
+	return []quota{
+		{"max_locks", a.GetMaxLocks()},
+		{"max_waiting", a.GetMaxWaiting()},
+		{"max_requests", a.GetMaxRequests()},
+		{"max_sessions", a.GetMaxSessions()},
+		{"max_tasks", a.GetMaxTasks()},
+	}
 }

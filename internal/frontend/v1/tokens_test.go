@@ -12,6 +12,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -267,4 +268,40 @@ func TestIdentityIsNextToTheOwner(t *testing.T) {
 	is("a past hold", parts(t, srv.OK("GET", "/v1/locks/a/history", "", web...), "holds")[0])
 	srv.OK("POST", "/v1/tasks/a", `{`+bob+`}`, web...)
 	is("a claimant", srv.OK("GET", "/v1/tasks/a", "", web...))
+}
+
+func TestSessionQuotaAndEndingSessions(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	admin := bearer(servertest.CanaryAPIKey)
+	web := bearer(createToken(srv, "web", `"rights":["lock:*","task:*","read:*"],"max_sessions":2,"max_tasks":1`, admin))
+	if self := srv.OK("GET", "/v1/tokens/self", "", web...); self["max_sessions"] != 2.0 || self["max_tasks"] != 1.0 || !equal(self["rights"], "lock:*", "task:*", "look:*") {
+		t.Errorf("got %v, want both quotas, and read stored as look", self)
+	}
+	srv.OK("POST", "/v1/tasks/a", "", web...)
+	srv.Problem(429, apierr.CodeShareUsed, "POST", "/v1/tasks/b", "", web...)
+	srv.OK("POST", "/v1/sessions", "", admin...)
+	for range 2 {
+		srv.OK("POST", "/v1/sessions", "", web...)
+	}
+	srv.Problem(429, apierr.CodeShareUsed, "POST", "/v1/sessions", "", web...)
+	srv.Want(200, `{"ended":2}`, "DELETE", "/v1/tokens/web/sessions", "", admin...)
+	srv.OK("POST", "/v1/sessions", "", web...)
+}
+
+func TestVerifyCountsAgainstTheRequestQuota(t *testing.T) {
+	servertest.InBubble(t, func(t *testing.T, b *servertest.Bubble) {
+		token := servertest.NewToken("web", "web", "look:*")
+		token.MaxRequests = 1
+		if _, err := b.Node.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: token})); err != nil {
+			t.Fatal(err)
+		}
+		conn := b.Dial()
+		defer conn.Close()
+		for _, want := range []int{200, 429} {
+			r := servertest.RoundTrip(t, conn, "POST /v1/verify?name=a&token=1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer web\r\n\r\n")
+			if r.Status != want {
+				t.Errorf("got %d %s, want %d", r.Status, r.Body, want)
+			}
+		}
+	})
 }

@@ -89,6 +89,12 @@ func (s *Frontend) verifyToken(c *call) error {
 
 // verify sets valid in all of them, by the state at one moment after the call.
 func (s *Frontend) verify(c *call, asked []fence) error {
+	// The HTTP layer throttles GET and HEAD, but this is a read whatever the method.
+	if m := c.R.Method; m != http.MethodGet && m != http.MethodHead {
+		if err := s.svc.Throttle(c.Caller()); err != nil {
+			return err
+		}
+	}
 	err := s.svc.Check(c, func(set *command.Settings) error {
 		for i := range asked {
 			if err := locktable.CheckName(set, asked[i].name); err != nil {
