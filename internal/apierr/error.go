@@ -55,7 +55,7 @@ func InvalidField(field, detail string) *Error {
 // ErrGone says that nobody is there to be answered.
 var ErrGone = errors.New("the client went away")
 
-const internalDetail = "Something went wrong inside the server."
+const internalDetail = "Internal server error. See the server log for details."
 
 // From returns err as a refusal; what is none becomes CodeInternal.
 func From(err error) *Error {
@@ -69,7 +69,7 @@ func From(err error) *Error {
 // Sentence makes the texts of other packages, which begin in lower case and end without a full stop, fit for a client.
 func Sentence(s string) string {
 	if s == "" {
-		return "The request breaks a rule of the server."
+		return "The request is invalid."
 	}
 	if c := s[0]; c >= 'a' && c <= 'z' {
 		s = string(c-'a'+'A') + s[1:]

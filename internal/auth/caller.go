@@ -111,11 +111,11 @@ func (a *Authenticator) IdentifyBy(proves func(k *KeyHashes) bool) (Caller, erro
 }
 
 var (
-	errUnknownSecret = apierr.New(apierr.CodeUnauthorized, "This is neither the server's API key nor a token that it knows.")
-	errNoCredentials = apierr.New(apierr.CodeUnauthorized, "This server wants an API key or a token.")
-	errExpired       = apierr.New(apierr.CodeUnauthorized, "This token has expired.")
-	errNotReady      = apierr.New(apierr.CodeUnavailable, "The server does not know yet who may use it: it has just started, or most members of its cluster do not answer. Ask again in a moment.")
-	errKeyWithdrawn  = apierr.New(apierr.CodeUnauthorized, "The issuer of this token has withdrawn the key that it is signed with.")
+	errUnknownSecret = apierr.New(apierr.CodeUnauthorized, "The secret matches neither the server's API key nor an access token. Check it for typos, and that the token has not been rotated or revoked.")
+	errNoCredentials = apierr.New(apierr.CodeUnauthorized, "This server requires authentication. Send its API key or an access token.")
+	errExpired       = apierr.New(apierr.CodeUnauthorized, "The access token has expired. Ask an administrator to extend it.")
+	errNotReady      = apierr.New(apierr.CodeUnavailable, "This node cannot authenticate requests yet, because it has not caught up with a quorum since it started. Retry shortly.")
+	errKeyWithdrawn  = apierr.New(apierr.CodeUnauthorized, "The OIDC issuer has withdrawn the key that signed this OIDC token. Get a new one.")
 )
 
 // Admit tells whether the caller is let in: nil, or the refusal CodeUnauthorized. Whatever a door does for a Client asks it by itself, so that no
@@ -177,7 +177,7 @@ func (a *Authenticator) Require(caller Caller, perm acl.Permission, name string)
 
 func errForbidden(perm acl.Permission, name string) error {
 	g := acl.Grant{Permission: perm, Name: name, Prefix: name == ""}
-	return apierr.New(apierr.CodeForbidden, "Your token lacks the right "+g.String()+".")
+	return apierr.New(apierr.CodeForbidden, "Permission denied: your access token lacks the permission "+g.String()+".")
 }
 
 // IdentityOf is how the server knows the caller: the name of its token, followed by what an issuer calls it; "" for the API key, and where there

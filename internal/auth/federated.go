@@ -42,9 +42,9 @@ func (a *Authenticator) identifyByIssuer(idx *principalIndex, secret string) (Ca
 	case errors.Is(err, oidc.ErrNoToken):
 		return Caller{}, errUnknownSecret
 	case errors.Is(err, oidc.ErrUnreachable):
-		return Caller{}, apierr.New(apierr.CodeUnavailable, "The server cannot check this token now: "+err.Error()+". Try again in a moment.")
+		return Caller{}, apierr.New(apierr.CodeUnavailable, "The server cannot verify the OIDC token right now: "+err.Error()+". Retry shortly.")
 	}
-	return Caller{}, apierr.New(apierr.CodeUnauthorized, "This token is refused: "+err.Error()+".")
+	return Caller{}, apierr.New(apierr.CodeUnauthorized, "The OIDC token was rejected: "+err.Error()+".")
 }
 
 // inFlightGrace is how long what a caller has begun goes on at least: a wait in a queue, a connection of another protocol. The tokens of CI jobs
@@ -89,14 +89,14 @@ func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) 
 	slices.Sort(missed)
 	switch missed = slices.Compact(missed); len(missed) {
 	case 0:
-		return nil, errors.New("this server does not trust its issuer any more")
+		return nil, errors.New("all access tokens for its issuer have expired")
 	case 1:
 		if strings.HasPrefix(missed[0], "its audience") {
 			return nil, errors.New(missed[0])
 		}
-		return nil, errors.New(missed[0] + ", which is not let in")
+		return nil, errors.New(missed[0] + ", which no access token accepts")
 	}
-	return nil, fmt.Errorf("%s, which are not let in together", strings.Join(missed, ", and "))
+	return nil, fmt.Errorf("%s; no access token accepts that combination", strings.Join(missed, ", and "))
 }
 
 // mismatches returns what the token says otherwise than the member wants it, and how many claims and audiences (0 or 1) are as wanted.
@@ -139,7 +139,7 @@ func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, erro
 		}
 	}
 	if first == nil {
-		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("This server has no token for the client certificate, which is for %.200q.", names))
+		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("No access token matches the client certificate, whose names are %.200q. Create one for one of these names.", names))
 	}
 	return Caller{credential: &credential{principal: first, until: c.NotAfter}}, nil
 }

@@ -21,7 +21,7 @@ func (l *loggingListener) Accept() (net.Conn, error) {
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		now := time.Now().Unix()
 		if last := l.lastLogged.Load(); now-last >= logInterval && l.lastLogged.CompareAndSwap(last, now) {
-			l.log.Warn("a connection could not be accepted", "door", "http", "error", err)
+			l.log.Warn("failed to accept connection", "door", "http", "error", err)
 		}
 	}
 	return nc, err

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"net/http"
@@ -66,7 +67,7 @@ func ReadBody[T any](c *Call, into *T, fields []Field[T]) error {
 		return nil
 	}
 	if !isJSON(c.R.Header["Content-Type"]) {
-		return apierr.New(CodeUnsupportedMedia, "Send the body as JSON, with the header Content-Type: application/json.")
+		return apierr.New(CodeUnsupportedMedia, "The request body must be JSON. Set the header Content-Type: application/json.")
 	}
 	b.dec.Reset(&b.buf)
 	return DecodeObject(&b.dec, into, fields)
@@ -100,16 +101,16 @@ func readAll(c *Call, buf *bytes.Buffer) error {
 	case errors.As(err, &tooLarge):
 		return errBodyTooLarge
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return apierr.New(CodeBodyTimeout, "The body did not arrive in time.")
+		return apierr.New(CodeBodyTimeout, "Timed out reading the request body.")
 	case err != nil && c.R.Context().Err() != nil:
 		return apierr.ErrGone
 	case err != nil:
-		return &apierr.Error{Code: apierr.CodeInvalidRequest, Detail: "The body could not be read.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeInvalidRequest, Detail: "The request body is truncated or its chunked encoding is invalid.", Cause: err}
 	}
 	return nil
 }
 
-var errBodyTooLarge = apierr.New(CodeBodyTooLarge, "The body may have at most "+strconv.Itoa(MaxBody)+" bytes.")
+var errBodyTooLarge = apierr.New(CodeBodyTooLarge, "The request body exceeds the maximum of "+strconv.Itoa(MaxBody)+" bytes.")
 
 func isJSON(contentType []string) bool {
 	if len(contentType) != 1 {
@@ -126,7 +127,7 @@ func isJSON(contentType []string) bool {
 // DecodeObject reads exactly one JSON object.
 func DecodeObject[T any](dec *jsontext.Decoder, into *T, fields []Field[T]) error {
 	if dec.PeekKind() != '{' {
-		return apierr.New(CodeInvalidBody, "The body must be a JSON object.")
+		return apierr.New(CodeInvalidBody, "The request body must be a JSON object.")
 	}
 	if _, err := dec.ReadToken(); err != nil {
 		return syntaxError(err)
@@ -152,7 +153,7 @@ func DecodeObject[T any](dec *jsontext.Decoder, into *T, fields []Field[T]) erro
 		return syntaxError(err)
 	}
 	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
-		return apierr.New(CodeInvalidBody, "There is something after the JSON object.")
+		return apierr.New(CodeInvalidBody, "The request body has trailing data after the JSON object.")
 	}
 	return nil
 }
@@ -175,10 +176,10 @@ func indexOf[T any](name []byte, fields []Field[T]) int {
 
 func (m *Field[T]) take(v jsontext.Value, into *T) error {
 	if v.Kind() == 'n' {
-		return apierr.InvalidField(m.Name, "The member "+m.Name+" must not be null; leave it out instead.")
+		return apierr.InvalidField(m.Name, fmt.Sprintf("The field %q must not be null. Omit it instead.", m.Name))
 	}
 	if err := m.Read(into, v); err != nil {
-		return apierr.InvalidField(m.Name, "The member "+m.Name+" "+err.Error()+".")
+		return apierr.InvalidField(m.Name, fmt.Sprintf("The field %q %v.", m.Name, err))
 	}
 	return nil
 }
@@ -195,10 +196,10 @@ func Unquote(v jsontext.Value) string {
 func unknownField[T any](name string, fields []Field[T]) error {
 	for i := range fields {
 		if strings.EqualFold(fields[i].Name, name) {
-			return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+"; it is written "+fields[i].Name+".")
+			return apierr.InvalidField(Truncate(name), fmt.Sprintf("Unknown field %s. Did you mean %q?", QuoteTruncated(name), fields[i].Name))
 		}
 	}
-	return apierr.InvalidField(Truncate(name), "There is no member "+QuoteTruncated(name)+" here.")
+	return apierr.InvalidField(Truncate(name), "Unknown field "+QuoteTruncated(name)+".")
 }
 
 // Longer names than this are cut before they are told back, so that a key in the wrong place is not.
@@ -217,10 +218,10 @@ func syntaxError(err error) error {
 	var syn *jsontext.SyntacticError
 	if errors.As(err, &syn) && errors.Is(err, jsontext.ErrDuplicateName) {
 		name := syn.JSONPointer.LastToken()
-		return apierr.InvalidField(Truncate(name), "The member "+QuoteTruncated(name)+" is there twice.")
+		return apierr.InvalidField(Truncate(name), "The field "+QuoteTruncated(name)+" appears more than once.")
 	}
 	if errors.As(err, &syn) {
-		return apierr.New(CodeInvalidBody, "The body is not valid JSON; the mistake is at or before byte "+strconv.FormatInt(syn.ByteOffset, 10)+".")
+		return apierr.New(CodeInvalidBody, "The request body is not valid JSON: syntax error at or before byte "+strconv.FormatInt(syn.ByteOffset, 10)+".")
 	}
-	return apierr.New(CodeInvalidBody, "The body is not valid JSON; it ends too early.")
+	return apierr.New(CodeInvalidBody, "The request body is not valid JSON: unexpected end of input.")
 }

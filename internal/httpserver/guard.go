@@ -90,17 +90,17 @@ func (g *guard) check(c *Call) error {
 	}
 	hasFetchSite := c.R.Header.Get("Sec-Fetch-Site") != ""
 	if !c.route.Linkable && (hasFetchSite || c.R.TLS != nil) && g.isCrossOrigin(c.R) {
-		return apierr.New(CodeCrossSite, "A page of another web site, port or subdomain made this request; it is refused.")
+		return apierr.New(CodeCrossSite, "Cross-origin request rejected: it came from a web page on another site, subdomain or port.")
 	}
 	if g.rule == anyHost {
 		return nil
 	}
 	page := !c.route.Linkable && mayBeScript(c.R.Header)
 	if (page || g.rule == checkEveryHost) && !g.hostAllowed(c.R.Host) {
-		return apierr.New(CodeWrongHost, "This server does not answer under this host name. Start it with the name in --allowed-host, or with an API key.")
+		return apierr.New(CodeWrongHost, "The host name "+QuoteTruncated(c.R.Host)+" is not allowed. Start the server with that name in --allowed-host, or with an API key.")
 	}
 	if page && !hasFetchSite && c.route.mutates(c.R.Method) && isBrowser(c.R.Header) && !g.fromOwnPage(c.R) {
-		return apierr.New(CodeCrossSite, "A web browser sent this, and nothing shows that it was not for a page of another web site. Use a program such as curl, or an API key.")
+		return apierr.New(CodeCrossSite, "Request rejected: it came from a browser that did not show that the page belongs to this server. Use a tool such as curl, or start the server with an API key.")
 	}
 	return nil
 }

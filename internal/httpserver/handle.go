@@ -193,7 +193,7 @@ func (h *Handler) logError(c *Call, e *apierr.Error) {
 	if e.Code != apierr.CodeInternal {
 		return
 	}
-	h.log.Error("a request failed inside the server", "route", c.pattern(), "error", e.Cause)
+	h.log.Error("request failed with an internal error", "route", c.pattern(), "error", e.Cause)
 }
 
 func (c *Call) pattern() string {
@@ -214,10 +214,10 @@ func (h *Handler) recoverPanic(c *Call, frontend *Frontend, start time.Time) {
 		h.done(c, start)
 		panic(p)
 	}
-	h.log.Error("a handler panicked", "route", c.pattern(), "type", PanicType(p), "at", StackFrames())
+	h.log.Error("request handler panicked", "route", c.pattern(), "type", PanicType(p), "at", StackFrames())
 	began := c.Status != 0
 	if !began {
-		h.writeError(c, frontend, apierr.New(apierr.CodeInternal, "Something went wrong inside the server."))
+		h.writeError(c, frontend, apierr.Internal(nil))
 	}
 	h.done(c, start)
 	if began {

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"errors"
+	"fmt"
 	"net/url"
 	"time"
 
@@ -18,7 +19,7 @@ func (c *Call) Query() (url.Values, error) {
 	}
 	q, err := url.ParseQuery(c.R.URL.RawQuery)
 	if err != nil {
-		return nil, apierr.New(apierr.CodeInvalidRequest, "The part of the address after the question mark cannot be read.")
+		return nil, apierr.New(apierr.CodeInvalidRequest, `The query string is malformed. Percent-encode "%" and ";" in its values.`)
 	}
 	return q, nil
 }
@@ -38,7 +39,7 @@ func FirstParam(q url.Values, words ...string) []string {
 func Param(q url.Values, words ...string) (string, error) {
 	switch v := FirstParam(q, words...); len(v) {
 	case 0:
-		return "", apierr.InvalidField(words[0], "The parameter "+words[0]+" is missing.")
+		return "", apierr.InvalidField(words[0], fmt.Sprintf("The parameter %q is required.", words[0]))
 	case 1:
 		return v[0], nil
 	}
@@ -46,7 +47,7 @@ func Param(q url.Values, words ...string) (string, error) {
 }
 
 func errRepeated(name string) error {
-	return apierr.InvalidField(name, "The parameter "+name+" is there more than once.")
+	return apierr.InvalidField(name, fmt.Sprintf("The parameter %q appears more than once.", name))
 }
 
 // readParams reads members from the query. Parameters that are no members are ignored.
@@ -59,7 +60,7 @@ func readParams[T any](c *Call, into *T, fields []Field[T]) error {
 		m := &fields[i]
 		if values := q[m.Name]; len(values) > 0 {
 			if err := m.readParam(into, values); err != nil {
-				return apierr.InvalidField(m.Name, "The parameter "+m.Name+" "+err.Error()+".")
+				return apierr.InvalidField(m.Name, fmt.Sprintf("The parameter %q %v.", m.Name, err))
 			}
 		}
 	}
@@ -96,8 +97,8 @@ func (m *Field[T]) readParam(into *T, values []string) error {
 }
 
 var (
-	errNotUTF8 = errors.New("is not UTF-8")
-	errSeveral = errors.New("is there more than once")
+	errNotUTF8 = errors.New("is not valid UTF-8")
+	errSeveral = errors.New("appears more than once")
 )
 
 func listOf(values []jsontext.Value) jsontext.Value {
@@ -118,7 +119,7 @@ func (c *Call) TTLAndWait(d *service.Service, lifetime []string) (ttl, wait time
 	if err != nil {
 		return 0, 0, err
 	}
-	hint := " In a name, a slash is %2F."
+	hint := " If the lock name contains a slash, encode it as %2F."
 	if lifetime == nil {
 		lifetime, hint = FirstParam(q, "lifetime", "ttl"), ""
 	}
@@ -154,7 +155,7 @@ func readTimeout(values []string) (time.Duration, error) {
 			return d, nil
 		}
 	}
-	return 0, apierr.InvalidField("timeout", "The timeout must be one number of seconds, such as 10 or 0.5; a negative one waits as long as the connection lasts.")
+	return 0, apierr.InvalidField("timeout", "The timeout must be a single number of seconds, such as 10 or 0.5. A negative value waits as long as the connection stays open.")
 }
 
 // trimLeadingZeros turns a number such as 010, which JSON does not allow, into 10. Numbers in a

@@ -220,12 +220,12 @@ func (r *router) find(c *Call) (*Route, *Frontend, *apierr.Error) {
 		return nil, r.frontendOf(g.at[0]), r.notFound(g.at[0])
 	}
 	c.allow = strings.Join(allow, ", ")
-	return nil, r.frontendOf(g.at[0]), apierr.New(CodeMethodNotAllowed, "This path takes "+c.allow+" only.")
+	return nil, r.frontendOf(g.at[0]), apierr.New(CodeMethodNotAllowed, "This path supports only "+c.allow+".")
 }
 
 var (
-	errNotFound      = apierr.New(CodeNotFound, "There is nothing at this path.")
-	errNotFoundSlash = apierr.New(CodeNotFound, "There is nothing at this path. In a name, a slash is %2F.")
+	errNotFound      = apierr.New(CodeNotFound, "No route matches this path. See /openapi.json for all routes.")
+	errNotFoundSlash = apierr.New(CodeNotFound, "No route matches this path. If a name contains a slash, encode it as %2F.")
 )
 
 // notFound is the answer for a path that no route matches, by its first segment.

@@ -97,7 +97,7 @@ func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) erro
 	}
 	l.LeftOut = a.refused.LeftOut()
 	if err := a.file.Write(l.JSON()); err != nil {
-		a.server.log.Error("the audit log cannot be written; orders are refused until it can", "error", err)
+		a.server.log.Error("cannot write the audit log; rejecting administrative operations", "error", err)
 		return err
 	}
 	return nil
@@ -115,21 +115,21 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 	}
 	switch l.Action {
 	case service.ActionHandOver:
-		log.Info("a lock was handed over by request", about...)
+		log.Info("lock handed over", about...)
 	case service.ActionCreateToken, service.ActionChangeToken, service.ActionRotateToken, service.ActionPutToken, service.ActionRemoveToken:
-		log.Info("a token was changed by request", about...)
+		log.Info("access token changed", about...)
 	case service.ActionKill:
-		log.Info("a connection was ended by request", about...)
+		log.Info("connection killed", about...)
 	case service.ActionSetCalendar:
-		log.Warn("the calendar was set by request", about...)
+		log.Warn("cluster wall clock set", about...)
 	case service.ActionTakeBackup:
-		log.Info("a backup was asked for", about...)
+		log.Info("backup requested", about...)
 	case service.ActionAddMember, service.ActionPromoteMember, service.ActionRemoveMember, service.ActionTransferLeadership:
-		log.Info("the cluster was changed by request", about...)
+		log.Info("cluster membership or leadership change requested", about...)
 	case service.ActionBreak:
-		log.Warn("holds of a lock were broken by request", about...)
+		log.Warn("lock force-released", about...)
 	default:
-		log.Info("an order was carried out", about...)
+		log.Info("administrative operation completed", about...)
 	}
 }
 

@@ -69,14 +69,14 @@ type Config struct {
 // New returns a server for c that does not listen yet, or one clear sentence why there can be none.
 func New(c Config) (*Server, error) {
 	if c.Backend == nil || c.Logger == nil {
-		return nil, errors.New("server: a backend and a logger are needed")
+		return nil, errors.New("server: Config needs a backend and a logger")
 	}
 	c = withDefaults(c)
 	if (c.TLSCert == "") != (c.TLSKey == "") {
-		return nil, errors.New("--tls-cert and --tls-key go together; one of them is missing")
+		return nil, errors.New("--tls-cert and --tls-key must be set together")
 	}
 	if c.TLSClientCA != "" && c.TLSCert == "" {
-		return nil, errors.New("--tls-client-ca needs --tls-cert and --tls-key: clients show certificates only to servers that have one")
+		return nil, errors.New("--tls-client-ca needs --tls-cert and --tls-key, because client certificates require TLS")
 	}
 	loopback, err := c.checkListen("--listen", c.Listen)
 	if err != nil {
@@ -158,10 +158,10 @@ func withDefaults(c Config) Config {
 func (c *Config) checkListen(flag, listen string) (loopback bool, err error) {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
-		return false, fmt.Errorf("%s wants host:port, such as %s: %w", flag, DefaultListen, err)
+		return false, fmt.Errorf("%s must be host:port, such as %s: %w", flag, DefaultListen, err)
 	}
 	if appendExposed(nil, listen) != nil && !c.Insecure && c.TLSCert == "" {
-		return false, fmt.Errorf("refusing to listen on %s for the whole network without TLS and an API key: set --tls-cert, --tls-key and --api-key, or say --insecure if the network itself is trusted", listen)
+		return false, fmt.Errorf("refusing to listen on %s without TLS and an API key, because other hosts can reach it: set --tls-cert, --tls-key and --api-key, or pass --insecure if the network is trusted", listen)
 	}
 	return netutil.IsLoopback(host), nil
 }
@@ -180,7 +180,7 @@ func (s *Server) MayOpen(known *locktable.AccessTokens) error {
 	if len(s.exposed) == 0 || s.config.Insecure || s.svc.HasAPIKey() || known != nil && len(known.All) > 0 {
 		return nil
 	}
-	return fmt.Errorf("refusing to listen on %s for the whole network without an API key: set --api-key, or first create a token while the server listens on %s, or say --insecure if the network itself is trusted",
+	return fmt.Errorf("refusing to listen on %s without an API key, because other hosts can reach it: set --api-key, create an access token first while the server listens on %s, or pass --insecure if the network is trusted",
 		strings.Join(s.exposed, ", "), DefaultListen)
 }
 
@@ -220,9 +220,9 @@ func riskOf(tls, key bool) string {
 	case tls && key:
 		return ""
 	case key:
-		return "without TLS, whoever can read the traffic learns the API key and the tokens"
+		return "without TLS, anyone who can read the traffic can steal the API key and the access tokens"
 	case tls:
-		return "without an API key, everybody who reaches this address can take and release locks"
+		return "without an API key, anyone who can reach this address can acquire and release locks"
 	}
-	return "without TLS and an API key, everybody who reaches this address can take and release locks"
+	return "without TLS and an API key, anyone who can reach this address can acquire and release locks"
 }

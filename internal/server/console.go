@@ -18,7 +18,7 @@ func (s *Server) consoleFile(c *call) error { return s.consolePage(c, c.Params[0
 func (s *Server) consolePage(c *call, name string) error {
 	f := console.Find(name)
 	if f == nil {
-		return apierr.New(httpserver.CodeNotFound, "There is nothing at this path.")
+		return apierr.New(httpserver.CodeNotFound, "The console has no such file.")
 	}
 	h := c.W.Header()
 	h["Content-Security-Policy"] = consolePolicy

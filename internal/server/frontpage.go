@@ -41,20 +41,20 @@ func (s *Server) frontText() string {
 		header = " -H 'Authorization: Bearer …'"
 	}
 	lines := []string{
-		"This is DoubleDutch, a lock service: whoever gets the key holds the lock until it is released or its time is up.",
+		"DoubleDutch is a distributed lock service. A lock is held until you release it or its TTL expires.",
 		"",
-		"Take a lock for 30 seconds; the answer is its key, or false if somebody else holds it:",
+		"Acquire a lock for 30 seconds. The response is the lock key, or false if the lock is held:",
 		"  curl" + header + " " + at + "/getLock/my-lock",
-		"Wait up to 10 seconds for it, and hold it for 60:",
+		"Wait up to 10 seconds for the lock, and hold it for 60:",
 		"  curl" + header + " '" + at + "/getLock/my-lock/60?timeout=10'",
-		"Give it back:",
+		"Release it:",
 		"  curl" + header + " " + at + "/releaseLock/my-lock/KEY",
 		"",
-		"With JSON, renewal, fencing tokens, shared locks, semaphores and sessions:",
+		"The JSON API adds renewal, fencing tokens, read-write locks, semaphores and sessions:",
 		"  curl" + header + " -X POST " + at + "/v1/locks/my-lock -H 'Content-Type: application/json' -d '{\"ttl\": 60, \"wait\": 10}'",
 		"  curl" + header + " " + at + "/v1/locks",
 		"",
-		"Everything it can do: /openapi.json or /openapi.yaml. How it is: /healthz, /readyz, /metrics.",
+		"API reference: /openapi.json or /openapi.yaml. Monitoring: /healthz, /readyz, /metrics.",
 		"",
 	}
 	return strings.Join(lines, "\n")

@@ -30,15 +30,15 @@ var tableGauges = [...]struct {
 	name, help string
 	of         func(*locktable.Stats) int
 }{
-	{"locks", "Locks that are held, waited for or blocked.", func(s *locktable.Stats) int { return s.Locks }},
-	{"held_locks", "Locks that are held.", func(s *locktable.Stats) int { return s.Held }},
-	{"holders", "Holds.", func(s *locktable.Stats) int { return s.Holders }},
-	{"waiters", "Places in queues.", func(s *locktable.Stats) int { return s.Waiters }},
-	{"tasks", "Records of tasks.", func(s *locktable.Stats) int { return s.Tasks }},
-	{"running_tasks", "Tasks that somebody has a claim on.", func(s *locktable.Stats) int { return s.Running }},
-	{"task_waiters", "Places of those who wait for a task.", func(s *locktable.Stats) int { return s.TaskWaiters }},
-	{"sessions", "Shared sessions.", func(s *locktable.Stats) int { return s.Sessions }},
-	{"spent_keys", "Remembered keys of holds that ended.", func(s *locktable.Stats) int { return s.Spent }},
+	{"locks", "Number of locks in the lock table, including those that only have waiters, a limit or a lock delay.", func(s *locktable.Stats) int { return s.Locks }},
+	{"held_locks", "Number of locks that have at least one holder.", func(s *locktable.Stats) int { return s.Held }},
+	{"holders", "Number of active leases.", func(s *locktable.Stats) int { return s.Holders }},
+	{"waiters", "Number of waiters in lock queues.", func(s *locktable.Stats) int { return s.Waiters }},
+	{"tasks", "Number of task records, including finished tasks.", func(s *locktable.Stats) int { return s.Tasks }},
+	{"running_tasks", "Number of tasks that are currently claimed.", func(s *locktable.Stats) int { return s.Running }},
+	{"task_waiters", "Number of waiters for tasks.", func(s *locktable.Stats) int { return s.TaskWaiters }},
+	{"sessions", "Number of open sessions.", func(s *locktable.Stats) int { return s.Sessions }},
+	{"spent_keys", "Number of used lock keys that are retained for request deduplication.", func(s *locktable.Stats) int { return s.Spent }},
 }
 
 // How long reading the metrics waits for the table.
@@ -48,14 +48,14 @@ const gaugeTimeout = time.Second
 func (m *Metrics) watch(b Backend) {
 	g := &gauges{
 		backend: b,
-		ready:   desc("ready", "1 if the server takes requests."),
-		full:    desc("disk_full", "1 if new locks are refused because the disk is nearly full."),
-		applied: desc("applied_index", "The last log entry that was applied."),
-		pending: desc("pending_commands", "Commands that wait for their log entry."),
-		stall:   desc("disk_stall_seconds", "How long the oldest unfinished write to disk has been running; 0 if none is."),
+		ready:   desc("ready", "1 if the node is ready to serve requests, otherwise 0."),
+		full:    desc("disk_full", "1 if new locks are rejected because the disk is nearly full, otherwise 0."),
+		applied: desc("applied_index", "Index of the last Raft log entry that this node has applied."),
+		pending: desc("pending_commands", "Number of commands that have been proposed but not yet committed."),
+		stall:   desc("disk_stall_seconds", "Age of the oldest unfinished disk write in seconds, or 0 if there is none."),
 	}
-	g.offset = desc("calendar_offset_seconds", "This machine's clock minus the calendar of the cluster; missing as long as there is none.")
-	g.limits = desc("limits", "Locks with a limit: those that have slots left, and those that are full.", "full")
+	g.offset = desc("calendar_offset_seconds", "This node's clock minus the cluster's wall clock, in seconds. Absent until the cluster has a wall clock.")
+	g.limits = desc("limits", "Number of locks with an operator-set limit, by whether all permits are in use. Paused locks count as full.", "full")
 	for i := range tableGauges {
 		g.table[i] = desc(tableGauges[i].name, tableGauges[i].help)
 	}

@@ -13,7 +13,7 @@ type attentionGauges struct {
 }
 
 func newAttentionGauges(s *Server) *attentionGauges {
-	return &attentionGauges{s, desc("attention", "What deserves attention about locks, by kind; GET /v1/attention says which locks, and what to do.", "kind")}
+	return &attentionGauges{s, desc("attention", "Number of diagnostic findings, by kind. GET /v1/attention lists the locks and gives advice.", "kind")}
 }
 
 // Describe names the gauges.

@@ -28,27 +28,27 @@ var clusterNumbers = [...]struct {
 	kind       prometheus.ValueType
 	of         func(*node.ClusterStats) float64
 }{
-	{"leader", "1 if this node leads.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return boolValue(s.Leads) }},
-	{"has_leader", "1 if this node knows a leader.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return boolValue(s.HasLeader) }},
-	{"term", "The newest term that this node knows.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.Term) }},
-	{"leader_contact_seconds", "How long ago this node heard from the leader; 0 on the leader.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return s.LeaderContact.Seconds() }},
-	{"log_index", "The last entry in this node's log.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.LastIndex) }},
-	{"commit_index", "The last log entry that this node knows to be committed.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.CommitIndex) }},
-	{"leader_changes_total", "How often this node learned of another leader than the one before.", prometheus.CounterValue, func(s *node.ClusterStats) float64 { return float64(s.LeaderChanges) }},
-	{"candidacies_total", "How often this node stood for election.", prometheus.CounterValue, func(s *node.ClusterStats) float64 { return float64(s.Candidacies) }},
-	{"peer_connections", "Open connections to and from other nodes.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.Channel.Open) }},
+	{"leader", "1 if this node is the Raft leader, otherwise 0.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return boolValue(s.Leads) }},
+	{"has_leader", "1 if this node knows of a leader, otherwise 0.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return boolValue(s.HasLeader) }},
+	{"term", "Current Raft term of this node.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.Term) }},
+	{"leader_contact_seconds", "Seconds since this node last heard from the leader; 0 on the leader.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return s.LeaderContact.Seconds() }},
+	{"log_index", "Index of the last entry in this node's Raft log.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.LastIndex) }},
+	{"commit_index", "Index of the last Raft log entry that this node knows to be committed.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.CommitIndex) }},
+	{"leader_changes_total", "Total number of leader changes seen by this node.", prometheus.CounterValue, func(s *node.ClusterStats) float64 { return float64(s.LeaderChanges) }},
+	{"candidacies_total", "Total number of elections started by this node.", prometheus.CounterValue, func(s *node.ClusterStats) float64 { return float64(s.Candidacies) }},
+	{"peer_connections", "Number of open peer connections.", prometheus.GaugeValue, func(s *node.ClusterStats) float64 { return float64(s.Channel.Open) }},
 }
 
 func newClusterGauges(b Backend) *clusterGauges {
 	g := &clusterGauges{
 		backend:   b,
-		info:      labelled("cluster_info", "Always 1; says which cluster this node belongs to, so that others can be told apart from it.", "cluster_id"),
-		members:   labelled("members", "Members, by whether they vote.", "suffrage"),
-		reachable: labelled("member_reachable", "1 if the member answered this node just now.", "member"),
-		applied:   labelled("member_applied_index", "The last log entry that the member has applied; left out if it did not answer.", "member"),
-		forwards:  labelled("forwarded_commands_total", "Commands of clients passed on from the node they asked to the leader.", "direction"),
-		conns:     labelled("peer_connections_total", "Connections between nodes, and attempts at them, by what came of them.", "outcome"),
-		calls:     labelled("peer_calls_total", "Calls between nodes.", "outcome"),
+		info:      labelled("cluster_info", "Always 1. The label identifies the cluster that this node belongs to.", "cluster_id"),
+		members:   labelled("members", "Number of cluster members, by voting status.", "suffrage"),
+		reachable: labelled("member_reachable", "1 if the member responded to this node during the scrape, otherwise 0.", "member"),
+		applied:   labelled("member_applied_index", "Index of the last Raft log entry that the member has applied. Absent if it is unreachable.", "member"),
+		forwards:  labelled("forwarded_commands_total", "Total number of client commands forwarded from followers to the leader, by direction.", "direction"),
+		conns:     labelled("peer_connections_total", "Total number of peer connection attempts, by outcome. The outcome stranger means unauthenticated.", "outcome"),
+		calls:     labelled("peer_calls_total", "Total number of peer RPCs, by outcome.", "outcome"),
 	}
 	for i := range clusterNumbers {
 		g.numbers[i] = desc(clusterNumbers[i].name, clusterNumbers[i].help)

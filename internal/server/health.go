@@ -15,7 +15,7 @@ func (s *Server) healthz(c *call) error { return c.Text("ok") }
 // readyz says whether this node grants locks. If not, it gives a reason for people, without names.
 func (s *Server) readyz(c *call) error {
 	if s.stopping.Load() {
-		return apierr.New(apierr.CodeUnavailable, "The server is stopping.")
+		return apierr.New(apierr.CodeUnavailable, "The server is shutting down.")
 	}
 	if st := s.backend.Status(); !st.Ready {
 		reason := "The server is not ready yet."
@@ -31,13 +31,13 @@ func (s *Server) readyz(c *call) error {
 func (s *Server) metrics(c *call) error {
 	families, err := s.stats.Gather()
 	if err != nil && len(families) == 0 {
-		return &apierr.Error{Code: apierr.CodeInternal, Detail: "The metrics could not be read.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeInternal, Detail: "Failed to gather the metrics. See the server log for details.", Cause: err}
 	}
 	var buf bytes.Buffer
 	enc := expfmt.NewEncoder(&buf, expfmt.NewFormat(expfmt.TypeTextPlain))
 	for _, f := range families {
 		if err := enc.Encode(f); err != nil {
-			return &apierr.Error{Code: apierr.CodeInternal, Detail: "The metrics could not be written.", Cause: err}
+			return &apierr.Error{Code: apierr.CodeInternal, Detail: "Failed to encode the metrics. See the server log for details.", Cause: err}
 		}
 	}
 	return c.Respond(http.StatusOK, metricsType, buf.Bytes())

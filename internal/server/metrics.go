@@ -79,31 +79,31 @@ func NewMetrics() *Metrics {
 func (m *Metrics) Gather() ([]*dto.MetricFamily, error) { return m.registry.Gather() }
 
 func (m *Metrics) addLocks() {
-	grants := m.counters("grants_total", "Holds granted, re-entrant ones included.", "mode")
+	grants := m.counters("grants_total", "Total number of leases granted, including reentrant ones, by type of lock.", "mode")
 	m.grants = [...]prometheus.Counter{grants.WithLabelValues("exclusive"), grants.WithLabelValues("shared"), grants.WithLabelValues("semaphore"), grants.WithLabelValues("rate")}
-	refusals := m.counters("refusals_total", "Acquires, claims on tasks and sessions refused by the lock table.", "code")
+	refusals := m.counters("refusals_total", "Total number of acquires, task claims and new sessions rejected by the lock table, by error code.", "code")
 	for outcome, code := range apierr.OutcomeCodes() {
 		m.refusals[outcome] = refusals.WithLabelValues(string(code))
 	}
 	m.refusals[locktable.Invalid] = refusals.WithLabelValues(string(apierr.CodeInvalidRequest))
-	m.releases = m.counter("releases_total", "Holds that ended by release, or with their session's end.")
-	m.expiries = m.counter("expiries_total", "Holds that ended because their lifetime passed.")
-	m.sessionsEnded = m.counter("session_expiries_total", "Shared sessions whose lifetime passed.")
-	m.cancellations = m.counter("cancellations_total", "Places in queues given up, or lost with client or session.")
-	m.timeouts = m.counter("timeouts_total", "Places in queues whose wait ran out.")
-	m.undelivered = m.counter("undelivered_grants_total", "Grants taken back because their answer could not be written.")
-	m.asks = m.counter("asks_total", "Times that holders were asked to make way.")
-	m.breaks = m.counter("breaks_total", "Holds that an operator ended.")
-	m.handOvers = m.counter("hand_overs_total", "Holds that were handed over to a successor.")
-	m.wait = m.histogram("wait_seconds", "How long those waited in a queue that were granted in the end.", longBuckets)
-	m.hold = m.histogram("hold_seconds", "How long locks were held.", longBuckets)
-	m.commit = m.histogram("commit_latency_seconds", "From the proposal of a log entry until it was applied.", shortBuckets)
-	m.batch = m.histogram("batch_commands", "Commands in a log entry.", batchBuckets)
+	m.releases = m.counter("releases_total", "Total number of leases released, directly or by ending their session.")
+	m.expiries = m.counter("expiries_total", "Total number of leases that expired.")
+	m.sessionsEnded = m.counter("session_expiries_total", "Total number of sessions that expired.")
+	m.cancellations = m.counter("cancellations_total", "Total number of waits that were cancelled, for example by a disconnect or the end of a session.")
+	m.timeouts = m.counter("timeouts_total", "Total number of waits that timed out.")
+	m.undelivered = m.counter("undelivered_grants_total", "Total number of grants revoked because the response could not be delivered.")
+	m.asks = m.counter("asks_total", "Total number of requests asking holders to release a lock.")
+	m.breaks = m.counter("breaks_total", "Total number of leases force-released by an operator.")
+	m.handOvers = m.counter("hand_overs_total", "Total number of leases handed over to a chosen waiter.")
+	m.wait = m.histogram("wait_seconds", "Time that granted requests spent in the queue, in seconds.", longBuckets)
+	m.hold = m.histogram("hold_seconds", "Time for which leases were held, in seconds.", longBuckets)
+	m.commit = m.histogram("commit_latency_seconds", "Time from proposing a Raft log entry to applying it, in seconds.", shortBuckets)
+	m.batch = m.histogram("batch_commands", "Number of commands per Raft log entry.", batchBuckets)
 }
 
 func (m *Metrics) addTasks() {
-	m.deadlocks = m.counter("deadlocks_total", "Acquires refused because they would have waited for themselves.")
-	tasks := m.counters("task_events_total", "What happened to tasks: attempts claimed, done, failed, lost and taken back, tasks settled and forgotten.", "event")
+	m.deadlocks = m.counter("deadlocks_total", "Total number of acquires rejected because they would deadlock.")
+	tasks := m.counters("task_events_total", "Total number of task events, by kind.", "event")
 	m.tasks = make(map[locktable.EventKind]prometheus.Counter)
 	for kind, event := range map[locktable.EventKind]string{
 		locktable.EventTaskClaimed: "claimed", locktable.EventTaskDone: "done", locktable.EventTaskFailed: "failed",
@@ -112,25 +112,25 @@ func (m *Metrics) addTasks() {
 	} {
 		m.tasks[kind] = tasks.WithLabelValues(event)
 	}
-	m.streams = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "event_streams", Help: "Clients that follow events."})
+	m.streams = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "event_streams", Help: "Number of open event streams."})
 	m.registry.MustRegister(m.streams)
-	m.cutStreams = m.counter("event_streams_cut_total", "Streams of events that ended because their client read too slowly.")
+	m.cutStreams = m.counter("event_streams_cut_total", "Total number of event streams closed because the client read too slowly.")
 }
 
 func (m *Metrics) addRequests() {
-	m.http.Requests = m.counters("http_requests_total", "Requests answered; status none: the client left before.", "route", "status")
+	m.http.Requests = m.counters("http_requests_total", "Total number of HTTP requests, by route and status class. The status none means that the client disconnected first.", "route", "status")
 	m.http.Seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Namespace: namespace, Name: "http_request_seconds",
-		Help: "From the request's header to the end of its answer, waiting in queues included.", Buckets: longBuckets,
+		Help: "HTTP request latency in seconds, including time spent in lock queues.", Buckets: longBuckets,
 	}, []string{"route"})
-	m.portRequests = m.counters("door_requests_total", "Requests answered in protocols other than HTTP; outcome gone: the client left before.", "door", "request", "outcome")
+	m.portRequests = m.counters("door_requests_total", "Total number of Redis and MySQL requests, by protocol (door), request and outcome. The outcome gone means that the client disconnected first.", "door", "request", "outcome")
 	m.portSeconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Namespace: namespace, Name: "door_request_seconds",
-		Help: "Time to answer in protocols other than HTTP, waiting in queues included.", Buckets: longBuckets,
+		Help: "Redis and MySQL request latency in seconds, by protocol (door), including time spent in lock queues.", Buckets: longBuckets,
 	}, []string{"door"})
-	m.connections = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "connections", Help: "Open connections."})
+	m.connections = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "connections", Help: "Number of open client connections."})
 	m.registry.MustRegister(m.http.Seconds, m.portSeconds, m.connections)
-	refused := m.counters("connections_refused_total", "Connections refused at a bound.", "bound")
+	refused := m.counters("connections_refused_total", "Total number of client connections rejected, by the limit that was reached.", "bound")
 	m.refusedTotal, m.refusedPerIP = refused.WithLabelValues("total"), refused.WithLabelValues("address")
 }
 

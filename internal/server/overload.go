@@ -37,9 +37,9 @@ func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 
 // tooManyConnections says that there are too many connections.
 func tooManyConnections(perIP bool) *bufferedResponse {
-	a, status, text := newBufferedResponse(), http.StatusServiceUnavailable, "The server has too many connections.\n"
+	a, status, text := newBufferedResponse(), http.StatusServiceUnavailable, "The server has too many connections. Retry later, or raise --max-connections.\n"
 	if perIP {
-		status, text = http.StatusTooManyRequests, "Your address has too many open connections.\n"
+		status, text = http.StatusTooManyRequests, "Too many connections from your IP address. Reuse connections, or raise --max-connections-per-ip.\n"
 	}
 	a.header.Set("Content-Type", "text/plain; charset=utf-8")
 	a.header.Set("Retry-After", "5")

@@ -91,7 +91,7 @@ func (p *openPort) accept() {
 		if ended {
 			return
 		}
-		p.server.log.Warn("a connection could not be accepted", "door", p.Name, "error", err) // out of descriptors, most likely
+		p.server.log.Warn("failed to accept connection", "door", p.Name, "error", err) // out of descriptors, most likely
 		time.Sleep(pause)
 		pause = min(2*pause, time.Second)
 	}
@@ -138,7 +138,7 @@ func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState
 func (p *openPort) serve(c *service.Conn) {
 	defer func() {
 		if r := recover(); r != nil { // it may hold a key, as in recoverPanic
-			p.server.log.Error("a handler panicked", "door", p.Name, "type", httpserver.PanicType(r), "at", httpserver.StackFrames())
+			p.server.log.Error("request handler panicked", "door", p.Name, "type", httpserver.PanicType(r), "at", httpserver.StackFrames())
 		}
 		_ = c.Close()
 		p.mu.Lock()

@@ -85,7 +85,7 @@ func (s *Server) Serve() error {
 	ln := s.listener
 	s.mu.Unlock()
 	if ln == nil {
-		return errors.New("serve: Listen comes first")
+		return errors.New("serve: Listen must be called first")
 	}
 	if len(s.exposed) > 0 {
 		go s.repeat(warnInterval, func() { s.warnInsecure(s.risk()) })
@@ -132,7 +132,7 @@ func (s *Server) ReloadCertificate() error {
 // stays open to all, and one that was started with one never becomes so.
 func (s *Server) ChangeAPIKey(key string) error {
 	if !s.svc.HasAPIKey() || key == "" {
-		return errors.New("whether there is an API key is settled when the server starts")
+		return errors.New("adding or removing the API key requires a restart")
 	}
 	s.svc.SetAPIKey(key)
 	return nil

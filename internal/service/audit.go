@@ -148,7 +148,7 @@ func (s *Service) auditReady() error {
 		return nil
 	}
 	if err := s.audit.Ready(); err != nil {
-		return &apierr.Error{Code: apierr.CodeUnavailable, Detail: "The server cannot write its audit log at the moment; nothing was changed.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeUnavailable, Detail: "The server cannot write its audit log, so it rejects administrative operations. Nothing was changed. See the server log for the cause.", Cause: err}
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (s *Service) write(c Client, o *AuditEvent, err error) error {
 	if failed == nil || err != nil && !apierr.Indeterminate(err) {
 		return nil
 	}
-	return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The server cannot write its audit log; what was asked may have taken effect all the same.", Cause: failed}
+	return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The operation may have taken effect, but the server could not write it to the audit log. Check the result before you retry.", Cause: failed}
 }
 
 // auditEventOf returns the order that a command is, or nil.

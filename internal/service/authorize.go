@@ -118,7 +118,7 @@ func (s *Service) stampOwner(caller auth.Caller, owner string) (string, error) {
 		if claimed == identity && claimed != "" { // asked for the second time with the same command
 			return owner, nil
 		}
-		return "", apierr.New(apierr.CodeInvalidRequest, "The owner contains a control character.")
+		return "", apierr.New(apierr.CodeInvalidRequest, "The owner contains a control character. Use printable text.")
 	}
 	return locktable.Verified(identity, owner), nil
 }

@@ -16,19 +16,19 @@ func BackendError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return apierr.ErrGone
 	case errors.Is(err, node.ErrStopping):
-		r.Code, r.Detail = apierr.CodeUnavailable, "The server is stopping; ask again in a moment."
+		r.Code, r.Detail = apierr.CodeUnavailable, "The server is shutting down. Retry on another node, or after the restart."
 	case errors.Is(err, node.ErrUnknown):
-		r.Code, r.Detail = apierr.CodeUnknown, "The server could not learn whether the request took effect. Repeating it with the same key is safe."
+		r.Code, r.Detail = apierr.CodeUnknown, "The outcome is unknown: the request was not confirmed in time and may still take effect. A retry with the same key is safe."
 	case errors.Is(err, node.ErrDiskFull):
-		r.Code, r.Detail = apierr.CodeDiskFull, "The disk is nearly full; locks can be renewed and released, but not acquired."
+		r.Code, r.Detail = apierr.CodeDiskFull, "The server's disk is nearly full, so it rejects new locks. Renewals and releases still work. An operator must free disk space."
 	case errors.Is(err, node.ErrOverloaded):
-		r.Code, r.Detail = apierr.CodeOverloaded, "More is asked of the server than it can do; ask again in a moment."
+		r.Code, r.Detail = apierr.CodeOverloaded, "The server is overloaded. Nothing was changed. Retry with backoff."
 	case errors.Is(err, node.ErrUnavailable):
-		r.Code, r.Detail = apierr.CodeUnavailable, "The server cannot reach a majority or its log at the moment; nothing was changed."
+		r.Code, r.Detail = apierr.CodeUnavailable, "This node cannot commit writes right now, usually because it has no quorum. Nothing was changed. Retry shortly, or on another node."
 	case errors.Is(err, node.ErrNotYetSupported):
 		r.Code, r.Detail = apierr.CodeNotYetSupported, notYetDetail(err)
 	case errors.Is(err, node.ErrMalformed):
-		r.Code, r.Detail = apierr.CodeInvalidRequest, "The request cannot be written down; some text in it is not valid."
+		r.Code, r.Detail = apierr.CodeInvalidRequest, "The request contains text that is not valid UTF-8."
 	default:
 		return apierr.Internal(err)
 	}
@@ -37,11 +37,11 @@ func BackendError(ctx context.Context, err error) error {
 
 // notYetDetail says who keeps the cluster from what was asked.
 func notYetDetail(err error) string {
-	detail := "This can be used once every node of the cluster runs a version that knows it"
+	detail := "This feature requires all nodes of the cluster to be upgraded"
 	if e := (*node.NotYetError)(nil); errors.As(err, &e) && len(e.Behind) > 0 {
 		return detail + ": " + e.Error() + "."
 	}
-	return detail + "; doubledutch cluster status shows their versions."
+	return detail + `; run "doubledutch cluster status" to see their versions.`
 }
 
 // Refused is the function Refused for a request by a key: of a broken one it finds out by whom and why.

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -134,10 +135,10 @@ func (s *Service) NewExclusive(c Client, name string, ttl, wait time.Duration) (
 			return err
 		}
 		if int64(ttl) > set.GetMaxTtl() {
-			return apierr.InvalidField("lifetime", "The lifetime may be at most "+SecondsText(time.Duration(set.GetMaxTtl()))+" seconds.")
+			return apierr.InvalidField("lifetime", tooLong("lifetime", ttl, set.GetMaxTtl()))
 		}
 		if int64(wait) > set.GetMaxWait() {
-			return apierr.InvalidField("timeout", "The timeout may be at most "+SecondsText(time.Duration(set.GetMaxWait()))+" seconds.")
+			return apierr.InvalidField("timeout", tooLong("timeout", wait, set.GetMaxWait()))
 		}
 		return nil
 	})
@@ -145,6 +146,10 @@ func (s *Service) NewExclusive(c Client, name string, ttl, wait time.Duration) (
 		return nil, err
 	}
 	return &command.Acquire{Name: name, Key: NewKey(), Ttl: int64(ttl), Wait: int64(wait)}, nil
+}
+
+func tooLong(what string, d time.Duration, limit int64) string {
+	return fmt.Sprintf("The %s is %s seconds, but the server's maximum is %s.", what, SecondsText(d), SecondsText(time.Duration(limit)))
 }
 
 // ExclusiveError is for protocols that answer an acquire with yes or no. It returns nil if out is a

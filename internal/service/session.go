@@ -50,7 +50,7 @@ const (
 	endRetryDelay = 200 * time.Millisecond
 )
 
-var errLost = apierr.New(apierr.CodeUnavailable, "The server could not keep the session of this connection; ask again in a moment.")
+var errLost = apierr.New(apierr.CodeUnavailable, "The session of this connection has expired. Retry the request.")
 
 // NewSession returns a session that holds nothing yet. Whoever looks at a lock that it holds sees owner and metadata. When the connection
 // ends, the door calls ReleaseAll.

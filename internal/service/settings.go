@@ -86,7 +86,7 @@ func NameRule(set *command.Settings, name string) error {
 		return apierr.New(apierr.CodeInvalidName, apierr.Sentence(err.Error()))
 	}
 	if strings.HasPrefix(name, "\ufeff") {
-		return apierr.New(apierr.CodeInvalidName, "The name begins with a byte-order mark, which comes from the file that it was read from.")
+		return apierr.New(apierr.CodeInvalidName, "The name starts with a byte order mark (U+FEFF), probably from the file that it was read from. Remove it.")
 	}
 	return nil
 }

@@ -55,23 +55,26 @@ func parseStored(s string) (Grant, error) {
 		g.Permission = Read
 	}
 	if !slices.Contains(All, g.Permission) {
-		return g, fmt.Errorf("%q is no right; there are look, lock, task, break and admin", right)
+		return g, fmt.Errorf("unknown permission %q; use read (or look), lock, task, break or admin", right)
 	}
 	if g.Permission == Admin {
 		if named && name != "*" {
-			return g, errors.New("the right admin is on everything: write admin without a name")
+			return g, errors.New("the admin permission covers all names, so write it without a name")
 		}
 		return Grant{Permission: Admin, Prefix: true}, nil
 	}
 	if !named || name == "" {
-		return g, fmt.Errorf("the right %s needs names: %s:web/* for all that begin with web/, %s:* for all", g.Permission, g.Permission, g.Permission)
+		return g, fmt.Errorf("the %s permission needs a name, such as %s:web/* for a prefix or %s:* for all names", g.Permission, g.Permission, g.Permission)
 	}
-	if len(name) > maxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		return g, errors.New("the name of a right is too long, or no text")
+	if len(name) > maxName {
+		return g, fmt.Errorf("the name in a permission is too long: %d bytes, and the maximum is %d", len(name), maxName)
+	}
+	if !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return g, errors.New("the name in a permission must be UTF-8 without control characters")
 	}
 	g.Name, g.Prefix = strings.CutSuffix(name, "*")
 	if strings.Contains(g.Name, "*") {
-		return g, fmt.Errorf("%q has a star that is not at its end", name)
+		return g, fmt.Errorf("%q has a * that is not at the end; only prefixes are supported", name)
 	}
 	return g, nil
 }

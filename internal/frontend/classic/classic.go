@@ -24,7 +24,7 @@ func Frontend(d *service.Service, name string) httpserver.Frontend {
 		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Handle: s.release},
 		{
 			Method: http.MethodGet, Pattern: "/status", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Streams: true, Handle: s.status,
-			MissingAuth: apierr.InvalidField("auth", "The parameter auth is missing."), // as the original answers here
+			MissingAuth: apierr.InvalidField("auth", `The parameter "auth" is required: it is the API key or an access token.`), // as the original answers here
 		},
 	}}
 }

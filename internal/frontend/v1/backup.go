@@ -25,14 +25,14 @@ var (
 func (s *Frontend) sendBackup(c *call) error {
 	if s.svc.IsAnonymous(c.Caller()) && !fromLoopback(c.R) {
 		// This answer contains the keys of all clients.
-		return apierr.New(apierr.CodeUnauthorized, "A backup holds the keys of all locks; a server without an API key gives it to clients on its own machine only.")
+		return apierr.New(apierr.CodeUnauthorized, "A backup contains all lock keys, so a server without authentication sends it only to loopback clients. Run the backup on the server's host, or set an API key.")
 	}
 	var b io.ReadCloser
 	err := s.svc.RunAudited(c, acl.Admin, &service.AuditEvent{Action: service.ActionTakeBackup}, func() (err error) {
 		b, err = s.backend.Backup(c.R.Context(), s.config.Version)
 		switch {
 		case errors.Is(err, node.ErrOverloaded):
-			return &apierr.Error{Code: apierr.CodeOverloaded, Detail: "Another backup is being made here; ask again when it is done.", Cause: err}
+			return &apierr.Error{Code: apierr.CodeOverloaded, Detail: "Another backup is in progress on this node. Retry when it has finished, or use another node.", Cause: err}
 		case err != nil:
 			return service.BackendError(c.R.Context(), err)
 		}
@@ -45,7 +45,7 @@ func (s *Frontend) sendBackup(c *call) error {
 		return err
 	}
 	n, err := s.stream(c, b)
-	s.config.Log.Info("a backup was sent", "bytes", n, "complete", err == nil)
+	s.config.Log.Info("backup sent", "bytes", n, "complete", err == nil)
 	return err
 }
 

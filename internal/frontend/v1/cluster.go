@@ -97,21 +97,21 @@ func (s *Frontend) changeMember(c *call) error {
 	}
 	switch {
 	case body.add != "" && body.promote != "":
-		return apierr.InvalidField("promote", "The members add and promote exclude each other.")
+		return errExclusive("add", "promote")
 	case body.add != "":
 		return s.addMember(c, &body)
 	case body.address != "":
-		return apierr.InvalidField("address", "The member address goes with add, the name of the node that waits there.")
+		return errRequires("address", "add")
 	case body.promote != "":
 		return s.changeCluster(c, "promoted", &service.AuditEvent{Action: service.ActionPromoteMember, Name: body.promote}, s.backend.Promote)
 	}
-	return apierr.InvalidField("promote", "One of the members add and promote is needed; it names a node.")
+	return apierr.InvalidField("promote", `The request names no node. Set "add" or "promote".`)
 }
 
 // addMember adds a node that waits for it.
 func (s *Frontend) addMember(c *call, body *memberBody) error {
 	if body.address == "" {
-		return apierr.InvalidField("address", "The member address is missing; it says where the other nodes reach the new one.")
+		return errMissing("address", "it is the new node's peer address")
 	}
 	if err := node.CheckAddress(body.address); err != nil {
 		return apierr.InvalidField("address", apierr.Sentence(err.Error()))
@@ -173,7 +173,7 @@ func clusterError(ctx context.Context, err error) error {
 	case errors.As(err, &refused):
 		return &apierr.Error{Code: apierr.CodeRefused, Detail: apierr.Sentence(refused.Sentence), Cause: err}
 	case errors.Is(err, node.ErrUnknown):
-		return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The server could not learn whether the change was made; look at the cluster before you repeat it.", Cause: err}
+		return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The outcome is unknown: the change was not confirmed in time. Check the cluster status before you retry.", Cause: err}
 	case errors.Is(err, node.ErrUnavailable), errors.Is(err, node.ErrStopping):
 		return service.BackendError(ctx, err)
 	}
@@ -181,4 +181,4 @@ func clusterError(ctx context.Context, err error) error {
 }
 
 // errNotJoined is the answer of a node that has not found the other nodes yet.
-var errNotJoined = apierr.New(apierr.CodeUnavailable, "This node has not found the other nodes yet; ask another one, or again in a moment.")
+var errNotJoined = apierr.New(apierr.CodeUnavailable, "This node has not joined its cluster yet. Retry shortly, or on another node.")

@@ -2,6 +2,7 @@ package v1
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -164,7 +165,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 func (s *Frontend) openStream() error {
 	if s.streams.Add(1) > maxEventStreams {
 		s.streams.Add(-1)
-		return apierr.New(httpserver.CodeTooManyStreams, "As many clients follow events here as may; ask again later, or another node.")
+		return apierr.New(httpserver.CodeTooManyStreams, fmt.Sprintf("This node has reached its maximum of %d event streams. Retry later, or on another node.", maxEventStreams))
 	}
 	s.config.Streams.Opened()
 	return nil
@@ -197,7 +198,7 @@ func lastEvent(c *call) (*node.EventID, error) {
 	}
 	id, err := node.ParseEventID(v)
 	if err != nil {
-		return nil, apierr.InvalidField("Last-Event-ID", "The header Last-Event-ID must be the id of an event.")
+		return nil, apierr.InvalidField("Last-Event-ID", `The header "Last-Event-ID" must be the ID of an event, such as 1873-1.`)
 	}
 	return &id, nil
 }
@@ -206,7 +207,7 @@ func lastEvent(c *call) (*node.EventID, error) {
 func appendMissed(b []byte, at node.EventID) []byte {
 	b = append(b, "id: "...)
 	b = append(b, at.String()...)
-	b = append(b, "\nevent: missed\ndata: {\"detail\":\"Events have passed that are no longer kept. Look at the present state, and continue from here.\"}\n\n"...)
+	b = append(b, "\nevent: missed\ndata: {\"detail\":\"Some events are no longer available. Read the current state, then continue from this event.\"}\n\n"...)
 	return b
 }
 

@@ -23,7 +23,7 @@ type field[T any] = httpserver.Field[T]
 
 var (
 	errString   = errors.New("must be a string")
-	errKey      = errors.New("must be 32 characters of 0-9, A-Z, a-z")
+	errKey      = errors.New("must be 32 characters from 0-9, A-Z and a-z")
 	errSeconds  = errors.New("must be a number of seconds")
 	errTooLong  = errors.New("must be at most " + strconv.Itoa(service.MaxSeconds) + " seconds")
 	errPositive = errors.New("must be greater than 0")
@@ -188,7 +188,7 @@ func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsont
 		}
 		x, err := readOne(e)
 		if err != nil {
-			return nil, errors.New("is wrong at element " + strconv.Itoa(len(out)+1) + ": " + err.Error())
+			return nil, errors.New("is invalid at element " + strconv.Itoa(len(out)+1) + ": " + err.Error())
 		}
 		if out = append(out, x); len(out) > most {
 			return nil, errors.New("must have at most " + strconv.Itoa(most) + " elements")
@@ -211,5 +211,5 @@ func readObject[T any](v jsontext.Value, into *T, fields []field[T]) error {
 // asClause turns an API error into a clause that can be embedded in another message.
 func asClause(err error) error {
 	detail := apierr.From(err).Detail
-	return errors.New(strings.ToLower(detail[:1]) + strings.TrimSuffix(detail[1:], "."))
+	return errors.New(strings.ToLower(detail[:1]) + strings.TrimRight(detail[1:], ".?"))
 }

@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
 
@@ -17,7 +18,7 @@ const (
 	headerName  = "Lock-Name"
 )
 
-var errTokenMissing = apierr.New(httpserver.CodeTokenMissing, "Send the fencing token in the header Lock-Token, and the name of the lock in Lock-Name unless the proxy knows it.")
+var errTokenMissing = apierr.New(httpserver.CodeTokenMissing, `Send the fencing token in the header "Lock-Token", and the lock name in "Lock-Name" unless the proxy passes it.`)
 
 // forwardAuth answers requests for /v1/forward-auth, whose query is the proxy's.
 func (s *Frontend) forwardAuth(c *call) error {
@@ -27,15 +28,15 @@ func (s *Frontend) forwardAuth(c *call) error {
 	}
 	switch names := q["name"]; {
 	case len(names) > 1:
-		return apierr.InvalidField("name", "The parameter name is there more than once.")
+		return apierr.InvalidField("name", `The parameter "name" appears more than once.`)
 	case len(names) == 1 && names[0] == "":
-		return apierr.InvalidField("name", "The parameter name must not be empty.")
+		return apierr.InvalidField("name", `The parameter "name" must not be empty.`)
 	case len(names) == 1:
 		return s.checkFence(c, names[0])
 	}
 	for other := range q {
 		if other != "auth" { // a misspelt parameter must not let the client choose the lock
-			return apierr.InvalidField("name", "The parameter name is missing, though there are others.")
+			return apierr.InvalidField("name", `The query has parameters, but none is called "name". Check the proxy's configuration for a typo.`)
 		}
 	}
 	return s.checkFence(c, "")
@@ -65,18 +66,18 @@ func (s *Frontend) checkFence(c *call, pinned string) error {
 		return errTokenMissing
 	}
 	if named != "" && named != name {
-		return apierr.New(httpserver.CodeStaleToken, "The token is said to be of another lock than the one that guards this.")
+		return apierr.New(httpserver.CodeStaleToken, `The header "Lock-Name" differs from the lock that protects this resource.`)
 	}
 	token, err := parseToken(text)
 	if err != nil {
-		return apierr.New(httpserver.CodeStaleToken, "The header Lock-Token "+err.Error()+".")
+		return apierr.New(httpserver.CodeStaleToken, `The header "Lock-Token" `+err.Error()+".")
 	}
 	asked := []fence{{name: name, token: token}}
 	if err := s.verify(c, asked); err != nil {
 		return err
 	}
 	if !asked[0].valid {
-		return apierr.New(httpserver.CodeStaleToken, "The token "+strconv.FormatUint(token, 10)+" is not that of the newest hold of the lock, or that hold has ended.")
+		return apierr.New(httpserver.CodeStaleToken, fmt.Sprintf("Fencing token %d is stale: it does not belong to the newest active lease of the lock.", token))
 	}
 	h := c.W.Header()
 	h[headerName], h[headerToken] = []string{name}, []string{strconv.FormatUint(token, 10)}

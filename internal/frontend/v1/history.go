@@ -62,7 +62,7 @@ func readHistoryQuery(c *call) (historyQuery, error) {
 		consistencyParam: asChoice(&q.stale, "stale", "linearizable"),
 		"at": func(value string) (err error) {
 			if q.at, err = time.Parse(time.RFC3339, value); err != nil || q.at.Unix() < 0 {
-				return errors.New("must be a time such as 2026-11-24T02:03:00Z; a + in it is written %2B")
+				return errors.New("must be an RFC 3339 time such as 2026-11-24T02:03:00Z, with any + encoded as %2B")
 			}
 			return nil
 		},
@@ -85,7 +85,7 @@ func (h *lockHistory) load(t *locktable.Table, name string, now locktable.Time) 
 func (h *lockHistory) choose(q *historyQuery) error {
 	if !q.at.IsZero() {
 		if q.at.After(h.clock.at(h.clock.now).Add(historySkew)) {
-			return apierr.InvalidField("at", "The time that the parameter at names is yet to come.")
+			return apierr.InvalidField("at", `The parameter "at" is in the future.`)
 		}
 		h.keepAt(q.at)
 	}

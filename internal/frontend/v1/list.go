@@ -216,7 +216,7 @@ func decodeCursor(cursor string) (string, error) {
 	name, ok := strings.CutPrefix(cursor, cursorName)
 	after, err := base64.RawURLEncoding.DecodeString(name)
 	if !ok || name == "" || err != nil {
-		return "", errors.New("must be what an earlier answer said")
+		return "", errors.New("must be the cursor from a previous page")
 	}
 	return string(after), nil
 }

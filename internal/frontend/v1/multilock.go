@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-var errNames = errors.New(`must be an array, each of whose elements is a name or an object such as {"name": "a", "mode": "shared"}`)
+var errNames = errors.New(`must be an array of lock names or of objects such as {"name": "a", "mode": "shared"}`)
 
 // readSet reads the locks of a multi-lock request. The lock table validates their number and names.
 func readSet(v jsontext.Value) ([]*command.SetMember, error) {
@@ -39,7 +39,7 @@ func readSetName(v jsontext.Value) (*command.SetMember, error) {
 		return m, nil
 	case '{':
 	default:
-		return nil, errors.New("it is neither a name nor an object")
+		return nil, errors.New("expected a lock name or an object")
 	}
 	if err := readObject(v, m, setNameFields); err != nil {
 		return nil, err

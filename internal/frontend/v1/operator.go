@@ -39,7 +39,7 @@ func (s *Frontend) askHolders(c *call) error {
 		return err
 	}
 	if body.reason == "" {
-		return apierr.InvalidField("reason", "The member reason is missing; it says why you ask.")
+		return errMissing("reason", "it tells the holders why you need the lock")
 	}
 	if _, err := sequenceNumber(c, ""); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (s *Frontend) askHolders(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-var errNotHeld = apierr.New(apierr.CodeNotHeld, "Nobody holds this lock.")
+var errNotHeld = apierr.New(apierr.CodeNotHeld, "The lock has no holder.")
 
 // checkCommand checks the name of a lock, and what else an order about it says.
 func (s *Frontend) checkCommand(c *call, name string, rule func(*command.Settings) error) error {
@@ -125,12 +125,12 @@ func (s *Frontend) breakHolds(c *call) error {
 	out, err := s.svc.Do(c, command.FromBreak(b))
 	switch {
 	case errors.Is(err, node.ErrUnknown):
-		return &apierr.Error{Code: apierr.CodeUnknown, Cause: err, Detail: "The server could not learn whether the holds were broken. Look at the lock; repeating the request with the token " +
-			strconv.FormatUint(b.GetUpToToken(), 10) + " breaks no later hold."}
+		return &apierr.Error{Code: apierr.CodeUnknown, Cause: err, Detail: "The outcome is unknown: the force-release was not confirmed in time. Check the lock. To retry without affecting a later holder, pass the fencing token " +
+			strconv.FormatUint(b.GetUpToToken(), 10) + "."}
 	case err != nil:
 		return err
 	case out.Code == locktable.NotHeld:
-		return apierr.New(apierr.CodeNotHeld, "Nobody holds this lock with that token or an older one.")
+		return apierr.New(apierr.CodeNotHeld, "The lock has no holder with this fencing token or a lower one.")
 	case out.Code != locktable.Released:
 		return apierr.FromOutcome(&out)
 	}
@@ -164,7 +164,7 @@ func readBreakQuery(c *call) (*command.Break, error) {
 		return nil
 	}})
 	if err == nil && b.GetReason() == "" {
-		err = apierr.InvalidField("reason", "The parameter reason is missing; the holder and the log are told why the lock was broken.")
+		err = apierr.InvalidField("reason", `The parameter "reason" is required: it is reported to the holder and recorded in the lock's history.`)
 	}
 	return b, err
 }
@@ -188,7 +188,7 @@ func (s *Frontend) handOver(c *call) error {
 		return errKeyMissing
 	}
 	if body.to == "" {
-		return apierr.InvalidField("to", "The member to is missing; it names the owner who waits for the lock and shall have it next.")
+		return errMissing("to", "it is the owner of the waiter that should get the lock")
 	}
 	request, err := sequenceNumber(c, body.session)
 	if err != nil {

@@ -2,6 +2,7 @@ package v1
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -27,14 +28,14 @@ func readQuery(c *call, known params) error {
 		}
 		switch {
 		case !ok:
-			return apierr.InvalidField(httpserver.Truncate(name), "There is no parameter "+httpserver.QuoteTruncated(name)+" here.")
+			return apierr.InvalidField(httpserver.Truncate(name), "Unknown parameter "+httpserver.QuoteTruncated(name)+".")
 		case read == nil:
 			continue
 		case len(values) > 1:
-			return apierr.InvalidField(httpserver.Truncate(name), "The parameter "+httpserver.QuoteTruncated(name)+" is there more than once.")
+			return apierr.InvalidField(httpserver.Truncate(name), "The parameter "+httpserver.QuoteTruncated(name)+" appears more than once.")
 		}
 		if err := read(values[0]); err != nil {
-			return apierr.InvalidField(name, "The parameter "+name+" "+err.Error()+".")
+			return apierr.InvalidField(name, fmt.Sprintf("The parameter %q %v.", name, err))
 		}
 	}
 	return err

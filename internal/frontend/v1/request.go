@@ -62,7 +62,7 @@ func headerValue(c *call, name string) (string, error) {
 	case 1:
 		return values[0], nil
 	}
-	return "", apierr.InvalidField(name, "The header "+name+" is there more than once.")
+	return "", apierr.InvalidField(name, "The header "+strconv.Quote(name)+" appears more than once.")
 }
 
 // headerSecret returns a key or session id from a header; "" if it is not there.
@@ -72,7 +72,7 @@ func headerSecret(c *call, name string) (string, error) {
 		return "", err
 	}
 	if _, ok := locktable.ParseKey(v); !ok {
-		return "", apierr.InvalidField(name, "The header "+name+" "+errKey.Error()+".")
+		return "", apierr.InvalidField(name, "The header "+strconv.Quote(name)+" "+errKey.Error()+".")
 	}
 	return v, nil
 }
@@ -81,7 +81,7 @@ func headerSecret(c *call, name string) (string, error) {
 func lockKey(c *call) (string, error) {
 	key, err := headerSecret(c, headerKey)
 	if err == nil && key == "" {
-		err = apierr.InvalidField(headerKey, "The header Lock-Key is missing; it carries the key that the lock was acquired with.")
+		err = apierr.InvalidField(headerKey, `The header "Lock-Key" is required: it is the lock key from the acquire.`)
 	}
 	return key, err
 }
@@ -93,11 +93,11 @@ func sequenceNumber(c *call, session string) (uint64, error) {
 		return 0, err
 	}
 	if session == "" {
-		return 0, apierr.InvalidField(headerRequest, "The header Idempotency-Key numbers the requests of a session; without one, repeating the request with the same key is safe.")
+		return 0, apierr.InvalidField(headerRequest, `The header "Idempotency-Key" is a per-session sequence number, and this request has no session. Omit it: retries with the same lock key are already idempotent.`)
 	}
 	n, err := strconv.ParseUint(v, 10, 64)
 	if err != nil || n == 0 || !service.Digits(v) {
-		return 0, apierr.InvalidField(headerRequest, "The header Idempotency-Key must be the number of the request inside its session, 1 or more.")
+		return 0, apierr.InvalidField(headerRequest, `The header "Idempotency-Key" must be a sequence number (1, 2, 3, …), not an opaque string.`)
 	}
 	return n, nil
 }
@@ -112,4 +112,4 @@ func sequenceNumberWithKey(c *call, session, key string) (uint64, error) {
 }
 
 // If the server made the key, a repetition would get another one.
-var errNumberWithoutKey = apierr.InvalidField("key", "With the header Idempotency-Key, the member key must be there: choose a key and send it again with each repetition.")
+var errNumberWithoutKey = apierr.InvalidField("key", `The field "key" is required with "Idempotency-Key". Generate a lock key, and send the same one on each retry.`)

@@ -281,7 +281,7 @@ func (s *Frontend) forgetTask(c *call) error {
 			return err
 		}
 		if info.Status == locktable.TaskRunning {
-			return apierr.New(apierr.CodeTaskChanged, "The task is running; to take the claim away from whoever has it, name its token.")
+			return apierr.New(apierr.CodeTaskChanged, "The task is running. To delete it and revoke the claim, pass its fencing token.")
 		}
 		token = info.Token
 	}

@@ -50,7 +50,7 @@ var claimFields = []field[claimBody]{
 var (
 	errBool  = errors.New("must be true or false")
 	errEmpty = errors.New("must not be empty")
-	errToken = errors.New("must be a token, a whole number of 1 or more")
+	errToken = errors.New("must be a fencing token: a whole number from 1 to 9007199254740991")
 )
 
 func readBool(v jsontext.Value) (bool, error) {
@@ -199,13 +199,13 @@ func readVerdict(v jsontext.Value) (command.TaskVerdict, error) {
 func (b *settleBody) check() error {
 	switch {
 	case b.verdict == command.TaskVerdict_VERDICT_UNSPECIFIED:
-		return apierr.InvalidField("verdict", "The member verdict is missing.")
+		return errMissing("verdict", `it is "done", "failed" or "retry"`)
 	case b.token == 0:
-		return apierr.InvalidField("token", "The member token is missing; it says which attempt the verdict is about.")
+		return errMissing("token", "it is the fencing token of the attempt")
 	case b.result != "" && b.verdict != command.TaskVerdict_VERDICT_DONE:
-		return apierr.InvalidField("result", "The member result goes with the verdict done only.")
+		return apierr.InvalidField("result", `The field "result" is allowed only with the verdict "done".`)
 	case b.error != "" && b.verdict == command.TaskVerdict_VERDICT_DONE:
-		return apierr.InvalidField("error", "The member error does not go with the verdict done.")
+		return apierr.InvalidField("error", `The field "error" is not allowed with the verdict "done".`)
 	}
 	return nil
 }

@@ -81,10 +81,10 @@ func (s *Frontend) listTasks(c *call) error {
 		return err
 	}
 	if q.stale {
-		return apierr.InvalidField(consistencyParam, "There are no stale reads of tasks.")
+		return apierr.InvalidField(consistencyParam, `Stale reads are not supported for tasks. Omit the parameter "consistency".`)
 	}
 	if q.searches() {
-		return apierr.New(apierr.CodeInvalidRequest, "Tasks can be listed by prefix, limit and cursor.")
+		return apierr.New(apierr.CodeInvalidRequest, `Listing tasks supports only the parameters "prefix", "limit" and "cursor".`)
 	}
 	return respondPage(s, c, "tasks", &q, (*locktable.Table).Tasks, func(t *locktable.TaskInfo) string { return t.Name },
 		func(b []byte, t *locktable.TaskInfo, clock *wallClock) []byte {
@@ -195,17 +195,17 @@ func appendFailed(b []byte, out *locktable.Outcome) []byte {
 func describeTask(t *locktable.TaskInfo) string {
 	switch t.Status {
 	case locktable.TaskRunning:
-		return "It is running as attempt " + strconv.Itoa(int(t.Attempts)) + " under the token " + strconv.FormatUint(t.Token, 10) + "."
+		return "The task is running attempt " + strconv.Itoa(int(t.Attempts)) + " with fencing token " + strconv.FormatUint(t.Token, 10) + "."
 	case locktable.TaskOpen:
-		return "It is open: its last attempt ended without success."
+		return "The task is open: its last attempt did not succeed."
 	case locktable.TaskDone:
-		return "It is done."
+		return "The task is done."
 	case locktable.TaskFailed:
-		return "It has failed."
+		return "The task has failed."
 	case locktable.TaskUnknown:
-		return "Its claimant was lost, and nobody knows how far it came."
+		return "The task's outcome is unknown: its claim expired before it finished."
 	}
-	return "There is no record of it."
+	return "The task has no record."
 }
 
 // skippedPrefix starts the result with which the client libraries complete a scheduled run that is

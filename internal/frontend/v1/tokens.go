@@ -28,9 +28,9 @@ const secretPrefix = "ddt_"
 const selfName = "self"
 
 var (
-	errNoToken     = apierr.New(httpserver.CodeNotFound, "There is no token of this name.")
-	errTokenExists = apierr.New(apierr.CodeRefused, "There is a token of this name. Change or rotate it, or choose another name.")
-	errNoSecret    = apierr.New(apierr.CodeRefused, "This token has no secret that could be replaced: an issuer or a certificate identifies its callers.")
+	errNoToken     = apierr.New(httpserver.CodeNotFound, "No access token has this name.")
+	errTokenExists = apierr.New(apierr.CodeRefused, "An access token with this name already exists. Update or rotate it, or choose another name.")
+	errNoSecret    = apierr.New(apierr.CodeRefused, "This access token has no secret to rotate: its clients authenticate with OIDC or a client certificate.")
 )
 
 // listTokens answers GET /v1/tokens. There are so few that one page has them all.
@@ -117,7 +117,7 @@ func (s *Frontend) createToken(c *call) error {
 	}
 	a := &command.AccessToken{Name: c.Params[0], By: s.svc.Principal(c.Caller())}
 	if a.GetName() == selfName {
-		return apierr.New(apierr.CodeInvalidName, "No token can be called self: that path tells callers about their own.")
+		return apierr.New(apierr.CodeInvalidName, `The name "self" is reserved for GET /v1/tokens/self. Choose another name.`)
 	}
 	now := nowMillis()
 	a.Created = now.UnixNano()
@@ -151,7 +151,7 @@ func (s *Frontend) updateToken(c *call) error {
 			return nil, err
 		}
 		if hasSecret(a) != hasSecret(old) || (a.GetIssuer() == "") != (old.GetIssuer() == "") || (a.GetCertificate() == "") != (old.GetCertificate() == "") {
-			return nil, apierr.New(apierr.CodeRefused, "A token cannot change between a secret, an issuer and a certificate. Revoke it, and create it again.")
+			return nil, apierr.New(apierr.CodeRefused, "An access token cannot switch between a secret, an OIDC issuer and a client certificate. Revoke it and create it again.")
 		}
 		return a, nil
 	})
@@ -233,8 +233,8 @@ func (s *Frontend) replaceToken(c *call, action, name, secret string, change fun
 	out, err := s.svc.DoAudited(c, &service.AuditEvent{Action: action, Name: name, Detail: changesOf(old, a)}, cmd)
 	switch {
 	case errors.Is(err, node.ErrUnknown):
-		return &apierr.Error{Code: apierr.CodeUnknown, Cause: err, Detail: "The server could not learn whether this took effect. Look at the token; " +
-			"if its secret is unknown, rotate it."}
+		return &apierr.Error{Code: apierr.CodeUnknown, Cause: err, Detail: "The outcome is unknown: the change was not confirmed in time. Check the access token, and " +
+			"rotate it if you did not receive its secret."}
 	case err != nil:
 		return err
 	case out.Code == locktable.AccessChanged: // another request has changed the tokens meanwhile
@@ -258,11 +258,11 @@ func (s *Frontend) checkAdminRemains(before, after []*command.AccessToken) error
 	case s.svc.HasAPIKey() || adminLevel(after) >= adminLevel(before) && len(before) > 0 || adminLevel(after) == permanentAdmin:
 		return nil
 	case len(before) == 0:
-		return apierr.New(apierr.CodeRefused, "This server has no API key, and the first token closes it to all who have none. "+
-			"So the first one needs the right admin and a secret, and must not expire. Create such a token first, or start the server with an API key.")
+		return apierr.New(apierr.CodeRefused, "This server has no API key, so its first access token turns authentication on. "+
+			"That token needs the admin permission, a secret and no expiry. Create such a token first, or start the server with an API key.")
 	}
-	return apierr.New(apierr.CodeRefused, "This server has no API key, and after this change nobody could manage its tokens permanently. "+
-		"First create another token with the right admin, a secret and no expiry, or start the server with an API key.")
+	return apierr.New(apierr.CodeRefused, "This server has no API key, and this change would leave it without a permanent administrator. "+
+		"First create another access token with the admin permission, a secret and no expiry, or start the server with an API key.")
 }
 
 // How long a list of tokens has an administrator.

@@ -69,7 +69,7 @@ func readTokenBody(c *call) (*tokenBody, error) {
 		return nil, err
 	}
 	if len(body.dates) > 1 {
-		return nil, apierr.InvalidField("expires_in", "The members expires and expires_in contradict each other; send one of them.")
+		return nil, errExclusive("expires", "expires_in")
 	}
 	return body, nil
 }
@@ -82,13 +82,13 @@ func (b *tokenBody) apply(a *command.AccessToken, now time.Time) error {
 	}
 	switch {
 	case len(a.GetRights()) == 0:
-		return apierr.InvalidField("rights", `The member rights is missing; it lists what the token allows, such as ["lock:web/*", "look:*"].`)
+		return errMissing("rights", `it lists the permissions, such as ["lock:web/*", "read:*"]`)
 	case a.GetExpires() != before && a.GetExpires() != 0 && a.GetExpires() <= now.UnixNano():
-		return apierr.InvalidField("expires", "The member expires is in the past; to end a token now, revoke it.")
+		return apierr.InvalidField("expires", `The field "expires" is in the past. To disable an access token now, revoke it.`)
 	case a.GetIssuer() == "" && (a.GetAudience() != "" || len(a.GetClaims()) > 0):
-		return apierr.InvalidField("issuer", "The members audience and claims need an issuer.")
+		return apierr.InvalidField("issuer", `The fields "audience" and "claims" can only be used together with "issuer".`)
 	case a.GetIssuer() != "" && a.GetCertificate() != "":
-		return apierr.InvalidField("certificate", "The members issuer and certificate contradict each other; a token has one of them, or a secret.")
+		return errExclusive("issuer", "certificate")
 	}
 	if a.GetIssuer() != "" {
 		if err := oidc.CheckIssuer(a.GetIssuer()); err != nil {
@@ -100,7 +100,7 @@ func (b *tokenBody) apply(a *command.AccessToken, now time.Time) error {
 
 var (
 	errTexts  = errors.New("must be a list of strings")
-	errClaims = errors.New(`must be an object of names with lists of values, such as {"repository": ["acme/web"]}`)
+	errClaims = errors.New(`must map JWT claim names to lists of values, such as {"repository": ["acme/web"]}`)
 	errExpiry = errors.New(`must be a time such as "2027-01-31T00:00:00Z", or "never"`)
 )
 
@@ -134,7 +134,7 @@ func readPermissions(v jsontext.Value) ([]string, error) {
 	}
 	set, err := acl.ParseAll(texts)
 	if err != nil {
-		return nil, errors.New("is wrong: " + err.Error())
+		return nil, errors.New("is invalid: " + err.Error())
 	}
 	return set.Texts(), nil
 }

@@ -39,7 +39,7 @@ var (
 	}
 )
 
-var errFences = errors.New(`must be an array, each of whose elements is an object such as {"name": "a", "token": 42}`)
+var errFences = errors.New(`must be an array of objects such as {"name": "a", "token": 42}`)
 
 func readFences(v jsontext.Value) ([]fence, error) {
 	return readList(v, errFences, maxVerified, readFence)
@@ -49,16 +49,16 @@ func readFences(v jsontext.Value) ([]fence, error) {
 func readFence(v jsontext.Value) (fence, error) {
 	var f fence
 	if v.Kind() != '{' {
-		return f, errors.New("it is no object")
+		return f, errors.New("expected an object")
 	}
 	err := readObject(v, &f, fenceFields)
 	switch {
 	case err != nil:
 		return f, err
 	case f.name == "":
-		return f, errors.New("it has no name")
+		return f, errors.New(`the field "name" is required`)
 	case f.token == 0:
-		return f, errors.New("it has no token")
+		return f, errors.New(`the field "token" is required`)
 	}
 	return f, nil
 }
@@ -72,13 +72,13 @@ func (s *Frontend) verifyToken(c *call) error {
 	asked := []fence{body.one}
 	switch {
 	case body.many != nil && body.one != fence{}:
-		return apierr.InvalidField("tokens", "The member tokens does not go with name and token.")
+		return apierr.InvalidField("tokens", `The field "tokens" cannot be combined with "name" and "token".`)
 	case body.many != nil:
 		asked = body.many
 	case body.one.name == "":
-		return apierr.InvalidField("name", "The member name is missing.")
+		return errMissing("name", "it is the lock's name")
 	case body.one.token == 0:
-		return apierr.InvalidField("token", "The member token is missing.")
+		return errMissing("token", "it is the fencing token to verify")
 	}
 	if err := s.verify(c, asked); err != nil {
 		return err
