@@ -1,17 +1,19 @@
-// Package api holds the OpenAPI document that describes every route of the server. openapi.yaml is the source of truth;
-// openapi.json is generated from it (go generate ./api) and a test keeps the two in step.
+// Package api embeds the OpenAPI document, which describes every HTTP route of the server.
+//
+// openapi.yaml is the source. "go generate ./api" derives openapi.json and the tables of
+// docs/reference/http-api.md from it, and tests check that they are current.
 package api
 
 import _ "embed" // for the document
 
 //go:generate go test -run TestGenerated . -args -update
 
-// YAML is openapi.yaml. It must not be changed by the caller.
+// YAML is the content of openapi.yaml. Callers must not modify it.
 //
 //go:embed openapi.yaml
 var YAML []byte
 
-// JSON is the same document as JSON. It must not be changed by the caller.
+// JSON is the same document as JSON. Callers must not modify it.
 //
 //go:embed openapi.json
 var JSON []byte

@@ -6,10 +6,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// BrokenBy is who ended a hold by order, and why.
+// BrokenBy records who force-released a lease, and why.
 type BrokenBy struct{ By, Reason string }
 
-// BrokenIn returns why the hold of the key was broken, or nil if it was not or that is forgotten.
+// BrokenIn returns who force-released the lease of key, or nil if the lock table has no such
+// record.
 func BrokenIn(t *locktable.Table, key locktable.Key) *BrokenBy {
 	by, reason, ok := t.Broken(key)
 	if !ok {
@@ -18,7 +19,7 @@ func BrokenIn(t *locktable.Table, key locktable.Key) *BrokenBy {
 	return &BrokenBy{by, reason}
 }
 
-// Err is CodeBroken, with the reason.
+// Err returns a CodeBroken error that includes the operator and the reason.
 func (b *BrokenBy) Err() error {
 	r := New(CodeBroken, Sentence(brokenPrefix+" by "+cmp.Or(locktable.Spoken(b.By), "an operator")+": "+b.Reason))
 	r.Broken = b

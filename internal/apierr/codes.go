@@ -1,17 +1,18 @@
 package apierr
 
-// Code names what went wrong. Its spelling is part of the interface and never changes its meaning.
+// Code identifies a kind of error. Codes are part of the public API: their spelling and meaning
+// never change.
 type Code string
 
-// The codes that do not belong to one protocol. Each door says in its own way which is which: a status, an error number, a word.
+// The codes that all protocols share. Each frontend maps them to its own statuses or error numbers.
 const (
-	// The request itself is wrong.
+	// The request is invalid or not permitted.
 	CodeInvalidRequest Code = "invalid_request"
 	CodeInvalidName    Code = "invalid_name"
 	CodeInvalidField   Code = "invalid_field"
 	CodeUnauthorized   Code = "unauthorized"
 	CodeForbidden      Code = "forbidden"
-	// Somebody else, or another use, is in the way.
+	// The request conflicts with the current state of the lock.
 	CodeHeld         Code = "held"
 	CodeDeadlock     Code = "deadlock"
 	CodeModeMismatch Code = "mode_mismatch"
@@ -19,7 +20,7 @@ const (
 	CodeCancelled    Code = "cancelled"
 	CodeNoSuccessor  Code = "no_successor"
 	CodeRefused      Code = "refused"
-	// The key or session does not stand for what was asked.
+	// The lock key, session or task claim does not match the request.
 	CodeNotHeld         Code = "not_held"
 	CodeBroken          Code = "broken"
 	CodeKeySpent        Code = "key_spent"
@@ -32,7 +33,7 @@ const (
 	CodeNotClaimant     Code = "not_claimant"
 	CodeTaskChanged     Code = "task_changed"
 	CodeSlotPassed      Code = "slot_passed"
-	// A limit is reached.
+	// A server limit or a quota was reached.
 	CodeTooManyLocks    Code = "too_many_locks"
 	CodeTooManyWaiters  Code = "too_many_waiters"
 	CodeTooManySessions Code = "too_many_sessions"
@@ -42,11 +43,11 @@ const (
 	CodeTooManyTasks    Code = "too_many_tasks"
 	CodeShareUsed       Code = "share_used"
 	CodeTooFast         Code = "too_fast"
-	// The server cannot do it now, or at all.
+	// The server cannot process the request.
 	CodeOverloaded      Code = "overloaded"
 	CodeInternal        Code = "internal"
 	CodeUnavailable     Code = "unavailable"
-	CodeUnknown         Code = "unknown" // it may have taken effect
+	CodeUnknown         Code = "unknown" // the request may have taken effect
 	CodeDiskFull        Code = "disk_full"
 	CodeNotYetSupported Code = "not_yet_supported"
 )

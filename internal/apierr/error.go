@@ -1,3 +1,6 @@
+// Package apierr defines the errors that clients see, independently of any protocol. An [Error] has
+// a stable [Code] for programs and a message for people. [FromOutcome] converts the lock table's
+// rejections, and each frontend maps the codes to its own statuses.
 package apierr
 
 import (
@@ -9,29 +12,29 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Error is the one error type of all doors.
+// Error is the error type that all frontends report to clients.
 type Error struct {
 	Code Code
-	// Detail is one sentence for the client. It carries no key and no session id.
+	// Detail is the message for the client. It must not contain a lock key or a session ID.
 	Detail string
-	// Field names the member, parameter or header that is wrong, if one is.
+	// Field names the invalid field, parameter or header, if there is one.
 	Field string
 	// Held is set with CodeHeld.
 	Held *locktable.Outcome
-	// HeldName is which lock of a set Held is about, if that is known.
+	// HeldName is the lock that caused the rejection of a multi-lock request, if it is known.
 	HeldName string
-	// Slots is set with CodeModeMismatch, if the lock is in use with that many, and Per if they come back after that time.
+	// Slots and Per describe the lock after CodeModeMismatch and CodeTooFewSlots.
 	Slots uint32
 	Per   time.Duration
 	// Cycle may be set with CodeDeadlock.
 	Cycle *locktable.Chain
 	// Task may be set with CodeNotClaimant and CodeTaskChanged.
 	Task *locktable.TaskInfo
-	// Broken is set with CodeBroken, if it is remembered by whom and why.
+	// Broken is set with CodeBroken if the lock table still has the record.
 	Broken *BrokenBy
 	// UsageRecorded is set if a release failed but the usage that it reported was recorded.
 	UsageRecorded bool
-	// Cause is for the log, never for the client.
+	// Cause is for the server log. It is never sent to the client.
 	Cause error
 }
 
@@ -44,20 +47,20 @@ func (r *Error) Error() string {
 
 func (r *Error) Unwrap() error { return r.Cause }
 
-// New returns a refusal; detail is one sentence for the client.
+// New returns an error with the given code and message.
 func New(code Code, detail string) *Error { return &Error{Code: code, Detail: detail} }
 
-// InvalidField is Refuse for a value that is wrong; field is what the client calls it.
+// InvalidField returns a CodeInvalidField error. The field is named as the client spells it.
 func InvalidField(field, detail string) *Error {
 	return &Error{Code: CodeInvalidField, Detail: detail, Field: field}
 }
 
-// ErrGone says that nobody is there to be answered.
+// ErrGone means that the client has disconnected, so there is no one to respond to.
 var ErrGone = errors.New("the client went away")
 
 const internalDetail = "Internal server error. See the server log for details."
 
-// From returns err as a refusal; what is none becomes CodeInternal.
+// From returns the *Error in err's chain, or wraps err as CodeInternal.
 func From(err error) *Error {
 	var r *Error
 	if errors.As(err, &r) {
@@ -66,7 +69,8 @@ func From(err error) *Error {
 	return Internal(err)
 }
 
-// Sentence makes the texts of other packages, which begin in lower case and end without a full stop, fit for a client.
+// Sentence turns a Go-style error string into a message for clients: it capitalises the first
+// letter and adds a full stop.
 func Sentence(s string) string {
 	if s == "" {
 		return "The request is invalid."
@@ -77,7 +81,7 @@ func Sentence(s string) string {
 	return strings.TrimSuffix(s, ".") + "."
 }
 
-// Indeterminate tells whether a request that came back with err may have taken effect.
+// Indeterminate reports whether a request that failed with err may still have taken effect.
 func Indeterminate(err error) bool {
 	switch {
 	case err == nil:

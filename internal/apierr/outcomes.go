@@ -145,7 +145,7 @@ func deadlockDetail(c *locktable.Chain) string {
 
 func ownerName(owner string) string { return cmp.Or(locktable.Spoken(owner), "an unnamed client") }
 
-// OutcomeCodes returns under which code each refusal of the lock table is told.
+// OutcomeCodes yields each rejection code of the lock table with its API error code.
 func OutcomeCodes() iter.Seq2[locktable.Code, Code] {
 	return func(yield func(locktable.Code, Code) bool) {
 		for outcome, r := range outcomes {
@@ -156,7 +156,7 @@ func OutcomeCodes() iter.Seq2[locktable.Code, Code] {
 	}
 }
 
-// BlockedFor is how long a lock that nobody holds is still blocked by a delay.
+// BlockedFor returns the remaining lock delay of a lock that has no holder.
 func BlockedFor(out *locktable.Outcome) time.Duration {
 	if out.Holder == nil || out.Holder.Holders > 0 {
 		return 0
@@ -164,7 +164,7 @@ func BlockedFor(out *locktable.Outcome) time.Duration {
 	return max(0, out.Holder.Deadline.Sub(out.Now))
 }
 
-// How many steps of a deadlock cycle an error message lists.
+// maxCycleSteps is how many steps of a deadlock cycle a message lists.
 const maxCycleSteps = 8
 
 // seconds formats d as a decimal number of seconds.

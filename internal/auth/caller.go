@@ -14,29 +14,32 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Caller is somebody who asks, as far as it has proved who it is. The zero value has proved nothing.
+// Caller records what a client has proved about its identity. The zero value is an anonymous
+// client.
 type Caller struct {
-	apiKey     *KeyHashes  // of the server's API key
-	credential *credential // of being somebody with a token; nil: none
+	apiKey     *KeyHashes  // set if the caller presented the API key
+	credential *credential // set if the caller authenticated as an access token
 }
 
-// credential is what a caller has shown. Whether it still counts, and for what, is looked up each time.
+// credential is a proof of identity that a caller has presented. Its validity and its permissions
+// are looked up on every check.
 type credential struct {
 	principal *principal
-	// What the issuer of its identity calls it, "" for a token.
+	// subject is the OIDC subject, if the caller presented an OIDC token.
 	subject string
-	until   time.Time // zero: as long as the token is there
-	// By which key an issuer has vouched for it; the zero value where none has.
+	until   time.Time // zero if it is valid as long as the access token
+	// Signature identifies the key that signed the OIDC token. It is zero for other credentials.
 	oidc.Signature
 }
 
-// KeyHashes is what the server keeps of a secret, for protocols whose clients prove that they know it and do not send it.
+// KeyHashes holds the hashes that the server stores of a secret. The SHA-1 form is for MySQL, whose
+// clients prove that they know the secret without sending it.
 type KeyHashes struct {
 	SHA256    [sha256.Size]byte // of the secret
-	SHA1Twice [sha1.Size]byte   // SHA-1 of its SHA-1; zero under FIPS 140, which does not allow that for secrets
+	SHA1Twice [sha1.Size]byte   // SHA1(SHA1(secret)); zero in FIPS 140 mode, which forbids it
 }
 
-// HashKey returns what to keep of a secret.
+// HashKey returns the hashes of a secret.
 func HashKey(secret string) *KeyHashes {
 	k := &KeyHashes{SHA256: sha256.Sum256([]byte(secret))}
 	if !fips140.Enabled() {
@@ -46,7 +49,8 @@ func HashKey(secret string) *KeyHashes {
 	return k
 }
 
-// SetAPIKey replaces the key that opens everything; "": there is none. Whoever has shown another key before is a stranger from now on.
+// SetAPIKey replaces the API key, which grants all permissions; "" removes it. Callers that
+// presented the previous key are rejected from now on.
 func (a *Authenticator) SetAPIKey(key string) {
 	if key == "" {
 		a.key.Store(nil)
@@ -58,8 +62,8 @@ func (a *Authenticator) SetAPIKey(key string) {
 	}
 }
 
-// Identify returns who sends a secret: the server's API key, a token, or the token of an issuer that the server trusts. Anything else is
-// refused with CodeUnauthorized, unless everybody may do everything here.
+// Identify authenticates a secret: the API key, an access token or an OIDC token. Anything else
+// fails with CodeUnauthorized, unless the server requires no authentication.
 func (a *Authenticator) Identify(secret string) (Caller, error) {
 	idx := a.currentIndex()
 	if caller, ok := idx.cached(secret); ok {
@@ -88,7 +92,8 @@ func (a *Authenticator) Identify(secret string) (Caller, error) {
 	return Caller{}, errUnknownSecret
 }
 
-// IdentifyBy is Identify for protocols that do not send the secret: shows tells whether the client has shown that it knows it.
+// IdentifyBy is like Identify for challenge-response protocols. The proves function reports whether
+// the client has proved that it knows the secret with the given hashes.
 func (a *Authenticator) IdentifyBy(proves func(k *KeyHashes) bool) (Caller, error) {
 	key := a.key.Load()
 	if key != nil && proves(key) {
@@ -118,17 +123,17 @@ var (
 	errKeyWithdrawn  = apierr.New(apierr.CodeUnauthorized, "The OIDC issuer has withdrawn the key that signed this OIDC token. Get a new one.")
 )
 
-// Admit tells whether the caller is let in: nil, or the refusal CodeUnauthorized. Whatever a door does for a Client asks it by itself, so that no
-// door can forget to.
+// Admit returns nil if the caller is still authenticated. The service calls it for every request,
+// so a frontend cannot forget to.
 func (a *Authenticator) Admit(caller Caller) error {
 	_, err := a.Permissions(caller)
 	return err
 }
 
-// allPermissions is what the API key allows, and what all may do on a server without keys.
+// allPermissions applies to the API key, and to all callers of a server without authentication.
 var allPermissions = acl.Set{{Permission: acl.Admin}}
 
-// Permissions returns what the caller may do now.
+// Permissions returns the caller's current permissions.
 func (a *Authenticator) Permissions(caller Caller) (acl.Set, error) {
 	key := a.key.Load()
 	if key != nil && caller.apiKey == key {
@@ -136,7 +141,7 @@ func (a *Authenticator) Permissions(caller Caller) (acl.Set, error) {
 	}
 	idx := a.currentIndex()
 	switch {
-	case idx == nil && key != nil && caller.credential == nil: // whoever else may come in, this one has shown nothing
+	case idx == nil && key != nil && caller.credential == nil: // anonymous: rejected whatever the tokens are
 		return nil, errNoCredentials
 	case idx == nil:
 		return nil, errNotReady
@@ -157,13 +162,14 @@ func (a *Authenticator) Permissions(caller Caller) (acl.Set, error) {
 	return allPermissions, nil
 }
 
-// Allows tells whether the caller has the right on the name.
+// Allows reports whether the caller has the permission on name.
 func (a *Authenticator) Allows(caller Caller, perm acl.Permission, name string) bool {
 	set, err := a.Permissions(caller)
 	return err == nil && set.Allows(perm, name)
 }
 
-// Require refuses a caller that lacks the right on the name; "": on all names.
+// Require returns an error unless the caller has the permission on name or, if name is empty, on
+// all names.
 func (a *Authenticator) Require(caller Caller, perm acl.Permission, name string) error {
 	set, err := a.Permissions(caller)
 	switch {
@@ -180,8 +186,8 @@ func errForbidden(perm acl.Permission, name string) error {
 	return apierr.New(apierr.CodeForbidden, "Permission denied: your access token lacks the permission "+g.String()+".")
 }
 
-// IdentityOf is how the server knows the caller: the name of its token, followed by what an issuer calls it; "" for the API key, and where there
-// is none.
+// IdentityOf returns the caller's verified identity: the name of its access token, followed by its
+// OIDC subject if it has one. It is empty for the API key and for anonymous callers.
 func (a *Authenticator) IdentityOf(caller Caller) string {
 	p := caller.credential
 	switch {
@@ -191,13 +197,13 @@ func (a *Authenticator) IdentityOf(caller Caller) string {
 		return p.principal.token.GetName()
 	}
 	id := p.principal.token.GetName() + " " + p.subject
-	return strings.ToValidUTF8(id[:min(len(id), locktable.MaxIdentity)], "") // without half a character
+	return strings.ToValidUTF8(id[:min(len(id), locktable.MaxIdentity)], "") // drop a truncated character
 }
 
-// HasAPIKey tells whether the server has an API key.
+// HasAPIKey reports whether the server has an API key.
 func (a *Authenticator) HasAPIKey() bool { return a.key.Load() != nil }
 
-// Principal says for the log by whose right the caller acts.
+// Principal describes the caller for the server log and the audit log.
 func (a *Authenticator) Principal(caller Caller) string {
 	switch {
 	case caller.credential != nil:
@@ -208,12 +214,14 @@ func (a *Authenticator) Principal(caller Caller) string {
 	return "anybody"
 }
 
-// IsAnonymous tells whether the caller has proved nothing, and needs not.
+// IsAnonymous reports whether the caller has presented no credentials.
 func (a *Authenticator) IsAnonymous(caller Caller) bool { return caller == Caller{} }
 
-// Check refuses what a caller with these rights may not do.
+// Check returns an error unless set grants the permission that required returns on all the names
+// that it returns, or on some name if it returns none. It does not call required for an
+// administrator, which saves an allocation in the common case.
 func Check(set acl.Set, required func() (acl.Permission, []string)) error {
-	if len(set) == 1 && set[0].Permission == acl.Admin { // nearly always
+	if len(set) == 1 && set[0].Permission == acl.Admin {
 		return nil
 	}
 	perm, names := required()
@@ -228,7 +236,8 @@ func Check(set acl.Set, required func() (acl.Permission, []string)) error {
 	return nil
 }
 
-// CanRead returns what tells whether the caller may look at the lock or task of a name, at the moment when it is asked.
+// CanRead returns a function that reports whether the caller may read a lock or task. Each call
+// uses the caller's current permissions.
 func (a *Authenticator) CanRead(caller Caller) func(name string) bool {
 	return func(name string) bool { return a.Allows(caller, acl.Read, name) }
 }

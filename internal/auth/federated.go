@@ -15,16 +15,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 )
 
-// Callers without a secret of ours have somebody who vouches for them: an issuer of OpenID Connect tokens, or the authority behind a
-// certificate. Of several accesses that fit, the first by name counts, with its rights only.
+// Federated callers have no secret of their own. They present an OIDC token or a client
+// certificate, which is matched against the access tokens. If several match, the first by name
+// applies, with only its own permissions.
 
-// DefaultAudience is whom a token must be for if its access names no audience.
+// DefaultAudience is the audience that an OIDC token must have if the access token names none.
 const DefaultAudience = "doubledutch"
 
-// SetIssuers has tokens of the issuers that accesses name checked by s. It comes before the first request.
+// SetIssuers sets the verifier for OIDC tokens. It must be called before the first request.
 func (a *Authenticator) SetIssuers(s *oidc.Issuers) { a.issuers = s }
 
-// identifyByIssuer returns whom a token of an issuer is about, or errUnknownSecret if the secret is no such token.
+// identifyByIssuer authenticates an OIDC token. It returns errUnknownSecret if the secret is not a
+// JWT.
 func (a *Authenticator) identifyByIssuer(idx *principalIndex, secret string) (Caller, error) {
 	if a.issuers == nil {
 		return Caller{}, errUnknownSecret
@@ -47,11 +49,13 @@ func (a *Authenticator) identifyByIssuer(idx *principalIndex, secret string) (Ca
 	return Caller{}, apierr.New(apierr.CodeUnauthorized, "The OIDC token was rejected: "+err.Error()+".")
 }
 
-// inFlightGrace is how long what a caller has begun goes on at least: a wait in a queue, a connection of another protocol. The tokens of CI jobs
-// expire within minutes, and no client can show another one there.
+// inFlightGrace is the minimum time for which a wait, or a Redis or MySQL connection, stays
+// authenticated by an OIDC token. The OIDC tokens of CI jobs expire within minutes, and a client
+// cannot present a new one in the middle of a wait.
 const inFlightGrace = time.Hour
 
-// verifiedToken is what follows from a token of an issuer. The token counts until it expires, and the proof for what began before.
+// verifiedToken is the result of verifying an OIDC token. New requests are accepted until expires;
+// requests and connections that started earlier continue until credential.until.
 type verifiedToken struct {
 	credential
 	expires time.Time
@@ -65,8 +69,9 @@ func newVerifiedToken(p *principal, t *oidc.Token) *verifiedToken {
 	return &verifiedToken{credential{principal: p, subject: printable(t.Subject), until: until, Signature: t.Signature}, t.Expires}
 }
 
-// matchPrincipal returns the first member that a token is about. The error names what kept the token from the members that it comes closest to: a job on
-// the wrong branch is not told of its repository, which only others lack.
+// matchPrincipal returns the first principal that accepts the OIDC token. If none does, the error
+// lists the mismatches of the closest principals only. For example, a job on the wrong branch is
+// told about its branch, and not that other access tokens are for other repositories.
 func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) {
 	var missed []string
 	closest := []int{-1}
@@ -78,7 +83,7 @@ func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) 
 		if len(wrong) == 0 {
 			return p, nil
 		}
-		near := []int{claims + audience, -len(wrong), claims} // what fits counts first; that an audience does says least, as most want the same
+		near := []int{claims + audience, -len(wrong), claims} // most matches, then fewest mismatches; a JWT claim outranks the audience
 		if slices.Compare(near, closest) > 0 {
 			closest, missed = near, nil
 		}
@@ -99,7 +104,8 @@ func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) 
 	return nil, fmt.Errorf("%s; no access token accepts that combination", strings.Join(missed, ", and "))
 }
 
-// mismatches returns what the token says otherwise than the member wants it, and how many claims and audiences (0 or 1) are as wanted.
+// mismatches compares the OIDC token with what the principal requires. It returns the differences,
+// and how many JWT claims and audiences (0 or 1) match.
 func mismatches(p *principal, t *oidc.Token) (wrong []string, claims, audience int) {
 	wanted := cmp.Or(p.token.GetAudience(), DefaultAudience)
 	if t.Matches("aud", []string{wanted}) {
@@ -117,7 +123,7 @@ func mismatches(p *principal, t *oidc.Token) (wrong []string, claims, audience i
 	return wrong, claims, audience
 }
 
-// IdentifyByCertificate returns who shows a client certificate that was verified.
+// IdentifyByCertificate authenticates a client certificate that TLS has already verified.
 func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
 	idx := a.currentIndex()
 	if idx == nil {
@@ -144,7 +150,7 @@ func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, erro
 	return Caller{credential: &credential{principal: first, until: c.NotAfter}}, nil
 }
 
-// printable is a subject as it can stand in an identity.
+// printable replaces control characters and invalid UTF-8, which an identity must not contain.
 func printable(subject string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -154,7 +160,7 @@ func printable(subject string) string {
 	}, strings.ToValidUTF8(subject, "\uFFFD"))
 }
 
-// cached returns whom a token of an issuer is about that was verified before. r may be nil.
+// cached returns the caller for an OIDC token that was verified earlier. idx may be nil.
 func (idx *principalIndex) cached(secret string) (Caller, bool) {
 	if idx == nil || len(idx.byIssuer) == 0 {
 		return Caller{}, false
@@ -166,14 +172,15 @@ func (idx *principalIndex) cached(secret string) (Caller, bool) {
 	return Caller{credential: &v.credential}, true
 }
 
-// tokenCache is what was proved lately, by the token. Such a token comes with every request, is long, and its hash alone would take longer than all the
-// rest of the check; and it is worth less than the keys of locks, which are in the same memory. The zero value is empty.
+// tokenCache holds recently verified OIDC tokens in two generations. It is keyed by the token
+// itself, because hashing a long token on every request would cost more than the rest of the check,
+// and the same process already holds the more valuable lock keys. The zero value is an empty cache.
 type tokenCache struct {
-	mu       sync.RWMutex // guards what follows
+	mu       sync.RWMutex // guards the fields below
 	new, old map[string]*verifiedToken
 }
 
-// maxCached is how many tokens either map has at most, of one or two kilobytes each.
+// maxCached is the size of each generation. An OIDC token takes one or two kilobytes.
 const maxCached = 5000
 
 func (c *tokenCache) get(token string) *verifiedToken {
@@ -189,7 +196,8 @@ func (c *tokenCache) get(token string) *verifiedToken {
 	return v
 }
 
-// add remembers a voucher. When there are too many, those go that were not asked for since that happened last.
+// add caches a token. When the new generation is full it becomes the old one, which evicts the
+// tokens that were not used since the previous rotation.
 func (c *tokenCache) add(token string, v *verifiedToken) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,15 +11,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// TestExpiredTokens: a token lets nobody in once it has expired, but what it has begun goes on for a while.
-func TestExpiredTokens(t *testing.T) {
+// An expired OIDC token is rejected for new requests, but requests that started earlier continue
+// for a grace period.
+func TestExpiredOIDCTokenHasAGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		idx := newPrincipalIndex(&locktable.AccessTokens{All: []*command.AccessToken{{Name: "ci", Issuer: "https://issuer.example"}}})
 		p := idx.byName["ci"]
 		idx.verified.add("short", newVerifiedToken(p, &oidc.Token{Expires: time.Now().Add(5 * time.Minute)}))
 		idx.verified.add("long", newVerifiedToken(p, &oidc.Token{Expires: time.Now().Add(2 * time.Hour)}))
 		begun := map[string]Caller{}
-		for i, want := range []map[string][2]bool{ // remembered, and what is begun goes on
+		for i, want := range []map[string][2]bool{ // {still cached, in-flight requests continue}
 			{"short": {true, true}, "long": {true, true}},
 			{"short": {false, true}, "long": {true, true}},
 			{"short": {false, false}, "long": {true, true}},
@@ -39,18 +40,18 @@ func TestExpiredTokens(t *testing.T) {
 	})
 }
 
-// TestMemoryIsBounded: tokens that are in use stay, the others go.
-func TestMemoryIsBounded(t *testing.T) {
+// The cache keeps the tokens that are in use and evicts the others.
+func TestTokenCacheIsBounded(t *testing.T) {
 	var p tokenCache
 	p.add("used", &verifiedToken{})
 	p.add("forgotten", &verifiedToken{})
 	for i := range 3 * maxCached {
 		p.add(strconv.Itoa(i), &verifiedToken{})
 		if p.get("used") == nil {
-			t.Fatalf("a token in use was forgotten after %d others", i)
+			t.Fatalf("a token in use was evicted after %d others", i)
 		}
 	}
 	if len(p.new)+len(p.old) > 2*maxCached || p.get("forgotten") != nil {
-		t.Errorf("%d and %d are remembered", len(p.new), len(p.old))
+		t.Errorf("the generations hold %d and %d tokens", len(p.new), len(p.old))
 	}
 }

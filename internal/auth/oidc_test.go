@@ -22,7 +22,7 @@ func from(i *issuertest.Issuer, name, claim, value string, permissions ...string
 	return &command.AccessToken{Name: name, Rights: permissions, Issuer: i.URL, Claims: []*command.Claimed{{Name: claim, Values: []string{value}}}}
 }
 
-func TestTokensOfIssuers(t *testing.T) {
+func TestOIDCAuthentication(t *testing.T) {
 	issuer, stranger := issuertest.New(t), issuertest.New(t)
 	srv := servertest.Start(t, func(c *server.Config) { c.APIKey, c.IssuerCA = servertest.CanaryAPIKey, issuer.CA })
 	bearer := func(claims map[string]any) []string {
@@ -34,7 +34,7 @@ func TestTokensOfIssuers(t *testing.T) {
 	srv.PutToken(from(issuer, "a-web", "repository", "acme/web", "lock:web-*"))
 
 	srv.Want(200, "*", "GET", "/getLock/web-1", "", bearer(web)...)
-	srv.Want(403, "*", "GET", "/getLock/all-1", "", bearer(web)...) // the first by name counts
+	srv.Want(403, "*", "GET", "/getLock/all-1", "", bearer(web)...) // the first matching access token by name applies
 	srv.Want(200, "*", "GET", "/getLock/all-1", "", bearer(map[string]any{"repository": "acme/app"})...)
 	srv.Await("the identity of the holder", func(tb *locktable.Table) bool {
 		l, _ := tb.Lock("web-1", 1)
@@ -59,8 +59,8 @@ func TestTokensOfIssuers(t *testing.T) {
 	branch.Audience, branch.Claims = "deploy", append(branch.Claims, &command.Claimed{Name: "ref", Values: []string{"refs/heads/main"}})
 	srv.PutToken(branch)
 	for says, claims := range map[string]map[string]any{
-		`refused: its claim ref is \"refs/heads/dev\", which is not let in.`: {"repository": "acme/web", "ref": "refs/heads/dev", "aud": "deploy"},
-		`its audience is \"x\", not \"deploy\".`:                             {"repository": "acme/web", "ref": "refs/heads/main", "aud": "x"},
+		`rejected: its claim ref is \"refs/heads/dev\", which no access token accepts.`: {"repository": "acme/web", "ref": "refs/heads/dev", "aud": "deploy"},
+		`its audience is \"x\", not \"deploy\".`:                                        {"repository": "acme/web", "ref": "refs/heads/main", "aud": "x"},
 	} {
 		if a := srv.Get("/v1/locks?prefix=none", bearer(claims)...); a.Status != 401 || !strings.Contains(a.Body, says) {
 			t.Errorf("%s: %d %s", says, a.Status, a.Body)
@@ -69,30 +69,31 @@ func TestTokensOfIssuers(t *testing.T) {
 	app := from(issuer, "d-app", "repository", "acme2/app", "lock:app-*")
 	app.Audience = "app"
 	srv.PutToken(app)
-	// Neither the branch nor the repository is wrong: others want another.
-	if a := srv.Get("/v1/locks?prefix=none", bearer(map[string]any{"repository": "acme2/app", "ref": "refs/heads/dev"})...); !strings.Contains(a.Body, `refused: its audience is \"doubledutch\", not \"app\".`) {
-		t.Errorf("%d %s", a.Status, a.Body)
+	// The error mentions only the audience: the branch and the repository mismatch only other
+	// access tokens.
+	if a := srv.Get("/v1/locks?prefix=none", bearer(map[string]any{"repository": "acme2/app", "ref": "refs/heads/dev"})...); !strings.Contains(a.Body, `rejected: its audience is \"doubledutch\", not \"app\".`) {
+		t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 	}
 	srv.RemoveToken("d-app")
 	srv.RemoveToken("c-web-main")
 	srv.PutToken(from(stranger, "c-down", "sub", "*", "lock:*"))
 	stranger.Close()
 	if a := srv.Get("/v1/locks?prefix=none", "Authorization", "Bearer "+stranger.Sign(t, map[string]any{"sub": "x"})); a.Status != 503 || !strings.Contains(a.Body, "cannot be reached") {
-		t.Errorf("%d %s", a.Status, a.Body)
+		t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 	}
 
 	issuer.Close()
 	srv.Want(200, "*", "GET", "/getLock/web-4", "", bearer(web)...)
 	srv.Want(200, "*", "GET", "/getLock/web-5", "", "Authorization", "Bearer "+good)
 	srv.RemoveToken("a-web")
-	srv.Want(403, "*", "GET", "/getLock/web-6", "", "Authorization", "Bearer "+good) // it is one of b-all now
+	srv.Want(403, "*", "GET", "/getLock/web-6", "", "Authorization", "Bearer "+good) // it now matches b-all
 	srv.RemoveToken("b-all")
 	srv.Want(401, "*", "GET", "/getLock/web-6", "", "Authorization", "Bearer "+good)
 }
 
-// BenchmarkTokenOfIssuer recognizes a caller by a token of the size that GitHub's have, which it has sent before. BenchmarkPairsOverHTTP has the
-// cost of two requests to hold this against.
-func BenchmarkTokenOfIssuer(b *testing.B) {
+// BenchmarkCachedOIDCToken authenticates a previously verified token of the size that GitHub
+// issues. Compare it with BenchmarkPairsOverHTTP in package server, which measures two requests.
+func BenchmarkCachedOIDCToken(b *testing.B) {
 	issuer := issuertest.New(b)
 	n, err := node.Open(b.Context(), node.Config{})
 	if err != nil {

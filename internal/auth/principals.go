@@ -9,27 +9,29 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// principalIndex is who is let in, in a form that answers quickly.
+// principalIndex indexes the access tokens by name, secret hash, OIDC issuer and certificate name,
+// for fast authentication. It is rebuilt whenever the access tokens change.
 type principalIndex struct {
 	from       *locktable.AccessTokens
-	principals []*principal // in the order of their names
+	principals []*principal // sorted by name
 	byName     map[string]*principal
 	bySecret   map[[sha256.Size]byte]*principal
-	byIssuer   map[string][]*principal // in the order of their names
-	byCertName map[string][]*principal // by the name in a certificate, likewise
+	byIssuer   map[string][]*principal // sorted by name
+	byCertName map[string][]*principal // sorted by name
 	verified   tokenCache
 }
 
-// principal is somebody with a token, or whom others vouch for.
+// principal is an access token with its parsed permissions.
 type principal struct {
 	of          *principalIndex
 	token       *command.AccessToken
 	permissions acl.Set
-	hashes      *KeyHashes // nil: it has no secret
+	hashes      *KeyHashes // nil if the access token has no secret
 	secret      credential
 }
 
-// principalIndex returns who is let in, or nil as long as the server has not heard of all that was decided before it started.
+// currentIndex returns the index of the current access tokens, or nil if the node has not caught up
+// with the cluster since it started.
 func (a *Authenticator) currentIndex() *principalIndex {
 	now := a.tokens()
 	if now == nil {
@@ -51,7 +53,8 @@ func newPrincipalIndex(from *locktable.AccessTokens) *principalIndex {
 	for _, a := range from.All {
 		p := &principal{of: idx, token: a}
 		p.secret.principal = p
-		// Rights that a newer version has added are skipped: they are about what this one cannot do.
+		// Permissions that a newer version added are skipped: they cover operations that this
+		// version does not have.
 		p.permissions = acl.Known(a.GetRights())
 		if len(a.GetSha256()) > 0 {
 			p.hashes = &KeyHashes{}
@@ -71,7 +74,8 @@ func newPrincipalIndex(from *locktable.AccessTokens) *principalIndex {
 	return idx
 }
 
-// current returns what has become of a member whom the caller has proved to be, or nil if the same proof would not do any more.
+// current returns the up-to-date version of a principal that a caller authenticated as earlier, or
+// nil if it was revoked or the same credential would no longer be accepted.
 func (idx *principalIndex) current(p *principal) *principal {
 	if p.of == idx {
 		return p
@@ -83,7 +87,8 @@ func (idx *principalIndex) current(p *principal) *principal {
 	return nil
 }
 
-// expired tells whether the member's time, or that of its proof, has run out.
+// expired reports whether the access token has expired, or the credential that is valid until the
+// given time.
 func (p *principal) expired(until time.Time) bool {
 	if p.token.GetExpires() == 0 && until.IsZero() {
 		return false

@@ -8,14 +8,15 @@ import (
 	"time"
 )
 
-// loggingListener tells the operator why clients wait to be connected: most likely there are too few file descriptors. net/http tries again.
+// loggingListener logs Accept errors, which usually mean that the process has run out of file
+// descriptors. net/http retries them silently.
 type loggingListener struct {
 	net.Listener
 	log        *slog.Logger
-	lastLogged atomic.Int64 // when it was last told, in seconds
+	lastLogged atomic.Int64 // Unix time in seconds
 }
 
-// Accept is that of the listener below.
+// Accept implements net.Listener.
 func (l *loggingListener) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
 	if err != nil && !errors.Is(err, net.ErrClosed) {

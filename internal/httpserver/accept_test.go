@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// exhausted is a listener without file descriptors.
+// exhausted is a listener that has run out of file descriptors.
 type exhausted struct{ net.Listener }
 
 func (exhausted) Accept() (net.Conn, error) { return nil, syscall.EMFILE }
 
-func TestAcceptErrorsAreTold(t *testing.T) {
+func TestAcceptErrorsAreLoggedOncePerInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		l := &loggingListener{Listener: exhausted{}, log: slog.New(slog.NewTextHandler(&log, nil))}
 		for range 2 {
 			for range 100 {
 				if _, err := l.Accept(); err == nil {
-					t.Fatal("there is a connection")
+					t.Fatal("got a connection, want an error")
 				}
 			}
 			time.Sleep(logInterval * time.Second)
 		}
-		if n := strings.Count(log.String(), "could not be accepted"); n != 2 {
-			t.Errorf("%d lines in two minutes", n)
+		if n := strings.Count(log.String(), "failed to accept connection"); n != 2 {
+			t.Errorf("got %d log lines in two minutes, want 2", n)
 		}
 	})
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 )
 
-// authenticate applies the rule of the call's route. It reads the header and the query, never the body.
+// authenticate identifies and authorizes the caller as the route requires. It reads the headers and
+// the query, never the body.
 func (h *Handler) authenticate(c *Call) error {
 	if c.route.Auth == AuthNone {
 		return nil
 	}
 	refused := h.svc.Admit(c.caller)
-	if refused == nil { // no key is wanted
+	if refused == nil { // the server requires no authentication
 		return nil
 	}
 	if err := h.identify(c, refused); err != nil {
@@ -23,9 +24,9 @@ func (h *Handler) authenticate(c *Call) error {
 	return h.authorize(c)
 }
 
-// authorize asks for the right that the route takes.
+// authorize checks the permission that the route requires.
 func (h *Handler) authorize(c *Call) error {
-	if !c.route.mutates(c.R.Method) { // the desk counts the requests that take something
+	if !c.route.mutates(c.R.Method) { // the service throttles writes itself
 		if err := h.svc.Throttle(c.caller); err != nil {
 			return err
 		}
@@ -44,7 +45,7 @@ func (h *Handler) authorize(c *Call) error {
 	}
 }
 
-// identify finds out who asks. refused is what to tell somebody who shows nothing.
+// identify sets c.caller from the request's credentials. If there are none, it returns refused.
 func (h *Handler) identify(c *Call, refused error) error {
 	presented, found := "", false
 	if c.route.Auth == AuthProxy || c.route.Auth == AuthBasic {
@@ -60,7 +61,8 @@ func (h *Handler) identify(c *Call, refused error) error {
 		_, presented, found = c.R.BasicAuth()
 	}
 	if !found && c.R.TLS != nil && len(c.R.TLS.VerifiedChains) > 0 {
-		// A browser shows its certificate also for pages of other sites. Those the guard has refused: with TLS, browsers say where from they ask.
+		// A browser also presents its certificate for cross-origin requests. The guard has already
+		// rejected those, because over TLS browsers report where a request comes from.
 		var err error
 		c.caller, err = h.svc.IdentifyByCertificate(c.R.TLS.PeerCertificates[0])
 		return err
@@ -76,7 +78,7 @@ func (h *Handler) identify(c *Call, refused error) error {
 	return err
 }
 
-// bearerToken returns the token of a single Authorization header with the scheme Bearer.
+// bearerToken returns the credential of a single "Authorization: Bearer" header.
 func bearerToken(values []string) (string, bool) {
 	if len(values) != 1 {
 		return "", false
@@ -88,7 +90,7 @@ func bearerToken(values []string) (string, bool) {
 	return strings.TrimSpace(token), true
 }
 
-// queryAuth returns the parameter auth, if it is there exactly once.
+// queryAuth returns the "auth" parameter if it appears exactly once.
 func queryAuth(raw string) (string, bool) {
 	if !strings.Contains(raw, "auth") {
 		return "", false

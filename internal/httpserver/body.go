@@ -18,14 +18,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// Field says how one member of a JSON object is read into T.
+// Field describes how one field of a JSON object is decoded into a T.
 type Field[T any] struct {
 	Name string
-	// Read gets the raw value. Its error is a sentence that goes on after the member's name: "must be …".
+	// Read decodes the raw value. Its error continues a sentence that starts with the field's name,
+	// as in "must be a string".
 	Read func(into *T, v jsontext.Value) error
 }
 
-// bodyReader is what reading one body needs; it is kept for the next one.
+// bodyReader holds the reusable buffers for decoding one body.
 type bodyReader struct {
 	buf bytes.Buffer
 	dec jsontext.Decoder
@@ -38,13 +39,13 @@ func (b *bodyReader) free() {
 		return
 	}
 	b.buf.Reset()
-	clear(b.buf.AvailableBuffer()[:b.buf.Available()]) // there may be keys in it
+	clear(b.buf.AvailableBuffer()[:b.buf.Available()]) // it may contain lock keys
 	bodies.Put(b)
 }
 
-// ReadBody reads a JSON object from the call's body into a T. No body at all is an empty object. Unknown, repeated and
-// null members, wrong types and anything after the object are refused with a message that names the member. What the body leaves out may
-// stand in the query.
+// ReadBody decodes the request's JSON object into a T. An empty body is an empty object. Unknown,
+// duplicate and null fields, wrong types and trailing data are rejected with a message that names
+// the field. Fields may also be sent as query parameters; the body takes precedence.
 func ReadBody[T any](c *Call, into *T, fields []Field[T]) error {
 	if c.R.URL.RawQuery != "" {
 		if err := readParams(c, into, fields); err != nil {
@@ -73,7 +74,7 @@ func ReadBody[T any](c *Call, into *T, fields []Field[T]) error {
 	return DecodeObject(&b.dec, into, fields)
 }
 
-// Body returns the body, of whatever type it is.
+// Body returns the raw request body, whatever its content type.
 func (c *Call) Body() ([]byte, error) {
 	if c.R.ContentLength == 0 {
 		return nil, nil
@@ -83,7 +84,7 @@ func (c *Call) Body() ([]byte, error) {
 	return buf.Bytes(), err
 }
 
-// wholeBody is the body of a plain request: all of it is there.
+// wholeBody is the body of a fast-path request, which is already in memory.
 type wholeBody interface{ Bytes() []byte }
 
 func readAll(c *Call, buf *bytes.Buffer) error {
@@ -124,7 +125,7 @@ func isJSON(contentType []string) bool {
 	return err == nil && t == "application/json" && (!has || strings.EqualFold(charset, "utf-8"))
 }
 
-// DecodeObject reads exactly one JSON object.
+// DecodeObject decodes exactly one JSON object.
 func DecodeObject[T any](dec *jsontext.Decoder, into *T, fields []Field[T]) error {
 	if dec.PeekKind() != '{' {
 		return apierr.New(CodeInvalidBody, "The request body must be a JSON object.")
@@ -158,7 +159,7 @@ func DecodeObject[T any](dec *jsontext.Decoder, into *T, fields []Field[T]) erro
 	return nil
 }
 
-// findField returns the member with the given name, which is still in its quotes.
+// findField returns the field with the given name, which is still quoted.
 func findField[T any](quoted jsontext.Value, fields []Field[T]) *Field[T] {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {
@@ -184,7 +185,7 @@ func (m *Field[T]) take(v jsontext.Value, into *T) error {
 	return nil
 }
 
-// unquote returns the string that the JSON string v, which the decoder has found to be valid, spells.
+// Unquote returns the value of a JSON string that the decoder has already validated.
 func Unquote(v jsontext.Value) string {
 	if bytes.IndexByte(v, '\\') < 0 {
 		return string(v[1 : len(v)-1])
@@ -202,7 +203,8 @@ func unknownField[T any](name string, fields []Field[T]) error {
 	return apierr.InvalidField(Truncate(name), "Unknown field "+QuoteTruncated(name)+".")
 }
 
-// Longer names than this are cut before they are told back, so that a key in the wrong place is not.
+// maxEcho is how much of a client's text an error repeats. It is shorter than a lock key, so a key
+// that was sent in the wrong place is never echoed.
 const maxEcho = 24
 
 func Truncate(s string) string {

@@ -10,22 +10,23 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Call is one request on its way through a handler, and the desk's Client for it. It belongs to the handler's goroutine and is reused afterwards.
+// Call is one HTTP request and its response. It implements service.Client. Calls are pooled, so a
+// handler must not keep one after it returns.
 type Call struct {
 	W http.ResponseWriter
 	R *http.Request
-	// Params are the pieces of the path that stand for the {…} of the route's pattern, decoded.
+	// Params are the decoded path segments that match the {…} of the route's pattern.
 	Params [maxParams]string
-	// Status is what was answered; 0 as long as nothing was.
+	// Status is the response status, or 0 if the response has not started.
 	Status int
-	// Buf is scratch for the body of the answer.
+	// Buf is scratch space for the response body.
 	Buf []byte
 
 	route  *Route
 	caller auth.Caller
-	// allow lists the methods of a path that does not take this one.
+	// allow is the Allow header of a 405 response.
 	allow string
-	// bodyRead says that the body was read, or tried to be.
+	// bodyRead is set once reading the body has been attempted.
 	bodyRead bool
 	canPark  bool
 	parked   *service.Parked // see Park
@@ -34,10 +35,10 @@ type Call struct {
 
 var calls = sync.Pool{New: func() any { return &Call{Buf: make([]byte, 0, 1024)} }}
 
-// Buffers that grew beyond this are left to the collector.
+// maxKeptBuffer is the size above which buffers are not pooled.
 const maxKeptBuffer = 16 << 10
 
-// NewCall returns a call for a request that w answers.
+// NewCall returns the Call for a request.
 func NewCall(w http.ResponseWriter, r *http.Request) *Call {
 	c, _ := calls.Get().(*Call)
 	c.W, c.R = w, r
@@ -52,7 +53,7 @@ func (c *Call) free() {
 	calls.Put(c)
 }
 
-// Content types. Header values are shared between all answers, which only read them.
+// Content types. These header values are shared by all responses and must not be modified.
 var (
 	PlainType = []string{"text/plain; charset=utf-8"}
 	JSONType  = []string{"application/json"}
@@ -66,7 +67,7 @@ var (
 	closing = []string{"close"}
 )
 
-// lengths holds Content-Length values of short bodies.
+// lengths holds the Content-Length values of short bodies, to avoid an allocation.
 var lengths = func() (l [512][]string) {
 	for i := range l {
 		l[i] = []string{strconv.Itoa(i)}
@@ -74,7 +75,8 @@ var lengths = func() (l [512][]string) {
 	return l
 }()
 
-// Answer writes a whole answer. The error says that the client cannot have got it; only acquires look at it.
+// Respond writes a complete response. An error means that the client cannot have received it, which
+// matters only for grants.
 func (c *Call) Respond(status int, contentType []string, body []byte) error {
 	c.Status = status
 	if c.route != nil && c.route.frontend.TrailingNewline && bytes.HasSuffix(body, []byte("}")) {
@@ -82,7 +84,7 @@ func (c *Call) Respond(status int, contentType []string, body []byte) error {
 	}
 	if w, ok := c.W.(interface {
 		Answer(status int, contentType string, body []byte)
-	}); ok { // of a plain request, whose method is never HEAD
+	}); ok { // the fast path, which never serves HEAD
 		w.Answer(status, contentType[0], body)
 		return nil
 	}
@@ -101,11 +103,11 @@ func (c *Call) Respond(status int, contentType []string, body []byte) error {
 	return err
 }
 
-// Text answers 200 and exactly s.
+// Text responds with status 200 and exactly s.
 func (c *Call) Text(s string) error {
 	c.Buf = append(c.Buf[:0], s...)
 	return c.Respond(http.StatusOK, PlainType, c.Buf)
 }
 
-// JSON answers with what was built in c.Buf.
+// JSON responds with the contents of c.Buf.
 func (c *Call) JSON(status int) error { return c.Respond(status, JSONType, c.Buf) }

@@ -13,12 +13,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// A call is the desk's Client for HTTP. net/http reads ahead only up to the first byte: after a late line end or a pipelined request it
-// sees no end of the connection. So, as long as a request waits, package conn watches for it.
+// This file makes Call a service.Client.
+//
+// net/http detects a disconnect only until it has read ahead one byte, so it misses one that
+// follows a stray line ending or a pipelined request. While a request waits, netutil therefore
+// watches the socket directly.
 
 type connKey struct{}
 
-// withConn lets the requests of a connection find it.
+// withConn makes the raw connection available to its requests.
 func withConn(ctx context.Context, nc net.Conn) context.Context {
 	if raw := netutil.Raw(nc); raw != nil {
 		return context.WithValue(ctx, connKey{}, raw)
@@ -26,8 +29,8 @@ func withConn(ctx context.Context, nc net.Conn) context.Context {
 	return ctx
 }
 
-// http1Conn returns the connection of an HTTP/1 request; nil for HTTP/2, which tells the ends of its requests apart, and for connections
-// that the system does not know.
+// http1Conn returns the socket of an HTTP/1 request. It returns nil for HTTP/2, which cancels each
+// stream itself, and for in-memory connections.
 func http1Conn(r *http.Request) syscall.RawConn {
 	if r.ProtoMajor != 1 {
 		return nil
@@ -36,23 +39,23 @@ func http1Conn(r *http.Request) syscall.RawConn {
 	return raw
 }
 
-// Caller is who asks, as far as authenticate has found out.
+// Caller implements service.Client.
 func (c *Call) Caller() auth.Caller { return c.caller }
 
-// Context is the context of what does not wait: it goes on when the connection ends, since that may be the end of its sending half
-// only, as `nc -N` does it.
+// Context implements service.Client. It is not cancelled when the connection ends, because the
+// client may have closed only its sending half, as "nc -N" does.
 func (c *Call) Context() context.Context {
 	ctx := c.R.Context()
 	if ctx.Done() == nil {
-		return ctx // as for all plain requests
+		return ctx // always the case on the fast path
 	}
 	return context.WithoutCancel(ctx)
 }
 
-// Wait begins a wait, which the client ends by hanging up.
+// Wait implements service.Client.
 func (c *Call) Wait() (ctx context.Context, end func()) {
-	// The WriteTimeout counts from the request, and HTTP/2 would reset the stream at it. The ReadTimeout is no danger: it ends
-	// with the body.
+	// WriteTimeout counts from the start of the request, and HTTP/2 would reset the stream when it
+	// passes. ReadTimeout is harmless, because it ends with the body.
 	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Time{})
 	ctx = c.R.Context()
 	from := http1Conn(c.R)
@@ -68,18 +71,18 @@ func (c *Call) Wait() (ctx context.Context, end func()) {
 	}
 }
 
-// Deadline gives the answer, or its next piece, its time.
+// ExtendWriteDeadline allows DeliverTimeout for writing the response, or its next chunk.
 func (c *Call) ExtendWriteDeadline() {
 	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Now().Add(DeliverTimeout))
 }
 
-// Disconnected tells whether the client of an HTTP/1 request has hung up by now, or ended its sending half.
+// Disconnected implements service.Client.
 func (c *Call) Disconnected() bool {
 	from := http1Conn(c.R)
 	return c.R.Context().Err() != nil || from != nil && netutil.SeesHangups && netutil.HungUp(from)
 }
 
-// MayHaveReceived tells whether the answer may have got to the client.
+// MayHaveReceived implements service.Client.
 func (c *Call) MayHaveReceived(left bool) bool {
 	if !left && c.R.Context().Err() == nil {
 		return true
@@ -88,17 +91,18 @@ func (c *Call) MayHaveReceived(left bool) bool {
 	return from != nil && !netutil.Undelivered(from)
 }
 
-// Deliver answers 200 to a grant by d, and hands the answer to the kernel. If that fails, the desk takes the grant back.
+// Deliver sends c.Buf as the 200 response to a grant and flushes it. If that fails, the service
+// revokes the grant.
 func (c *Call) Deliver(d *service.Service, a service.Queued, p service.Policy, contentType []string) {
 	d.Deliver(c, a, p, func() error { return c.send(http.StatusOK, contentType, c.Buf) })
 }
 
-// DeliverPosition is Deliver for an answer about a place in a queue.
+// DeliverPosition is like Deliver for a response that reports a queue position.
 func (c *Call) DeliverPosition(d *service.Service, a service.Queued, p service.Policy, status int) {
 	d.DeliverPosition(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
 }
 
-// send writes an answer and hands it to the kernel.
+// send writes a response and flushes it.
 func (c *Call) send(status int, contentType []string, body []byte) error {
 	if err := c.Respond(status, contentType, body); err != nil {
 		return err
@@ -106,7 +110,7 @@ func (c *Call) send(status int, contentType []string, body []byte) error {
 	return Flush(c.W)
 }
 
-// Flush hands what was written to the kernel.
+// Flush passes buffered output to the kernel.
 func Flush(w http.ResponseWriter) error {
 	if f, ok := w.(interface{ FlushError() error }); ok {
 		return f.FlushError()
@@ -117,9 +121,10 @@ func Flush(w http.ResponseWriter) error {
 	return nil
 }
 
-// parker is an answer that can be made later, by another goroutine.
+// parker is a ResponseWriter whose response can be written later, by another goroutine.
 type parker interface {
-	// Park ends the handling of the request. begin has its argument called, once and in a goroutine of its own, when answer is to be called.
+	// Park suspends the request. It passes begin a function, which begin must call once, in a new
+	// goroutine, when answer should run.
 	Park(begin func(func()), answer func())
 }
 
@@ -130,7 +135,7 @@ func (c *Call) CanPark() bool { return c.canPark }
 // a handler would. After calling Park, the handler must return nil immediately.
 func (c *Call) Park(wait *service.Parked, resume func() error) { c.parked, c.resume = wait, resume }
 
-// park leaves the call to its wait.
+// park hands a parked call to its connection, which resumes it when the wait ends.
 func (h *Handler) park(c *Call, frontend *Frontend, start time.Time) {
 	c.Buf = nil
 	c.W.(parker).Park(c.parked.Wake, func() {

@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	waitSeed = "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+	waitText = "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	waitV1   = "POST /v1/locks/q HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 11\r\n\r\n{\"wait\":-1}"
-	// Its body is never read, so that net/http does not read ahead either.
+	// The handler never reads this body, so net/http does not read ahead either.
 	waitBody = "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello"
 	lateLine = "\r\n"
 	nextOne  = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 )
 
-// TestHangingUpAfterMoreBytes closes the connections of clients that had sent something after the request that waits.
-func TestHangingUpAfterMoreBytes(t *testing.T) {
+// A disconnect is detected even if the client sent more bytes after its waiting request.
+func TestDisconnectAfterExtraBytes(t *testing.T) {
 	for _, c := range []struct {
 		what, request, later string
 		encrypted            bool
 	}{
 		{"late line end", waitV1, lateLine, false},
-		{"pipelined later", waitSeed, nextOne, false},
-		{"pipelined at once", waitSeed + nextOne, "", false},
+		{"pipelined later", waitText, nextOne, false},
+		{"pipelined at once", waitText + nextOne, "", false},
 		{"unread body", waitBody, "", false},
-		{"TLS, late line end", waitSeed, lateLine, true},
+		{"TLS, late line end", waitText, lateLine, true},
 		{"TLS, pipelined later", waitV1, nextOne, true},
 		{"TLS, pipelined at once", waitV1 + nextOne, "", true},
 	} {
@@ -52,7 +52,7 @@ func TestHangingUpAfterMoreBytes(t *testing.T) {
 			_ = conn.Close()
 			srv.AwaitWaiters("q", 0)
 			if late := time.Since(left); late > servertest.Timeout/6 {
-				t.Errorf("it left the queue after %v", late)
+				t.Errorf("the waiter left the queue only after %v", late)
 			}
 			srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
 			srv.Acquire("q") // fallback was granted the lock
@@ -60,8 +60,9 @@ func TestHangingUpAfterMoreBytes(t *testing.T) {
 	}
 }
 
-// TestConnectedAfterMoreBytes: who sent more and stays keeps its place beyond several looks, and gets all its answers.
-func TestConnectedAfterMoreBytes(t *testing.T) {
+// A client that sends more bytes and stays connected keeps its queue position and gets all its
+// responses.
+func TestExtraBytesDoNotEndAWait(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		srv, dial := openFor(t, encrypted)
 		srv.Acquire("q")
@@ -74,20 +75,20 @@ func TestConnectedAfterMoreBytes(t *testing.T) {
 			t.Errorf("TLS %v: %q", encrypted, s)
 		}
 		if n := srv.Backend.Abandoned.Load(); n != 0 {
-			t.Errorf("TLS %v: abandoned %d times", encrypted, n)
+			t.Errorf("TLS %v: got %d abandoned grants", encrypted, n)
 		}
 	}
 }
 
-// TestGrantJustAfterHangingUp: the lock falls free before anybody has looked at the connection again.
-func TestGrantJustAfterHangingUp(t *testing.T) {
+// The lock is released before the server has noticed the disconnect.
+func TestGrantRightAfterDisconnectIsRevoked(t *testing.T) {
 	if !netutil.SeesHangups {
 		t.Skip("this system does not tell")
 	}
 	srv := servertest.Start(t)
 	holder := srv.Acquire("q")
 	conn := srv.Dial()
-	servertest.Send(t, conn, waitSeed)
+	servertest.Send(t, conn, waitText)
 	srv.AwaitWaiters("q", 1)
 	servertest.Send(t, conn, lateLine)
 	_ = conn.Close()
@@ -96,25 +97,26 @@ func TestGrantJustAfterHangingUp(t *testing.T) {
 	srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
 }
 
-// TestGoneBeforeAGrantAtOnce: who would wait and closes its sending half is gone, too, when the lock turns out to be free. Its system need not say
-// that the answer was turned away: it may be far, or behind a proxy.
-func TestGoneBeforeAGrantAtOnce(t *testing.T) {
-	for _, request := range []string{waitSeed, waitV1} {
+// A client that is willing to wait and half-closes its connection counts as disconnected, even if
+// the lock is free. The server cannot rely on a TCP reset, because the client may be far away or
+// behind a proxy.
+func TestImmediateGrantToHalfClosedWaiterIsRevoked(t *testing.T) {
+	for _, request := range []string{waitText, waitV1} {
 		srv := servertest.Start(t)
 		conn := dialTCP(t, srv)
 		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.CloseWrite() }})
 		servertest.Send(t, conn, request)
 		if got, _ := io.ReadAll(conn); len(got) != 0 {
-			t.Errorf("%q was answered with %q", request, got)
+			t.Errorf("%q got the response %q, want none", request, got)
 		}
 		srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 	}
 }
 
-// TestHalfClosedIsGone: a client that closes its sending half counts as gone, as the document says. What it gets must not
-// look like an answer, least of all like a lock.
-func TestHalfClosedIsGone(t *testing.T) {
-	for _, request := range []string{waitSeed, waitV1, "GET /getlock?lockname=q&timeout=60 HTTP/1.0\r\n\r\n"} {
+// A waiter that half-closes its connection counts as disconnected, and must not receive anything
+// that looks like a grant.
+func TestHalfCloseEndsAWait(t *testing.T) {
+	for _, request := range []string{waitText, waitV1, "GET /getlock?lockname=q&timeout=60 HTTP/1.0\r\n\r\n"} {
 		srv := servertest.Start(t)
 		srv.Acquire("q")
 		conn := srv.Dial()
@@ -126,13 +128,13 @@ func TestHalfClosedIsGone(t *testing.T) {
 		}
 		srv.AwaitWaiters("q", 0)
 		if got, _ := io.ReadAll(conn); len(got) != 0 {
-			t.Errorf("%q was answered with %q", request, got)
+			t.Errorf("%q got the response %q, want none", request, got)
 		}
 	}
 }
 
-// TestNoAnswerForTheDeparted: no route answers a client that is gone with an implicit 200.
-func TestNoAnswerForTheDeparted(t *testing.T) {
+// No route may give a disconnected client an implicit, empty 200.
+func TestNoImplicitOKAfterDisconnect(t *testing.T) {
 	srv := servertest.Start(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -151,21 +153,22 @@ func TestNoAnswerForTheDeparted(t *testing.T) {
 	} {
 		r := httptest.NewRequestWithContext(ctx, c[0], c[1], http.NoBody)
 		r.Host = "localhost"
-		// What waits for nothing is answered in any case: the client may have ended its sending half only.
+		// A request that does not wait still gets a response, since the client may have only
+		// half-closed.
 		if w := httptest.NewRecorder(); !aborts(srv.Server, w, r) && w.Header().Get("Content-Type") == "" {
 			t.Errorf("%s %s: %d %q", c[0], c[1], w.Code, w.Body)
 		}
 	}
 }
 
-// aborts tells whether the handler has the connection cut.
+// aborts reports whether the handler aborts the connection.
 func aborts(h http.Handler, w http.ResponseWriter, r *http.Request) (aborted bool) {
 	defer func() { aborted = recover() == http.ErrAbortHandler }()
 	h.ServeHTTP(w, r)
 	return
 }
 
-// openFor opens a door, with TLS or without, and says how to reach it. The door's own client speaks to it too.
+// openFor starts a server with or without TLS, and returns a function that dials it.
 func openFor(t *testing.T, encrypted bool) (*servertest.Server, func() net.Conn) {
 	if !encrypted {
 		srv := servertest.Start(t)

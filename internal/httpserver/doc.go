@@ -1,4 +1,7 @@
-// Package httpserver is HTTP for the doors that speak it: it finds the route of a request, keeps out the pages of other web sites, asks for the API key,
-// reads bodies, writes errors, and counts. It knows no lock. A door is a table of routes and the form of its errors; its handlers get a Call,
-// which is the desk's Client.
+// Package httpserver is the HTTP layer that the HTTP frontends share. It routes requests, rejects
+// cross-origin requests from browsers, authenticates callers, decodes JSON bodies, writes errors
+// and records metrics. It knows nothing about locks.
+//
+// A [Frontend] is a table of routes and an error format. Its handlers receive a [Call], which they
+// pass to the service as the client.
 package httpserver

@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// The codes that only HTTP has, beside those of the desk. The OpenAPI document describes each; codeTable says which status goes with it.
+// The error codes that only HTTP has. The OpenAPI document describes each one.
 const (
 	CodeInvalidBody      apierr.Code = "invalid_body"
 	CodeTokenMissing     apierr.Code = "token_missing"
@@ -21,15 +21,15 @@ const (
 	CodeTooManyStreams   apierr.Code = "too_many_streams"
 )
 
-// codeInfo is what the world sees of a code beside the sentence of the single case.
+// codeInfo is the HTTP representation of an error code.
 type codeInfo struct {
 	status int
 	title  string
-	// Seconds for the Retry-After header; empty: none.
+	// retryAfter is the value of the Retry-After header, if there is one.
 	retryAfter string
 }
 
-// codeTable is the one mapping from codes to HTTP.
+// codeTable maps every error code to HTTP.
 var codeTable = map[apierr.Code]codeInfo{
 	apierr.CodeInvalidRequest:  {http.StatusBadRequest, "Invalid request", ""},
 	apierr.CodeInvalidName:     {http.StatusBadRequest, "Invalid name", ""},
@@ -83,13 +83,13 @@ var codeTable = map[apierr.Code]codeInfo{
 	apierr.CodeNotYetSupported: {http.StatusNotImplemented, "Cluster upgrade required", ""},
 }
 
-// Status returns the status and the title that go with a code.
+// Status returns the HTTP status and the problem title of an error code.
 func Status(code apierr.Code) (status int, title string) {
 	info := codeTable[code]
 	return info.status, info.title
 }
 
-// What clients are told to wait before they try again.
+// Retry-After values, in seconds.
 const (
 	retrySoon  = "1"
 	retryLater = "5"

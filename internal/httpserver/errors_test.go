@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// TestDocumentedCodes: the OpenAPI document and the table have the same codes.
+// The OpenAPI document must list exactly the error codes that the server has, with their statuses.
 func TestDocumentedCodes(t *testing.T) {
 	doc, err := openapi3.NewLoader().LoadFromData(api.JSON)
 	if err != nil {
@@ -20,7 +20,7 @@ func TestDocumentedCodes(t *testing.T) {
 		s, _ := v.(string)
 		documented[apierr.Code(s)] = true
 		if _, ok := codeTable[apierr.Code(s)]; !ok {
-			t.Errorf("the document has the code %s, the server has not", s)
+			t.Errorf("the OpenAPI document has the unknown code %s", s)
 		}
 	}
 	for code, info := range codeTable {
@@ -28,7 +28,7 @@ func TestDocumentedCodes(t *testing.T) {
 			t.Errorf("the code %s is not in the document", code)
 		}
 		if info.status < 400 || info.title == "" {
-			t.Errorf("the code %s is not whole: %+v", code, info)
+			t.Errorf("the code %s lacks a status or a title: %+v", code, info)
 		}
 	}
 	for outcome, code := range apierr.OutcomeCodes() {

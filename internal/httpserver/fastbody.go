@@ -4,11 +4,12 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// readFast reads a JSON object as nearly every client writes it: known names, each once, texts of printable ASCII without escapes, and
-// numbers without an exponent. That takes a fifth of what the decoder takes, which does all the rest: whatever is wrong, or only
-// unusual, makes readFast return false, and the decoder begins anew. FuzzPlainBody holds the two against each other.
+// readFast decodes the JSON objects that nearly all clients send: known fields, each once, with
+// unescaped ASCII strings and numbers without an exponent. It takes a fifth of the general
+// decoder's time. For anything invalid or unusual it returns false, and the general decoder starts
+// over. FuzzPlainBody checks that the two agree.
 func readFast[T any](b []byte, into *T, fields []Field[T]) bool {
-	var seen uint32 // a bit for each of members
+	var seen uint32 // one bit per field
 	for before := byte('{'); ; before = ',' {
 		name, rest, ok := cutValue(b, before)
 		if !ok || name[0] != '"' {
@@ -30,7 +31,8 @@ func readFast[T any](b []byte, into *T, fields []Field[T]) bool {
 	}
 }
 
-// cutValue cuts the text or number from b that follows the character before and, perhaps, a space.
+// cutValue expects the byte before and an optional space, and cuts the string or number that
+// follows.
 func cutValue(b []byte, before byte) (v jsontext.Value, rest []byte, ok bool) {
 	if len(b) < 2 || b[0] != before {
 		return nil, nil, false
@@ -45,7 +47,7 @@ func cutValue(b []byte, before byte) (v jsontext.Value, rest []byte, ok bool) {
 	return jsontext.Value(b[:n]), b[n:], n > 0
 }
 
-// stringLen returns how long the text is that b begins with, quotes included; 0: there is none, or it is not plain.
+// stringLen returns the length, including quotes, of the simple string at the start of b, or 0.
 func stringLen(b []byte) int {
 	if len(b) == 0 || b[0] != '"' {
 		return 0
@@ -61,7 +63,7 @@ func stringLen(b []byte) int {
 	return 0
 }
 
-// numberLen returns how long the number is that b begins with; 0: there is none, or it is not plain.
+// numberLen returns the length of the simple number at the start of b, or 0.
 func numberLen(b []byte) int {
 	n := 0
 	if len(b) > 0 && b[0] == '-' {

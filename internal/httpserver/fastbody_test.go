@@ -7,7 +7,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// usualBodies are as clients write them: curl's users, Go's encoding/json, Python's json.dumps.
+// usualBodies are typical request bodies.
 var usualBodies = []string{
 	`{"ttl":30}`,
 	`{"key":"01234567890123456789012345678901","ttl":30,"wait":-1}`,
@@ -15,7 +15,7 @@ var usualBodies = []string{
 	`{ "mode":"shared","lock_delay":0}`,
 }
 
-// usualBody keeps the values of members as they came.
+// usualBody records the raw values of its fields.
 type usualBody struct{ ttl, wait, delay, key, mode, owner, metadata string }
 
 func raw(name string, place func(*usualBody) *string) Field[usualBody] {
@@ -35,12 +35,12 @@ var usualMembers = []Field[usualBody]{
 func TestUsualBodiesArePlain(t *testing.T) {
 	for _, s := range usualBodies {
 		if !readFast([]byte(s), &usualBody{}, usualMembers) {
-			t.Errorf("%s is left to the decoder", s)
+			t.Errorf("readFast rejected %s", s)
 		}
 	}
 }
 
-// FuzzPlainBody: what readFast reads, the decoder reads alike.
+// Whatever readFast accepts, the general decoder must accept with the same result.
 func FuzzPlainBody(f *testing.F) {
 	for _, s := range usualBodies {
 		f.Add(s)
@@ -58,7 +58,7 @@ func FuzzPlainBody(f *testing.F) {
 			return
 		}
 		if err := DecodeObject(jsontext.NewDecoder(strings.NewReader(s)), &decoded, usualMembers); err != nil || plain != decoded {
-			t.Errorf("%q: %+v, and by the decoder %+v, %v", s, plain, decoded, err)
+			t.Errorf("%q: readFast got %+v, the decoder %+v, %v", s, plain, decoded, err)
 		}
 	})
 }

@@ -13,41 +13,48 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 )
 
-// The guard refuses what a page of another origin has talked a browser into sending. An origin is a scheme, a host and a port: a page on another
-// port or subdomain is somebody else's. Two ways lead here:
+// The guard rejects requests that a web page of another origin has made a browser send. An origin
+// is a scheme, host and port, so a page on another port or subdomain is foreign too. There are two
+// attacks:
 //
-//   - The page names this server's address: an image, a frame, a form. The seed interface changes state by GET, so that the
-//     usual defences, which let every GET through, are not enough.
-//   - The page's own host name suddenly means this server's address (DNS rebinding). For the browser all is one site then,
-//     but the request still has that name in Host.
+//   - Cross-site request forgery: the page refers to this server in an image, frame or form. The
+//     usual defences allow every GET, which is not enough because the text API changes state with
+//     GET.
+//   - DNS rebinding: the page's own host name starts to resolve to this server. The browser sees a
+//     single site, but the request still carries the foreign name in Host.
 //
-// The address that the server listens on says nothing about either: in a container it is never a loopback one.
+// The listen address says nothing about either risk, because in a container it is never a loopback
+// address.
 //
-// To https and to localhost browsers send Sec-Fetch-Site, which settles the first: http.CrossOriginProtection judges it. To other addresses they
-// do not, and the guard has to tell browsers from programs, which must get through under whatever name they know the server by. A page can
-// choose most headers of a request to its own site, User-Agent among them, but it cannot have a request sent without
-// Accept-Language, nor can it choose Accept-Encoding or anything that begins with Sec-. See mayBeScript.
+// Over HTTPS and to localhost, browsers send Sec-Fetch-Site, and http.CrossOriginProtection stops
+// the first attack. To other addresses they do not, so the guard must distinguish browsers from
+// applications, which may use any host name. A script can set most headers of a same-site request,
+// including User-Agent. It cannot remove Accept-Language, or set Accept-Encoding or any Sec-
+// header; see mayBeScript.
 //
-// With an API key neither way leads anywhere: the page does not know it. But a browser shows a client certificate for any page.
+// An API key defeats both attacks, because the page does not know it. A client certificate does
+// not, because the browser presents it for any page.
 
-// hostRule says which requests have to name the server by a host name that is known to be its own.
+// hostRule selects the requests whose Host header must be one of the server's own names.
 type hostRule uint8
 
 const (
-	// anyHost: none. There is an API key, or a certificate that a browser checks the name against.
+	// anyHost checks none: the server has an API key, or a certificate that browsers verify the
+	// name against.
 	anyHost hostRule = iota
-	// checkBrowserHost: those that a browser may have sent.
+	// checkBrowserHost checks requests that a browser may have sent.
 	checkBrowserHost
-	// checkEveryHost: all, since the server is for this machine only.
+	// checkEveryHost checks all requests, because the server is only for local clients.
 	checkEveryHost
 )
 
-// Site says how clients reach the server.
+// Site describes how clients reach the server.
 type Site struct {
-	// Loopback: only this machine can. TLS, APIKey: there is one.
+	// Whether the server listens on loopback only, uses TLS, and has an API key.
 	Loopback, TLS, APIKey bool
-	// Names are host names under which a server without an API key answers, beside localhost and loopback addresses. A server that others can
-	// reach answers to programs under any name, and to browsers also under names that no stranger can have.
+	// Names are the allowed host names of a server without an API key, in addition to localhost and
+	// loopback addresses. A server that is not on loopback also accepts any name from applications,
+	// and private names from browsers.
 	Names []string
 }
 
@@ -68,12 +75,12 @@ type guard struct {
 	loopback bool
 	names    []string
 	origins  http.CrossOriginProtection
-	goodHost atomic.Pointer[string] // a Host that was allowed: nearly all requests have the same
+	goodHost atomic.Pointer[string] // caches an allowed Host; nearly all requests use the same
 }
 
 func newGuard(s Site) *guard {
 	g := &guard{rule: s.rule(), loopback: s.Loopback}
-	for _, name := range s.Names { // some write an address, or a list with blanks
+	for _, name := range s.Names { // tolerate URLs and surrounding spaces
 		_, host, isURL := strings.Cut(name, "://")
 		if !isURL {
 			host = name
@@ -83,7 +90,7 @@ func newGuard(s Site) *guard {
 	return g
 }
 
-// check refuses requests of other sites' pages.
+// check rejects requests from foreign web pages.
 func (g *guard) check(c *Call) error {
 	if c.route.Auth == AuthNone {
 		return nil
@@ -105,14 +112,15 @@ func (g *guard) check(c *Call) error {
 	return nil
 }
 
-// isCrossOrigin tells whether the browser says that a page of another origin made the request. The standard library lets every GET through, as one
-// should change nothing. Here some do, and so each request is judged as a POST.
+// isCrossOrigin reports whether the browser says that the request is cross-origin. The standard
+// library allows every GET, but some of ours change state, so each request is checked as a POST.
 func (g *guard) isCrossOrigin(r *http.Request) bool {
 	return g.origins.Check(&http.Request{Method: http.MethodPost, Header: r.Header, Host: r.Host}) != nil
 }
 
-// mayBeScript tells whether a script of a page can have had a request with this header sent to its own site. Of programs only
-// those are taken for pages that send an Accept-Language as browsers do, such as URLSession on a Mac.
+// mayBeScript reports whether a page's script could have sent these headers to its own site. The
+// only applications that match are those that send Accept-Language like a browser, such as
+// URLSession on macOS.
 func mayBeScript(h http.Header) bool {
 	if len(h["Accept-Language"]) == 0 {
 		return false
@@ -121,17 +129,17 @@ func mayBeScript(h http.Header) bool {
 		return false // Node.js; browsers send both or none
 	}
 	encoding := h["Accept-Encoding"]
-	return len(encoding) == 0 || encoding[0] != "gzip,br" // Deno; browsers write a space, and no br without TLS
+	return len(encoding) == 0 || encoding[0] != "gzip,br" // Deno; browsers use a space, and br only with TLS
 }
 
-// isBrowser tells whether the sender calls itself one, as every browser does in requests from one site to another.
+// isBrowser reports whether the User-Agent is a browser's, as it always is in a cross-site request.
 func isBrowser(h http.Header) bool {
 	agent := h["User-Agent"]
 	return len(agent) > 0 && strings.HasPrefix(agent[0], "Mozilla/5.0 (")
 }
 
-// fromOwnPage tells whether the browser names a page of this server as the origin of r. A proxy may have put another Host in the place of the
-// page's: then one of the names that were listed is enough.
+// fromOwnPage reports whether Origin or Referer names a page of this server. A proxy may have
+// rewritten Host, so any allowed host name is accepted too.
 func (g *guard) fromOwnPage(r *http.Request) bool {
 	from := r.Header["Origin"]
 	if len(from) == 0 {
@@ -151,7 +159,7 @@ func (g *guard) fromOwnPage(r *http.Request) bool {
 	return slices.Contains(g.names, host)
 }
 
-// portOf returns the port of host:port; the usual one of HTTP is left out by browsers.
+// portOf returns the port of host:port, or "" for port 80, which browsers omit.
 func portOf(hostport string) string {
 	if _, port, err := net.SplitHostPort(hostport); err == nil && port != "80" {
 		return port
@@ -159,8 +167,8 @@ func portOf(hostport string) string {
 	return ""
 }
 
-// hostAllowed tells whether a Host is the server's own name, or one that no stranger can have. A request without a Host comes
-// from no browser.
+// hostAllowed reports whether a Host is one of the server's names, or a name that an attacker
+// cannot register. A request without a Host does not come from a browser.
 func (g *guard) hostAllowed(hostport string) bool {
 	if hostport == "" {
 		return true
@@ -172,19 +180,20 @@ func (g *guard) hostAllowed(hostport string) bool {
 	if !netutil.IsLoopback(host) && !slices.Contains(g.names, host) && (g.loopback || !isPrivateName(host)) {
 		return false
 	}
-	good := hostport // which need not go to the heap each time
+	good := hostport // a copy, so that hostport does not escape on every call
 	g.goodHost.CompareAndSwap(nil, &good)
 	return true
 }
 
-// privateDomains are set aside for private networks: nobody can register a name in them (RFC 6761, 6762, 8375; ICANN 2024).
+// privateDomains are reserved for private networks, so no one can register a name in them (RFC
+// 6761, 6762 and 8375; ICANN 2024).
 var privateDomains = []string{".local", ".internal", ".home.arpa", ".test"}
 
-// isPrivateName tells whether host is an address, or a name that has a meaning in a private network only, as those of the
-// services of a compose file.
+// isPrivateName reports whether host is an IP address or a name that is meaningful only in a
+// private network, such as a Compose service name.
 func isPrivateName(host string) bool {
 	if !strings.Contains(host, ".") {
-		return true // also IPv6 addresses
+		return true // includes IPv6 addresses
 	}
 	if slices.ContainsFunc(privateDomains, func(d string) bool { return strings.HasSuffix(host, d) }) {
 		return true
@@ -193,7 +202,7 @@ func isPrivateName(host string) bool {
 	return err == nil
 }
 
-// canonicalHost is the host of host:port as it is compared: in small letters, without a dot at its end.
+// canonicalHost returns the host of host:port in lower case and without a trailing dot.
 func canonicalHost(hostport string) string {
 	return strings.TrimSuffix(strings.ToLower(hostOnly(hostport)), ".")
 }

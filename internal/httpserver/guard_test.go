@@ -13,10 +13,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// header is what a client sends of itself, as pairs.
+// header lists request headers as pairs of name and value.
 type header []string
 
-// What programs send to plain HTTP when their user sets nothing.
+// The default headers of common HTTP clients over plain HTTP.
 var programs = map[string]header{
 	"curl":            {"User-Agent", "curl/7.88.1", "Accept", "*/*"},
 	"wget":            {"User-Agent", "Wget/1.21.3", "Accept", "*/*", "Accept-Encoding", "identity"},
@@ -29,7 +29,8 @@ var programs = map[string]header{
 	"nothing":         {},
 }
 
-// What browsers send to plain HTTP for an image or a frame, and what a script can make of it that asks its own site.
+// The headers that browsers send over plain HTTP for an image or a frame, and the closest that a
+// same-site script can come to imitating other clients.
 var (
 	browsers = map[string]header{
 		"Chrome": {
@@ -55,7 +56,8 @@ var (
 	}
 )
 
-// asker returns a function that asks a server which others can reach, and returns the status.
+// asker returns a function that sends a request to a server configured for the network, and returns
+// the status. The server does not listen.
 func asker(t *testing.T, change func(*server.Config)) func(method, host, path string, headers ...header) int {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
@@ -79,26 +81,26 @@ func asker(t *testing.T, change func(*server.Config)) func(method, host, path st
 		}
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
-		if w.Code == http.StatusConflict { // it has got past the guard; somebody holds the lock
+		if w.Code == http.StatusConflict { // the guard allowed it, and the lock is held
 			return http.StatusOK
 		}
 		return w.Code
 	}
 }
 
-func asInImage(*server.Config) {}
+func defaultConfig(*server.Config) {}
 
 const (
-	seedPath = "/getLock/prod/3600"
+	textPath = "/getLock/prod/3600"
 	own      = "10.0.0.5:7333"
 )
 
-// TestProgramsGetThrough: whatever name a program knows the server by.
-func TestProgramsGetThrough(t *testing.T) {
-	ask := asker(t, asInImage)
+// Applications may use any host name.
+func TestGuardAllowsApplications(t *testing.T) {
+	ask := asker(t, defaultConfig)
 	for who, h := range programs {
 		for _, host := range []string{own, "locks", "n1:80", "locks.prod.svc.cluster.local", "doubledutch.prod", "lb-1.eu.example.com", "[2001:db8::1]:7333", "127.0.0.1:7333"} {
-			for _, c := range [][2]string{{"GET", seedPath}, {"GET", "/v1/locks"}, {"POST", "/v1/locks/x"}, {"GET", "/metrics"}} {
+			for _, c := range [][2]string{{"GET", textPath}, {"GET", "/v1/locks"}, {"POST", "/v1/locks/x"}, {"GET", "/metrics"}} {
 				if got := ask(c[0], host, c[1], h); got != 200 {
 					t.Errorf("%s, %s %s at %s: %d", who, c[0], c[1], host, got)
 				}
@@ -107,13 +109,13 @@ func TestProgramsGetThrough(t *testing.T) {
 	}
 }
 
-// TestRebinding: a page of evil.example whose name was made to point here.
-func TestRebinding(t *testing.T) {
-	ask := asker(t, asInImage)
+// The requests come from a page on evil.example, whose name now resolves to this server.
+func TestGuardStopsDNSRebinding(t *testing.T) {
+	ask := asker(t, defaultConfig)
 	for _, group := range []map[string]header{browsers, disguised} {
 		for who, h := range group {
 			for _, host := range []string{"evil.example:7333", "127.0.0.1.nip.io", "localhost.evil.example", "EVIL.example."} {
-				for _, c := range [][2]string{{"GET", seedPath}, {"GET", "/v1/locks"}, {"POST", "/v1/locks/x"}, {"GET", "/v1/cluster/backup"}} {
+				for _, c := range [][2]string{{"GET", textPath}, {"GET", "/v1/locks"}, {"POST", "/v1/locks/x"}, {"GET", "/v1/cluster/backup"}} {
 					if got := ask(c[0], host, c[1], h, header{"Referer", "http://" + host + "/"}); got != 421 {
 						t.Errorf("%s, %s %s at %s: %d", who, c[0], c[1], host, got)
 					}
@@ -123,34 +125,35 @@ func TestRebinding(t *testing.T) {
 	}
 }
 
-// TestPagesThatNameOurAddress: an image, a frame or a form in a page of another site, by browsers that do not say so.
-func TestPagesThatNameOurAddress(t *testing.T) {
-	ask := asker(t, asInImage)
+// The requests come from an image, frame or form on a foreign page, in browsers that send no
+// Sec-Fetch-Site.
+func TestGuardStopsCrossSiteRequests(t *testing.T) {
+	ask := asker(t, defaultConfig)
 	for who, h := range browsers {
 		for _, c := range []struct {
 			method, path string
 			from         header
 			want         int
 		}{
-			{"GET", seedPath, header{"Referer", "http://evil.example/"}, 403},
-			{"GET", seedPath, nil, 403}, // the page asked for no Referer
+			{"GET", textPath, header{"Referer", "http://evil.example/"}, 403},
+			{"GET", textPath, nil, 403}, // the page suppressed the Referer
 			{"GET", "/getlock?lockname=x", nil, 403},
 			{"GET", "/releaseLock/x/" + servertest.CanaryKey, nil, 403},
 			{"POST", "/v1/locks/x", header{"Origin", "http://evil.example"}, 403},
 			{"POST", "/v1/locks/x", header{"Origin", "null"}, 403},
 			{"POST", "/v1/locks/x", header{"Origin", "http://10.0.0.5.evil.example:7333"}, 403},
 			{"POST", "/v1/locks/x", header{"Origin", "http://10.0.0.5:8080"}, 403},
-			{"GET", seedPath, header{"Referer", "http://10.0.0.5/wiki"}, 403},
-			// A page of the server's own, and what changes nothing.
-			{"GET", seedPath, header{"Referer", "http://" + own + "/"}, 200},
+			{"GET", textPath, header{"Referer", "http://10.0.0.5/wiki"}, 403},
+			// The server's own pages and read-only requests are allowed.
+			{"GET", textPath, header{"Referer", "http://" + own + "/"}, 200},
 			{"POST", "/v1/locks/x", header{"Origin", "http://" + own}, 200},
 			{"GET", "/v1/locks", nil, 200},
 			{"GET", "/metrics", nil, 200},
 			{"GET", "/", header{"Referer", "http://wiki.example/"}, 200},
-			// Where browsers do say so, that counts.
-			{"GET", seedPath, header{"Sec-Fetch-Site", "none"}, 200},
-			{"GET", seedPath, header{"Sec-Fetch-Site", "cross-site", "Referer", "http://" + own + "/"}, 403},
-			{"GET", seedPath, header{"Sec-Fetch-Site", "same-site", "Referer", "http://" + own + "/"}, 403},
+			// Sec-Fetch-Site takes precedence where it is present.
+			{"GET", textPath, header{"Sec-Fetch-Site", "none"}, 200},
+			{"GET", textPath, header{"Sec-Fetch-Site", "cross-site", "Referer", "http://" + own + "/"}, 403},
+			{"GET", textPath, header{"Sec-Fetch-Site", "same-site", "Referer", "http://" + own + "/"}, 403},
 			{"POST", "/v1/locks/x", header{"Sec-Fetch-Site", "same-site"}, 403},
 			{"POST", "/v1/locks/x", header{"Sec-Fetch-Site", "same-origin"}, 200},
 		} {
@@ -161,7 +164,7 @@ func TestPagesThatNameOurAddress(t *testing.T) {
 	}
 }
 
-// TestAllowedHostOnTheNetwork: the list is for browsers. Programs get through by every name.
+// AllowedHosts restricts only browsers.
 func TestAllowedHostOnTheNetwork(t *testing.T) {
 	ask := asker(t, func(c *server.Config) { c.AllowedHosts = []string{"Locks.example"} })
 	for host, want := range map[string]int{
@@ -169,19 +172,19 @@ func TestAllowedHostOnTheNetwork(t *testing.T) {
 		"evil.example:7333": 421, "example": 200, "other.locks.example": 421,
 	} {
 		for who, h := range programs {
-			if got := ask("GET", host, seedPath, h); got != 200 {
+			if got := ask("GET", host, textPath, h); got != 200 {
 				t.Errorf("%s at %s: %d", who, host, got)
 			}
 		}
 		page := header{"Referer", "http://" + strings.ToLower(host) + "/"}
-		if got := ask("GET", host, seedPath, browsers["Firefox"], page); got != want {
+		if got := ask("GET", host, textPath, browsers["Firefox"], page); got != want {
 			t.Errorf("a browser at %s: %d, want %d", host, got, want)
 		}
 	}
 }
 
-// TestKeysAndCertificatesGuard: no page knows the API key, and no browser accepts the certificate under another name.
-func TestKeysAndCertificatesGuard(t *testing.T) {
+// A page cannot know the API key, and a browser rejects the certificate under a foreign name.
+func TestAPIKeyOrTLSAllowsAnyHost(t *testing.T) {
 	dir := t.TempDir()
 	cert, key := dir+"/cert.pem", dir+"/key.pem"
 	servertest.WriteCertificate(t, cert, key, "locks", time.Unix(1000, 0))
@@ -190,15 +193,15 @@ func TestKeysAndCertificatesGuard(t *testing.T) {
 		"certificate": func(c *server.Config) { c.TLSCert, c.TLSKey, c.AllowedHosts = cert, key, []string{"a.example"} },
 	} {
 		ask := asker(t, change)
-		if got := ask("GET", "locks.example", seedPath, browsers["Chrome"], header{"Referer", "http://locks.example/", "Authorization", "Bearer " + servertest.CanaryAPIKey}); got != 200 {
+		if got := ask("GET", "locks.example", textPath, browsers["Chrome"], header{"Referer", "http://locks.example/", "Authorization", "Bearer " + servertest.CanaryAPIKey}); got != 200 {
 			t.Errorf("%s: %d", what, got)
 		}
 	}
 }
 
-// TestForwardAuthPassesBrowsers: a proxy asks there with the header of its client, whatever site that is at.
+// A proxy forwards its client's headers, whichever site they are from.
 func TestForwardAuthPassesBrowsers(t *testing.T) {
-	ask := asker(t, asInImage)
+	ask := asker(t, defaultConfig)
 	for who, h := range browsers {
 		if got := ask("GET", "app.example.com", "/v1/forward-auth?name=x", h); got == 421 || got == 403 {
 			t.Errorf("%s: %d", who, got)
@@ -222,7 +225,7 @@ func TestHostsOnLoopback(t *testing.T) {
 		}
 		srv.Want(200, "ok", "GET", "/healthz", "", "Host", host)
 		if a := srv.Get("/getLock/a", "Host", host); a.Status != status {
-			t.Errorf("seed with %s: %d", host, a.Status)
+			t.Errorf("text API with %s: %d", host, a.Status)
 		}
 	}
 	if got := srv.Raw("GET /getLock/old HTTP/1.0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.0 200") {

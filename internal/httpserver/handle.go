@@ -12,19 +12,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Config says what a Handler answers, and to whom.
+// Config configures a Handler.
 type Config struct {
 	Service *service.Service
-	// Frontends are the interfaces. The first also tells of paths that are nobody's.
+	// Frontends are the APIs to serve. The first also formats the errors for unknown paths.
 	Frontends []Frontend
 	Site      Site
 	Metrics   Metrics
 	Log       *slog.Logger
-	// Trace, if it is not nil, begins the span of a request, and returns it with what ends the span.
+	// Trace, if not nil, starts the span of a request. It returns the request with the span's
+	// context, and a function that ends the span.
 	Trace func(r *http.Request, route string) (*http.Request, func(status int))
 }
 
-// Handler answers the requests of all interfaces that speak HTTP.
+// Handler serves the requests of all HTTP frontends.
 type Handler struct {
 	svc      *service.Service
 	log      *slog.Logger
@@ -39,7 +40,8 @@ func New(c Config) *Handler {
 	return &Handler{svc: c.Service, log: c.Log, router: newRouter(c.Frontends, &c.Metrics), unrouted: c.Metrics.route("none"), guard: newGuard(c.Site), trace: c.Trace}
 }
 
-// ServeHTTP answers one request. Here errors are written, requests counted and panics caught, and nowhere else.
+// ServeHTTP implements http.Handler. It is the only place where errors are written, requests are
+// counted and panics are recovered.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	for name, value := range commonHeader {
@@ -50,7 +52,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.serve(c, rt, frontend, e)
 }
 
-// ServePlain answers a request, unless it may be answered with a stream. The header has what is in every answer.
+// ServePlain implements Responder. The fast path has already set commonHeader.
 func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 	c := NewCall(w, r)
 	rt, frontend, e := h.Find(c)
@@ -65,17 +67,18 @@ func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// Find returns the route for a call and fills in its parameters, or returns the refusal to answer. The door is the one that tells of errors.
+// Find returns the route of a call and fills in its Params, or returns the error for an unknown
+// path or method. In both cases it also returns the frontend that formats errors.
 func (h *Handler) Find(c *Call) (*Route, *Frontend, *apierr.Error) { return h.router.find(c) }
 
-// commonHeader is in the header of every answer.
+// commonHeader is part of every response.
 var commonHeader = http.Header{"Cache-Control": noStore, "X-Content-Type-Options": noSniff}
 
-// serve answers the request of c, which is for the given route, or for none because of e.
+// serve handles a call for the route rt, or responds with the routing error e.
 func (h *Handler) serve(c *Call, rt *Route, frontend *Frontend, e *apierr.Error) {
 	start := time.Now()
 	defer h.recoverPanic(c, frontend, start)
-	status := http.StatusInternalServerError // of a request whose handler panics
+	status := http.StatusInternalServerError // reported to the trace if the handler panics
 
 	var err error
 	if e != nil {
@@ -95,7 +98,7 @@ func (h *Handler) serve(c *Call, rt *Route, frontend *Frontend, e *apierr.Error)
 	}
 	if err != nil {
 		if errors.Is(err, apierr.ErrGone) {
-			status = 0 // fallback was there for an answer
+			status = 0 // the client disconnected
 		}
 		h.writeError(c, frontend, err)
 	}
@@ -104,11 +107,11 @@ func (h *Handler) serve(c *Call, rt *Route, frontend *Frontend, e *apierr.Error)
 	c.free()
 }
 
-// run asks the guards, then the handler.
+// run checks the origin and the credentials, and calls the route's handler.
 func (h *Handler) run(c *Call) error {
 	if len(c.R.TransferEncoding) > 0 {
-		// A chunked body may have come with a Content-Length as well, which net/http drops in silence. Whatever follows
-		// on such a connection is not trusted to be a request (RFC 9112, section 6.1).
+		// A chunked request may also have had a Content-Length, which net/http drops silently. To
+		// prevent request smuggling, close the connection after it (RFC 9112, section 6.1).
 		c.W.Header()["Connection"] = closing
 	}
 	if err := h.guard.check(c); err != nil {
@@ -120,7 +123,8 @@ func (h *Handler) run(c *Call) error {
 	return c.route.Handle(c)
 }
 
-// done counts the request and, at debug level, logs it. The path stays out of both: it has names and keys in it.
+// done records the request in the metrics and the debug log. Neither gets the path, which contains
+// lock names and keys.
 func (h *Handler) done(c *Call, start time.Time) {
 	took := time.Since(start)
 	stats, pattern := h.unrouted, "none"
@@ -133,7 +137,7 @@ func (h *Handler) done(c *Call, start time.Time) {
 	}
 }
 
-// knownMethod keeps text of the client's choice out of the log.
+// knownMethod keeps client-controlled text out of the log.
 func knownMethod(m string) string {
 	switch m {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodOptions:
@@ -142,8 +146,8 @@ func knownMethod(m string) string {
 	return "other"
 }
 
-// writeError answers with err as the door says it. If the client is gone or the answer has begun, it cuts the connection or
-// resets the stream instead: to return without an answer would be an empty 200.
+// writeError responds with err in the frontend's format. If the client has gone or the response has
+// started, it aborts the connection or stream instead, because simply returning would send a 200.
 func (h *Handler) writeError(c *Call, frontend *Frontend, err error) {
 	if errors.Is(err, apierr.ErrGone) {
 		panic(http.ErrAbortHandler)
@@ -151,7 +155,7 @@ func (h *Handler) writeError(c *Call, frontend *Frontend, err error) {
 	e := apierr.From(err)
 	h.logError(c, e)
 	if c.Status != 0 {
-		// Half an answer is out; cutting the connection is the only way to say that the rest will not come.
+		// Aborting is the only way to tell the client that the response is incomplete.
 		panic(http.ErrAbortHandler)
 	}
 	c.errorHeaders(e)
@@ -181,14 +185,15 @@ func (c *Call) errorHeaders(e *apierr.Error) {
 	}
 }
 
-// SkipBody makes ready for an answer before the request's body was read: net/http would wait for the body first.
+// SkipBody prepares for responding without reading the request body, which net/http would otherwise
+// wait for.
 func (c *Call) SkipBody() {
 	if c.R.ContentLength != 0 && !c.bodyRead && c.R.ProtoMajor == 1 {
 		c.W.Header()["Connection"] = closing
 	}
 }
 
-// logError writes down what the operator has to know: mistakes of the server. Refusals are counted, not logged.
+// logError logs internal errors. Other errors are only counted.
 func (h *Handler) logError(c *Call, e *apierr.Error) {
 	if e.Code != apierr.CodeInternal {
 		return
@@ -203,14 +208,14 @@ func (c *Call) pattern() string {
 	return c.route.Pattern
 }
 
-// recoverPanic turns a panic into an answer of 500. What was passed to panic may contain a key, so only its type and
-// the places of the code are logged.
+// recoverPanic turns a panic into a 500 response. The panic value may contain a lock key, so only
+// its type and the stack frames are logged.
 func (h *Handler) recoverPanic(c *Call, frontend *Frontend, start time.Time) {
 	p := recover()
 	if p == nil {
 		return
 	}
-	if p == http.ErrAbortHandler { // as net/http compares it
+	if p == http.ErrAbortHandler { // compared by identity, as net/http does
 		h.done(c, start)
 		panic(p)
 	}
@@ -225,10 +230,10 @@ func (h *Handler) recoverPanic(c *Call, frontend *Frontend, start time.Time) {
 	}
 }
 
-// PanicType says what a panic was about without its text, which may contain a key.
+// PanicType describes a panic value without its text, which may contain a lock key.
 func PanicType(p any) string {
 	if e, ok := p.(runtime.Error); ok {
-		return e.Error() // an index or a nil pointer; made by the runtime
+		return e.Error() // runtime errors contain no client data
 	}
 	switch p.(type) {
 	case error:
@@ -239,7 +244,8 @@ func PanicType(p any) string {
 	return "other"
 }
 
-// StackFrames lists the functions and lines of the stack, without the arguments that a usual trace shows.
+// StackFrames lists the functions and lines of the stack. Unlike a normal stack trace, it omits the
+// arguments.
 func StackFrames() []string {
 	pc := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pc[:runtime.Callers(3, pc)])

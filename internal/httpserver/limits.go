@@ -2,21 +2,22 @@ package httpserver
 
 import "time"
 
-// All limits of HTTP.
+// The limits of the HTTP layer.
 const (
-	// MaxHeader and MaxBody are those of a request, in bytes.
+	// MaxHeader and MaxBody limit the size of a request, in bytes.
 	MaxHeader, MaxBody = 16 << 10, 64 << 10
-	// That connections cannot be accepted is told again after so many seconds.
+	// logInterval is the minimum number of seconds between two logged Accept errors.
 	logInterval = 60
-	// HTTP/2 streams of one connection.
+	// maxStreams limits the concurrent HTTP/2 streams of a connection.
 	maxStreams = 128
 
-	// IdleTimeout is for how long a client may keep the server waiting: before its first request, within one, and between two. It also
-	// bounds the TLS handshake. While connections are scarce, conn.HurriedTimeout counts.
+	// IdleTimeout is how long a client may stall before, during or between requests, and during the
+	// TLS handshake. While connections are scarce, the limiter in netutil applies a shorter
+	// timeout.
 	IdleTimeout = 2 * time.Minute
-	// An answer that waited for nothing is written within this time after the header of its request was read. That the body
-	// did not come in time has to get through, too.
+	// writeTimeout bounds a request that does not wait in a queue, counted from its headers. It
+	// exceeds IdleTimeout so that the response to a body timeout can still be written.
 	writeTimeout = IdleTimeout + DeliverTimeout
-	// DeliverTimeout is what an answer after a wait, and each piece of a streamed one, gets.
+	// DeliverTimeout bounds writing the response after a wait, and each chunk of a stream.
 	DeliverTimeout = 10 * time.Second
 )

@@ -6,15 +6,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics count the answers.
+// Metrics are the collectors that a Handler updates.
 type Metrics struct {
-	Requests *prometheus.CounterVec   // by route and class of status
+	Requests *prometheus.CounterVec   // by route and status class
 	Seconds  *prometheus.HistogramVec // by route
 }
 
-// routeStats are the counters of one route, found once.
+// routeStats caches the collectors of one route.
 type routeStats struct {
-	// By the first digit of the status; [0] is for requests that were never answered.
+	// classes is indexed by the first digit of the status; index 0 counts requests without a
+	// response.
 	classes [6]prometheus.Counter
 	seconds prometheus.Observer
 }

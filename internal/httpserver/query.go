@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Query returns the parameters after the question mark; nil if there are none.
+// Query returns the query parameters, or nil if there are none.
 func (c *Call) Query() (url.Values, error) {
 	if c.R.URL.RawQuery == "" {
 		return nil, nil
@@ -24,8 +24,9 @@ func (c *Call) Query() (url.Values, error) {
 	return q, nil
 }
 
-// FirstParam returns the values of the first of the words that the query has. People know one interface and use another, so that each takes the
-// words of the others for the same thing, after its own.
+// FirstParam returns the values of the first of the given names that the query contains. Each API
+// lists its own name first and then the other APIs' names for the same thing, because users mix
+// them up.
 func FirstParam(q url.Values, words ...string) []string {
 	for _, w := range words {
 		if v := q[w]; len(v) > 0 {
@@ -35,7 +36,7 @@ func FirstParam(q url.Values, words ...string) []string {
 	return nil
 }
 
-// Param returns the only value of a parameter that must be there. Its name is the first of the words.
+// Param returns the single value of a required parameter. The names are as for FirstParam.
 func Param(q url.Values, words ...string) (string, error) {
 	switch v := FirstParam(q, words...); len(v) {
 	case 0:
@@ -50,7 +51,7 @@ func errRepeated(name string) error {
 	return apierr.InvalidField(name, fmt.Sprintf("The parameter %q appears more than once.", name))
 }
 
-// readParams reads members from the query. Parameters that are no members are ignored.
+// readParams decodes fields from the query, and ignores other parameters.
 func readParams[T any](c *Call, into *T, fields []Field[T]) error {
 	q, err := c.Query()
 	if err != nil {
@@ -67,7 +68,8 @@ func readParams[T any](c *Call, into *T, fields []Field[T]) error {
 	return nil
 }
 
-// readParam takes a value for the text that it is or, if the member is none, for the JSON that it is. Several values are a list of texts.
+// readParam decodes a parameter as a string if the field accepts one, and otherwise as JSON or as a
+// list of one string. A repeated parameter is a list of strings.
 func (m *Field[T]) readParam(into *T, values []string) error {
 	texts := make([]jsontext.Value, len(values))
 	for i, v := range values {
@@ -112,8 +114,9 @@ func listOf(values []jsontext.Value) jsontext.Value {
 	return append(list, ']')
 }
 
-// TTLAndWait returns how long a lock is to last, which is up to d if nothing is said, and how long to wait for it, by default not at all. lifetime is
-// what the path says of the first; nil: the query says it.
+// TTLAndWait returns the TTL and the wait of a text API or classic API request. The TTL comes from
+// lifetime, the path segment, or from the query if lifetime is nil. The defaults are the service's
+// default TTL and no wait.
 func (c *Call) TTLAndWait(d *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
 	q, err := c.Query()
 	if err != nil {

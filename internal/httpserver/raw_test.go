@@ -8,8 +8,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestRawRequests sends what no well-behaved client sends. Each request asks for a lock; taken says whether it may get
-// it, and want how the answer begins. After each, nothing else on that connection may have been taken for a request.
+// TestRawRequests sends malformed and unusual acquires. taken says whether the acquire may reach
+// the backend, and want is the prefix of the response. Trailing bytes must never be parsed as
+// another request.
 func TestRawRequests(t *testing.T) {
 	const smuggled = "GET /getLock/smuggled HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	for _, c := range []struct {
@@ -52,39 +53,39 @@ func TestRawRequests(t *testing.T) {
 				t.Errorf("%.200q, want %s…", got, c.want)
 			}
 			if taken := len(srv.Backend.Acquires()) == 1; taken != c.taken || len(srv.Backend.Acquires()) > 1 {
-				t.Errorf("%d acquires reached the table", len(srv.Backend.Acquires()))
+				t.Errorf("got %d acquires at the backend", len(srv.Backend.Acquires()))
 			}
 			for _, a := range srv.Backend.Acquires() {
 				if a.GetName() != "a" {
-					t.Errorf("the lock %q was asked for", a.GetName())
+					t.Errorf("got an acquire of %q, want only a", a.GetName())
 				}
 			}
 		})
 	}
 }
 
-// TestBareLineFeeds: net/http takes a bare LF for the end of a header line. One request stays one request.
+// net/http accepts a bare LF as a line ending. That must not let a second request through.
 func TestBareLineFeeds(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Raw("GET /getLock/a HTTP/1.1\nHost: localhost\nConnection: close\n\nGET /getLock/b HTTP/1.1\nHost: localhost\n\n")
 	if n := len(srv.Backend.Acquires()); n > 1 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
-	// In the sizes of chunks it is refused.
+	// A bare LF in a chunk size is rejected.
 	got := srv.Raw("POST /v1/locks/c HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n2;x=\n\n{}\r\n0\r\n\r\n")
 	if !strings.HasPrefix(got, "HTTP/1.1 400") || strings.Count(got, "HTTP/1.1") != 1 {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result: %q", got)
 	}
 }
 
-// TestChunkedBody: a body without a length is bounded like any other.
+// MaxBody also applies to chunked bodies.
 func TestChunkedBody(t *testing.T) {
 	srv := servertest.Start(t)
 	head := "POST /v1/locks/c HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 	if got := srv.Raw(head + "2\r\n{}\r\n0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 200") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result: %q", got)
 	}
 	if got := srv.Raw(head + "20000\r\n" + strings.Repeat(" ", 0x20000) + "\r\n0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 413") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result: %q", got)
 	}
 }

@@ -10,76 +10,82 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 )
 
-// Frontend is one interface: what it answers, and how it says that something is wrong.
+// Frontend is one HTTP API: its routes and its error format.
 type Frontend struct {
 	Routes []Route
-	// FormatError appends the body that tells of a refusal to b, and returns its content type. Status and headers follow from the code.
+	// FormatError appends the body of an error response to b, and returns it with its content type.
+	// The status and the headers follow from the error code.
 	FormatError func(b []byte, r *apierr.Error) (body []byte, contentType []string)
-	// TrailingNewline: a line end follows on JSON, for people at a prompt.
+	// TrailingNewline appends a newline to JSON responses, for users of curl.
 	TrailingNewline bool
 }
 
-// PlainError is a Door's Fail that says one sentence of text.
+// PlainError is a FormatError function that writes the message as plain text.
 func PlainError(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	return append(b, r.Detail...), PlainType
 }
 
-// Auth says what a route wants to see when an API key is set.
+// Auth says where a route looks for credentials.
 type Auth uint8
 
 const (
-	// AuthBearer: the header Authorization: Bearer.
+	// AuthBearer accepts the header "Authorization: Bearer".
 	AuthBearer Auth = iota
-	// AuthQuery: that header, or the query parameter auth.
+	// AuthQuery accepts that header and then the "auth" parameter.
 	AuthQuery
-	// AuthProxy: the query parameter auth, or, if it is not there, that header: whoever asks may pass on a header of its client's,
-	// which is for somebody else.
+	// AuthProxy prefers the "auth" parameter to the header, because a proxy may forward an
+	// Authorization header that is meant for its backend.
 	AuthProxy
-	// AuthBasic: like AuthProxy, or the key as the password of Authorization: Basic, under any user name. A client may have one password for
-	// this server and another one, which then counts for that.
+	// AuthBasic is like AuthProxy, and also accepts the password of basic authentication with any
+	// user name. The parameter takes precedence because Terraform has one password for locking and
+	// for state storage.
 	AuthBasic
-	// AuthNone: nothing.
+	// AuthNone requires no credentials.
 	AuthNone
 )
 
-// Permission is what a route wants its caller to be allowed. With a pattern that has {name}, it is a right on that name, otherwise on all names.
+// Permission is the permission that a route requires: on {name} if the pattern has one, and
+// otherwise on all names.
 type Permission = acl.Permission
 
-// CheckedByHandler is for routes whose handlers ask for the rights themselves: by the commands that they give to the desk, or since they tell only of
-// what the caller may look at. Whoever is let in at all may come that far.
+// CheckedByHandler admits any authenticated caller. It is for routes where the service authorizes
+// each command, or where the handler returns only what the caller may read.
 const CheckedByHandler Permission = "asks"
 
-// Route is one line of a door's table.
+// Route is one entry of a frontend's routing table.
 type Route struct {
 	Method string
-	// AltMethod is another method that is answered alike; empty: none. The OpenAPI document cannot have it.
+	// AltMethod is an optional equivalent method that OpenAPI cannot describe, such as LOCK.
 	AltMethod string
-	// Pattern is a path. A piece such as {name} stands for any; Call.Params has what was there.
+	// Pattern is the path. A segment such as {name} matches any segment, and is stored in
+	// Call.Params.
 	Pattern string
 	Auth    Auth
-	// Requires is the right that it takes. Empty: admin, unless Auth is AuthNone.
+	// Requires is the required permission. Empty means admin, unless Auth is AuthNone.
 	Requires Permission
-	// AuditAction is what an attempt without the right is called in the audit log. Empty: nobody has to answer for it.
+	// AuditAction is the action under which a denied request is audited. Empty means that the route
+	// is not audited.
 	AuditAction string
-	// AnyMethod: every method is answered alike. Method is the one that the OpenAPI document has.
+	// AnyMethod accepts every method. Method is then the one in the OpenAPI document.
 	AnyMethod bool
-	// Subtree: the last segment of the pattern stands for all the rest of a path, of whatever form.
+	// Subtree makes the last segment of the pattern match the whole rest of the path.
 	Subtree bool
-	// Head: HEAD is answered like GET, without the body.
+	// Head also accepts HEAD.
 	Head bool
-	// Linkable: pages of other web sites may link here.
+	// Linkable allows cross-origin requests.
 	Linkable bool
-	// Mutates: its GET takes or releases locks.
+	// Mutates marks a GET route that acquires or releases locks.
 	Mutates bool
-	// Streams: the answer may be written in pieces.
+	// Streams marks a route whose response may be written in chunks, which the fast path cannot do.
 	Streams bool
-	// MissingAuth is what a request without an API key is told; nil: the usual.
+	// MissingAuth, if not nil, replaces the usual error for a request without credentials.
 	MissingAuth error
-	// Handle answers a request. After it has begun to write itself, it returns nil or apierr.ErrGone; any other error is written for it.
+	// Handle serves a request. If it returns an error, the Handler writes the error response. Once
+	// it has started its own response, it must return nil or apierr.ErrGone.
 	Handle func(c *Call) error
 
 	segments []string
-	named    bool // the pattern has {name}, which comes first
+	named    bool // the pattern's first parameter is {name}
 	stats    *routeStats
 	frontend *Frontend
 }
@@ -89,17 +95,18 @@ const (
 	maxParams   = 2
 )
 
-// segments is a path split at its slashes, each piece decoded. The first piece is what follows the leading slash.
+// segments is a path split at its slashes and decoded, without the empty segment before the leading
+// slash.
 type segments struct {
 	at [maxSegments]string
 	n  int
 }
 
-// split takes the path of u apart as it was sent: only a literal slash separates, and nothing is folded or cleaned. It
-// returns false if there are more segments than any route has, or a segment cannot be decoded.
+// split splits the path exactly as it was sent: only a literal slash separates segments, and
+// nothing is cleaned. It returns false if the path has too many segments or an invalid escape.
 func (g *segments) split(u *url.URL) bool {
-	// RawPath is set whenever the sent form differs from the usual encoding of Path, in particular when a slash was
-	// sent as %2F. Otherwise each slash in Path was sent as a slash, and Path can be cut as it is.
+	// RawPath is set whenever the path was not sent in the default encoding, in particular if it
+	// contains %2F. Otherwise every slash in Path is a separator.
 	path, decode := u.Path, false
 	if u.RawPath != "" {
 		path, decode = u.RawPath, true
@@ -126,7 +133,8 @@ func (g *segments) split(u *url.URL) bool {
 	return true
 }
 
-// match tells whether the path fits the route's pattern, and fills params with the pieces that stand for {…}.
+// match reports whether the path matches the route's pattern, and stores the {…} segments in
+// params.
 func (rt *Route) match(g *segments, params *[maxParams]string) bool {
 	if g.n != len(rt.segments) {
 		return false
@@ -149,12 +157,12 @@ func (rt *Route) accepts(method string) bool {
 	return rt.AnyMethod || method == rt.Method || method == rt.AltMethod || rt.Head && method == http.MethodHead
 }
 
-// mutates tells whether a request with this method may change something.
+// mutates reports whether a request with this method may change state.
 func (rt *Route) mutates(method string) bool {
 	return rt.Mutates || method != http.MethodGet && method != http.MethodHead
 }
 
-// Name is that of the route for metrics.
+// Name returns the route's label in the metrics.
 func (rt *Route) Name() string {
 	if rt.AnyMethod {
 		return "any " + rt.Pattern
@@ -162,7 +170,7 @@ func (rt *Route) Name() string {
 	return rt.Method + " " + rt.Pattern
 }
 
-// containsPath tells whether the route takes everything below a path to which that of u belongs.
+// containsPath reports whether a Subtree route covers the path of u.
 func (rt *Route) containsPath(u *url.URL) bool {
 	path := u.RawPath
 	if path == "" {
@@ -171,11 +179,11 @@ func (rt *Route) containsPath(u *url.URL) bool {
 	return strings.HasPrefix(path, rt.Pattern[:strings.LastIndexByte(rt.Pattern, '/')+1])
 }
 
-// router finds routes by their first segment.
+// router indexes routes by their first segment.
 type router struct {
 	byFirst  map[string][]*Route
 	below    []*Route
-	fallback *Frontend // tells of paths that are nobody's
+	fallback *Frontend // formats the errors for unknown paths
 }
 
 func newRouter(frontends []Frontend, m *Metrics) *router {
@@ -228,7 +236,7 @@ var (
 	errNotFoundSlash = apierr.New(CodeNotFound, "No route matches this path. If a name contains a slash, encode it as %2F.")
 )
 
-// notFound is the answer for a path that no route matches, by its first segment.
+// notFound returns the error for an unknown path with the given first segment.
 func (r *router) notFound(first string) *apierr.Error {
 	if slices.ContainsFunc(r.byFirst[first], func(rt *Route) bool { return rt.named }) {
 		return errNotFoundSlash
@@ -236,7 +244,7 @@ func (r *router) notFound(first string) *apierr.Error {
 	return errNotFound
 }
 
-// allowed lists the methods that the path takes.
+// allowed returns the methods that the path supports.
 func (r *router) allowed(g *segments, params *[maxParams]string) (methods []string) {
 	for _, rt := range r.byFirst[g.at[0]] {
 		if !rt.match(g, params) {

@@ -13,24 +13,25 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 )
 
-// Responder answers requests; a Handler is one.
+// Responder serves requests from both net/http and the fast path. *Handler implements it.
 type Responder interface {
 	http.Handler
-	// ServePlain answers a request of HTTP/1.1 whose body is there. It returns false, and has done nothing, if the answer may be a stream.
+	// ServePlain serves an HTTP/1.1 request whose body is already in memory. If the response may be
+	// a stream, it does nothing and returns false.
 	ServePlain(w http.ResponseWriter, r *http.Request) bool
 }
 
-// Server speaks HTTP/1.1 and HTTP/2 with the clients of one listener.
+// Server serves HTTP/1.1 and HTTP/2 on one listener.
 type Server struct {
 	http      *http.Server
 	responder Responder
 	log       *slog.Logger
 
-	mu    sync.Mutex         // guards what follows
-	plain *fastpath.Listener // nil: net/http has it all
+	mu    sync.Mutex         // guards the fields below
+	plain *fastpath.Listener // nil if the fast path is off
 }
 
-// NewServer returns a server. cert, if not nil, has it speak TLS.
+// NewServer returns a server, which uses TLS if cert is not nil.
 func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server {
 	var p http.Protocols
 	p.SetHTTP1(true)
@@ -55,14 +56,14 @@ func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server
 			SendPingTimeout:      netutil.SilentAfter,
 			PingTimeout:          netutil.ProbeTimeout,
 		},
-		// net/http's own complaints are about what clients sent; they quote no paths and no headers.
+		// net/http logs only client errors here, and includes no paths or headers.
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		// "OPTIONS *" is no path of ours.
+		// "OPTIONS *" gets a 404 like any other unknown path.
 		DisableGeneralOptionsHandler: true,
 	}}
 }
 
-// Serve answers the requests that come by ln until Shutdown, and then returns nil.
+// Serve serves requests on ln. It returns nil after Shutdown.
 func (s *Server) Serve(ln net.Listener) error {
 	var err error
 	ln = &loggingListener{Listener: ln, log: s.log}
@@ -77,7 +78,8 @@ func (s *Server) Serve(ln net.Listener) error {
 	return err
 }
 
-// Shutdown stops accepting and lets what is in flight finish. When ctx ends first, connections are left, which Close cuts.
+// Shutdown stops accepting connections and waits for in-flight requests. If ctx ends first,
+// connections remain open until Close.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	plain := s.plain
@@ -89,10 +91,11 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Close cuts all connections.
+// Close closes all connections.
 func (s *Server) Close() { _ = s.http.Close() }
 
-// plainFirst has the plain requests of ln's connections answered without net/http, which is most of what they cost otherwise.
+// plainFirst wraps ln in the fast path, which serves simple requests without net/http and so avoids
+// most of their cost.
 func (s *Server) plainFirst(ln net.Listener) net.Listener {
 	if !netutil.SeesHangups {
 		return ln
@@ -106,7 +109,8 @@ func (s *Server) plainFirst(ln net.Listener) net.Listener {
 	return s.plain
 }
 
-// plainContext returns the context for plain requests. Only connections whose end can be seen while nobody reads are served so.
+// plainContext returns the base context for the fast-path requests of a connection. It returns nil,
+// which disables the fast path, if a disconnect cannot be detected without reading.
 func plainContext(nc net.Conn) context.Context {
 	if netutil.Raw(nc) == nil {
 		return nil

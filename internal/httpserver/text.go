@@ -6,7 +6,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// AppendString appends s as a JSON string. What is not UTF-8 is replaced.
+// AppendString appends s as a JSON string. Invalid UTF-8 is replaced with U+FFFD.
 func AppendString(b []byte, s string) []byte {
 	if plainASCII(s) {
 		b = append(b, '"')
@@ -20,7 +20,7 @@ func AppendString(b []byte, s string) []byte {
 	return out
 }
 
-// plainASCII tells whether s needs no escapes.
+// plainASCII reports whether s needs no escaping.
 func plainASCII(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {

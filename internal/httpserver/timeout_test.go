@@ -17,7 +17,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestLongWaitOutlivesTheTimeouts waits for far longer than any read, write or idle time-out of the server.
+// The wait is much longer than the server's read, write and idle timeouts.
 func TestLongWaitOutlivesTheTimeouts(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		holder, waiter := ln.Dial(), ln.Dial()
@@ -29,18 +29,18 @@ func TestLongWaitOutlivesTheTimeouts(t *testing.T) {
 		if got := res.Body; !servertest.KeyPattern.MatchString(got) {
 			t.Errorf("the waiter got %q", got)
 		}
-		// The holder never releases; the lock falls free at the end of its lifetime and not earlier.
+		// The holder never releases, so the lock is granted when its TTL expires.
 		if took := time.Since(start); took < 599*time.Second || took > 602*time.Second {
 			t.Errorf("granted after %v", took)
 		}
-		// The connection is as good as new afterwards.
+		// The connection is still usable.
 		if got := servertest.RoundTrip(t, waiter, "GET /getLock/q HTTP/1.1\r\nHost: localhost\r\n\r\n").Body; got != "false" {
 			t.Errorf("the next request got %q", got)
 		}
 	})
 }
 
-// TestLongWaitOverHTTP2 does the same on a stream, where net/http keeps the time itself.
+// HTTP/2 enforces its deadlines per stream, so it needs its own test.
 func TestLongWaitOverHTTP2(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		var p http.Protocols
@@ -67,7 +67,7 @@ func TestLongWaitOverHTTP2(t *testing.T) {
 	})
 }
 
-func TestLongWaitRunsOut(t *testing.T) {
+func TestLongWaitTimesOut(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		c := ln.Dial()
 		defer c.Close()
@@ -82,7 +82,7 @@ func TestLongWaitRunsOut(t *testing.T) {
 	})
 }
 
-// TestUnreadGrantIsReleased: the waiter is connected but does not read, so that its grant cannot be written.
+// The waiter stays connected but does not read, so its grant cannot be written.
 func TestUnreadGrantIsReleased(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		holder, waiter := ln.Dial(), ln.Dial()
@@ -112,7 +112,8 @@ func stats(t *testing.T, b *servertest.Bubble) (st locktable.Stats) {
 	return st
 }
 
-// endsWithin tells after which time the server closes a connection on which only so much was sent.
+// endsWithin sends some bytes, and returns the time until the server closes the connection and what
+// it responded.
 func endsWithin(t *testing.T, ln *servertest.Bubble, sent string) (time.Duration, string) {
 	t.Helper()
 	c := ln.Dial()
@@ -130,7 +131,7 @@ func endsWithin(t *testing.T, ln *servertest.Bubble, sent string) (time.Duration
 	return time.Since(start), string(data)
 }
 
-func TestSlowClientsAreCut(t *testing.T) {
+func TestSlowClientsTimeOut(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		for _, c := range []struct {
 			what, sent, answer string
@@ -151,7 +152,7 @@ func TestSlowClientsAreCut(t *testing.T) {
 
 const askFirst = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
-// TestLateFirstRequest: a client connects, and is so busy that its first request comes a minute and a half later, in pieces.
+// A busy client sends its first request in pieces, 90 seconds after connecting.
 func TestLateFirstRequest(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		for _, more := range []string{"", "Transfer-Encoding: chunked\r\n"} {
@@ -173,8 +174,9 @@ func TestLateFirstRequest(t *testing.T) {
 	})
 }
 
-// TestSilenceWhenConnectionsAreScarce: with three quarters of them in use, silent ones make way, those that were there before as well.
-func TestSilenceWhenConnectionsAreScarce(t *testing.T) {
+// Once three quarters of the connections are in use, idle ones time out sooner, including those
+// that were already open.
+func TestIdleTimeoutShrinksWhenConnectionsAreScarce(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		var silent []net.Conn
 		for range 5 {
@@ -190,22 +192,22 @@ func TestSilenceWhenConnectionsAreScarce(t *testing.T) {
 				t.Errorf("silent connection %d was closed after %v", i, took)
 			}
 		}
-		// There is room again, and time.
+		// With capacity available again, the normal timeout applies.
 		if took := silentFor(ln.Dial()); took < httpserver.IdleTimeout {
 			t.Errorf("with room, a silent connection was closed after %v", took)
 		}
 	}, func(c *server.Config) { c.MaxConnections = 8 })
 }
 
-// silentFor returns how long it takes until the server closes a silent connection.
+// silentFor returns how long the server takes to close an idle connection.
 func silentFor(c net.Conn) time.Duration {
 	start := time.Now()
 	_, _ = io.Copy(io.Discard, c)
 	return time.Since(start)
 }
 
-// TestRefusalsComeBeforeTheBody sends the header of a request and nothing else: the refusal must not wait for the rest.
-func TestRefusalsComeBeforeTheBody(t *testing.T) {
+// The client sends only the headers. The error response must not wait for the body.
+func TestErrorsDoNotWaitForTheBody(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		for _, length := range []string{"Content-Length: 10", "Content-Length: 1000000", "Transfer-Encoding: chunked"} {
 			for path, want := range map[string]int{"/v1/locks/a": 401, "/nowhere": 404, "/healthz": 405} {

@@ -20,10 +20,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestHangingUpLeavesTheQueue closes the connections of waiting clients of each kind.
-func TestHangingUpLeavesTheQueue(t *testing.T) {
+func TestDisconnectLeavesTheQueue(t *testing.T) {
 	for _, c := range []struct{ what, request string }{
-		{"seed", "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n"},
+		{"text", "GET /getLock/q?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n"},
 		{"classic", "GET /getlock?lockname=q&timeout=-1 HTTP/1.1\r\nHost: localhost\r\n\r\n"},
 		{"v1", "POST /v1/locks/q HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 11\r\n\r\n{\"wait\":60}"},
 		{"old", "GET /getLock/q?timeout=60 HTTP/1.0\r\n\r\n"},
@@ -40,19 +39,19 @@ func TestHangingUpLeavesTheQueue(t *testing.T) {
 			_ = conn.Close()
 			srv.AwaitWaiters("q", 0)
 			if late := time.Since(left); late > servertest.Timeout/6 {
-				t.Errorf("it left the queue after %v", late)
+				t.Errorf("the waiter left the queue only after %v", late)
 			}
 			srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
-			// Nobody was granted the lock: it is free for the next one.
+			// The lock was not granted to the departed waiter.
 			srv.Acquire("q")
-			if log := srv.Logs.String(); strings.Contains(log, "a request failed") {
-				t.Errorf("a client that leaves is no mistake of the server: %s", log)
+			if log := srv.Logs.String(); strings.Contains(log, "internal error") {
+				t.Errorf("a disconnect was logged as an internal error: %s", log)
 			}
 		})
 	}
 }
 
-// TestResetHTTP2StreamLeavesTheQueue cancels one stream of a connection that lives on.
+// One stream is cancelled while its connection stays open.
 func TestResetHTTP2StreamLeavesTheQueue(t *testing.T) {
 	srv := servertest.Start(t)
 	useHTTP2(srv)
@@ -73,7 +72,7 @@ func TestResetHTTP2StreamLeavesTheQueue(t *testing.T) {
 	srv.Acquire("q")
 }
 
-// overHTTP2 makes the client speak HTTP/2 without TLS.
+// useHTTP2 makes the client use HTTP/2 without TLS.
 func useHTTP2(srv *servertest.Server) {
 	var p http.Protocols
 	p.SetUnencryptedHTTP2(true)
@@ -86,7 +85,7 @@ func TestHTTP2(t *testing.T) {
 	key := srv.Acquire("a")
 	srv.OK("POST", "/v1/locks/b", `{"ttl":10}`)
 	srv.Problem(413, httpserver.CodeBodyTooLarge, "POST", "/v1/locks/a", `{"metadata":"`+strings.Repeat("x", httpserver.MaxBody)+`"}`)
-	// More waiters than one HTTP/1 connection could carry, parked on one connection.
+	// Many waiters share one connection.
 	const n = 50
 	got := make(chan string, n)
 	for range n {
@@ -110,7 +109,7 @@ func TestHTTP2(t *testing.T) {
 	}
 }
 
-// TestUndeliveredGrantIsReleased lets the client vanish between the grant and its answer.
+// The connection fails between the grant and its response.
 func TestUndeliveredGrantIsReleased(t *testing.T) {
 	for _, path := range []string{"/getLock/u", "/getLock/u?timeout=10", "/getlock?lockname=u"} {
 		srv := servertest.Start(t)
@@ -120,7 +119,7 @@ func TestUndeliveredGrantIsReleased(t *testing.T) {
 		srv.Server.ServeHTTP(w, r)
 		srv.Await("release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 		if n := srv.Backend.Abandoned.Load(); n != 1 {
-			t.Errorf("%s: abandoned %d times", path, n)
+			t.Errorf("%s: got %d abandoned grants", path, n)
 		}
 	}
 }
@@ -136,9 +135,9 @@ func TestGrantForDepartedClientIsReleased(t *testing.T) {
 	srv.Await("release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 }
 
-// A client may end its sending half right after the request, as `nc -N` does, and read the answer: the lock is its own.
-// One that closes the connection is gone, and its grant is taken back.
-func TestHalfClosedIsNotGone(t *testing.T) {
+// A client that does not wait may half-close right after its request, as "nc -N" does, and still
+// gets the lock. If it closes the connection completely, its grant is revoked.
+func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {
 	srv := servertest.Start(t)
 	conn := dialTCP(t, srv)
 	_, _ = io.WriteString(conn, "GET /getLock/half HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -148,12 +147,12 @@ func TestHalfClosedIsNotGone(t *testing.T) {
 		t.Fatalf("answer %q, error %v", answer, err)
 	}
 	if n := srv.Backend.Abandoned.Load(); n != 0 {
-		t.Errorf("abandoned %d times", n)
+		t.Errorf("got %d abandoned grants", n)
 	}
-	// Not each: the answer may have been on its way before the end of the connection was seen.
+	// This takes several tries, because the response may be sent before the disconnect is visible.
 	for i := 0; srv.Backend.Abandoned.Load() == 0; i++ {
 		if i == 5000 {
-			t.Fatal("no grant was taken back")
+			t.Fatal("no grant was revoked")
 		}
 		conn := dialTCP(t, srv)
 		_, _ = io.WriteString(conn, "GET /getLock/gone"+strconv.Itoa(i)+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -170,7 +169,7 @@ func dialTCP(t *testing.T, srv *servertest.Server) *net.TCPConn {
 	return conn
 }
 
-// leavesAfterGrant ends the client's connection as soon as its lock is granted.
+// leavesAfterGrant disconnects the client as soon as its lock is granted.
 type leavesAfterGrant struct {
 	server.Backend
 	leave context.CancelFunc
@@ -182,7 +181,7 @@ func (b *leavesAfterGrant) Acquire(ctx context.Context, a node.Queued, p node.Po
 	return out, err
 }
 
-// TestPipelined: requests on one connection are answered in order, one after the other.
+// Pipelined requests are served in order.
 func TestPipelined(t *testing.T) {
 	srv := servertest.Start(t)
 	one := "GET /getLock/p HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -198,7 +197,7 @@ func TestPipelined(t *testing.T) {
 		bodies = append(bodies, string(b))
 	}
 	if !servertest.KeyPattern.MatchString(bodies[0]) || bodies[1] != "false" || bodies[2] != "false" {
-		t.Errorf("%q", bodies)
+		t.Errorf("unexpected result: %q", bodies)
 	}
 }
 

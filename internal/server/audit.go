@@ -13,7 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// audited changes the routes of orders: they check the right of the caller by RequireAudited, which also writes refusals to the audit log.
+// audited wraps the routes that have an AuditAction, so that their permission check also records
+// denied requests in the audit log.
 func (s *Server) audited(frontends []httpserver.Frontend) []httpserver.Frontend {
 	for _, frontend := range frontends {
 		for i := range frontend.Routes {
@@ -34,20 +35,23 @@ func (s *Server) audited(frontends []httpserver.Frontend) []httpserver.Frontend 
 	return frontends
 }
 
-// Most lines a minute, so that the usual log stays readable: a client of Redis that overwrites keys breaks a hold each time.
+// Limits on lines per minute: for denied requests in the audit log (per principal and in total),
+// and for operations in the server log. The latter keeps the server log readable when a Redis
+// client overwrites keys, since each overwrite is a force-release.
 const (
 	refusedEach, refusedAll = 10, 60
 	loggedAll               = 600
 )
 
-// auditor is the service.Audit of a server: every order that was carried out is in the usual log, and with --audit-log all orders are in that file.
+// auditor implements service.Audit. It writes administrative operations that may have taken effect
+// to the server log and, with --audit-log, all of them to that file.
 type auditor struct {
 	server          *Server
-	file            *audit.File // nil: there is none
+	file            *audit.File // nil if there is none
 	refused, logged *audit.Throttle
 }
 
-// openAudit opens the file of --audit-log.
+// openAudit sets up the auditor and opens the --audit-log file.
 func (s *Server) openAudit() (err error) {
 	s.audit = &auditor{server: s, refused: audit.NewThrottle(refusedEach, refusedAll), logged: audit.NewThrottle(loggedAll, loggedAll)}
 	if s.config.AuditLog == "" {
@@ -59,7 +63,8 @@ func (s *Server) openAudit() (err error) {
 	return nil
 }
 
-// ReopenAuditLog opens the file of --audit-log anew, after somebody has moved it away. After an error, the old one stays in use.
+// ReopenAuditLog reopens the --audit-log file after log rotation. On error, the old file stays in
+// use.
 func (s *Server) ReopenAuditLog() error {
 	if s.audit.file == nil {
 		return nil
@@ -67,7 +72,7 @@ func (s *Server) ReopenAuditLog() error {
 	return s.audit.file.Reopen()
 }
 
-// Ready is part of service.Audit.
+// Ready implements service.Audit.
 func (a *auditor) Ready() error {
 	if a.file == nil {
 		return nil
@@ -75,7 +80,7 @@ func (a *auditor) Ready() error {
 	return a.file.Ready()
 }
 
-// Write is part of service.Audit.
+// Write implements service.Audit.
 func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) error {
 	now := time.Now()
 	l := audit.Line{
@@ -103,7 +108,8 @@ func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) erro
 	return nil
 }
 
-// log tells of an order in the usual log. No other line there has names; but an order needs them, since somebody is responsible for it.
+// log writes an operation to the server log. These are the only lines there that contain lock
+// names; they are needed for accountability.
 func (a *auditor) log(l *audit.Line, now time.Time) {
 	if !a.logged.Allows("", now) {
 		return
@@ -133,7 +139,7 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 	}
 }
 
-// origin returns the protocol and the address of a client.
+// origin returns the protocol and the remote address of a client.
 func (s *Server) origin(c service.Client) (protocol, remote string) {
 	switch c := c.(type) {
 	case *call:
@@ -151,7 +157,7 @@ func (s *Server) origin(c service.Client) (protocol, remote string) {
 	return "", ""
 }
 
-// has reports whether the port serves c.
+// has reports whether c is a connection of this port.
 func (p *openPort) has(c *service.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

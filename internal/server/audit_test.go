@@ -30,7 +30,7 @@ func TestAuditOfLocks(t *testing.T) {
 		t.Helper()
 		g := a.Do("POST", "/v1/locks/"+path, `{"owner":"worker","key":"`+servertest.Key(n)+`"}`, headers...)
 		if g.Status != http.StatusOK {
-			t.Fatalf("%d %s", g.Status, g.Body)
+			t.Fatalf("unexpected result: %d %s", g.Status, g.Body)
 		}
 		return servertest.FencingToken(g.JSON(t))
 	}
@@ -48,7 +48,7 @@ func TestAuditOfLocks(t *testing.T) {
 	a.Want(403, "*", "POST", "/v1/locks/db/handover", `{"key":"`+servertest.Key(2)+`","to":"nobody"}`, web...)
 	a.WantLastLine(audit.Line{Action: "hand_over", Name: "db", Who: "token web", Protocol: "http", Outcome: "refused", Code: "forbidden"})
 
-	// As terraform force-unlock does it.
+	// This is the request of "terraform force-unlock".
 	up = hold("web%2Fstate", 3, web)
 	basic := func(secret string) []string {
 		return []string{"Authorization", "Basic " + base64.StdEncoding.EncodeToString([]byte("x:"+secret))}
@@ -59,7 +59,7 @@ func TestAuditOfLocks(t *testing.T) {
 		Protocol: "terraform", Outcome: "done", Holds: 1,
 	})
 
-	// Whoever lacks a key altogether is a stranger, and whatever ends no hold of others is no order.
+	// Failed authentications and ordinary releases are not audited.
 	before := len(a.Lines())
 	a.Want(401, "*", "DELETE", "/v1/locks/db/holders?reason=x", "")
 	a.Want(401, "*", "DELETE", "/v1/locks/db/holders?reason=x", "", servertest.Bearer("guessed")...)
@@ -69,7 +69,7 @@ func TestAuditOfLocks(t *testing.T) {
 	}
 }
 
-// fakeCluster is a Backend whose cluster changes as it is told.
+// fakeCluster is a Backend whose membership changes return a preset result.
 type fakeCluster struct {
 	server.Backend
 	err error
@@ -115,7 +115,7 @@ func TestAuditOfTheCluster(t *testing.T) {
 	a.WantLastLine(audit.Line{Action: "remove_member", Name: "n4", Who: "api key", Protocol: "http", Outcome: "refused", Code: "refused"})
 }
 
-// TestAuditOfTokens gives the commands to the desk, as any door does.
+// This calls the service directly, as any frontend would.
 func TestAuditOfTokens(t *testing.T) {
 	a := servertest.StartAudited(t)
 	client, far := net.Pipe()
@@ -152,7 +152,7 @@ func TestAuditOfTokens(t *testing.T) {
 	}
 }
 
-// TestAuditOfTokenChanges: a reader sees what was done, and who may come in now that might not before.
+// The audit log shows which attributes of an access token changed.
 func TestAuditOfTokenChanges(t *testing.T) {
 	a := servertest.StartAudited(t)
 	key := servertest.Bearer(servertest.CanaryAPIKey)
@@ -176,7 +176,7 @@ func TestAuditOfTokenChanges(t *testing.T) {
 	a.WantLastLine(audit.Line{Action: "rotate_token", Name: "web", Who: "token web", Protocol: "http", Outcome: "refused", Code: "forbidden"})
 }
 
-// TestFullAuditLog has a device that is always full in the place of the file.
+// The audit log is a link to /dev/full.
 func TestFullAuditLog(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip("there is no /dev/full")
@@ -190,12 +190,12 @@ func TestFullAuditLog(t *testing.T) {
 	srv.Hold("b", 2, "")
 	p := srv.Problem(503, apierr.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "may have taken effect") {
-		t.Errorf("the answer is %v", p)
+		t.Errorf("unexpected response: %v", p)
 	}
-	if log := srv.Logs.String(); !strings.Contains(log, `level=ERROR msg="the audit log cannot be written`) {
-		t.Error("the log does not tell of it")
+	if log := srv.Logs.String(); !strings.Contains(log, `level=ERROR msg="cannot write the audit log`) {
+		t.Error("the failure was not logged")
 	}
-	// From now on nothing happens that nobody could be told of. Everything else goes on.
+	// Further administrative operations are rejected. All other requests still work.
 	srv.Problem(503, apierr.CodeUnavailable, "DELETE", "/v1/locks/b/holders?reason=gone", "")
 	srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/cluster/backup", "")
 	srv.OK("POST", "/v1/locks/b/renew", `{"key":"`+servertest.Key(2)+`"}`)
@@ -217,12 +217,12 @@ func TestFullAuditLog(t *testing.T) {
 func TestAuditLogThatCannotBeOpened(t *testing.T) {
 	_, err := server.New(server.Config{Backend: &fakeCluster{}, Logger: slog.New(slog.DiscardHandler), AuditLog: t.TempDir()})
 	if err == nil || !strings.HasPrefix(err.Error(), "--audit-log: ") {
-		t.Errorf("the server is made with a directory: %v", err)
+		t.Errorf("with a directory as the audit log: got %v, want an error", err)
 	}
 }
 
-// TestRefusedAttemptsAreBounded: they cost nothing, so somebody could fill the disk with them.
-func TestRefusedAttemptsAreBounded(t *testing.T) {
+// Denied requests are cheap to send, so without a limit they could fill the disk.
+func TestDeniedRequestsAreThrottledInTheAuditLog(t *testing.T) {
 	a := servertest.StartAudited(t)
 	for range server.RefusedEach + 5 {
 		a.Want(403, "*", "DELETE", "/v1/locks/db/holders?reason=x", "", servertest.Bearer(servertest.WebSecret)...)
@@ -234,13 +234,13 @@ func TestRefusedAttemptsAreBounded(t *testing.T) {
 	a.WantLastLine(audit.Line{Action: "set_calendar", Who: "api key", Protocol: "http", Outcome: "done", LeftOut: 5})
 }
 
-// TestOrdersAreAudited: whoever adds a route for operators says what an attempt without the right is called.
-func TestOrdersAreAudited(t *testing.T) {
+// Every administrative route must name its audit action.
+func TestAdministrativeRoutesAreAudited(t *testing.T) {
 	for _, rt := range server.RouteTable() {
 		action := rt.Requires == acl.Admin || rt.Requires == acl.Break && rt.Pattern != "/v1/locks/{name}/ask"
 		reads := rt.Method == http.MethodGet && rt.Pattern != "/v1/cluster/backup"
 		if action && !reads && rt.AuditAction == "" {
-			t.Errorf("%s does not say which order it is", rt.Name())
+			t.Errorf("%s has no AuditAction", rt.Name())
 		}
 	}
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// paramFor fills the pattern of a route with harmless values.
+// paramFor fills in the parameters of a route's pattern.
 var paramFor = strings.NewReplacer("{name}", "a", "{lifetime}", "30", "{key}", servertest.CanaryKey, "{id}", servertest.CanarySession, "{path}", "any/where", "{file}", "main.js")
 
-// requestFor is a request that the route would answer.
+// requestFor returns a valid request for the route.
 func requestFor(rt *httpserver.Route) (path, body string, headers []string) {
 	path = paramFor.Replace(rt.Pattern)
 	switch rt.Pattern {
@@ -52,7 +52,7 @@ func TestAuthMatrix(t *testing.T) {
 			t.Helper()
 			a := srv.Do(rt.Method, path, body, append(headers, more...)...)
 			if strings.Contains(a.Body, string(httpserver.CodeTokenMissing)) {
-				return http.StatusOK // it has got past the key
+				return http.StatusOK // authentication succeeded
 			}
 			return a.Status
 		}
@@ -67,7 +67,7 @@ func TestAuthMatrix(t *testing.T) {
 			what   string
 			path   string
 			header []string
-			refuse int // 0: let through
+			refuse int // 0 if the request is allowed
 		}{
 			{"nothing", path, nil, missing},
 			{"empty bearer", path, []string{"Authorization", "Bearer "}, missing},
@@ -95,8 +95,8 @@ func TestAuthMatrix(t *testing.T) {
 	}
 }
 
-// TestAuthRulesAreThoseOfTheDocument: which route wants what is written down twice, and must agree.
-func TestAuthRulesAreThoseOfTheDocument(t *testing.T) {
+// The routing table and the OpenAPI document must agree on where each route accepts credentials.
+func TestAuthRulesMatchOpenAPI(t *testing.T) {
 	doc := servertest.Document(t)
 	for _, rt := range server.RouteTable() {
 		security := doc.Paths.Value(rt.Pattern).GetOperation(rt.Method).Security
@@ -119,7 +119,7 @@ func TestAuthRulesAreThoseOfTheDocument(t *testing.T) {
 			t.Errorf("%s %s has rule %d, the document says %d", rt.Method, rt.Pattern, rt.Auth, want)
 		}
 		if open := slices.Contains([]string{"/healthz", "/readyz", "/", "/console/{file}"}, rt.Pattern); (rt.Auth == httpserver.AuthNone) != open {
-			t.Errorf("%s %s is open to everybody", rt.Method, rt.Pattern)
+			t.Errorf("%s %s has the wrong authentication requirement", rt.Method, rt.Pattern)
 		}
 	}
 }
@@ -131,19 +131,19 @@ func choose(yes bool, a, b int) int {
 	return b
 }
 
-// TestNothingIsTakenWithoutKey shows that the guard stands before the handlers.
-func TestNothingIsTakenWithoutKey(t *testing.T) {
+// Authentication runs before any handler.
+func TestNothingIsAcquiredWithoutCredentials(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	for _, rt := range server.RouteTable() {
 		path, body, headers := requestFor(&rt)
 		srv.Do(rt.Method, path, body, headers...)
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
-func TestOtherSitesAreRefused(t *testing.T) {
+func TestCrossSiteRequestsAreRejected(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, rt := range server.RouteTable() {
 		path, body, headers := requestFor(&rt)
@@ -156,7 +156,7 @@ func TestOtherSitesAreRefused(t *testing.T) {
 		}
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 	for _, site := range []string{"same-origin", "none"} {
 		srv.Want(200, "*", "GET", "/v1/locks", "", "Sec-Fetch-Site", site)

@@ -6,12 +6,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Backend is what a server needs of a member of the cluster; *node.Node is one. Its methods are called from many goroutines at once.
+// Backend is the part of *node.Node that the server uses. It must be safe for concurrent use.
 type Backend interface {
 	service.Backend
 	v1.Backend
 	// ClusterStats does not block.
 	ClusterStats() node.ClusterStats
-	// StopWaiting ends all waiting, now and from now on, with node.ErrStopping.
+	// StopWaiting fails all current and future waits with node.ErrStopping.
 	StopWaiting()
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
 )
 
-// tracedBackend is a Backend whose changes are part of the trace of their request.
+// tracedBackend adds a span for each proposal to the trace of its request. Traced requests are
+// never parked, so it does not wrap AcquireOrPark.
 type tracedBackend struct {
 	Backend
 	tracer *tracing.Tracer
 }
 
-// Propose is that of Backend.
+// Propose implements Backend.
 func (b *tracedBackend) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
 	m := c.ProtoReflect()
 	ctx, end := b.tracer.Change(ctx, string(m.WhichOneof(m.Descriptor().Oneofs().ByName("op")).Name()))
@@ -24,7 +25,7 @@ func (b *tracedBackend) Propose(ctx context.Context, c *command.Command) (lockta
 	return out, err
 }
 
-// Acquire is that of Backend. The span includes the wait in the queue.
+// Acquire implements Backend. The span includes the time in the queue.
 func (b *tracedBackend) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
 	name := "acquire"
 	if _, ok := a.(*command.ClaimTask); ok {

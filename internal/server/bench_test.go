@@ -22,7 +22,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// discard is a ResponseWriter that costs nothing, so that the handlers' own costs remain.
+// discard is a ResponseWriter that does nothing, so that only the handler is measured.
 type discard struct{ h http.Header }
 
 func (d *discard) Header() http.Header         { return d.h }
@@ -30,7 +30,7 @@ func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(int)             {}
 func (d *discard) FlushError() error           { return nil }
 
-// benchmark measures a request from the handler's door to the Backend's and back.
+// benchmark measures a request from ServeHTTP to the backend and back.
 func benchmark(b *testing.B, method, target, body string, headers http.Header) {
 	s := servertest.NewEcho(b).Server
 	u, err := url.ParseRequestURI(target)
@@ -50,9 +50,9 @@ func benchmark(b *testing.B, method, target, body string, headers http.Header) {
 	}
 }
 
-func BenchmarkSeedAcquire(b *testing.B) { benchmark(b, "GET", "/getLock/my-lock/30", "", nil) }
+func BenchmarkTextAcquire(b *testing.B) { benchmark(b, "GET", "/getLock/my-lock/30", "", nil) }
 
-func BenchmarkSeedRelease(b *testing.B) {
+func BenchmarkTextRelease(b *testing.B) {
 	benchmark(b, "GET", "/releaseLock/my-lock/"+servertest.CanaryKey, "", nil)
 }
 
@@ -64,8 +64,8 @@ func BenchmarkV1Release(b *testing.B) {
 	benchmark(b, "DELETE", "/v1/locks/my-lock", "", http.Header{"Lock-Key": {servertest.CanaryKey}})
 }
 
-// BenchmarkPairsOverHTTP takes and releases free locks over 64 connections of a volatile server; client and server share
-// the machine.
+// BenchmarkPairsOverHTTP runs uncontended acquire/release cycles over 64 connections to an
+// in-memory server. The client runs in the same process.
 func BenchmarkPairsOverHTTP(b *testing.B) {
 	n, err := node.Open(b.Context(), node.Config{})
 	if err != nil {
@@ -103,7 +103,7 @@ func BenchmarkPairsOverHTTP(b *testing.B) {
 	}
 }
 
-// rawGet is the cheapest client there is: it reads the length and the body.
+// rawGet is a minimal HTTP client, which parses only the length and the body.
 func rawGet(b *testing.B, c net.Conn, r *bufio.Reader, path string) string {
 	if _, err := io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
 		b.Error(err)

@@ -12,7 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// Every interface takes and refuses the names that test/cases says, and takes them as they are.
+// Every HTTP frontend accepts and rejects the names in test/cases, and passes accepted names on
+// unchanged.
 func TestSharedCases(t *testing.T) {
 	data, err := os.ReadFile("../../test/cases/names.json")
 	if err != nil {
@@ -25,14 +26,14 @@ func TestSharedCases(t *testing.T) {
 		t.Fatal(len(table.Cases), err)
 	}
 	srv := servertest.Start(t)
-	srv.Client = &http.Client{Transport: srv.Transport} // the checker would take long names for keys
+	srv.Client = &http.Client{Transport: srv.Transport} // the validator would mistake long names for lock keys
 	for _, c := range table.Cases {
 		raw, err := hex.DecodeString(c.Hex)
 		if err != nil {
 			t.Fatal(err)
 		}
 		name := c.Input + string(raw)
-		// As a JSON text can bring it: bytes that are not UTF-8 stand in it as they are.
+		// Invalid UTF-8 is inserted into the JSON string unescaped.
 		quoted, _ := json.Marshal(c.Input)
 		inJSON := strings.TrimSuffix(string(quoted), `"`) + string(raw) + `"`
 		segment := strings.ReplaceAll(url.PathEscape(name), ".", "%2E")
@@ -47,12 +48,12 @@ func TestSharedCases(t *testing.T) {
 			asked := srv.Backend.Acquires()[before:]
 			if c.Refused != "" {
 				if a.Status < 400 || len(asked) > 0 {
-					t.Errorf("%s %.80s %.80s: %d %s; it should be refused: %s", r[0], r[1], r[2], a.Status, a.Body, c.Refused)
+					t.Errorf("%s %.80s %.80s: %d %s; want a rejection: %s", r[0], r[1], r[2], a.Status, a.Body, c.Refused)
 				}
 				continue
 			}
 			if len(asked) != 1 || asked[0].GetName() != name && (len(asked[0].GetSet()) != 2 || asked[0].GetSet()[1].GetName() != name) {
-				t.Errorf("%s %.80s %.80s: %d %s; it asked for %v", r[0], r[1], r[2], a.Status, a.Body, asked)
+				t.Errorf("%s %.80s %.80s: %d %s; the backend got %v", r[0], r[1], r[2], a.Status, a.Body, asked)
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func newTestCA(t *testing.T, file string, modified time.Time) *testCA {
 	return a
 }
 
-// sign makes a certificate, which is signed by itself as long as there is no other.
+// sign issues a certificate. The first one is self-signed and becomes the CA.
 func (a *testCA) sign(c *x509.Certificate) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -98,21 +98,21 @@ func TestClientCertificates(t *testing.T) {
 			srv.Want(401, "*", "GET", "/getLock/"+name+"-3", "", "Authorization", "Bearer wrong")
 			srv.Want(200, "*", "GET", choose2(h2, "/getLock/x2-"+name, "/getLock/x1-"+name), "", "Authorization", "Bearer "+servertest.CanaryAPIKey)
 		}
-		// A browser shows the certificate for the pages of others, too.
+		// A browser also presents the certificate for cross-origin requests.
 		show(h2, certificates["dns"])
 		for _, from := range [][]string{{"Sec-Fetch-Site", "same-site"}, {"Origin", "https://127.0.0.1:1"}} {
 			srv.Want(403, "*", "POST", "/v1/locks/dns-page", "", from...)
 		}
 		show(h2, ca.client(&x509.Certificate{DNSNames: []string{"nobody.example"}}))
 		if a := srv.Get("/v1/locks?prefix=none"); a.Status != 401 || !strings.Contains(a.Body, "nobody.example") {
-			t.Errorf("%d %s", a.Status, a.Body)
+			t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 		}
 		show(h2)
 		srv.Want(401, "*", "GET", "/getLock/dns-3", "")
 		srv.Want(200, "*", "GET", "/v1/locks?prefix=none", "", "Authorization", "Bearer "+servertest.CanaryAPIKey)
 	}
 
-	// A client of another protocol, whose access ends while it is connected.
+	// A client on a protocol port, whose access token is revoked while it is connected.
 	conn := srv.DialPort("words")
 	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["dns"]}})
 	wantReply(t, secure, "dns-port", "ok")
@@ -121,17 +121,18 @@ func TestClientCertificates(t *testing.T) {
 	wantReply(t, secure, "dns-port2", string(apierr.CodeUnauthorized))
 	wantReply(t, tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(apierr.CodeUnauthorized))
 
-	// Another authority takes over: certificates of the old one do not count any more, not even in sessions that are resumed.
+	// After the CA is replaced, the old CA's certificates are rejected, even in resumed TLS
+	// sessions.
 	resumed := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["uri"]}, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"http/1.1"}}
 	if got := overResumed(t, srv.Addr, resumed); !strings.HasPrefix(got, "HTTP/1.1 200") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result: %q", got)
 	}
 	other := newTestCA(t, file, time.Unix(2000, 0))
 	if err := srv.Server.ReloadCertificate(); err != nil {
 		t.Fatal(err)
 	}
 	if got := overResumed(t, srv.Addr, resumed); strings.HasPrefix(got, "HTTP/1.1 200") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result: %q", got)
 	}
 	for _, h2 := range []bool{false, true} {
 		show(h2, other.client(&x509.Certificate{URIs: []*url.URL{spiffe}}))
@@ -148,7 +149,7 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-// overResumed asks for the locks over a connection of its own.
+// overResumed lists the locks on a new connection, and returns the status line or the error.
 func overResumed(t *testing.T, addr string, config *tls.Config) string {
 	t.Helper()
 	c, err := tls.Dial("tcp", addr, config)

@@ -18,55 +18,57 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
 )
 
-// DefaultListen is where a server listens when nothing else is said: this machine only.
+// DefaultListen is the default listen address. It accepts only local clients.
 const DefaultListen = "127.0.0.1:7333"
 
-// Config says how the door behaves.
+// Config configures a Server.
 type Config struct {
-	// Backend is the member of the cluster; required.
+	// Backend is the cluster node. It is required.
 	Backend Backend
-	// APIKey, if set, must come with every request but those for health.
+	// APIKey, if set, makes all routes except health checks and the console's files require
+	// authentication.
 	APIKey string
-	// ServerName is what the classic interface calls the server; empty: DoubleDutch/Version.
+	// ServerName appears in the responses of the classic API. The default is DoubleDutch/Version.
 	ServerName string
 	Version    string
-	// AllowedHosts are names under which a server without an API key answers, in addition to localhost and loopback addresses. If others
-	// can reach the server, it answers programs under any name, and browsers also under names that no other site can have.
+	// AllowedHosts are the allowed Host names of a server without an API key; see httpserver.Site.
 	AllowedHosts []string
-	// Listen is host:port; empty: DefaultListen. Port 0 takes a free one.
+	// Listen is host:port, by default DefaultListen. Port 0 picks a free port.
 	Listen string
-	// TLSCert and TLSKey are PEM files, both or none. They are read again when they change.
+	// TLSCert and TLSKey are PEM files, and must be set together. They are reloaded when they
+	// change.
 	TLSCert, TLSKey string
-	// TLSClientCA is a PEM file with the authorities of client certificates, read again in the same way; empty: the server asks for no
-	// certificates.
+	// TLSClientCA is a PEM file with the CAs of client certificates, and is reloaded too. If it is
+	// empty, the server does not request client certificates.
 	TLSClientCA string
 	// PeerCert, PeerKey and PeerCA are the PEM files of the peer port. The node uses them; the
 	// server only monitors their expiry.
 	PeerCert, PeerKey, PeerCA string
-	// IssuerCA is a PEM file with authorities for the addresses of OpenID Connect issuers, in addition to those of the system.
+	// IssuerCA is a PEM file with additional CAs for connections to OIDC issuers.
 	IssuerCA string
-	// IssuerKeys is the file that keeps the keys of these issuers over a restart; empty: there is none.
+	// IssuerKeys is an optional file that caches the signing keys of OIDC issuers across restarts.
 	IssuerKeys string
-	// AuditLog is the file of the audit log; empty: there is none.
+	// AuditLog is the path of the audit log, or empty for none.
 	AuditLog string
-	// Insecure allows to listen on the network without TLS and an API key. Tokens do as well as a key: see MayOpen.
+	// Insecure allows listening on the network without TLS or authentication; see also MayOpen.
 	Insecure bool
-	// MaxConnections and MaxConnectionsPerIP bound the open connections; 0: the defaults, negative: no bound. By default an
-	// address may have as many as there are, until they become scarce. Loopback clients are exempt from the second.
+	// MaxConnections and MaxConnectionsPerIP limit the open connections. 0 selects the default, and
+	// a negative value means unlimited. By default, the per-IP limit applies only while connections
+	// are scarce. It never applies to loopback clients.
 	MaxConnections, MaxConnectionsPerIP int
-	// Terraform switches on the interface for Terraform.
+	// Terraform enables the Terraform frontend.
 	Terraform bool
-	// Ports are the doors with addresses of their own.
+	// Ports are the frontends that have their own listen address.
 	Ports []Port
 	// Logger must not be nil.
 	Logger *slog.Logger
-	// Metrics, if nil, is made by New.
+	// Metrics is optional; New creates it if it is nil.
 	Metrics *Metrics
-	// Tracer makes the spans of requests; nil: there are none.
+	// Tracer is optional; nil disables tracing.
 	Tracer *tracing.Tracer
 }
 
-// New returns a server for c that does not listen yet, or one clear sentence why there can be none.
+// New validates c and returns a server that is not listening yet.
 func New(c Config) (*Server, error) {
 	if c.Backend == nil || c.Logger == nil {
 		return nil, errors.New("server: Config needs a backend and a logger")
@@ -110,7 +112,7 @@ func New(c Config) (*Server, error) {
 	return s, nil
 }
 
-// use makes b answer the requests from now on.
+// use builds the service and the HTTP frontends on top of b.
 func (s *Server) use(b Backend) {
 	var trace func(*http.Request, string) (*http.Request, func(int))
 	if t := s.config.Tracer; t != nil {
@@ -130,7 +132,7 @@ func (s *Server) use(b Backend) {
 	})
 }
 
-// tlsFlags names the flags whose files a Certificate reads.
+// tlsFlags returns the flags that name the TLS files, for error messages.
 func (c *Config) tlsFlags() string {
 	if c.TLSClientCA != "" {
 		return "--tls-cert, --tls-key, --tls-client-ca"
@@ -154,7 +156,7 @@ func withDefaults(c Config) Config {
 	return c
 }
 
-// checkListen reports whether only this machine can reach the address that a flag gives, or refuses one that the server must not listen on.
+// checkListen validates the listen address of a flag, and reports whether it is a loopback address.
 func (c *Config) checkListen(flag, listen string) (loopback bool, err error) {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -166,7 +168,8 @@ func (c *Config) checkListen(flag, listen string) (loopback bool, err error) {
 	return netutil.IsLoopback(host), nil
 }
 
-// appendExposed appends the address if others can reach it. A host name other than localhost counts as reachable.
+// appendExposed appends listen if other hosts can reach it. Any host name other than localhost is
+// assumed to be reachable.
 func appendExposed(to []string, listen string) []string {
 	if host, _, _ := net.SplitHostPort(listen); netutil.IsLoopback(host) {
 		return to
@@ -174,8 +177,9 @@ func appendExposed(to []string, listen string) []string {
 	return append(to, listen)
 }
 
-// MayOpen refuses to let the network in where there is neither an API key nor a token, unless Insecure allows it. It is called when the
-// accesses are known, and before the first client can connect.
+// MayOpen returns an error if the server would be exposed to the network with neither an API key
+// nor an access token, unless Insecure is set. Call it once the access tokens are known, and before
+// Listen.
 func (s *Server) MayOpen(known *locktable.AccessTokens) error {
 	if len(s.exposed) == 0 || s.config.Insecure || s.svc.HasAPIKey() || known != nil && len(known.All) > 0 {
 		return nil
@@ -184,7 +188,7 @@ func (s *Server) MayOpen(known *locktable.AccessTokens) error {
 		strings.Join(s.exposed, ", "), DefaultListen)
 }
 
-// How often an operator is reminded that the door stands open.
+// warnInterval is how often the --insecure warning is repeated.
 const warnInterval = time.Hour
 
 // repeat calls f now and then at every interval, until the server shuts down.
@@ -208,13 +212,14 @@ func (s *Server) warnInsecure(risk string) {
 	}
 }
 
-// risk is riskOf this server. Until the node knows whether there are tokens, the server lets nobody in without a key.
+// risk returns the current risk of listening on the network. Until the node knows its access
+// tokens, it admits no anonymous clients.
 func (s *Server) risk() string {
 	known := s.backend.AccessToken()
 	return riskOf(s.cert != nil, s.svc.HasAPIKey() || known == nil || len(known.All) > 0)
 }
 
-// riskOf says what others on the network can do where TLS, or an API key and tokens, are missing.
+// riskOf describes what an attacker on the network can do if TLS or authentication is missing.
 func riskOf(tls, key bool) string {
 	switch {
 	case tls && key:

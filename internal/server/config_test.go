@@ -28,7 +28,7 @@ func TestStartMatrix(t *testing.T) {
 		{"[::1]:80", false, false, false, ""},
 		{":80", false, false, false, "--insecure"},
 		{"0.0.0.0:80", false, false, false, "--insecure"},
-		{"[::]:80", true, false, false, ""}, // perhaps there are tokens: see TestMayOpen
+		{"[::]:80", true, false, false, ""}, // there may be access tokens; see MayOpen
 		{"192.0.2.1:80", false, true, false, "--insecure"},
 		{"locks.example:80", false, false, false, "--insecure"},
 		{"0.0.0.0:80", true, true, false, ""},
@@ -49,7 +49,7 @@ func TestStartMatrix(t *testing.T) {
 	}
 }
 
-// TestMayOpen: tokens let nobody in who should not, as an API key does.
+// Access tokens satisfy the authentication requirement, just as an API key does.
 func TestMayOpen(t *testing.T) {
 	dir := t.TempDir()
 	cert, pk := filepath.Join(dir, "c"), filepath.Join(dir, "k")
@@ -82,18 +82,18 @@ func TestMayOpen(t *testing.T) {
 	}
 }
 
-func TestStartRefusals(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for want, c := range map[string]server.Config{
-		"backend":       {Logger: log},
-		"logger":        {Backend: &servertest.Spy{}},
-		"--tls-key":     {Backend: &servertest.Spy{}, Logger: log, TLSCert: "c"},
-		"--tls-cert":    {Backend: &servertest.Spy{}, Logger: log, TLSKey: "k"},
-		"no such file":  {Backend: &servertest.Spy{}, Logger: log, TLSCert: "/nowhere/c", TLSKey: "/nowhere/k"},
-		"Listen comes ": {},
+		"backend":         {Logger: log},
+		"logger":          {Backend: &servertest.Spy{}},
+		"--tls-key":       {Backend: &servertest.Spy{}, Logger: log, TLSCert: "c"},
+		"--tls-cert":      {Backend: &servertest.Spy{}, Logger: log, TLSKey: "k"},
+		"no such file":    {Backend: &servertest.Spy{}, Logger: log, TLSCert: "/nowhere/c", TLSKey: "/nowhere/k"},
+		"Listen must be ": {},
 	} {
 		var err error
-		if want == "Listen comes " {
+		if want == "Listen must be " {
 			err = (&server.Server{}).Serve()
 		} else {
 			_, err = server.New(c)

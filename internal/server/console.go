@@ -8,11 +8,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// The files of the console need no API key, since they are the same on every server. The page asks for its data like every client.
+// The console's files need no authentication, because they are the same on every server. The page
+// fetches its data through the API like any other client.
 
 var consolePolicy = []string{console.Policy}
 
-// consoleFile answers GET /console/{file}.
+// consoleFile handles GET /console/{file}.
 func (s *Server) consoleFile(c *call) error { return s.consolePage(c, c.Params[0]) }
 
 func (s *Server) consolePage(c *call, name string) error {

@@ -1,12 +1,13 @@
-// Package server wires the doors, their ports, the metrics and the audit log to a backend, and answers what belongs to no interface: health,
-// metrics, the OpenAPI document and the console.
+// Package server assembles the frontends, their listeners, the metrics and the audit log on top of
+// a node. It also serves the routes that belong to no frontend: health checks, metrics, the OpenAPI
+// document and the console.
 //
-// What a caller may rely on:
+// It guarantees the following:
 //
-//   - doors lists all that is answered over HTTP; a path that is not in it is never answered with anything but 404 or 405;
-//   - names are taken from the path as it was sent: no cleaning, no folding of slashes, no redirects;
-//   - a request is authenticated before its body is read;
-//   - nothing is acquired for a request that is answered with 4xx;
-//   - a grant whose answer cannot be written is given back;
-//   - keys, session ids, API keys, paths, queries and bodies never reach a log or a metric.
+//   - Server.frontends lists every HTTP route. Any other request gets 404 or 405.
+//   - Names are taken from the path as it was sent, without cleaning or redirects.
+//   - A request is authenticated before its body is read.
+//   - A request that gets a 4xx response has acquired nothing.
+//   - A grant whose response cannot be written is revoked.
+//   - Lock keys, session IDs, API keys, paths, queries and bodies never appear in logs or metrics.
 package server

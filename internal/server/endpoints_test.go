@@ -28,29 +28,29 @@ func TestHealthAndReadiness(t *testing.T) {
 		t.Error("no Retry-After")
 	}
 	srv.Server.MarkStopping()
-	srv.Want(503, "The server is stopping.", "GET", "/readyz", "")
+	srv.Want(503, "The server is shutting down.", "GET", "/readyz", "")
 }
 
 func TestDocumentIsServed(t *testing.T) {
 	srv := servertest.Start(t)
 	if a := srv.Get("/openapi.json"); a.Body != string(api.JSON) {
-		t.Error("another document")
+		t.Error("the served document differs from the embedded one")
 	}
 	if a := srv.Get("/openapi.yaml"); a.Body != string(api.YAML) || a.Header.Get("Content-Type") != "application/yaml" {
-		t.Error("another document")
+		t.Error("the served document differs from the embedded one")
 	}
 }
 
 func TestFrontPage(t *testing.T) {
 	srv := servertest.Start(t)
 	if a := srv.Get("/"); !strings.Contains(a.Body, "curl http://"+srv.Addr+"/getLock/my-lock\n") {
-		t.Errorf("%s", a.Body)
+		t.Errorf("unexpected result: %s", a.Body)
 	}
 	a := srv.Get("/", "Accept", "text/html,*/*", "Host", "localhost:<script>")
 	if !strings.HasPrefix(a.Body, "<!doctype html>") || strings.Contains(a.Body, "localhost") || a.Header.Get("Content-Security-Policy") != console.Policy {
-		t.Errorf("%v %s", a.Header, a.Body)
+		t.Errorf("unexpected result: %v %s", a.Header, a.Body)
 	}
-	// Whatever the page refers to is there.
+	// Every file that the page refers to is served.
 	for _, file := range regexp.MustCompile(`"(console/[^"]+)"`).FindAllStringSubmatch(a.Body, -1) {
 		if f := srv.Get("/" + file[1]); f.Status != 200 || f.Header.Get("Content-Security-Policy") != console.Policy {
 			t.Errorf("%s: %d %v", file[1], f.Status, f.Header)
@@ -59,7 +59,7 @@ func TestFrontPage(t *testing.T) {
 	srv.Problem(404, httpserver.CodeNotFound, "GET", "/console/console.go", "")
 }
 
-// TestMetricsCountAllLimits, also those of a page that is not the first.
+// The limits span more than one batch.
 func TestMetricsCountAllLimits(t *testing.T) {
 	srv := servertest.Start(t)
 	for i := range server.LimitsStep + 1 {
@@ -109,7 +109,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestMetricsStaySmall asks for many names and paths and sees no more lines than before.
+// The number of series must not depend on the names, paths and methods that clients use.
 func TestMetricsStaySmall(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Acquire("a")
@@ -124,24 +124,24 @@ func TestMetricsStaySmall(t *testing.T) {
 	}
 }
 
-func TestPanicsAreAnswered(t *testing.T) {
+func TestPanicBecomesInternalError(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Backend.Panics.Store(true)
 	srv.Problem(500, apierr.CodeInternal, "POST", "/v1/sessions", `{"id":"`+servertest.CanarySession+`"}`)
-	srv.Want(500, "Something went wrong inside the server.", "GET", "/releaseLock/canary-name/"+servertest.CanaryKey, "")
-	srv.Want(500, `{"servername":"DoubleDutch/test","error":"Something went wrong inside the server."}`, "DELETE", "/releaselock?lockname=canary-name&token="+servertest.CanaryKey, "")
+	srv.Want(500, "Internal server error. See the server log for details.", "GET", "/releaseLock/canary-name/"+servertest.CanaryKey, "")
+	srv.Want(500, `{"servername":"DoubleDutch/test","error":"Internal server error. See the server log for details."}`, "DELETE", "/releaselock?lockname=canary-name&token="+servertest.CanaryKey, "")
 	srv.Backend.Panics.Store(false)
 	srv.Acquire("a")
 	log := srv.Logs.String()
-	if strings.Count(log, "a handler panicked") != 3 || !strings.Contains(log, "releaseHolds") && !strings.Contains(log, "openSession") {
-		t.Errorf("the log does not tell: %s", log)
+	if strings.Count(log, "request handler panicked") != 3 || !strings.Contains(log, "releaseHolds") && !strings.Contains(log, "openSession") {
+		t.Errorf("want three panics with their stack in the log, got %s", log)
 	}
-	// d's clean-up looks for the planted secrets in the log.
+	// The server's cleanup checks that the canaries are not in the log.
 }
 
-// TestSecretsStayOut sends secrets wherever a client may put them, rightly or wrongly. The clean-up of every door looks
-// into log and metrics, and its client into every error.
-func TestSecretsStayOut(t *testing.T) {
+// The requests carry secrets in valid and invalid positions. The test server checks that none of
+// them appears in the log, the metrics or an error response.
+func TestSecretsAreNeverLoggedOrEchoed(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	auth := []string{"Authorization", "Bearer " + servertest.CanaryAPIKey}
 	for _, c := range [][3]string{

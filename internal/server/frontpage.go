@@ -18,7 +18,7 @@ func (s *Server) openapiJSON(c *call) error {
 
 func (s *Server) openapiYAML(c *call) error { return c.Respond(http.StatusOK, yamlType, api.YAML) }
 
-// frontPage is the console for browsers, and an introduction in plain text for other clients.
+// frontPage serves the console to browsers, and a plain-text introduction to other clients.
 func (s *Server) frontPage(c *call) error {
 	c.W.Header()["Vary"] = []string{"Accept"}
 	if strings.Contains(c.R.Header.Get("Accept"), "text/html") {
@@ -27,7 +27,7 @@ func (s *Server) frontPage(c *call) error {
 	return c.Respond(http.StatusOK, httpserver.PlainType, []byte(s.frontText()))
 }
 
-// frontText shows the address that the server has bound, never the host in the request.
+// frontText returns the introduction. It shows the listen address, never the request's Host.
 func (s *Server) frontText() string {
 	at := "http://" + DefaultListen
 	if a := s.Addr(); a != nil {

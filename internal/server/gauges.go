@@ -9,7 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// gauges asks the backend whenever the metrics are read. If it cannot answer, the metrics of the table are left out.
+// gauges queries the backend on every scrape. If the lock table cannot be read, its metrics are
+// omitted.
 type gauges struct {
 	backend Backend
 	table   [len(tableGauges)]*prometheus.Desc
@@ -22,10 +23,10 @@ type gauges struct {
 	limits  *prometheus.Desc
 }
 
-// limitsStep is how many limits are looked at in one go, while the table waits.
+// limitsStep is how many limits are read at a time, since a read blocks the lock table.
 const limitsStep = 1000
 
-// tableGauges are the numbers of locktable.Stats.
+// tableGauges export the fields of locktable.Stats.
 var tableGauges = [...]struct {
 	name, help string
 	of         func(*locktable.Stats) int
@@ -41,10 +42,10 @@ var tableGauges = [...]struct {
 	{"spent_keys", "Number of used lock keys that are retained for request deduplication.", func(s *locktable.Stats) int { return s.Spent }},
 }
 
-// How long reading the metrics waits for the table.
+// gaugeTimeout is how long a scrape waits for the lock table.
 const gaugeTimeout = time.Second
 
-// watch adds the gauges of b, once.
+// watch registers the gauges of b. It must be called only once.
 func (m *Metrics) watch(b Backend) {
 	g := &gauges{
 		backend: b,
@@ -66,7 +67,7 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(namespace+"_"+name, help, labels, nil)
 }
 
-// Describe is part of prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range g.table {
 		ch <- d
@@ -76,7 +77,7 @@ func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect is part of prometheus.Collector.
+// Collect implements prometheus.Collector.
 func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	st := g.backend.Status()
 	send(ch, g.ready, boolValue(st.Ready))
@@ -106,7 +107,7 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	send(ch, g.limits, float64(left), "false")
 }
 
-// countLimits counts the locks with a limit that are full, and those that have slots left.
+// countLimits counts the operator-set limits that are full, and those that have permits left.
 func (g *gauges) countLimits() (full, left int) {
 	for after, more := "", true; more; {
 		more = false

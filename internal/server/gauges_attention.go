@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 )
 
-// attentionGauges count the locks that need attention, from the newest survey.
+// attentionGauges exports the number of diagnostic findings in the latest survey.
 type attentionGauges struct {
 	server   *Server
 	findings *prometheus.Desc
@@ -16,10 +16,10 @@ func newAttentionGauges(s *Server) *attentionGauges {
 	return &attentionGauges{s, desc("attention", "Number of diagnostic findings, by kind. GET /v1/attention lists the locks and gives advice.", "kind")}
 }
 
-// Describe names the gauges.
+// Describe implements prometheus.Collector.
 func (g *attentionGauges) Describe(ch chan<- *prometheus.Desc) { ch <- g.findings }
 
-// Collect reads them. While the node has no table, they are left out.
+// Collect implements prometheus.Collector. It reports nothing until the node has joined a cluster.
 func (g *attentionGauges) Collect(ch chan<- prometheus.Metric) {
 	counts, err := g.server.v1.Attention()
 	if err != nil {

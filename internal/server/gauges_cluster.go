@@ -8,8 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// clusterGauges asks the backend for the state of the cluster whenever the metrics are read. Labels have the names of nodes, which the
-// operator chose and which are few.
+// clusterGauges queries the state of the cluster on every scrape. Node names are safe as labels,
+// because they are few and the operator chooses them.
 type clusterGauges struct {
 	backend   Backend
 	numbers   [len(clusterNumbers)]*prometheus.Desc
@@ -60,7 +60,7 @@ func labelled(name, help, label string) *prometheus.Desc {
 	return prometheus.NewDesc(namespace+"_"+name, help, []string{label}, nil)
 }
 
-// Describe is part of prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (g *clusterGauges) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range g.numbers {
 		ch <- d
@@ -70,7 +70,7 @@ func (g *clusterGauges) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect is part of prometheus.Collector. It takes as long as the slowest member takes to answer, a second at most.
+// Collect implements prometheus.Collector. It waits up to a second for the slowest member.
 func (g *clusterGauges) Collect(ch chan<- prometheus.Metric) {
 	st := g.backend.ClusterStats()
 	put := func(d *prometheus.Desc, kind prometheus.ValueType, v float64, label ...string) {

@@ -9,10 +9,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// healthz says that the process works. It depends on nothing else.
+// healthz is the liveness probe. It succeeds whenever the process is running.
 func (s *Server) healthz(c *call) error { return c.Text("ok") }
 
-// readyz says whether this node grants locks. If not, it gives a reason for people, without names.
+// readyz is the readiness probe. Its error gives a reason, which never contains lock names.
 func (s *Server) readyz(c *call) error {
 	if s.stopping.Load() {
 		return apierr.New(apierr.CodeUnavailable, "The server is shutting down.")
@@ -27,7 +27,7 @@ func (s *Server) readyz(c *call) error {
 	return c.Text("ok")
 }
 
-// metrics answers GET /metrics in the text format that every scraper reads.
+// metrics handles GET /metrics, in the Prometheus text format.
 func (s *Server) metrics(c *call) error {
 	families, err := s.stats.Gather()
 	if err != nil && len(families) == 0 {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestInsecureRemindsEachHour(t *testing.T) {
+func TestInsecureWarnsEveryHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs := &bytes.Buffer{}
 		s := &Server{log: slog.New(slog.NewTextHandler(logs, nil)), ended: make(chan struct{}), config: Config{Listen: ":80"}}
@@ -21,8 +21,8 @@ func TestInsecureRemindsEachHour(t *testing.T) {
 		if n := strings.Count(logs.String(), "--insecure"); n != 3 {
 			t.Errorf("%d warnings in two hours, want 3", n)
 		}
-		if strings.Contains(logs.String(), "everybody") {
-			t.Errorf("there is an API key, and yet the log says %s", logs)
+		if strings.Contains(logs.String(), "can reach this address") {
+			t.Errorf("the warning ignores the API key: %s", logs)
 		}
 	})
 }

@@ -1,4 +1,4 @@
 package server
 
-// How many connections may be open at once.
+// defaultMaxConnections is the default limit on open connections.
 const defaultMaxConnections = 20_000

@@ -14,11 +14,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Metrics counts what the server does, for GET /metrics. As a node.Observer, it sees each command that was applied. No label has a name, a
-// key or anything else that a client has chosen; only names of nodes are there.
+// Metrics holds the server's Prometheus metrics. It implements node.Observer, so it sees every
+// applied command. No label contains a lock name, a key or any other text that a client controls.
 type Metrics struct {
 	registry *prometheus.Registry
-	recent   *diagnostics.Recorder // what went wrong with single locks
+	recent   *diagnostics.Recorder // recent problems per lock, for diagnostics
 
 	grants        [4]prometheus.Counter // by kind
 	refusals      map[locktable.Code]prometheus.Counter
@@ -39,7 +39,7 @@ type Metrics struct {
 	commit, batch prometheus.Histogram
 
 	http httpserver.Metrics
-	// Of doors with ports of their own.
+	// Requests of the frontends that have their own port.
 	portRequests *prometheus.CounterVec
 	portSeconds  *prometheus.HistogramVec
 
@@ -57,15 +57,16 @@ const (
 	kindRate
 )
 
-// Seconds from a tenth of a millisecond to an hour.
+// longBuckets range from 100 microseconds to an hour.
 var longBuckets = []float64{.0001, .0005, .001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 900, 3600}
 
-// Seconds from 50 microseconds to ten.
+// shortBuckets range from 50 microseconds to ten seconds.
 var shortBuckets = []float64{.00005, .0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10}
 
 var batchBuckets = []float64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 
-// NewMetrics returns counters in a registry of their own, together with those of the process and of the Go runtime.
+// NewMetrics returns the metrics in a new registry, together with the process and Go runtime
+// collectors.
 func NewMetrics() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry(), recent: diagnostics.NewRecorder(time.Now), refusals: make(map[locktable.Code]prometheus.Counter)}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -134,13 +135,13 @@ func (m *Metrics) addRequests() {
 	m.refusedTotal, m.refusedPerIP = refused.WithLabelValues("total"), refused.WithLabelValues("address")
 }
 
-// Opened, Closed and Refused count connections.
+// Opened counts a new connection.
 func (m *Metrics) Opened() { m.connections.Inc() }
 
-// Closed counts the end of a connection.
+// Closed counts a closed connection.
 func (m *Metrics) Closed() { m.connections.Dec() }
 
-// Refused counts a connection beyond a bound.
+// Refused counts a connection that was rejected because of a connection limit.
 func (m *Metrics) Refused(perIP bool) {
 	if perIP {
 		m.refusedPerIP.Inc()
@@ -149,14 +150,14 @@ func (m *Metrics) Refused(perIP bool) {
 	}
 }
 
-// streamMetrics counts the clients that follow events.
+// streamMetrics implements v1.Streams.
 type streamMetrics struct{ *Metrics }
 
 func (m streamMetrics) Opened() { m.streams.Inc() }
 func (m streamMetrics) Closed() { m.streams.Dec() }
 func (m streamMetrics) Cut()    { m.cutStreams.Inc() }
 
-// observePort counts a request of a door with a port of its own.
+// observePort records a request of a frontend that has its own port.
 func (m *Metrics) observePort(frontend, request, outcome string, took time.Duration) {
 	m.portRequests.WithLabelValues(frontend, request, outcome).Inc()
 	m.portSeconds.WithLabelValues(frontend).Observe(took.Seconds())
@@ -180,7 +181,7 @@ func (m *Metrics) histogram(name, help string, buckets []float64) prometheus.His
 	return h
 }
 
-// Applied counts the outcomes of one log entry.
+// Applied records the outcomes and events of one Raft log entry.
 func (m *Metrics) Applied(cmds []*command.Command, out []locktable.Outcome, events []locktable.Event) {
 	for i := range out {
 		if i < len(cmds) && counted(cmds[i]) {
@@ -198,7 +199,7 @@ func (m *Metrics) Applied(cmds []*command.Command, out []locktable.Outcome, even
 	m.recent.Applied(cmds, out, events)
 }
 
-// counted reports whether refusals_total counts a refusal of c.
+// counted reports whether doubledutch_refusals_total includes rejections of c.
 func counted(c *command.Command) bool {
 	return c.GetAcquire() != nil || c.GetOpenSession() != nil || c.GetClaimTask() != nil
 }
@@ -249,7 +250,7 @@ func kindOf(e *locktable.Event) int {
 	return kindExclusive
 }
 
-// Committed counts one log entry.
+// Committed records the size and the latency of one Raft log entry.
 func (m *Metrics) Committed(commands int, latency time.Duration) {
 	m.batch.Observe(float64(commands))
 	m.commit.Observe(latency.Seconds())

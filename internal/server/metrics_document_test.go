@@ -45,8 +45,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 		c.PeerCert, c.PeerKey = dir+"/cert.pem", dir+"/key.pem"
 		servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
 	})
-	srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // there is a calendar from now on
-	srv.Metrics.ObserveRequest("toy")                     // as if there were a door with a port of its own
+	srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // starts the cluster's wall clock
+	srv.Metrics.ObserveRequest("toy")                     // as if a protocol port were in use
 	families, err := srv.Metrics.Gather()
 	if err != nil {
 		t.Fatal(err)

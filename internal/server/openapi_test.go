@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestRoutesAndDocumentAgree(t *testing.T) {
+func TestRoutesMatchOpenAPI(t *testing.T) {
 	doc := servertest.Document(t)
 	inTable := map[string]bool{}
 	for _, rt := range server.RouteTable() {
@@ -17,13 +17,13 @@ func TestRoutesAndDocumentAgree(t *testing.T) {
 			t.Errorf("%s %s is not in the document", rt.Method, rt.Pattern)
 		}
 		if rt.Handle == nil || !strings.HasPrefix(rt.Pattern, "/") {
-			t.Errorf("%s %s is not a whole route", rt.Method, rt.Pattern)
+			t.Errorf("%s %s lacks a handler or a valid pattern", rt.Method, rt.Pattern)
 		}
 	}
 	for path, item := range doc.Paths.Map() {
 		for method := range item.Operations() {
 			if !inTable[method+" "+path] {
-				t.Errorf("%s %s is in the document, but is no route", method, path)
+				t.Errorf("%s %s is in the OpenAPI document but has no route", method, path)
 			}
 		}
 	}

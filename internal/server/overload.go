@@ -13,12 +13,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// lastRequestTimeout is how long a client that is turned away has to send its request. It gets an answer in any case.
+// lastRequestTimeout is how long a rejected client has to send its request. It gets a response
+// either way.
 const lastRequestTimeout = time.Second
 
-// rejectConn answers a client for which there is no connection left. It answers health probes as usual: an orchestrator opens a new
-// connection for each probe, and would restart a server that does not answer, so that its clients would fill the next one. All other
-// clients learn why they are refused.
+// rejectConn serves a connection that exceeds a connection limit. Health probes get their normal
+// response: an orchestrator opens a new connection for each probe and would restart the server if
+// they failed, which only moves the load to the next node. Other requests get an error that names
+// the limit.
 func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	if s.cert != nil {
 		secure := tls.Server(nc, s.cert.Config("http/1.1"))
@@ -35,7 +37,7 @@ func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	_ = answer.result(r).Write(nc)
 }
 
-// tooManyConnections says that there are too many connections.
+// tooManyConnections returns the response for the total or the per-IP connection limit.
 func tooManyConnections(perIP bool) *bufferedResponse {
 	a, status, text := newBufferedResponse(), http.StatusServiceUnavailable, "The server has too many connections. Retry later, or raise --max-connections.\n"
 	if perIP {
@@ -48,7 +50,7 @@ func tooManyConnections(perIP bool) *bufferedResponse {
 	return a
 }
 
-// bufferedResponse keeps an answer, for a connection that net/http does not serve.
+// bufferedResponse is a ResponseWriter for a connection that net/http does not serve.
 type bufferedResponse struct {
 	header http.Header
 	status int
@@ -63,7 +65,7 @@ func (a *bufferedResponse) Header() http.Header         { return a.header }
 func (a *bufferedResponse) WriteHeader(status int)      { a.status = status }
 func (a *bufferedResponse) Write(b []byte) (int, error) { return a.body.Write(b) }
 
-// result returns the answer to r, which is nil if no request could be read. It is the last on its connection.
+// result returns the final response of the connection. r is nil if no request could be read.
 func (a *bufferedResponse) result(r *http.Request) *http.Response {
 	a.header.Del("Content-Length") // http.Response writes its own
 	return &http.Response{

@@ -15,18 +15,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestTotalBound(t *testing.T) {
+func TestConnectionLimit(t *testing.T) {
 	srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 3 })
 	var open []net.Conn
 	for range 3 {
 		c := srv.Dial()
-		// An answer shows that the connection was accepted.
+		// A response shows that the connection was accepted.
 		servertest.RoundTrip(t, c, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		open = append(open, c)
 	}
 	for path, want := range map[string]string{
-		"/getLock/a": "503 The server has too many connections.",
-		"/healthz":   "200 ok", // an orchestrator would restart a server that does not answer its probes
+		"/getLock/a": "503 The server has too many connections. Retry later, or raise --max-connections.",
+		"/healthz":   "200 ok", // an orchestrator would restart a server that fails its probes
 		"/readyz":    "200 ok",
 	} {
 		res, body := answerOf(t, srv.Raw("GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"))
@@ -37,7 +37,7 @@ func TestTotalBound(t *testing.T) {
 	if n := srv.Metric("connections_refused_total", "total"); n != 3 {
 		t.Errorf("%v refusals counted", n)
 	}
-	// One leaves, and there is room again.
+	// Closing one connection frees capacity.
 	_ = open[0].Close()
 	deadline := time.Now().Add(servertest.Timeout)
 	for srv.Metric("connections") != 2 {
@@ -48,7 +48,7 @@ func TestTotalBound(t *testing.T) {
 	servertest.RoundTrip(t, srv.Dial(), "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
 }
 
-// answerOf reads a whole answer.
+// answerOf parses a raw response.
 func answerOf(t *testing.T, text string) (*http.Response, string) {
 	t.Helper()
 	res, err := http.ReadResponse(bufio.NewReader(strings.NewReader(text)), nil)
@@ -62,8 +62,8 @@ func answerOf(t *testing.T, text string) (*http.Response, string) {
 	return res, string(body)
 }
 
-// TestTurnedAwayOverTLS: the certificate is shown, and the answer can be read.
-func TestTurnedAwayOverTLS(t *testing.T) {
+// A rejected connection still completes the TLS handshake and gets a response.
+func TestConnectionLimitOverTLS(t *testing.T) {
 	srv, _, _ := servertest.StartTLS(t, func(c *server.Config) { c.MaxConnections = 1 })
 	dial := func() net.Conn {
 		c, err := tls.Dial("tcp", srv.Addr, &tls.Config{InsecureSkipVerify: true})
@@ -81,7 +81,7 @@ func TestTurnedAwayOverTLS(t *testing.T) {
 	}
 }
 
-func TestCrowdedAddress(t *testing.T) {
+func TestPerIPConnectionLimit(t *testing.T) {
 	client, far := net.Pipe()
 	srv := servertest.Start(t)
 	go func() {
@@ -89,6 +89,6 @@ func TestCrowdedAddress(t *testing.T) {
 		_ = far.Close()
 	}()
 	if res := servertest.RoundTrip(t, client, "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n"); res.Status != 429 || res.Header.Get("Retry-After") == "" {
-		t.Errorf("%d %v", res.Status, res.Header)
+		t.Errorf("unexpected result: %d %v", res.Status, res.Header)
 	}
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// routePermissions says for each route with which of the rights a caller gets past. All rights are on the name a; where the route is about
-// a name, the same right on another name must not do.
+// routePermissions lists, for each route, the permissions that allow it. The permissions are
+// granted on the name "a". For a route about a name, the same permission on another name must not
+// be enough.
 var routePermissions = map[string]string{
 	"GET /v1/locks":                     "anyone",
 	"POST /v1/locks":                    "lock",
@@ -32,7 +33,7 @@ var routePermissions = map[string]string{
 	"POST /v1/limits/{name}/reset":      "break",
 	"DELETE /v1/tokens/{name}/sessions": "",
 	"DELETE /v1/limits/{name}":          "break",
-	"GET /v1/holds":                     "anyone", // who has the keys. With one, the name of its lock decides
+	"GET /v1/holds":                     "anyone", // any caller with the lock key; the lock's name is checked later
 	"DELETE /v1/holds":                  "anyone",
 	"POST /v1/holds/renew":              "anyone",
 	"POST /v1/sessions":                 "anyone",
@@ -80,7 +81,7 @@ var routePermissions = map[string]string{
 	"DELETE /terraform/{name}":          "lock",
 }
 
-// bodies are what routes need before they ask whether their caller may.
+// bodies are the request bodies that routes parse before they check permissions.
 var bodies = map[string]string{
 	"POST /v1/locks":                 `{"names":["a","a2"]}`,
 	"POST /v1/locks/{name}/ask":      `{"reason":"r"}`,
@@ -90,7 +91,8 @@ var bodies = map[string]string{
 	"POST /v1/verify":                `{"name":"a","token":1}`,
 }
 
-// begin sends a request and reads of the answer only what a refusal says: some answers have no end.
+// startRequest sends a request and reads the body only if it is an error, because event streams
+// never end.
 func startRequest(srv *servertest.Server, method, path, body string, headers []string) (status int, tooManyConnections string) {
 	srv.T.Helper()
 	req, err := http.NewRequestWithContext(srv.T.Context(), method, srv.URL+path, strings.NewReader(body))
@@ -116,9 +118,9 @@ func startRequest(srv *servertest.Server, method, path, body string, headers []s
 	return res.StatusCode, string(said)
 }
 
-// TestRightsMatrix tries every route with every right, on the name that the route is about and on another. A new route has to say who
-// may use it.
-func TestRightsMatrix(t *testing.T) {
+// TestPermissionMatrix tries every route with every permission, on the route's name and on another.
+// Each new route must be added to routePermissions.
+func TestPermissionMatrix(t *testing.T) {
 	srv := servertest.Start(t)
 	all := []string{"look", "lock", "task", "break"}
 	for _, perm := range all {
@@ -134,7 +136,7 @@ func TestRightsMatrix(t *testing.T) {
 		name := rt.Name()
 		rule, ok := routePermissions[name]
 		if !ok {
-			t.Errorf("%s: nobody has said who may use it", name)
+			t.Errorf("%s: missing from routePermissions", name)
 			continue
 		}
 		known[name] = true
@@ -149,21 +151,21 @@ func TestRightsMatrix(t *testing.T) {
 			headers = append(headers, "Authorization", "Bearer "+secret, "Lock-Name", "a", "Lock-Token", "1")
 			status, said := startRequest(srv, rt.Method, path, body, headers)
 			if status == http.StatusUnauthorized {
-				t.Errorf("%s: %s is not let in", name, secret)
+				t.Errorf("%s: %s was not authenticated", name, secret)
 			}
-			return status != http.StatusForbidden || !strings.Contains(said, "Your token lacks")
+			return status != http.StatusForbidden || !strings.Contains(said, "Permission denied")
 		}
 		for _, perm := range all {
 			may := rule == "anyone" || strings.Contains(rule, perm)
 			if got := passes(perm); got != may {
-				t.Errorf("%s with the right %s: %v", name, perm, got)
+				t.Errorf("%s with the permission %s: %v", name, perm, got)
 			}
 			if got := passes(perm + "-other"); got != (rule == "anyone") {
-				t.Errorf("%s with the right %s on another name: %v", name, perm, got)
+				t.Errorf("%s with the permission %s on another name: %v", name, perm, got)
 			}
 		}
 		if !passes("admin") {
-			t.Errorf("%s: not even an administrator may", name)
+			t.Errorf("%s: denied to an administrator", name)
 		}
 	}
 	for name := range routePermissions {

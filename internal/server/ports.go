@@ -14,32 +14,33 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Port is a door for a protocol that is not HTTP, with an address of its own.
+// Port is a frontend for a non-HTTP protocol, with its own listen address.
 type Port struct {
-	// Name is that of the protocol, for messages and metrics.
+	// Name identifies the protocol in messages and metrics.
 	Name string
-	// Listen is host:port. The rules for addresses that others can reach are the same as for HTTP.
+	// Listen is host:port. Non-loopback addresses have the same requirements as for HTTP.
 	Listen string
-	// LateTLS: the protocol begins without TLS, and the door starts it by Conn.StartTLS. Otherwise, a server with a certificate speaks TLS
-	// from the first byte.
+	// LateTLS means that the protocol starts in plain text, and the frontend upgrades it with
+	// Conn.StartTLS. Otherwise, a server with a certificate uses TLS from the first byte.
 	LateTLS bool
-	// Serve answers one client until it leaves or a Read fails, and returns. It need not close the connection.
+	// Serve serves one client until it disconnects or a Read fails. The port closes the connection
+	// afterwards.
 	Serve func(d *service.Service, c *service.Conn)
 }
 
-// openPort is a Port that listens.
+// openPort is a Port that is listening.
 type openPort struct {
 	Port
 	server   *Server
 	listener net.Listener
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	conns map[*service.Conn]struct{}
 	ended bool
-	done  sync.WaitGroup // the connections that are served
+	done  sync.WaitGroup // counts the connections being served
 }
 
-// listenPorts binds the addresses of all ports, or none.
+// listenPorts opens the listeners of all ports. If one fails, it closes the others.
 func (s *Server) listenPorts() error {
 	for _, p := range s.config.Ports {
 		ln, err := netutil.Listen(p.Listen)
@@ -67,7 +68,7 @@ func (s *Server) shutdownPorts(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// PortAddr returns the address of the port with that name, or nil if it does not listen.
+// PortAddr returns the address of the named port, or nil if it is not listening.
 func (s *Server) PortAddr(name string) net.Addr {
 	for _, p := range s.ports {
 		if p.Name == name {
@@ -91,7 +92,7 @@ func (p *openPort) accept() {
 		if ended {
 			return
 		}
-		p.server.log.Warn("failed to accept connection", "door", p.Name, "error", err) // out of descriptors, most likely
+		p.server.log.Warn("failed to accept connection", "door", p.Name, "error", err) // usually out of file descriptors
 		time.Sleep(pause)
 		pause = min(2*pause, time.Second)
 	}
@@ -102,7 +103,7 @@ func (p *openPort) enter(nc net.Conn) {
 	var config *tls.Config
 	if p.server.cert != nil {
 		config = p.server.cert.Config()
-		config.VerifyConnection = func(s tls.ConnectionState) error { // which comes before the first request
+		config.VerifyConnection = func(s tls.ConnectionState) error { // runs before the first request
 			p.identifyByCertificate(c, &s)
 			return nil
 		}
@@ -125,7 +126,8 @@ func (p *openPort) enter(nc net.Conn) {
 	p.done.Go(func() { p.serve(c) })
 }
 
-// identifyByCertificate identifies the client by its certificate, if it has one. The door may later identify it by a key.
+// identifyByCertificate authenticates the client by its certificate, if it has one. A later login
+// with a secret overrides it.
 func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState) {
 	if len(s.VerifiedChains) == 0 {
 		return
@@ -137,7 +139,7 @@ func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState
 
 func (p *openPort) serve(c *service.Conn) {
 	defer func() {
-		if r := recover(); r != nil { // it may hold a key, as in recoverPanic
+		if r := recover(); r != nil { // the value may contain a lock key, so it is not logged
 			p.server.log.Error("request handler panicked", "door", p.Name, "type", httpserver.PanicType(r), "at", httpserver.StackFrames())
 		}
 		_ = c.Close()
@@ -148,7 +150,8 @@ func (p *openPort) serve(c *service.Conn) {
 	p.Serve(p.server.svc, c)
 }
 
-// shutdown stops accepting and lets every client have the answer to its present request. When ctx ends first, it cuts those that are left.
+// shutdown stops accepting connections and lets each client's current request finish. If ctx ends
+// first, it closes the remaining connections.
 func (p *openPort) shutdown(ctx context.Context) error {
 	p.mu.Lock()
 	p.ended = true

@@ -20,7 +20,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// serveLines is a door for tests: "secure" starts TLS, "panic" panics, and every other line is a lock to wait for.
+// serveLines is a test frontend. The line "secure" starts TLS, "panic" panics, and any other line
+// is a lock to wait for.
 func serveLines(svc *service.Service, c *service.Conn) {
 	s := svc.NewSession(c, "words", "")
 	defer s.ReleaseAll()
@@ -54,7 +55,7 @@ func withPort(late bool) func(*server.Config) {
 	}
 }
 
-// wantReply sends a line and checks the answer.
+// wantReply sends a line and checks the response.
 func wantReply(t *testing.T, conn net.Conn, line, want string) {
 	t.Helper()
 	servertest.Send(t, conn, line+"\n")
@@ -63,14 +64,14 @@ func wantReply(t *testing.T, conn net.Conn, line, want string) {
 	}
 }
 
-// TestPort: a lock taken in another protocol is a lock like any other.
+// Locks are shared between protocols.
 func TestPort(t *testing.T) {
 	srv := servertest.Start(t, withPort(false))
 	conn := srv.DialPort("words")
 	wantReply(t, conn, "a", "ok")
 	srv.Want(200, "false", "GET", "/getLock/a", "")
 	_ = conn.Close()
-	srv.Await("the end of the hold", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
+	srv.Await("the release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
 	if m := srv.Get("/metrics").Body; !strings.Contains(m, `doubledutch_door_requests_total{door="words",outcome="ok",request="lock"} 1`) {
 		t.Error("the request was not counted")
 	}
@@ -111,7 +112,8 @@ func TestPortWithTLS(t *testing.T) {
 	}
 }
 
-// TestShutdownOfPort: a client that waits is told so, one that is idle sees the end of its connection, and both lose what they hold.
+// At shutdown, a waiting client gets an error and an idle client is disconnected. Both lose their
+// locks.
 func TestShutdownOfPort(t *testing.T) {
 	srv := servertest.Start(t, withPort(false))
 	idle, waits := srv.DialPort("words"), srv.DialPort("words")
@@ -126,18 +128,18 @@ func TestShutdownOfPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(waits); err != nil || string(got) != "unavailable\n" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("unexpected result: %q, %v", got, err)
 	}
 	if got, err := io.ReadAll(idle); err != nil || len(got) != 0 {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("unexpected result: %q, %v", got, err)
 	}
-	srv.Await("the end of their holds", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
+	srv.Await("the releases", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
 }
 
 func TestPortIsNotExposed(t *testing.T) {
 	for listen, want := range map[string]string{
-		"0.0.0.0:0": "refusing to listen on 0.0.0.0:0 for the whole network",
-		"6379":      "--words-listen wants host:port",
+		"0.0.0.0:0": "refusing to listen on 0.0.0.0:0 without TLS",
+		"6379":      "--words-listen must be host:port",
 	} {
 		_, err := server.New(server.Config{Backend: &servertest.Spy{}, Logger: slog.New(slog.DiscardHandler), Ports: []server.Port{{Name: "words", Listen: listen}}})
 		if err == nil || !strings.HasPrefix(err.Error(), want) {
@@ -146,6 +148,6 @@ func TestPortIsNotExposed(t *testing.T) {
 	}
 	s, err := server.New(server.Config{Backend: &servertest.Spy{}, Logger: slog.New(slog.DiscardHandler), Insecure: true, Ports: []server.Port{{Name: "words", Listen: "0.0.0.0:0"}}})
 	if err != nil || !slices.Equal(s.Exposed(), []string{"0.0.0.0:0"}) {
-		t.Errorf("with --insecure the operator is warned of %v, %v", s.Exposed(), err)
+		t.Errorf("with --insecure, got the exposed addresses %v, %v", s.Exposed(), err)
 	}
 }

@@ -10,11 +10,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// call is one request on its way through a handler.
 type call = httpserver.Call
 
-// frontends returns everything that is answered over HTTP. The tests walk it: every route has a rule, a place in the OpenAPI document and
-// an answer to a request without a key.
+// frontends returns all HTTP routes. Tests use it to check that each route is authenticated,
+// authorized and described in the OpenAPI document.
 func (s *Server) frontends() []httpserver.Frontend {
 	return []httpserver.Frontend{
 		s.v1.Frontend(),
@@ -33,7 +32,7 @@ func (s *Server) healthRoutes() []httpserver.Route {
 	}
 }
 
-// ownRoutes are those that belong to no interface.
+// ownRoutes returns the routes that belong to no frontend.
 func (s *Server) ownRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/metrics", Head: true, Streams: true, Requires: acl.Read, Handle: s.metrics},

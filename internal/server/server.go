@@ -17,8 +17,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Server wires the doors to their backend, and the clients to the doors. Its methods may be called from any goroutine; Listen, then Serve,
-// once each.
+// Server connects clients to the frontends, and the frontends to the backend. Call Listen and then
+// Serve, once each. Its methods are safe for concurrent use.
 type Server struct {
 	backend  Backend
 	svc      *service.Service
@@ -28,13 +28,13 @@ type Server struct {
 	log      *slog.Logger
 	name     string
 	loopback bool
-	exposed  []string             // addresses that others can reach
+	exposed  []string             // the listen addresses that other hosts can reach
 	cert     *netutil.Certificate // nil without TLS
 	certs    *certMonitor
 	issuers  *oidc.Issuers
 	limiter  *netutil.Limiter
 	http     *httpserver.Server
-	ports    []*openPort // since Listen
+	ports    []*openPort // set by Listen
 	stats    *Metrics
 	audit    *auditor
 
@@ -42,18 +42,18 @@ type Server struct {
 	endOnce  sync.Once
 	ended    chan struct{} // closed when Shutdown begins
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	listener net.Listener
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
-// Handler returns the door as a handler, for tests that bring their own server.
+// Handler returns the HTTP handler, for tests that run their own listener.
 func (s *Server) Handler() *httpserver.Handler { return s.handler }
 
-// Listen binds the address, and those of all ports. After it, Addr and PortAddr say which they are, and clients can connect; they are
-// answered once Serve runs.
+// Listen opens the HTTP listener and those of all ports. Clients can then connect, and are served
+// once Serve runs.
 func (s *Server) Listen() error {
 	ln, err := netutil.Listen(s.config.Listen)
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Server) Listen() error {
 	return nil
 }
 
-// Addr returns the address that Listen bound, or nil before.
+// Addr returns the address of the HTTP listener, or nil before Listen.
 func (s *Server) Addr() net.Addr {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +79,7 @@ func (s *Server) Addr() net.Addr {
 	return s.listener.Addr()
 }
 
-// Serve answers requests until Shutdown, and then returns nil.
+// Serve serves requests. It returns nil after Shutdown.
 func (s *Server) Serve() error {
 	s.mu.Lock()
 	ln := s.listener
@@ -100,15 +100,16 @@ func (s *Server) Serve() error {
 	return nil
 }
 
-// Shutdown stops accepting, ends all waiting with 503 and Retry-After, and lets what is in flight finish. When ctx ends
-// first, the connections that are left are cut and ctx's error is returned.
+// Shutdown stops accepting connections, ends all waits with 503 and Retry-After, and lets in-flight
+// requests finish. If ctx ends first, it closes the remaining connections and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopping.Store(true)
 	s.endOnce.Do(func() { close(s.ended) })
 	drained := make(chan error, 1)
 	go func() { drained <- s.http.Shutdown(ctx) }()
 	s.backend.StopWaiting()
-	// After StopWaiting: otherwise the locks of ending connections would go to waiting clients, whose connections end as well.
+	// This must follow StopWaiting. Otherwise the locks of closing connections would be granted to
+	// waiters whose connections are closing too.
 	if err := errors.Join(s.shutdownPorts(ctx), <-drained); err != nil {
 		s.http.Close()
 		return fmt.Errorf("shutdown: %w", err)
@@ -116,8 +117,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// ReloadCertificate reads the certificate, its key and the authorities of client certificates now, even if the files seem unchanged. If
-// they cannot be used, the old ones stay in use. Without TLS there is nothing to do.
+// ReloadCertificate reloads the TLS certificate, its key and the client CAs, even if the files look
+// unchanged. On error, the old ones stay in use. Without TLS, it does nothing.
 func (s *Server) ReloadCertificate() error {
 	if s.cert == nil {
 		return nil
@@ -128,8 +129,8 @@ func (s *Server) ReloadCertificate() error {
 	return nil
 }
 
-// ChangeAPIKey replaces the API key; requests with the old one are refused from then on. A server that was started without one
-// stays open to all, and one that was started with one never becomes so.
+// ChangeAPIKey replaces the API key, and rejects the old one from then on. It cannot add a key to a
+// server that started without one, or remove the key.
 func (s *Server) ChangeAPIKey(key string) error {
 	if !s.svc.HasAPIKey() || key == "" {
 		return errors.New("adding or removing the API key requires a restart")

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// slowBackend holds up each command until it may go on.
+// slowBackend blocks each proposal until goOn is closed.
 type slowBackend struct {
 	server.Backend
 	inside, goOn chan struct{}
@@ -23,9 +23,9 @@ func (b *slowBackend) Propose(ctx context.Context, c *command.Command) (locktabl
 	return b.Backend.Propose(ctx, c)
 }
 
-// TestShutdownAnswersWaiters ends a server with parked clients: they are told to come back, and the one that brings its
-// own key still has its place.
-func TestShutdownAnswersWaiters(t *testing.T) {
+// At shutdown, waiters are told to retry. A waiter that supplied its own lock key keeps its queue
+// position.
+func TestShutdownEndsWaits(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/locks/q", `{"key":"`+servertest.Key(1)+`"}`)
 	http := make(chan *servertest.Response, 2)
@@ -50,7 +50,7 @@ func TestShutdownAnswersWaiters(t *testing.T) {
 			t.Errorf("%d %q, Retry-After %q", a.Status, a.Body, a.Header.Get("Retry-After"))
 		}
 	}
-	// The seed's place is gone, since nobody knows its key; the other is kept.
+	// The text API's waiter is removed, because its client does not know its lock key.
 	srv.AwaitWaiters("q", 1)
 	if _, err := net.Dial("tcp", srv.Addr); err == nil {
 		t.Error("the server still accepts")

@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// stallingObserver is an Observer that holds up the log: while the gate is there, no entry comes to its end.
+// stallingObserver stalls the log: while gate is set, no entry completes.
 type stallingObserver struct{ gate atomic.Pointer[chan struct{}] }
 
 func (h *stallingObserver) Applied([]*command.Command, []locktable.Outcome, []locktable.Event) {
@@ -26,9 +26,9 @@ func (h *stallingObserver) Applied([]*command.Command, []locktable.Outcome, []lo
 
 func (*stallingObserver) Committed(int, time.Duration) {}
 
-// TestNothingStaysOfAnUnknownAcquire answers 503 to clients that know no key, while their acquires are on their way
-// through a log that stands still. When it moves again the acquires are decided, and taken back.
-func TestNothingStaysOfAnUnknownAcquire(t *testing.T) {
+// Clients without their own lock key get 503 while the log is stalled. When it resumes, their
+// acquires are applied and must then be revoked.
+func TestAcquireWithUnknownOutcomeIsRevoked(t *testing.T) {
 	for _, c := range [][2]string{
 		{"GET", "/getLock/a"},
 		{"GET", "/getLock/a?timeout=60"},
@@ -44,7 +44,7 @@ func TestNothingStaysOfAnUnknownAcquire(t *testing.T) {
 
 func acquireInStall(t *testing.T, method, path string) {
 	log := &stallingObserver{}
-	n, err := node.Open(t.Context(), node.Config{Dir: t.TempDir(), Observer: log, Crowd: -1}) // without a log there would be nothing to stand still
+	n, err := node.Open(t.Context(), node.Config{Dir: t.TempDir(), Observer: log, Crowd: -1}) // an in-memory node has no log to stall
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,8 @@ func acquireInStall(t *testing.T, method, path string) {
 	}
 	gate := make(chan struct{})
 	log.gate.Store(&gate)
-	// The first is applied and not answered; the second is still before the log; for the third nothing new is taken on.
+	// The first acquire is applied but not acknowledged, the second is queued for the log, and the
+	// third is not accepted at all.
 	first := make(chan *httptest.ResponseRecorder, 1)
 	go func() { first <- ask() }()
 	synctest.Wait()
@@ -78,7 +79,7 @@ func acquireInStall(t *testing.T, method, path string) {
 		t.Fatal(err)
 	}
 	if stats.LastToken == 0 || stats.Locks != 0 || stats.Waiters != 0 {
-		t.Errorf("it should have been granted, and nothing should be left: %+v", stats)
+		t.Errorf("got %+v, want one grant and an empty table", stats)
 	}
 	if err := n.Close(); err != nil {
 		t.Error(err)

@@ -14,13 +14,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// notCaughtUp is a Backend whose node does not know yet who is let in.
+// notCaughtUp is a Backend whose node does not know its access tokens yet.
 type notCaughtUp struct{ server.Backend }
 
 func (notCaughtUp) AccessToken() *locktable.AccessTokens { return nil }
 
-// TestNobodyIsLetInUnknown: a node that does not know whether there are tokens takes nobody for an administrator.
-func TestNobodyIsLetInUnknown(t *testing.T) {
+// A node that does not know whether access tokens exist must not treat anonymous callers as
+// administrators.
+func TestRequestsAreRejectedUntilTokensAreKnown(t *testing.T) {
 	srv := servertest.Start(t, withPort(false))
 	srv.UseBackend(notCaughtUp{srv.Backend})
 	for _, rt := range server.RouteTable() {
@@ -33,14 +34,14 @@ func TestNobodyIsLetInUnknown(t *testing.T) {
 	}
 	wantReply(t, srv.DialPort("words"), "a", string(apierr.CodeUnavailable))
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 	srv.Server.Service().SetAPIKey(servertest.CanaryAPIKey)
 	srv.Want(401, "*", "GET", "/v1/locks", "")
 	srv.Want(200, "*", "GET", "/v1/locks", "", servertest.Bearer(servertest.CanaryAPIKey)...)
 }
 
-// lateBody is the body of a request. Before it arrives, something happens.
+// lateBody is a request body that calls a function before it is first read.
 type lateBody struct {
 	io.Reader
 	before func()
@@ -54,8 +55,8 @@ func (b *lateBody) Read(p []byte) (int, error) {
 	return b.Reader.Read(p)
 }
 
-// TestOrdersAreCheckedAgain: who may give an order is settled when it is carried out, and not when its header has arrived.
-func TestOrdersAreCheckedAgain(t *testing.T) {
+// Permissions are checked when an operation runs, not only when its headers arrive.
+func TestPermissionsAreRecheckedAfterTheBody(t *testing.T) {
 	for path, body := range map[string]string{
 		"/v1/cluster/transfer": `{}`, "/v1/cluster/members": `{"promote":"n2"}`, "/v1/tokens/new": `{"rights":["admin"]}`, "/v1/locks/a": `{}`,
 		"/v1/locks/a/ask": `{"reason":"x"}`, "/v1/verify": `{"name":"a","token":1}`,

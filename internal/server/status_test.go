@@ -19,10 +19,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// unhealthy is a Backend that reports trouble and does nothing else.
+// unhealthy is a Backend that reports problems and fails every read.
 type unhealthy struct{ server.Backend }
 
-var errUnhealthy = errors.New("it is sick")
+var errUnhealthy = errors.New("injected read failure")
 
 func (unhealthy) Status() node.Status {
 	return node.Status{Pending: 7, DiskStall: 2500 * time.Millisecond}
@@ -42,8 +42,8 @@ func (unhealthy) Read(context.Context, func(*locktable.Table, locktable.Time)) e
 	return errUnhealthy
 }
 
-// TestTroubleIsMeasured: what an operator needs in trouble is there although the table cannot be asked.
-func TestTroubleIsMeasured(t *testing.T) {
+// The metrics that matter in an outage are available even if the lock table cannot be read.
+func TestMetricsDuringAnOutage(t *testing.T) {
 	m := server.NewMetrics()
 	m.Watch(unhealthy{})
 	families, err := m.Gather()
@@ -67,14 +67,14 @@ func TestTroubleIsMeasured(t *testing.T) {
 		}
 	}
 	if strings.Contains(text.String(), `applied_index{member="n2"}`) {
-		t.Error("a number of a member that did not answer was guessed")
+		t.Error("got an applied index for an unreachable member")
 	}
 	if strings.Contains(text.String(), "doubledutch_waiters") {
-		t.Error("a number of the table was guessed")
+		t.Error("got a lock table metric although the table is unreadable")
 	}
 }
 
-// TestLogAttributes: durations are readable in both formats, and errors have the key that all rooms use.
+// Durations are logged as readable strings, and errors under the key "error".
 func TestLogAttributes(t *testing.T) {
 	var log bytes.Buffer
 	s, err := server.New(server.Config{Backend: unhealthy{}, Logger: slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
@@ -90,7 +90,7 @@ func TestLogAttributes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if failed.Error != errUnhealthy.Error() {
-		t.Errorf("the error is told as %+v", failed)
+		t.Errorf("the error: got %+v", failed)
 	}
 	if _, err := time.ParseDuration(request.Took); err != nil || request.Msg != "request" {
 		t.Errorf("%v in %+v", err, request)

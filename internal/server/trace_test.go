@@ -25,7 +25,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
 )
 
-// collect returns the address of a collector, and what it has got.
+// collect starts a trace collector, and returns its URL and a function that returns the spans
+// received.
 func collect(t *testing.T) (url string, got func() []*spans.Span) {
 	t.Helper()
 	all := make(chan *spans.Span, 100)
@@ -61,7 +62,7 @@ func collect(t *testing.T) (url string, got func() []*spans.Span) {
 	}
 }
 
-// passOn is what the usual transport for traces does (otelhttp).
+// passOn propagates the trace context, as otelhttp's transport does.
 type passOn struct{}
 
 func (passOn) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -70,7 +71,7 @@ func (passOn) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-// TestTrace: a trace goes from the call of the Go client to the log entry.
+// A trace spans from the Go client's call to the Raft log entry.
 func TestTrace(t *testing.T) {
 	url, got := collect(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", url)
@@ -104,10 +105,10 @@ func TestTrace(t *testing.T) {
 	}
 	request, entry := find("POST /v1/locks/{name}"), find("log entry")
 	if !strings.HasPrefix(string(request.GetTraceId()), "\x01\x02") || !strings.HasPrefix(string(request.GetParentSpanId()), "\x03") {
-		t.Errorf("the request is no part of the client's trace: %v", request)
+		t.Errorf("the request is not part of the client's trace: %v", request)
 	}
 	if string(entry.GetParentSpanId()) != string(request.GetSpanId()) {
-		t.Errorf("the log entry is no part of the request: %v", entry)
+		t.Errorf("the log entry is not part of the request: %v", entry)
 	}
 	for _, s := range all {
 		if strings.Contains(s.String(), "secret-name") {
@@ -116,8 +117,8 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-// TestTraceOfAClientThatLeft: nobody was there for an answer, which is no fault of the server.
-func TestTraceOfAClientThatLeft(t *testing.T) {
+// A client that disconnects is not a server error.
+func TestTraceOfADisconnectedClient(t *testing.T) {
 	url, got := collect(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", url)
 	tracer, err := tracing.New(t.Context(), "test", slog.New(slog.DiscardHandler))
@@ -135,12 +136,12 @@ func TestTraceOfAClientThatLeft(t *testing.T) {
 		}
 		left <- err
 	}()
-	srv.Await("it waits", func(t *locktable.Table) bool { return t.Stats().Waiters == 1 })
+	srv.Await("a waiter", func(t *locktable.Table) bool { return t.Stats().Waiters == 1 })
 	leave()
 	if err := <-left; !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	srv.Await("it has left", func(t *locktable.Table) bool { return t.Stats().Waiters == 0 })
+	srv.Await("an empty queue", func(t *locktable.Table) bool { return t.Stats().Waiters == 0 })
 	if err := tracer.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}

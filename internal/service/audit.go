@@ -12,35 +12,36 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// AuditEvent is something that its caller may have to answer for: it ends the hold of somebody else, or changes who may do what, or the cluster.
-// It has no secret in it.
+// AuditEvent describes an administrative operation: one that ends another client's lease, or
+// changes limits, access tokens or the cluster. It contains no secrets.
 type AuditEvent struct {
-	Action string // a word or two, such as break or add_member
-	Name   string // of the lock, token or member
-	Detail string // what else belongs to the action
-	// Owner is what the client calls itself, and Reason why it gives the order.
+	Action string // such as break or add_member
+	Name   string // the lock, access token or member
+	Detail string // the operation's other arguments
+	// Owner is the name that the client gave, and Reason is its justification.
 	Owner, Reason string
-	// Holds is how many holds have ended. It is set while the order is carried out.
+	// Holds is the number of leases, or other objects, that the operation affected. It is set while
+	// the operation runs.
 	Holds int
 }
 
-// The actions that Do carries out.
+// The actions of operations that are commands.
 const (
 	ActionBreak       = "break"
 	ActionHandOver    = "hand_over"
-	ActionRenew       = "renew" // somebody else's hold
+	ActionRenew       = "renew" // of another client's lease
 	ActionPutToken    = "put_token"
 	ActionRemoveToken = "remove_token"
 	ActionPutLimit    = "put_limit"
 	ActionRemoveLimit = "remove_limit"
 	ActionResetLimit  = "reset_limit"
 	ActionEndSessions = "end_sessions"
-	ActionKill        = "kill" // a connection, with all that it holds
+	ActionKill        = "kill" // a connection and its locks
 )
 
-// The actions that doors carry out themselves, with RunAudited.
+// The actions of operations that frontends describe themselves.
 const (
-	ActionChangeMember       = "change_member" // to add or to promote; a refused caller's body is not read
+	ActionChangeMember       = "change_member" // a denied add or promote, whose body is not read
 	ActionAddMember          = "add_member"
 	ActionPromoteMember      = "promote_member"
 	ActionRemoveMember       = "remove_member"
@@ -52,20 +53,22 @@ const (
 	ActionRotateToken        = "rotate_token"
 )
 
-// Audit writes down who gave which order.
+// Audit records administrative operations.
 type Audit interface {
-	// Ready returns why nothing can be written at the moment, or nil.
+	// Ready returns an error if the audit log is currently not writable.
 	Ready() error
-	// Write writes that c gave the order, and that it ended with err. It returns when the line is safe.
+	// Write records that c requested the operation, and that it ended with err. It returns once the
+	// record is durable.
 	Write(c Client, o *AuditEvent, err error) error
 }
 
-// SetAudit has all orders written down by a. It is called before there are clients.
+// SetAudit sets the audit log. It must be called before the first request.
 func (s *Service) SetAudit(a Audit) { s.audit = a }
 
-// RunAudited has do carry out an order, and the audit tell of it before RunAudited returns. It is for orders that are no command: those go through
-// Do. do is called only if the caller has the right at that moment, whatever was found out before its request was read, and if the audit can
-// write. A caller with the right "" only has to be let in.
+// RunAudited runs an administrative operation that is not a command, and audits it before
+// returning. It calls do only if the audit log is writable and the caller has the permission now,
+// which may have changed while the request body was read. An empty perm requires only
+// authentication.
 func (s *Service) RunAudited(c Client, perm acl.Permission, o *AuditEvent, do func() error) error {
 	may := s.Admit(c.Caller())
 	if perm != "" {
@@ -88,31 +91,32 @@ func (s *Service) runAudited(c Client, o *AuditEvent, do func() error) error {
 	return err
 }
 
-// RequireAudited is Require for an order, on the name in it. An attempt without the right is written down.
+// RequireAudited is like Require for the name in the event, and audits a denial.
 func (s *Service) RequireAudited(c Client, perm acl.Permission, o *AuditEvent) error {
 	return s.auditDenial(c, o, s.Require(c.Caller(), perm, o.Name))
 }
 
-// proposeAudited has a command applied that is the order o, and whose caller has the right.
+// proposeAudited proposes an already authorized command and audits its outcome.
 func (s *Service) proposeAudited(c Client, o *AuditEvent, cmd *command.Command) (out locktable.Outcome, err error) {
-	var no error // of the lock table, which the caller of Do gets as an outcome
+	var rejection error // a rejection, which the caller gets as an outcome
 	err = s.runAudited(c, o, func() (err error) {
 		if out, err = s.propose(c, cmd); err != nil {
 			return err
 		}
 		if o.Holds = out.Released; out.Code != locktable.Released && out.Code != locktable.Renewed && out.Code != locktable.Done && out.Code != locktable.Ended {
-			no = apierr.FromOutcome(&out)
+			rejection = apierr.FromOutcome(&out)
 		}
-		return no
+		return rejection
 	})
-	if no != nil {
+	if rejection != nil {
 		return out, nil
 	}
 	return out, err
 }
 
-// HandOver has a hold end in favour of a client that waits for its lock. If the hold is the caller's own, as the door has found out, o is nil, and it
-// takes the right to lock only; otherwise it is the order o to break the hold.
+// HandOver releases a lease in favour of a waiter. If the frontend has established that the lease
+// is the caller's own, o is nil and the lock permission is enough. Otherwise the handover is a
+// force-release, which o describes.
 func (s *Service) HandOver(c Client, h *command.HandOver, o *AuditEvent) (out locktable.Outcome, err error) {
 	if o == nil {
 		if err := s.Require(c.Caller(), acl.Lock, h.GetName()); err != nil {
@@ -126,7 +130,7 @@ func (s *Service) HandOver(c Client, h *command.HandOver, o *AuditEvent) (out lo
 	return s.proposeAudited(c, o, command.FromHandOver(h))
 }
 
-// RenewOther is Do for the renewal of a hold that is not the caller's own, which is the order o.
+// RenewOther renews another client's lease, which is an administrative operation.
 func (s *Service) RenewOther(c Client, r *command.Renew, o *AuditEvent) (out locktable.Outcome, err error) {
 	if err := s.RequireAudited(c, acl.Break, o); err != nil {
 		return out, err
@@ -134,11 +138,11 @@ func (s *Service) RenewOther(c Client, r *command.Renew, o *AuditEvent) (out loc
 	return s.proposeAudited(c, o, command.FromRenew(r))
 }
 
-// auditDenial has the audit tell of an order whose caller lacks the right, and returns err. Strangers are not written down: anybody on the network
-// can be one.
+// auditDenial audits a permission error and returns err. Failed authentications are not audited,
+// because anyone on the network can cause them.
 func (s *Service) auditDenial(c Client, o *AuditEvent, err error) error {
 	if r := (*apierr.Error)(nil); o != nil && errors.As(err, &r) && r.Code == apierr.CodeForbidden {
-		_ = s.write(c, o, err) // nothing was changed in any case
+		_ = s.write(c, o, err) // the operation was denied anyway
 	}
 	return err
 }
@@ -153,7 +157,8 @@ func (s *Service) auditReady() error {
 	return nil
 }
 
-// write returns what the client is told if an order that may have taken effect could not be written down.
+// write audits an operation. If that fails and the operation may have taken effect, it returns the
+// error for the client.
 func (s *Service) write(c Client, o *AuditEvent, err error) error {
 	if s.audit == nil {
 		return nil
@@ -165,7 +170,7 @@ func (s *Service) write(c Client, o *AuditEvent, err error) error {
 	return &apierr.Error{Code: apierr.CodeUnknown, Detail: "The operation may have taken effect, but the server could not write it to the audit log. Check the result before you retry.", Cause: failed}
 }
 
-// auditEventOf returns the order that a command is, or nil.
+// auditEventOf returns the audit event for a command, or nil if the command is not audited.
 func auditEventOf(c *command.Command) *AuditEvent {
 	switch op := c.GetOp().(type) {
 	case *command.Command_Break:

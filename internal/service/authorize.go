@@ -8,14 +8,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// authorize refuses a command whose caller lacks the right on one of the names that needs returns; without names, on any. Before the owner in the
-// command, unless that is nil, it writes as whom the server knows the caller.
+// authorize checks that the caller has the required permission. If owner is not nil, the command
+// creates state: authorize then also throttles the caller, and prefixes the owner with the caller's
+// verified identity.
 func (s *Service) authorize(caller auth.Caller, owner *string, required func() (acl.Permission, []string)) error {
 	set, err := s.Permissions(caller)
 	if err != nil {
 		return err
 	}
-	if owner != nil { // it takes something; giving back and renewing always work
+	if owner != nil { // renewals and releases are never throttled
 		if err := s.Throttle(caller); err != nil {
 			return err
 		}
@@ -23,15 +24,16 @@ func (s *Service) authorize(caller auth.Caller, owner *string, required func() (
 		if err != nil {
 			return err
 		}
-		if stamped != *owner { // the log may still have a command that is given again
+		if stamped != *owner { // a resubmitted command may still be read by the log
 			*owner = stamped
 		}
 	}
 	return auth.Check(set, required)
 }
 
-// requiredFor returns which right a command needs, and on which names; none: on any. Whoever has a key or the id of a session has proved by
-// it that a hold is its own. What is not listed is for administrators.
+// requiredFor returns the permission that a command requires, and on which names. Without names,
+// the permission on any name is enough, because the lock key or session ID proves ownership.
+// Commands that are not listed require admin.
 func requiredFor(c *command.Command) (acl.Permission, []string) {
 	one := func(name string) []string {
 		if name == "" {
@@ -78,7 +80,7 @@ func requiredFor(c *command.Command) (acl.Permission, []string) {
 	return acl.Admin, nil
 }
 
-// requiredToAcquire is needed for a command that may wait in a queue.
+// requiredToAcquire is requiredFor for a command that may wait in a queue.
 func requiredToAcquire(a Queued) (acl.Permission, []string) {
 	if t, ok := a.(*command.ClaimTask); ok {
 		return acl.Task, []string{t.GetName()}
@@ -94,7 +96,7 @@ func requiredToAcquire(a Queued) (acl.Permission, []string) {
 	return acl.Lock, names
 }
 
-// ownerIn returns where a command names its caller, or nil.
+// ownerIn returns the owner field of a command, or nil if it has none.
 func ownerIn(c *command.Command) *string {
 	switch op := c.GetOp().(type) {
 	case *command.Command_Acquire:
@@ -111,11 +113,12 @@ func ownerIn(c *command.Command) *string {
 	return nil
 }
 
-// stampOwner returns the owner with the identity of the caller before it. A client that sends an identity of its own making is refused.
+// stampOwner prefixes owner with the caller's identity. It rejects an owner that contains a forged
+// identity.
 func (s *Service) stampOwner(caller auth.Caller, owner string) (string, error) {
 	identity := s.IdentityOf(caller)
 	if claimed, rest := locktable.SplitOwner(owner); claimed != "" || rest != owner {
-		if claimed == identity && claimed != "" { // asked for the second time with the same command
+		if claimed == identity && claimed != "" { // the same command is being resubmitted
 			return owner, nil
 		}
 		return "", apierr.New(apierr.CodeInvalidRequest, "The owner contains a control character. Use printable text.")

@@ -7,8 +7,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// TestEveryCommandHasARule: whoever adds a kind of command says here which right it takes.
-func TestEveryCommandHasARule(t *testing.T) {
+// Each new command must be added here with the permission that it requires.
+func TestEveryCommandRequiresAPermission(t *testing.T) {
 	rule := map[string]acl.Permission{
 		"acquire": acl.Lock, "release": acl.Lock, "renew": acl.Lock,
 		"open_session": acl.Read, "renew_session": acl.Read, "end_session": acl.Read,
@@ -16,8 +16,9 @@ func TestEveryCommandHasARule(t *testing.T) {
 		"ask": acl.Break, "break": acl.Break, "hand_over": acl.Break,
 		"put_access_token": acl.Admin, "remove_access_token": acl.Admin, "put_limit": acl.Break, "remove_limit": acl.Break, "configure": acl.Admin, "raise": acl.Admin,
 		"reset_lock": acl.Break, "end_sessions": acl.Admin,
-		"calendar": acl.Read,  // the leader's own clock; with force, which sets it back, it is for administrators
-		"abandon":  acl.Admin, // these two are between the nodes
+		"conditional": acl.Admin, "txn": acl.Admin, // DoAll and DoTxn authorize these per lock instead
+		"calendar": acl.Read,  // with force, it requires admin
+		"abandon":  acl.Admin, // these two are internal to the cluster
 		"poll":     acl.Admin,
 	}
 	fields := (&command.Command{}).ProtoReflect().Descriptor().Fields()
@@ -27,10 +28,10 @@ func TestEveryCommandHasARule(t *testing.T) {
 		c.ProtoReflect().Set(f, c.ProtoReflect().NewField(f))
 		want, ok := rule[string(f.Name())]
 		if got, _ := requiredFor(c); !ok || got != want {
-			t.Errorf("%s takes the right %s; the rule is %q", f.Name(), got, want)
+			t.Errorf("%s: got permission %s, want %q", f.Name(), got, want)
 		}
 	}
 	if got, _ := requiredFor(command.FromCalendar(&command.Calendar{Force: true})); got != acl.Admin {
-		t.Errorf("to set the calendar back takes the right %s", got)
+		t.Errorf("a forced calendar change: got permission %s, want admin", got)
 	}
 }

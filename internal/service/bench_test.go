@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// tokenBackend is a Backend that only knows who is let in.
+// tokenBackend is a Backend that only provides access tokens.
 type tokenBackend struct {
 	Backend
 	access locktable.AccessTokens
@@ -18,8 +18,9 @@ type tokenBackend struct {
 
 func (l *tokenBackend) AccessToken() *locktable.AccessTokens { return &l.access }
 
-// BenchmarkCheck is all that rights add to an acquire over HTTP: who it is, whether it may, and under which name it is written down. To take
-// and release a lock costs a server some 100 µs (docs/reference/performance.md).
+// BenchmarkCheck measures what access control adds to an HTTP acquire: authentication,
+// authorization and stamping the owner. Compare it with the cost of an acquire/release cycle in
+// docs/reference/performance.md.
 func BenchmarkCheck(b *testing.B) {
 	l := &tokenBackend{}
 	for i := range 1000 {

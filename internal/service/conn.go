@@ -16,39 +16,43 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 )
 
-// Conn is the connection of a client whose protocol is not HTTP, and the Client for all its requests. The door reads and writes it like
-// any net.Conn, from one goroutine or from several. While requests wait in queues, the desk notices when the client hangs up, and
-// what the client has sent meanwhile stays there for the next Read. A client that says nothing within a minute of connecting, or of starting
-// TLS, is given up; after that it may be silent as long as the door lets it.
+// Conn is the connection of a non-HTTP client, and the Client for all its requests. A frontend
+// reads and writes it like any net.Conn, from one goroutine or several.
+//
+// While requests wait in a queue, Conn detects a disconnect without consuming the data that the
+// client has sent meanwhile. A client that sends nothing within a minute of connecting, or of
+// starting TLS, times out. After that, idle timeouts are up to the frontend.
 type Conn struct {
 	net.Conn
-	// TLS is for protocols that begin in clear: what StartTLS uses. Nil: the server has no certificate, or the connection is encrypted already.
+	// TLS is the configuration for StartTLS. It is nil if the server has no certificate or the
+	// connection is already encrypted.
 	TLS *tls.Config
-	// Count, if it is not nil, is told of each answer.
+	// Count, if not nil, is called by Observe.
 	Count func(request, outcome string, took time.Duration)
-	// Interrupted, if it is not nil, is asked when a wait begins. If it returns true, the wait ends at once, as by Interrupt. So an order to end a
-	// request also reaches one that does not wait yet.
+	// Interrupted, if not nil, is called when a wait starts. If it returns true, the wait ends
+	// immediately, as after Interrupt. This lets a cancellation reach a request that is not waiting
+	// yet.
 	Interrupted func() bool
 
-	base    net.Conn        // below TLS; never changes
-	raw     syscall.RawConn // nil: there is nothing to ask the system for
-	ctx     context.Context // ends when the client is known to have gone
+	base    net.Conn        // the connection below TLS; immutable
+	raw     syscall.RawConn // nil if the socket cannot be watched
+	ctx     context.Context // cancelled once the client has disconnected
 	gone    context.CancelFunc
 	stopped atomic.Bool
 	caller  atomic.Pointer[auth.Caller]
 
-	reading sync.Mutex // guards what follows, and is held by whoever reads
-	ahead   []byte     // at most a byte, which was read during a wait
-	spoke   bool       // the client has, since it had to
+	reading sync.Mutex // guards the fields below; held during reads
+	ahead   []byte     // at most one byte that was read ahead during a wait
+	spoke   bool       // the client has sent data since connecting or starting TLS
 
-	waiting   sync.Mutex // guards what follows
+	waiting   sync.Mutex // guards the fields below
 	waits     int
-	watch     uint64          // while there are waits
-	round     context.Context // ends with the present waits
+	watch     uint64          // the socket watch, while waits > 0
+	round     context.Context // cancelled by Interrupt
 	interrupt context.CancelFunc
 }
 
-// NewConn returns the Conn for a connection that a listener has accepted. Whoever has accepted that closes the Conn.
+// NewConn wraps an accepted connection. The caller must close the result.
 func NewConn(nc net.Conn) *Conn {
 	c := &Conn{Conn: nc, base: nc, raw: netutil.Raw(nc)}
 	if above, ok := nc.(interface{ NetConn() net.Conn }); ok {
@@ -62,7 +66,8 @@ func NewConn(nc net.Conn) *Conn {
 	return c
 }
 
-// StartTLS has all that follows encrypted. The door calls it between two requests, when it has read nothing beyond the first.
+// StartTLS upgrades the connection to TLS. The frontend must call it between requests, without
+// having read past the current one.
 func (c *Conn) StartTLS() {
 	c.reading.Lock()
 	defer c.reading.Unlock()
@@ -70,8 +75,8 @@ func (c *Conn) StartTLS() {
 	_ = c.SetReadDeadline(time.Now().Add(firstRequestTimeout))
 }
 
-// Observe counts a request that came at start, and was answered with err or, if that is nil, with success. request is one of the door's own
-// words, never one of the client's.
+// Observe records a finished request in the metrics. The request name becomes a label, so it must
+// be a constant and never client input.
 func (c *Conn) Observe(request string, start time.Time, err error) {
 	if c.Count == nil {
 		return
@@ -85,8 +90,8 @@ func (c *Conn) Observe(request string, start time.Time, err error) {
 	c.Count(request, outcome, time.Since(start))
 }
 
-// Read reads what the client has sent. An error other than a deadline that has passed means that the client has gone, or that the server
-// stops: then the door returns.
+// Read implements net.Conn. Any error other than a timeout means that the client has disconnected
+// or the server is shutting down, and the frontend should return.
 func (c *Conn) Read(p []byte) (int, error) {
 	c.reading.Lock()
 	defer c.reading.Unlock()
@@ -111,16 +116,16 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Stop lets the door finish the request that it is at, and has the next Read fail.
+// Stop makes the next Read fail, which lets the frontend finish its current request.
 func (c *Conn) Stop() {
 	c.stopped.Store(true)
 	_ = c.base.SetReadDeadline(past)
 }
 
-// past wakes whoever reads.
+// past is a deadline that wakes a blocked reader.
 var past = time.Unix(1, 0)
 
-// SetReadDeadline is that of net.Conn.
+// SetReadDeadline implements net.Conn.
 func (c *Conn) SetReadDeadline(t time.Time) error {
 	err := c.base.SetReadDeadline(t)
 	if c.stopped.Load() {
@@ -129,27 +134,28 @@ func (c *Conn) SetReadDeadline(t time.Time) error {
 	return err
 }
 
-// SetDeadline is that of net.Conn.
+// SetDeadline implements net.Conn.
 func (c *Conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.base.SetWriteDeadline(t), c.SetReadDeadline(t))
 }
 
-// Close closes the connection and ends what waits for it.
+// Close closes the connection and ends its waits.
 func (c *Conn) Close() error {
 	c.gone()
 	return c.Conn.Close()
 }
 
-// Abort closes the connection at once, below TLS: a farewell would wait for a client that does not read.
+// Abort closes the socket immediately. It skips the TLS close_notify, which could block on a client
+// that is not reading.
 func (c *Conn) Abort() {
 	c.gone()
 	_ = c.base.Close()
 }
 
-// SetCaller notes who the client is, once it has logged in. It is called before the requests that need it.
+// SetCaller records the client's identity after it has logged in.
 func (c *Conn) SetCaller(caller auth.Caller) { c.caller.Store(&caller) }
 
-// Caller is whom SetCaller named.
+// Caller implements Client.
 func (c *Conn) Caller() auth.Caller {
 	if caller := c.caller.Load(); caller != nil {
 		return *caller
@@ -157,11 +163,13 @@ func (c *Conn) Caller() auth.Caller {
 	return auth.Caller{}
 }
 
-// Context never ends: a client that has ended its sending half still reads the answers to what it has sent.
+// Context implements Client. It is never cancelled, because a client that has closed its sending
+// half still reads the responses.
 func (c *Conn) Context() context.Context { return context.Background() }
 
-// Wait begins a wait, which the client ends by hanging up. Where the system does not tell of that, Wait reads ahead for it: then the end
-// is seen up to the next byte that the client sends, and the deadline for reading is none after the wait.
+// Wait implements Client. On systems that cannot report a disconnect, Wait reads ahead by one byte
+// instead. It then misses a disconnect that follows further input, and clears the read deadline
+// after the wait.
 func (c *Conn) Wait() (ctx context.Context, end func()) {
 	ctx, cancel := c.wait()
 	if c.raw != nil {
@@ -171,7 +179,7 @@ func (c *Conn) Wait() (ctx context.Context, end func()) {
 			cancel()
 		}
 	}
-	if !c.reading.TryLock() { // the door reads, and will see the end
+	if !c.reading.TryLock() { // the frontend is reading, and will see the disconnect
 		return ctx, cancel
 	}
 	over := make(chan struct{})
@@ -188,8 +196,8 @@ func (c *Conn) Wait() (ctx context.Context, end func()) {
 	}
 }
 
-// Interrupt ends the present waits of the client's requests, which then return ErrGone. The connection goes on. It may be called from any
-// goroutine.
+// Interrupt ends the client's current waits, which then return apierr.ErrGone. The connection stays
+// open. It may be called from any goroutine.
 func (c *Conn) Interrupt() {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
@@ -199,7 +207,7 @@ func (c *Conn) Interrupt() {
 	}
 }
 
-// wait returns a context for one wait.
+// wait returns the context for one wait.
 func (c *Conn) wait() (context.Context, context.CancelFunc) {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
@@ -213,7 +221,7 @@ func (c *Conn) wait() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// addWaits counts the requests that wait. As long as there are any, the connection is watched.
+// addWaits adjusts the number of waiting requests. The socket is watched while there are any.
 func (c *Conn) addWaits(change int) {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
@@ -238,12 +246,12 @@ func (c *Conn) readAhead() {
 	}
 }
 
-// Disconnected tells whether the client has hung up by now, or ended its sending half.
+// Disconnected implements Client.
 func (c *Conn) Disconnected() bool {
 	return c.ctx.Err() != nil || c.raw != nil && netutil.HungUp(c.raw)
 }
 
-// MayHaveReceived tells whether an answer that was written may have got to the client.
+// MayHaveReceived implements Client.
 func (c *Conn) MayHaveReceived(left bool) bool {
 	return !left && c.ctx.Err() == nil || !netutil.Undelivered(c.raw)
 }

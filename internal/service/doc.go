@@ -1,60 +1,64 @@
-// Package service serves clients, whatever protocol they speak. A door reads requests in its protocol, asks the desk, and writes the answers.
-// The desk waits for a grant, notices a client that hangs up, takes back a grant that nobody heard of, keeps to the settings of the server,
-// and says in a code and a sentence why something was refused. It knows no protocol: in particular, no HTTP.
+// Package service is the protocol-independent layer between the frontends and the node. A frontend
+// parses requests in its protocol, calls the [Service], and writes the responses. The service
+// authorizes and audits requests, validates them against the server limits, waits for grants,
+// detects disconnects, and revokes grants that could not be delivered.
 //
-// # Writing a door
+// # Writing a frontend
 //
-// This page, the exported names of the package and one example are all that the author of a door has to read: internal/frontend/textapi for HTTP,
-// toy_test.go for a protocol with a port of its own. A door is a package below internal/frontend.
+// A frontend is a package under internal/frontend. Start from one of the two examples:
+// internal/frontend/textapi for HTTP, and example_test.go for a protocol with its own port.
 //
-// There are two ways to hold a lock. Choose by what the protocol's clients can do:
+// There are two ways to hold a lock. Choose by what the protocol's clients do:
 //
-//   - They give the lock back by a secret, or never renew it (HTTP, Redis, Terraform): use a key. Service.Take and Service.Release are enough for an
-//     exclusive lock under a key of the server's making. Service.Acquire and Service.Do take any command: other modes, a key that the client has
-//     chosen, a set of locks. Write the answer to a grant by Service.Deliver: if it does not arrive, nobody knows of the grant, and it is taken back.
-//   - Their locks end with their connection (MySQL): use a Session. It has Acquire, Release and ReleaseAll, and renews by itself. When it cannot,
-//     it cuts the connection before somebody else can get the lock.
+//   - If they release a lock with a secret, or never renew it (HTTP, Redis, Terraform), use a lock
+//     key. [Service.AcquireExclusive] and [Service.Release] are enough for an exclusive lock with a
+//     server-generated key. [Service.Acquire] and [Service.Do] accept any command, for other modes,
+//     client-supplied keys and multi-lock requests. Send each grant with [Service.Deliver], which
+//     revokes the grant if the response cannot be written.
+//   - If their locks end with their connection (MySQL), use a [Session]. It renews its locks in the
+//     background. If renewal fails, it closes the connection before another client can acquire
+//     them.
 //
-// A door with a port of its own is a function that serves one Conn, and a server.Port that names it. The port listens, with the server's TLS and
-// limits, and closes the connection in the end. The door reads and writes the Conn, and passes it to the desk as the Client of every request:
+// A frontend with its own port is a function that serves one [Conn], registered as a server.Port.
+// The port listens, applies the server's TLS settings and connection limits, and closes the
+// connection. The frontend passes the Conn to the service as the [Client] of every request:
 //
-//	func Serve(d *service.Desk, c *service.Conn) {
-//		s := s.NewSession(c, user, "mysql from "+c.RemoteAddr().String())
+//	func Serve(svc *service.Service, c *service.Conn) {
+//		s := svc.NewSession(c, user, "mysql from "+c.RemoteAddr().String())
 //		defer s.ReleaseAll()
-//		for each request that it reads from c {
+//		for each request read from c {
 //			start := time.Now()
 //			token, err := s.Acquire(name, 10*time.Second)
-//			if err != nil {
-//				write the answer for apierr.From(err)
-//			}
-//			c.Answered("get_lock", start, err) // for the metrics
+//			write the response for token, or for apierr.From(err)
+//			c.Observe("get_lock", start, err)
 //		}
 //	}
 //
-// Listings show the owner and the metadata of a hold. A door begins the metadata with the name of its protocol.
+// Listings show the owner and the metadata of each lease. By convention, the metadata starts with
+// the name of the protocol.
 //
-// # Who may do what
+// # Authentication and permissions
 //
-// If the server has an API key or tokens, the desk refuses every request of a Client that has shown none (CodeUnauthorized), and every command
-// that its token does not allow (CodeForbidden), so that a door cannot forget to ask. The door passes what the client has sent to Service.Identify,
-// and the Caller that this returns to Conn.SetCaller. Protocols that prove a password without sending it use Service.IdentifyBy. Without a key and
-// without tokens, everybody may do everything.
+// The frontend passes the client's secret to Identify, or to IdentifyBy for a challenge-response
+// protocol, and the result to [Conn.SetCaller]. The service then checks every request itself, so a
+// frontend cannot forget to: it rejects unauthenticated clients with CodeUnauthorized, and commands
+// without the necessary permission with CodeForbidden.
 //
-// Only what a door reads for itself is its own business: Service.ReadLock is for one lock, Page for many, and Sees tells for a name whether the
-// caller may hear of it.
+// The exception is [Service.Read], which exposes the whole lock table. Use [Service.ReadLock] to
+// read one lock, [Page] to list locks, and CanRead to filter names.
 //
-// # Refusals
+// # Errors
 //
-// Every error is either ErrGone, which says that there is nobody left to answer, or a *Refusal (AsRefusal turns any error into one). A
-// Refusal's Code is for programs, and its Detail is a sentence for people, which carries no secret. A door maps the codes that its protocol
-// tells apart to its own words or numbers, and all others to one general error with the Detail.
+// Every error is either apierr.ErrGone, which means that the client has disconnected, or an
+// *apierr.Error. A frontend maps the codes that its protocol distinguishes, and reports the others
+// as a generic error with the Detail. A rejection by the lock table is an outcome, not an error;
+// apierr.FromOutcome converts it.
 //
-// The lock table answers with outcomes. Those that are no success can be told as they are, or turned into a Refusal by Refused.
+// # Guarantees
 //
-// # What a caller may rely on
-//
-//   - Nothing is acquired for a request that is refused.
-//   - A client that hangs up while it waits leaves the queue.
-//   - A grant whose answer cannot have arrived is given back, unless the client chose the key and said that it comes back for it.
-//   - Keys, session ids and API keys are in no refusal and in no log line.
+//   - A rejected request acquires nothing.
+//   - A client that disconnects while it waits leaves the queue.
+//   - A grant whose response cannot have arrived is revoked, unless the client chose the lock key
+//     and is long polling.
+//   - Lock keys, session IDs and API keys never appear in errors or logs.
 package service

@@ -9,7 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// BackendError turns an error of the backend, which was called with ctx, into what the client is told, or into ErrGone.
+// BackendError converts an error from a backend call into an *apierr.Error, or into apierr.ErrGone
+// if the call's context has ended.
 func BackendError(ctx context.Context, err error) error {
 	r := &apierr.Error{Cause: err}
 	switch {
@@ -35,7 +36,7 @@ func BackendError(ctx context.Context, err error) error {
 	return r
 }
 
-// notYetDetail says who keeps the cluster from what was asked.
+// notYetDetail names the nodes that must be upgraded, if they are known.
 func notYetDetail(err error) string {
 	detail := "This feature requires all nodes of the cluster to be upgraded"
 	if e := (*node.NotYetError)(nil); errors.As(err, &e) && len(e.Behind) > 0 {
@@ -44,7 +45,8 @@ func notYetDetail(err error) string {
 	return detail + `; run "doubledutch cluster status" to see their versions.`
 }
 
-// Refused is the function Refused for a request by a key: of a broken one it finds out by whom and why.
+// KeyError is like apierr.FromOutcome for a request that carries a lock key. If the key's lease was
+// force-released, it looks up the operator and the reason.
 func (s *Service) KeyError(c Client, key string, out *locktable.Outcome) error {
 	err := apierr.FromOutcome(out)
 	if out.Code != locktable.Broken {

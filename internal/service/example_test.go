@@ -13,18 +13,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// lineFrontend is a door for a protocol of lines, and an example to copy. Each line is answered with one:
+// lineFrontend is an example frontend for a line-based protocol. Each request gets a one-line
+// response:
 //
-//	auth KEY              ok
-//	lock NAME [SECONDS]   ok TOKEN; it waits for so long. The lock ends with the connection
+//	auth SECRET           ok
+//	lock NAME [SECONDS]   ok TOKEN; waits up to SECONDS. The lock ends with the connection
 //	unlock NAME           ok
-//	take NAME SECONDS     ok KEY; the lock lasts for so long, whatever becomes of the connection
+//	take NAME SECONDS     ok KEY; the lease lasts SECONDS, independently of the connection
 //	give NAME KEY         ok
 //
-// What is refused is answered with "no CODE SENTENCE".
+// An error is reported as "no CODE MESSAGE".
 type lineFrontend struct{ svc *service.Service }
 
-// serve answers the lines of one client until it leaves.
+// serve serves one client until it disconnects.
 func (t *lineFrontend) serve(c *service.Conn) {
 	s := t.svc.NewSession(c, "toy", "toy from "+c.RemoteAddr().String())
 	defer s.ReleaseAll()
@@ -43,7 +44,7 @@ func (t *lineFrontend) serve(c *service.Conn) {
 			return err
 		}
 		if grant == nil {
-			_ = write() // the next line does not come if this fails
+			_ = write() // a failure also ends the next read
 		} else {
 			t.svc.Deliver(c, grant, service.Policy{NewKey: true}, write)
 		}
@@ -51,7 +52,7 @@ func (t *lineFrontend) serve(c *service.Conn) {
 	}
 }
 
-// answer returns what to write. grant is what the client holds only if it learns of it: Deliver sees to that.
+// answer executes one request and returns the response. A non-nil grant must be sent with Deliver.
 func (t *lineFrontend) answer(c *service.Conn, s *service.Session, words []string) (text string, grant service.Queued, err error) {
 	name, value := words[1], words[2]
 	switch words[0] {
@@ -72,7 +73,7 @@ func (t *lineFrontend) answer(c *service.Conn, s *service.Session, words []strin
 	case "take":
 		ttl, ok := service.ParseSeconds(value)
 		if !ok || ttl == 0 {
-			return "", nil, apierr.InvalidField("seconds", "The lifetime must be a number of seconds.")
+			return "", nil, apierr.InvalidField("seconds", "The TTL must be a number of seconds.")
 		}
 		a, out, err := t.svc.AcquireExclusive(c, name, ttl, 0)
 		if err == nil && out.Code != locktable.Granted {
@@ -86,14 +87,14 @@ func (t *lineFrontend) answer(c *service.Conn, s *service.Session, words []strin
 		released, err := t.svc.Release(c, name, value)
 		return "ok", nil, cmp.Or(err, unless(released))
 	}
-	words[0] = "other" // the metrics have no labels of a client's making
-	return "", nil, apierr.New(apierr.CodeInvalidRequest, "This is a lock server; it knows auth, lock, unlock, take and give.")
+	words[0] = "other" // never use client input as a metric label
+	return "", nil, apierr.New(apierr.CodeInvalidRequest, "Unknown command. Use auth, lock, unlock, take or give.")
 }
 
-// unless refuses to end a hold that is none.
+// unless returns CodeNotHeld unless the lock was released.
 func unless(released bool) error {
 	if released {
 		return nil
 	}
-	return apierr.New(apierr.CodeNotHeld, "This is not held here.")
+	return apierr.New(apierr.CodeNotHeld, "This client does not hold the lock.")
 }

@@ -2,17 +2,19 @@ package service
 
 import "time"
 
-// The limits of the desk itself. Those of the lock table are replicated settings and stand with it.
+// The limits of the service. Those of the lock table are replicated settings; see package
+// locktable.
 const (
-	defaultTTL = 30 * time.Second // or the maximum of the settings, if that is less
-	// MinTTL is the shortest lifetime or wait; AtLeastMinTTL rounds shorter wishes up to it.
+	defaultTTL = 30 * time.Second // or the server's maximum, if that is lower
+	// MinTTL is the shortest TTL or wait. AtLeastMinTTL rounds shorter ones up.
 	MinTTL = time.Millisecond
-	// MaxSeconds bounds what is read: no duration that a client sends is longer; the settings are stricter still. 100 years fit an int64 of nanoseconds.
+	// MaxSeconds is the longest duration that is parsed: about 100 years, which fits in a
+	// time.Duration. The settings are stricter.
 	MaxSeconds = 3_200_000_000
-	// How long a client may say nothing after it has connected, or started TLS.
+	// firstRequestTimeout is how long a client may stay silent after connecting or starting TLS.
 	firstRequestTimeout = time.Minute
-	// Copies of the settings that are younger than this are believed.
+	// settingsFresh is how long the cached settings are considered current.
 	settingsFresh = time.Second
-	// What WatchReleases reads at a time.
+	// releaseBatch is how many events WatchReleases reads at a time.
 	releaseBatch = 256
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// authorize lets in whoever knows the secret.
+// authorize stores an access token with the given secret.
 func (s *testServer) authorize(name, secret string, change func(*command.AccessToken), rights ...string) {
 	s.t.Helper()
 	k := auth.HashKey(secret)
@@ -29,7 +29,7 @@ func (s *testServer) change(c *command.Command) {
 	}
 }
 
-// owner returns who holds the lock, as anybody is told.
+// owner returns the identity and the owner of the lock's holder.
 func (s *testServer) owner(name string) (identity, owner string) {
 	s.t.Helper()
 	err := s.node.Read(s.t.Context(), func(t *locktable.Table, _ locktable.Time) {
@@ -49,19 +49,19 @@ func TestTokens(t *testing.T) {
 	before := s.dial()
 	before.expect("lock db", "ok 1")
 	s.authorize("web", "w", nil, "lock:web/*")
-	before.expect("lock db2", "no unauthorized This server wants an API key or a token.")
+	before.expect("lock db2", "no unauthorized This server requires authentication.")
 	c := s.dial()
-	c.expect("auth x", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	c.expect("auth x", "no unauthorized The secret matches neither")
 	c.expect("auth w", "ok")
 	c.expect("lock web/1", "ok 2")
-	c.expect("lock db", "no forbidden Your token lacks the right lock:db.")
+	c.expect("lock db", "no forbidden Permission denied: your access token lacks the permission lock:db.")
 	if identity, owner := s.owner("web/1"); identity != "web" || owner != "toy" {
 		t.Errorf("held by %q %q", identity, owner)
 	}
-	s.authorize("web", "w", nil, "lock:*") // the same secret with other rights counts at once
+	s.authorize("web", "w", nil, "lock:*") // new permissions take effect immediately
 	c.expect("lock db3", "ok 3")
 	s.authorize("web", "w2", nil, "lock:*")
-	c.expect("lock db4", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	c.expect("lock db4", "no unauthorized The secret matches neither")
 	s.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}))
 	s.dial().expect("lock db4", "ok 4")
 	s.svc.SetAPIKey("all")
@@ -73,7 +73,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// The connection of somebody whose token is gone does not keep its locks.
+// A connection loses its locks when its access token is revoked or expires.
 func TestRevokedSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, true)
@@ -96,13 +96,13 @@ func TestRevokedSessionEnds(t *testing.T) {
 	})
 }
 
-// Whoever loses its rights while it waits does not get the lock.
-func TestRightsLostInTheQueue(t *testing.T) {
+// A waiter that loses its permission does not get the lock.
+func TestPermissionLostWhileWaiting(t *testing.T) {
 	for name, c := range map[string]struct {
 		change *command.Command
 		want   string
 	}{
-		"narrowed": {nil, "no forbidden Your token lacks the right lock:a."},
+		"narrowed": {nil, "no forbidden Permission denied: your access token lacks the permission lock:a."},
 		"revoked":  {command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}), "no unauthorized"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -134,20 +134,20 @@ func TestRightsLostInTheQueue(t *testing.T) {
 	}
 }
 
-func TestPace(t *testing.T) {
+func TestQuotas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, true)
 		s.authorize("web", "w", func(a *command.AccessToken) { a.MaxRequests, a.MaxLocks = 3, 2 }, "lock:*")
 		c := s.dial()
 		c.expect("auth w", "ok")
-		c.expect("lock a", "ok 1") // with the session that it begins, these are two requests
+		c.expect("lock a", "ok 1") // opening the session counts as a request too
 		c.expect("lock b", "ok 2")
-		c.expect("lock c", "no too_fast Your token asks this node for more in a second than it may; ask again in a moment.")
+		c.expect("lock c", "no too_fast Rate limit exceeded: access token \"web\" allows 3 requests per second")
 		c.expect("unlock a", "ok")
 		c.expect("unlock b", "ok")
 		time.Sleep(time.Second)
 		c.expect("lock a", "ok 3")
 		c.expect("lock b", "ok 4")
-		c.expect("lock c", "no share_used Your token holds and waits for as many locks and tasks as it may; release some.")
+		c.expect("lock c", "no share_used")
 	})
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// WatchReleases calls heard for each hold that ends after it has returned, with the name of its lock, until stop is called. The name "" means that
-// some may have been missed, so that any lock may be free: it comes each second while the server has no events. heard must be fast.
+// WatchReleases calls notify with the lock's name for every lease that ends after WatchReleases
+// returns, until stop is called. An empty name means that events may have been missed, so any lock
+// may be free; it is sent every second while events are unavailable. notify must not block.
 func (s *Service) WatchReleases(notify func(name string)) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
-	events, err := s.backend.Events(ctx, nil, isRelease) // not in the goroutine, which may begin when the hold has ended already
+	events, err := s.backend.Events(ctx, nil, isRelease) // subscribe before returning, so no release is missed
 	go func() {
 		for {
 			if err == nil {
@@ -35,7 +36,7 @@ func isRelease(e *locktable.Event) bool {
 	return e.Kind == locktable.EventReleased || e.Kind == locktable.EventExpired || e.Kind == locktable.EventBroken
 }
 
-// forwardReleases returns when ctx ends or the server stops.
+// forwardReleases runs until ctx ends or the server shuts down.
 func forwardReleases(ctx context.Context, events *node.Events, notify func(name string)) {
 	for {
 		ended, err := events.Next(ctx, releaseBatch, time.Minute)

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// ParseSeconds reads a duration written as plain decimal digits with an optional fraction ("30", "0.25"). What is
-// finer than a nanosecond is rounded up. It returns false for everything else (signs, exponents, "inf", hex, an empty
-// string) and for more than MaxSeconds.
+// ParseSeconds parses decimal seconds with an optional fraction, such as "30" or "0.25", rounding
+// up to the nanosecond. It rejects signs, exponents, "inf", hexadecimal, the empty string and
+// values above MaxSeconds.
 func ParseSeconds(s string) (time.Duration, bool) {
 	whole, frac, dot := strings.Cut(s, ".")
 	if !Digits(whole) || dot && !Digits(frac) {
@@ -25,7 +25,7 @@ func ParseSeconds(s string) (time.Duration, bool) {
 	return time.Duration(n)*time.Second + nanos(frac), true
 }
 
-// nanos reads the digits after the point, rounding up beyond the ninth.
+// nanos parses the digits after the decimal point, rounding up after the ninth.
 func nanos(frac string) time.Duration {
 	var d time.Duration
 	for i := range 9 {
@@ -40,7 +40,7 @@ func nanos(frac string) time.Duration {
 	return d
 }
 
-// Digits tells whether s is decimal digits and nothing else, at least one.
+// Digits reports whether s consists of one or more decimal digits.
 func Digits(s string) bool {
 	for i := range len(s) {
 		if s[i] < '0' || s[i] > '9' {
@@ -50,8 +50,8 @@ func Digits(s string) bool {
 	return s != ""
 }
 
-// ParseWait reads the seconds of a timeout: like ParseSeconds, and with a minus sign before it "as long as the
-// connection lasts", which is returned as -1.
+// ParseWait is like ParseSeconds, but also accepts a negative value, which means no timeout and is
+// returned as -1.
 func ParseWait(s string) (time.Duration, bool) {
 	rest, negative := strings.CutPrefix(s, "-")
 	d, ok := ParseSeconds(rest)
@@ -61,7 +61,7 @@ func ParseWait(s string) (time.Duration, bool) {
 	return AtLeastMinTTL(d), ok
 }
 
-// AtLeastMinTTL rounds what is shorter than a millisecond, but not zero, up to one.
+// AtLeastMinTTL rounds a positive duration up to at least MinTTL.
 func AtLeastMinTTL(d time.Duration) time.Duration {
 	if d > 0 && d < MinTTL {
 		return MinTTL
@@ -69,7 +69,7 @@ func AtLeastMinTTL(d time.Duration) time.Duration {
 	return d
 }
 
-// AppendSeconds appends d in seconds, with as many decimals as it has; negative durations become 0.
+// AppendSeconds appends d in seconds, without trailing zeros. A negative duration becomes 0.
 func AppendSeconds(b []byte, d time.Duration) []byte {
 	if d < 0 {
 		d = 0
@@ -87,10 +87,11 @@ func AppendSeconds(b []byte, d time.Duration) []byte {
 	return b
 }
 
-// AppendMillis is AppendSeconds rounded down to the millisecond: nobody may be told that he has longer than he has.
+// AppendMillis is like AppendSeconds but rounds down to the millisecond, so that a client is never
+// told that it has more time than it does.
 func AppendMillis(b []byte, d time.Duration) []byte {
 	return AppendSeconds(b, d.Truncate(time.Millisecond))
 }
 
-// SecondsText is AppendSeconds as a string.
+// SecondsText is like AppendSeconds but returns a string.
 func SecondsText(d time.Duration) string { return string(AppendSeconds(nil, d)) }

@@ -14,74 +14,83 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// Backend is what the desk needs of a member of the cluster; *node.Node is one. Its methods are called from many
-// goroutines at once.
+// Backend is the part of *node.Node that the service uses. It must be safe for concurrent use.
 type Backend interface {
-	// Propose has c applied and returns what came of it. Errors wrap the sentinels of package node, or are ctx.Err().
+	// Propose commits and applies c, and returns its outcome. An error wraps one of the node's
+	// sentinel errors, or is ctx.Err().
 	Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error)
 	// ProposeAll applies commands in order, in as few log entries as possible, and fills in their
 	// results. It assigns the request IDs of their acquires, and abandons those with unknown outcomes.
 	ProposeAll(ctx context.Context, batch []Proposal)
 	// Level returns the cluster version. It does not block.
 	Level() uint32
-	// Acquire is Propose for a command that may wait in the queue, if a asks for that, and as p says. If ctx, or that of the wait, ends first,
-	// the place or the grant is given up as by Abandon, and the error is that of the context. It sets the attachment of a.
+	// Acquire is like Propose for a command that may wait in a queue. If ctx or the wait's context
+	// ends first, Acquire abandons the command and returns the context's error. It sets the request
+	// ID of a.
 	Acquire(ctx context.Context, a Queued, p Policy) (locktable.Outcome, error)
 	// AcquireOrPark is like Acquire, but may return a non-nil *node.Parked instead of blocking.
 	AcquireOrPark(ctx context.Context, a Queued, p Policy) (locktable.Outcome, *node.Parked, error)
-	// Abandon takes back what a got and its client cannot have heard of: if the client comes back with its key, as p says, only when it has had
-	// some seconds for that. It does not wait.
+	// Abandon revokes the grant or the queue position of a, whose client cannot have received the
+	// response. If p says that the client polls, it gets a few seconds to come back first. Abandon
+	// does not block.
 	Abandon(a Queued, p Policy)
-	// Read calls f with the table and the present cluster time. f must be brief and keep no reference to the table.
+	// Read calls f with the lock table and the current cluster time. f must be fast and must not
+	// keep a reference to the table.
 	Read(ctx context.Context, f func(t *locktable.Table, now locktable.Time)) error
-	// Events returns a reader of the events that want accepts, from after on, or, without, from now on.
+	// Events returns a reader of the events that want accepts, starting after the given ID or, if
+	// it is nil, now.
 	Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error)
-	// AccessToken returns who is let in, as this node knows it, or nil before it knows all that was decided before it started. It does not block.
+	// AccessToken returns this node's view of the access tokens, or nil until the node has caught
+	// up with the cluster. It does not block.
 	AccessToken() *locktable.AccessTokens
 }
 
-// Client is one request of a client, as its door sees it. There are two kinds: package web has one for HTTP, and Conn is that of
-// a connection with a protocol of its own, so that a new door writes none.
+// Client is the service's view of the client of a request. It has two implementations,
+// httpserver.Call and Conn, so a new frontend need not write one.
 type Client interface {
-	// Caller is who asks, as far as it has proved that.
+	// Caller returns the client's authenticated identity.
 	Caller() auth.Caller
-	// Context is that of what does not wait. It goes on when the client may have ended its sending half only, and still reads.
+	// Context returns the context for operations that do not wait in a queue. It stays alive if the
+	// client may have closed only its sending half.
 	Context() context.Context
-	// Wait is called when the request got a place in a queue. ctx ends when the client hangs up. The desk calls end after the wait.
+	// Wait is called when the request joins a queue. The context ends when the client disconnects.
+	// The service calls end after the wait.
 	Wait() (ctx context.Context, end func())
-	// Disconnected tells whether the client has hung up by now, or ended its sending half.
+	// Disconnected reports whether the client has closed the connection or its sending half.
 	Disconnected() bool
-	// MayHaveReceived tells whether an answer that was written without an error may have got there. left is what Disconnected said before it was written.
+	// MayHaveReceived reports whether a response that was written without error may have reached
+	// the client. left is what Disconnected returned before the write.
 	MayHaveReceived(left bool) bool
 }
 
-// Service serves the clients of all doors. Its methods may be called from any goroutine.
+// Service executes the requests of all frontends. It is safe for concurrent use.
 type Service struct {
 	*auth.Authenticator
 	backend     Backend
 	undelivered func()
 	settings    atomic.Pointer[settingsCopy]
-	audit       Audit // nil: nobody writes orders down
+	audit       Audit // nil if auditing is off
 }
 
-// New returns a desk that wants no API key. undelivered is called for each grant that was taken back because its answer could not be
-// written.
+// New returns a service without an API key. It calls undelivered for each grant that is revoked
+// because its response could not be written.
 func New(b Backend, undelivered func()) *Service {
 	s := &Service{Authenticator: auth.New(b.AccessToken), backend: b, undelivered: undelivered}
-	s.settings.Store(&settingsCopy{settings: &command.Settings{}}) // allows nothing: the first request fetches the true ones
+	s.settings.Store(&settingsCopy{settings: &command.Settings{}}) // rejects everything, which forces a refresh
 	return s
 }
 
-// NewKey returns a new key or session id.
+// NewKey returns a random lock key or session ID.
 func NewKey() string { return node.NewKey() }
 
-// Do has cmd applied, also if its client has gone meanwhile. It is for whatever needs no place in a queue: releases, renewals, sessions.
-// A refusal by the lock table is an outcome, which Refused turns into an error. If cmd is an Order, the audit tells of it before Do returns.
+// Do authorizes and proposes a command that does not wait in a queue, such as a release or a
+// renewal. It does so even if the client has disconnected. A rejection by the lock table is an
+// outcome, not an error. Administrative commands are audited before Do returns.
 func (s *Service) Do(c Client, cmd *command.Command) (locktable.Outcome, error) {
 	return s.DoAudited(c, auditEventOf(cmd), cmd)
 }
 
-// DoAudited is Do for a command of which the audit is told as order; nil: it is none.
+// DoAudited is like Do with an explicit audit event, which may be nil.
 func (s *Service) DoAudited(c Client, event *AuditEvent, cmd *command.Command) (locktable.Outcome, error) {
 	err := s.authorize(c.Caller(), ownerIn(cmd), func() (acl.Permission, []string) { return requiredFor(cmd) })
 	if err != nil {
@@ -102,8 +111,9 @@ func (s *Service) propose(c Client, cmd *command.Command) (locktable.Outcome, er
 	return out, nil
 }
 
-// Read calls f with the table and the present cluster time: whatever was acknowledged before is in it. f must be brief, and keep no
-// reference to the table. The caller may be told only of what it may look at: ask Allows or Require.
+// Read performs a linearizable read: it calls f with the lock table and the current cluster time. f
+// must be fast and must not keep a reference to the table. The frontend must use Allows or Require
+// to reveal only what the caller may read.
 func (s *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time)) error {
 	if err := s.Admit(c.Caller()); err != nil {
 		return err
@@ -112,7 +122,7 @@ func (s *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time))
 	if err := s.backend.Read(ctx, f); err != nil {
 		return BackendError(ctx, err)
 	}
-	return s.Admit(c.Caller()) // it may have been revoked before: only now this node knows all that was acknowledged
+	return s.Admit(c.Caller()) // the read may have revealed a revocation
 }
 
 // AcquireExclusive acquires an exclusive lock under a new lock key. Any outcome other than Granted
@@ -163,7 +173,8 @@ func ExclusiveError(out *locktable.Outcome) error {
 	return outcomeError(out)
 }
 
-// Release ends the hold of key on name. false means that there was none, which a place in the queue counts as, too.
+// Release releases the lease of key on the named lock, and reports whether there was one. A waiting
+// key is removed from the queue, and the result is false.
 func (s *Service) Release(c Client, name, key string) (released bool, err error) {
 	if err := s.CheckName(c, name); err != nil {
 		return false, err
@@ -184,7 +195,8 @@ func (s *Service) Release(c Client, name, key string) (released bool, err error)
 	return false, outcomeError(&out)
 }
 
-// outcomeError is Refused for a copy of out, which may then stay off the heap for all who are not refused.
+// outcomeError converts a copy of out, so that out itself does not escape to the heap on the
+// success path.
 func outcomeError(out *locktable.Outcome) error {
 	refused := *out
 	return apierr.FromOutcome(&refused)

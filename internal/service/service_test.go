@@ -20,15 +20,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// timeout bounds what only something that hangs will miss. In a bubble it is virtual.
+// timeout is so generous that only a hang reaches it.
 const timeout = time.Minute
 
-// partitionable is a node that can lose touch with its cluster.
+// partitionable is a node that can simulate a network partition and slow responses.
 type partitionable struct {
 	*node.Node
 	partitioned atomic.Bool
 	opened      atomic.Int64
-	slow        atomic.Bool // grants are told late
+	slow        atomic.Bool // delays the response to an acquire
 	lag         atomic.Bool // releases take a second
 }
 
@@ -53,12 +53,12 @@ func (b *partitionable) Propose(ctx context.Context, c *command.Command) (lockta
 	return b.Node.Propose(ctx, c)
 }
 
-// testServer is a toy door with a node behind it.
+// testServer is the example frontend on top of a node.
 type testServer struct {
 	lineFrontend
 	t    *testing.T
 	node *partitionable
-	pipe bool // in-memory connections, whose ends the system does not tell
+	pipe bool // use pipes, where a disconnect cannot be watched
 }
 
 func startServer(t *testing.T, pipe bool) *testServer {
@@ -76,12 +76,12 @@ func startServer(t *testing.T, pipe bool) *testServer {
 	return &testServer{lineFrontend: lineFrontend{service.New(b, func() {})}, t: t, node: b, pipe: pipe}
 }
 
-// testClient is one connection to a toy door.
+// testClient is one connection to a testServer.
 type testClient struct {
 	net.Conn
 	t     *testing.T
 	lines *bufio.Reader
-	ended chan struct{} // closed when the door has done with the connection
+	ended chan struct{} // closed when the frontend has returned
 }
 
 func (s *testServer) dial() *testClient {
@@ -135,7 +135,7 @@ func (c *testClient) next() string {
 	return strings.TrimSuffix(line, "\n")
 }
 
-// expect sends a line and checks how the answer begins.
+// expect sends a line and checks the prefix of the response.
 func (c *testClient) expect(line, want string) {
 	c.t.Helper()
 	c.send(line + "\n")
@@ -144,7 +144,7 @@ func (c *testClient) expect(line, want string) {
 	}
 }
 
-// lock returns how the lock stands.
+// lock returns the state of a lock.
 func (s *testServer) lock(name string) (l locktable.LockInfo) {
 	s.t.Helper()
 	if err := s.node.Read(s.t.Context(), func(t *locktable.Table, _ locktable.Time) { l, _ = t.Lock(name, 1) }); err != nil {
@@ -165,20 +165,20 @@ func (s *testServer) until(what string, ok func() bool) {
 	}
 }
 
-// onBoth runs f over sockets and over connections whose end only a reader sees.
+// onBoth runs f over TCP and over pipes, where only a read detects a disconnect.
 func onBoth(t *testing.T, f func(t *testing.T, s *testServer)) {
 	for _, pipe := range []bool{false, true} {
 		t.Run(fmt.Sprintf("pipe=%t", pipe), func(t *testing.T) { f(t, startServer(t, pipe)) })
 	}
 }
 
-func TestToy(t *testing.T) {
+func TestSessionLocks(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *testServer) {
 		a, b := s.dial(), s.dial()
 		a.expect("lock x", "ok 1")
-		a.expect("lock x", "ok 1") // once more, with the same token
-		b.expect("lock x", "no held Somebody else holds the lock.")
-		b.expect("lock x 0.01", "no held Somebody else held the lock until the wait ran out.")
+		a.expect("lock x", "ok 1") // reentrant, with the same fencing token
+		b.expect("lock x", "no held The lock is held by another client.")
+		b.expect("lock x 0.01", "no held The lock was still held by another client when the wait timed out")
 		b.expect("unlock x", "no not_held")
 		a.expect("unlock x", "ok")
 		b.expect("lock x", "no held")
@@ -187,10 +187,10 @@ func TestToy(t *testing.T) {
 		a.expect("lock y", "ok 3")
 		a.expect("lock x soon", "no invalid_field")
 		a.expect("lock "+strings.Repeat("x", 600), "no invalid_name")
-		a.expect("hello", "no invalid_request This is a lock server")
+		a.expect("hello", "no invalid_request Unknown command")
 		b.send("lock y 60\n")
-		s.until("a place", func() bool { return s.lock("y").NumWaiters == 1 })
-		a.expect("lock x 60", "no deadlock This would wait for itself: toy waits for")
+		s.until("a waiter", func() bool { return s.lock("y").NumWaiters == 1 })
+		a.expect("lock x 60", "no deadlock Deadlock detected: toy waits for")
 		_ = a.Close()
 		if got := b.next(); got != "ok 4" {
 			t.Errorf("when the holder left: %q", got)
@@ -198,14 +198,14 @@ func TestToy(t *testing.T) {
 	})
 }
 
-// TestTakeAndGive: a hold under a key outlives its connection, and one whose key nobody has learnt does not.
-func TestTakeAndGive(t *testing.T) {
+// A lease with a lock key outlives its connection, unless the key was never delivered.
+func TestKeyedLeaseOutlivesItsConnection(t *testing.T) {
 	s := startServer(t, false)
 	a, b := s.dial(), s.dial()
 	a.send("take x 60\n")
 	key, _ := strings.CutPrefix(a.next(), "ok ")
 	_ = a.Close()
-	b.expect("take x 60", "no held Somebody else holds the lock.")
+	b.expect("take x 60", "no held The lock is held by another client.")
 	b.expect("give x nonsense", "no not_held")
 	b.expect("give x "+key, "ok")
 	b.expect("give x "+key, "no not_held")
@@ -216,10 +216,10 @@ func TestTakeAndGive(t *testing.T) {
 	s.until("a grant", func() bool { return s.lock("x").NumHolders == 1 })
 	_ = c.Close()
 	s.node.slow.Store(false)
-	s.until("its end", func() bool { return s.lock("x").NumHolders == 0 })
+	s.until("the revocation", func() bool { return s.lock("x").NumHolders == 0 })
 }
 
-// TestManyWaitsOfOneClient: a protocol may answer several requests of a connection at a time, and each of them sees its end.
+// A connection may have several waiting requests, and each of them notices the disconnect.
 func TestManyWaitsOfOneClient(t *testing.T) {
 	s := startServer(t, false)
 	client, server := s.connect()
@@ -229,7 +229,7 @@ func TestManyWaitsOfOneClient(t *testing.T) {
 	second, endSecond := c.Wait()
 	endFirst()
 	if first.Err() == nil || second.Err() != nil {
-		t.Error("the end of one wait is not that of the other")
+		t.Error("ending one wait must cancel only that wait")
 	}
 	third, endThird := c.Wait()
 	_ = client.Close()
@@ -237,20 +237,20 @@ func TestManyWaitsOfOneClient(t *testing.T) {
 		select {
 		case <-ctx.Done():
 		case <-time.After(timeout):
-			t.Fatal("nobody noticed that the client hung up")
+			t.Fatal("the disconnect was not noticed")
 		}
 	}
 	endSecond()
 	endThird()
 }
 
-// TestHangingUpLeavesTheQueue: also behind a line that nobody has read yet. A pipe has no end before that has been read.
-func TestHangingUpLeavesTheQueue(t *testing.T) {
+// A disconnect is noticed even behind unread input, except on a pipe, which must be drained first.
+func TestDisconnectLeavesTheQueue(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *testServer) {
 		a, b := s.dial(), s.dial()
 		a.expect("lock x", "ok")
 		b.send("lock x -1\n")
-		s.until("a place", func() bool { return s.lock("x").NumWaiters == 1 })
+		s.until("a waiter", func() bool { return s.lock("x").NumWaiters == 1 })
 		if !s.pipe {
 			b.send("lock z\n")
 		}
@@ -258,18 +258,18 @@ func TestHangingUpLeavesTheQueue(t *testing.T) {
 		s.until("an empty queue", func() bool { return s.lock("x").NumWaiters == 0 })
 		<-b.ended
 		a.expect("unlock x", "ok")
-		a.expect("lock x", "ok 2") // nobody was granted the lock meanwhile
+		a.expect("lock x", "ok 2") // the departed waiter was never granted the lock
 	})
 }
 
-// TestPipelinedLinesAreKept: what is sent during a wait is answered after it.
+// Requests that arrive during a wait are served after it.
 func TestPipelinedLinesAreKept(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *testServer) {
 		a, b := s.dial(), s.dial()
 		a.expect("lock x", "ok 1")
 		b.send("lock x 60\n")
-		s.until("a place", func() bool { return s.lock("x").NumWaiters == 1 })
-		go func() { _, _ = io.WriteString(b, "lock y\nunlock x\n") }() // a pipe takes no more than is read
+		s.until("a waiter", func() bool { return s.lock("x").NumWaiters == 1 })
+		go func() { _, _ = io.WriteString(b, "lock y\nunlock x\n") }() // a pipe blocks until it is read
 		a.expect("unlock x", "ok")
 		for _, want := range []string{"ok 2", "ok 3", "ok"} {
 			if got := b.next(); got != want {
@@ -283,13 +283,13 @@ func TestAPIKey(t *testing.T) {
 	s := startServer(t, false)
 	s.svc.SetAPIKey("open sesame")
 	c := s.dial()
-	c.expect("lock x", "no unauthorized This server wants an API key or a token.")
-	c.expect("auth sesame", "no unauthorized This is neither the server's API key nor a token that it knows.")
+	c.expect("lock x", "no unauthorized This server requires authentication.")
+	c.expect("auth sesame", "no unauthorized The secret matches neither")
 	c.expect("lock x", "no unauthorized")
 	s.svc.SetAPIKey("sesame")
 	c.expect("auth sesame", "ok")
 	c.expect("lock x", "ok 1")
-	s.svc.SetAPIKey("sesame") // read again, and the same
+	s.svc.SetAPIKey("sesame") // reloading the same key changes nothing
 	c.expect("unlock x", "ok")
 	s.svc.SetAPIKey("another")
 	c.expect("lock x", "no unauthorized")
@@ -298,12 +298,12 @@ func TestAPIKey(t *testing.T) {
 	c.expect("lock x", "ok 2")
 }
 
-// inBubble runs f with a toy door in virtual time.
+// inBubble runs f against the example frontend on a fake clock.
 func inBubble(t *testing.T, f func(t *testing.T, s *testServer)) {
 	synctest.Test(t, func(t *testing.T) { f(t, startServer(t, true)) })
 }
 
-// closedAfter returns how long it takes until the server closes the connection.
+// closedAfter returns how long the server takes to close the connection.
 func (c *testClient) closedAfter() time.Duration {
 	c.t.Helper()
 	start := time.Now()
@@ -314,21 +314,21 @@ func (c *testClient) closedAfter() time.Duration {
 	return time.Since(start)
 }
 
-// TestSilentClient: one that never says anything is given up, and one that has may be silent.
+// A client that never sends anything times out. After its first request, it may stay idle.
 func TestSilentClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		silent, quiet := s.dial(), s.dial()
 		quiet.expect("lock x", "ok 1")
 		if after := silent.closedAfter(); after != time.Minute {
-			t.Errorf("given up after %v", after)
+			t.Errorf("closed after %v, want one minute", after)
 		}
 		time.Sleep(10 * time.Minute)
 		quiet.expect("unlock x", "ok")
 	})
 }
 
-// TestReleaseBesideARenewal: a lease that nothing is left in lasts until the release of its last hold is through.
-func TestReleaseBesideARenewal(t *testing.T) {
+// The lease must not be retired while the release of its last hold is in flight.
+func TestReleaseConcurrentWithRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
 		c.expect("lock x", "ok 1")
@@ -338,31 +338,31 @@ func TestReleaseBesideARenewal(t *testing.T) {
 	})
 }
 
-// TestCutBeforeTheLockPasses is the safety rule: a client whose connection stands has its lock.
-func TestCutBeforeTheLockPasses(t *testing.T) {
+// The safety invariant of Session: a client whose connection is open still holds its lock.
+func TestConnectionClosesBeforeTheLeaseExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		holder, idle := s.dial(), s.dial()
 		holder.expect("lock x", "ok 1")
 		idle.expect("lock y", "ok 2")
 		idle.expect("unlock y", "ok")
-		time.Sleep(10 * time.Minute) // many lifetimes
+		time.Sleep(10 * time.Minute) // many TTLs
 		if l := s.lock("x"); l.NumHolders != 1 {
-			t.Fatal("the lock of a connection that stands has passed")
+			t.Fatal("an open connection lost its lock")
 		}
 		s.node.partitioned.Store(true)
 		after := holder.closedAfter()
 		if after < 10*time.Second || after > 27*time.Second {
-			t.Errorf("the connection was cut after %v without renewal", after)
+			t.Errorf("the connection was closed after %v without renewal", after)
 		}
 		if l := s.lock("x"); l.NumHolders != 1 {
-			t.Error("the lock had passed before")
+			t.Error("the lease expired before the connection was closed")
 		}
 		s.node.partitioned.Store(false)
-		idle.expect("lock x 60", "ok 3") // this one had nothing to lose, and was not cut
+		idle.expect("lock x 60", "ok 3") // this connection held nothing, so it stayed open
 	})
 }
 
-// TestShortOutage: the cluster may elect a leader without a connection being cut.
+// An outage as short as a leader election closes no connection.
 func TestShortOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
@@ -377,8 +377,8 @@ func TestShortOutage(t *testing.T) {
 	})
 }
 
-// TestBrokenHoldCutsTheConnection: the client has no other way to learn of it.
-func TestBrokenHoldCutsTheConnection(t *testing.T) {
+// Closing the connection is the only way to tell the client about a force-release.
+func TestForceReleaseClosesTheConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
 		c.expect("lock x", "ok 1")
@@ -388,13 +388,13 @@ func TestBrokenHoldCutsTheConnection(t *testing.T) {
 			t.Fatal(out.Code, err)
 		}
 		if after := c.closedAfter(); after > 11*time.Second {
-			t.Errorf("cut after %v", after)
+			t.Errorf("closed after %v, want within one renewal", after)
 		}
-		s.until("the end of the other hold", func() bool { return s.lock("y").NumHolders == 0 })
+		s.until("the release of the other lock", func() bool { return s.lock("y").NumHolders == 0 })
 	})
 }
 
-// TestIdleSessionEnds: a connection that holds nothing costs no renewals, and opens a session anew when it needs one.
+// An idle connection is not renewed, and opens a new session when it needs one.
 func TestIdleSessionEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
@@ -414,7 +414,7 @@ func TestIdleSessionEnds(t *testing.T) {
 	})
 }
 
-// TestReleaseDuringAnOutage: a lock that could not be released is still held, and the session says so.
+// If a release fails, the session still holds the lock and the release can be retried.
 func TestReleaseDuringAnOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.dial()
@@ -427,12 +427,12 @@ func TestReleaseDuringAnOutage(t *testing.T) {
 	})
 }
 
-// TestSettingsChange: a new limit counts for a desk that has seen the old one.
+// A changed setting replaces the cached one.
 func TestSettingsChange(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *testServer) {
 		c := s.client()
 		if d, err := s.svc.DefaultTTL(c); err != nil || d != 30*time.Second {
-			t.Errorf("%v, %v", d, err)
+			t.Errorf("unexpected result: %v, %v", d, err)
 		}
 		set := locktable.DefaultSettings()
 		set.MaxTtl = int64(10 * time.Second)
@@ -441,10 +441,10 @@ func TestSettingsChange(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		if d, err := s.svc.DefaultTTL(c); err != nil || d != 10*time.Second {
-			t.Errorf("%v, %v", d, err)
+			t.Errorf("unexpected result: %v, %v", d, err)
 		}
 		if d, err := s.svc.MaxTTL(c); err != nil || d != 10*time.Second {
-			t.Errorf("%v, %v", d, err)
+			t.Errorf("unexpected result: %v, %v", d, err)
 		}
 		if _, _, err := s.svc.AcquireExclusive(c, "x", 20*time.Second, 0); apierr.From(err).Code != apierr.CodeInvalidField {
 			t.Errorf("20 s: %v", err)
@@ -452,7 +452,7 @@ func TestSettingsChange(t *testing.T) {
 	})
 }
 
-// client is somebody who asks without a door.
+// client returns a Client for calling the service directly.
 func (s *testServer) client() service.Client {
 	client, server := s.connect()
 	s.t.Cleanup(func() { _ = errors.Join(client.Close(), server.Close()) })

@@ -13,54 +13,60 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// Session is what one connection holds, for protocols whose locks end with their connection. The desk renews the locks as long as the
-// connection lasts. The connection is all that such a client watches, so the desk cuts it when it cannot renew, before the locks can pass
-// to somebody else. It also cuts the connection when an operator has broken one of the holds; it learns of that with the next renewal.
+// Session holds the locks of one connection, for protocols whose locks end with the connection. It
+// renews them in the background.
 //
-// A Session that holds nothing costs nothing, and its connection is not cut. Its methods are called by one goroutine at a time.
+// Such a client assumes that it holds its locks as long as its connection is open. The invariant is
+// therefore that the connection is closed before the locks can pass to another client. If renewals
+// fail, a timer closes the connection shortly before the lease expires. If an operator
+// force-releases one of the locks, the next renewal notices it and closes the connection.
+//
+// A Session that holds no locks is not renewed, and its connection is never closed. Its methods
+// must be called by one goroutine at a time.
 type Session struct {
 	svc             *Service
 	conn            *Conn
 	owner, metadata string
 
-	mu    sync.Mutex // guards what follows
-	lease *lease     // nil: there is none
-	holds []hold     // in the order in which they were granted
-	busy  bool       // a request is under way, for which the lease has to last
+	mu    sync.Mutex // guards the fields below
+	lease *lease     // nil if there is none
+	holds []hold     // in grant order
+	busy  bool       // a request is in progress, so the lease must not be retired
 }
 
-// hold is one grant to a session. A lock that is acquired again has several.
+// hold is one grant. A lock that is acquired reentrantly has several.
 type hold struct{ name, key string }
 
-// lease is one session of the lock table.
+// lease is the lock table session behind a Session.
 type lease struct {
 	id    string
 	ttl   time.Duration
-	until time.Time // when the connection is cut, unless the lease is renewed
+	until time.Time // when the connection is closed unless the lease is renewed
 	cut   *time.Timer
-	over  chan struct{} // closed when the Session has given up the lease
+	over  chan struct{} // closed when the Session drops the lease
 }
 
 const (
-	// The connection is cut when a tenth of the lifetime is left: clocks differ, and the news has to reach the client.
+	// The connection is closed when a tenth of the TTL is left, to allow for clock drift and for
+	// the client to notice.
 	safetyDivisor = 10
-	// A renewal is due after a third of the lifetime; one that has failed is tried again after a tenth.
+	// A renewal is due after a third of the TTL, and is retried after a tenth.
 	renewDivisor, retryDivisor = 3, 10
-	// After so long the end of a lease is tried again.
+	// endRetryDelay is the time between attempts to end a lease.
 	endRetryDelay = 200 * time.Millisecond
 )
 
 var errLost = apierr.New(apierr.CodeUnavailable, "The session of this connection has expired. Retry the request.")
 
-// NewSession returns a session that holds nothing yet. Whoever looks at a lock that it holds sees owner and metadata. When the connection
-// ends, the door calls ReleaseAll.
+// NewSession returns an empty session. Its locks are listed with the given owner and metadata. The
+// frontend must call ReleaseAll when the connection ends.
 func (s *Service) NewSession(c *Conn, owner, metadata string) *Session {
 	return &Session{svc: s, conn: c, owner: owner, metadata: metadata}
 }
 
-// Acquire takes the lock, if need be after waiting for so long; a negative wait lasts as long as the connection. A session that holds the
-// lock already gets it once more, and must release it as often. Acquire returns the fencing token. The error is ErrGone or a refusal, such
-// as CodeHeld when the wait ran out and CodeDeadlock when the session would wait for itself.
+// Acquire acquires the lock and returns its fencing token, waiting up to wait, or without a timeout
+// if wait is negative. The lock is reentrant, and must be released as often as it was acquired. A
+// timeout fails with CodeHeld, and a deadlock with CodeDeadlock.
 func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err error) {
 	l, err := s.enter()
 	defer s.leave()
@@ -88,8 +94,8 @@ func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err er
 	return out.Token, nil
 }
 
-// Release ends the newest hold of the session on the lock. false means that the session does not hold it. After an error the session still
-// does, and Release can be tried again.
+// Release releases the session's most recent hold on the lock, and reports whether there was one.
+// After an error the session still holds the lock, and Release can be retried.
 func (s *Session) Release(name string) (released bool, err error) {
 	l, h, ok := s.take(name)
 	if !ok {
@@ -103,14 +109,14 @@ func (s *Session) Release(name string) (released bool, err error) {
 			s.conn.Abort() // the client believes that it holds the lock
 		}
 		return false, err
-	case out.Code == locktable.Released || out.Code == locktable.KeySpent: // spent: an earlier try came through
+	case out.Code == locktable.Released || out.Code == locktable.KeySpent: // spent: an earlier attempt succeeded
 		return true, nil
 	}
 	return false, apierr.FromOutcome(&out)
 }
 
-// ReleaseAll ends all holds and returns how many there were. If the cluster does not answer, it returns when the lifetime of the holds is
-// nearly over, after which they end by themselves.
+// ReleaseAll releases all holds and returns their number. If the cluster is unavailable, it returns
+// shortly before the lease expires by itself.
 func (s *Session) ReleaseAll() int {
 	s.mu.Lock()
 	l, n := s.lease, len(s.holds)
@@ -122,7 +128,7 @@ func (s *Session) ReleaseAll() int {
 	return n
 }
 
-// Held returns how often the session holds the lock.
+// Held returns how many times the session holds the lock.
 func (s *Session) Held(name string) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +140,7 @@ func (s *Session) Held(name string) (n int) {
 	return n
 }
 
-// add notes a hold, unless l was given up meanwhile.
+// add records a hold. It returns false if l has been dropped meanwhile.
 func (s *Session) add(l *lease, h hold) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +151,8 @@ func (s *Session) add(l *lease, h hold) bool {
 	return true
 }
 
-// take removes and returns the newest hold on the lock. Its lease lasts at least until leave.
+// take removes and returns the most recent hold on the lock. The lease is not retired until leave
+// is called.
 func (s *Session) take(name string) (l *lease, h hold, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,7 +165,8 @@ func (s *Session) take(name string) (l *lease, h hold, ok bool) {
 	return nil, hold{}, false
 }
 
-// enter begins an acquire and returns the lease for it, which lasts at least until leave.
+// enter returns the lease for an acquire, opening one if necessary. The lease is not retired until
+// leave is called.
 func (s *Session) enter() (*lease, error) {
 	s.mu.Lock()
 	s.busy = true
@@ -176,7 +184,7 @@ func (s *Session) leave() {
 	s.busy = false
 }
 
-// open begins a lease and has it renewed.
+// open opens a lease and starts renewing it.
 func (s *Session) open() (*lease, error) {
 	ttl, err := s.svc.DefaultTTL(s.conn)
 	if err != nil {
@@ -199,7 +207,7 @@ func (s *Session) open() (*lease, error) {
 	return l, nil
 }
 
-// keep renews l until it is given up or nobody needs it any more.
+// keep renews l until it is dropped or no longer needed.
 func (s *Session) keep(l *lease) {
 	next := time.NewTimer(l.ttl / renewDivisor)
 	defer next.Stop()
@@ -220,12 +228,13 @@ func (s *Session) keep(l *lease) {
 	}
 }
 
-// renew tells whether l was renewed. If l or a hold in it is gone, it gives up the lease.
+// renew renews l and reports whether it succeeded. If l or one of its holds has been lost, it drops
+// the lease.
 func (s *Session) renew(l *lease) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), l.ttl/renewDivisor)
 	defer cancel()
 	until := time.Now().Add(l.ttl - l.ttl/safetyDivisor)
-	if err := s.svc.Admit(s.conn.Caller()); err != nil && apierr.From(err).Code == apierr.CodeUnauthorized { // its token was revoked
+	if err := s.svc.Admit(s.conn.Caller()); err != nil && apierr.From(err).Code == apierr.CodeUnauthorized { // the access token was revoked
 		s.lose(l)
 		s.end(l)
 		return false
@@ -236,7 +245,7 @@ func (s *Session) renew(l *lease) bool {
 	}
 	if out.Code != locktable.Renewed || s.lostHold(ctx) {
 		s.lose(l)
-		s.end(l) // with the holds that are left in it
+		s.end(l) // release the remaining holds
 		return false
 	}
 	s.mu.Lock()
@@ -248,7 +257,7 @@ func (s *Session) renew(l *lease) bool {
 	return true
 }
 
-// lostHold tells whether a hold has ended that the session has not released.
+// lostHold reports whether a hold has ended without the session releasing it.
 func (s *Session) lostHold(ctx context.Context) bool {
 	s.mu.Lock()
 	holds := slices.Clone(s.holds)
@@ -264,14 +273,14 @@ func (s *Session) lostHold(ctx context.Context) bool {
 		})
 	})
 	if err != nil {
-		return false // the next renewal looks again
+		return false // the next renewal checks again
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(holds, func(h hold) bool { return slices.Contains(s.holds, h) })
 }
 
-// retire gives up l if nothing is held and nothing under way.
+// retire drops l if the session holds nothing and has no request in progress.
 func (s *Session) retire(l *lease) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -282,7 +291,7 @@ func (s *Session) retire(l *lease) bool {
 	return true
 }
 
-// lose gives up l, and cuts the connection if its client believes that it holds something.
+// lose drops l, and closes the connection if the client believes that it holds a lock.
 func (s *Session) lose(l *lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -303,7 +312,8 @@ func (s *Session) dropLocked() {
 	s.lease, s.holds = nil, nil
 }
 
-// end has the lock table end the lease, so that nobody waits for the end of its lifetime. It tries until then.
+// end ends the lease in the lock table, so that waiters need not wait for its expiry. It retries
+// until the lease is about to expire anyway.
 func (s *Session) end(l *lease) {
 	ctx, cancel := context.WithDeadline(context.Background(), l.until)
 	defer cancel()

@@ -12,16 +12,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// The lock table's settings are replicated and may change. The desk keeps a copy to answer bad requests without asking
-// the table; before it refuses something by an old copy it fetches a new one, and what passes an old copy by mistake is
-// refused by the table itself.
+// The lock table's settings are replicated and can change. The service caches them, so that it can
+// reject invalid requests without a proposal. It refreshes a stale cache before it rejects a
+// request. If a stale cache lets an invalid request through, the lock table rejects it.
 
 type settingsCopy struct {
 	settings *command.Settings
 	at       time.Time
 }
 
-// Check returns the error of rule under the present settings. It may call rule more than once.
+// Check evaluates rule against the current settings. It may call rule more than once.
 func (s *Service) Check(c Client, rule func(*command.Settings) error) error {
 	held := s.settings.Load()
 	if rule(held.settings) == nil {
@@ -50,19 +50,20 @@ func (s *Service) readSettings(ctx context.Context) (*command.Settings, error) {
 	return set, nil
 }
 
-// DefaultTTL is how long a hold or session lasts whose client did not say: 30 seconds, or the maximum if that is less.
+// DefaultTTL returns the TTL for clients that do not specify one: 30 seconds, or the server's
+// maximum if that is lower.
 func (s *Service) DefaultTTL(c Client) (time.Duration, error) {
 	set, err := s.currentSettings(c.Context())
 	return min(defaultTTL, time.Duration(set.GetMaxTtl())), err
 }
 
-// MaxTTL is the longest lifetime that the server grants, for clients that never renew.
+// MaxTTL returns the server's maximum TTL, for clients that never renew.
 func (s *Service) MaxTTL(c Client) (time.Duration, error) {
 	set, err := s.currentSettings(c.Context())
 	return time.Duration(set.GetMaxTtl()), err
 }
 
-// currentSettings returns settings that are not older than settingsFresh.
+// currentSettings returns settings that are at most settingsFresh old.
 func (s *Service) currentSettings(ctx context.Context) (*command.Settings, error) {
 	held := s.settings.Load()
 	if time.Since(held.at) < settingsFresh {
@@ -75,12 +76,13 @@ func (s *Service) currentSettings(ctx context.Context) (*command.Settings, error
 	return set, nil
 }
 
-// CheckName refuses names that the table would refuse.
+// CheckName validates a lock name.
 func (s *Service) CheckName(c Client, name string) error {
 	return s.Check(c, func(set *command.Settings) error { return NameRule(set, name) })
 }
 
-// NameRule refuses a name that the table would refuse, and one that only looks like another.
+// NameRule validates a lock name. In addition to the lock table's rules, it rejects a leading byte
+// order mark, which makes the name look like a different one.
 func NameRule(set *command.Settings, name string) error {
 	if err := locktable.CheckName(set, name); err != nil {
 		return apierr.New(apierr.CodeInvalidName, apierr.Sentence(err.Error()))
@@ -91,7 +93,7 @@ func NameRule(set *command.Settings, name string) error {
 	return nil
 }
 
-// CheckAcquire refuses an acquire of one lock that the table would refuse for what it says, whoever holds the lock.
+// CheckAcquire validates the names and options of an acquire.
 func (s *Service) CheckAcquire(c Client, a *command.Acquire) error {
 	return s.Check(c, func(set *command.Settings) error {
 		if len(a.GetSet()) == 0 {

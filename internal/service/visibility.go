@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// ReadLock is Read for what the caller is told about one lock or task: it must have the right to look at it.
+// ReadLock is like Read, but requires the read permission on the named lock or task.
 func (s *Service) ReadLock(c Client, name string, f func(t *locktable.Table, now locktable.Time)) error {
 	if err := s.Require(c.Caller(), acl.Read, name); err != nil {
 		return err
@@ -17,8 +17,9 @@ func (s *Service) ReadLock(c Client, name string, f func(t *locktable.Table, now
 	return s.Require(c.Caller(), acl.Read, name) // see Read
 }
 
-// Page reads at most limit of the items whose names begin with prefix and come after the name after, in order, and only those at which the caller
-// may look. read returns such a page of all items.
+// Page returns, in name order, up to limit items that the caller may read and whose names start
+// with prefix and sort after after. The read function returns such a page without regard to
+// permissions.
 func Page[T any](s *Service, caller auth.Caller, prefix, after string, limit int, name func(*T) string, read func(prefix, after string, limit int) []T) []T {
 	set, _ := s.Permissions(caller)
 	var page []T
@@ -26,7 +27,7 @@ func Page[T any](s *Service, caller auth.Caller, prefix, after string, limit int
 		if !span.Alone {
 			page = append(page, read(span.Prefix, after, limit-len(page))...)
 		} else if span.Prefix > after {
-			// The name itself is the first that begins so.
+			// If the exact name exists, it is the first one with that prefix.
 			for _, x := range read(span.Prefix, "", 1) {
 				if name(&x) == span.Prefix {
 					page = append(page, x)
@@ -40,7 +41,8 @@ func Page[T any](s *Service, caller auth.Caller, prefix, after string, limit int
 	return page
 }
 
-// HideWaits leaves of a chain of clients that wait for each other only what the caller may look at. The others stay as steps without names.
+// HideWaits returns a copy of a wait chain, with the steps blanked that involve locks the caller
+// may not read.
 func (s *Service) HideWaits(caller auth.Caller, waits []locktable.Wait) []locktable.Wait {
 	canRead, seen := s.CanRead(caller), make([]locktable.Wait, len(waits))
 	for i, w := range waits {
@@ -52,7 +54,7 @@ func (s *Service) HideWaits(caller auth.Caller, waits []locktable.Wait) []lockta
 	return seen
 }
 
-// redactCycle takes out of an answer what its caller may not look at.
+// redactCycle applies HideWaits to the deadlock cycle of an outcome.
 func (s *Service) redactCycle(caller auth.Caller, out *locktable.Outcome) {
 	if out.Cycle != nil {
 		out.Cycle = &locktable.Chain{Waits: s.HideWaits(caller, out.Cycle.Waits)}

@@ -11,10 +11,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// Policy says how a request waits, and what becomes of what it got when its client may not have learnt of it. The desk sets its Wait.
+// Policy says how a request waits, and what happens to a grant that its client may not have
+// received. The service sets its Wait field.
 type Policy = node.Policy
 
-// Queued is a command that may wait in a queue, and whose grant can be taken back: a *command.Acquire or a *command.ClaimTask.
+// Queued is a command that may wait in a queue: a *command.Acquire or a *command.ClaimTask.
 type Queued = node.Queued
 
 // Acquire proposes a, and blocks while a waits in a queue. A rejection by the lock table is an
@@ -80,7 +81,7 @@ func (p *Parked) End() (out locktable.Outcome, err error) {
 	return out, err
 }
 
-// ownerOf returns where a says who asks.
+// ownerOf returns the owner field of a.
 func ownerOf(a Queued) *string {
 	if t, ok := a.(*command.ClaimTask); ok {
 		return &t.Owner
@@ -88,13 +89,13 @@ func ownerOf(a Queued) *string {
 	return &a.(*command.Acquire).Owner
 }
 
-// request is one that may wait.
+// request is the state of one call to Acquire.
 type request struct {
 	svc    *Service
 	client Client
 	a      Queued
 	policy Policy
-	ctx    context.Context // of the wait; nil: it has not come to that
+	ctx    context.Context // the wait's context; nil if the request has not waited
 	end    func()
 }
 
@@ -103,10 +104,11 @@ func (r *request) begin() context.Context {
 	return r.ctx
 }
 
-// finish returns what the client is told of the outcome, or of the error, with which the backend has answered. It takes back what nobody may
-// have any more.
+// finish turns the backend's result into the error for the client. It abandons a grant or queue
+// position if the client has disconnected or lost its permission.
 func (r *request) finish(out *locktable.Outcome, err error) error {
-	// A client that need not wait gets an answer so soon that it is tried in any case; Deliver sees whether anybody was there.
+	// A request that did not wait is fast, so its response is always attempted; Deliver finds out
+	// whether the client was still there.
 	ctx, waited := r.client.Context(), r.ctx != nil
 	if waited {
 		defer r.end()
@@ -119,7 +121,7 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 	switch {
 	case ctx.Err() != nil || got && r.a.GetWait() != 0 && r.client.Disconnected():
 		err = apierr.ErrGone
-	case got && waited: // it may have lost its rights meanwhile
+	case got && waited: // the caller may have lost its permission meanwhile
 		var set acl.Set
 		if set, err = r.svc.Permissions(r.client.Caller()); err == nil {
 			err = auth.Check(set, func() (acl.Permission, []string) { return requiredToAcquire(r.a) })
@@ -132,17 +134,19 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 	return err
 }
 
-// Deliver tells the client of the grant to a, by write, which returns once the answer is handed to the system. If the client cannot have
-// got it, the grant is taken back, since nobody knows of it.
+// Deliver sends the grant of a by calling write, which must flush the response to the kernel. If
+// the client cannot have received it, the grant is revoked.
 func (s *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
 	if !s.DeliverPosition(c, a, p, write) && !p.ComesBack() {
 		s.undelivered()
 	}
 }
 
-// DeliverPosition is Deliver for an answer about a place in a queue. It tells whether the client may have got that.
+// DeliverPosition is like Deliver for a queue position. It reports whether the client may have
+// received the response.
 func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() error) bool {
-	// Before, since a client that has its answer may go. Whether one that would wait was there, Acquire has just seen.
+	// Check before writing, because a client may disconnect as soon as it has the response. For a
+	// request that may wait, Acquire has just checked.
 	left := a.GetWait() == 0 && c.Disconnected()
 	if write() == nil && c.MayHaveReceived(left) {
 		return true
@@ -151,7 +155,8 @@ func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() err
 	return false
 }
 
-// Revoke gives up a grant of which the client was not told, as if it had never been, and returns when that is done, or cannot be.
+// Revoke rolls back a grant that the client was never told about. It returns when the rollback has
+// been applied or, if that fails, scheduled in the background.
 func (s *Service) Revoke(c Client, a Queued) {
 	if _, err := s.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()})); err != nil {
 		s.backend.Abandon(a, Policy{NewKey: true})

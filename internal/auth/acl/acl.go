@@ -1,4 +1,5 @@
-// Package acl says who may do what with which names. It compares texts, and knows neither tokens nor locks.
+// Package acl parses and evaluates permissions on names and name prefixes. It only compares
+// strings, and knows nothing about access tokens or locks.
 package acl
 
 import (
@@ -10,35 +11,37 @@ import (
 	"unicode/utf8"
 )
 
-// Permission is what somebody may do with a name.
+// Permission is a class of operations on a lock or task.
 type Permission string
 
-// The rights. Whoever may do something with a name may also look at it. Admin is every right on every name.
+// The permissions. Each one implies Read on the same names, and Admin implies all permissions on
+// all names.
 const (
-	Read  Permission = "look"  // see who holds a lock, who waits, and its past
+	Read  Permission = "look"  // see holders, waiters and history
 	Lock  Permission = "lock"  // acquire, renew, release
-	Task  Permission = "task"  // claim, complete, settle and forget tasks
-	Break Permission = "break" // ask holders to make way, hand over, break
-	Admin Permission = "admin" // tokens, members of the cluster, backups
+	Task  Permission = "task"  // claim, complete, resolve and delete tasks
+	Break Permission = "break" // ask for, hand over and force-release locks; manage limits
+	Admin Permission = "admin" // manage access tokens, members and backups
 )
 
 // readAlias is accepted in place of "look". It is never stored, because older nodes would ignore it.
 const readAlias Permission = "read"
 
-// All are the rights that somebody can be given.
+// All lists the permissions that can be granted.
 var All = []Permission{Read, Lock, Task, Break, Admin}
 
-// Grant is one right on one name, or on all names that begin so.
+// Grant is one permission on one name, or on all names with a prefix.
 type Grant struct {
 	Permission Permission
 	Name       string
 	Prefix     bool
 }
 
-// maxName is more than the longest name of a lock.
+// maxName is larger than the longest lock name.
 const maxName = 1024
 
-// Parse reads "lock:web/*", "look:*", "task:nightly" or "admin". Blanks around the name do not count.
+// Parse parses a grant such as "lock:web/*", "read:*", "task:nightly" or "admin". Spaces around the
+// name are ignored.
 func Parse(s string) (Grant, error) {
 	right, name, named := strings.Cut(s, ":")
 	if named {
@@ -47,7 +50,7 @@ func Parse(s string) (Grant, error) {
 	return parseStored(s)
 }
 
-// parseStored is Parse for what is kept, where a blank is one.
+// parseStored parses a stored grant, in which a space before the name is significant.
 func parseStored(s string) (Grant, error) {
 	right, name, named := strings.Cut(strings.TrimSpace(s), ":")
 	g := Grant{Permission: Permission(strings.ToLower(strings.TrimSpace(right)))}
@@ -79,7 +82,7 @@ func parseStored(s string) (Grant, error) {
 	return g, nil
 }
 
-// String is what Parse reads.
+// String returns the grant in the form that Parse accepts.
 func (g Grant) String() string {
 	switch {
 	case g.Permission == Admin:
@@ -90,15 +93,15 @@ func (g Grant) String() string {
 	return string(g.Permission) + ":" + g.Name
 }
 
-// covers tells whether the grant is on the name.
+// covers reports whether the grant applies to name.
 func (g Grant) covers(name string) bool {
 	return g.Name == name || g.Prefix && strings.HasPrefix(name, g.Name)
 }
 
-// Set is what somebody may do.
+// Set is the list of grants of one caller.
 type Set []Grant
 
-// ParseAll reads several grants.
+// ParseAll parses a list of grants.
 func ParseAll(texts []string) (Set, error) {
 	set := make(Set, 0, len(texts))
 	for _, s := range texts {
@@ -111,7 +114,7 @@ func ParseAll(texts []string) (Set, error) {
 	return set, nil
 }
 
-// Allows tells whether the set has the right on the name.
+// Allows reports whether the set grants the permission on name.
 func (s Set) Allows(right Permission, name string) bool {
 	for _, g := range s {
 		if g.Permission == Admin || (g.Permission == right || right == Read) && g.covers(name) {
@@ -121,7 +124,7 @@ func (s Set) Allows(right Permission, name string) bool {
 	return false
 }
 
-// Everywhere tells whether the set has the right on all names.
+// Everywhere reports whether the set grants the permission on all names.
 func (s Set) Everywhere(right Permission) bool {
 	for _, g := range s {
 		if g.Permission == Admin || (g.Permission == right || right == Read) && g.Prefix && g.Name == "" {
@@ -131,7 +134,7 @@ func (s Set) Everywhere(right Permission) bool {
 	return false
 }
 
-// Texts returns the grants as Parse reads them.
+// Texts returns the grants in the form that Parse accepts.
 func (s Set) Texts() []string {
 	texts := make([]string, len(s))
 	for i, g := range s {
@@ -140,7 +143,7 @@ func (s Set) Texts() []string {
 	return texts
 }
 
-// Known reads the grants that it understands.
+// Known parses stored grants and skips those that this version does not understand.
 func Known(texts []string) Set {
 	var set Set
 	for _, s := range texts {
@@ -151,18 +154,18 @@ func Known(texts []string) Set {
 	return set
 }
 
-// Somewhere tells whether the set has the right on any name.
+// Somewhere reports whether the set grants the permission on at least one name.
 func (s Set) Somewhere(right Permission) bool {
 	return slices.ContainsFunc(s, func(g Grant) bool { return right == Read || g.Permission == Admin || g.Permission == right })
 }
 
-// Span is a part of all names: those that begin with Prefix, or that name alone.
+// Span is a range of names: all that start with Prefix or, if Alone is set, only Prefix itself.
 type Span struct {
 	Prefix string
 	Alone  bool
 }
 
-// Spans returns where the names are that begin with prefix and at which the set may look. They are in order, and none is within another.
+// Spans returns the names under prefix that the set may read, as sorted, disjoint spans.
 func (s Set) Spans(prefix string) []Span {
 	if s.Everywhere(Read) {
 		return []Span{{Prefix: prefix}}
@@ -177,7 +180,7 @@ func (s Set) Spans(prefix string) []Span {
 		}
 	}
 	slices.SortFunc(spans, func(a, b Span) int {
-		if a.Prefix == b.Prefix && a.Alone != b.Alone { // the wider one first
+		if a.Prefix == b.Prefix && a.Alone != b.Alone { // the prefix before the exact name
 			return map[bool]int{true: 1, false: -1}[a.Alone]
 		}
 		return strings.Compare(a.Prefix, b.Prefix)
@@ -185,7 +188,7 @@ func (s Set) Spans(prefix string) []Span {
 	apart := spans[:0]
 	for _, next := range spans {
 		if n := len(apart); n > 0 && (apart[n-1] == next || !apart[n-1].Alone && strings.HasPrefix(next.Prefix, apart[n-1].Prefix)) {
-			continue // it is within the one before
+			continue // contained in the previous span
 		}
 		apart = append(apart, next)
 	}

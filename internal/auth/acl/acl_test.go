@@ -20,20 +20,20 @@ func TestAllows(t *testing.T) {
 		}
 	}
 	if set.Everywhere(Lock) || !set.Everywhere(Task) || !set.Everywhere(Read) {
-		t.Error("a right on some names is taken for one on all, or the other way round")
+		t.Error("Everywhere confuses a prefix with all names")
 	}
 	if admin := (Set{{Permission: Admin}}); !admin.Allows(Break, "x") || !admin.Everywhere(Lock) || !admin.Allows(Admin, "") {
-		t.Error("admin lacks a right")
+		t.Error("admin lacks a permission")
 	}
 	if got := strings.Join(set.Texts(), " "); got != "lock:web/* look:db task:*" {
 		t.Error(got)
 	}
 	if (Set{}).Allows(Read, "") {
-		t.Error("somebody without rights may look")
+		t.Error("an empty set allows reading")
 	}
 }
 
-// TestSpans: no name is in two of them.
+// Spans must not overlap.
 func TestSpans(t *testing.T) {
 	for texts, want := range map[string]string{
 		"lock:web/* break:web/prod/*":                              "web/*",
@@ -57,21 +57,21 @@ func TestSpans(t *testing.T) {
 	}
 }
 
-// TestBlankBeforeName: what people write is meant without it, and what is kept from earlier stays what it was.
-func TestBlankBeforeName(t *testing.T) {
+// Parse ignores a space before the name, but a stored grant keeps its original meaning.
+func TestSpaceBeforeName(t *testing.T) {
 	g, err := Parse("lock: web/* ")
 	if err != nil || g.String() != "lock:web/*" {
 		t.Error(g, err)
 	}
 	if Known([]string{"lock: web/*"}).Allows(Lock, "web/1") {
-		t.Error("a right that was kept allows more than before")
+		t.Error("a stored grant allows more than it did")
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidGrants(t *testing.T) {
 	for s, says := range map[string]string{
-		"": "no right", "lock": "needs names", "lock:": "needs names", "write:x": "no right", "admin:web": "without a name", "lock:a*b": "star",
-		"lock:a**": "star", "lock:\x00": "no text", "lock:" + strings.Repeat("x", 2000): "too long",
+		"": "unknown permission", "lock": "needs a name", "lock:": "needs a name", "write:x": "unknown permission", "admin:web": "without a name", "lock:a*b": "not at the end",
+		"lock:a**": "not at the end", "lock:\x00": "control characters", "lock:" + strings.Repeat("x", 2000): "too long",
 	} {
 		if g, err := Parse(s); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%.20q: %v, %v", s, g, err)

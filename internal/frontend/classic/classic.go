@@ -1,5 +1,6 @@
-// Package classic is the interface of the original's later releases: GET /getlock, DELETE /releaselock and GET /status, with everything in the
-// query. Answers are JSON with the members in a fixed order.
+// Package classic implements the classic API of the C++ DoubleDutch: GET /getlock, DELETE
+// /releaselock and GET /status. Requests use query parameters, and responses are JSON with the
+// fields in a fixed order.
 package classic
 
 import (
@@ -13,10 +14,10 @@ import (
 
 type handler struct {
 	svc    *service.Service
-	server string // what every answer begins with
+	server string // the prefix of every response
 }
 
-// Frontend returns the interface. Its answers say that they come from the server name.
+// Frontend returns the API. Its responses carry name as the server name.
 func Frontend(d *service.Service, name string) httpserver.Frontend {
 	s := &handler{d, `{"servername":` + string(httpserver.AppendString(nil, name))}
 	return httpserver.Frontend{FormatError: s.fail, Routes: []httpserver.Route{
@@ -24,7 +25,7 @@ func Frontend(d *service.Service, name string) httpserver.Frontend {
 		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Handle: s.release},
 		{
 			Method: http.MethodGet, Pattern: "/status", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Streams: true, Handle: s.status,
-			MissingAuth: apierr.InvalidField("auth", `The parameter "auth" is required: it is the API key or an access token.`), // as the original answers here
+			MissingAuth: apierr.InvalidField("auth", `The parameter "auth" is required: it is the API key or an access token.`), // as in the C++ server
 		},
 	}}
 }
@@ -94,13 +95,15 @@ func (s *handler) release(c *httpserver.Call) error {
 }
 
 const (
-	// How many locks one step of a listing reads, so that others can use the table in between, and how many holders of each.
+	// A listing reads this many locks at a time, and this many holders of each, so that it never
+	// blocks the lock table for long.
 	step, perLock = 256, 10
-	// A long answer is sent in pieces of about this size.
+	// A long response is sent in chunks of about this size.
 	chunkSize = 16 << 10
 )
 
-// status lists the locks that are held, in name order. A lock that comes or goes meanwhile may be missed.
+// status lists the held locks in name order. It may miss a lock that is acquired or released
+// meanwhile.
 func (s *handler) status(c *httpserver.Call) error {
 	b := append(c.Buf[:0], s.server...)
 	b = append(b, `,"status":"ok","locks":[`...)
@@ -137,7 +140,7 @@ func (s *handler) status(c *httpserver.Call) error {
 	return nil
 }
 
-// page returns some locks at which the caller may look.
+// page returns the next batch of locks that the caller may read.
 func (s *handler) page(c *httpserver.Call, t *locktable.Table, after string) []locktable.LockInfo {
 	return service.Page(s.svc, c.Caller(), "", after, step, func(l *locktable.LockInfo) string { return l.Name },
 		func(prefix, after string, limit int) []locktable.LockInfo {
@@ -145,8 +148,8 @@ func (s *handler) page(c *httpserver.Call, t *locktable.Table, after string) []l
 		})
 }
 
-// stream writes b as the next piece of a long answer if there is more to come and enough of it, and returns what is left to write. The first
-// piece sends the header.
+// stream writes b as a chunk if it is large enough and more will follow, and returns what remains
+// to be written. The first chunk sends the headers.
 func stream(c *httpserver.Call, b []byte, more bool) ([]byte, error) {
 	if !more || len(b) < chunkSize {
 		return b, nil
@@ -160,8 +163,8 @@ func stream(c *httpserver.Call, b []byte, more bool) ([]byte, error) {
 	return b[:0], err
 }
 
-// appendHold appends one lock, with the remaining seconds of the holder that expires last. The original showed the key of every lock to
-// everybody, which this server does not.
+// appendHold appends one lock, with the remaining time of the lease that expires last. Unlike the
+// C++ server, it does not disclose the lock key.
 func appendHold(b []byte, l *locktable.LockInfo, now locktable.Time) []byte {
 	var last locktable.Time
 	for i := range l.Holders {

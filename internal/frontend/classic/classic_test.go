@@ -16,7 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestClassicConversation(t *testing.T) {
+func TestAcquireAndRelease(t *testing.T) {
 	srv := servertest.Start(t)
 	a := srv.Want(200, "*", "GET", "/getlock?lockname=my-lock", "")
 	if a.Header.Get("Content-Type") != "application/json" {
@@ -40,15 +40,15 @@ func TestClassicDefaultsAndNames(t *testing.T) {
 	srv.Want(200, "*", "GET", "/getlock?lockname=a%2Fb+c%22&unknown=1&auth=", "")
 	a := srv.Backend.Acquires()[0]
 	if a.GetName() != `a/b c"` || time.Duration(a.GetTtl()) != 30*time.Second || a.GetWait() != 0 {
-		t.Errorf("asked for %v", a)
+		t.Errorf("the backend got %v", a)
 	}
 	srv.Want(200, "*", "GET", "/getlock?lockname=b&lifetime=1.5&timeout=-1", "")
 	if a = srv.Backend.Acquires()[1]; time.Duration(a.GetTtl()) != 1500*time.Millisecond || a.GetWait() >= 0 {
-		t.Errorf("asked for %v", a)
+		t.Errorf("the backend got %v", a)
 	}
 }
 
-func TestClassicRefusesBadInput(t *testing.T) {
+func TestInvalidInputIsRejected(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, c := range [][2]string{
 		{"GET", "/getlock"},
@@ -78,14 +78,14 @@ func TestClassicRefusesBadInput(t *testing.T) {
 		}
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
 func TestClassicStatus(t *testing.T) {
 	srv := servertest.Start(t, func(c *server.Config) { c.ServerName = `my "server"` })
 	srv.Want(200, `{"servername":"my \"server\"","status":"ok","locks":[]}`, "GET", "/status", "")
-	// More than one step of reading and more than one piece of writing.
+	// Enough locks for several batches and several chunks.
 	const n = 3*256 + 7
 	for i := range n {
 		srv.Acquire(fmt.Sprintf("lock-%04d", i))
@@ -110,14 +110,14 @@ func TestClassicStatus(t *testing.T) {
 			t.Errorf("after %q: %v", last, m)
 		}
 		if name == "lock-0000x" && rest < 100 {
-			t.Errorf("the hold that stays longest should tell: %v", m)
+			t.Errorf("got %v, want the remaining time of the longest lease", m)
 		}
 		last = name
 	}
 }
 
-// TestBrokenListIsCut: when the table cannot be read to the end, the client must not take what it got for the whole.
-func TestBrokenListIsCut(t *testing.T) {
+// If a read fails midway, the client must not mistake the partial list for a complete one.
+func TestFailedListingIsAborted(t *testing.T) {
 	srv := servertest.Start(t)
 	for i := range 3 * 256 {
 		srv.Acquire(fmt.Sprintf("lock-%04d", i))
@@ -134,7 +134,7 @@ func TestBrokenListIsCut(t *testing.T) {
 	srv.Want(503, "*", "GET", "/status", "")
 }
 
-// failsLater is a Backend that can be read only so often.
+// failsLater is a Backend whose reads start to fail after a number of successes.
 type failsLater struct {
 	server.Backend
 	good int

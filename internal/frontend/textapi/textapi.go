@@ -1,5 +1,6 @@
-// Package textapi is the first interface: GET /getLock/{name}, GET /getLock/{name}/{lifetime} and GET /releaseLock/{name}/{key}. Answers are
-// bare words. It is the example to read before writing a door for HTTP.
+// Package textapi implements the text API: GET /getLock/{name}, GET /getLock/{name}/{lifetime} and
+// GET /releaseLock/{name}/{key}, with plain-text responses. It is the smallest example of an HTTP
+// frontend.
 package textapi
 
 import (
@@ -13,7 +14,7 @@ import (
 
 type handler struct{ svc *service.Service }
 
-// Frontend returns the interface.
+// Frontend returns the API.
 func Frontend(d *service.Service) httpserver.Frontend {
 	s := &handler{d}
 	return httpserver.Frontend{FormatError: httpserver.PlainError, Routes: []httpserver.Route{
@@ -27,7 +28,8 @@ func (s *handler) get(c *httpserver.Call) error { return s.acquire(c, nil) }
 
 func (s *handler) getFor(c *httpserver.Call) error { return s.acquire(c, c.Params[1:2]) }
 
-// acquire answers with a new key, or false. lifetime is the lifetime in the path, if there is one.
+// acquire responds with a new lock key, or "false". lifetime is the TTL segment of the path, if
+// there is one.
 func (s *handler) acquire(c *httpserver.Call, lifetime []string) error {
 	ttl, wait, err := c.TTLAndWait(s.svc, lifetime)
 	if err != nil {

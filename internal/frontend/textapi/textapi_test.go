@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestSeedConversation(t *testing.T) {
+func TestAcquireAndRelease(t *testing.T) {
 	srv := servertest.Start(t)
 	a := srv.Want(200, "*", "GET", "/getLock/my-lock", "")
 	if !servertest.KeyPattern.MatchString(a.Body) {
@@ -32,7 +32,7 @@ func TestSeedConversation(t *testing.T) {
 	srv.Want(200, "*", "GET", "/getLock/my-lock/0.5?unknown=1", "")
 }
 
-func TestSeedDefaultsAndLifetime(t *testing.T) {
+func TestDefaultAndExplicitTTL(t *testing.T) {
 	srv := servertest.Start(t)
 	for path, ttl := range map[string]time.Duration{
 		"/getLock/a":           30 * time.Second,
@@ -45,12 +45,12 @@ func TestSeedDefaultsAndLifetime(t *testing.T) {
 		srv.Want(200, "*", "GET", path, "")
 		a := srv.Backend.LastAcquire()
 		if time.Duration(a.GetTtl()) != ttl || a.GetWait() != 0 || a.GetSession() != "" {
-			t.Errorf("%s asked for %v", path, a)
+			t.Errorf("%s: the backend got %v", path, a)
 		}
 	}
 }
 
-func TestSeedRefusesBadInput(t *testing.T) {
+func TestInvalidInputIsRejected(t *testing.T) {
 	srv := servertest.Start(t)
 	long := strings.Repeat("n", 513)
 	for _, path := range []string{
@@ -69,7 +69,7 @@ func TestSeedRefusesBadInput(t *testing.T) {
 		}
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestNamesArriveAsSent(t *testing.T) {
 			t.Errorf("%s became %q, want %q", path, got, name)
 		}
 	}
-	// Characters that a careful client would have encoded, beside an encoded slash, on a raw connection.
+	// An unescaped quote next to an encoded slash, sent on a raw connection.
 	srv.Raw("GET /getLock/x%2Fy\"z HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
 	if got := srv.Backend.LastAcquire().GetName(); got != `x/y"z` {
 		t.Errorf("became %q", got)
@@ -117,16 +117,16 @@ func TestSlashesAreNotFolded(t *testing.T) {
 			t.Errorf("%s redirects", path)
 		}
 		isOfALock := strings.HasPrefix(path, "/getLock/a/") || strings.HasPrefix(path, "/v1/locks/")
-		if says := strings.Contains(a.Body, "a slash is %2F"); isOfALock && !says || says && strings.HasPrefix(path, "/debug") {
+		if says := strings.Contains(a.Body, "encode it as %2F"); isOfALock && !says || says && strings.HasPrefix(path, "/debug") {
 			t.Errorf("%s: %s", path, a.Body)
 		}
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
-func TestSeedAndClassicTakeGetOnly(t *testing.T) {
+func TestOtherMethodsAreNotAllowed(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, method := range []string{"HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "BREW"} {
 		for path, allow := range map[string]string{
@@ -143,7 +143,7 @@ func TestSeedAndClassicTakeGetOnly(t *testing.T) {
 		}
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestSixtyClientsOneKey(t *testing.T) {
 	}
 }
 
-func TestSeedWaits(t *testing.T) {
+func TestWait(t *testing.T) {
 	srv := servertest.Start(t)
 	key := srv.Acquire("w")
 	srv.Want(200, "false", "GET", "/getLock/w?timeout=0.05", "")
@@ -183,8 +183,9 @@ func TestSeedWaits(t *testing.T) {
 	}
 }
 
-// TestReleasingAPlaceIsNoRelease: a key that only waits does not hold the lock, so that the old interfaces say no.
-func TestReleasingAPlaceIsNoRelease(t *testing.T) {
+// A waiting key does not hold the lock, so the text and classic APIs report that nothing was
+// released.
+func TestReleaseOfAWaiterReturnsFalse(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Acquire("q")
 	for _, c := range [][2]string{{"GET", "/releaseLock/q/" + servertest.Key(2)}, {"DELETE", "/releaselock?lockname=q&token=" + servertest.Key(3)}} {
@@ -202,7 +203,7 @@ func TestReleasingAPlaceIsNoRelease(t *testing.T) {
 	}
 }
 
-func TestSeedLimitsAndFailures(t *testing.T) {
+func TestLimitsAndFailures(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, c := range servertest.Failures {
 		c.Inject(srv.Backend)
@@ -221,7 +222,7 @@ func TestSeedLimitsAndFailures(t *testing.T) {
 	}
 }
 
-func TestSeedSaysFalseInOtherModes(t *testing.T) {
+func TestFalseIfHeldInAnotherMode(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Want(200, "*", "POST", "/v1/locks/sem", `{"slots":2}`)
 	srv.Want(200, "*", "POST", "/v1/locks/rw", `{"mode":"shared"}`)
@@ -229,8 +230,8 @@ func TestSeedSaysFalseInOtherModes(t *testing.T) {
 	srv.Want(200, "false", "GET", "/getLock/rw", "")
 }
 
-// TestWordsOfOtherInterfaces: whoever knows one interface is understood by the others.
-func TestWordsOfOtherInterfaces(t *testing.T) {
+// Each API accepts the parameter names of the others.
+func TestParameterNamesOfOtherAPIs(t *testing.T) {
 	srv := servertest.Start(t)
 	for path, want := range map[string]*command.Acquire{
 		"/getLock/a?ttl=60":                                     {Ttl: int64(time.Minute)},
@@ -243,12 +244,12 @@ func TestWordsOfOtherInterfaces(t *testing.T) {
 		srv.Want(200, "*", "GET", path, "")
 		a := srv.Backend.LastAcquire()
 		if a.GetTtl() != want.GetTtl() || a.GetWait() != want.GetWait() || len(a.GetName()) != 1 || a.GetName() == "x" {
-			t.Errorf("%s asks for %v", path, a)
+			t.Errorf("%s: the backend got %v", path, a)
 		}
 	}
 	for path, want := range map[string]string{
 		"/getLock/z?ttl=long": "The lifetime must be a number of seconds greater than 0, such as 30 or 0.5.",
-		"/getLock/z?wait=":    "The timeout must be one number of seconds, such as 10 or 0.5; a negative one waits as long as the connection lasts.",
+		"/getLock/z?wait=":    "The timeout must be a single number of seconds, such as 10 or 0.5. A negative value waits as long as the connection stays open.",
 	} {
 		srv.Want(400, want, "GET", path, "")
 	}

@@ -175,20 +175,21 @@ func (s *Frontend) respondAcquired(c *call, a *command.Acquire, policy service.P
 		c.Buf = appendWaiting(c.Buf[:0], a, out)
 		c.DeliverPosition(s.svc, a, policy, http.StatusAccepted)
 	default:
-		refused := *out // only a refusal needs the copy on the heap
+		rejected := *out // so that out stays on the stack for a grant
 		if set {
-			return s.multiLockError(a, &refused)
+			return s.multiLockError(a, &rejected)
 		}
-		e := apierr.From(s.svc.KeyError(c, a.GetKey(), &refused))
+		e := apierr.From(s.svc.KeyError(c, a.GetKey(), &rejected))
 		if e.Code == apierr.CodeHeld {
-			e.Detail = apierr.HeldDetail(a.GetName(), &refused)
+			e.Detail = apierr.HeldDetail(a.GetName(), &rejected)
 		}
 		return e
 	}
 	return nil
 }
 
-// applyDefaults makes a key if there is none, and sets the default lifetime if there is neither a lifetime nor a session.
+// applyDefaults generates a lock key if there is none, and sets the default TTL if there is neither
+// a TTL nor a session.
 func (s *Frontend) applyDefaults(c *call, session string, key *string, ttl *int64) error {
 	if *key == "" {
 		*key = node.NewKey()

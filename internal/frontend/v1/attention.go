@@ -16,21 +16,21 @@ import (
 const (
 	defaultFindings = 20
 	maxFindings     = 200
-	// A survey looks at every lock, so all requests share it until it is this old, and until surveyShare times its duration has passed: so
-	// surveys never take more than a twentieth of one core.
+	// A survey scans every lock, so requests share it until it is surveyAge old and surveyShare
+	// times its own duration has passed. Surveys therefore use at most a twentieth of one core.
 	surveyAge   = time.Second
 	surveyShare = 20
-	// How many past holds of a lock decide what is usual.
+	// usualHolds is how many past leases define a lock's usual behaviour.
 	usualHolds = 32
 )
 
-// attention is the newest survey of all locks.
+// attention caches the latest survey.
 type attention struct {
-	mu     sync.Mutex // held while a survey is made, which only one request does at a time
+	mu     sync.Mutex // held during a survey, so that only one runs at a time
 	survey *survey
 }
 
-// survey is the result of one look at all locks of this node.
+// survey holds the diagnostic findings from one scan of this node's locks.
 type survey struct {
 	findings []diagnostics.Finding
 	counts   map[diagnostics.Kind]int
@@ -38,14 +38,14 @@ type survey struct {
 	at       time.Time
 	took     time.Duration
 	stale    *staleness
-	own      map[string]*survey // of tokens that may not look at all locks, by their identity
+	own      map[string]*survey // for callers that may not read all locks, by identity
 }
 
 func (v *survey) fresh(now time.Time) bool {
 	return v != nil && now.Sub(v.at) < max(surveyAge, surveyShare*v.took)
 }
 
-// showAttention answers GET /v1/attention. It reads what this node has, so it also answers while the cluster has no leader.
+// showAttention handles GET /v1/attention. It reads local state, so it works without a leader.
 func (s *Frontend) showAttention(c *call) error {
 	limit := defaultFindings
 	if err := readQuery(c, params{"limit": asNumber(&limit, 1, maxFindings)}); err != nil {
@@ -74,10 +74,10 @@ func (s *Frontend) showAttention(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// visible returns the findings that name only locks at which the caller may look.
+// visible returns the findings that mention only locks the caller may read.
 func (s *Frontend) visible(c *call, found []diagnostics.Finding) []diagnostics.Finding {
 	if len(found) == 0 {
-		return nil // as with most locks
+		return nil // the common case
 	}
 	canRead := s.svc.CanRead(c.Caller())
 	return slices.DeleteFunc(slices.Clone(found), func(f diagnostics.Finding) bool {
@@ -85,8 +85,9 @@ func (s *Frontend) visible(c *call, found []diagnostics.Finding) []diagnostics.F
 	})
 }
 
-// visibleSurvey returns what the caller may see of a survey. A caller that may not look at all locks gets a survey of its own, once for each shared one:
-// the findings about the locks of others would leave no room for its own.
+// visibleSurvey returns the survey for the caller. A caller that may not read all locks gets its
+// own survey, cached along with the shared one. Filtering the shared survey would not do, because
+// findings about other locks could crowd out the caller's.
 func (s *Frontend) visibleSurvey(c *call, v *survey) (*survey, error) {
 	if s.svc.Require(c.Caller(), acl.Read, "") == nil {
 		return v, nil
@@ -111,7 +112,7 @@ func (s *Frontend) visibleSurvey(c *call, v *survey) (*survey, error) {
 	return own, nil
 }
 
-// appendFinding appends one finding, with the name of its lock if the answer is about several.
+// appendFinding appends one finding, including the lock's name if named is set.
 func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 	b = appendString(b, `{"kind":`, string(f.Kind))
 	if named {
@@ -130,7 +131,7 @@ func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 	return append(b, "}}"...)
 }
 
-// Attention returns how many locks need attention, by kind, as of the newest survey.
+// Attention returns the number of findings of each kind in the latest survey.
 func (s *Frontend) Attention() (map[diagnostics.Kind]int, error) {
 	v, err := s.currentSurvey()
 	if err != nil {
@@ -139,7 +140,7 @@ func (s *Frontend) Attention() (map[diagnostics.Kind]int, error) {
 	return v.counts, nil
 }
 
-// currentSurvey returns the newest survey, and makes one if that is too old.
+// currentSurvey returns the latest survey, or runs a new one if it is too old.
 func (s *Frontend) currentSurvey() (*survey, error) {
 	s.attention.mu.Lock()
 	defer s.attention.mu.Unlock()
@@ -158,8 +159,8 @@ func (s *Frontend) currentSurvey() (*survey, error) {
 	return v, nil
 }
 
-// newSurvey looks at the locks of all pages, in short steps, and at locks that had trouble and are free now. Only what visible leaves of the findings
-// counts.
+// newSurvey analyses the locks that next returns, one page at a time, and then the locks that had
+// recent problems but are free now. It keeps the findings that pass the visible filter.
 func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []locktable.LockInfo, visible func([]diagnostics.Finding) []diagnostics.Finding) (*survey, error) {
 	v := &survey{}
 	kept := diagnostics.NewSurvey(maxFindings)

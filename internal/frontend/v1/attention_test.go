@@ -19,23 +19,23 @@ func TestAttention(t *testing.T) {
 	a := srv.OK("GET", "/v1/attention", "")
 	findings, _ := a["findings"].([]any)
 	if len(findings) != 1 || a["locks"] != 2.0 {
-		t.Fatalf("%v", a)
+		t.Fatalf("unexpected result: %v", a)
 	}
 	f, _ := findings[0].(map[string]any)
 	text, _ := f["text"].(string)
 	figures, _ := f["figures"].(map[string]any)
 	if f["kind"] != "polling" || f["lock"] != "busy" || !strings.Contains(text, "impatient") || figures["polls"] != 25.0 {
-		t.Errorf("%v", f)
+		t.Errorf("unexpected result: %v", f)
 	}
 	if counts, _ := a["counts"].(map[string]any); counts["polling"] != 1.0 || counts["deadlock"] != 0.0 {
-		t.Errorf("%v", a["counts"])
+		t.Errorf("unexpected result: %v", a["counts"])
 	}
 	one := srv.OK("GET", "/v1/locks/busy", "")
 	if about, _ := one["attention"].([]any); len(about) != 1 {
-		t.Errorf("%v", one)
+		t.Errorf("unexpected result: %v", one)
 	}
 	if quiet := srv.OK("GET", "/v1/locks/quiet", ""); quiet["attention"] != nil {
-		t.Errorf("%v", quiet)
+		t.Errorf("unexpected result: %v", quiet)
 	}
 	for _, query := range []string{"limit=0", "limit=201", "limit=x", "limit=1&limit=2", "prefix=a"} {
 		srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/attention?"+query, "")

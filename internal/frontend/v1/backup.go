@@ -13,7 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// backupChunk is how much of a backup is sent at a time, in bytes. Each piece has httpserver.DeliverTimeout.
+// backupChunk is how many bytes of a backup are written at a time. Each chunk must be written
+// within httpserver.DeliverTimeout.
 const backupChunk = 64 << 10
 
 var (
@@ -21,10 +22,10 @@ var (
 	attachment = []string{`attachment; filename="doubledutch.backup"`}
 )
 
-// sendBackup answers GET /v1/cluster/backup. After the first piece, an error can only cut the answer off. The backup itself marks its end.
+// sendBackup handles GET /v1/cluster/backup. An error after the first chunk can only abort the
+// response; the client detects that by the missing end marker.
 func (s *Frontend) sendBackup(c *call) error {
 	if s.svc.IsAnonymous(c.Caller()) && !fromLoopback(c.R) {
-		// This answer contains the keys of all clients.
 		return apierr.New(apierr.CodeUnauthorized, "A backup contains all lock keys, so a server without authentication sends it only to loopback clients. Run the backup on the server's host, or set an API key.")
 	}
 	var b io.ReadCloser
@@ -49,7 +50,7 @@ func (s *Frontend) sendBackup(c *call) error {
 	return err
 }
 
-// fromLoopback tells whether the client is on this machine.
+// fromLoopback reports whether the client is on this host.
 func fromLoopback(r *http.Request) bool {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
@@ -59,7 +60,8 @@ func fromLoopback(r *http.Request) bool {
 	return err == nil && addr.Unmap().IsLoopback()
 }
 
-// stream answers with the content of b. After the first piece, every error is apierr.ErrGone, which cuts the answer off.
+// stream copies b to the response. After the first chunk, any error becomes apierr.ErrGone, which
+// aborts the response.
 func (s *Frontend) stream(c *call, b io.Reader) (sent int64, err error) {
 	h := c.W.Header()
 	chunk := make([]byte, backupChunk)

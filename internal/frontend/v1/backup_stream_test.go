@@ -21,57 +21,56 @@ import (
 
 const backupPath = "/v1/cluster/backup"
 
-// backer is a Backend whose backups are made up.
-type backer struct {
+// fakeBackups is a Backend that returns a preset backup or error.
+type fakeBackups struct {
 	server.Backend
 	err    error
 	read   io.Reader
 	closed atomic.Int64
 }
 
-func (b *backer) Backup(context.Context, string) (io.ReadCloser, error) {
+func (b *fakeBackups) Backup(context.Context, string) (io.ReadCloser, error) {
 	if b.err != nil {
 		return nil, b.err
 	}
-	return &madeUp{b.read, b}, nil
+	return &fakeBackup{b.read, b}, nil
 }
 
-// madeUp is such a backup.
-type madeUp struct {
+// fakeBackup counts how often it is closed.
+type fakeBackup struct {
 	io.Reader
-	of *backer
+	of *fakeBackups
 }
 
-func (m *madeUp) Close() error {
+func (m *fakeBackup) Close() error {
 	m.of.closed.Add(1)
 	return nil
 }
 
-// TestBackup asks a real node.
 func TestBackup(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Acquire("a")
 	a := srv.Want(200, "*", "GET", backupPath, "")
 	if a.Header.Get("Content-Type") != "application/octet-stream" || !strings.Contains(a.Header.Get("Content-Disposition"), "attachment") {
-		t.Errorf("%v", a.Header)
+		t.Errorf("unexpected result: %v", a.Header)
 	}
 	i, err := node.ReadBackup(strings.NewReader(a.Body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if h := i.Header(); h.Holds != 1 || h.Server != "test" || h.ClusterID != srv.Backend.Status().ClusterID {
-		t.Errorf("%+v", h)
+		t.Errorf("unexpected result: %+v", h)
 	}
-	if !strings.Contains(srv.Logs.String(), "a backup was asked for") {
-		t.Error("nobody learns of it")
+	if !strings.Contains(srv.Logs.String(), "backup requested") {
+		t.Error("the backup was not logged")
 	}
 	srv.Want(405, "*", "HEAD", backupPath, "")
 	srv.Want(200, "*", "GET", backupPath, "") // the first one was closed
 }
 
-func TestBackupRefusals(t *testing.T) {
+func TestBackupErrors(t *testing.T) {
 	srv := servertest.Start(t)
-	b := &backer{Backend: srv.Backend.Backend}
+	b := &fakeBackups{Backend: srv.Backend.Backend}
 	srv.Backend.Backend = b
 	for _, tt := range []struct {
 		err    error
@@ -79,34 +78,34 @@ func TestBackupRefusals(t *testing.T) {
 		code   apierr.Code
 		detail string
 	}{
-		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "majority"},
-		{node.ErrStopping, 503, apierr.CodeUnavailable, "stopping"},
+		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "quorum"},
+		{node.ErrStopping, 503, apierr.CodeUnavailable, "shutting down"},
 		{node.ErrOverloaded, 429, apierr.CodeOverloaded, "Another backup"},
-		{errors.New("odd"), 500, apierr.CodeInternal, "wrong"},
+		{errors.New("odd"), 500, apierr.CodeInternal, "Internal server error"},
 	} {
 		b.err = tt.err
 		p := srv.Problem(tt.status, tt.code, "GET", backupPath, "")
 		if detail, _ := p["detail"].(string); !strings.Contains(detail, tt.detail) {
-			t.Errorf("%v is told as %q", tt.err, detail)
+			t.Errorf("%v: got %q", tt.err, detail)
 		}
 	}
-	// What fails before the first piece is told; what fails later cuts the answer off.
+	// An error before the first chunk is reported; a later one aborts the response.
 	b.err = nil
 	b.read = iotest.ErrReader(node.ErrStopping)
 	srv.Problem(503, apierr.CodeUnavailable, "GET", backupPath, "")
 	b.read = io.MultiReader(bytes.NewReader(make([]byte, 3*64<<10/2)), iotest.ErrReader(node.ErrStopping))
 	if a, err := getUnvalidated(srv, backupPath); err == nil {
-		t.Errorf("half a backup was answered as a whole one: %d, %d bytes", a.Status, len(a.Body))
+		t.Errorf("a truncated backup was sent as complete: %d, %d bytes", a.Status, len(a.Body))
 	}
 	if n := b.closed.Load(); n != 2 {
 		t.Errorf("%d of 2 were closed", n)
 	}
 	if strings.Contains(srv.Logs.String(), "complete=true") {
-		t.Error("half a backup was logged as a whole one")
+		t.Error("a truncated backup was logged as complete")
 	}
 }
 
-// unchecked asks without the checker, which wants a whole answer.
+// getUnvalidated bypasses the OpenAPI validation, which needs a complete response.
 func getUnvalidated(srv *servertest.Server, path string) (*servertest.Response, error) {
 	req, err := http.NewRequestWithContext(srv.T.Context(), http.MethodGet, srv.URL+path, http.NoBody)
 	if err != nil {
@@ -121,8 +120,7 @@ func getUnvalidated(srv *servertest.Server, path string) (*servertest.Response, 
 	return &servertest.Response{Status: res.StatusCode, Header: res.Header, Body: string(data)}, err
 }
 
-// TestBackupStaysOnTheMachine: without an API key, only clients on this machine get all keys.
-func TestBackupStaysOnTheMachine(t *testing.T) {
+func TestUnauthenticatedBackupIsLoopbackOnly(t *testing.T) {
 	srv := servertest.Start(t)
 	ask := func(from, auth string) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, backupPath, nil)

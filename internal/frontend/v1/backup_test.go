@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// TestFromLoopback: only clients on this machine get all keys from a server without an API key.
 func TestFromLoopback(t *testing.T) {
 	for addr, near := range map[string]bool{
 		"127.0.0.1:5": true, "127.8.8.8:5": true, "[::1]:5": true, "[::ffff:127.0.0.1]:5": true,

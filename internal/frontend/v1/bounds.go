@@ -1,24 +1,25 @@
 package v1
 
-// The limits of this interface. Those of HTTP stand in package web, and those of the lock table are replicated settings.
+// The limits of the v1 API. See also those in httpserver and the replicated settings in locktable.
 const (
 	defaultListLimit = 100
 	maxListLimit     = 1000
-	// How many locks one request searches at most; if it looks for an owner, holders and waiting clients count, too. The next page
-	// continues there.
+	// maxSearched is how many locks one listing request scans, plus holders and waiters if it
+	// searches by owner. The next page continues from there.
 	maxSearched = 100_000
-	// After this many owners, others can use the table again.
+	// ownersStep is how many owners a search examines before it unblocks the lock table.
 	ownersStep = 2000
-	// How many holders and waiters of one lock or keys of one session an answer shows, and how many holders per lock a
-	// listing shows. Counts are always whole.
+	// maxShown limits the holders and waiters of a lock, and the keys of a session, in a response.
+	// maxShownListed is the limit per lock in a listing. Counts are always exact.
 	maxShown       = 1000
 	maxShownListed = 10
-	// Streams of events at a time. Each of them filters all events.
+	// maxEventStreams limits the open event streams, since each one filters every event.
 	maxEventStreams = 1000
-	// The greatest token: every program can read numbers up to this.
+	// maxToken is the highest fencing token. It is the largest integer that every JSON parser reads
+	// exactly.
 	maxToken = 1<<53 - 1
-	// Tokens that one request can verify.
+	// maxVerified is how many fencing tokens one request can verify.
 	maxVerified = 1000
-	// How many locks one step of a streamed listing reads under the table's protection.
+	// listStep is how many locks a listing reads at a time, since a read blocks the lock table.
 	listStep = 256
 )

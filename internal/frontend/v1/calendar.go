@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// setCalendar answers POST /v1/cluster/calendar.
+// setCalendar handles POST /v1/cluster/calendar.
 func (s *Frontend) setCalendar(c *call) error {
 	err := s.svc.RunAudited(c, acl.Admin, &service.AuditEvent{Action: service.ActionSetCalendar}, func() error {
 		out, err := s.backend.SetCalendar(c.Context(), true)

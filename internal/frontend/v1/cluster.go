@@ -12,9 +12,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// The routes below /v1/cluster are for operators. A single server answers them as well: as a cluster of one.
+// The routes under /v1/cluster are for operators. A single server is a cluster of one.
 
-// showCluster answers GET /v1/cluster with what this node knows, also when there is no majority.
+// showCluster handles GET /v1/cluster. It reports this node's view, so it works without a quorum.
 func (s *Frontend) showCluster(c *call) error {
 	hash := false
 	if err := readQuery(c, params{"state_hash": asChoice(&hash, "true", "false"), otherParams: nil}); err != nil {
@@ -34,7 +34,8 @@ func (s *Frontend) showCluster(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// showClusterID answers GET /v1/cluster/id without asking the other members: a client with several addresses compares their answers.
+// showClusterID handles GET /v1/cluster/id without contacting other members. Clients use it to
+// check that all their addresses belong to one cluster.
 func (s *Frontend) showClusterID(c *call) error {
 	id := s.backend.Status().ClusterID
 	if id == "" {
@@ -63,7 +64,8 @@ func appendCluster(b []byte, st node.Status, members []node.MemberStatus) []byte
 	return append(appendList(b, `,"members":`, members, appendMember), '}')
 }
 
-// appendMember leaves out what only the member itself knows, if it did not answer.
+// appendMember appends a member. The fields that the member itself reports are omitted if it is
+// unreachable.
 func appendMember(b []byte, m *node.MemberStatus) []byte {
 	b = appendString(b, `{"name":`, m.Name)
 	b = appendString(b, `,"address":`, m.Address)
@@ -89,7 +91,7 @@ var memberFields = []field[memberBody]{
 	bind("promote", readString, func(b *memberBody) *string { return &b.promote }),
 }
 
-// changeMember answers POST /v1/cluster/members.
+// changeMember handles POST /v1/cluster/members.
 func (s *Frontend) changeMember(c *call) error {
 	var body memberBody
 	if err := httpserver.ReadBody(c, &body, memberFields); err != nil {
@@ -108,7 +110,7 @@ func (s *Frontend) changeMember(c *call) error {
 	return apierr.InvalidField("promote", `The request names no node. Set "add" or "promote".`)
 }
 
-// addMember adds a node that waits for it.
+// addMember adds a node that was started with --join wait.
 func (s *Frontend) addMember(c *call, body *memberBody) error {
 	if body.address == "" {
 		return errMissing("address", "it is the new node's peer address")
@@ -119,7 +121,7 @@ func (s *Frontend) addMember(c *call, body *memberBody) error {
 	return s.changeCluster(c, "added", &service.AuditEvent{Action: service.ActionAddMember, Name: body.add, Detail: "at " + body.address}, func(name string) error { return s.backend.Add(name, body.address) })
 }
 
-// removeMember answers DELETE /v1/cluster/members/{name}.
+// removeMember handles DELETE /v1/cluster/members/{name}.
 func (s *Frontend) removeMember(c *call) error {
 	return s.changeCluster(c, "removed", &service.AuditEvent{Action: service.ActionRemoveMember, Name: c.Params[0]}, s.backend.Remove)
 }
@@ -131,7 +133,8 @@ var transferFields = []field[transferBody]{
 	bind("to", readString, func(b *transferBody) *string { return &b.to }),
 }
 
-// transferLeadership answers POST /v1/cluster/transfer. Without a name, the node that is most up to date gets to lead.
+// transferLeadership handles POST /v1/cluster/transfer. The default target is the most up-to-date
+// node.
 func (s *Frontend) transferLeadership(c *call) error {
 	var body transferBody
 	if err := httpserver.ReadBody(c, &body, transferFields); err != nil {
@@ -144,7 +147,7 @@ func (s *Frontend) transferLeadership(c *call) error {
 	return s.changeCluster(c, "transferred", order, s.backend.Transfer)
 }
 
-// changeCluster makes a change that concerns the node which the order names.
+// changeCluster validates the node name in the audit event, and then calls s.change.
 func (s *Frontend) changeCluster(c *call, done string, o *service.AuditEvent, change func(name string) error) error {
 	if err := node.CheckName(o.Name); err != nil {
 		return apierr.InvalidField("name", apierr.Sentence(err.Error()))
@@ -152,7 +155,7 @@ func (s *Frontend) changeCluster(c *call, done string, o *service.AuditEvent, ch
 	return s.change(c, done, o, change)
 }
 
-// change changes the cluster, and answers with the member done.
+// change runs an audited cluster change, and responds with the field named done set to true.
 func (s *Frontend) change(c *call, done string, o *service.AuditEvent, change func(name string) error) error {
 	err := s.svc.RunAudited(c, acl.Admin, o, func() error {
 		if err := change(o.Name); err != nil {
@@ -166,7 +169,8 @@ func (s *Frontend) change(c *call, done string, o *service.AuditEvent, change fu
 	return respond(c, `{"`+done+`":true}`)
 }
 
-// clusterError is service.BackendError for changes of the cluster, whose refusals are sentences for people.
+// clusterError is like service.BackendError for cluster changes, whose errors are already messages
+// for operators.
 func clusterError(ctx context.Context, err error) error {
 	var refused *node.RefusedError
 	switch {
@@ -180,5 +184,5 @@ func clusterError(ctx context.Context, err error) error {
 	return &apierr.Error{Code: apierr.CodeRefused, Detail: apierr.Sentence(err.Error()), Cause: err}
 }
 
-// errNotJoined is the answer of a node that has not found the other nodes yet.
+// errNotJoined is returned by a node that has no lock table yet.
 var errNotJoined = apierr.New(apierr.CodeUnavailable, "This node has not joined its cluster yet. Retry shortly, or on another node.")

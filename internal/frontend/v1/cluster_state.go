@@ -7,8 +7,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// appendStateHash appends a hash of this node's table: nodes that have applied the same entries have the same hash. The table stands still
-// while it is hashed, so only one request does so at a time. The index may lag behind the hash by the entry that is being applied.
+// appendStateHash appends a hash of this node's lock table. Nodes that have applied the same
+// entries have the same hash. Hashing blocks the table, so only one request does it at a time. The
+// index may lag behind the hash by the entry that is being applied.
 func (s *Frontend) appendStateHash(b []byte) []byte {
 	s.hashing.Lock()
 	defer s.hashing.Unlock()

@@ -18,7 +18,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// cluster is a Backend of three members that notes what it is asked to change, and reads nothing but what is stale.
+// cluster is a fake Backend with three members. It records membership changes, and allows only
+// stale reads.
 type cluster struct {
 	server.Backend
 	err   error
@@ -73,7 +74,7 @@ func TestShowCluster(t *testing.T) {
 	}
 }
 
-// TestStateHash: it is there on request only, names the state and changes with it.
+// The hash is returned only on request, and changes with the state.
 func TestStateHash(t *testing.T) {
 	srv := servertest.Start(t)
 	hash := func() (string, uint64) {
@@ -108,7 +109,6 @@ func TestStateHash(t *testing.T) {
 	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/cluster?state_hash=true&state_hash=true", "")
 }
 
-// TestSingleServerIsAClusterOfOne asks a real node.
 func TestSingleServerIsAClusterOfOne(t *testing.T) {
 	srv := servertest.Start(t)
 	var got struct {
@@ -120,12 +120,12 @@ func TestSingleServerIsAClusterOfOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(got.Members) != 1 || got.Name == "" || got.Leader != got.Name || got.Members[0].Name != got.Name {
-		t.Errorf("%s", a.Body)
+		t.Errorf("unexpected result: %s", a.Body)
 	}
 	srv.Problem(409, apierr.CodeRefused, "DELETE", "/v1/cluster/members/"+got.Name, "")
 	srv.Problem(409, apierr.CodeRefused, "DELETE", "/v1/cluster/members/stranger", "")
 	srv.Problem(409, apierr.CodeRefused, "POST", "/v1/cluster/transfer", "")
-	srv.Acquire("a") // it still leads
+	srv.Acquire("a") // the node is still the leader
 }
 
 func TestChangeCluster(t *testing.T) {
@@ -138,7 +138,7 @@ func TestChangeCluster(t *testing.T) {
 	srv.Want(200, `{"transferred":true}`, "POST", "/v1/cluster/transfer", "")
 	srv.Want(200, `{"transferred":true}`, "POST", "/v1/cluster/transfer", `{"to":"n2"}`)
 	if got := strings.Join(c.asked, ", "); got != "remove n3, promote n3, add n4 at host4:7334, transfer , transfer n2" {
-		t.Errorf("asked for %s", got)
+		t.Errorf("the backend got %s", got)
 	}
 	c.asked = nil
 	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/members", "")
@@ -149,7 +149,7 @@ func TestChangeCluster(t *testing.T) {
 	} {
 		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/members", body)
 	}
-	// H16: no address that leads elsewhere than to a node.
+	// Addresses that cannot be a peer's are rejected before they reach the backend.
 	for _, addr := range []string{
 		"host4", "host4:", ":7334", "host4:0", "host4:65536", "host4:http", "http://host4:7334", "host4:7334/path", "user@host4:7334",
 		"0.0.0.0:7334", "[::]:7334", "169.254.0.1:80", "[fe80::1]:7334", "[fe80::1%eth0]:7334", "[::ffff:169.254.0.1]:80",
@@ -160,11 +160,11 @@ func TestChangeCluster(t *testing.T) {
 	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/cluster/transfer", `{"to":3}`)
 	srv.Problem(400, apierr.CodeInvalidField, "DELETE", "/v1/cluster/members/"+strings.Repeat("n", 65), "")
 	if c.asked != nil {
-		t.Errorf("asked for %v", c.asked)
+		t.Errorf("the backend got %v", c.asked)
 	}
 }
 
-func TestRefusedChanges(t *testing.T) {
+func TestClusterChangeErrors(t *testing.T) {
 	srv := servertest.Start(t)
 	c := &cluster{Backend: srv.Backend.Backend}
 	srv.Backend.Backend = c
@@ -176,34 +176,34 @@ func TestRefusedChanges(t *testing.T) {
 	}{
 		{fmt.Errorf("%w: %w", node.ErrUnavailable, &node.RefusedError{Sentence: "there is no node n9 in this cluster"}), 409, apierr.CodeRefused, "There is no node n9 in this cluster."},
 		{errors.New("the last voter of a cluster can't be removed"), 409, apierr.CodeRefused, "The last voter of a cluster can't be removed."},
-		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "nothing was changed"},
-		{node.ErrUnknown, 503, apierr.CodeUnknown, "look at the cluster"},
+		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "Nothing was changed"},
+		{node.ErrUnknown, 503, apierr.CodeUnknown, "Check the cluster status"},
 	} {
 		c.err = tt.err
 		p := srv.Problem(tt.status, tt.code, "DELETE", "/v1/cluster/members/n9", "")
 		if detail, _ := p["detail"].(string); !strings.Contains(detail, tt.detail) {
-			t.Errorf("%v is told as %q", tt.err, detail)
+			t.Errorf("%v: got %q", tt.err, detail)
 		}
 	}
 }
 
-// What is newer than the oldest node is refused with the name of that node, if it is known.
+// The error names the node that must be upgraded, if it is known.
 func TestNotYetSupported(t *testing.T) {
 	for _, tt := range []struct {
 		err  error
 		want string
 	}{
-		{&node.NotYetError{Behind: []string{"node n2 runs an older version"}}, "that knows it: node n2 runs an older version."},
-		{fmt.Errorf("%w (at the leader)", node.ErrNotYetSupported), "doubledutch cluster status shows their versions."},
+		{&node.NotYetError{Behind: []string{"node n2 runs an older version"}}, "to be upgraded: node n2 runs an older version."},
+		{fmt.Errorf("%w (at the leader)", node.ErrNotYetSupported), "to see their versions."},
 	} {
 		e := apierr.From(service.BackendError(t.Context(), tt.err))
 		if e.Code != apierr.CodeNotYetSupported || servertest.StatusOf(e.Code) != 501 || !strings.HasSuffix(e.Detail, tt.want) {
-			t.Errorf("%v is told as %s (%d): %s", tt.err, e.Code, servertest.StatusOf(e.Code), e.Detail)
+			t.Errorf("%v: got %s (%d): %s", tt.err, e.Code, servertest.StatusOf(e.Code), e.Detail)
 		}
 	}
 }
 
-// TestStaleReads: a node that reaches nobody still says what it has, and how old that may be.
+// A partitioned node still serves stale reads, and reports their age.
 func TestStaleReads(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Acquire("a")
@@ -232,7 +232,7 @@ func TestStaleReads(t *testing.T) {
 	}
 }
 
-// TestSetCalendar: an operator can take back what a clock that was ahead has done.
+// An operator can undo the effect of a clock that was ahead.
 func TestSetCalendar(t *testing.T) {
 	srv := servertest.Start(t)
 	ahead := time.Now().AddDate(10, 0, 0)
@@ -242,14 +242,14 @@ func TestSetCalendar(t *testing.T) {
 	before := time.Now()
 	got, err := time.Parse(time.RFC3339, srv.OK("POST", "/v1/cluster/calendar", "")["calendar"].(string))
 	if err != nil || got.Before(before.Add(-time.Second)) || got.After(time.Now().Add(time.Second)) {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("unexpected result: %v, %v", got, err)
 	}
-	if !strings.Contains(srv.Logs.String(), "the calendar was set by request") {
-		t.Error("it is not in the log")
+	if !strings.Contains(srv.Logs.String(), "cluster wall clock set") {
+		t.Error("the change was not logged")
 	}
 }
 
-// early is a Backend whose node has not found the others yet.
+// early is a Backend whose node has not joined its cluster yet.
 type early struct{ server.Backend }
 
 func (early) Members(context.Context) []node.MemberStatus { return nil }
@@ -260,8 +260,8 @@ func (early) Read(context.Context, func(t *locktable.Table, now locktable.Time))
 	return node.ErrUnavailable
 }
 
-// TestNodeThatHasNotFoundTheOthers: it says so, instead of showing an empty cluster or an empty table.
-func TestNodeThatHasNotFoundTheOthers(t *testing.T) {
+// Such a node returns 503, not an empty cluster or an empty lock table.
+func TestNodeThatHasNotJoined(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Backend.Backend = early{srv.Backend.Backend}
 	for _, path := range []string{"/v1/cluster", "/v1/locks?consistency=stale", "/v1/locks/a?consistency=stale", "/v1/locks/a"} {

@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestDefaultLifetimeFitsTheMaximum: where less than 30 seconds are allowed, requests without a lifetime get that.
-func TestDefaultLifetimeFitsTheMaximum(t *testing.T) {
+// If the maximum TTL is below 30 seconds, it is also the default.
+func TestDefaultTTLIsCappedByTheMaximum(t *testing.T) {
 	srv := servertest.Start(t)
 	if g := srv.OK("POST", "/v1/locks/before", ""); g["ttl"] != 30.0 {
 		t.Errorf("by default %v", g)
@@ -23,7 +23,7 @@ func TestDefaultLifetimeFitsTheMaximum(t *testing.T) {
 	srv.Apply(command.FromConfigure(&command.Configure{Settings: settings}))
 	srv.Acquire("seed")
 	if c := srv.Want(200, "*", http.MethodGet, "/getlock?lockname=classic", "").JSON(t); c["lockacquired"] != true {
-		t.Errorf("classic %v", c)
+		t.Errorf("unexpected response: %v", c)
 	}
 	for _, path := range []string{"/v1/locks/a", "/v1/sessions"} {
 		if g := srv.OK("POST", path, ""); g["ttl"] != 10.0 {
@@ -36,7 +36,7 @@ func TestDefaultLifetimeFitsTheMaximum(t *testing.T) {
 			return len(l.Holders) == 1 && l.Holders[0].TTL == 10*time.Second
 		})
 	}
-	// What is asked for is still refused when it is too much.
+	// An explicit TTL above the maximum is still rejected.
 	srv.Want(400, "*", "GET", "/getLock/b/30", "")
 	srv.Problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/b", `{"ttl":30}`)
 }

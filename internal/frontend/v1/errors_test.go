@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestV1RefusesBadFields(t *testing.T) {
+func TestInvalidFieldsAreRejected(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, c := range []struct{ body, field string }{
 		{`{"ttl":0}`, "ttl"},
@@ -68,11 +68,11 @@ func TestV1RefusesBadFields(t *testing.T) {
 		t.Errorf("null is refused with %q", detail)
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
-func TestV1RefusesBadBodies(t *testing.T) {
+func TestInvalidBodiesAreRejected(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, body := range []string{
 		`{`, `[]`, `null`, `"x"`, `7`, `{} {}`, `{}x`, `{"ttl":30,}`, `{'ttl':30}`, "{\"owner\":\"\xff\"}", `{"ttl":+1}`,
@@ -100,7 +100,7 @@ func TestV1RefusesBadBodies(t *testing.T) {
 	}
 	srv.OK("POST", "/v1/locks/a", `{}`, "Content-Type", "application/json; charset=UTF-8")
 	if n := len(srv.Backend.Acquires()); n != 1 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestV1Headers(t *testing.T) {
 		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"session":"`+key(1)+`"}`, "Idempotency-Key", n)
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
@@ -127,17 +127,17 @@ func TestV1LimitsAndFailures(t *testing.T) {
 		c.Inject(srv.Backend)
 		p := srv.Problem(c.Status, c.Code, "POST", "/v1/locks/a", "")
 		if detail, _ := p["detail"].(string); strings.Contains(detail, "private") {
-			t.Errorf("the cause got out: %v", p)
+			t.Errorf("the response leaks the internal cause: %v", p)
 		}
 		a := srv.Do("POST", "/v1/locks/a", "")
 		if (a.Header.Get("Retry-After") != "") != (c.Status != 500) {
 			t.Errorf("%d has Retry-After %q", c.Status, a.Header.Get("Retry-After"))
 		}
 		if c.Code == apierr.CodeUnknown && !strings.Contains(a.Body, "same key is safe") {
-			t.Errorf("%s", a.Body)
+			t.Errorf("unexpected result: %s", a.Body)
 		}
 		srv.Problem(c.Status, c.Code, "POST", "/v1/sessions", "")
-		if c.Code != apierr.CodeDiskFull { // which never meets a renewal
+		if c.Code != apierr.CodeDiskFull { // a full disk does not affect renewals
 			srv.Problem(c.Status, c.Code, "POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`"}`)
 		}
 		srv.Backend.Reset()

@@ -15,9 +15,11 @@ import (
 )
 
 const (
-	// A stream without events gets a comment this often, so that clients, proxies and server keep it open.
+	// heartbeatInterval is how often an idle stream gets a comment, so that clients and proxies
+	// keep it open.
 	heartbeatInterval = 15 * time.Second
-	// Events that are read at once, and bytes after which they are written out: an event can have some 100 KiB.
+	// Events are read in batches of eventBatch, and flushed after eventFlushBytes, because a single
+	// event can take about 100 KiB.
 	eventBatch      = 256
 	eventFlushBytes = 64 << 10
 
@@ -26,7 +28,7 @@ const (
 
 var eventStream = []string{"text/event-stream"}
 
-// eventNames are the names of the events that clients can follow. Other kinds are only for the server and single clients.
+// eventNames names the events that clients can watch. Other kinds are internal.
 var eventNames = map[locktable.EventKind]string{
 	locktable.EventGranted:       "granted",
 	locktable.EventReleased:      "released",
@@ -51,16 +53,16 @@ var eventNames = map[locktable.EventKind]string{
 	locktable.EventTaskForgotten: "task_forgotten",
 }
 
-// What a stream is about.
+// The subjects of a stream, as a bit set.
 const (
 	aboutLocks = 1 << iota
 	aboutTasks
 )
 
-// lockEvents answers GET /v1/locks/{name}/events.
+// lockEvents handles GET /v1/locks/{name}/events.
 func (s *Frontend) lockEvents(c *call) error { return s.namedEvents(c, aboutLocks) }
 
-// taskEvents answers GET /v1/tasks/{name}/events.
+// taskEvents handles GET /v1/tasks/{name}/events.
 func (s *Frontend) taskEvents(c *call) error { return s.namedEvents(c, aboutTasks) }
 
 func (s *Frontend) namedEvents(c *call, about int) error {
@@ -74,7 +76,7 @@ func (s *Frontend) namedEvents(c *call, about int) error {
 	return s.streamEvents(c, node.About{Name: name}, func(e *locktable.Event) bool { return isAbout(e, about) })
 }
 
-// allEvents answers GET /v1/events.
+// allEvents handles GET /v1/events.
 func (s *Frontend) allEvents(c *call) error {
 	prefix, about := "", aboutLocks|aboutTasks
 	err := readQuery(c, params{"prefix": asText(&prefix), "of": func(value string) error {
@@ -105,7 +107,8 @@ func isAbout(e *locktable.Event, about int) bool {
 	return about&aboutLocks != 0
 }
 
-// streamEvents writes the events on those names that want accepts until the client goes, the server stops, or the client is too slow.
+// streamEvents streams the events on the given names that want accepts, until the client
+// disconnects or falls behind, or the server shuts down.
 func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.Event) bool) error {
 	after, err := lastEvent(c)
 	if err != nil {
@@ -123,7 +126,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 	events.Only(names)
 	h := c.W.Header()
 	h["Content-Type"] = eventStream
-	h["X-Accel-Buffering"] = []string{"no"} // a proxy in between passes each event on at once
+	h["X-Accel-Buffering"] = []string{"no"} // tells nginx not to buffer events
 	c.Status = http.StatusOK
 	c.W.WriteHeader(http.StatusOK)
 	c.Buf = append(c.Buf[:0], "retry: 1000\n\n"...)
@@ -134,18 +137,18 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 		switch {
 		case errors.Is(err, node.ErrMissed):
 			c.Buf = appendMissed(c.Buf, events.At())
-			if !resumed { // it reads too slowly
+			if !resumed { // the client reads too slowly
 				s.config.Streams.Cut()
 				s.writeEvents(c)
 				return nil
 			}
 		case err != nil:
-			return nil // the client left, or the server stops: the end of the stream says so
+			return nil // the client disconnected, or the server is shutting down
 		case len(batch) == 0:
 			c.Buf = append(c.Buf, ":\n\n"...)
 		}
 		resumed = false
-		if s.svc.Admit(c.Caller()) != nil { // its token was revoked
+		if s.svc.Admit(c.Caller()) != nil { // the access token was revoked
 			return nil
 		}
 		for i := range batch {
@@ -161,7 +164,7 @@ func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.
 	return nil
 }
 
-// openStream counts one more stream, unless there are too many.
+// openStream counts a new stream, or fails if there are too many.
 func (s *Frontend) openStream() error {
 	if s.streams.Add(1) > maxEventStreams {
 		s.streams.Add(-1)
@@ -176,8 +179,8 @@ func (s *Frontend) closeStream() {
 	s.config.Streams.Closed()
 }
 
-// writeEvents writes out what has been gathered, and tells whether the client took it in time. Between writes there is no deadline, since
-// HTTP/2 would reset an idle stream at it.
+// writeEvents flushes c.Buf, and reports whether the client accepted it in time. It clears the
+// write deadline afterwards, because HTTP/2 would otherwise reset an idle stream.
 func (s *Frontend) writeEvents(c *call) bool {
 	c.ExtendWriteDeadline()
 	if _, err := c.W.Write(c.Buf); err != nil {
@@ -190,7 +193,7 @@ func (s *Frontend) writeEvents(c *call) bool {
 	return true
 }
 
-// lastEvent returns the id of the last event that the client has seen, or nil.
+// lastEvent parses the Last-Event-ID header. It returns nil if there is none.
 func lastEvent(c *call) (*node.EventID, error) {
 	v, err := headerValue(c, headerLastEvent)
 	if err != nil || v == "" {
@@ -203,7 +206,7 @@ func lastEvent(c *call) (*node.EventID, error) {
 	return &id, nil
 }
 
-// appendMissed tells a client that it has missed events, and has to look at the present state.
+// appendMissed appends the event that tells a client to reread the current state.
 func appendMissed(b []byte, at node.EventID) []byte {
 	b = append(b, "id: "...)
 	b = append(b, at.String()...)
@@ -211,7 +214,7 @@ func appendMissed(b []byte, at node.EventID) []byte {
 	return b
 }
 
-// appendEvent writes one event. Its data is a single line, since JSON text has no raw line ends.
+// appendEvent appends one event. Its data is a single line, because JSON escapes line breaks.
 func appendEvent(b []byte, e *node.StampedEvent) []byte {
 	b = append(b, "id: "...)
 	b = append(b, e.ID.String()...)
@@ -257,7 +260,7 @@ func appendEventDetails(b []byte, e *node.StampedEvent) []byte {
 	return b
 }
 
-// appendEventTask tells how the task stands after the event.
+// appendEventTask appends the state of the task after the event.
 func appendEventTask(b []byte, t *locktable.TaskInfo) []byte {
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)

@@ -20,13 +20,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// sse is one event as a client reads it.
+// sse is one parsed server-sent event.
 type sse struct {
 	id, event string
 	data      map[string]any
 }
 
-// stream opens a stream of events past the checker, and ends with the test.
+// openStream opens an event stream that lasts until the test ends, optionally resuming after an ID.
 func openStream(srv *servertest.Server, path string, last ...string) *bufio.Reader {
 	srv.T.Helper()
 	var headers []string
@@ -57,12 +57,12 @@ func openStreamAs(srv *servertest.Server, path string, headers ...string) *bufio
 	}
 	b := bufio.NewReader(res.Body)
 	if line, err := b.ReadString('\n'); err != nil || line != "retry: 1000\n" {
-		srv.T.Fatalf("it begins with %q, %v", line, err)
+		srv.T.Fatalf("the stream starts with %q, %v", line, err)
 	}
 	return b
 }
 
-// next reads one event; its data holds what the document says of an event.
+// nextEvent reads one event and validates it against the OpenAPI document.
 func nextEvent(srv *servertest.Server, b *bufio.Reader) sse {
 	srv.T.Helper()
 	var e sse
@@ -85,11 +85,11 @@ func nextEvent(srv *servertest.Server, b *bufio.Reader) sse {
 				srv.T.Fatal(err)
 			}
 			if err := servertest.Document(srv.T).Components.Schemas["Event"].Value.VisitJSON(raw); err != nil {
-				srv.T.Errorf("%s is beyond the document: %v", value, err)
+				srv.T.Errorf("%s violates the OpenAPI document: %v", value, err)
 			}
 			e.data, _ = raw.(map[string]any)
 			if servertest.LooksSecret.MatchString(value) {
-				srv.T.Errorf("an event tells a key: %s", value)
+				srv.T.Errorf("an event contains a lock key: %s", value)
 			}
 		}
 	}
@@ -112,20 +112,20 @@ func TestEventsOfALock(t *testing.T) {
 	srv.OK("POST", "/v1/locks/a%2Fb", `{"key":"`+key(1)+`","owner":"me","metadata":"two\nlines","ttl":60}`)
 	g := wantEvent(srv, b, "granted", "a/b")
 	if g.data["owner"] != "me" || g.data["metadata"] != "two\nlines" || g.data["ttl"] != 60.0 || g.data["mode"] != "exclusive" || g.data["token"] == nil {
-		t.Errorf("granted %v", g.data)
+		t.Errorf("unexpected grant: %v", g.data)
 	}
 	srv.OK("DELETE", "/v1/locks/a%2Fb", "", "Lock-Key", key(1))
 	wantEvent(srv, b, "released", "a/b")
 }
 
-func TestEventsGoOnWhereTheyStopped(t *testing.T) {
+func TestEventsResume(t *testing.T) {
 	srv := servertest.Start(t)
 	b := openStream(srv, "/v1/events?prefix=a&of=locks")
 	for _, n := range []string{"a1", "b1", "a2", "a3"} {
 		srv.OK("POST", "/v1/locks/"+n, "")
 	}
 	first := wantEvent(srv, b, "granted", "a1")
-	for range 2 { // whoever asks again, with the same id, is told the same
+	for range 2 { // resuming from the same ID gives the same events
 		b = openStream(srv, "/v1/events?prefix=a&of=locks", first.id)
 		wantEvent(srv, b, "granted", "a2")
 		wantEvent(srv, b, "granted", "a3")
@@ -133,7 +133,7 @@ func TestEventsGoOnWhereTheyStopped(t *testing.T) {
 	b = openStream(srv, "/v1/events", "9999999-1")
 	missed := nextEvent(srv, b)
 	if missed.event != "missed" || missed.data["detail"] == nil || missed.id == "" {
-		t.Errorf("an id that is to come: %v", missed)
+		t.Errorf("after a future ID: got %v, want a missed event", missed)
 	}
 	srv.OK("POST", "/v1/locks/a4", "")
 	wantEvent(srv, b, "granted", "a4")
@@ -149,18 +149,18 @@ func TestEventsOfTasks(t *testing.T) {
 	srv.OK("POST", "/v1/tasks/t/complete", `{"key":"`+key(1)+`","result":"all"}`)
 	for _, s := range []*bufio.Reader{b, all} {
 		if e := wantEvent(srv, s, "task_claimed", "t"); e.data["status"] != "running" || e.data["attempt"] != 1.0 {
-			t.Errorf("claimed %v", e.data)
+			t.Errorf("unexpected claim: %v", e.data)
 		}
 		if e := wantEvent(srv, s, "task_progress", "t"); e.data["progress"] != "half" {
-			t.Errorf("progress %v", e.data)
+			t.Errorf("unexpected response: %v", e.data)
 		}
 		if e := wantEvent(srv, s, "task_done", "t"); e.data["result"] != "all" || e.data["status"] != "done" {
-			t.Errorf("done %v", e.data)
+			t.Errorf("unexpected response: %v", e.data)
 		}
 	}
 }
 
-// pieces notes how much a handler writes at once, and leaves after so many events.
+// pieces records the largest write, and disconnects after a number of events.
 type pieces struct {
 	*httptest.ResponseRecorder
 	longest, events int
@@ -177,8 +177,8 @@ func (p *pieces) Write(b []byte) (int, error) {
 
 func (*pieces) SetWriteDeadline(time.Time) error { return nil }
 
-// TestLongEventsAreWrittenInPieces: what a reader who comes back has to be told is not gathered in memory first.
-func TestLongEventsAreWrittenInPieces(t *testing.T) {
+// The backlog of a resuming client is streamed, not buffered in memory.
+func TestLargeEventsAreWrittenInChunks(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`"}`)
 	const n = 40
@@ -199,7 +199,7 @@ func TestLongEventsAreWrittenInPieces(t *testing.T) {
 	}
 }
 
-func TestEventsRefuseBadInput(t *testing.T) {
+func TestEventsRejectInvalidInput(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, path := range []string{"/v1/events?of=x", "/v1/events?x=1", "/v1/events?of=locks&of=tasks", "/v1/locks/a/events?prefix=a", "/v1/tasks/a/events?of=tasks"} {
 		srv.Problem(400, apierr.CodeInvalidField, "GET", path, "")
@@ -210,13 +210,14 @@ func TestEventsRefuseBadInput(t *testing.T) {
 	srv.Problem(400, apierr.CodeInvalidName, "GET", "/v1/locks/../events", "")
 }
 
-// TestSlowReaderIsCutOff: whoever does not read gets no more once it has missed something, and nobody waits for it.
-func TestSlowReaderIsCutOff(t *testing.T) {
+// A client that does not read is disconnected once it has missed events, and blocks no other
+// client.
+func TestSlowReaderIsDisconnected(t *testing.T) {
 	srv := servertest.Start(t)
 	slow, quick := openStream(srv, "/v1/events?prefix=many"), openStream(srv, "/v1/events?prefix=last")
 	metadata := strings.Repeat("m", 4000)
 	var all sync.WaitGroup
-	for worker := range 64 { // more events than are kept, and more bytes than the sockets take
+	for worker := range 64 { // more events than the node keeps, and more bytes than the socket buffers
 		all.Go(func() {
 			name := fmt.Sprintf("many%d", worker)
 			for i := range 160 {
@@ -238,16 +239,16 @@ func TestSlowReaderIsCutOff(t *testing.T) {
 	rest, err := io.ReadAll(slow)
 	text := string(rest)
 	if n := strings.Count(text, "event: granted"); n >= 64*160 {
-		t.Errorf("it got all %d events", n)
+		t.Errorf("the slow client got all %d events, want fewer", n)
 	}
-	// If the writing took longer than a piece may take, the connection was cut instead.
+	// If a write timed out, the connection was closed without a "missed" event.
 	if err == nil && !strings.Contains(text[strings.LastIndex(text, "event: "):], "event: missed") {
-		t.Errorf("it was not told: %q", text[max(0, len(text)-200):])
+		t.Errorf("the stream ends with %q, want a missed event", text[max(0, len(text)-200):])
 	}
 }
 
-// TestStopEndsStreams: a stream does not hold up the end of the server.
-func TestStopEndsStreams(t *testing.T) {
+// An open stream does not delay shutdown.
+func TestShutdownEndsStreams(t *testing.T) {
 	srv := servertest.Start(t)
 	b := openStream(srv, "/v1/events")
 	ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
@@ -261,7 +262,7 @@ func TestStopEndsStreams(t *testing.T) {
 			break
 		}
 		if line != "\n" {
-			t.Errorf("after the end came %q", line)
+			t.Errorf("got %q after shutdown", line)
 		}
 	}
 }

@@ -16,7 +16,6 @@ func (uncounted) Opened() {}
 func (uncounted) Closed() {}
 func (uncounted) Cut()    {}
 
-// TestStreamsAreBounded: each looks at every event.
 func TestStreamsAreBounded(t *testing.T) {
 	s := New(Config{Streams: uncounted{}})
 	for range maxEventStreams {
@@ -33,7 +32,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	}
 }
 
-// deadlines notes the write deadlines that a handler sets.
+// deadlines records the write deadlines that a handler sets.
 type deadlines struct {
 	*httptest.ResponseRecorder
 	set []time.Time
@@ -44,7 +43,7 @@ func (d *deadlines) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// TestQuietStreamHasNoDeadline: each piece has to be taken in time, but a stream on which nothing happens is not reset.
+// Each write has a deadline, but an idle stream has none.
 func TestQuietStreamHasNoDeadline(t *testing.T) {
 	w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
 	c := httpserver.NewCall(w, httptest.NewRequest(http.MethodGet, "/v1/events", http.NoBody))

@@ -19,7 +19,8 @@ import (
 
 type field[T any] = httpserver.Field[T]
 
-// Readers for the values of members. Their errors never repeat the value: it may be a key.
+// The readers in this file decode the values of JSON fields. Their errors never repeat a string
+// value, because it may be a lock key.
 
 var (
 	errString   = errors.New("must be a string")
@@ -38,7 +39,7 @@ func readString(v jsontext.Value) (string, error) {
 	return httpserver.Unquote(v), nil
 }
 
-// readKey reads a key or a session id.
+// readKey reads a lock key or a session ID.
 func readKey(v jsontext.Value) (string, error) {
 	s, err := readString(v)
 	if err != nil {
@@ -50,7 +51,7 @@ func readKey(v jsontext.Value) (string, error) {
 	return s, nil
 }
 
-// readSeconds reads a finite number of seconds that is within service.MaxSeconds of 0, to the nanosecond.
+// readSeconds reads a number of seconds whose magnitude is at most service.MaxSeconds.
 func readSeconds(v jsontext.Value) (time.Duration, error) {
 	if v.Kind() != '0' {
 		return 0, errSeconds
@@ -119,7 +120,7 @@ func optional[V any](read func(jsontext.Value) (V, error)) func(jsontext.Value) 
 	}
 }
 
-// readPer reads after how long slots come back.
+// readPer reads the window of a rate limit.
 func readPer(v jsontext.Value) (int64, error) {
 	d, err := readTTL(v)
 	return int64(d), err
@@ -139,7 +140,7 @@ func readMode(v jsontext.Value) (locktable.Mode, error) {
 	return 0, errMode
 }
 
-// bind makes a member out of a reader and the place where its value goes.
+// bind returns a field that decodes its value with read and stores it where place points.
 func bind[T, V any](name string, read func(jsontext.Value) (V, error), place func(*T) *V) field[T] {
 	return field[T]{Name: name, Read: func(into *T, v jsontext.Value) error {
 		x, err := read(v)
@@ -174,7 +175,7 @@ func errExclusive(first, second string) error {
 	return apierr.InvalidField(second, fmt.Sprintf("The fields %q and %q are mutually exclusive. Send only one of them.", first, second))
 }
 
-// readList reads an array with at least one element, and at most so many. wrong says what it must look like.
+// readList reads an array of 1 to most elements. It returns wrong if v is not an array.
 func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsontext.Value) (T, error)) ([]T, error) {
 	dec := jsontext.NewDecoder(bytes.NewReader(v))
 	if t, err := dec.ReadToken(); err != nil || t.Kind() != '[' {
@@ -200,7 +201,7 @@ func readList[T any](v jsontext.Value, wrong error, most int, readOne func(jsont
 	return out, nil
 }
 
-// readObject reads an element that is an object. Its error goes on in the middle of a sentence.
+// readObject reads an array element that is an object. Its error is a clause.
 func readObject[T any](v jsontext.Value, into *T, fields []field[T]) error {
 	if err := httpserver.DecodeObject(jsontext.NewDecoder(bytes.NewReader(v)), into, fields); err != nil {
 		return asClause(err)

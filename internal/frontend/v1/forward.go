@@ -9,9 +9,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// Reverse proxies that guard a resource ask here, for each request, whether its fencing token is still valid. nginx sends GET with the
-// length of a body but no body, Traefik GET, and Envoy the method of its client and the path behind a prefix. All of them pass on the
-// headers of their clients. So a header proves nothing about the proxy, unless the proxy sets it itself.
+// Forward authentication lets a reverse proxy check the fencing token of each request before it
+// reaches a protected resource. nginx sends a GET with a Content-Length but no body, Traefik sends
+// a GET, and Envoy sends its client's method and appends its client's path. All of them forward
+// their client's headers, so a header is trustworthy only if the proxy sets it.
 
 const (
 	headerToken = "Lock-Token"
@@ -20,7 +21,7 @@ const (
 
 var errTokenMissing = apierr.New(httpserver.CodeTokenMissing, `Send the fencing token in the header "Lock-Token", and the lock name in "Lock-Name" unless the proxy passes it.`)
 
-// forwardAuth answers requests for /v1/forward-auth, whose query is the proxy's.
+// forwardAuth handles /v1/forward-auth, whose query comes from the proxy.
 func (s *Frontend) forwardAuth(c *call) error {
 	q, err := c.Query()
 	if err != nil {
@@ -42,12 +43,12 @@ func (s *Frontend) forwardAuth(c *call) error {
 	return s.checkFence(c, "")
 }
 
-// forwardAuthBelow answers requests for what is below /v1/forward-auth. Path and query are those of the proxy's client, and mean
-// nothing here.
+// forwardAuthBelow handles the paths under /v1/forward-auth. The path and the query come from the
+// proxy's client, and are ignored.
 func (s *Frontend) forwardAuthBelow(c *call) error { return s.checkFence(c, "") }
 
-// checkFence answers 200 if the token in the headers is valid for the lock. pinned is the lock that the proxy names; without it, the headers
-// name the lock.
+// checkFence responds with 200 if the fencing token in the headers is valid. pinned is the lock
+// that the proxy named; if it is empty, the Lock-Name header applies.
 func (s *Frontend) checkFence(c *call, pinned string) error {
 	c.SkipBody()
 	text, err := headerValue(c, headerToken)

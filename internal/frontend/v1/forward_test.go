@@ -12,22 +12,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// These are the requests that the proxies send, as they are on the wire. The client's part of each is a POST with a body, an
-// Authorization of its own, and a query that tries to speak for the proxy.
+// The raw requests that each proxy sends. In each case the proxy's client sent a POST with a body,
+// its own Authorization header, and a query that tries to choose the lock.
 var proxyRequests = map[string]string{
-	// auth_request: GET in HTTP/1.0, with the length of the client's body if the configuration forgets to clear it, without the body.
+	// auth_request: an HTTP/1.0 GET without a body, but with the client's Content-Length unless the
+	// configuration clears it.
 	"nginx": "GET /v1/forward-auth?name=report&auth={key} HTTP/1.0\r\nHost: localhost:7333\r\nX-Original-URI: /data?name=mine\r\nConnection: close\r\n" +
 		"Content-Length: 70000\r\nContent-Type: application/json\r\nAuthorization: Bearer of-the-client\r\nSec-Fetch-Site: cross-site\r\nExpect: 100-continue\r\nLock-Token: {token}\r\n\r\n",
-	// ForwardAuth: GET to a fixed address, the client's request in X-Forwarded-….
+	// ForwardAuth: a GET to a fixed URL, with the client's request in the X-Forwarded headers.
 	"Traefik": "GET /v1/forward-auth?name=report&auth={key} HTTP/1.1\r\nHost: localhost:7333\r\nUser-Agent: curl/8.5.0\r\nAccept: */*\r\nAuthorization: Bearer of-the-client\r\n" +
 		"Lock-Token: {token}\r\nX-Forwarded-For: 192.0.2.7\r\nX-Forwarded-Host: app.example\r\nX-Forwarded-Method: POST\r\nX-Forwarded-Port: 443\r\nX-Forwarded-Proto: https\r\n" +
 		"X-Forwarded-Server: 4f1c\r\nX-Forwarded-Uri: /data?name=mine\r\nX-Real-Ip: 192.0.2.7\r\nAccept-Encoding: gzip\r\n\r\n",
-	// ext_authz over HTTP: the client's method, and its path behind the prefix; headers_to_add override the client's.
+	// ext_authz over HTTP: the client's method, with its path appended to the prefix.
+	// headers_to_add overrides the client's headers.
 	"Envoy": "POST /v1/forward-auth/data//x%2F..%2Fy/../z?name=mine&name=more&auth=of-the-client HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\nlock-token: {token}\r\n" +
 		"lock-name: report\r\nauthorization: Bearer {key}\r\nx-envoy-internal: true\r\nx-forwarded-for: 192.0.2.7\r\nx-envoy-expected-rq-timeout-ms: 200\r\n\r\n",
 }
 
-func TestProxiesAsk(t *testing.T) {
+func TestForwardAuthWithEachProxy(t *testing.T) {
 	for proxy, request := range proxyRequests {
 		for _, apiKey := range []string{"", servertest.CanaryAPIKey} {
 			t.Run(fmt.Sprintf("%s, key %t", proxy, apiKey != ""), func(t *testing.T) {
@@ -47,7 +49,7 @@ func TestProxiesAsk(t *testing.T) {
 				m := srv.Do("POST", "/v1/locks/mine", `{"key":"`+key(2)+`"}`, bearer...).JSON(t)
 				token, mine := fmt.Sprintf("%.0f", g["token"]), fmt.Sprintf("%.0f", m["token"])
 				ask(token, apiKey, 200, "")
-				ask(mine, apiKey, 403, `"code":"stale_token"`) // good, but for another lock
+				ask(mine, apiKey, 403, `"code":"stale_token"`) // valid, but for another lock
 				for _, bad := range []string{"0", "-1", "1e3", "x", "9007199254740993", token + "," + token} {
 					ask(bad, apiKey, 403, `"code":"stale_token"`)
 				}
@@ -109,11 +111,11 @@ func TestForwardAuth(t *testing.T) {
 	}
 	a := servertest.RoundTrip(srv.T, srv.Dial(), "GET /v1/forward-auth HTTP/1.1\r\nHost: localhost\r\nLock-Name: x\r\nLock-Token: 1\r\nLock-Token: 2\r\n\r\n")
 	if a.Status != 400 || !strings.Contains(a.Body, "more than once") {
-		t.Errorf("%d %s", a.Status, a.Body)
+		t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 	}
 }
 
-// A body that does not come does not hold up the answer, whatever it is.
+// The response does not wait for a body that never arrives.
 func TestForwardAuthReadsNoBody(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		for _, length := range []string{"Content-Length: 10", "Content-Length: 1000000", "Transfer-Encoding: chunked"} {

@@ -1,5 +1,6 @@
-// Package v1 is the interface with all features: JSON with problem documents, described by the OpenAPI document of package api. It is also
-// the interface for operators. So, unlike other doors, it asks the node itself for members, events and backups.
+// Package v1 implements the JSON API under /v1, which the OpenAPI document in package api
+// describes. It exposes every feature, including those for operators. Unlike the other frontends,
+// it therefore calls the node directly for membership, events and backups.
 package v1
 
 import (
@@ -19,65 +20,71 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Backend is what this door needs of a member of the cluster, in addition to the desk. Its methods are called from many goroutines at once.
+// Backend is the part of *node.Node that this frontend uses besides the service. It must be safe
+// for concurrent use.
 type Backend interface {
-	// ReadStale calls f with the table of this node, the index of its newest entry, and its age: the table has everything that was
-	// acknowledged that long ago. A node without a table does not call f. ReadStale waits for no other node. f must be brief and keep no
+	// ReadStale calls f with this node's lock table, its applied index and its age: the table
+	// reflects every write that was acknowledged at least that long ago. It contacts no other node,
+	// and does not call f if the node has no table yet. f must be fast and must not keep a
 	// reference to the table.
 	ReadStale(f func(t *locktable.Table, index uint64, age time.Duration))
-	// SettleAccess returns when all earlier changes of accesses count on every node.
+	// SettleAccess returns once all earlier changes to access tokens are in effect on every node.
 	SettleAccess(ctx context.Context)
-	// Events returns the events that want accepts, from after on, or from now on. want must be fast.
+	// Events returns the events that want accepts, starting after the given ID or, if it is nil,
+	// now. want must be fast.
 	Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error)
-	// Members asks all members how they are; it takes a second at most. nil: the node is not a member yet.
+	// Members queries the status of all members, for up to a second. It returns nil if the node has
+	// not joined a cluster yet.
 	Members(ctx context.Context) []node.MemberStatus
-	// SetCalendar sets the calendar to the leader's wall clock, with force also backwards.
+	// SetCalendar sets the cluster's wall clock from the leader's clock. With force, it may move
+	// backwards.
 	SetCalendar(ctx context.Context, force bool) (locktable.Outcome, error)
-	// Add, Remove, Promote and Transfer change the cluster. A *node.RefusedError says in a sentence for people why not.
+	// Add, Remove, Promote and Transfer change the cluster. A *node.RefusedError carries a message
+	// for the operator.
 	Add(name, addr string) error
 	Remove(name string) error
 	Promote(name string) error
 	Transfer(name string) error
-	// Backup returns a backup of everything that was acknowledged before. It is made while the caller reads it, and must be closed. version
-	// is that of this program.
+	// Backup returns a backup of all acknowledged writes. It is produced as the caller reads it,
+	// and must be closed. version is the version of this binary.
 	Backup(ctx context.Context, version string) (io.ReadCloser, error)
 	// Status does not block.
 	Status() node.Status
 }
 
-// Streams counts the clients that follow events.
+// Streams receives the metrics of event streams.
 type Streams interface {
 	Opened()
 	Closed()
-	Cut() // its client read too slowly
+	Cut() // a stream was closed because its client read too slowly
 }
 
-// Config has the parts that the door works with.
+// Config holds the dependencies of a Frontend.
 type Config struct {
 	Service *service.Service
 	Backend Backend
 	Log     *slog.Logger
-	Version string                // of this program
-	Recent  *diagnostics.Recorder // what went wrong with single locks
+	Version string                // of this binary
+	Recent  *diagnostics.Recorder // recent problems per lock, for diagnostics
 	Streams Streams
-	Stopped func() bool // if it returns true, backups end
+	Stopped func() bool // reports shutdown, which aborts running backups
 }
 
-// Frontend is the interface. Its methods may be called from any goroutine.
+// Frontend serves the v1 API. It is safe for concurrent use.
 type Frontend struct {
 	svc     *service.Service
 	backend Backend
 	config  Config
 
-	streams   atomic.Int64 // of events, open now
+	streams   atomic.Int64 // the number of open event streams
 	attention attention
-	hashing   sync.Mutex // held while the state is hashed, which only one request does at a time
+	hashing   sync.Mutex // held while the lock table is hashed
 }
 
-// New returns the interface for c.
+// New returns a Frontend.
 func New(c Config) *Frontend { return &Frontend{svc: c.Service, backend: c.Backend, config: c} }
 
-// Frontend returns the routes of the interface.
+// Frontend returns the routes and the error format of the API.
 func (s *Frontend) Frontend() httpserver.Frontend {
 	return httpserver.Frontend{Routes: s.routes(), FormatError: s.Problem, TrailingNewline: true}
 }
@@ -115,7 +122,7 @@ func (s *Frontend) routes() []httpserver.Route {
 		{Method: http.MethodPost, Pattern: "/v1/cluster/calendar", Requires: acl.Admin, AuditAction: service.ActionSetCalendar, Handle: s.setCalendar},
 		{Method: http.MethodGet, Pattern: "/v1/cluster/backup", Streams: true, Requires: acl.Admin, AuditAction: service.ActionTakeBackup, Handle: s.sendBackup},
 
-		// Before the route with {name}, which matches self, too.
+		// This must precede the route with {name}, which also matches "self".
 		{Method: http.MethodGet, Pattern: "/v1/tokens/self", Head: true, Requires: httpserver.CheckedByHandler, Handle: s.showSelf},
 		{Method: http.MethodGet, Pattern: "/v1/tokens", Head: true, Requires: acl.Admin, Handle: s.listTokens},
 		{Method: http.MethodPost, Pattern: "/v1/tokens/{name}", Requires: acl.Admin, AuditAction: service.ActionCreateToken, Handle: s.createToken},
@@ -144,5 +151,4 @@ func (s *Frontend) routes() []httpserver.Route {
 	}
 }
 
-// call is one request on its way through a handler.
 type call = httpserver.Call

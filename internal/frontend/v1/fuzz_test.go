@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// looseAcquire is how encoding/json sees the body of an acquire.
+// looseAcquire is the body of an acquire as encoding/json decodes it.
 type looseAcquire struct {
 	TTL       *float64 `json:"ttl"`
 	Wait      float64  `json:"wait"`
@@ -28,7 +28,7 @@ type looseAcquire struct {
 	LockDelay float64  `json:"lock_delay"`
 }
 
-// FuzzAcquireBody: a body that is accepted means the same to another JSON decoder.
+// An accepted body must mean the same to encoding/json.
 func FuzzAcquireBody(f *testing.F) {
 	for _, s := range []string{
 		`{}`, ``, `{"ttl":30}`, `{"ttl":1.5e1,"wait":-1}`, `{"key":"` + servertest.CanaryKey + `"}`, `{"mode":"shared","owner":"\u00e9\n"}`, `{"slots":3,"metadata":"x"}`,
@@ -42,7 +42,7 @@ func FuzzAcquireBody(f *testing.F) {
 		status, answer, _ := e.Serve("POST", "/v1/locks/a", body)
 		if status != http.StatusOK {
 			if e.LastAcquire != nil || status < 400 || status >= 500 || !json.Valid([]byte(answer)) {
-				t.Fatalf("%q: %d %q, asked for %v", body, status, answer, e.LastAcquire)
+				t.Fatalf("%q: %d %q; the backend got %v", body, status, answer, e.LastAcquire)
 			}
 			return
 		}
@@ -85,7 +85,7 @@ func compareBodies(t *testing.T, body string, got *command.Acquire) {
 	}
 }
 
-// near compares nanoseconds with seconds; the least positive duration is a millisecond.
+// near compares nanoseconds with seconds, allowing for the minimum of one millisecond.
 func near(t *testing.T, body string, got int64, seconds float64) {
 	want := seconds
 	if seconds > 0 && seconds < 0.001 {
@@ -96,7 +96,7 @@ func near(t *testing.T, body string, got int64, seconds float64) {
 	}
 }
 
-// FuzzClaimBody: a claim that is accepted means the same to another JSON decoder, and its answer is JSON.
+// An accepted claim must mean the same to encoding/json, and every response must be valid JSON.
 func FuzzClaimBody(f *testing.F) {
 	for _, s := range []string{
 		`{}`, ``, `{"ttl":30,"wait":-1}`, `{"keep":0}`, `{"keep":-1}`, `{"keep":60,"max_attempts":3,"retry_delay":1.5}`, `{"at_most_once":true}`,
@@ -108,7 +108,7 @@ func FuzzClaimBody(f *testing.F) {
 	e := servertest.NewEcho(f)
 	f.Fuzz(func(t *testing.T, body string) {
 		if strings.Contains(body, "every") || strings.Contains(body, "cron") {
-			return // they need a calendar, which this backend has not
+			return // schedules need a wall clock, which Echo lacks
 		}
 		e.LastClaim = nil
 		status, answer, _ := e.Serve("POST", "/v1/tasks/a", body)
@@ -117,7 +117,7 @@ func FuzzClaimBody(f *testing.F) {
 		}
 		if status != http.StatusOK {
 			if e.LastClaim != nil || status < 400 || status >= 500 {
-				t.Fatalf("%q: %d %q, asked for %v", body, status, answer, e.LastClaim)
+				t.Fatalf("%q: %d %q; the backend got %v", body, status, answer, e.LastClaim)
 			}
 			return
 		}
@@ -147,8 +147,8 @@ func FuzzClaimBody(f *testing.F) {
 	})
 }
 
-// looseCare is how encoding/json sees the bodies of asking and handing over.
-type looseCare struct {
+// looseOperatorBody is the body of an ask or a handover as encoding/json decodes it.
+type looseOperatorBody struct {
 	Owner   string   `json:"owner"`
 	Reason  string   `json:"reason"`
 	Within  *float64 `json:"within"`
@@ -157,9 +157,9 @@ type looseCare struct {
 	Session string   `json:"session"`
 }
 
-// FuzzCareBodies: a body that is accepted means the same to another JSON decoder, and everything else is refused without
-// reaching the table.
-func FuzzCareBodies(f *testing.F) {
+// An accepted body must mean the same to encoding/json. Any other must be rejected without a
+// proposal.
+func FuzzOperatorBodies(f *testing.F) {
 	for _, s := range []string{
 		``, `{}`, `{"reason":"r"}`, `{"reason":"r","owner":"o","within":1.5}`, `{"reason":"r","within":0}`, `{"reason":"r","within":1e99}`,
 		`{"reason":"r","reason":"r"}`, `{"reason":null}`, `{"Reason":"r"}`, `{"reason":"\ud800"}`, `{"key":"` + servertest.CanaryKey + `","to":"x"}`,
@@ -174,11 +174,11 @@ func FuzzCareBodies(f *testing.F) {
 			status, answer, _ := e.Serve("POST", path, body)
 			if status != http.StatusOK {
 				if e.LastCommand != nil || status < 400 || status >= 500 || !json.Valid([]byte(answer)) {
-					t.Fatalf("%s %q: %d %q, asked for %v", path, body, status, answer, e.LastCommand)
+					t.Fatalf("%s %q: %d %q; the backend got %v", path, body, status, answer, e.LastCommand)
 				}
 				continue
 			}
-			var loose looseCare
+			var loose looseOperatorBody
 			dec := json.NewDecoder(strings.NewReader(body))
 			dec.DisallowUnknownFields()
 			if err := dec.Decode(&loose); err != nil {
@@ -190,20 +190,20 @@ func FuzzCareBodies(f *testing.F) {
 					within = *loose.Within
 				}
 				if a.GetReason() != loose.Reason || a.GetOwner() != loose.Owner || a.GetReason() == "" {
-					t.Fatalf("%q asks for %v", body, a)
+					t.Fatalf("%q: the backend got %v", body, a)
 				}
 				near(t, body, a.GetWithin(), within)
 				continue
 			}
 			if h := e.LastCommand.GetHandOver(); h.GetKey() != loose.Key || h.GetTo() != loose.To || h.GetSession() != loose.Session || h.GetTo() == "" {
-				t.Fatalf("%q asks for %v", body, h)
+				t.Fatalf("%q: the backend got %v", body, h)
 			}
 		}
 	})
 }
 
-// FuzzBreakQuery: a query that is accepted means the same to net/url, and everything else is refused without reaching the
-// table. The same query is a bad one for the history, or it is answered.
+// An accepted query must mean the same to net/url. Any other must be rejected without a proposal.
+// The history route must handle the same queries without a server error.
 func FuzzBreakQuery(f *testing.F) {
 	for _, s := range []string{
 		"", "reason=x", "reason=x&token=1", "reason=x&owner=o&token=18446744073709551615", "reason=%00&token=1", "reason=x&reason=y", "reason=%zz", "token=1",
@@ -220,13 +220,13 @@ func FuzzBreakQuery(f *testing.F) {
 		}
 		if status != http.StatusOK {
 			if e.LastCommand != nil || status < 400 || status >= 500 || !json.Valid([]byte(answer)) {
-				t.Fatalf("%q: %d %q, asked for %v", query, status, answer, e.LastCommand)
+				t.Fatalf("%q: %d %q; the backend got %v", query, status, answer, e.LastCommand)
 			}
 		} else {
 			v, err := url.ParseQuery(query)
 			b := e.LastCommand.GetBreak()
 			if err != nil || b.GetReason() != v.Get("reason") || b.GetReason() == "" || b.GetOwner() != v.Get("owner") || b.GetUpToToken() == 0 || !v.Has("token") {
-				t.Fatalf("%q asks for %v", query, b)
+				t.Fatalf("%q: the backend got %v", query, b)
 			}
 		}
 		if status, answer, _ := e.Serve("GET", "/v1/locks/a/history?"+query, ""); status >= 500 || !json.Valid([]byte(answer)) {

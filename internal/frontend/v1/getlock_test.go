@@ -14,10 +14,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// The tests of docs/migrate/mysql.md: each row of its tables has one, and so has each thing that it says of MySQL. connection speaks to the server as the page says that a
-// program does that knew GET_LOCK.
+// These tests cover the tables in docs/migrate/mysql.md, which map MySQL's lock functions to the v1
+// API.
 
-// connection is what a connection to MySQL was: a session with the keys of its locks.
+// connection emulates a MySQL connection with a session and the lock keys that it holds.
 type connection struct {
 	srv     *servertest.Server
 	session string
@@ -34,7 +34,7 @@ func connect(srv *servertest.Server, n int) *connection {
 
 const null = "NULL"
 
-// getLock is GET_LOCK(name, timeout): 1, 0, NULL, or the number of MySQL's error.
+// getLock is GET_LOCK(name, timeout). It returns 1, 0, NULL or a MySQL error number.
 func (c *connection) getLock(name, timeout string) string {
 	c.n++
 	k := key(c.n)
@@ -56,9 +56,10 @@ func (c *connection) getLock(name, timeout string) string {
 	return null
 }
 
-// releaseLock is RELEASE_LOCK(name): 1, 0 (another's) or NULL (nobody's).
+// releaseLock is RELEASE_LOCK(name). It returns 1, 0 if another connection holds the lock, or NULL
+// if none does.
 func (c *connection) releaseLock(name string) string {
-	k := key(999_999) // of nothing
+	k := key(999_999) // a key that holds nothing
 	if mine := c.keys[name]; len(mine) > 0 {
 		k, c.keys[name] = mine[len(mine)-1], mine[:len(mine)-1]
 	}
@@ -86,7 +87,7 @@ func (c *connection) isFreeLock(name string) string {
 	return "1"
 }
 
-// isUsedLock is IS_USED_LOCK(name), with the owner in the place of the connection's number.
+// isUsedLock is IS_USED_LOCK(name), but returns the owner instead of a connection ID.
 func (c *connection) isUsedLock(name string) string {
 	holders := parts(c.srv.T, c.srv.OK("GET", "/v1/locks/"+url.PathEscape(name), ""), "holders")
 	if len(holders) == 0 {
@@ -96,13 +97,13 @@ func (c *connection) isUsedLock(name string) string {
 	return owner
 }
 
-// releaseAllLocks is RELEASE_ALL_LOCKS(): how many locks were released.
+// releaseAllLocks is RELEASE_ALL_LOCKS(). It returns the number of locks released.
 func (c *connection) releaseAllLocks() string {
 	n, _ := c.srv.OK("DELETE", "/v1/sessions/"+c.session, "")["released"].(float64)
 	return strconv.Itoa(int(n))
 }
 
-// later is getLock of a waiting connection, which is in the queue when later returns.
+// later calls getLock in the background, and returns once the request is queued.
 func (c *connection) later(name, timeout string, waiters int) <-chan string {
 	got := make(chan string, 1)
 	go func() { got <- c.getLock(name, timeout) }()
@@ -116,8 +117,8 @@ func codeOf(a *servertest.Response) apierr.Code {
 	return p.Code
 }
 
-// says compares an answer with what MySQL gives.
-func says(t *testing.T, what, got, want string) {
+// wantResult compares a result with what MySQL returns.
+func wantResult(t *testing.T, what, got, want string) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s is %s, want %s", what, got, want)
@@ -126,15 +127,15 @@ func says(t *testing.T, what, got, want string) {
 
 func TestGetLockSucceeds(t *testing.T) {
 	srv := servertest.Start(t)
-	says(t, "GET_LOCK of a free lock", connect(srv, 1).getLock("n", "10"), "1")
+	wantResult(t, "GET_LOCK of a free lock", connect(srv, 1).getLock("n", "10"), "1")
 }
 
 func TestGetLockTimesOut(t *testing.T) {
 	srv := servertest.Start(t)
 	a, b := connect(srv, 1), connect(srv, 2)
-	says(t, "GET_LOCK", a.getLock("n", "0"), "1")
-	says(t, "GET_LOCK without a wait", b.getLock("n", "0"), "0")
-	says(t, "GET_LOCK with a wait", b.getLock("n", "0.05"), "0")
+	wantResult(t, "GET_LOCK", a.getLock("n", "0"), "1")
+	wantResult(t, "GET_LOCK without a wait", b.getLock("n", "0"), "0")
+	wantResult(t, "GET_LOCK with a wait", b.getLock("n", "0.05"), "0")
 }
 
 func TestGetLockWaits(t *testing.T) {
@@ -142,8 +143,8 @@ func TestGetLockWaits(t *testing.T) {
 	a, b := connect(srv, 1), connect(srv, 2)
 	a.getLock("n", "0")
 	got := b.later("n", "60", 1)
-	says(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
-	says(t, "GET_LOCK after a wait", <-got, "1")
+	wantResult(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
+	wantResult(t, "GET_LOCK after a wait", <-got, "1")
 }
 
 func TestGetLockWithNegativeTimeoutWaitsForever(t *testing.T) {
@@ -155,7 +156,7 @@ func TestGetLockWithNegativeTimeoutWaitsForever(t *testing.T) {
 		t.Errorf("the wait ends: %v", q)
 	}
 	a.releaseLock("n")
-	says(t, "GET_LOCK with a negative timeout", <-got, "1")
+	wantResult(t, "GET_LOCK with a negative timeout", <-got, "1")
 }
 
 func TestGetLockInterruptedIsNull(t *testing.T) {
@@ -164,84 +165,84 @@ func TestGetLockInterruptedIsNull(t *testing.T) {
 	a.getLock("n", "0")
 	got := b.later("n", "60", 1)
 	srv.OK("DELETE", "/v1/sessions/"+b.session, "") // KILL
-	says(t, "GET_LOCK of a killed connection", <-got, null)
+	wantResult(t, "GET_LOCK of a killed connection", <-got, null)
 }
 
 func TestGetLockOfSeveralNames(t *testing.T) {
 	srv := servertest.Start(t)
 	a := connect(srv, 1)
-	says(t, "the first GET_LOCK", a.getLock("n", "0"), "1")
-	says(t, "the second GET_LOCK", a.getLock("m", "0"), "1")
-	says(t, "IS_FREE_LOCK of the first", a.isFreeLock("n"), "0")
+	wantResult(t, "the first GET_LOCK", a.getLock("n", "0"), "1")
+	wantResult(t, "the second GET_LOCK", a.getLock("m", "0"), "1")
+	wantResult(t, "IS_FREE_LOCK of the first", a.isFreeLock("n"), "0")
 }
 
 func TestGetLockIsReentrant(t *testing.T) {
 	srv := servertest.Start(t)
 	a, b := connect(srv, 1), connect(srv, 2)
 	for range 2 {
-		says(t, "GET_LOCK", a.getLock("n", "0"), "1")
+		wantResult(t, "GET_LOCK", a.getLock("n", "0"), "1")
 	}
-	says(t, "the first RELEASE_LOCK", a.releaseLock("n"), "1")
-	says(t, "GET_LOCK of another, after one of two", b.getLock("n", "0"), "0")
-	says(t, "the second RELEASE_LOCK", a.releaseLock("n"), "1")
-	says(t, "the third RELEASE_LOCK", a.releaseLock("n"), null)
-	says(t, "GET_LOCK of another, after both", b.getLock("n", "0"), "1")
+	wantResult(t, "the first RELEASE_LOCK", a.releaseLock("n"), "1")
+	wantResult(t, "GET_LOCK of another, after one of two", b.getLock("n", "0"), "0")
+	wantResult(t, "the second RELEASE_LOCK", a.releaseLock("n"), "1")
+	wantResult(t, "the third RELEASE_LOCK", a.releaseLock("n"), null)
+	wantResult(t, "GET_LOCK of another, after both", b.getLock("n", "0"), "1")
 }
 
 func TestGetLockNames(t *testing.T) {
 	srv := servertest.Start(t)
 	a, b := connect(srv, 1), connect(srv, 2)
-	says(t, "GET_LOCK of an empty name", a.getLock("", "0"), "3057")
-	says(t, "GET_LOCK of 64 characters", a.getLock(strings.Repeat("ü", 64), "0"), "1")
-	says(t, "GET_LOCK of 512 bytes", a.getLock(strings.Repeat("n", 512), "0"), "1")
-	says(t, "GET_LOCK of 513 bytes", a.getLock(strings.Repeat("n", 513), "0"), "3057")
-	says(t, "GET_LOCK", a.getLock("Name", "0"), "1")
-	says(t, "GET_LOCK in another case, which MySQL takes for the same", b.getLock("name", "0"), "1")
+	wantResult(t, "GET_LOCK of an empty name", a.getLock("", "0"), "3057")
+	wantResult(t, "GET_LOCK of 64 characters", a.getLock(strings.Repeat("ü", 64), "0"), "1")
+	wantResult(t, "GET_LOCK of 512 bytes", a.getLock(strings.Repeat("n", 512), "0"), "1")
+	wantResult(t, "GET_LOCK of 513 bytes", a.getLock(strings.Repeat("n", 513), "0"), "3057")
+	wantResult(t, "GET_LOCK", a.getLock("Name", "0"), "1")
+	wantResult(t, "GET_LOCK in another case, which MySQL takes for the same", b.getLock("name", "0"), "1")
 }
 
 func TestGetLockErrorIsNull(t *testing.T) {
 	srv := servertest.Start(t)
 	a := connect(srv, 1)
 	srv.Backend.RespondWith(locktable.Outcome{Code: locktable.TooManyLocks})
-	says(t, "GET_LOCK of a full server", a.getLock("n", "0"), null)
+	wantResult(t, "GET_LOCK of a full server", a.getLock("n", "0"), null)
 }
 
-func TestReleaseLockOfMine(t *testing.T) {
+func TestReleaseLockByItsHolder(t *testing.T) {
 	srv := servertest.Start(t)
 	a := connect(srv, 1)
 	a.getLock("n", "0")
-	says(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
-	says(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
+	wantResult(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
+	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
 }
 
 func TestReleaseLockOfAnotherIsZero(t *testing.T) {
 	srv := servertest.Start(t)
 	a, b := connect(srv, 1), connect(srv, 2)
 	a.getLock("n", "0")
-	says(t, "RELEASE_LOCK", b.releaseLock("n"), "0")
-	says(t, "IS_FREE_LOCK", b.isFreeLock("n"), "0")
+	wantResult(t, "RELEASE_LOCK", b.releaseLock("n"), "0")
+	wantResult(t, "IS_FREE_LOCK", b.isFreeLock("n"), "0")
 }
 
-func TestReleaseLockOfNobodyIsNull(t *testing.T) {
+func TestReleaseLockOfFreeLockIsNull(t *testing.T) {
 	srv := servertest.Start(t)
-	says(t, "RELEASE_LOCK", connect(srv, 1).releaseLock("n"), null)
+	wantResult(t, "RELEASE_LOCK", connect(srv, 1).releaseLock("n"), null)
 }
 
 func TestIsFreeLock(t *testing.T) {
 	srv := servertest.Start(t)
 	a := connect(srv, 1)
-	says(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
+	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
 	a.getLock("n", "0")
-	says(t, "IS_FREE_LOCK", a.isFreeLock("n"), "0")
-	says(t, "IS_FREE_LOCK of an empty name", a.isFreeLock(""), null)
+	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "0")
+	wantResult(t, "IS_FREE_LOCK of an empty name", a.isFreeLock(""), null)
 }
 
 func TestIsUsedLock(t *testing.T) {
 	srv := servertest.Start(t)
 	a := connect(srv, 1)
-	says(t, "IS_USED_LOCK", a.isUsedLock("n"), null)
+	wantResult(t, "IS_USED_LOCK", a.isUsedLock("n"), null)
 	srv.OK("POST", "/v1/locks/n", `{"owner":"connection 7"}`)
-	says(t, "IS_USED_LOCK", a.isUsedLock("n"), "connection 7")
+	wantResult(t, "IS_USED_LOCK", a.isUsedLock("n"), "connection 7")
 }
 
 func TestReleaseAllLocks(t *testing.T) {
@@ -250,9 +251,9 @@ func TestReleaseAllLocks(t *testing.T) {
 	for _, name := range []string{"n", "m", "m"} {
 		a.getLock(name, "0")
 	}
-	says(t, "RELEASE_ALL_LOCKS", a.releaseAllLocks(), "3")
-	says(t, "IS_FREE_LOCK", a.isFreeLock("m"), "1")
-	says(t, "RELEASE_ALL_LOCKS of nothing", connect(srv, 2).releaseAllLocks(), "0")
+	wantResult(t, "RELEASE_ALL_LOCKS", a.releaseAllLocks(), "3")
+	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("m"), "1")
+	wantResult(t, "RELEASE_ALL_LOCKS of nothing", connect(srv, 2).releaseAllLocks(), "0")
 }
 
 func TestSessionEndReleasesItsLocks(t *testing.T) {
@@ -260,35 +261,35 @@ func TestSessionEndReleasesItsLocks(t *testing.T) {
 	a, b := connect(srv, 1), connect(srv, 2)
 	a.getLock("n", "0")
 	got := b.later("n", "60", 1)
-	// A connection that has gone does not renew; here the shorter lifetime stands for the passing of the time.
+	// A lost connection stops renewing. A short TTL simulates that.
 	srv.OK("POST", "/v1/sessions/"+a.session+"/renew", `{"ttl":0.001}`)
-	says(t, "GET_LOCK after the end of the holder's session", <-got, "1")
+	wantResult(t, "GET_LOCK after the releaseer's session", <-got, "1")
 }
 
 func TestGetLockOutlivesTransactions(t *testing.T) {
 	srv := servertest.Start(t)
 	a, b := connect(srv, 1), connect(srv, 2)
 	a.getLock("n", "0")
-	srv.OK("POST", "/v1/sessions/"+a.session+"/renew", "") // whatever the client does in between
+	srv.OK("POST", "/v1/sessions/"+a.session+"/renew", "") // unrelated requests in between
 	srv.OK("POST", "/v1/locks/m", "")
-	says(t, "GET_LOCK of another", b.getLock("n", "0"), "0")
+	wantResult(t, "GET_LOCK of another", b.getLock("n", "0"), "0")
 }
 
-// TestGetLockDeadlockIsRefused closes a circle of two, as in MySQL's error 3058: the request that would close it is refused
-// at once, and has no place; the other one waits on, and gets the lock when the refused one makes way.
-func TestGetLockDeadlockIsRefused(t *testing.T) {
+// As with MySQL's error 3058, the request that would complete the cycle is rejected immediately.
+// The other keeps waiting, and gets the lock when it is released.
+func TestGetLockDeadlockIsRejected(t *testing.T) {
 	srv := servertest.Start(t)
 	a, b := connect(srv, 1), connect(srv, 2)
 	a.getLock("n", "0")
 	b.getLock("m", "0")
 	waits := a.later("m", "60", 1)
-	says(t, "GET_LOCK that closes a circle", b.getLock("n", "60"), "3058")
+	wantResult(t, "GET_LOCK that completes a cycle", b.getLock("n", "60"), "3058")
 	p := srv.Problem(409, "deadlock", "POST", "/v1/locks/n", `{"session":"`+b.session+`","key":"`+key(1)+`","wait":60}`)
 	cycle := parts(t, p, "cycle")
 	if len(cycle) != 2 || cycle[0]["owner"] != "connection 2" || cycle[0]["waits_for"] != "n" || cycle[0]["held_by"] != "connection 1" ||
 		cycle[1]["owner"] != "connection 1" || cycle[1]["waits_for"] != "m" || cycle[1]["held_by"] != "connection 2" {
-		t.Errorf("the circle is told as %v", cycle)
+		t.Errorf("cycle: got %v", cycle)
 	}
-	says(t, "RELEASE_LOCK", b.releaseLock("m"), "1")
-	says(t, "GET_LOCK of the other", <-waits, "1")
+	wantResult(t, "RELEASE_LOCK", b.releaseLock("m"), "1")
+	wantResult(t, "GET_LOCK of the other", <-waits, "1")
 }

@@ -15,7 +15,7 @@ var (
 	bearer = servertest.Bearer
 )
 
-// calendar sets the cluster's calendar. From then on, the table remembers past holds, too.
+// setCalendar sets the cluster's wall clock. From then on, the lock table also records history.
 func setCalendar(srv *servertest.Server, at time.Time) {
 	srv.T.Helper()
 	c := &command.Calendar{At: at.UnixNano(), Force: true}
@@ -24,18 +24,19 @@ func setCalendar(srv *servertest.Server, at time.Time) {
 	}
 }
 
-// queue lets somebody wait with the key of that number, after those who wait already, and returns where the answer comes.
-func enqueue(srv *servertest.Server, name string, n int, members string) <-chan *servertest.Response {
+// enqueue starts a waiting acquire with key(n), and returns once it is queued. The response arrives
+// on the channel.
+func enqueue(srv *servertest.Server, name string, n int, fields string) <-chan *servertest.Response {
 	srv.T.Helper()
 	before := 0
-	srv.Await("a look", func(t *locktable.Table) bool {
+	srv.Await("a read", func(t *locktable.Table) bool {
 		l, _ := t.Lock(name, 0)
 		before = l.NumWaiters
 		return true
 	})
 	got := make(chan *servertest.Response, 1)
 	go func() {
-		a, err := srv.Request(srv.T.Context(), "POST", "/v1/locks/"+name, `{"wait":60,"key":"`+key(n)+`",`+members+`}`)
+		a, err := srv.Request(srv.T.Context(), "POST", "/v1/locks/"+name, `{"wait":60,"key":"`+key(n)+`",`+fields+`}`)
 		if err != nil {
 			a = &servertest.Response{Body: err.Error()}
 		}
@@ -45,7 +46,7 @@ func enqueue(srv *servertest.Server, name string, n int, members string) <-chan 
 	return got
 }
 
-// part returns a member that is an object.
+// part returns a field that is an object.
 func part(t *testing.T, m map[string]any, name string) map[string]any {
 	t.Helper()
 	p, ok := m[name].(map[string]any)
@@ -55,7 +56,7 @@ func part(t *testing.T, m map[string]any, name string) map[string]any {
 	return p
 }
 
-// parts returns a member that is an array of objects.
+// parts returns a field that is an array of objects.
 func parts(t *testing.T, m map[string]any, name string) []map[string]any {
 	t.Helper()
 	list, ok := m[name].([]any)

@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// endNames say how a hold ended, by the names of events.
+// endNames names the ways in which a lease can end. They match the event names.
 var endNames = map[locktable.EventKind]string{
 	locktable.EventReleased:   "released",
 	locktable.EventExpired:    "expired",
@@ -17,26 +17,27 @@ var endNames = map[locktable.EventKind]string{
 	locktable.EventHandedOver: "handed_over",
 }
 
-// A moment this little ahead of the cluster's calendar counts as now: the clock of the client may be ahead.
+// historySkew is how far in the future the "at" parameter may be, since the client's clock may be
+// ahead.
 const historySkew = time.Minute
 
-// historyQuery is what a request for past holds asks for.
+// historyQuery holds the parameters of a history request.
 type historyQuery struct {
 	limit int
-	at    time.Time // zero: not one moment
+	at    time.Time // zero if there is no "at" parameter
 	stale bool
 }
 
-// lockHistory has the present and past holds of one lock.
+// lockHistory holds the current and past leases of one lock.
 type lockHistory struct {
 	holders []locktable.HolderInfo
 	past    []locktable.PastHold
-	first   *locktable.PastHold // the oldest one that is remembered, or nil
-	count   int                 // present holders, shown or not
+	first   *locktable.PastHold // the oldest lease in the history, or nil
+	count   int                 // the exact number of current holders
 	clock   wallClock
 }
 
-// showHistory answers GET /v1/locks/{name}/history.
+// showHistory handles GET /v1/locks/{name}/history.
 func (s *Frontend) showHistory(c *call) error {
 	q, err := readHistoryQuery(c)
 	if err != nil {
@@ -70,7 +71,7 @@ func readHistoryQuery(c *call) (historyQuery, error) {
 	return q, err
 }
 
-// take reads the holds of a lock from the table.
+// load reads the leases of a lock from the table.
 func (h *lockHistory) load(t *locktable.Table, name string, now locktable.Time) {
 	info, _ := t.Lock(name, maxShown)
 	h.holders, h.count = info.Holders, info.NumHolders
@@ -81,7 +82,7 @@ func (h *lockHistory) load(t *locktable.Table, name string, now locktable.Time) 
 	h.clock = wallClockOf(t, now, 0)
 }
 
-// choose keeps what q asks for.
+// choose filters the leases by the query.
 func (h *lockHistory) choose(q *historyQuery) error {
 	if !q.at.IsZero() {
 		if q.at.After(h.clock.at(h.clock.now).Add(historySkew)) {
@@ -93,8 +94,9 @@ func (h *lockHistory) choose(q *historyQuery) error {
 	return nil
 }
 
-// keepAt keeps the holds of that time of day. The moment between two holds belongs to the later one. A time without a fraction is the whole
-// second: people take it from a listing or a log, and a hold may have begun within it.
+// keepAt keeps the leases that were active at the given time. The instant between two leases
+// belongs to the later one. A time without a fraction covers the whole second, because users copy
+// it from listings and logs, and a lease may have started within that second.
 func (h *lockHistory) keepAt(at time.Time) {
 	until := at
 	if at.Nanosecond() == 0 {
@@ -115,7 +117,7 @@ func (h *lockHistory) keepAt(at time.Time) {
 	h.holders, h.past, h.count = holders, past, len(holders)
 }
 
-// append appends the chapter without its closing brace.
+// append appends the history without its closing brace.
 func (h *lockHistory) append(b []byte, name string, q *historyQuery) []byte {
 	b = appendString(b, `{"name":`, name)
 	if !q.at.IsZero() {

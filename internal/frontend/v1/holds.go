@@ -9,9 +9,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// The routes below /v1/holds take a key without a name. The key may hold one lock, all locks of a set, or a task.
+// The routes under /v1/holds identify a lease by its lock key alone. The key may hold one lock,
+// several locks, or a task claim.
 
-// showHolds answers GET /v1/holds.
+// showHolds handles GET /v1/holds.
 func (s *Frontend) showHolds(c *call) error {
 	key, err := lockKey(c)
 	if err != nil {
@@ -31,7 +32,7 @@ func (s *Frontend) showHolds(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// renewHolds answers POST /v1/holds/renew.
+// renewHolds handles POST /v1/holds/renew.
 func (s *Frontend) renewHolds(c *call) error {
 	var body renewBody
 	if err := httpserver.ReadBody(c, &body, holdsFields); err != nil {
@@ -61,7 +62,7 @@ func (s *Frontend) renewHolds(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// releaseHolds answers DELETE /v1/holds.
+// releaseHolds handles DELETE /v1/holds.
 func (s *Frontend) releaseHolds(c *call) error {
 	key, err := lockKey(c)
 	if err != nil {
@@ -84,7 +85,7 @@ func (s *Frontend) releaseHolds(c *call) error {
 	return s.release(c, r)
 }
 
-// appendNames appends the locks of a key.
+// appendNames appends the names of the key's locks.
 func appendNames(b []byte, before string, info *locktable.KeyInfo) []byte {
 	if len(info.Names) == 0 {
 		return appendTexts(b, before, []string{info.Lock})
@@ -92,8 +93,8 @@ func appendNames(b []byte, before string, info *locktable.KeyInfo) []byte {
 	return appendTexts(b, before, info.Names)
 }
 
-// nameOf is the name that a command about the key needs. For a task the key is enough, and also for a place for a pool, which may have got
-// another lock by now.
+// nameOf returns the lock name for a command on the key. It is empty for a task, where the key is
+// enough, and for a pool waiter, which may be granted a different lock at any moment.
 func nameOf(info *locktable.KeyInfo) string {
 	if info.Task || info.Enough > 0 {
 		return ""
@@ -101,7 +102,7 @@ func nameOf(info *locktable.KeyInfo) string {
 	return info.Lock
 }
 
-// lookUpKey returns the hold or place of the key.
+// lookUpKey returns the lease or the waiter of a lock key.
 func (s *Frontend) lookUpKey(c *call, key string) (info locktable.KeyInfo, clock wallClock, err error) {
 	k, _ := locktable.ParseKey(key)
 	found := false

@@ -8,21 +8,21 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// maxChain is how many steps of a chain of waits an answer shows.
+// maxChain is how many steps of a wait chain a response shows.
 const maxChain = 32
 
-// lockDetails is the description of one lock.
+// lockDetails is the response to GET /v1/locks/{name}.
 type lockDetails struct {
 	lock  locktable.LockInfo
 	chain locktable.Explanation
-	// mine is the hold or place of the caller's own key, if it is one on this lock.
+	// mine is the caller's own lease or waiter on this lock, if it has one.
 	mine  *locktable.KeyInfo
 	clock wallClock
-	// found are the findings about the lock.
+	// found holds the diagnostic findings about the lock.
 	found []diagnostics.Finding
 }
 
-// take looks at the lock of that name. key may be empty.
+// load reads the named lock from the table. key may be empty.
 func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.Time, trouble *diagnostics.Trouble) {
 	var ok bool
 	if l.lock, ok = t.Lock(name, maxShown); !ok {
@@ -39,7 +39,7 @@ func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.T
 	}
 }
 
-// hide removes the names of locks at which the caller may not look.
+// hide removes the names of locks that the caller may not read.
 func (s *Frontend) hide(c *call, l *lockDetails) {
 	l.chain.Waits = s.svc.HideWaits(c.Caller(), l.chain.Waits)
 	l.found = s.visible(c, l.found)
@@ -54,7 +54,7 @@ func (l *lockDetails) append(b []byte) []byte {
 	return l.appendOwnKey(b)
 }
 
-// appendFindings appends the findings about the lock, if there are any.
+// appendFindings appends the diagnostic findings, if there are any.
 func (l *lockDetails) appendFindings(b []byte) []byte {
 	if len(l.found) == 0 {
 		return b
@@ -62,7 +62,7 @@ func (l *lockDetails) appendFindings(b []byte) []byte {
 	return appendList(b, `,"attention":`, l.found, func(b []byte, f *diagnostics.Finding) []byte { return appendFinding(b, f, false) })
 }
 
-// appendChain tells what the first holder waits for, what the holder of that waits for, and so on.
+// appendChain appends the wait chain that starts at the first holder.
 func appendChain(b []byte, e *locktable.Explanation) []byte {
 	if len(e.Waits) == 0 {
 		return b
@@ -90,7 +90,7 @@ func appendWait(b []byte, w *locktable.Wait) []byte {
 	return append(b, '}')
 }
 
-// appendOwnKey tells the caller of its own hold or place.
+// appendOwnKey appends the caller's own lease or queue position.
 func (l *lockDetails) appendOwnKey(b []byte) []byte {
 	k := l.mine
 	switch {
@@ -111,7 +111,7 @@ func (l *lockDetails) appendOwnKey(b []byte) []byte {
 	return append(b, '}')
 }
 
-// appendExpected appends how long something may take, with a comma before it, if that is known.
+// appendExpected appends the estimated wait, if it is known.
 func appendExpected(b []byte, d time.Duration) []byte {
 	if d <= 0 {
 		return b
@@ -119,7 +119,7 @@ func appendExpected(b []byte, d time.Duration) []byte {
 	return appendMillis(b, `,"expected_wait":`, d)
 }
 
-// appendAsked appends the request to the holders, with a comma before it, if there is one.
+// appendAsked appends the pending request to release the lock, if there is one.
 func appendAsked(b []byte, a *locktable.AskInfo, clock *wallClock) []byte {
 	if a == nil {
 		return b
@@ -133,7 +133,7 @@ func appendAsked(b []byte, a *locktable.AskInfo, clock *wallClock) []byte {
 	return append(b, '}')
 }
 
-// appendRenewed is appendLease for an answer to a renewal, with the request to the holder.
+// appendRenewed is like appendLease, and adds a pending request to release the lock.
 func (s *Frontend) appendRenewed(b []byte, out *locktable.Outcome) []byte {
 	b = appendLease(b, out)
 	if out.Ask == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestHistoryAnswersWhoHeldItThen(t *testing.T) {
+func TestHistoryAtATime(t *testing.T) {
 	srv := servertest.Start(t)
 	night := time.Date(2020, 2, 3, 2, 0, 0, 4e8, time.UTC)
 	for i, owner := range []string{"first", "second", "third"} {
@@ -28,13 +28,13 @@ func TestHistoryAnswersWhoHeldItThen(t *testing.T) {
 	ended, _ := first["ended"].(string)
 	if len(past) != 2 || past[0]["owner"] != "second" || first["owner"] != "first" || first["end"] != "released" || first["slots"] != 2.0 ||
 		!strings.HasPrefix(since, "2020-02-03T02:00:00") || !strings.HasPrefix(ended, "2020-02-03T02:30:00") || all["remembered_since"] != since {
-		t.Errorf("the history says %v", all)
+		t.Errorf("unexpected history: %v", all)
 	}
 	if now := parts(t, all, "holders"); all["holder_count"] != 1.0 || len(now) != 1 || now[0]["owner"] != "third" {
-		t.Errorf("the history says %v", all)
+		t.Errorf("unexpected history: %v", all)
 	}
 	if some := parts(t, srv.OK("GET", "/v1/locks/a/history?limit=1", ""), "holds"); len(some) != 1 || some[0]["owner"] != "second" {
-		t.Errorf("with a limit, the history says %v", some)
+		t.Errorf("with a limit, unexpected history: %v", some)
 	}
 	for at, want := range map[string]string{
 		"2020-02-03T01:59:59Z":         "",
@@ -60,13 +60,13 @@ func TestHistoryAnswersWhoHeldItThen(t *testing.T) {
 	}
 	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/locks/a/history?at=2100-02-03T04:35:00Z", "")
 	if m := srv.OK("GET", "/v1/locks/a/history?consistency=stale&at=2020-02-03T02:03:00Z", ""); m["consistency"] != "stale" || len(parts(t, m, "holds")) != 1 {
-		t.Errorf("a stale answer is %v", m)
+		t.Errorf("unexpected stale read: %v", m)
 	}
 	srv.Want(200, `{"name":"b","holder_count":0,"holders":[],"holds":[]}`, "GET", "/v1/locks/b/history", "")
 }
 
-// TestTimesOfDayAreTheCalendars looks at every answer that tells a time of day.
-func TestTimesOfDayAreTheCalendars(t *testing.T) {
+// This covers every response that contains a timestamp.
+func TestTimestampsUseTheClusterWallClock(t *testing.T) {
 	srv := servertest.Start(t)
 	setCalendar(srv, time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC))
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
@@ -80,12 +80,12 @@ func TestTimesOfDayAreTheCalendars(t *testing.T) {
 	}
 	for i, a := range answers {
 		if !strings.Contains(a.Body, `"since":"2001-01-01T00:00:0`) || strings.Contains(a.Body, `"since":"2009`) || strings.Contains(a.Body, `"since":"202`) {
-			t.Errorf("answer %d tells another time than the calendar's: %s", i, a.Body)
+			t.Errorf("response %d does not use the cluster's wall clock: %s", i, a.Body)
 		}
 	}
 }
 
-func TestShowTellsMyPlaceAndTheChain(t *testing.T) {
+func TestShowReportsOwnPositionAndWaitChain(t *testing.T) {
 	srv := servertest.Start(t)
 	setCalendar(srv, time.Now())
 	srv.Hold("a", 7, "")
@@ -100,7 +100,7 @@ func TestShowTellsMyPlaceAndTheChain(t *testing.T) {
 	m := srv.OK("GET", "/v1/locks/a", "", "Lock-Key", key(4))
 	place := part(t, m, "place")
 	if left, _ := place["gives_up_in"].(float64); place["position"] != 1.0 || left <= 50 || left > 60 || m["hold"] != nil {
-		t.Errorf("my place is %v", place)
+		t.Errorf("unexpected place: %v", place)
 	}
 	chain := parts(t, m, "waits_for")
 	if len(chain) != 1 || chain[0]["owner"] != "ann" || chain[0]["waits_for"] != "b" || chain[0]["held_by"] != "bob" || chain[0]["token"] != token || chain[0]["queued"] != nil {
@@ -108,23 +108,23 @@ func TestShowTellsMyPlaceAndTheChain(t *testing.T) {
 	}
 	hold := part(t, srv.OK("GET", "/v1/locks/a", "", "Lock-Key", key(1)), "hold")
 	if hold["ttl"] != 30.0 || hold["token"] == nil {
-		t.Errorf("my hold is %v", hold)
+		t.Errorf("unexpected hold: %v", hold)
 	}
-	for _, k := range []int{2, 55} { // of another lock, and of none
+	for _, k := range []int{2, 55} { // a key of another lock, and an unknown key
 		if m := srv.OK("GET", "/v1/locks/a", "", "Lock-Key", key(k)); m["place"] != nil || m["hold"] != nil {
-			t.Errorf("a stranger is told %v", m)
+			t.Errorf("a key that is not on this lock: got %v", m)
 		}
 	}
 	stale := srv.OK("GET", "/v1/locks/a?consistency=stale", "", "Lock-Key", key(4))
 	if part(t, stale, "place")["position"] != 1.0 || len(parts(t, stale, "waits_for")) != 1 {
-		t.Errorf("a stale look is %v", stale)
+		t.Errorf("unexpected stale read: %v", stale)
 	}
 	if strings.Contains(srv.Get("/v1/locks/a", "Lock-Key", key(4)).Body, key(4)) {
-		t.Error("the key is told back")
+		t.Error("the response contains the lock key")
 	}
 }
 
-// TestExpectedWait holds a lock for a known time of the cluster's clock, so that the guess of the next one is near.
+// The first lease lasts a known time, from which the estimates for later waiters follow.
 func TestExpectedWait(t *testing.T) {
 	srv := servertest.Start(t)
 	setCalendar(srv, time.Now())
@@ -150,10 +150,10 @@ func TestExpectedWait(t *testing.T) {
 	next, _ := m["expected_wait"].(float64)
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	told, _ := p["expected_wait"].(float64)
-	// What is left of the first hold is not known here; it is between nothing and the whole.
-	for what, c := range map[string]struct{ got, places float64 }{"my place": {mine, 1}, "the next": {next, 2}, "the refused": {told, 2}} {
+	// The remainder of the current lease is unknown, so each estimate has a range of one lease.
+	for what, c := range map[string]struct{ got, places float64 }{"own position": {mine, 1}, "new request": {next, 2}, "rejected request": {told, 2}} {
 		if held < 0.3 || c.got < c.places*held-0.002 || c.got > (c.places+1)*held+0.002 {
-			t.Errorf("%s may wait %v s, with holds of %v s and %v before the last", what, c.got, held, c.places)
+			t.Errorf("%s: got an estimate of %v s, with leases of %v s and %v waiters ahead", what, c.got, held, c.places)
 		}
 	}
 	if q := parts(t, m, "queue"); q[1]["expected_wait"] != part(t, m, "place")["expected_wait"] {

@@ -9,14 +9,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Answers of v1 are written member by member, which costs a tenth of reflection. The functions of this file append one member each: before
-// is what stands in front of its value, such as `,"name":`.
+// Responses are encoded by hand, which takes a tenth of the time of reflection. Each function in
+// this file appends one field. The before argument is the literal text that precedes the value,
+// such as `,"name":`. Unless they say otherwise, the append functions in other files start with a
+// comma.
 
 func appendString(b []byte, before, text string) []byte {
 	return httpserver.AppendString(append(b, before...), text)
 }
 
-// appendNumber is for numbers below 2^63.
+// appendNumber appends a number below 2^63.
 func appendNumber[N int | uint32 | uint64](b []byte, before string, n N) []byte {
 	return strconv.AppendInt(append(b, before...), int64(n), 10)
 }
@@ -33,7 +35,8 @@ func appendSeconds(b []byte, before string, d time.Duration) []byte {
 	return service.AppendSeconds(append(b, before...), d)
 }
 
-// appendMillisUp is appendSeconds rounded up to the millisecond: nobody may be told that something is newer than it is.
+// appendMillisUp is like appendMillis but rounds up, so that an age or a delay is never
+// understated.
 func appendMillisUp(b []byte, before string, d time.Duration) []byte {
 	if rest := d % time.Millisecond; rest > 0 {
 		d += time.Millisecond - rest
@@ -46,7 +49,7 @@ func appendTime(b []byte, before string, at time.Time) []byte {
 	return append(at.UTC().AppendFormat(b, timeFormat), '"')
 }
 
-// appendText appends a member with a comma before it, unless its text is empty.
+// appendText appends a comma and a string field, unless the string is empty.
 func appendText(b []byte, name, text string) []byte {
 	if text == "" {
 		return b
@@ -55,7 +58,7 @@ func appendText(b []byte, name, text string) []byte {
 	return appendString(b, `":`, text)
 }
 
-// appendList appends an array. one appends an element.
+// appendList appends an array, and calls one to append each element.
 func appendList[T any](b []byte, before string, list []T, one func([]byte, *T) []byte) []byte {
 	b = append(append(b, before...), '[')
 	for i := range list {
@@ -71,7 +74,7 @@ func appendTexts(b []byte, before string, texts []string) []byte {
 	return appendList(b, before, texts, func(b []byte, text *string) []byte { return httpserver.AppendString(b, *text) })
 }
 
-// respond answers 200 with a JSON object that is known beforehand.
+// respond sends a constant JSON object with status 200.
 func respond(c *call, object string) error {
 	c.Buf = append(c.Buf[:0], object...)
 	return c.JSON(http.StatusOK)

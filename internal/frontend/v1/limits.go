@@ -157,10 +157,11 @@ func (s *Frontend) resetLimit(c *call) error {
 		return err
 	}
 	name := c.Params[0]
-	if name != "" || !prefix {
-		if err := s.svc.CheckName(c, name); err != nil {
-			return err
-		}
+	err = s.check(c, apierr.CodeInvalidName, func(set *command.Settings) error {
+		return locktable.CheckResetLock(set, &command.ResetLock{Name: name, Prefix: prefix})
+	})
+	if err != nil {
+		return err
 	}
 	count := 0
 	for after := ""; ; {

@@ -16,7 +16,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// A client takes several permits, and is told which; a limit counts for everybody, whatever they say.
+// A client can acquire several permits and learns their numbers. An operator's limit overrides what
+// clients send.
 func TestPermitsAndLimits(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, step := range []struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// showLock answers GET /v1/locks/{name}. A lock that nobody uses exists all the same: it is free.
+// showLock handles GET /v1/locks/{name}. An unused lock is reported as free.
 func (s *Frontend) showLock(c *call) error {
 	stale, err := wantsStale(c)
 	if err != nil {
@@ -33,7 +33,8 @@ func (s *Frontend) showLock(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// respondPage answers with a listing: the items that read finds, each as one writes it. Between two pages, others can use the table.
+// respondPage responds with one page of a listing. It fetches the items with read, in batches so
+// that it never blocks the lock table for long, and encodes each with one.
 func respondPage[T any](s *Frontend, c *call, list string, q *listQuery, read func(t *locktable.Table, prefix, after string, limit int) []T,
 	name func(*T) string, one func([]byte, *T, *wallClock) []byte,
 ) error {
@@ -63,7 +64,7 @@ func respondPage[T any](s *Frontend, c *call, list string, q *listQuery, read fu
 	return endList(c, b, last, more, nil)
 }
 
-// endList ends a listing: last is the cursor if there is more.
+// endList finishes and sends a listing. If there may be more items, the cursor points after last.
 func endList(c *call, b []byte, last string, more bool, st *staleness) error {
 	b = append(b, ']')
 	if more {
@@ -73,7 +74,7 @@ func endList(c *call, b []byte, last string, more bool, st *staleness) error {
 	return c.JSON(http.StatusOK)
 }
 
-// listLocks answers GET /v1/locks.
+// listLocks handles GET /v1/locks.
 func (s *Frontend) listLocks(c *call) error {
 	q, err := readListQuery(c, nil)
 	if err != nil {
@@ -81,7 +82,7 @@ func (s *Frontend) listLocks(c *call) error {
 	}
 	b := append(c.Buf[:0], `{"locks":[`...)
 	last, more := q.after, true
-	var oldest *staleness // of the first step
+	var oldest *staleness // of the first batch
 	for left, scanned := q.limit, 0; left > 0 && more && scanned < maxSearched; {
 		step := listStep
 		if !q.searches() {
@@ -120,7 +121,7 @@ func (s *Frontend) listLocks(c *call) error {
 	return endList(c, b, last, more, oldest)
 }
 
-// page returns locks at which the caller may look.
+// page returns the next batch of locks that the caller may read.
 func (s *Frontend) page(c *call, t *locktable.Table, prefix, after string, limit, perLock int) []locktable.LockInfo {
 	return service.Page(s.svc, c.Caller(), prefix, after, limit, func(l *locktable.LockInfo) string { return l.Name },
 		func(prefix, after string, limit int) []locktable.LockInfo {
@@ -130,17 +131,18 @@ func (s *Frontend) page(c *call, t *locktable.Table, prefix, after string, limit
 
 type listQuery struct {
 	prefix, after string
-	// What the name of the lock, and the owner of a holder or waiting client, must contain, in lower case; empty: anything.
+	// Lower-case substrings that the lock's name, and the owner of a holder or waiter, must
+	// contain.
 	contains, owner string
-	// Only locks for which somebody waits without an end, as candidates of an election do.
+	// candidates selects locks that have a waiter without a timeout, such as an election candidate.
 	candidates bool
 	limit      int
 	stale      bool
 
-	// Results of searchOwners in the present step.
-	owned  map[string]bool // locks with the owner that is looked for
-	owners int             // how many it has looked at
-	cut    bool            // it has left out the last locks of the step
+	// The results of searchOwners for the current batch.
+	owned  map[string]bool // the locks that match the owner
+	owners int             // the number of owners examined
+	cut    bool            // the batch was shortened
 }
 
 // readListQuery reads the parameters of every listing, and those in extra.
@@ -163,11 +165,11 @@ func readListQuery(c *call, extra params) (listQuery, error) {
 	return q, err
 }
 
-// searches reports whether the listing leaves out some of the locks that it reads.
+// searches reports whether the listing filters the locks that it reads.
 func (q *listQuery) searches() bool { return q.contains != "" || q.owner != "" || q.candidates }
 
-// searchOwners looks for the owner among the holders and waiting clients of each lock, as many as an answer can show. After ownersStep owners it
-// leaves out the rest of the page, because nobody else can use the table meanwhile.
+// searchOwners searches the first maxShown holders and waiters of each lock for the owner. It
+// blocks the lock table, so after ownersStep owners it stops and returns a shorter page.
 func (q *listQuery) searchOwners(t *locktable.Table, page []locktable.LockInfo) []locktable.LockInfo {
 	q.owned, q.owners, q.cut = nil, 0, false
 	if q.owner == "" {
@@ -188,7 +190,7 @@ func (q *listQuery) searchOwners(t *locktable.Table, page []locktable.LockInfo) 
 	return page
 }
 
-// finds reports whether the lock belongs into the answer.
+// finds reports whether the lock matches the query.
 func (q *listQuery) finds(l *locktable.LockInfo) bool {
 	if q.contains != "" && !strings.Contains(strings.ToLower(l.Name), q.contains) {
 		return false
@@ -202,10 +204,10 @@ func (q *listQuery) finds(l *locktable.LockInfo) bool {
 	return true
 }
 
-// containsFold reports whether s contains lower, in upper or lower case.
+// containsFold reports whether s contains lower, ignoring case.
 func containsFold(s, lower string) bool { return strings.Contains(strings.ToLower(s), lower) }
 
-// A cursor is the last name of a page, made opaque. Its first character leaves room for other kinds of cursors.
+// A cursor is the last name of a page, made opaque. Its first character is a format tag.
 const cursorName = "n"
 
 func encodeCursor(after string) string {

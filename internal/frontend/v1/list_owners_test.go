@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// TestSearchForOwnersIsInSteps: while it looks at locks with many holders, others get the table in between.
+// A search over locks with many holders is split into steps, so it does not block the lock table.
 func TestSearchForOwnersIsInSteps(t *testing.T) {
 	const locks, holders = 12, 700
 	table := locktable.New(locktable.DefaultSettings())

@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// TestTasksAreNotSearched: a listing that ignored such a parameter would show tasks that were not asked for.
+// Ignoring an unsupported filter would return tasks that the client did not ask for.
 func TestTasksAreNotSearched(t *testing.T) {
 	for _, query := range []string{"owner=ann", "contains=report", "candidates=true"} {
 		c := httpserver.NewCall(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/v1/tasks?"+query, nil))

@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// renewLock answers POST /v1/locks/{name}/renew.
+// renewLock handles POST /v1/locks/{name}/renew.
 func (s *Frontend) renewLock(c *call) error {
 	var body renewBody
 	if err := httpserver.ReadBody(c, &body, renewFields); err != nil {
@@ -37,14 +37,14 @@ func (s *Frontend) renewLock(c *call) error {
 		return err
 	}
 	if out.Code != locktable.Renewed {
-		refused := out
-		return s.keyError(c, r.GetKey(), &refused)
+		rejected := out
+		return s.keyError(c, r.GetKey(), &rejected)
 	}
 	c.Buf = append(s.appendRenewed(appendString(c.Buf[:0], `{"name":`, r.GetName()), &out), '}')
 	return c.JSON(http.StatusOK)
 }
 
-// releaseLock answers DELETE /v1/locks/{name}.
+// releaseLock handles DELETE /v1/locks/{name}.
 func (s *Frontend) releaseLock(c *call) error {
 	key, err := lockKey(c)
 	if err != nil {
@@ -115,7 +115,8 @@ func (s *Frontend) release(c *call, r *command.Release) error {
 	return respond(c, `{"released":true}`)
 }
 
-// keyError is for requests by the key of a hold. A spent key holds nothing.
+// keyError converts the rejection of a renewal, release or handover. For these, a used-up lock key
+// simply does not hold the lock.
 func (s *Frontend) keyError(c *call, key string, out *locktable.Outcome) error {
 	if out.Code == locktable.KeySpent {
 		return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NotHeld})

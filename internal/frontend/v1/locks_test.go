@@ -13,26 +13,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestV1Conversation(t *testing.T) {
+func TestAcquireRenewRelease(t *testing.T) {
 	srv := servertest.Start(t)
 	g := srv.OK("POST", "/v1/locks/my-lock", `{"ttl":60,"owner":"me","metadata":"why\nso"}`)
 	k, _ := g["key"].(string)
 	if !servertest.KeyPattern.MatchString(k) || g["name"] != "my-lock" || g["ttl"] != 60.0 || g["mode"] != "exclusive" || g["waited"] != 0.0 || g["expires_in"] != 60.0 {
-		t.Errorf("grant %v", g)
+		t.Errorf("unexpected grant: %v", g)
 	}
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/my-lock", "")
 	h, _ := p["holder"].(map[string]any)
 	if h["owner"] != "me" || h["metadata"] != "why\nso" || h["token"] != g["token"] || p["holder_count"] != 1.0 || p["queue_length"] != 0.0 {
-		t.Errorf("held by %v", p)
+		t.Errorf("unexpected problem: %v", p)
 	}
 	r := srv.OK("POST", "/v1/locks/my-lock/renew", `{"key":"`+k+`","ttl":90}`)
 	if r["ttl"] != 90.0 || r["name"] != "my-lock" || r["expires_in"] != 90.0 {
-		t.Errorf("renewed %v", r)
+		t.Errorf("unexpected renewal: %v", r)
 	}
 	l := srv.OK("GET", "/v1/locks/my-lock", "")
 	hs, _ := l["holders"].([]any)
 	if l["held"] != true || len(hs) != 1 || l["queue_length"] != 0.0 {
-		t.Errorf("lock %v", l)
+		t.Errorf("unexpected lock: %v", l)
 	}
 	srv.Want(200, `{"released":true}`, "DELETE", "/v1/locks/my-lock", "", "Lock-Key", k)
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/my-lock", "", "Lock-Key", k)
@@ -46,7 +46,7 @@ func TestV1Conversation(t *testing.T) {
 	}
 }
 
-func TestV1SameKeyIsSameRequest(t *testing.T) {
+func TestAcquireIsIdempotentByKey(t *testing.T) {
 	srv := servertest.Start(t)
 	body := `{"key":"` + key(1) + `","ttl":20}`
 	one, two := srv.OK("POST", "/v1/locks/a", body), srv.OK("POST", "/v1/locks/a", body)
@@ -64,15 +64,15 @@ func TestV1Modes(t *testing.T) {
 	srv.Problem(409, apierr.CodeModeMismatch, "POST", "/v1/locks/rw", `{"slots":2}`)
 	g := srv.OK("POST", "/v1/locks/sem", `{"slots":2}`)
 	if g["slots"] != 2.0 || g["mode"] != "exclusive" {
-		t.Errorf("permit %v", g)
+		t.Errorf("unexpected grant: %v", g)
 	}
 	srv.OK("POST", "/v1/locks/sem", `{"slots":2}`)
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/sem", `{"slots":2}`)
-	if p["holder_count"] != 2.0 || p["detail"] != "All permits of the lock are taken." {
-		t.Errorf("held %v", p)
+	if p["holder_count"] != 2.0 || p["detail"] != `Lock "sem" has 2 of its 2 permits in use.` {
+		t.Errorf("unexpected problem: %v", p)
 	}
 	if l := srv.OK("GET", "/v1/locks/sem", ""); l["slots"] != 2.0 || l["holder_count"] != 2.0 {
-		t.Errorf("lock %v", l)
+		t.Errorf("unexpected lock: %v", l)
 	}
 }
 
@@ -82,13 +82,13 @@ func TestV1LockDelay(t *testing.T) {
 	srv.Await("expiry", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	if b, _ := p["blocked_for"].(float64); b <= 50 || p["holder"] != nil {
-		t.Errorf("held %v", p)
+		t.Errorf("unexpected problem: %v", p)
 	}
-	if detail, _ := p["detail"].(string); !regexp.MustCompile(`^Nobody holds the lock, .* another 5\d(\.\d+)? seconds\.$`).MatchString(detail) {
-		t.Errorf("blocked by a delay, and told %q", detail)
+	if detail, _ := p["detail"].(string); !regexp.MustCompile(`^Lock "a" has no holder, .* another 5\d(\.\d+)? seconds`).MatchString(detail) {
+		t.Errorf("got detail %q, want it to describe the lock delay", detail)
 	}
 	if l := srv.OK("GET", "/v1/locks/a", ""); l["held"] != false || l["blocked_for"] == nil {
-		t.Errorf("lock %v", l)
+		t.Errorf("unexpected lock: %v", l)
 	}
 }
 
@@ -102,18 +102,18 @@ func TestV1QueueIsShown(t *testing.T) {
 	q, _ := l["queue"].([]any)
 	w, _ := q[0].(map[string]any)
 	if rest, _ := w["gives_up_in"].(float64); l["queue_length"] != 1.0 || w["owner"] != "second" || w["position"] != 1.0 || rest <= 25 || rest > 30 {
-		t.Errorf("lock %v", l)
+		t.Errorf("unexpected lock: %v", l)
 	}
 	if h := srv.OK("GET", "/v1/holds", "", "Lock-Key", key(2)); h["held"] != false || h["ttl"] != nil {
-		t.Errorf("holds %v", h)
+		t.Errorf("unexpected response: %v", h)
 	}
 	srv.OK("DELETE", "/v1/locks/q", "", "Lock-Key", key(1))
 	if g := <-done; g["key"] != key(2) {
-		t.Errorf("grant %v", g)
+		t.Errorf("unexpected grant: %v", g)
 	}
 }
 
-func TestV1GivingUpAPlace(t *testing.T) {
+func TestReleaseCancelsAWait(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/locks/q", `{"key":"`+key(1)+`"}`)
 	done := make(chan struct{})
@@ -126,13 +126,13 @@ func TestV1GivingUpAPlace(t *testing.T) {
 	<-done
 }
 
-func TestV1WaitRunsOut(t *testing.T) {
+func TestWaitTimesOut(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/locks/q", `{"owner":"first"}`)
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/q", `{"wait":0.05}`)
 	h, _ := p["holder"].(map[string]any)
-	if waited, _ := p["waited"].(float64); waited < 0.05 || h["owner"] != "first" || p["detail"] != "Somebody else held the lock until the wait ran out." {
-		t.Errorf("held %v", p)
+	if waited, _ := p["waited"].(float64); waited < 0.05 || h["owner"] != "first" || !strings.Contains(fmt.Sprint(p["detail"]), "the wait timed out") {
+		t.Errorf("unexpected problem: %v", p)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestV1Sessions(t *testing.T) {
 	srv := servertest.Start(t)
 	s := srv.OK("POST", "/v1/sessions", `{"ttl":20,"owner":"worker","id":"`+key(9)+`"}`)
 	if s["id"] != key(9) || s["ttl"] != 20.0 || s["expires_in"] != 20.0 {
-		t.Errorf("session %v", s)
+		t.Errorf("unexpected session: %v", s)
 	}
 	srv.OK("POST", "/v1/sessions", `{"ttl":20,"owner":"worker","id":"`+key(9)+`"}`)
 	in := `"session":"` + key(9) + `"`
@@ -207,7 +207,7 @@ func TestV1Sessions(t *testing.T) {
 	srv.OK("POST", "/v1/locks/a/renew", `{"key":"`+one["key"].(string)+`",`+in+`}`, "Idempotency-Key", "4")
 	show := srv.OK("GET", "/v1/sessions/"+key(9), "")
 	if locks, _ := show["locks"].([]any); len(locks) != 3 || show["key_count"] != 3.0 || show["owner"] != "worker" || show["ttl"] != 40.0 {
-		t.Errorf("session %v", show)
+		t.Errorf("unexpected session: %v", show)
 	}
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/b", "", "Lock-Key", key(4))
 	srv.Want(200, `{"released":3}`, "DELETE", "/v1/sessions/"+key(9), "")
@@ -219,36 +219,36 @@ func TestV1Sessions(t *testing.T) {
 	srv.Problem(409, apierr.CodeKeySpent, "POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
 }
 
-// TestV1HeldIsToldAsItIs repeats a numbered try that was refused, after the lock fell free.
-func TestV1HeldIsToldAsItIs(t *testing.T) {
+// A rejected request is replayed by its sequence number after the lock has become free.
+func TestReplayedRejectionShowsTheCurrentLock(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
 	srv.OK("POST", "/v1/locks/a", `{"key":"`+key(1)+`"}`)
 	try := func() map[string]any {
 		return srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", `{"session":"`+key(9)+`","key":"`+key(2)+`"}`, "Idempotency-Key", "1")
 	}
-	if p := try(); p["detail"] != "Somebody else holds the lock." {
-		t.Errorf("held %v", p)
+	if p := try(); p["detail"] != `Lock "a" is held by another client.` {
+		t.Errorf("unexpected problem: %v", p)
 	}
 	srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
 	p := try()
-	if detail, _ := p["detail"].(string); !strings.Contains(detail, "nobody holds it now") || p["blocked_for"] != nil || p["holder_count"] != 0.0 {
-		t.Errorf("free by now, and told %v", p)
+	if detail, _ := p["detail"].(string); !strings.Contains(detail, "is free now") || p["blocked_for"] != nil || p["holder_count"] != 0.0 {
+		t.Errorf("the lock is free by now: got %v", p)
 	}
 }
 
-// TestV1NumberedAcquireNeedsAKey: with a key of the server's making it could not be repeated.
-func TestV1NumberedAcquireNeedsAKey(t *testing.T) {
+// With a server-generated lock key, the request could not be retried.
+func TestSequenceNumberRequiresAKey(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(9)+`"}`)
 	p := srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"session":"`+key(9)+`"}`, "Idempotency-Key", "1")
 	if p["field"] != "key" || len(srv.Backend.Acquires()) != 0 {
-		t.Errorf("%v, %d acquires reached the table", p, len(srv.Backend.Acquires()))
+		t.Errorf("%v, got %d acquires at the backend", p, len(srv.Backend.Acquires()))
 	}
 	srv.OK("POST", "/v1/locks/a", `{"session":"`+key(9)+`","key":"`+key(1)+`"}`, "Idempotency-Key", "1")
 }
 
-// TestV1LargeSession: an answer has its bounds, and the count is whole.
+// The list of keys is truncated, but the count is exact.
 func TestV1LargeSession(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(0)+`"}`)
@@ -270,11 +270,11 @@ func TestV1Holds(t *testing.T) {
 	h := srv.OK("GET", "/v1/holds", "", "Lock-Key", key(1))
 	locks, _ := h["locks"].([]any)
 	if l, _ := locks[0].(map[string]any); h["held"] != true || h["ttl"] != 20.0 || l["name"] != "a" || l["token"] == nil {
-		t.Errorf("holds %v", h)
+		t.Errorf("unexpected response: %v", h)
 	}
 	r := srv.OK("POST", "/v1/holds/renew", `{"key":"`+key(1)+`","ttl":50}`)
 	if names, _ := r["names"].([]any); names[0] != "a" || r["ttl"] != 50.0 {
-		t.Errorf("renewed %v", r)
+		t.Errorf("unexpected renewal: %v", r)
 	}
 	srv.Want(200, `{"released":true}`, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", "/v1/holds", "", "Lock-Key", key(1))

@@ -30,7 +30,7 @@ func readSet(v jsontext.Value) ([]*command.SetMember, error) {
 	return set, err
 }
 
-// readSetName reads one element of names. Its error goes on in the middle of a sentence.
+// readSetName reads one element of "names" or "any". Its error is a clause.
 func readSetName(v jsontext.Value) (*command.SetMember, error) {
 	m := &command.SetMember{}
 	switch v.Kind() {
@@ -71,7 +71,8 @@ func (s *Frontend) multiLockError(a *command.Acquire, out *locktable.Outcome) er
 	return e
 }
 
-// heldName returns the first of the names whose lock is held with that token, as far as this node has heard; "" if none.
+// heldName returns the lock whose first holder has the given fencing token, according to this
+// node's table, or "".
 func (s *Frontend) heldName(names []*command.SetMember, token uint64) (name string) {
 	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
 		for _, m := range names {
@@ -87,7 +88,7 @@ func (s *Frontend) heldName(names []*command.SetMember, token uint64) (name stri
 
 func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	permits := out.Permits.Numbers
-	if a.GetEnough() == 1 && permits != "" { // a hold on one lock is no set
+	if a.GetEnough() == 1 && permits != "" { // a grant of one lock carries no per-lock list
 		permits = locktable.JoinNumbers([]locktable.Numbers{permits})
 	}
 	b = appendString(b, `{"key":`, a.GetKey())
@@ -97,7 +98,7 @@ func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte
 	return append(appendMillis(b, `,"waited":`, out.Waited), '}')
 }
 
-// granted returns the members of a that were granted: all of a set, or some of a pool.
+// granted returns the locks of a that were granted: all of them, or those chosen from a pool.
 func granted(a *command.Acquire, out *locktable.Outcome) []*command.SetMember {
 	if a.GetEnough() == 0 {
 		return a.GetSet()
@@ -106,7 +107,7 @@ func granted(a *command.Acquire, out *locktable.Outcome) []*command.SetMember {
 	return slices.DeleteFunc(slices.Clone(a.GetSet()), func(m *command.SetMember) bool { return !slices.Contains(got, m.GetName()) })
 }
 
-// appendSetNames appends the member names, as the client asked for them, with the permits that it has.
+// appendSetNames appends the locks in request order, each with the permits that were granted.
 func appendSetNames(b []byte, before string, set []*command.SetMember, all locktable.Numbers, effective *locktable.Members) []byte {
 	permits := permitsByName(set, all)
 	return appendList(b, before, set, func(b []byte, each **command.SetMember) []byte {

@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// FuzzSetNames: whatever is sent as names is taken as it stands, or refused with a sentence.
+// Any value of "names" is either decoded faithfully or rejected with a message.
 func FuzzSetNames(f *testing.F) {
 	for _, s := range []string{`["a"]`, `[]`, `["a","a"]`, `[{"name":"a","mode":"shared"},"b"]`, `[{"name":"a","slots":3}]`, `[[]]`, `[null]`, `{}`, `"a"`, `[{"name":"\ud800"}]`, `[{"name":"a"}`, `["\u0061","a"]`} {
 		f.Add(s)

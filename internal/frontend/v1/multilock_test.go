@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestSetRefusesBadInput(t *testing.T) {
+func TestMultiLockRejectsInvalidInput(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, c := range []struct{ body, field string }{
 		{``, "names"},
@@ -54,17 +54,17 @@ func TestSetRefusesBadInput(t *testing.T) {
 		t.Errorf("the detail does not say what is wrong: %s", detail)
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
-		t.Errorf("%d acquires reached the table", n)
+		t.Errorf("got %d acquires at the backend", n)
 	}
 }
 
-func TestDeadlockIsTold(t *testing.T) {
+func TestDeadlockErrorDescribesTheCycle(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Backend.RespondWith(locktable.Outcome{Code: locktable.Deadlock, Cycle: &locktable.Chain{Waits: []locktable.Wait{
 		{Owner: "a", Lock: "x", HeldBy: "b", Token: 7}, {Owner: "b", Lock: "y", HeldBy: "", Queued: true},
 	}}})
 	p := srv.Problem(409, apierr.CodeDeadlock, "POST", "/v1/locks/x", "")
-	if p["detail"] != `This would wait for itself: a waits for "x", held by b; b waits for "y", behind somebody without a name in the queue.` {
+	if p["detail"] != `Deadlock detected: a waits for "x", held by b; b waits for "y", queued behind an unnamed client.` {
 		t.Errorf("the detail is %s", p["detail"])
 	}
 	cycle, _ := p["cycle"].([]any)
@@ -76,41 +76,41 @@ func TestDeadlockIsTold(t *testing.T) {
 	if first["owner"] != "a" || first["waits_for"] != "x" || first["held_by"] != "b" || first["token"] != 7.0 || second["queued"] != true {
 		t.Errorf("the cycle is %v", cycle)
 	}
-	srv.Backend.RespondWith(locktable.Outcome{Code: locktable.Deadlock}) // as it is repeated under a request's number
+	srv.Backend.RespondWith(locktable.Outcome{Code: locktable.Deadlock}) // as for a replayed request
 	if p := srv.Problem(409, apierr.CodeDeadlock, "POST", "/v1/locks/x", ""); p["cycle"] != nil {
-		t.Errorf("%v", p)
+		t.Errorf("unexpected result: %v", p)
 	}
 }
 
-func TestSetConversation(t *testing.T) {
+func TestMultiLockLifecycle(t *testing.T) {
 	srv := servertest.Start(t)
 	body := `{"names":["b",{"name":"a","mode":"shared"},{"name":"c","slots":3}],"ttl":60,"key":"` + key(1) + `","owner":"one"}`
 	g := srv.OK("POST", "/v1/locks", body)
 	names, _ := g["names"].([]any)
 	if len(names) != 3 || names[0].(map[string]any)["name"] != "b" || names[1].(map[string]any)["mode"] != "shared" || names[2].(map[string]any)["slots"] != 3.0 {
-		t.Errorf("granted %v", g)
+		t.Errorf("unexpected grant: %v", g)
 	}
 	if again := srv.OK("POST", "/v1/locks", body); again["token"] != g["token"] {
 		t.Errorf("again %v", again)
 	}
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks", `{"names":["z","b"]}`)
 	if h, _ := p["holder"].(map[string]any); h["owner"] != "one" || p["name"] != "b" {
-		t.Errorf("held %v", p)
+		t.Errorf("unexpected problem: %v", p)
 	}
 	if l := srv.OK("GET", "/v1/locks/z", ""); l["held"] != false {
-		t.Errorf("one of a set that was refused is held: %v", l)
+		t.Errorf("a lock of a rejected request is held: %v", l)
 	}
 	srv.OK("POST", "/v1/locks", `{"names":[{"name":"a","mode":"shared"}],"key":"`+key(2)+`"}`)
 	srv.OK("POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`","ttl":90}`)
 	r := srv.OK("POST", "/v1/holds/renew", `{"key":"`+key(1)+`"}`)
 	if names, _ := r["names"].([]any); r["ttl"] != 90.0 || len(names) != 3 {
-		t.Errorf("renewed %v", r)
+		t.Errorf("unexpected renewal: %v", r)
 	}
 	if h := srv.OK("GET", "/v1/holds", "", "Lock-Key", key(1)); h["held"] != true || len(h["locks"].([]any)[0].(map[string]any)["names"].([]any)) != 3 {
-		t.Errorf("holds %v", h)
+		t.Errorf("unexpected response: %v", h)
 	}
 	if l := srv.OK("GET", "/v1/locks/b", ""); l["holders"].([]any)[0].(map[string]any)["set"] != 3.0 {
-		t.Errorf("shown %v", l)
+		t.Errorf("unexpected response: %v", l)
 	}
 	srv.OK("DELETE", "/v1/locks/c", "", "Lock-Key", key(1))
 	for _, n := range []string{"b", "c"} {
@@ -121,7 +121,7 @@ func TestSetConversation(t *testing.T) {
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", "/v1/holds", "", "Lock-Key", key(1))
 }
 
-func TestSetsWaitInAllQueues(t *testing.T) {
+func TestMultiLockWaitsInAllQueues(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/locks", `{"names":["a","b"],"key":"`+key(1)+`"}`)
 	got := make(chan *servertest.Response, 1)
@@ -136,7 +136,7 @@ func TestSetsWaitInAllQueues(t *testing.T) {
 	srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/c", "")
 	srv.OK("DELETE", "/v1/holds", "", "Lock-Key", key(1))
 	if a := <-got; a.Status != 200 {
-		t.Errorf("%d %s", a.Status, a.Body)
+		t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 	}
 }
 
@@ -151,18 +151,18 @@ func TestAnyOfSeveralLocks(t *testing.T) {
 	body := `{"any":["c",{"name":"a","slots":2,"take":2},"b"],"count":2,"key":"` + key(1) + `"}`
 	for range 2 {
 		if g := srv.OK("POST", "/v1/locks", body); got(g) != "ca" || len(g["names"].([]any)[1].(map[string]any)["permits"].([]any)) != 2 {
-			t.Errorf("granted %v", g)
+			t.Errorf("unexpected grant: %v", g)
 		}
 	}
 	if g := srv.OK("POST", "/v1/locks", `{"any":["c",{"name":"a","slots":2},"b"],"key":"`+key(2)+`"}`); got(g) != "b" {
-		t.Errorf("granted %v", g)
+		t.Errorf("unexpected grant: %v", g)
 	}
 	if p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks", `{"any":["b","c"]}`); p["name"] != "b" {
-		t.Errorf("held %v", p)
+		t.Errorf("unexpected problem: %v", p)
 	}
 	srv.Want(202, "*", "POST", "/v1/locks", `{"any":["b","c"],"wait":9,"poll":0.01,"key":"`+key(3)+`"}`)
 	if q := srv.OK("GET", "/v1/locks/c", "")["queue"].([]any)[0].(map[string]any); q["set"] != 2.0 || q["count"] != 1.0 {
-		t.Errorf("the queue says %v", q)
+		t.Errorf("unexpected queue: %v", q)
 	}
 	srv.OK("DELETE", "/v1/locks/b", "", "Lock-Key", key(2))
 	if g := srv.OK("POST", "/v1/locks", `{"any":["b","c"],"wait":9,"key":"`+key(3)+`"}`); got(g) != "b" {
@@ -171,7 +171,7 @@ func TestAnyOfSeveralLocks(t *testing.T) {
 	srv.Want(202, "*", "POST", "/v1/locks", `{"any":["b","c"],"wait":9,"poll":0.01,"key":"`+key(4)+`"}`)
 	srv.OK("DELETE", "/v1/holds", "", "Lock-Key", key(4))
 	if l := srv.OK("GET", "/v1/locks/b", ""); l["queue_length"] != 0.0 {
-		t.Errorf("after it was given up %v", l)
+		t.Errorf("after the wait was cancelled: %v", l)
 	}
 }
 
@@ -187,13 +187,13 @@ func TestSessionsDeadlock(t *testing.T) {
 		a, _ := srv.Request(context.WithoutCancel(t.Context()), "POST", "/v1/locks/y", `{"session":"`+key(10)+`","owner":"s0","wait":-1}`)
 		first <- a
 	}()
-	srv.Await("one who waits", func(tb *locktable.Table) bool { l, _ := tb.Lock("y", 0); return l.NumWaiters == 1 })
+	srv.Await("a waiter", func(tb *locktable.Table) bool { l, _ := tb.Lock("y", 0); return l.NumWaiters == 1 })
 	p := srv.Problem(409, apierr.CodeDeadlock, "POST", "/v1/locks/x", `{"session":"`+key(11)+`","owner":"s1","wait":10}`)
 	if cycle, _ := p["cycle"].([]any); len(cycle) != 2 {
-		t.Errorf("%v", p)
+		t.Errorf("unexpected result: %v", p)
 	}
 	srv.OK("DELETE", "/v1/sessions/"+key(11), "")
 	if a := <-first; a == nil || a.Status != 200 {
-		t.Errorf("%v", a)
+		t.Errorf("unexpected result: %v", a)
 	}
 }

@@ -15,9 +15,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// What people do about a lock that somebody holds: they ask for it, or break the hold. Its holder can hand it over.
+// This file has the ways to get a lock from its holder: ask for it, force-release it, or have the
+// holder hand it over.
 
-// defaultWithin is how much time a request to make way gives the holders.
+// defaultWithin is how long holders are given when they are asked to release a lock.
 const defaultWithin = time.Minute
 
 // askBody is the body of POST /v1/locks/{name}/ask.
@@ -32,7 +33,7 @@ var askFields = []field[askBody]{
 	bind("within", readTTL, func(b *askBody) *time.Duration { return &b.within }),
 }
 
-// askHolders answers POST /v1/locks/{name}/ask. Asking the same again changes nothing.
+// askHolders handles POST /v1/locks/{name}/ask. It is idempotent.
 func (s *Frontend) askHolders(c *call) error {
 	var body askBody
 	if err := httpserver.ReadBody(c, &body, askFields); err != nil {
@@ -72,7 +73,7 @@ func (s *Frontend) askHolders(c *call) error {
 
 var errNotHeld = apierr.New(apierr.CodeNotHeld, "The lock has no holder.")
 
-// checkCommand checks the name of a lock, and what else an order about it says.
+// checkCommand validates a lock name, and the rest of a command with rule.
 func (s *Frontend) checkCommand(c *call, name string, rule func(*command.Settings) error) error {
 	if err := s.svc.CheckName(c, name); err != nil {
 		return err
@@ -80,7 +81,7 @@ func (s *Frontend) checkCommand(c *call, name string, rule func(*command.Setting
 	return s.check(c, apierr.CodeInvalidRequest, rule)
 }
 
-// check refuses a request with that code if it breaks a rule of the lock table.
+// check evaluates a rule of the lock table, and reports a violation with the given code.
 func (s *Frontend) check(c *call, code apierr.Code, rule func(*command.Settings) error) error {
 	return s.svc.Check(c, func(set *command.Settings) error {
 		if err := rule(set); err != nil {
@@ -90,7 +91,7 @@ func (s *Frontend) check(c *call, code apierr.Code, rule func(*command.Settings)
 	})
 }
 
-// checkField is check for one member, which the refusal names.
+// checkField is like check, and blames the named field.
 func (s *Frontend) checkField(c *call, name string, rule func(*command.Settings) error) error {
 	return s.svc.Check(c, func(set *command.Settings) error {
 		if err := rule(set); err != nil {
@@ -100,7 +101,7 @@ func (s *Frontend) checkField(c *call, name string, rule func(*command.Settings)
 	})
 }
 
-// breakHolds answers DELETE /v1/locks/{name}/holders.
+// breakHolds handles DELETE /v1/locks/{name}/holders.
 func (s *Frontend) breakHolds(c *call) error {
 	b, err := readBreakQuery(c)
 	if err != nil {
@@ -112,7 +113,7 @@ func (s *Frontend) breakHolds(c *call) error {
 	b.Name = c.Params[0]
 	newest := b.GetUpToToken() == 0
 	if newest {
-		b.UpToToken = math.MaxUint64 // only for the check
+		b.UpToToken = math.MaxUint64 // a placeholder for validation
 	}
 	if err := s.checkCommand(c, b.GetName(), func(set *command.Settings) error { return locktable.CheckBreak(set, b) }); err != nil {
 		return err
@@ -138,7 +139,8 @@ func (s *Frontend) breakHolds(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// newestToken returns the greatest token by which the lock is held now. With it, a repeated break cannot hit the next holder.
+// newestToken returns the highest fencing token among the lock's holders. Limiting a force-release
+// to it ensures that a retry cannot affect the next holder.
 func (s *Frontend) newestToken(c *call, name string) (newest uint64, err error) {
 	err = s.svc.Read(c, func(t *locktable.Table, _ locktable.Time) {
 		info, _ := t.Lock(name, math.MaxInt)
@@ -178,7 +180,7 @@ var handOverFields = []field[handOverBody]{
 	bind("session", readKey, func(b *handOverBody) *string { return &b.session }),
 }
 
-// handOver answers POST /v1/locks/{name}/handover.
+// handOver handles POST /v1/locks/{name}/handover.
 func (s *Frontend) handOver(c *call) error {
 	var body handOverBody
 	if err := httpserver.ReadBody(c, &body, handOverFields); err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestAskingIsToldToTheHolder(t *testing.T) {
+func TestAskIsReportedToTheHolder(t *testing.T) {
 	srv := servertest.Start(t)
 	g := srv.Hold("a", 1, `"owner":"worker"`)
 	a := srv.OK("POST", "/v1/locks/a/ask", `{"owner":"ops","reason":"maintenance","within":50}`)
 	if h := part(t, a, "holder"); a["asked"] != true || h["owner"] != "worker" || h["token"] != g["token"] || a["holder_count"] != 1.0 {
-		t.Errorf("asked %v", a)
+		t.Errorf("unexpected response: %v", a)
 	}
 	since := ""
 	for _, request := range [][3]string{
@@ -33,7 +33,7 @@ func TestAskingIsToldToTheHolder(t *testing.T) {
 		asked := part(t, m, "asked")
 		left, _ := asked["due_in"].(float64)
 		if asked["owner"] != "ops" || asked["reason"] != "maintenance" || asked["within"] != 50.0 || left <= 40 || left > 50 {
-			t.Errorf("%s told %v", request[1], m)
+			t.Errorf("%s: got %v", request[1], m)
 		}
 		since, _ = asked["since"].(string)
 	}
@@ -42,27 +42,27 @@ func TestAskingIsToldToTheHolder(t *testing.T) {
 	}
 	held := parts(t, srv.OK("GET", "/v1/holds", "", "Lock-Key", key(1)), "locks")
 	if part(t, held[0], "asked")["owner"] != "ops" {
-		t.Errorf("the key is told %v", held)
+		t.Errorf("the key: got %v", held)
 	}
 	if n := srv.Metric("asks_total"); n != 1 {
 		t.Errorf("%v asks are counted, want 1", n)
 	}
 	srv.OK("POST", "/v1/locks/a/ask", `{"reason":"another one"}`)
 	if asked := part(t, srv.OK("GET", "/v1/locks/a", ""), "asked"); asked["reason"] != "another one" || asked["owner"] != nil || asked["within"] != 60.0 {
-		t.Errorf("the newest does not count: %v", asked)
+		t.Errorf("got %v, want the newest request", asked)
 	}
 	srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
 	srv.Problem(404, apierr.CodeNotHeld, "POST", "/v1/locks/a/ask", `{"reason":"late"}`)
 }
 
-func TestBreakingIsToldAndLogged(t *testing.T) {
+func TestForceReleaseIsReportedAndLogged(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Hold("a", 1, `"owner":"worker","mode":"shared"`)
 	srv.Hold("a", 2, `"mode":"shared"`)
 	next := enqueue(srv, "a", 3, `"owner":"next"`)
 	srv.Want(200, `{"broken":2}`, "DELETE", "/v1/locks/a/holders?owner=ops&reason=gone+%22mad%22", "")
 	if a := <-next; a.Status != 200 {
-		t.Errorf("who waited got %d %s", a.Status, a.Body)
+		t.Errorf("the waiter got %d %s", a.Status, a.Body)
 	}
 	for _, request := range [][]string{
 		{"POST", "/v1/locks/a", `{"mode":"shared","key":"` + key(1) + `"}`},
@@ -75,15 +75,15 @@ func TestBreakingIsToldAndLogged(t *testing.T) {
 		{"GET", "/v1/holds", "", "Lock-Key", key(1)},
 	} {
 		p := srv.Problem(409, apierr.CodeBroken, request[0], request[1], request[2], request[3:]...)
-		if p["by"] != "ops" || p["reason"] != `gone "mad"` || p["detail"] != `The hold of this key was ended by ops: gone "mad".` {
-			t.Errorf("%v is told %v", request, p)
+		if p["by"] != "ops" || p["reason"] != `gone "mad"` || p["detail"] != `The lease was force-released by ops: gone "mad".` {
+			t.Errorf("%v: got %v", request, p)
 		}
 	}
 	srv.Want(200, "false", "GET", "/releaseLock/a/"+key(1), "")
 	log := srv.Logs.String()
 	for _, want := range []string{"level=WARN", "name=a", "holds=2", "owner=ops", `reason="gone \"mad\""`, "remote=127.0.0.1:", `principal=anybody`} {
 		if !strings.Contains(log, want) {
-			t.Errorf("the log does not say %s", want)
+			t.Errorf("the log does not contain %s", want)
 		}
 	}
 	if n := srv.Metric("breaks_total"); n != 2 {
@@ -91,62 +91,60 @@ func TestBreakingIsToldAndLogged(t *testing.T) {
 	}
 	past := parts(t, srv.OK("GET", "/v1/locks/a/history", ""), "holds")
 	if len(past) != 2 || past[1]["owner"] != "worker" || past[0]["end"] != "revoked" || past[0]["by"] != "ops" || past[0]["reason"] != `gone "mad"` {
-		t.Errorf("the history says %v", past)
+		t.Errorf("unexpected history: %v", past)
 	}
 }
 
-// TestBreakingBlocksAsAnExpiryDoes breaks a hold with a lock delay.
-func TestBreakingBlocksAsAnExpiryDoes(t *testing.T) {
+func TestForceReleaseStartsTheLockDelay(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Hold("a", 1, `"lock_delay":60`)
 	srv.Want(200, `{"broken":1}`, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
 	if left, _ := p["blocked_for"].(float64); left <= 50 || p["holder"] != nil {
-		t.Errorf("it is refused as %v", p)
+		t.Errorf("unexpected problem: %v", p)
 	}
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/a/holders?reason=gone", "")
 }
 
-// TestBreakingTwiceSparesTheNextHolder repeats a break as somebody does who got no answer.
-func TestBreakingTwiceSparesTheNextHolder(t *testing.T) {
+// A force-release is retried, as after a lost response.
+func TestRetriedForceReleaseSparesTheNextHolder(t *testing.T) {
 	srv := servertest.Start(t)
 	path := "/v1/locks/a/holders?reason=gone&token=" + servertest.FencingToken(srv.Hold("a", 1, ""))
 	next := enqueue(srv, "a", 2, `"owner":"next"`)
 	srv.Want(200, `{"broken":1}`, "DELETE", path, "")
 	if a := <-next; a.Status != 200 {
-		t.Errorf("who waited got %d %s", a.Status, a.Body)
+		t.Errorf("the waiter got %d %s", a.Status, a.Body)
 	}
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", path, "")
 	srv.OK("POST", "/v1/locks/a/renew", `{"key":"`+key(2)+`"}`)
 	srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(2))
 	srv.Problem(404, apierr.CodeNotHeld, "DELETE", "/v1/locks/a/holders?reason=gone", "")
-	if n := strings.Count(srv.Logs.String(), "holds of a lock were broken"); n != 1 {
+	if n := strings.Count(srv.Logs.String(), "lock force-released"); n != 1 {
 		t.Errorf("%d breaks are in the log, want 1", n)
 	}
 }
 
-// TestAnUnsureBreakNamesItsToken lets the outcome of a break be unknown.
-func TestAnUnsureBreakNamesItsToken(t *testing.T) {
+func TestUnknownForceReleaseNamesItsFencingToken(t *testing.T) {
 	srv := servertest.Start(t)
 	token := servertest.FencingToken(srv.Hold("a", 1, ""))
 	srv.Backend.FailWith(node.ErrUnknown)
 	p := srv.Problem(503, apierr.CodeUnknown, "DELETE", "/v1/locks/a/holders?reason=gone", "")
-	if detail, _ := p["detail"].(string); !strings.Contains(detail, "the token "+token+" ") {
-		t.Errorf("the answer is %v", p)
+	if detail, _ := p["detail"].(string); !strings.Contains(detail, "fencing token "+token+".") {
+		t.Errorf("unexpected response: %v", p)
 	}
 	if !strings.Contains(srv.Logs.String(), "outcome=unknown") {
-		t.Error("the log says nothing of it")
+		t.Error("the unknown outcome was not logged")
 	}
 }
 
-func TestHandingOver(t *testing.T) {
+func TestHandOver(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Hold("a", 1, `"owner":"first"`)
 	other := enqueue(srv, "a", 2, `"owner":"other"`)
 	chosen := enqueue(srv, "a", 3, `"owner":"chosen"`)
 	p := srv.Problem(409, apierr.CodeNoSuccessor, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"nobody"}`)
 	if detail, _ := p["detail"].(string); !strings.Contains(detail, "owner") {
-		t.Errorf("the answer is %v", p)
+		t.Errorf("unexpected response: %v", p)
 	}
 	srv.Want(200, `{"released":true}`, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"chosen"}`)
 	if a := <-chosen; a.Status != 200 {
@@ -155,7 +153,7 @@ func TestHandingOver(t *testing.T) {
 	srv.Problem(404, apierr.CodeNotHeld, "POST", "/v1/locks/a/handover", `{"key":"`+key(1)+`","to":"chosen"}`)
 	past := parts(t, srv.OK("GET", "/v1/locks/a/history", ""), "holds")
 	if len(past) != 1 || past[0]["end"] != "handed_over" || past[0]["by"] != "chosen" || past[0]["owner"] != "first" {
-		t.Errorf("the history says %v", past)
+		t.Errorf("unexpected history: %v", past)
 	}
 	if n := srv.Metric("hand_overs_total"); n != 1 {
 		t.Errorf("%v are counted, want 1", n)
@@ -166,8 +164,8 @@ func TestHandingOver(t *testing.T) {
 	}
 }
 
-// TestHandingOverWithANumber repeats a numbered hand-over, which gets the same answer.
-func TestHandingOverWithANumber(t *testing.T) {
+// A retry with the same sequence number gets the same response.
+func TestHandOverWithASequenceNumber(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(9)+`","owner":"first"}`)
 	srv.Hold("a", 1, `"session":"`+key(9)+`"`)
@@ -181,7 +179,7 @@ func TestHandingOverWithANumber(t *testing.T) {
 	}
 }
 
-func TestCareRefusesBadInput(t *testing.T) {
+func TestOperatorRoutesRejectInvalidInput(t *testing.T) {
 	srv := servertest.Start(t)
 	k := `"key":"` + key(1) + `"`
 	for _, c := range []struct{ method, path, body, field string }{
@@ -230,7 +228,7 @@ func TestCareRefusesBadInput(t *testing.T) {
 	}
 	for _, c := range servertest.Failures {
 		if c.Code == apierr.CodeDiskFull {
-			continue // which none of these meets
+			continue // a full disk does not affect these requests
 		}
 		c.Inject(srv.Backend)
 		srv.Problem(c.Status, c.Code, "POST", "/v1/locks/a/ask", `{"reason":"r"}`)

@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestOwnerOfTheSessionIsShown: who opened a session with an owner does not have to name it with each acquire and claim.
+// Acquires and claims inherit the owner of their session.
 func TestOwnerOfTheSessionIsShown(t *testing.T) {
 	srv := servertest.Start(t)
 	b := openStream(srv, "/v1/events")

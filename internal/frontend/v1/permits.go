@@ -8,7 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// appendPermits appends the number of permits, if there are several, and their numbers, if they have any.
+// appendPermits appends the number of permits if it exceeds one, and their numbers if they have
+// any.
 func appendPermits(b []byte, p locktable.Permits) []byte {
 	if p.Take > 1 {
 		b = appendNumber(b, `,"take":`, p.Take)
@@ -19,7 +20,7 @@ func appendPermits(b []byte, p locktable.Permits) []byte {
 	return appendNumbers(b, p.Numbers)
 }
 
-// appendSlots appends how many slots a lock has and, for a rate, after how long they come back.
+// appendSlots appends the size of a semaphore, and the window if it is a rate limit.
 func appendSlots(b []byte, slots uint32, per time.Duration) []byte {
 	b = appendNumber(b, `,"slots":`, slots)
 	if per == 0 {
@@ -28,7 +29,8 @@ func appendSlots(b []byte, slots uint32, per time.Duration) []byte {
 	return appendSeconds(b, `,"per":`, per)
 }
 
-// appendNumbers appends the numbers of permits. It is a function of its own because the loop moves b to the heap.
+// appendNumbers appends permit numbers. It is a separate function because the range-over-func loop
+// moves b to the heap.
 func appendNumbers(b []byte, numbers locktable.Numbers) []byte {
 	b = append(b, `,"permits":[`...)
 	for n := range numbers.All() {
@@ -38,11 +40,11 @@ func appendNumbers(b []byte, numbers locktable.Numbers) []byte {
 	return b
 }
 
-// permitsByName returns which permits each lock of a set has.
+// permitsByName returns the permit numbers of each lock of a multi-lock grant.
 func permitsByName(set []*command.SetMember, all locktable.Numbers) map[string]locktable.Numbers {
 	each := locktable.SplitNumbers(all)
 	if len(each) != len(set) {
-		return nil // there are none
+		return nil // no lock has numbered permits
 	}
 	out := make(map[string]locktable.Numbers)
 	for i, m := range locktable.ByName(set) {
@@ -51,7 +53,8 @@ func permitsByName(set []*command.SetMember, all locktable.Numbers) map[string]l
 	return out
 }
 
-// slotsIn is how many slots the granted lock has: those of its limit, or those of the request.
+// slotsIn returns the size of a granted semaphore: the operator's limit, or else the requested
+// size.
 func slotsIn(a *command.Acquire, out *locktable.Outcome) uint32 {
 	if out.Slots > 0 {
 		return out.Slots

@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// wallClockOfError returns the daytime for the times in an error.
+// wallClockOfError returns the clock for the timestamps in an error, or nil if it has none.
 func (s *Frontend) wallClockOfError(e *apierr.Error) *wallClock {
 	if e.Held == nil || e.Held.Holder == nil {
 		return nil
@@ -15,7 +15,7 @@ func (s *Frontend) wallClockOfError(e *apierr.Error) *wallClock {
 	return &clock
 }
 
-// appendBroken appends by whom and why a hold was broken, with a comma before each.
+// appendBroken appends the operator and the reason of a force-release.
 func appendBroken(b []byte, by *apierr.BrokenBy) []byte {
 	if by == nil {
 		return b
@@ -26,7 +26,7 @@ func appendBroken(b []byte, by *apierr.BrokenBy) []byte {
 
 var problemType = []string{"application/problem+json"}
 
-// Problem writes an error in the form of RFC 9457.
+// Problem formats an error as an RFC 9457 problem document.
 func (s *Frontend) Problem(b []byte, e *apierr.Error) (body []byte, contentType []string) {
 	return append(appendProblem(b, e, s.wallClockOfError(e)), '\n'), problemType
 }
@@ -59,7 +59,7 @@ func appendProblem(b []byte, e *apierr.Error, clock *wallClock) []byte {
 	return append(b, '}')
 }
 
-// appendHeldBy describes the lock to a refused client.
+// appendHeldBy appends the state of a lock that could not be acquired.
 func appendHeldBy(b []byte, out *locktable.Outcome, clock *wallClock) []byte {
 	h := out.Holder
 	if h == nil {
@@ -78,7 +78,7 @@ func appendHeldBy(b []byte, out *locktable.Outcome, clock *wallClock) []byte {
 	return appendExpected(b, out.Expected)
 }
 
-// appendFirstHolder appends the member holder, with a comma before it.
+// appendFirstHolder appends the "holder" field.
 func appendFirstHolder(b []byte, out *locktable.Outcome, clock *wallClock) []byte {
 	h := out.Holder
 	b = append(b, `,"holder":{`...)

@@ -11,14 +11,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// params says how a route reads the parameters of its query, by their names. nil ignores a parameter. An error goes on after the name:
-// "must be …".
+// params maps the query parameters of a route to their readers. A nil reader ignores the parameter.
+// A reader's error continues a sentence, as in "must be a number".
 type params map[string]func(value string) error
 
-// otherParams stands for all parameters that a route does not name. Without it, the route refuses them.
+// otherParams is the key for all unlisted parameters. Without it, they are rejected.
 const otherParams = "*"
 
-// readQuery reads the query of a request. It refuses parameters that come twice.
+// readQuery reads the query of a request, and rejects repeated parameters.
 func readQuery(c *call, known params) error {
 	q, err := c.Query()
 	for name, values := range q {
@@ -41,7 +41,7 @@ func readQuery(c *call, known params) error {
 	return err
 }
 
-// asText reads a text.
+// asText reads a string.
 func asText(into *string) func(string) error {
 	return func(value string) error {
 		*into = value
@@ -49,7 +49,7 @@ func asText(into *string) func(string) error {
 	}
 }
 
-// asLower reads a text that is looked for in whatever case.
+// asLower reads a string for a case-insensitive search.
 func asLower(into *string) func(string) error {
 	return func(value string) error {
 		*into = strings.ToLower(value)
@@ -57,7 +57,7 @@ func asLower(into *string) func(string) error {
 	}
 }
 
-// asNumber reads a whole number.
+// asNumber reads a decimal integer within a range.
 func asNumber(into *int, least, most int) func(string) error {
 	return func(value string) error {
 		n, err := strconv.Atoi(value)
@@ -69,7 +69,7 @@ func asNumber(into *int, least, most int) func(string) error {
 	}
 }
 
-// asChoice reads one of two words, and tells whether it is the first.
+// asChoice accepts one of two words, and stores whether it is the first.
 func asChoice(into *bool, first, second string) func(string) error {
 	return func(value string) error {
 		if value != first && value != second {

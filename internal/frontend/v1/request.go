@@ -21,7 +21,7 @@ var renewFields = []field[renewBody]{
 	bind("session", readKey, func(b *renewBody) *string { return &b.session }),
 }
 
-// holdsFields are those of POST /v1/holds/renew.
+// holdsFields are the fields of POST /v1/holds/renew.
 var holdsFields = renewFields[:2]
 
 var errKeyMissing = errMissing("key", "it is the lock key from the acquire or claim")
@@ -46,14 +46,14 @@ var ttlFields = []field[ttlBody]{
 	bind("ttl", readTTL, func(b *ttlBody) *time.Duration { return &b.ttl }),
 }
 
-// Headers of v1.
+// The request headers of the v1 API.
 const (
 	headerKey     = "Lock-Key"
 	headerSession = "Lock-Session"
 	headerRequest = "Idempotency-Key"
 )
 
-// headerValue returns the only value of a header; "" if it is not there.
+// headerValue returns the single value of a header, or "" if it is absent.
 func headerValue(c *call, name string) (string, error) {
 	values := c.R.Header[name]
 	switch len(values) {
@@ -65,7 +65,7 @@ func headerValue(c *call, name string) (string, error) {
 	return "", apierr.InvalidField(name, "The header "+strconv.Quote(name)+" appears more than once.")
 }
 
-// headerSecret returns a key or session id from a header; "" if it is not there.
+// headerSecret returns the lock key or session ID in a header, or "" if it is absent.
 func headerSecret(c *call, name string) (string, error) {
 	v, err := headerValue(c, name)
 	if err != nil || v == "" {
@@ -77,7 +77,7 @@ func headerSecret(c *call, name string) (string, error) {
 	return v, nil
 }
 
-// lockKey returns the key of the header Lock-Key, which must be there.
+// lockKey returns the value of the required Lock-Key header.
 func lockKey(c *call) (string, error) {
 	key, err := headerSecret(c, headerKey)
 	if err == nil && key == "" {
@@ -86,7 +86,7 @@ func lockKey(c *call) (string, error) {
 	return key, err
 }
 
-// sequenceNumber returns the number of the request inside its session; 0 if there is none.
+// sequenceNumber returns the request's per-session sequence number, or 0 if it has none.
 func sequenceNumber(c *call, session string) (uint64, error) {
 	v, err := headerValue(c, headerRequest)
 	if err != nil || v == "" {
@@ -102,7 +102,8 @@ func sequenceNumber(c *call, session string) (uint64, error) {
 	return n, nil
 }
 
-// sequenceNumberWithKey is sequenceNumber for a request that may bring a new key.
+// sequenceNumberWithKey is like sequenceNumber for a request whose lock key the server could
+// generate.
 func sequenceNumberWithKey(c *call, session, key string) (uint64, error) {
 	n, err := sequenceNumber(c, session)
 	if err == nil && n != 0 && key == "" {
@@ -111,5 +112,5 @@ func sequenceNumberWithKey(c *call, session, key string) (uint64, error) {
 	return n, err
 }
 
-// If the server made the key, a repetition would get another one.
+// A server-generated lock key would differ on each retry.
 var errNumberWithoutKey = apierr.InvalidField("key", `The field "key" is required with "Idempotency-Key". Generate a lock key, and send the same one on each retry.`)

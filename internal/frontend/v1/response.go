@@ -17,7 +17,7 @@ func appendGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	return append(b, '}')
 }
 
-// appendWaiting answers a client whose key still waits at the end of its poll.
+// appendWaiting appends the response to a long poll that ended without a grant.
 func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	if len(a.GetSet()) > 0 {
 		b = appendSetNames(b, `{"names":`, a.GetSet(), "", nil)
@@ -32,18 +32,18 @@ func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte 
 	return append(appendGrace(b, out), '}')
 }
 
-// appendGrace appends how long the place stays without another request.
+// appendGrace appends how long the queue position is kept without another request.
 func appendGrace(b []byte, out *locktable.Outcome) []byte {
 	return appendMillis(b, `,"keeps_place_for":`, out.Deadline.Sub(out.Now))
 }
 
-// appendLease appends ttl and expires_in, with a comma before each.
+// appendLease appends ttl and expires_in.
 func appendLease(b []byte, out *locktable.Outcome) []byte {
 	b = appendSeconds(b, `,"ttl":`, out.TTL)
 	return appendMillis(b, `,"expires_in":`, out.Deadline.Sub(out.Now))
 }
 
-// appendKind appends mode, and slots for a semaphore, with the time after which they come back if it is a rate.
+// appendKind appends the mode and, for a semaphore or rate limit, its size and window.
 func appendKind(b []byte, m locktable.Mode, slots uint32, per time.Duration) []byte {
 	b = appendString(b, `,"mode":`, modeName(m))
 	if slots > 0 {
@@ -59,7 +59,8 @@ func modeName(m locktable.Mode) string {
 	return "exclusive"
 }
 
-// appendOwner appends owner and metadata where they are not empty, each followed by a comma.
+// appendOwner appends the identity, owner and metadata that are not empty. Each is followed by a
+// comma, not preceded by one.
 func appendOwner(b []byte, owner, metadata string) []byte {
 	identity, owner := locktable.SplitOwner(owner)
 	for _, f := range [...]struct{ name, text string }{{`"identity":`, identity}, {`"owner":`, owner}, {`"metadata":`, metadata}} {
@@ -70,7 +71,7 @@ func appendOwner(b []byte, owner, metadata string) []byte {
 	return b
 }
 
-// appendSince appends the time of day at which something began.
+// appendSince appends the start time, without a leading comma.
 func appendSince(b []byte, since locktable.Time, clock *wallClock) []byte {
 	return appendWallTime(b, `"since":`, since, clock)
 }
@@ -98,7 +99,7 @@ func appendHolders(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
 	return appendList(b, `,"holders":`, l.Holders, func(b []byte, h *locktable.HolderInfo) []byte { return appendHolder(b, h, clock) })
 }
 
-// appendHeld appends how and since when a lock is held, as of now.
+// appendHeld appends the mode, fencing token and age of a lease, without a leading comma.
 func appendHeld(b []byte, mode locktable.Mode, token uint64, since, now locktable.Time, clock *wallClock) []byte {
 	b = appendString(b, `"mode":`, modeName(mode))
 	b = appendNumber(b, `,"token":`, token)
@@ -134,7 +135,7 @@ func appendWaiter(b []byte, w *locktable.WaiterInfo, clock *wallClock) []byte {
 	return append(appendEnough(appendSetSize(b, w.Set), w.Enough), '}')
 }
 
-// appendSetSize appends how many locks a hold or place is on, if it is that of a set.
+// appendSetSize appends the number of locks of a multi-lock lease or waiter.
 func appendSetSize(b []byte, n int) []byte {
 	if n < 2 {
 		return b
@@ -142,7 +143,7 @@ func appendSetSize(b []byte, n int) []byte {
 	return appendNumber(b, `,"set":`, n)
 }
 
-// appendEnough appends how many of its locks a place is for, if it is that of a pool.
+// appendEnough appends how many locks a pool waiter needs.
 func appendEnough(b []byte, n int) []byte {
 	if n == 0 {
 		return b
@@ -172,7 +173,7 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
 		b = append(b, `,"task":true`...)
 	} else {
 		b = appendKind(b, k.Mode, k.Slots, k.Permits.Per)
-		if len(k.Names) == 0 { // those of a set belong to several locks
+		if len(k.Names) == 0 { // the permits of a multi-lock lease are per lock
 			b = appendPermits(b, k.Permits)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// openSession answers POST /v1/sessions.
+// openSession handles POST /v1/sessions.
 func (s *Frontend) openSession(c *call) error {
 	var body sessionBody
 	err := httpserver.ReadBody(c, &body, sessionFields)
@@ -44,7 +44,7 @@ func (s *Frontend) openSession(c *call) error {
 	return respondLease(c, o.GetId(), &out)
 }
 
-// checkTTL refuses a lifetime beyond the server's maximum; 0 stands for none.
+// checkTTL rejects a TTL above the server's maximum. 0 means that no TTL was given.
 func (s *Frontend) checkTTL(c *call, ttl time.Duration) error {
 	if ttl == 0 {
 		return nil
@@ -52,13 +52,13 @@ func (s *Frontend) checkTTL(c *call, ttl time.Duration) error {
 	return s.checkField(c, "ttl", func(set *command.Settings) error { return locktable.CheckTTL(set, ttl) })
 }
 
-// respondLease answers with the lifetime of a session.
+// respondLease responds with the ID and the TTL of a session.
 func respondLease(c *call, id string, out *locktable.Outcome) error {
 	c.Buf = append(appendLease(appendString(c.Buf[:0], `{"id":`, id), out), '}')
 	return c.JSON(http.StatusOK)
 }
 
-// sessionID takes the id from the path. An invalid id is answered like that of a session that does not exist.
+// sessionID parses the ID in the path. A malformed ID is reported as an unknown session.
 func sessionID(c *call) (string, locktable.Key, error) {
 	k, ok := locktable.ParseKey(c.Params[0])
 	if !ok {
@@ -67,7 +67,7 @@ func sessionID(c *call) (string, locktable.Key, error) {
 	return c.Params[0], k, nil
 }
 
-// renewSession answers POST /v1/sessions/{id}/renew.
+// renewSession handles POST /v1/sessions/{id}/renew.
 func (s *Frontend) renewSession(c *call) error {
 	id, _, err := sessionID(c)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Frontend) renewSession(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// endSession answers DELETE /v1/sessions/{id}.
+// endSession handles DELETE /v1/sessions/{id}.
 func (s *Frontend) endSession(c *call) error {
 	id, _, err := sessionID(c)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *Frontend) endSession(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// showSession answers GET /v1/sessions/{id}, with the first maxShown of its keys.
+// showSession handles GET /v1/sessions/{id}. It lists at most maxShown keys.
 func (s *Frontend) showSession(c *call) error {
 	_, id, err := sessionID(c)
 	if err != nil {

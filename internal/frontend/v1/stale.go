@@ -10,18 +10,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// By default, a read sees everything that any node has acknowledged before. With consistency=stale, a node answers from its own table, even
-// if it reaches no other node, and says how old that may be.
+// Reads are linearizable by default. With consistency=stale, a node responds from its own lock
+// table, even if it is partitioned, and reports how old that may be.
 
-// staleness says what a stale answer has in it.
+// staleness describes the state behind a stale read.
 type staleness struct {
-	index uint64        // the newest log entry
-	age   time.Duration // everything that was acknowledged this long ago, or earlier
+	index uint64        // the last applied Raft log entry
+	age   time.Duration // all writes acknowledged at least this long ago are included
 }
 
 const consistencyParam = "consistency"
 
-// wantsStale reads the query of GET /v1/locks/{name}, where other parameters mean nothing.
+// wantsStale reads the consistency parameter, and ignores all others.
 func wantsStale(c *call) (bool, error) {
 	if c.R.URL.RawQuery == "" {
 		return false, nil
@@ -31,10 +31,11 @@ func wantsStale(c *call) (bool, error) {
 	return stale, err
 }
 
-// A node that was cut off for this long cannot tell whether a token was revoked.
+// maxTokenStaleness is how long a partitioned node still trusts its view of the access tokens.
 const maxTokenStaleness = time.Second
 
-// checkStale refuses a stale read if the token of the caller may have been revoked without this node knowing it.
+// checkStale rejects a stale read if the caller's access token may have been revoked without this
+// node knowing.
 func (s *Frontend) checkStale(c *call) error {
 	if s.svc.IdentityOf(c.Caller()) == "" {
 		return nil
@@ -47,7 +48,7 @@ func (s *Frontend) checkStale(c *call) error {
 	return nil
 }
 
-// read calls f with the table: with all that was acknowledged before or, for a stale read, as this node has it. Then it returns how old that is.
+// read performs a linearizable or a stale read. The result is nil for a linearizable one.
 func (s *Frontend) read(c *call, stale bool, f func(t *locktable.Table, now locktable.Time)) (*staleness, error) {
 	if !stale {
 		return nil, s.svc.Read(c, f)
@@ -66,7 +67,7 @@ func (s *Frontend) read(c *call, stale bool, f func(t *locktable.Table, now lock
 	return st, nil
 }
 
-// readLock is read for one lock, whose name it checks.
+// readLock is like read for one lock, and validates the lock's name.
 func (s *Frontend) readLock(c *call, name string, stale bool, f func(t *locktable.Table, now locktable.Time)) (*staleness, error) {
 	var wrong error
 	st, err := s.read(c, stale, func(t *locktable.Table, now locktable.Time) {
@@ -74,10 +75,10 @@ func (s *Frontend) readLock(c *call, name string, stale bool, f func(t *locktabl
 			f(t, now)
 		}
 	})
-	return st, cmp.Or(err, wrong, s.svc.Require(c.Caller(), acl.Read, name)) // the right may have been revoked meanwhile
+	return st, cmp.Or(err, wrong, s.svc.Require(c.Caller(), acl.Read, name)) // the permission may have been revoked meanwhile
 }
 
-// appendStaleness marks an answer as stale, unless st is nil; a comma comes first.
+// appendStaleness marks a response as stale, unless st is nil.
 func appendStaleness(b []byte, st *staleness) []byte {
 	if st == nil {
 		return b

@@ -12,7 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// postTask answers POST /v1/tasks/{name}: a claim. Whatever it finds is an answer of 200 that says how the task stands.
+// postTask handles POST /v1/tasks/{name}, a claim. It responds with 200 and the task's status
+// whether or not the claim is granted.
 func (s *Frontend) postTask(c *call) error {
 	var body claimBody
 	if err := httpserver.ReadBody(c, &body, claimFields); err != nil {
@@ -51,10 +52,11 @@ func (s *Frontend) checkTaskName(c *call, name string) error {
 	return s.check(c, apierr.CodeInvalidName, func(set *command.Settings) error { return locktable.CheckTaskName(set, name) })
 }
 
-// How often a claim is repeated if its slot had passed before it was applied.
+// claimTries is how often a claim is attempted if its scheduled run passes before it is applied.
 const claimTries = 5
 
-// claimSlot makes the claim, for the present slot of the schedule if there is one, and returns it as it was made.
+// claimSlot submits the claim, for the current scheduled run if there is a schedule. It returns the
+// command that it submitted last.
 func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Schedule, policy service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {
 	if plan == nil {
 		out, err = s.svc.Acquire(c, a, policy)
@@ -77,7 +79,7 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Sched
 			}
 			continue
 		}
-		// A new message for each try: the node may still read the last one.
+		// Each attempt needs a new message, because the node may still be reading the previous one.
 		made = &command.ClaimTask{
 			Name: a.GetName(), Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Wait: a.GetWait(), Keep: a.GetKeep(),
 			MaxAttempts: a.GetMaxAttempts(), RetryDelay: a.GetRetryDelay(), AtMostOnce: a.GetAtMostOnce(), AtLeast: a.GetAtLeast(),
@@ -99,11 +101,12 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Sched
 	return made, out, nil
 }
 
-// earlyClaimWindow is how long before a slot a claim counts for it, unless somebody works at the slot before: the clock by which jobs are started may be
-// ahead of the cluster's calendar. It is less than the time in which clients expect an answer.
+// earlyClaimWindow returns how long before a scheduled run a claim already applies to that run,
+// unless the previous run is still active. This tolerates a cron host whose clock is ahead of the
+// cluster's. The window is shorter than the clients' request timeout.
 func earlyClaimWindow(slot time.Duration) time.Duration { return min(slot/8, 2*time.Second) }
 
-// sleepUntilNextRun waits for the slot that a claim is for which came early.
+// sleepUntilNextRun delays an early claim until its scheduled run starts.
 func sleepUntilNextRun(c *call, left time.Duration) error {
 	select {
 	case <-time.After(left + time.Millisecond):
@@ -113,20 +116,21 @@ func sleepUntilNextRun(c *call, left time.Duration) error {
 	}
 }
 
-// isUnclaimed reports whether nobody does the task in the slot that began at start, or waits for it, although it is not over. An early claim must not
-// be for that: the run would be late, and come again at once.
+// isUnclaimed reports whether the run that started at start is unfinished, but has neither a claim
+// nor a waiter. An early claim must not get that run: it would run late, and then immediately
+// again.
 func (s *Frontend) isUnclaimed(name string, start time.Time) bool {
 	t := s.taskNow(name)
 	isFinished := t.Status >= locktable.TaskDone && t.SlotStart >= start.UnixNano()
 	return t.Status != locktable.TaskRunning && t.Waiters == 0 && !isFinished
 }
 
-// isFinished reports whether nobody will do the task in its present slot.
+// isFinished reports whether the current scheduled run is over.
 func isFinished(out *locktable.Outcome) bool {
 	return out.Code == locktable.NotClaimable && out.Task != nil && out.Task.Status >= locktable.TaskDone
 }
 
-// respondClaim answers a claim.
+// respondClaim writes the response to a claim.
 func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
 	switch out.Code {
 	case locktable.Granted:
@@ -149,7 +153,8 @@ func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Po
 	return apierr.FromOutcome(out)
 }
 
-// respondClaimWaiting answers a client whose claim still waits at the end of its poll, or whose task is over by now.
+// respondClaimWaiting writes the response to a long poll that ended without a grant. The task may
+// have finished by now.
 func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
 	clock := s.wallClockSince(out.Now, 0)
 	b := appendTask(c.Buf[:0], out.Task, &clock, true)
@@ -163,7 +168,7 @@ func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy ser
 	return nil
 }
 
-// taskNow returns the task as this node has it.
+// taskNow returns this node's view of the task.
 func (s *Frontend) taskNow(name string) *locktable.TaskInfo {
 	info := locktable.TaskInfo{Name: name}
 	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
@@ -174,7 +179,7 @@ func (s *Frontend) taskNow(name string) *locktable.TaskInfo {
 	return &info
 }
 
-// completeTask answers POST /v1/tasks/{name}/complete.
+// completeTask handles POST /v1/tasks/{name}/complete.
 func (s *Frontend) completeTask(c *call) error {
 	out, err := s.finish(c, completeFields, false)
 	if err != nil {
@@ -186,7 +191,7 @@ func (s *Frontend) completeTask(c *call) error {
 	return respond(c, `{"status":"done"}`)
 }
 
-// failTask answers POST /v1/tasks/{name}/fail.
+// failTask handles POST /v1/tasks/{name}/fail.
 func (s *Frontend) failTask(c *call) error {
 	out, err := s.finish(c, failFields, true)
 	if err != nil {
@@ -226,7 +231,7 @@ func (s *Frontend) checkTaskText(c *call, name, text string) error {
 	return s.checkField(c, name, func(set *command.Settings) error { return locktable.CheckTaskText(set, text) })
 }
 
-// renewTask answers POST /v1/tasks/{name}/renew.
+// renewTask handles POST /v1/tasks/{name}/renew.
 func (s *Frontend) renewTask(c *call) error {
 	var body renewTaskBody
 	if err := httpserver.ReadBody(c, &body, renewTaskFields); err != nil {
@@ -260,8 +265,9 @@ func (s *Frontend) renewTask(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// forgetTask answers DELETE /v1/tasks/{name}. Without a token it forgets the present record, unless the task runs. It finds the token
-// first, so that a repetition cannot hit a later record.
+// forgetTask handles DELETE /v1/tasks/{name}. Without a fencing token, it deletes the current
+// record unless the task is running. It looks up that record's fencing token first, so that a
+// resent command cannot delete a later record.
 func (s *Frontend) forgetTask(c *call) error {
 	var token uint64
 	err := readQuery(c, params{"token": func(value string) (err error) {
@@ -295,7 +301,7 @@ func (s *Frontend) forgetTask(c *call) error {
 	return respond(c, `{"forgotten":true}`)
 }
 
-// settleTask answers POST /v1/tasks/{name}/settle.
+// settleTask handles POST /v1/tasks/{name}/settle.
 func (s *Frontend) settleTask(c *call) error {
 	var body settleBody
 	if err := httpserver.ReadBody(c, &body, settleFields); err != nil {
@@ -329,7 +335,7 @@ var settled = map[command.TaskVerdict]string{
 	command.TaskVerdict_VERDICT_DONE: "done", command.TaskVerdict_VERDICT_FAILED: "failed", command.TaskVerdict_VERDICT_RETRY: "open",
 }
 
-// taskError is the refusal of a request about a task, with its state.
+// taskError converts the rejection of a task command, and adds the task's state.
 func taskError(out *locktable.Outcome) error {
 	e := apierr.From(apierr.FromOutcome(out))
 	if t := out.Task; t != nil && (out.Code == locktable.NotClaimant || out.Code == locktable.TaskChanged) {

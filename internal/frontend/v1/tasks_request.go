@@ -13,7 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// claimBody is the body of POST /v1/tasks/{name}. Zero values mean that the member was left out, except for keep.
+// claimBody is the body of POST /v1/tasks/{name}. A zero value means that the field is absent,
+// except for keep.
 type claimBody struct {
 	ttl, wait, poll, keep, retryDelay, atLeast, every time.Duration
 	key, session, owner, metadata, cron, zone         string
@@ -86,7 +87,7 @@ func parseToken(s string) (uint64, error) {
 	return n, nil
 }
 
-// command returns the claim that b asks for, without name, slot and request number.
+// command returns the claim, without the name, the scheduled run and the sequence number.
 func (b *claimBody) command() (*command.ClaimTask, error) {
 	if err := checkLeaseOptions(b.key, b.session, b.ttl, b.wait, b.poll); err != nil {
 		return nil, err
@@ -107,7 +108,7 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 	}, nil
 }
 
-// schedule returns the schedule that b names, or nil if it names none.
+// schedule returns the request's schedule, or nil if it has none.
 func (b *claimBody) schedule() (*schedule.Schedule, error) {
 	switch {
 	case b.every != 0:
@@ -129,7 +130,8 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 	return nil, nil
 }
 
-// finishBody is the body of POST /v1/tasks/{name}/complete and …/fail; text is the result or the error.
+// finishBody is the body of POST /v1/tasks/{name}/complete and /fail. text is the result or the
+// error.
 type finishBody struct{ key, session, text string }
 
 func finishFields(text string) []field[finishBody] {
@@ -195,7 +197,7 @@ func readVerdict(v jsontext.Value) (command.TaskVerdict, error) {
 	return 0, errVerdict
 }
 
-// check refuses members that contradict each other.
+// check rejects missing and contradictory fields.
 func (b *settleBody) check() error {
 	switch {
 	case b.verdict == command.TaskVerdict_VERDICT_UNSPECIFIED:

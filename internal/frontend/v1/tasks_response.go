@@ -16,7 +16,8 @@ var taskStatusNames = map[locktable.TaskStatus]string{
 	locktable.TaskFailed: "failed", locktable.TaskUnknown: "unknown",
 }
 
-// calendar returns the cluster's time of day, which schedules follow. If the cluster has no calendar yet, the leader's clock begins one.
+// calendar returns the cluster's wall-clock time, which schedules use. If the cluster has no wall
+// clock yet, it starts one from the leader's clock.
 func (s *Frontend) calendar(c *call) (time.Time, error) {
 	at, known, err := s.readCalendar(c)
 	if err != nil || known {
@@ -41,7 +42,7 @@ func (s *Frontend) readCalendar(c *call) (at time.Time, known bool, err error) {
 	return at, known, err
 }
 
-// readTask reads a task; a task without a record is no_task.
+// readTask reads a task, or fails with no_task.
 func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, clock wallClock, err error) {
 	found := false
 	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
@@ -57,7 +58,7 @@ func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, cloc
 	return info, clock, nil
 }
 
-// showTask answers GET /v1/tasks/{name}.
+// showTask handles GET /v1/tasks/{name}.
 func (s *Frontend) showTask(c *call) error {
 	name := c.Params[0]
 	if err := readQuery(c, nil); err != nil {
@@ -74,7 +75,8 @@ func (s *Frontend) showTask(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// listTasks answers GET /v1/tasks. Results, errors and progress are left out: a page of them could be large.
+// listTasks handles GET /v1/tasks. It omits results, errors and progress, which could make a page
+// very large.
 func (s *Frontend) listTasks(c *call) error {
 	q, err := readListQuery(c, nil)
 	if err != nil {
@@ -92,7 +94,7 @@ func (s *Frontend) listTasks(c *call) error {
 		})
 }
 
-// appendClaim answers a client that has got the claim.
+// appendClaim appends the response to a granted claim.
 func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte {
 	b = appendString(b, `{"name":`, a.GetName())
 	b = appendString(b, `,"status":"claimed","key":`, a.GetKey())
@@ -104,7 +106,8 @@ func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte 
 	return append(appendSlot(b, out.Task), '}')
 }
 
-// appendTask tells how a task stands, without the brace at the end; with texts, also its result, error and progress.
+// appendTask appends a task without its closing brace. With texts, it includes the result, error
+// and progress.
 func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) []byte {
 	b = appendString(b, `{"name":`, t.Name)
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
@@ -135,7 +138,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	return appendNumber(b, `,"queue_length":`, t.Waiters)
 }
 
-// appendTaskBriefly tells a refused client how the task stands; a comma comes first.
+// appendTaskBriefly appends the task's state to a problem document.
 func appendTaskBriefly(b []byte, t *locktable.TaskInfo) []byte {
 	b = appendString(b, `,"task":{"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
@@ -145,7 +148,7 @@ func appendTaskBriefly(b []byte, t *locktable.TaskInfo) []byte {
 	return append(b, '}')
 }
 
-// textName says whether the text of a task is its result or an error.
+// textName returns the field name for the task's text: "result" or "error".
 func textName(t *locktable.TaskInfo) string {
 	if t.Status == locktable.TaskDone {
 		return "result"
@@ -169,7 +172,7 @@ func appendTaskTimes(b []byte, t *locktable.TaskInfo, clock *wallClock) []byte {
 	return b
 }
 
-// appendSlot appends the slot of the schedule that the run belongs to, if any.
+// appendSlot appends the period of the task's scheduled run, if it has one.
 func appendSlot(b []byte, t *locktable.TaskInfo) []byte {
 	if t.SlotEnd == 0 {
 		return b
@@ -178,7 +181,7 @@ func appendSlot(b []byte, t *locktable.TaskInfo) []byte {
 	return append(appendTime(b, `,"end":`, time.Unix(0, t.SlotEnd)), '}')
 }
 
-// appendFailed answers a report of a failed attempt, without the brace at the end.
+// appendFailed appends the response to a failed attempt, without its closing brace.
 func appendFailed(b []byte, out *locktable.Outcome) []byte {
 	status := "failed" // the status if there is no record
 	if out.Task != nil && out.Task.Status != 0 {
@@ -191,7 +194,7 @@ func appendFailed(b []byte, out *locktable.Outcome) []byte {
 	return b
 }
 
-// describeTask says for people how a task stands.
+// describeTask describes the task's state in a sentence.
 func describeTask(t *locktable.TaskInfo) string {
 	switch t.Status {
 	case locktable.TaskRunning:

@@ -15,32 +15,32 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-func TestTaskConversation(t *testing.T) {
+func TestTaskLifecycle(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.Problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/migrate", "")
 	g := srv.OK("POST", "/v1/tasks/migrate", `{"ttl":60,"owner":"one","metadata":"why","max_attempts":3,"retry_delay":0}`)
 	k, _ := g["key"].(string)
 	if !servertest.KeyPattern.MatchString(k) || g["status"] != "claimed" || g["attempt"] != 1.0 || g["ttl"] != 60.0 || g["expires_in"] != 60.0 || g["waited"] != 0.0 {
-		t.Errorf("claimed %v", g)
+		t.Errorf("unexpected claim: %v", g)
 	}
 	r := srv.OK("POST", "/v1/tasks/migrate", `{"owner":"two"}`)
 	if r["status"] != "running" || r["owner"] != "one" || r["metadata"] != "why" || r["token"] != g["token"] || r["max_attempts"] != 3.0 || r["key"] != nil {
-		t.Errorf("running %v", r)
+		t.Errorf("unexpected response: %v", r)
 	}
 	n := srv.OK("POST", "/v1/tasks/migrate/renew", `{"key":"`+k+`","ttl":90,"progress":"3 of 7"}`)
 	if n["ttl"] != 90.0 || n["name"] != "migrate" {
-		t.Errorf("renewed %v", n)
+		t.Errorf("unexpected renewal: %v", n)
 	}
 	if s := srv.OK("GET", "/v1/tasks/migrate", ""); s["progress"] != "3 of 7" || s["ttl"] != 90.0 || s["status"] != "running" {
-		t.Errorf("shown %v", s)
+		t.Errorf("unexpected response: %v", s)
 	}
 	p := srv.Problem(409, apierr.CodeNotClaimant, "POST", "/v1/tasks/migrate/complete", `{"key":"`+key(9)+`","result":"stolen"}`)
 	if task, _ := p["task"].(map[string]any); task["status"] != "running" || task["attempt"] != 1.0 {
-		t.Errorf("refused with %v", p)
+		t.Errorf("unexpected problem: %v", p)
 	}
 	f := srv.OK("POST", "/v1/tasks/migrate/fail", `{"key":"`+k+`","error":"disk"}`)
 	if f["status"] != "open" || f["claimable_in"] != 0.0 {
-		t.Errorf("failed %v", f)
+		t.Errorf("unexpected response: %v", f)
 	}
 	again := srv.OK("POST", "/v1/tasks/migrate", `{"key":"`+key(1)+`","max_attempts":3}`)
 	if again["status"] != "claimed" || again["attempt"] != 2.0 || again["error"] != "disk" || again["token"] == g["token"] {
@@ -50,14 +50,14 @@ func TestTaskConversation(t *testing.T) {
 	for range 2 {
 		srv.Want(200, `{"status":"done"}`, "POST", "/v1/tasks/migrate/complete", `{"key":"`+key(1)+`","result":"v42"}`)
 		if s := srv.OK("POST", "/v1/tasks/migrate", `{"wait":5}`); s["status"] != "done" || s["result"] != "v42" || s["ended"] == nil {
-			t.Errorf("done %v", s)
+			t.Errorf("unexpected response: %v", s)
 		}
 	}
 	srv.Want(200, `{"forgotten":true}`, "DELETE", "/v1/tasks/migrate", "")
 	srv.Problem(404, apierr.CodeNoTask, "DELETE", "/v1/tasks/migrate", "")
 }
 
-// TestTaskWaiters: who waits gets the result, and the claim when the first claimant fails.
+// A waiter gets the result, or the claim if the first attempt fails.
 func TestTaskWaiters(t *testing.T) {
 	srv := servertest.Start(t)
 	answers := make(chan *servertest.Response, 2)
@@ -71,7 +71,7 @@ func TestTaskWaiters(t *testing.T) {
 			}
 			answers <- a
 		}()
-		srv.Await("one who waits", func(tb *locktable.Table) bool { x, _ := tb.Task("t"); return x.Waiters == 1 })
+		srv.Await("a waiter", func(tb *locktable.Table) bool { x, _ := tb.Task("t"); return x.Waiters == 1 })
 		srv.OK("POST", "/v1/tasks/t/"+end, `{"key":"`+key(2*i)+`"}`)
 		a := <-answers
 		want := map[string]string{"fail": "claimed", "complete": "done"}[end]
@@ -96,10 +96,10 @@ func TestTaskInASession(t *testing.T) {
 	srv.Problem(422, apierr.CodeRequestMismatch, "POST", "/v1/tasks/t/complete", `{"key":"`+key(2)+`","session":"`+key(1)+`"}`, "Idempotency-Key", "1")
 	s := srv.OK("GET", "/v1/sessions/"+key(1), "")
 	if locks, _ := s["locks"].([]any); len(locks) != 1 || locks[0].(map[string]any)["task"] != true {
-		t.Errorf("session %v", s)
+		t.Errorf("unexpected session: %v", s)
 	}
 	if h := srv.OK("GET", "/v1/holds", "", "Lock-Key", key(2)); h["held"] != true {
-		t.Errorf("holds %v", h)
+		t.Errorf("unexpected response: %v", h)
 	}
 	srv.OK("POST", "/v1/holds/renew", `{"key":"`+key(2)+`"}`)
 	srv.OK("POST", "/v1/tasks/t/complete", `{"key":"`+key(2)+`","session":"`+key(1)+`"}`, "Idempotency-Key", "2")
@@ -110,10 +110,10 @@ func TestTaskAtMostOnceIsSettled(t *testing.T) {
 	srv := servertest.Start(t)
 	g := srv.OK("POST", "/v1/tasks/pay", `{"key":"`+key(1)+`","at_most_once":true,"owner":"one"}`)
 	srv.Problem(409, apierr.CodeTaskChanged, "DELETE", "/v1/tasks/pay", "")
-	srv.Want(200, `{"released":true}`, "DELETE", "/v1/holds", "", "Lock-Key", key(1)) // as far as it came, nobody knows
+	srv.Want(200, `{"released":true}`, "DELETE", "/v1/holds", "", "Lock-Key", key(1)) // the outcome is now unknown
 	u := srv.OK("POST", "/v1/tasks/pay", ``)
 	if u["status"] != "unknown" || u["owner"] != "one" || u["at_most_once"] != true {
-		t.Errorf("unknown %v", u)
+		t.Errorf("unexpected response: %v", u)
 	}
 	srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/pay/settle", `{"verdict":"done","token":9007199254740991}`)
 	body := fmt.Sprintf(`{"verdict":"done","token":%.0f,"result":"seen"}`, g["token"])
@@ -121,17 +121,17 @@ func TestTaskAtMostOnceIsSettled(t *testing.T) {
 		srv.Want(200, `{"status":"done"}`, "POST", "/v1/tasks/pay/settle", body)
 	}
 	if s := srv.OK("GET", "/v1/tasks/pay", ""); s["result"] != "seen" {
-		t.Errorf("settled %v", s)
+		t.Errorf("unexpected response: %v", s)
 	}
 	srv.Problem(404, apierr.CodeNoTask, "POST", "/v1/tasks/none/settle", body)
 	srv.Problem(409, apierr.CodeTaskChanged, "DELETE", "/v1/tasks/pay?token=9007199254740991", "")
 	srv.Want(200, `{"forgotten":true}`, "DELETE", fmt.Sprintf("/v1/tasks/pay?token=%.0f", g["token"]), "")
 }
 
-// TestTaskOncePerSlot: the calendar of the cluster decides, not the clock of who asks.
-func TestTaskOncePerSlot(t *testing.T) {
+// The cluster's wall clock decides, not the client's clock.
+func TestTaskRunsOncePerScheduledRun(t *testing.T) {
 	srv := servertest.Start(t)
-	// Ahead of the wall clock, which a leader may bring into the calendar.
+	// The time is in the future, because the leader may advance the wall clock to the present.
 	at := time.Date(2126, 11, 24, 2, 45, 0, 0, time.UTC)
 	set := func(at time.Time) {
 		if _, err := srv.Backend.Propose(t.Context(), command.FromCalendar(&command.Calendar{At: at.UnixNano(), Force: true})); err != nil {
@@ -144,14 +144,14 @@ func TestTaskOncePerSlot(t *testing.T) {
 	k, _ := g["key"].(string)
 	slot, _ := g["slot"].(map[string]any)
 	if g["status"] != "claimed" || slot["start"] != "2126-11-24T01:30:00.000Z" || slot["end"] != "2126-11-25T01:30:00.000Z" {
-		t.Errorf("claimed %v", g)
+		t.Errorf("unexpected claim: %v", g)
 	}
 	if r := srv.OK("POST", "/v1/tasks/nightly", job); r["status"] != "running" {
-		t.Errorf("running %v", r)
+		t.Errorf("unexpected response: %v", r)
 	}
 	srv.OK("POST", "/v1/tasks/nightly/complete", `{"key":"`+k+`"}`)
 	if r := srv.OK("POST", "/v1/tasks/nightly", job); r["status"] != "done" || r["claimable_in"] == nil || r["since"].(string)[:16] != "2126-11-24T02:45" {
-		t.Errorf("done %v", r)
+		t.Errorf("unexpected response: %v", r)
 	}
 	set(at.Add(24 * time.Hour))
 	if r := srv.OK("POST", "/v1/tasks/nightly", job); r["status"] != "claimed" || r["attempt"] != 1.0 {
@@ -159,8 +159,9 @@ func TestTaskOncePerSlot(t *testing.T) {
 	}
 }
 
-// TestEarlyCallIsForTheNextSlot: also if nobody came in the slot before. The run would be late there, and a call in time would run it again.
-func TestEarlyCallIsForTheNextSlot(t *testing.T) {
+// This holds even if the previous run was never claimed. Otherwise the job would run late for that
+// one, and immediately again for the next.
+func TestEarlyClaimIsForTheNextRun(t *testing.T) {
 	srv := servertest.Start(t)
 	slot := time.Date(2126, 11, 24, 0, 0, 0, 0, time.UTC)
 	for _, missed := range []string{"no slot before", "one", "none"} {
@@ -181,11 +182,11 @@ func TestEarlyCallIsForTheNextSlot(t *testing.T) {
 	}
 }
 
-// TestTaskSlotWithoutACalendar: the first schedule finds no calendar and makes one.
-func TestTaskSlotWithoutACalendar(t *testing.T) {
+// The first scheduled claim starts the cluster's wall clock.
+func TestScheduleWithoutAWallClock(t *testing.T) {
 	srv := servertest.Start(t)
 	if g := srv.OK("POST", "/v1/tasks/t", `{"every":900}`); g["status"] != "claimed" || g["slot"] == nil {
-		t.Errorf("claimed %v", g)
+		t.Errorf("unexpected claim: %v", g)
 	}
 	srv.Backend.RespondWith(locktable.Outcome{Code: locktable.SlotPassed})
 	srv.Problem(503, apierr.CodeSlotPassed, "POST", "/v1/tasks/u", `{"every":900}`)
@@ -207,7 +208,7 @@ func TestTaskList(t *testing.T) {
 			task, _ := x.(map[string]any)
 			names = append(names, task["name"].(string))
 			if task["status"] != "done" || task["result"] != nil {
-				t.Errorf("listed %v", task)
+				t.Errorf("unexpected response: %v", task)
 			}
 		}
 		cursor, _ := page["cursor"].(string)
@@ -223,7 +224,7 @@ func TestTaskList(t *testing.T) {
 	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?x=1", "")
 }
 
-func TestTaskRefusesBadInput(t *testing.T) {
+func TestTasksRejectInvalidInput(t *testing.T) {
 	srv := servertest.Start(t)
 	for _, c := range []struct{ path, body, field string }{
 		{"", `{"ttl":0}`, "ttl"},
@@ -293,8 +294,7 @@ func TestTaskLimitsAndFailures(t *testing.T) {
 	}
 }
 
-// TestUndeliveredClaimOfASlot: what was claimed for the present slot of a schedule is taken back as well.
-func TestUndeliveredClaimOfASlot(t *testing.T) {
+func TestUndeliveredScheduledClaimIsRevoked(t *testing.T) {
 	srv := servertest.Start(t)
 	w := &servertest.BrokenWriter{ResponseRecorder: httptest.NewRecorder()}
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/tasks/u", strings.NewReader(`{"every":3600,"ttl":3600}`))

@@ -19,12 +19,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Administrators manage the tokens of callers here. The replicated state calls them accesses, to distinguish them from fencing tokens.
+// In the routes under /v1/tokens, "token" always means an access token, not a fencing token.
 
-// secretPrefix begins the secret of every token, so that tools that search for leaked secrets recognise it.
+// secretPrefix starts every secret, so that secret scanners can recognise a leaked one.
 const secretPrefix = "ddt_"
 
-// selfName cannot be the name of a token, because of GET /v1/tokens/self.
+// selfName is reserved for GET /v1/tokens/self.
 const selfName = "self"
 
 var (
@@ -33,7 +33,7 @@ var (
 	errNoSecret    = apierr.New(apierr.CodeRefused, "This access token has no secret to rotate: its clients authenticate with OIDC or a client certificate.")
 )
 
-// listTokens answers GET /v1/tokens. There are so few that one page has them all.
+// listTokens handles GET /v1/tokens. There are few access tokens, so it needs no pagination.
 func (s *Frontend) listTokens(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (s *Frontend) listTokens(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// allTokens returns all tokens, with every change that was acknowledged before.
+// allTokens returns all access tokens, with a linearizable read.
 func (s *Frontend) allTokens(c *call) ([]*command.AccessToken, error) {
 	list, err := s.tokenList(c)
 	return list.All, err
@@ -68,7 +68,7 @@ func findToken(all []*command.AccessToken, name string) (int, error) {
 	return i, nil
 }
 
-// showToken answers GET /v1/tokens/{name}.
+// showToken handles GET /v1/tokens/{name}.
 func (s *Frontend) showToken(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
@@ -85,12 +85,12 @@ func (s *Frontend) showToken(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// showSelf answers GET /v1/tokens/self: every caller may see its own rights.
+// showSelf handles GET /v1/tokens/self, which shows any caller its own permissions.
 func (s *Frontend) showSelf(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
 	}
-	// The identity begins with the name of the token, which has no blank.
+	// The identity starts with the token's name, which contains no space.
 	identity := s.svc.IdentityOf(c.Caller())
 	name, _, _ := strings.Cut(identity, " ")
 	self := &command.AccessToken{Rights: []string{string(acl.Admin)}}
@@ -109,7 +109,8 @@ func (s *Frontend) showSelf(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// createToken answers POST /v1/tokens/{name}. The secret is in the answer, and nowhere else.
+// createToken handles POST /v1/tokens/{name}. The response is the only place where the secret ever
+// appears.
 func (s *Frontend) createToken(c *call) error {
 	body, err := readTokenBody(c)
 	if err != nil {
@@ -136,7 +137,7 @@ func (s *Frontend) createToken(c *call) error {
 	})
 }
 
-// updateToken answers POST /v1/tokens/{name}/change. What the body leaves out stays as it is.
+// updateToken handles POST /v1/tokens/{name}/change. Omitted fields stay unchanged.
 func (s *Frontend) updateToken(c *call) error {
 	body, err := readTokenBody(c)
 	if err != nil {
@@ -157,7 +158,7 @@ func (s *Frontend) updateToken(c *call) error {
 	})
 }
 
-// rotateToken answers POST /v1/tokens/{name}/rotate.
+// rotateToken handles POST /v1/tokens/{name}/rotate.
 func (s *Frontend) rotateToken(c *call) error {
 	if err := httpserver.ReadBody(c, &struct{}{}, nil); err != nil {
 		return err
@@ -176,7 +177,7 @@ func (s *Frontend) rotateToken(c *call) error {
 	})
 }
 
-// revokeToken answers DELETE /v1/tokens/{name}.
+// revokeToken handles DELETE /v1/tokens/{name}.
 func (s *Frontend) revokeToken(c *call) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
@@ -189,7 +190,7 @@ func (s *Frontend) revokeToken(c *call) error {
 	})
 }
 
-// newSecret makes a secret for a, which gets its hashes.
+// newSecret generates a secret and stores its hashes in a.
 func newSecret(a *command.AccessToken) string {
 	secret := secretPrefix + service.NewKey()
 	k := auth.HashKey(secret)
@@ -199,11 +200,12 @@ func newSecret(a *command.AccessToken) string {
 
 func hasSecret(a *command.AccessToken) bool { return len(a.GetSha256()) > 0 }
 
-// nowMillis is now, to the millisecond, as in answers.
+// nowMillis returns the current time at the precision of responses.
 func nowMillis() time.Time { return time.Now().Truncate(time.Millisecond) }
 
-// replaceToken replaces the token of that name by the result of change, and answers with it. nil means that there is no token, before or
-// after. action is for the audit log.
+// replaceToken replaces the named access token with the result of change, and responds with it. A
+// nil token means that it does not exist, before or after. The update is optimistic: if another
+// request changes any token meanwhile, it starts over. action is for the audit log.
 func (s *Frontend) replaceToken(c *call, action, name, secret string, change func(old *command.AccessToken) (*command.AccessToken, error)) error {
 	list, err := s.tokenList(c)
 	if err != nil {
@@ -252,7 +254,8 @@ func (s *Frontend) replaceToken(c *call, action, name, secret string, change fun
 	return c.JSON(http.StatusOK)
 }
 
-// checkAdminRemains refuses a change after which nobody could manage tokens any more. With an API key, somebody always can.
+// checkAdminRemains rejects a change that would lock all administrators out. That cannot happen on
+// a server with an API key.
 func (s *Frontend) checkAdminRemains(before, after []*command.AccessToken) error {
 	switch {
 	case s.svc.HasAPIKey() || adminLevel(after) >= adminLevel(before) && len(before) > 0 || adminLevel(after) == permanentAdmin:
@@ -265,15 +268,15 @@ func (s *Frontend) checkAdminRemains(before, after []*command.AccessToken) error
 		"First create another access token with the admin permission, a secret and no expiry, or start the server with an API key.")
 }
 
-// How long a list of tokens has an administrator.
+// The results of adminLevel, in increasing order.
 const (
 	noAdmin = iota
 	temporaryAdmin
 	permanentAdmin
 )
 
-// adminLevel tells how long a list of tokens has an administrator. Only one with a secret counts permanently, since issuers and certificates
-// may lose their trust.
+// adminLevel reports whether the access tokens include an administrator. Only one with a secret and
+// no expiry is permanent, because an OIDC issuer or a CA can stop being trusted.
 func adminLevel(all []*command.AccessToken) int {
 	best := noAdmin
 	for _, a := range all {

@@ -14,13 +14,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// tokenBody is the body of POST /v1/tokens/{name} and …/change: one change of a token for each member.
+// tokenBody is the body of POST /v1/tokens/{name} and /change, as one change per field.
 type tokenBody struct {
 	changes []func(a *command.AccessToken, now time.Time)
-	dates   map[string]bool // the members about the expiry that are there
+	dates   map[string]bool // the expiry fields that are present
 }
 
-// about makes a member out of a reader and a function that sets the value in a token.
+// tokenField returns a field that decodes its value with read and stores it with put.
 func tokenField[V any](name string, read func(jsontext.Value) (V, error), put func(*command.AccessToken, V)) field[tokenBody] {
 	return field[tokenBody]{Name: name, Read: func(b *tokenBody, v jsontext.Value) error {
 		x, err := read(v)
@@ -31,7 +31,7 @@ func tokenField[V any](name string, read func(jsontext.Value) (V, error), put fu
 	}}
 }
 
-// until is about, for members that set the expiry; 0: never.
+// expiryField is like tokenField for the fields that set the expiry. An expiry of 0 means never.
 func expiryField[V any](name string, read func(jsontext.Value) (V, error), at func(x V, now time.Time) int64) field[tokenBody] {
 	return field[tokenBody]{Name: name, Read: func(b *tokenBody, v jsontext.Value) error {
 		x, err := read(v)
@@ -74,7 +74,7 @@ func readTokenBody(c *call) (*tokenBody, error) {
 	return body, nil
 }
 
-// apply makes the changes in a.
+// apply applies the changes to a, and validates the result.
 func (b *tokenBody) apply(a *command.AccessToken, now time.Time) error {
 	before := a.GetExpires()
 	for _, change := range b.changes {
@@ -126,7 +126,7 @@ func readTexts(v jsontext.Value) ([]string, error) {
 	return texts, nil
 }
 
-// readPermissions returns rights in their usual spelling.
+// readPermissions reads permissions and returns them in canonical form.
 func readPermissions(v jsontext.Value) ([]string, error) {
 	texts, err := readTexts(v)
 	if err != nil {
@@ -139,7 +139,7 @@ func readPermissions(v jsontext.Value) ([]string, error) {
 	return set.Texts(), nil
 }
 
-// readClaims reads {"repository": ["acme/web"]}. A single value may stand without its list.
+// readClaims reads an object such as {"repository": ["acme/web"]}. A single value needs no list.
 func readClaims(v jsontext.Value) ([]*command.Claimed, error) {
 	if v.Kind() != '{' {
 		return nil, errClaims
@@ -169,7 +169,7 @@ func readClaims(v jsontext.Value) ([]*command.Claimed, error) {
 	return claims, nil
 }
 
-// readExpiry reads a time of day, or the word never, for which it returns the zero time.
+// readExpiry reads an RFC 3339 time, or "never", for which it returns the zero time.
 func readExpiry(v jsontext.Value) (time.Time, error) {
 	s, err := readString(v)
 	if err != nil {
@@ -185,7 +185,7 @@ func readExpiry(v jsontext.Value) (time.Time, error) {
 	return t, nil
 }
 
-// latest is the last moment that the state can hold.
+// latest is the latest time that the lock table can store.
 var latest = time.Unix(0, 1<<63-1)
 
 // readQuota reads a quota, where 0 means unlimited.

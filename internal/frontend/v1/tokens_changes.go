@@ -9,7 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// changesOf describes a change of a token for the audit log, without its secret. nil means that there is no token.
+// changesOf describes a change to an access token for the audit log, without its secret. A nil
+// token means that it does not exist.
 func changesOf(old, a *command.AccessToken) string {
 	if a == nil {
 		return ""
@@ -29,7 +30,7 @@ func changesOf(old, a *command.AccessToken) string {
 	return strings.Join(changes, "; ")
 }
 
-// attribute is one property of a token; "": it is not set.
+// attribute is one property of an access token. Its text is empty if it is not set.
 type attribute struct{ name, text string }
 
 func attributesOf(a *command.AccessToken) []attribute {

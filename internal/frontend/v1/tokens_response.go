@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// appendToken appends a token without the closing brace. Its hashes stay secret.
+// appendToken appends an access token without its closing brace. It never includes the hashes.
 func appendToken(b []byte, a *command.AccessToken, now time.Time) []byte {
 	b = appendString(b, `{"name":`, a.GetName())
 	b = appendPermissions(b, a, now)
@@ -25,7 +25,7 @@ func appendToken(b []byte, a *command.AccessToken, now time.Time) []byte {
 	return appendText(b, "by", a.GetBy())
 }
 
-// appendPermissions appends rights, expiry and limits, with a comma before each.
+// appendPermissions appends the permissions, the expiry and the quotas.
 func appendPermissions(b []byte, a *command.AccessToken, now time.Time) []byte {
 	b = appendTexts(b, `,"rights":`, a.GetRights())
 	if a.GetExpires() != 0 {
@@ -41,12 +41,12 @@ func appendPermissions(b []byte, a *command.AccessToken, now time.Time) []byte {
 	return b
 }
 
-// appendSelf tells a caller what it may do, without the closing brace. There is no name for the API key, nor on a server that is open to
-// all.
+// appendSelf appends the caller's own permissions, without the closing brace. The API key and
+// anonymous callers have no name.
 func appendSelf(b []byte, a *command.AccessToken, identity string, now time.Time) []byte {
 	start := len(b)
 	b = appendPermissions(b, a, now)
-	b[start] = '{' // instead of the comma
+	b[start] = '{' // replace the leading comma
 	b = appendText(b, "name", a.GetName())
 	return appendText(b, "identity", identity)
 }

@@ -19,13 +19,13 @@ import (
 
 var secretForm = regexp.MustCompile(`^ddt_[0-9A-Za-z]{32,}$`)
 
-// enrol creates a token as the one with the given header, and returns its secret.
-func createToken(srv *servertest.Server, name, members string, by []string) string {
+// createToken creates an access token with the given credentials, and returns its secret.
+func createToken(srv *servertest.Server, name, fields string, by []string) string {
 	srv.T.Helper()
-	a := srv.OK("POST", "/v1/tokens/"+name, "{"+members+"}", by...)
+	a := srv.OK("POST", "/v1/tokens/"+name, "{"+fields+"}", by...)
 	secret, _ := a["secret"].(string)
 	if !secretForm.MatchString(secret) || a["name"] != name {
-		srv.T.Fatalf("the answer is %v", a)
+		srv.T.Fatalf("unexpected response: %v", a)
 	}
 	return secret
 }
@@ -41,14 +41,14 @@ func TestTokenFromCreationToRevocation(t *testing.T) {
 
 	self := srv.OK("GET", "/v1/tokens/self", "", web1...)
 	if left, _ := self["expires_in"].(float64); self["name"] != "ci-web" || self["identity"] != "ci-web" || self["max_locks"] != 5.0 || left <= 3500 || left > 3600 || !equal(self["rights"], "lock:web/*", "look:db") {
-		t.Errorf("it is told of itself %v", self)
+		t.Errorf("unexpected /v1/tokens/self: %v", self)
 	}
 	if self := srv.OK("GET", "/v1/tokens/self", "", key...); self["name"] != nil || !equal(self["rights"], "admin") {
-		t.Errorf("the API key is told %v", self)
+		t.Errorf("unexpected /v1/tokens/self for the API key: %v", self)
 	}
 
 	p := srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/ci-web", `{"rights":["admin"]}`, key...)
-	if s, _ := p["detail"].(string); !strings.Contains(s, "There is a token of this name") {
+	if s, _ := p["detail"].(string); !strings.Contains(s, "already exists") {
 		t.Error(s)
 	}
 	changed := srv.OK("POST", "/v1/tokens/ci-web/change", `{"rights":["lock:db"],"expires":"never"}`, key...)
@@ -70,14 +70,14 @@ func TestTokenFromCreationToRevocation(t *testing.T) {
 	}
 }
 
-// equal tells whether a member is a list of these texts.
+// equal reports whether a decoded field is this list of strings.
 func equal(list any, texts ...string) bool {
 	l, _ := list.([]any)
 	return slices.EqualFunc(l, texts, func(x any, s string) bool { return x == s })
 }
 
-// TestNoAnswerHasAHash: whoever has a hash can at least try words.
-func TestNoAnswerHasAHash(t *testing.T) {
+// A leaked hash would allow offline guessing.
+func TestResponsesContainNoHashes(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	key := bearer(servertest.CanaryAPIKey)
 	secret := createToken(srv, "b", `"rights":["admin"]`, key)
@@ -97,36 +97,36 @@ func TestNoAnswerHasAHash(t *testing.T) {
 	}
 }
 
-// TestServerWithoutKeyKeepsAnAdministrator: there, the first token shuts everybody else out.
+// On a server without an API key, the first access token turns authentication on.
 func TestServerWithoutKeyKeepsAnAdministrator(t *testing.T) {
 	srv := servertest.Start(t)
 	refused := func(method, path, body, says string, headers []string) {
 		t.Helper()
 		p := srv.Problem(409, apierr.CodeRefused, method, path, body, headers...)
 		if s, _ := p["detail"].(string); !strings.Contains(s, says) || !strings.Contains(s, "start the server with an API key") {
-			t.Errorf("%s %s %s is told %s", method, path, body, s)
+			t.Errorf("%s %s %s: got %s", method, path, body, s)
 		}
 	}
-	for _, members := range []string{`"rights":["lock:*"]`, `"rights":["admin"],"expires_in":60`, `"rights":["admin"],"certificate":"ops"`} {
-		refused("POST", "/v1/tokens/ann", "{"+members+"}", "needs the right admin and a secret", nil)
+	for _, fields := range []string{`"rights":["lock:*"]`, `"rights":["admin"],"expires_in":60`, `"rights":["admin"],"certificate":"ops"`} {
+		refused("POST", "/v1/tokens/ann", "{"+fields+"}", "needs the admin permission, a secret", nil)
 	}
 	if self := srv.OK("GET", "/v1/tokens/self", ""); !equal(self["rights"], "admin") {
-		t.Errorf("everybody is told %v", self)
+		t.Errorf("unexpected /v1/tokens/self without authentication: %v", self)
 	}
 	ann := bearer(createToken(srv, "ann", `"rights":["admin"]`, nil))
 	srv.Problem(401, apierr.CodeUnauthorized, "GET", "/v1/locks", "")
 	createToken(srv, "web", `"rights":["lock:web/*"]`, ann)
-	refused("DELETE", "/v1/tokens/ann", "", "First create another token", ann)
-	refused("POST", "/v1/tokens/ann/change", `{"rights":["lock:*"]}`, "First create another token", ann)
-	refused("POST", "/v1/tokens/ann/change", `{"expires_in":60}`, "First create another token", ann)
+	refused("DELETE", "/v1/tokens/ann", "", "First create another access token", ann)
+	refused("POST", "/v1/tokens/ann/change", `{"rights":["lock:*"]}`, "First create another access token", ann)
+	refused("POST", "/v1/tokens/ann/change", `{"expires_in":60}`, "First create another access token", ann)
 	srv.OK("DELETE", "/v1/tokens/web", "", ann...)
 	ann = bearer(srv.OK("POST", "/v1/tokens/ann/rotate", "", ann...)["secret"])
 	bob := bearer(createToken(srv, "bob", `"rights":["look:*","admin"]`, ann))
 	srv.OK("DELETE", "/v1/tokens/ann", "", ann...)
-	refused("DELETE", "/v1/tokens/bob", "", "First create another token", bob)
+	refused("DELETE", "/v1/tokens/bob", "", "First create another access token", bob)
 }
 
-// TestOnlyOneCreatesAName lets many create the same token at once.
+// Several clients create the same access token concurrently.
 func TestOnlyOneCreatesAName(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	answers := make([]*servertest.Response, 8)
@@ -143,7 +143,7 @@ func TestOnlyOneCreatesAName(t *testing.T) {
 	all.Wait()
 	created := slices.DeleteFunc(answers, func(a *servertest.Response) bool { return a.Status == 409 })
 	if len(created) != 1 || created[0].Status != 200 {
-		t.Fatalf("%d have created it", len(created))
+		t.Fatalf("%d requests succeeded, want 1", len(created))
 	}
 	srv.OK("GET", "/v1/tokens/self", "", bearer(created[0].JSON(t)["secret"])...)
 }
@@ -156,10 +156,10 @@ func TestTokensWithoutSecrets(t *testing.T) {
 	claims, _ := json.Marshal(a["claims"])
 	if a["secret"] != nil || a["issuer"] != "https://issuer.example" || a["audience"] != "dd" ||
 		string(claims) != `{"ref":["refs/heads/main","refs/tags/*"],"repository":["acme/web"],"sub":["x"]}` {
-		t.Errorf("it is %v", a)
+		t.Errorf("unexpected access token: %v", a)
 	}
 	if a := srv.OK("POST", "/v1/tokens/box", `{"rights":["admin"],"certificate":"box.example"}`, key...); a["secret"] != nil || a["certificate"] != "box.example" {
-		t.Errorf("it is %v", a)
+		t.Errorf("unexpected access token: %v", a)
 	}
 	srv.OK("POST", "/v1/tokens/ci/change", `{"claims":{"repository":["acme/app"]}}`, key...)
 	srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/ci/rotate", "", key...)
@@ -168,7 +168,7 @@ func TestTokensWithoutSecrets(t *testing.T) {
 	srv.Problem(409, apierr.CodeRefused, "POST", "/v1/tokens/plain/change", `{"issuer":"https://x","claims":{"a":"b"}}`, key...)
 }
 
-func TestTokensRefuseNonsense(t *testing.T) {
+func TestTokensRejectInvalidInput(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	look := `"rights":["look:*"]`
 	for _, c := range []struct{ body, field string }{
@@ -226,23 +226,22 @@ func TestTokensRefuseNonsense(t *testing.T) {
 	srv.Problem(400, httpserver.CodeInvalidBody, "POST", "/v1/tokens/a", `[]`, bearer(servertest.CanaryAPIKey)...)
 	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tokens?limit=1", "", bearer(servertest.CanaryAPIKey)...)
 	if list := parts(t, srv.OK("GET", "/v1/tokens", "", bearer(servertest.CanaryAPIKey)...), "tokens"); len(list) != 0 {
-		t.Errorf("nonsense has created %v", list)
+		t.Errorf("invalid requests created %v", list)
 	}
 }
 
-// TestTokenExpires: from that moment on it lets nobody in, without any further change.
 func TestTokenExpires(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	short := bearer(createToken(srv, "short", `"rights":["look:*"],"expires_in":0.05`, bearer(servertest.CanaryAPIKey)))
 	deadline := time.Now().Add(servertest.Timeout)
 	for srv.Get("/v1/tokens/self", short...).Status != 401 {
 		if time.Now().After(deadline) {
-			t.Fatal("it goes on")
+			t.Fatal("the access token did not expire")
 		}
 	}
 }
 
-// TestIdentityIsNextToTheOwner: in every answer that names a client. The document is checked on the way.
+// This covers every response that names a client.
 func TestIdentityIsNextToTheOwner(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	web := bearer(createToken(srv, "web", `"rights":["lock:*","task:*","break:*"]`, bearer(servertest.CanaryAPIKey)))
@@ -261,11 +260,11 @@ func TestIdentityIsNextToTheOwner(t *testing.T) {
 	lock := srv.OK("GET", "/v1/locks/a", "", web...)
 	is("a holder", parts(t, lock, "holders")[0])
 	is("a waiting client", parts(t, lock, "queue")[0])
-	is("who asks", part(t, lock, "asked"))
+	is("an ask", part(t, lock, "asked"))
 	is("a holder in a list", parts(t, parts(t, srv.OK("GET", "/v1/locks", "", web...), "locks")[0], "holders")[0])
-	is("a holder in a refusal", part(t, srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "", web...), "holder"))
+	is("a holder in a problem document", part(t, srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "", web...), "holder"))
 	srv.OK("DELETE", "/v1/locks/a", "", append([]string{"Lock-Key", key(1)}, web...)...)
-	is("a past hold", parts(t, srv.OK("GET", "/v1/locks/a/history", "", web...), "holds")[0])
+	is("a past lease", parts(t, srv.OK("GET", "/v1/locks/a/history", "", web...), "holds")[0])
 	srv.OK("POST", "/v1/tasks/a", `{`+bob+`}`, web...)
 	is("a claimant", srv.OK("GET", "/v1/tasks/a", "", web...))
 }

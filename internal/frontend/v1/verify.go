@@ -14,14 +14,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// fence is a token to verify. It is valid if it belongs to the newest grant of the lock, and that is still held.
+// fence is a fencing token to verify. It is valid if it belongs to the lock's newest active lease.
 type fence struct {
 	name  string
 	token uint64
 	valid bool
 }
 
-// verifyBody is the body of POST /v1/verify: one token, or many.
+// verifyBody is the body of POST /v1/verify, with one fencing token or a list.
 type verifyBody struct {
 	one  fence
 	many []fence
@@ -45,7 +45,7 @@ func readFences(v jsontext.Value) ([]fence, error) {
 	return readList(v, errFences, maxVerified, readFence)
 }
 
-// readFence reads one element of tokens. Its error goes on in the middle of a sentence.
+// readFence reads one element of "tokens". Its error is a clause.
 func readFence(v jsontext.Value) (fence, error) {
 	var f fence
 	if v.Kind() != '{' {
@@ -63,7 +63,7 @@ func readFence(v jsontext.Value) (fence, error) {
 	return f, nil
 }
 
-// verifyToken answers POST /v1/verify.
+// verifyToken handles POST /v1/verify.
 func (s *Frontend) verifyToken(c *call) error {
 	var body verifyBody
 	if err := httpserver.ReadBody(c, &body, verifyFields); err != nil {
@@ -87,7 +87,7 @@ func (s *Frontend) verifyToken(c *call) error {
 	return c.JSON(http.StatusOK)
 }
 
-// verify sets valid in all of them, by the state at one moment after the call.
+// verify sets the valid field of each element, in a single linearizable read.
 func (s *Frontend) verify(c *call, asked []fence) error {
 	// The HTTP layer throttles GET and HEAD, but this is a read whatever the method.
 	if m := c.R.Method; m != http.MethodGet && m != http.MethodHead {
@@ -125,7 +125,8 @@ func (s *Frontend) verify(c *call, asked []fence) error {
 	})
 }
 
-// appendVerified appends whether all are valid and, for many, which ones. It leaves out the brace at the end.
+// appendVerified appends the overall result and, with many, the individual ones, without the
+// closing brace.
 func appendVerified(b []byte, asked []fence, many bool) []byte {
 	b = appendBool(b, `{"valid":`, !slices.ContainsFunc(asked, func(f fence) bool { return !f.valid }))
 	if !many {

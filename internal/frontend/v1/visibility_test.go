@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestTeamsDoNotSeeEachOther: nothing that one team is told names a lock of the other.
+// No response to one team may mention a lock of the other.
 func TestTeamsDoNotSeeEachOther(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.AddToken("admin", "admin")
@@ -29,19 +29,19 @@ func TestTeamsDoNotSeeEachOther(t *testing.T) {
 	srv.OK("POST", "/v1/locks/shared", "{}", admin...)
 	for _, path := range []string{"/v1/locks", "/v1/locks?limit=1", "/v1/locks?owner=web", "/v1/locks?consistency=stale", "/v1/tasks", "/status", "/v1/attention"} {
 		if a := srv.Get(path, db...); a.Status != 200 || strings.Contains(a.Body, "web") {
-			t.Errorf("%s tells db %d %s", path, a.Status, a.Body)
+			t.Errorf("%s as db: got %d %s", path, a.Status, a.Body)
 		}
 		if a := srv.Get(path, web...); a.Status != 200 || strings.Contains(a.Body, "db") || strings.Contains(a.Body, "shared") {
-			t.Errorf("%s tells web %d %s", path, a.Status, a.Body)
+			t.Errorf("%s as web: got %d %s", path, a.Status, a.Body)
 		}
 	}
 	if a := srv.Get("/v1/locks", db...); !strings.Contains(a.Body, `"db/1"`) || !strings.Contains(a.Body, `"shared"`) {
 		t.Errorf("db does not see its own locks: %s", a.Body)
 	}
 	if a := srv.Get("/v1/locks/web%2F1", web...); !strings.Contains(a.Body, `"identity":"web","owner":"ann"`) {
-		t.Errorf("nobody tells who holds the lock: %s", a.Body)
+		t.Errorf("the holder's identity is missing: %s", a.Body)
 	}
-	// Whether there is such a lock or not, the refusal is the same.
+	// The error does not reveal whether the lock exists.
 	known, unknown := srv.Get("/v1/locks/web%2F1", db...), srv.Get("/v1/locks/web%2F9", db...)
 	if known.Status != 403 || strings.ReplaceAll(known.Body, "web/1", "web/9") != unknown.Body {
 		t.Errorf("%d %s, and %s", known.Status, known.Body, unknown.Body)
@@ -52,7 +52,7 @@ func TestTeamsDoNotSeeEachOther(t *testing.T) {
 	wantEvent(srv, stream, "granted", "db/2")
 }
 
-// TestOwnFindings: the findings about the locks of others, however many, leave room for those about the caller's.
+// Findings about other teams' locks, however many, do not crowd out the caller's own.
 func TestOwnFindings(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.AddToken("admin", "admin")
@@ -72,8 +72,8 @@ func TestOwnFindings(t *testing.T) {
 	}
 }
 
-// TestHiddenSteps: a chain of clients that wait for each other goes through locks of others without naming them.
-func TestHiddenSteps(t *testing.T) {
+// A wait chain may pass through other teams' locks, but does not name them.
+func TestWaitChainHidesUnreadableLocks(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.AddToken("admin", "admin")
 	srv.AddToken("web", "lock:web/*")
@@ -91,24 +91,24 @@ func TestHiddenSteps(t *testing.T) {
 		t.Errorf("the chain is not there: %s", a.Body)
 	}
 	if a := srv.Get("/v1/locks/web%2F1", bearer("web")...); strings.Contains(a.Body, "db/1") || strings.Contains(a.Body, "secretive") || !strings.Contains(a.Body, "waits_for") {
-		t.Errorf("%s", a.Body)
+		t.Errorf("unexpected result: %s", a.Body)
 	}
 	srv.Want(200, "*", "DELETE", "/v1/sessions/"+servertest.CanarySession, "", admin...)
 	<-waits
 }
 
-// old is a Backend that has heard nothing from the others for a while.
-type old struct{ server.Backend }
+// partitioned is a Backend that has not heard from the leader for a while.
+type partitioned struct{ server.Backend }
 
-func (b old) ReadStale(f func(t *locktable.Table, index uint64, age time.Duration)) {
+func (b partitioned) ReadStale(f func(t *locktable.Table, index uint64, age time.Duration)) {
 	b.Backend.ReadStale(func(t *locktable.Table, index uint64, _ time.Duration) { f(t, index, 2*time.Second) })
 }
 
-// TestTokensOnALoneNode: it cannot know whether one was revoked.
-func TestTokensOnALoneNode(t *testing.T) {
+// A partitioned node cannot know whether an access token has been revoked.
+func TestStaleReadsWithATokenOnAPartitionedNode(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
 	srv.AddToken("web", "look:*")
-	srv.UseBackend(old{srv.Backend})
+	srv.UseBackend(partitioned{srv.Backend})
 	for _, path := range []string{"/v1/locks?consistency=stale", "/v1/locks/a?consistency=stale", "/v1/locks/a/history?consistency=stale", "/v1/attention"} {
 		srv.Problem(503, apierr.CodeUnavailable, "GET", path, "", bearer("web")...)
 		srv.Want(200, "*", "GET", path, "", bearer(servertest.CanaryAPIKey)...)

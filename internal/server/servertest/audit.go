@@ -16,13 +16,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// Secrets of two teams.
+// The secrets of the two access tokens of an Audited server.
 const (
 	OpsSecret = "canary-token-of-ops"
 	WebSecret = "canary-token-of-web"
 )
 
-// audited is a door with an audit log, an API key, and the tokens ops, which may do nearly all, and web, which has its own names only.
+// Audited is a server with an audit log, an API key and two access tokens: "ops" may lock and break
+// all names, and "web" only names under web/.
 type Audited struct {
 	*Server
 	path string
@@ -39,7 +40,7 @@ func StartAudited(t *testing.T, change ...func(*server.Config)) *Audited {
 	return a
 }
 
-// lines returns what was written so far. No secret may be in it.
+// Lines returns the audit log, and checks that it contains no secrets.
 func (a *Audited) Lines() (lines []audit.Line) {
 	a.T.Helper()
 	text, err := os.ReadFile(a.path)
@@ -73,7 +74,7 @@ func (a *Audited) Lines() (lines []audit.Line) {
 	return lines
 }
 
-// wrote checks the newest line, without its time, node and port.
+// WantLastLine checks the last line of the audit log, ignoring the time and the remote port.
 func (a *Audited) WantLastLine(want audit.Line) {
 	a.T.Helper()
 	lines := a.Lines()

@@ -21,7 +21,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// document is the OpenAPI document, made stricter: an answer may have no member that it does not describe.
+// document loads the OpenAPI document and makes it strict: a response may contain only documented
+// fields.
 var document = sync.OnceValues(func() (*openapi3.T, error) {
 	doc, err := openapi3.NewLoader().LoadFromData(api.JSON)
 	if err != nil {
@@ -81,7 +82,7 @@ func (c validator) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	var body []byte
-	if !IsStream(res) { // a stream of events is looked at by its own tests, past the checker
+	if !IsStream(res) { // event streams are validated by their own tests
 		body, err = io.ReadAll(res.Body)
 	}
 	_ = res.Body.Close()
@@ -95,7 +96,7 @@ func (c validator) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func IsStream(res *http.Response) bool { return res.Header.Get("Content-Type") == "text/event-stream" }
 
-// asServerSees is the request as it arrives: the path is read from the request line.
+// asServerSees returns the request as the server parses it from the request line.
 func asServerSees(r *http.Request) *http.Request {
 	u, err := url.ParseRequestURI(r.URL.RequestURI())
 	if err != nil {
@@ -110,11 +111,11 @@ func (c validator) check(r *http.Request, res *http.Response, body []byte) {
 	}
 	for _, secret := range []string{CanaryAPIKey} {
 		if bytes.Contains(body, []byte(secret)) {
-			c.T.Errorf("%s %s: the answer tells a secret: %s", r.Method, r.URL.Path, body)
+			c.T.Errorf("%s %s: the response contains a secret: %s", r.Method, r.URL.Path, body)
 		}
 	}
 	if res.StatusCode >= 400 && LooksSecret.Match(body) {
-		c.T.Errorf("%s %s: the error tells a key: %s", r.Method, r.URL.Path, body)
+		c.T.Errorf("%s %s: the error contains a lock key: %s", r.Method, r.URL.Path, body)
 	}
 	seen := asServerSees(r)
 	rt, frontend, _ := c.Server.Server.Handler().Find(httpserver.NewCall(nil, seen))
@@ -155,11 +156,12 @@ func (c validator) validate(r *http.Request, res *http.Response, body []byte, pa
 	return err
 }
 
-// approved has the shapes of answers that were compared with the document and are right: to compile its schemas for each answer would take most
-// of the time of these tests.
+// approved caches the shapes of responses that passed validation. Compiling the schemas for every
+// response would dominate the run time of the tests.
 var approved sync.Map
 
-// shapeOf returns a text with 1 for each key and number. Regular expressions are slow under the race detector.
+// shapeOf replaces each lock key and nonzero number in text with 1. It avoids regular expressions,
+// which are slow under the race detector.
 func shapeOf(text string) string {
 	shape := make([]byte, 0, len(text))
 	for text != "" {
@@ -187,7 +189,7 @@ func shapeOf(text string) string {
 	return string(shape)
 }
 
-// checkUnrouted checks 404 and 405 for paths that the document does not know.
+// checkUnrouted validates the 404 and 405 responses of requests that match no route.
 func (c validator) checkUnrouted(r *http.Request, res *http.Response, body []byte, frontend *httpserver.Frontend) {
 	if r.Method == http.MethodHead {
 		return

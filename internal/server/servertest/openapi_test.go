@@ -8,8 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// TestCheckerCanFail shows that an answer beyond the document is noticed.
-func TestCheckerCanFail(t *testing.T) {
+func TestValidatorRejectsUndocumentedResponses(t *testing.T) {
 	s := Start(t)
 	item := Document(s.T).Paths.Value("/v1/locks/{name}")
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/locks/x", nil)
@@ -27,6 +26,6 @@ func TestCheckerCanFail(t *testing.T) {
 	}
 	res := &http.Response{StatusCode: 299, Header: http.Header{"Content-Type": httpserver.JSONType}}
 	if (validator{s}).validate(r, res, []byte("{}"), "/v1/locks/{name}", item, item.Get) == nil {
-		t.Error("a status that the document does not have passed")
+		t.Error("an undocumented status passed validation")
 	}
 }

@@ -199,6 +199,9 @@ func (s *Server) Metric(name string, labelValues ...string) (sum float64) {
 // LooksSecret matches text that contains something shaped like a lock key.
 var LooksSecret = regexp.MustCompile(`[0-9A-Za-z]{32}`)
 
+// filePath matches a logged path, which contains the test's name and may look like a lock key.
+var filePath = regexp.MustCompile(` file=\S+`)
+
 func notKeyChar(r rune) bool {
 	return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
 }
@@ -219,7 +222,7 @@ func (s *Server) checkNoSecrets() {
 	ids := s.Backend.Backend.Status()
 	public := strings.NewReplacer(ids.NodeID, "node", ids.ClusterID, "cluster")
 	for source, text := range map[string]string{"log": s.Logs.String(), "metrics": metrics.String()} {
-		text = public.Replace(text)
+		text = filePath.ReplaceAllString(public.Replace(text), "")
 		// Splitting into words is much faster than matching LooksSecret.
 		for word := range strings.FieldsFuncSeq(text, notKeyChar) {
 			if len(word) >= locktable.KeyLen {

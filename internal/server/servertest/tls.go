@@ -19,7 +19,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// writePair writes a certificate for localhost with the given name, and its key.
+// WriteCertificate writes a self-signed certificate for localhost that is valid for an hour, and
+// its key.
 func WriteCertificate(t *testing.T, certFile, keyFile, name string, modified time.Time) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -62,7 +63,7 @@ func StartTLS(t *testing.T, change ...func(*server.Config)) (s *Server, cert, ke
 	return s, cert, key
 }
 
-// overTLS makes the client speak TLS, trusting everybody, with HTTP/2 if wanted.
+// UseTLS makes the client use TLS without verifying the server, over HTTP/2 if h2 is set.
 func (s *Server) UseTLS(h2 bool) {
 	var p http.Protocols
 	p.SetHTTP1(!h2)
