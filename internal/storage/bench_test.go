@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// BenchmarkStoreLogs appends one entry of 4 KiB per call, and beside it does a plain append and fdatasync of as many bytes.
-// Its figure "x-plain" is the ratio of the two.
+// BenchmarkStoreLogs compares appending one 4 KiB entry with a plain write and fdatasync of the
+// same size. The "x-plain" metric is the ratio of the two.
 func BenchmarkStoreLogs(b *testing.B) {
 	s, err := Open(Options{Dir: b.TempDir()})
 	if err != nil {

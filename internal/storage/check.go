@@ -2,7 +2,8 @@ package storage
 
 import "time"
 
-// verify checks everything in the directory against each other, heals what a crash explains and refuses the rest.
+// verify cross-checks the log, the snapshots and the clean-shutdown marker. It repairs the effects
+// of a crash and reports any other inconsistency as a *CorruptError.
 func (s *Store) verify(log *logCheck, snaps *snapshotStore) error {
 	start := time.Now()
 	mark, clean, err := readMarker(s.dir.marker())
@@ -18,38 +19,38 @@ func (s *Store) verify(log *logCheck, snaps *snapshotStore) error {
 		return err
 	}
 	if clean && (log.last != mark.last || seen != mark.snapshot) {
-		return corrupt(string(s.dir), "at the last shutdown the log ended with entry %d and the newest snapshot with entry %d, "+
-			"now they end with %d and %d", mark.last, mark.snapshot, log.last, seen)
+		return corrupt(string(s.dir), "at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
+			"but they now end at %d and %d", mark.last, mark.snapshot, log.last, seen)
 	}
 	if err := s.join(log, snapshot); err != nil {
 		return err
 	}
 	if log.last == 0 && snapshot == 0 {
-		return nil // it is new
+		return nil // a new data directory
 	}
 	s.o.Logger.Info("data directory verified", "dir", string(s.dir), "clean", clean, "first_index", log.first,
 		"last_index", log.last, "snapshot_index", snapshot, "took", time.Since(start).Round(time.Microsecond))
 	return nil
 }
 
-// join checks that snapshot and log leave no gap between them.
+// checkContiguous checks that there is no gap between the newest snapshot and the log.
 func (s *Store) join(log *logCheck, snapshot uint64) error {
 	switch {
 	case log.last == 0:
 		return nil
 	case log.first > snapshot+1:
-		return corrupt(string(s.dir), "the log begins with entry %d, but the newest snapshot ends with entry %d", log.first, snapshot)
+		return corrupt(string(s.dir), "the log starts at entry %d, but the newest snapshot ends at entry %d", log.first, snapshot)
 	case log.last < snapshot && log.torn > 0:
-		return corrupt(string(s.dir), "the log ends with entry %d, before the newest snapshot's entry %d", log.last, snapshot)
+		return corrupt(string(s.dir), "the log ends at entry %d, before the newest snapshot at entry %d", log.last, snapshot)
 	case log.last < snapshot:
 		s.stale = true
 	}
 	return nil
 }
 
-// dropStale empties a log that ends before the newest snapshot. That is what a crash leaves between the arrival of a
-// snapshot from the leader and the removal of the log that it replaces; raft would go on behind the snapshot, and the
-// log takes no gap.
+// dropStale empties a log that ends before the newest snapshot. A crash leaves such a log if it
+// happens after a snapshot from the leader was installed but before the old log was deleted. Raft
+// would append right after the snapshot, and the WAL does not allow gaps.
 func (s *Store) dropStale() error {
 	if !s.stale {
 		return nil
@@ -62,8 +63,9 @@ func (s *Store) dropStale() error {
 	if err != nil {
 		return err
 	}
-	s.o.Logger.Warn("emptied the log, which ends before the newest snapshot", "first_index", first, "last_index", last)
-	if err := s.log.in.DeleteRange(first, last); err != nil { // step by step, so that only a single one may take too long
+	s.o.Logger.Warn("discarded the WAL because it ends before the newest snapshot", "first_index", first, "last_index", last)
+	// Bypass logStore, so that HangTimeout applies to each step and not to the whole deletion.
+	if err := s.log.in.DeleteRange(first, last); err != nil {
 		return s.g.fail("empty the log", err)
 	}
 	return s.g.err()

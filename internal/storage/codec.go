@@ -11,32 +11,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// codecID names the entry format below in segment headers and in the meta file. raft-wal leaves numbers from 1<<16 to others.
+// codecID identifies our entry format in segment headers and in the meta file. raft-wal reserves
+// the IDs below 1<<16 for itself.
 const codecID = 1<<16 + 0xdd01
 
 // entryVersion is the first byte of every entry.
 const entryVersion = 1
 
-// entryHeader is the length of the fixed part of an entry:
+// entryHeader is the length of the fixed-size part of an entry:
 //
 //	 0  version
-//	 1  CRC-32C of everything behind it
+//	 1  CRC-32C of all following bytes
 //	 5  index
 //	13  term
 //	21  type
-//	22  appended at, Unix nanoseconds; 0 for none
+//	22  append time in Unix nanoseconds; 0 if unset
 //	30  length of the extensions
-//	34  extensions, then data up to the end
+//	34  extensions, followed by the data
 //
 // All numbers are little-endian.
 const entryHeader = 34
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errBadEntry says that the bytes of a log entry are not what was written.
-var errBadEntry = errors.New("checksum of a log entry does not match")
+// errBadEntry means that a log entry is corrupt.
+var errBadEntry = errors.New("log entry checksum mismatch")
 
-// checkedCodec stores log entries with a checksum over all that is in them. It implements wal.Codec.
+// checkedCodec is a wal.Codec that protects each log entry with a checksum.
 type checkedCodec struct{}
 
 func (checkedCodec) ID() uint64 { return codecID }
@@ -67,7 +68,7 @@ func (checkedCodec) Encode(l *raft.Log, w io.Writer) error {
 	return nil
 }
 
-// Decode sets l to the entry in b, of which it keeps nothing.
+// Decode decodes the entry in b into l. It does not retain b.
 func (checkedCodec) Decode(b []byte, l *raft.Log) error {
 	if err := checkEntry(b); err != nil {
 		return err
@@ -101,7 +102,7 @@ func checkEntry(b []byte) error {
 // entryIndex returns the index of an entry that checkEntry has accepted.
 func entryIndex(b []byte) uint64 { return binary.LittleEndian.Uint64(b[5:]) }
 
-// clone copies b; an empty b gives nil, as raft leaves absent fields nil.
+// clone copies b. It returns nil if b is empty, because Raft uses nil for absent fields.
 func clone(b []byte) []byte {
 	if len(b) == 0 {
 		return nil

@@ -28,7 +28,7 @@ func TestMissingAndShortSegments(t *testing.T) {
 		path = segments(t, dir)[i]
 		edit(t, path, func(b []byte) []byte { return b[:lastNonZero(b)/3] })
 		if c := refused(t, dir); c.Path != path {
-			t.Errorf("segment %d cut: %v", i, c)
+			t.Errorf("segment %d truncated: %v", i, c)
 		}
 
 		dir = copyDir(t, master)
@@ -50,9 +50,9 @@ func TestMissingAndShortSegments(t *testing.T) {
 	}
 	var c *CorruptError
 	if _, err := Open(options(t, dir)); !errors.As(err, &c) {
-		t.Errorf("a foreign file: %v", err)
+		t.Errorf("unrelated .wal file: got %v, want a CorruptError", err)
 	}
-	mustLook(t, dir) // nothing is missing
+	mustLook(t, dir) // no entries are missing, so a read-only open succeeds
 }
 
 func TestMetaFile(t *testing.T) {
@@ -73,7 +73,8 @@ func TestMetaFile(t *testing.T) {
 			t.Fatalf("term %d, %v", v, err)
 		}
 		mustClose(t, s)
-		flip(t, meta(dir), (off+metaSlot)%(2*metaSlot), r.IntN(8)) // the first was mended meanwhile
+		// Open has repaired the first copy, so the second one may now be corrupted.
+		flip(t, meta(dir), (off+metaSlot)%(2*metaSlot), r.IntN(8))
 		s = mustOpen(t, options(t, dir))
 		mustClose(t, s)
 	}
@@ -109,7 +110,7 @@ func TestFlippedBitInFormatAndMarker(t *testing.T) {
 		dir := copyDir(t, master)
 		flip(t, layout(dir).format(), r.IntN(len(format)), r.IntN(8))
 		if _, err := Open(options(t, dir)); err == nil {
-			t.Fatal("a format file with a flipped bit was taken")
+			t.Fatal("Open accepted a format file with a flipped bit")
 		}
 		_ = os.RemoveAll(dir)
 	}
@@ -119,7 +120,7 @@ func TestFlippedBitInFormatAndMarker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 8 { // as good as none
+	for range 8 { // a corrupt marker is treated as missing
 		dir := copyDir(t, master)
 		flip(t, layout(dir).marker(), r.IntN(len(marker)), r.IntN(8))
 		s := mustOpen(t, options(t, dir))
@@ -128,7 +129,7 @@ func TestFlippedBitInFormatAndMarker(t *testing.T) {
 	}
 }
 
-// The newest snapshot is needed when the log does not reach back to the one before.
+// A corrupt newest snapshot is fatal if the log does not reach back to the previous snapshot.
 func TestDamagedSnapshot(t *testing.T) {
 	master, _, _ := sample(t) // snapshots 150 and 300, log from 200 on
 	r := rand.New(rand.NewPCG(9, 10))
@@ -165,7 +166,7 @@ func newestSnapshotDir(t *testing.T, dir string) string {
 	return l[0]
 }
 
-// While the log holds all that was in a damaged snapshot, it is removed and the log takes its place.
+// A corrupt snapshot is deleted if the log still contains all of its entries.
 func TestDamagedSnapshotThatTheLogReplaces(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		s := mustOpen(t, options(t, t.TempDir()))
@@ -196,7 +197,8 @@ func (f writerFunc) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A crash just after a damaged snapshot was removed does not stop the next start, although the server was stopped cleanly before.
+// A crash right after a corrupt snapshot is deleted must not prevent the next start, even if the
+// previous shutdown was clean.
 func TestCrashWhileASnapshotIsRemoved(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 400, 9)
@@ -207,7 +209,7 @@ func TestCrashWhileASnapshotIsRemoved(t *testing.T) {
 	flip(t, filepath.Join(path, stateFile), 2, 3)
 	dir, copied := filepath.Join(t.TempDir(), "copy"), errors.New("nothing was removed")
 	o.Logger = slog.New(slog.NewTextHandler(writerFunc(func(p []byte) {
-		if bytes.Contains(p, []byte("removed a damaged snapshot")) {
+		if bytes.Contains(p, []byte("removed a corrupt snapshot")) {
 			copied = os.CopyFS(dir, os.DirFS(o.Dir))
 		}
 	}), nil))
@@ -228,11 +230,12 @@ func TestUnfinishedSnapshotIsRemoved(t *testing.T) {
 	}
 	mustOpen(t, options(t, dir))
 	if ok, err := exists(left); ok || err != nil {
-		t.Fatal("an unfinished snapshot was left")
+		t.Fatal("Open did not remove the unfinished snapshot")
 	}
 }
 
-// A log that ends before the newest snapshot is what the arrival of a snapshot leaves; it is emptied and goes on behind it.
+// A crash while installing a snapshot from the leader leaves a log that ends before the snapshot.
+// Open empties the log, and appends continue after the snapshot.
 func TestLogBeforeSnapshot(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 100, 9)
@@ -256,7 +259,8 @@ func TestGapBetweenSnapshotAndLog(t *testing.T) {
 	}
 }
 
-// A crash between the index of a segment and the list of segments stops raft-wal v0.4.1 for good; we finish the rotation.
+// raft-wal v0.4.1 cannot recover from a crash between sealing a segment and listing the next one,
+// so Open finishes the rotation.
 func TestCrashBeforeRotation(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	last := uint64(0)
@@ -269,7 +273,7 @@ func TestCrashBeforeRotation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Take the second segment back out of the list, as if the crash had come before.
+	// Remove the second segment from the list, as if the crash had happened before it was added.
 	m, _, err := openMeta(layout(dir).meta(), id.node, newGuard(options(t, dir)))
 	if err != nil {
 		t.Fatal(err)

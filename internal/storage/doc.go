@@ -1,38 +1,44 @@
-// Package storage is everything between hashicorp/raft and the disk: the log, the stable store, the snapshots, and the
-// rules for what happens when one of them fails.
+// Package storage implements hashicorp/raft's storage interfaces on a data directory: the
+// write-ahead log (WAL), the stable store for term and vote, and the snapshots. It does not
+// interpret the bytes that it stores. DESIGN.md describes the files and the recovery rules.
 //
-// What a caller may rely on:
+// # Guarantees
 //
-//   - A nil error from a write means that the data is on disk (fsync) and will be there after a crash.
-//   - The first write or sync that fails, and the first that hangs, calls Options.Fatal once and makes every later write
-//     fail. A file is never used again after an error on it.
-//   - An entry, vote or snapshot that is read back is what was written, or an error; checksums cover all of them.
-//   - Open heals what a crash can leave behind (an unfinished last batch, an unfinished snapshot, one bad copy of the
-//     meta file) and refuses everything else with a *CorruptError that says which file, what is wrong and what to do.
+//   - A write that returns nil has been fsynced and survives a crash.
+//   - The store is fail-stop. The first write or sync that fails or hangs calls Options.Fatal once,
+//     and every later write fails. A file is never written again after an error.
+//   - Entries, votes and snapshots are checksummed. A read returns what was written, or an error.
+//   - Open repairs the effects of a crash: a torn last batch, an unfinished snapshot, or one bad
+//     copy in the meta file. For any other inconsistency it returns a *CorruptError that names the
+//     file, the problem and the fix.
 //
-// # How it ends
+// # Failures
 //
-//   - A write or sync of log, meta or snapshot fails: Fatal gets a *FailedError before the error is returned, and no write is
-//     accepted after it. One that takes longer than HangTimeout does the same with ErrHung, even if it comes back.
-//   - An entry or snapshot does not pass its checksum when it is read: Fatal gets a *CorruptError.
-//   - A snapshot does not fit on the disk (ENOSPC): it fails and is removed, and nothing else happens.
-//   - Open fails: it returns a *FailedError, a *CorruptError, or ErrNewer for a newer format, and does not call Fatal. If a call
-//     hangs, the lock on the directory stays until it comes back or the process ends.
+//   - If a write or sync of the log, the meta file or a snapshot fails, Fatal receives a
+//     *FailedError before the failing call returns. An operation that exceeds HangTimeout fails the
+//     same way with ErrHung, even if it completes later.
+//   - If an entry or a snapshot fails its checksum when it is read, Fatal receives a *CorruptError.
+//   - If a snapshot does not fit on the disk (ENOSPC), it fails and is deleted. The store stays
+//     usable.
+//   - Open never calls Fatal. It returns a *FailedError, a *CorruptError, or ErrNewer for a newer
+//     format. If a system call hangs, the directory stays locked until the call returns or the
+//     process exits.
 //
-// The watchdog times each write and sync of Open by itself, so a start on a slow disk may take many times HangTimeout. It does
-// not watch reads, and begins anew after a pause of the process.
+// The watchdog times each write and sync separately, so Open may take many times HangTimeout on a
+// slow disk. It does not time reads, and it resets its timers after the process has been paused.
 //
-// # For the owner of raft
+// # Configuring Raft
 //
-//   - raft.Config.NoSnapshotRestoreOnStart must stay false. Raft would silently take an older snapshot if the newest
-//     failed; we verify all before.
-//   - persistVote is two Sets, term then candidate. A crash in between would leave the new term with the candidate of
-//     an older vote, which raft grants before it compares logs. So our store drops the candidate together with a
-//     change of term.
-//   - TrailingLogs and SnapshotThreshold count entries, not bytes, and decide the time of a start and the space.
-//   - Reading an entry takes about 6 µs (64 KiB at a time); raft reads all behind the snapshot at a start, twice.
-//   - The largest entry is 64 MiB. Keep batches below a quarter MiB where the reserve has to hold.
-//   - Close after raft.Shutdown() has returned.
-//
-// DESIGN.md describes the files and the decisions. The package knows nothing of locks, commands or HTTP.
+//   - raft.Config.NoSnapshotRestoreOnStart must stay false. Raft silently falls back to an older
+//     snapshot if it cannot restore the newest, so Open verifies all snapshots first.
+//   - Raft persists a vote with two writes, the term and then the candidate. A crash in between
+//     would pair the new term with the candidate of an older vote, and Raft grants a recorded vote
+//     without comparing logs. The store therefore clears the candidate whenever the term changes.
+//   - TrailingLogs and SnapshotThreshold count entries, not bytes. They determine startup time and
+//     disk usage.
+//   - Reading an entry takes about 6 µs (raft-wal reads 64 KiB at a time). At startup, Raft reads
+//     every entry after the snapshot twice.
+//   - An entry may be up to 64 MiB, but only batches below 256 KiB are sure to fit into the reserve
+//     when the disk is full.
+//   - Call Close only after raft.Shutdown has returned.
 package storage

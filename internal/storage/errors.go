@@ -6,31 +6,32 @@ import (
 )
 
 var (
-	// ErrLocked says that another process has the data directory open.
+	// ErrLocked means that another process has the data directory open.
 	ErrLocked = errors.New("data directory is in use by another process")
 
-	// ErrNewer says that the data directory was written by a newer version of this program.
+	// ErrNewer means that a newer version of DoubleDutch wrote the data directory.
 	ErrNewer = errors.New("the data directory was written by a newer version")
 
-	// ErrNoData says that there is no data directory where one is wanted.
-	ErrNoData = errors.New("there is no data")
+	// ErrNoData means that the data directory is missing or empty.
+	ErrNoData = errors.New("no data found")
 
-	// ErrHalfPlanted says that Plant was interrupted.
+	// ErrRestoreInterrupted means that Bootstrap did not finish in this directory.
 	ErrHalfPlanted = errors.New("a restore was interrupted")
 
-	// ErrHasData says that there is data in a directory where none may be.
-	ErrHasData = errors.New("there is data already")
+	// ErrHasData means that Bootstrap was given a directory that already contains data.
+	ErrHasData = errors.New("data already exists")
 
-	// ErrHung says that a write or sync did not return within Options.HangTimeout.
-	ErrHung = errors.New("disk does not answer")
+	// ErrHung means that a write or sync did not return within Options.HangTimeout.
+	ErrHung = errors.New("disk has not responded")
 
-	// ErrClosed says that the Store was closed.
+	// ErrClosed means that the Store is closed.
 	ErrClosed = errors.New("storage is closed")
 )
 
-// A FailedError is the first failed write, sync or read of a Store, and the answer to every write after it.
+// A FailedError describes the first failed write, sync or read of a Store. Every later write
+// returns the same error.
 type FailedError struct {
-	Op  string // what was being done, such as "append to the log"
+	Op  string // the failed operation, such as "append to the log"
 	Err error
 }
 
@@ -40,19 +41,20 @@ func (e *FailedError) Error() string {
 
 func (e *FailedError) Unwrap() error { return e.Err }
 
-// restoreAdvice is what an operator can do about a damaged data directory.
-const restoreAdvice = "restore a backup to another directory (doubledutch restore), let the node join its cluster anew if it has one, " +
-	"or move the directory away and start empty, knowing that every lock is then lost and fencing tokens start again"
+// restoreAdvice lists the ways to recover from a corrupt data directory.
+const restoreAdvice = "to recover, restore a backup into a new directory (doubledutch restore), " +
+	"rejoin the cluster with an empty directory if the node is a cluster member, " +
+	"or move the directory aside and start empty, which loses every lock and resets fencing tokens"
 
-// A CorruptError says that something in the data directory is not what was written there, in a way that no crash explains.
+// A CorruptError reports an inconsistency in the data directory that a crash cannot have caused.
 type CorruptError struct {
-	Path   string // the file or directory concerned
-	What   string // what is wrong with it
-	Advice string // what the operator can do
+	Path   string // the corrupt file or directory
+	What   string // the problem
+	Advice string // how to recover
 }
 
 func (e *CorruptError) Error() string {
-	return fmt.Sprintf("%s is damaged: %s; %s", e.Path, e.What, e.Advice)
+	return fmt.Sprintf("%s is corrupt: %s; %s", e.Path, e.What, e.Advice)
 }
 
 func corrupt(path, format string, args ...any) *CorruptError {

@@ -14,21 +14,21 @@ const (
 	fileMode = 0o600
 )
 
-// lostFound is a directory that many file systems have in their root. It is nobody's data.
+// lostFound is the directory that many file systems keep in their root. It is ignored everywhere.
 const lostFound = "lost+found"
 
-// readDir returns what is in a directory, which may be the root of a file system.
+// readDir is os.ReadDir without lost+found, so that path may be a mount point.
 func readDir(path string) ([]os.DirEntry, error) {
 	entries, err := os.ReadDir(path)
 	return slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == lostFound }), err
 }
 
-// tooManyOpen says that a file could not be opened for a reason that tells nothing of the file.
+// tooManyOpen reports whether err is a file descriptor limit, which does not indicate corruption.
 func tooManyOpen(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// createFile makes a new file of mode 0600, whatever the umask is.
+// createFile creates a new file with mode 0600, regardless of the umask.
 func createFile(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, fileMode)
 	if err != nil {
@@ -40,7 +40,7 @@ func createFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// makeDir makes a directory of mode 0700 if there is none at path, and its entry durable.
+// makeDir durably creates a directory with mode 0700, unless path already exists.
 func makeDir(g *guard, path string) error {
 	if err := os.Mkdir(path, dirMode); errors.Is(err, os.ErrExist) {
 		return nil
@@ -53,7 +53,7 @@ func makeDir(g *guard, path string) error {
 	return syncDir(g, filepath.Dir(path))
 }
 
-// syncDir makes the entries of a directory durable.
+// syncDir fsyncs a directory, which makes its entries durable.
 func syncDir(g *guard, path string) error {
 	d, err := os.Open(path)
 	if err != nil {
@@ -62,7 +62,7 @@ func syncDir(g *guard, path string) error {
 	return errors.Join(g.step("sync "+path, d.Sync), d.Close())
 }
 
-// writeFile makes a file with data at path, where none may be, durable but for its directory entry.
+// writeFile creates a new file that contains data and fsyncs it. It does not sync the directory.
 func writeFile(g *guard, path string, data []byte) error {
 	f, err := createFile(path)
 	if err != nil {
@@ -75,7 +75,8 @@ func writeFile(g *guard, path string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeFileAtomic puts a file with data at path; after a crash there is the old file, or none, or the whole new one.
+// writeFileAtomic durably replaces the file at path. A crash leaves either the previous state or
+// the complete new file.
 func writeFileAtomic(g *guard, path string, data []byte) error {
 	tmp := path + tmpSuffix
 	if err := os.RemoveAll(tmp); err != nil {
@@ -90,7 +91,7 @@ func writeFileAtomic(g *guard, path string, data []byte) error {
 	return syncDir(g, filepath.Dir(path))
 }
 
-// removeDurably removes the file at path, if there is one, so that it stays away.
+// removeDurably removes the file at path, if it exists, and syncs the directory.
 func removeDurably(g *guard, path string) error {
 	if err := os.Remove(path); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -100,7 +101,7 @@ func removeDurably(g *guard, path string) error {
 	return syncDir(g, filepath.Dir(path))
 }
 
-// exists says whether there is anything at path.
+// exists reports whether path exists. It does not follow symbolic links.
 func exists(path string) (bool, error) {
 	_, err := os.Lstat(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -109,7 +110,8 @@ func exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// tighten takes group's and others' rights from everything in root that has them. Root may be a symbolic link, and so may what we keep in it.
+// restrictPermissions removes group and other permissions from root and everything in it. It
+// follows a symbolic link only if the link is root itself or one of ownEntries.
 func tighten(root string) error {
 	root, err := filepath.EvalSymlinks(root)
 	if err != nil {
@@ -140,7 +142,7 @@ func tighten(root string) error {
 			return nil
 		}
 		if err := os.Chmod(path, mode); err != nil {
-			return fmt.Errorf("%s can be read by others, and that can't be changed: %w", path, err)
+			return fmt.Errorf("%s is accessible to other users, and its permissions cannot be restricted: %w", path, err)
 		}
 		return nil
 	})

@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// flowStep is how much of a file goes to the disk, or is given free, at once.
+// writebackStep is the number of bytes that are flushed or truncated at a time.
 const flowStep = 1 << 20
 
-// flow writes a large file, over what is in it, so that the disk is never busy with it for long: the kernel writes it out while it is being
-// made. Otherwise all of it would be written by the sync at its end, and the log's syncs, which clients wait for, would stand
-// behind it: 43 to 82 ms for 80 MB, measured here.
+// A writebackFile writes a large file in place and has the kernel flush it incrementally. Otherwise
+// the final fsync would write the whole file at once and delay the WAL syncs that clients wait for
+// (by 43 to 82 ms for an 80 MB file in our measurements).
 type flow struct {
 	f *os.File
-	// The same file, opened once more: the kernel tells each opener of an error once, and the one that it tells when it is hurried
-	// along would be missed by the sync at the end.
+	// syncFD is a second descriptor for the same file, used for sync_file_range. The kernel reports
+	// a writeback error once per descriptor, so using f would hide the error from the final fsync.
 	hurry *os.File
-	// Bytes written to the file, and how many of them the kernel was told to write and has written.
+	// Byte counts: written to the file, submitted for writeback, and known to be flushed.
 	size, begun, ended int64
 }
 
-// startFlow writes to the file at path, which is made if there is none.
+// openWriteback opens or creates the file at path, without truncating it.
 func startFlow(path string) (*flow, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, fileMode)
 	if err != nil {
@@ -34,7 +34,7 @@ func startFlow(path string) (*flow, error) {
 	return &flow{f: f, hurry: hurry}, nil
 }
 
-// Write appends p. It returns when the kernel is at most two steps behind.
+// Write appends p. It blocks until writeback is at most two steps behind.
 func (w *flow) Write(p []byte) (int, error) {
 	n, err := w.f.Write(p)
 	w.size += int64(n)
@@ -49,7 +49,8 @@ func (w *flow) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// cut cuts off what was in the file behind the last byte written. It may take long, though no step of it does.
+// truncate discards the old contents that follow the last byte written. It frees them in small
+// steps, so that no single system call takes long.
 func (w *flow) cut(g *guard) error {
 	st, err := w.f.Stat()
 	if err != nil {
@@ -57,12 +58,12 @@ func (w *flow) cut(g *guard) error {
 	}
 	for at := st.Size(); at > w.size; time.Sleep(time.Millisecond) {
 		at = max(w.size, at-flowStep)
-		if err := g.step("cut "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
+		if err := g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Close closes the file. It does not sync it.
+// Close closes the file without syncing it.
 func (w *flow) Close() error { return errors.Join(w.f.Close(), w.hurry.Close()) }

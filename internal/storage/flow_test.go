@@ -16,7 +16,7 @@ func mustFlow(t *testing.T, path string) *flow {
 	return w
 }
 
-// The kernel is told of each whole step, and is at most two behind when more is written.
+// Every full step is submitted for writeback, and writeback lags by at most two steps.
 func TestFlowFollowsTheFile(t *testing.T) {
 	w := mustFlow(t, filepath.Join(t.TempDir(), "state"))
 	for part := range 40 {
@@ -29,11 +29,10 @@ func TestFlowFollowsTheFile(t *testing.T) {
 		}
 	}
 	if w.ended == 0 {
-		t.Error("nothing was waited for")
+		t.Error("Write never waited for writeback")
 	}
 }
 
-// What was in the file is written over, and the rest of it cut off.
 func TestFlowOverAnother(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	if err := os.WriteFile(path, make([]byte, 3*flowStep), fileMode); err != nil {

@@ -9,26 +9,28 @@ import (
 	"time"
 )
 
-// A guard stands in front of every write of a Store: it latches the first failure and knows what is in flight.
-// Safe for concurrent use.
+// A guard makes a Store fail-stop. Every write goes through it: it latches the first failure,
+// rejects all later writes, and tracks the operations in flight for the watchdog. It is safe for
+// concurrent use.
 type guard struct {
 	fatal  func(error)
 	logger *slog.Logger
 
 	failed atomic.Pointer[failure]
 
-	mu      sync.Mutex // guards flights
+	mu      sync.Mutex // guards inFlight
 	flights []flight
 }
 
-// A failure is the first one. Whoever comes later waits until Fatal was called with it: it should end the process, before a later
-// error makes others end it in their own way, as raft does when it can't write its term.
+// A failure is the first error of a Store. Later writers block until Fatal has returned, so that
+// Fatal can end the process before they react to the error in their own way. Raft, for example,
+// panics if it cannot persist its term.
 type failure struct {
 	err  error
 	told chan struct{} // closed when Fatal has returned
 }
 
-// A flight is one write or sync that has begun and not ended. A zero start marks a free place.
+// An operation is a write or sync in flight. A zero start marks an unused slot.
 type flight struct {
 	op    string
 	start time.Time
@@ -38,12 +40,13 @@ func newGuard(o Options) *guard {
 	return &guard{fatal: o.Fatal, logger: o.Logger}
 }
 
-// newQuietGuard returns a guard for the time of Open, which returns its errors itself; see start and arm.
+// newQuietGuard returns a guard that neither logs nor calls Fatal. Open uses it, because Open
+// returns its errors instead. See arm.
 func newQuietGuard() *guard {
 	return &guard{fatal: func(error) {}, logger: slog.New(slog.DiscardHandler)}
 }
 
-// arm makes a quiet guard call Fatal from now on. Nobody else may use it yet.
+// arm makes a quiet guard log and call Fatal. It must not run concurrently with other methods.
 func (g *guard) arm(o Options) { g.fatal, g.logger = o.Fatal, o.Logger }
 
 // err returns the latched failure, or nil.
@@ -54,7 +57,7 @@ func (g *guard) err() error {
 	return nil
 }
 
-// verdict returns the latched failure once Fatal has been called with it, or nil.
+// awaitErr is like err, but if there is a failure it first waits for Fatal to return.
 func (g *guard) verdict() error {
 	f := g.failed.Load()
 	if f == nil {
@@ -64,10 +67,12 @@ func (g *guard) verdict() error {
 	return f.err
 }
 
-// fail latches err as a *FailedError, unless something failed before, and returns what is latched.
+// fail latches err as a *FailedError, unless an earlier failure is latched. It returns the latched
+// failure.
 func (g *guard) fail(op string, err error) error { return g.latch(failed(op, err)) }
 
-// failed makes err a *FailedError, if it is none yet: the innermost op says best what failed.
+// failed wraps err in a *FailedError unless it already is one, because the innermost operation is
+// the most specific.
 func failed(op string, err error) error {
 	var f *FailedError
 	if errors.As(err, &f) {
@@ -76,7 +81,7 @@ func failed(op string, err error) error {
 	return &FailedError{Op: op, Err: err}
 }
 
-// latch calls Fatal with err if it is the first failure, and returns the first failure.
+// latch records err and calls Fatal if this is the first failure. It returns the first failure.
 func (g *guard) latch(err error) error {
 	f := &failure{err: err, told: make(chan struct{})}
 	if !g.failed.CompareAndSwap(nil, f) {
@@ -88,7 +93,8 @@ func (g *guard) latch(err error) error {
 	return err
 }
 
-// begin notes that op starts. Each begin without error is followed by one end with the same number.
+// begin registers the start of op, or returns the latched failure. After a successful begin, the
+// caller must pass the returned handle to end.
 func (g *guard) begin(op string) (int, error) {
 	if err := g.verdict(); err != nil {
 		return 0, err
@@ -96,7 +102,7 @@ func (g *guard) begin(op string) (int, error) {
 	return g.takeOff(op), nil
 }
 
-// takeOff notes that op starts, and returns its number for land.
+// track registers the start of op and returns a handle for untrack.
 func (g *guard) takeOff(op string) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -111,8 +117,8 @@ func (g *guard) takeOff(op string) int {
 	return len(g.flights) - 1
 }
 
-// step does one write or sync, which the watchdog sees. Its failure comes back as a *FailedError and is not latched: the
-// caller knows whether the Store can live with it. A nil guard sees nothing.
+// step runs one write or sync under the watchdog. It returns a failure as a *FailedError but does
+// not latch it, because only the caller knows whether it is fatal. A nil guard just runs do.
 func (g *guard) step(op string, do func() error) error {
 	if g != nil {
 		defer g.land(g.takeOff(op))
@@ -123,8 +129,8 @@ func (g *guard) step(op string, do func() error) error {
 	return nil
 }
 
-// end notes that flight n came back with err. The result is not nil when it or anything before it failed: what returns
-// after the watchdog has given it up is not acknowledged either.
+// end completes operation n with the result err. It returns an error if this or any earlier
+// operation failed, so a write that completes after the watchdog has fired is not acknowledged.
 func (g *guard) end(n int, err error) error {
 	op := g.land(n)
 	if err != nil {
@@ -133,7 +139,7 @@ func (g *guard) end(n int, err error) error {
 	return g.verdict()
 }
 
-// land frees the place of flight n and returns its op.
+// untrack removes operation n and returns its description.
 func (g *guard) land(n int) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -142,7 +148,7 @@ func (g *guard) land(n int) string {
 	return op
 }
 
-// oldest returns the flight that has been up for longest, and for how long at now.
+// oldest returns the longest-running operation and its age at now.
 func (g *guard) oldest(now time.Time) (op string, age time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -154,7 +160,7 @@ func (g *guard) oldest(now time.Time) (op string, age time.Duration) {
 	return op, age
 }
 
-// restart counts the time of all flights from now on.
+// restart resets the start time of all operations to now.
 func (g *guard) restart(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -165,19 +171,19 @@ func (g *guard) restart(now time.Time) {
 	}
 }
 
-// A watchdog fails a guard when a flight takes longer than timeout.
+// A watchdog fails a guard when an operation takes longer than timeout.
 type watchdog struct {
 	g       *guard
 	timeout time.Duration
-	last    time.Time // when it looked
+	last    time.Time // time of the previous check
 }
 
 func (g *guard) watchdog(timeout time.Duration) *watchdog { return &watchdog{g, timeout, time.Now()} }
 
-// every is how often look should be called.
+// interval returns how often check should be called.
 func (w *watchdog) every() time.Duration { return max(w.timeout/20, 5*time.Millisecond) }
 
-// watch looks until stop is closed or the guard has failed.
+// watch calls check periodically until stop is closed or an operation has hung.
 func (w *watchdog) watch(stop <-chan struct{}) {
 	t := time.NewTicker(w.every())
 	defer t.Stop()
@@ -193,8 +199,9 @@ func (w *watchdog) watch(stop <-chan struct{}) {
 	}
 }
 
-// look fails the guard, and returns what is latched, when a flight takes too long; otherwise it returns nil. If the last look was long ago, the
-// process was paused, or had no processor. That time is not the disk's, and the flights begin anew.
+// check fails the guard and returns the latched failure if an operation has exceeded the timeout.
+// If the previous check was long ago, the process was paused or starved of CPU. That is not the
+// disk's fault, so all timers are reset.
 func (w *watchdog) look() error {
 	now := time.Now()
 	if now.Sub(w.last) > w.timeout/4 {

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// faulty stands before a raft.InmemStore and fails or blocks on demand.
+// faulty wraps a raft.InmemStore and fails or blocks on demand.
 type faulty struct {
 	*raft.InmemStore
 	fail  error
@@ -39,7 +39,7 @@ func (f *faulty) DeleteRange(lo, hi uint64) error    { return f.write() }
 func (f *faulty) Set(k, v []byte) error              { return f.write() }
 func (f *faulty) SetUint64(k []byte, v uint64) error { return f.write() }
 
-// An errorBook keeps what Fatal was called with.
+// An errorRecorder records the errors passed to Fatal.
 type errorBook struct {
 	mu   sync.Mutex // guards errs
 	errs []error
@@ -57,7 +57,7 @@ func (b *errorBook) all() []error {
 	return slices.Clone(b.errs)
 }
 
-// newFaulty returns a Store over f and what its Fatal was called with.
+// newFaulty returns a Store backed by f, and a recorder of its Fatal calls.
 func newFaulty(f *faulty, timeout time.Duration) (*Store, *errorBook) {
 	fatal := new(errorBook)
 	o := Options{HangTimeout: timeout, Fatal: fatal.add}.withDefaults()
@@ -66,7 +66,7 @@ func newFaulty(f *faulty, timeout time.Duration) (*Store, *errorBook) {
 	return s, fatal
 }
 
-// writes are all ways to write.
+// writes returns one function for each kind of write.
 func writes(s *Store) map[string]func() error {
 	return map[string]func() error{
 		"append":   func() error { return s.Log().StoreLog(entry(1)) },
@@ -76,7 +76,7 @@ func writes(s *Store) map[string]func() error {
 	}
 }
 
-// The first failed write calls Fatal before it returns, and no store takes a write after it.
+// The first failed write calls Fatal before it returns, and all later writes fail.
 func TestFailStop(t *testing.T) {
 	for name := range writes(OpenVolatile(Options{})) {
 		f := &faulty{InmemStore: raft.NewInmemStore(), fail: syscall.EIO}
@@ -89,7 +89,7 @@ func TestFailStop(t *testing.T) {
 		if len(fatal.all()) != 1 || !errors.Is(fatal.all()[0], syscall.EIO) {
 			t.Fatalf("%s: Fatal got %v", name, fatal.all())
 		}
-		f.fail = nil // the disk is well again, which must not matter
+		f.fail = nil // the disk recovers, but the Store must stay failed
 		for later, write := range writes(s) {
 			if err := write(); !errors.As(err, &failed) {
 				t.Errorf("%s after %s: %v", later, name, err)
@@ -113,7 +113,7 @@ func TestDefaultFatalPanics(t *testing.T) {
 		}
 	}()
 	_ = s.Log().StoreLog(entry(1))
-	t.Fatal("it went on")
+	t.Fatal("StoreLog returned, want a panic")
 }
 
 func TestMissingEntryIsNoFailure(t *testing.T) {
@@ -124,7 +124,7 @@ func TestMissingEntryIsNoFailure(t *testing.T) {
 	}
 }
 
-// swapped is a log whose entries are in each other's place.
+// swapped is a log that returns the neighbor of each requested entry.
 type swapped struct{ raft.LogStore }
 
 func (s swapped) GetLog(i uint64, l *raft.Log) error { return s.LogStore.GetLog(i^1, l) }
@@ -140,7 +140,7 @@ func TestEntryInAnothersPlace(t *testing.T) {
 	}
 }
 
-// A write that hangs is noticed while it hangs, and not acknowledged when it comes back.
+// A hung write is detected while it hangs, and is not acknowledged when it returns.
 func TestHangingDisk(t *testing.T) {
 	for name := range writes(OpenVolatile(Options{})) {
 		synctest.Test(t, func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestHangingDisk(t *testing.T) {
 			}
 			close(f.block)
 			if err := <-result; !errors.Is(err, ErrHung) {
-				t.Fatalf("%s was acknowledged after all: %v", name, err)
+				t.Fatalf("%s returned %v after hanging, want ErrHung", name, err)
 			}
 			if s.Stalled() != 0 {
 				t.Fatal("still stalled")
@@ -172,7 +172,7 @@ func TestHangingDisk(t *testing.T) {
 	}
 }
 
-// Many short writes in a row are no hang.
+// The timeout applies to each write, not to a series of writes.
 func TestSlowDiskIsNoHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, fatal := newFaulty(&faulty{InmemStore: raft.NewInmemStore()}, time.Second)
@@ -194,13 +194,13 @@ func TestSlowDiskIsNoHang(t *testing.T) {
 	})
 }
 
-// A process that is paused can't see its disk answer. After it, the disk has all of its time again, and no more.
+// After the process has been paused, an operation gets one full timeout again, and no more.
 func TestPauseIsNoHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newQuietGuard()
 		dog := g.watchdog(10 * time.Second)
 		defer g.land(g.takeOff("sync"))
-		time.Sleep(11 * time.Second) // nobody looks
+		time.Sleep(11 * time.Second) // the watchdog does not run
 		if err := dog.look(); err != nil {
 			t.Fatal(err)
 		}
@@ -209,18 +209,18 @@ func TestPauseIsNoHang(t *testing.T) {
 			time.Sleep(dog.every())
 		}
 		if took := time.Since(began); took < 10*time.Second || took > 11*time.Second {
-			t.Errorf("a disk that hangs is noticed after %v", took)
+			t.Errorf("hang detected after %v, want 10 to 11 s", took)
 		}
 	})
 }
 
-// Errors inside raft-wal reach the guard, also those of its background rotation, which it only logs.
+// Errors in raft-wal's background rotation reach the guard, although raft-wal only logs them.
 func TestFailedRotation(t *testing.T) {
 	var fatal atomic.Int32
 	o := options(t, t.TempDir())
 	o.Fatal = func(err error) { fatal.Add(1) }
 	s := mustOpen(t, o)
-	if err := os.RemoveAll(s.dir.reserve()); err != nil { // where new segments come from
+	if err := os.RemoveAll(s.dir.reserve()); err != nil { // Make it impossible to create a segment.
 		t.Fatal(err)
 	}
 	var err error
@@ -232,11 +232,11 @@ func TestFailedRotation(t *testing.T) {
 		t.Fatalf("%v, Fatal called %d times", err, fatal.Load())
 	}
 	if err := s.Stable().SetUint64([]byte("t"), 1); err == nil {
-		t.Fatal("the stable store went on")
+		t.Fatal("the stable store accepted a write after the failure")
 	}
 }
 
-// Flipped bits under a running process are found when the entry is read.
+// Corruption that happens while the Store is open is detected when the entry is read.
 func TestGetLogVerifies(t *testing.T) {
 	var fatal []error
 	o := options(t, t.TempDir())
@@ -251,14 +251,14 @@ func TestGetLogVerifies(t *testing.T) {
 		t.Fatal(err, fatal)
 	}
 	if err := s.Log().GetLog(8, &l); err != nil {
-		t.Fatal("an intact entry can't be read:", err)
+		t.Fatal("reading an intact entry:", err)
 	}
 	if err := s.Log().StoreLog(entry(21)); err == nil {
-		t.Fatal("it goes on writing")
+		t.Fatal("the log accepted a write after the failure")
 	}
 }
 
-// A snapshot that can't be read any more stops the Store; one that is not there doesn't.
+// A corrupt snapshot fails the Store, but a missing one does not.
 func TestOpenSnapshotVerifies(t *testing.T) {
 	var fatal []error
 	o := options(t, t.TempDir())
@@ -275,7 +275,7 @@ func TestOpenSnapshotVerifies(t *testing.T) {
 	}
 }
 
-// While there is no space, snapshots are tried again and again, and the log says so once.
+// Repeated snapshot failures on a full disk are logged once.
 func TestNoSpaceForSnapshots(t *testing.T) {
 	var book logBook
 	o := options(t, t.TempDir())
@@ -288,14 +288,14 @@ func TestNoSpaceForSnapshots(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if n := book.count("no space for a snapshot"); n != want+1 {
-			t.Errorf("said it %d times, want %d", n, want+1)
+		if n := book.count("not enough disk space for a snapshot"); n != want+1 {
+			t.Errorf("logged %d times, want %d", n, want+1)
 		}
 		snapshot(t, s, 100, []byte("state"))
 	}
 }
 
-// A store that has failed leaves no marker of a clean shutdown.
+// A failed Store does not write the clean-shutdown marker.
 func TestNoMarkerAfterFailure(t *testing.T) {
 	o := options(t, t.TempDir())
 	o.Fatal = func(error) {}
@@ -304,12 +304,12 @@ func TestNoMarkerAfterFailure(t *testing.T) {
 	_ = s.g.fail("test", syscall.EIO)
 	_ = s.Close()
 	if ok, err := exists(s.dir.marker()); ok || err != nil {
-		t.Fatal("there is a marker")
+		t.Fatal("a failed Store wrote the clean-shutdown marker")
 	}
 	mustOpen(t, options(t, o.Dir))
 }
 
-// The log calls an error "error" and says where a line comes from as "component", as all other rooms do.
+// Log lines use the keys "error" and "component", like the rest of the server.
 func TestLogAttributes(t *testing.T) {
 	var book logBook
 	g := newGuard(Options{Logger: book.logger(), Fatal: func(error) {}})

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// slogSink hands what is logged through hclog to slog.
+// slogSink forwards hclog messages to slog.
 type slogSink struct{ l *slog.Logger }
 
 func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
@@ -21,7 +21,8 @@ func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 }
 
-// hclogTo returns an hclog.Logger whose messages go to l with the attribute component. Information becomes debug.
+// hclogTo returns an hclog.Logger that writes to l with a "component" attribute. Info messages are
+// logged at debug level.
 func hclogTo(l *slog.Logger, component string) hclog.Logger {
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	h.RegisterSink(slogSink{l.With("component", component)})

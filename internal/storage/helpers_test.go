@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// options are those of a small store in dir, whose Fatal fails the test.
+// options returns the options for a small Store in dir, whose Fatal fails the test.
 func options(t testing.TB, dir string) Options {
 	return Options{Dir: dir, SegmentSize: minSegmentSize, Fatal: func(err error) { t.Errorf("Fatal: %v", err) }}
 }
@@ -41,7 +41,7 @@ func mustClose(t testing.TB, s *Store) {
 	}
 }
 
-// entry is the entry that every test store has at index.
+// entry returns the deterministic test entry for index.
 func entry(index uint64) *raft.Log {
 	r := rand.New(rand.NewPCG(index, 1))
 	data := make([]byte, 100+r.IntN(1000))
@@ -51,7 +51,7 @@ func entry(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1 + index/100, Type: raft.LogCommand, Data: data}
 }
 
-// fill appends the entries lo to hi, batch at a time.
+// fill appends the entries lo to hi in batches of the given size.
 func fill(t testing.TB, s *Store, lo, hi, batch uint64) {
 	t.Helper()
 	for lo <= hi {
@@ -65,7 +65,7 @@ func fill(t testing.TB, s *Store, lo, hi, batch uint64) {
 	}
 }
 
-// checkLog checks that the log holds exactly the entries lo to hi; 0 and 0 for an empty log.
+// checkLog checks that the log contains exactly the entries lo to hi. Both are 0 for an empty log.
 func checkLog(t testing.TB, s *Store, lo, hi uint64) {
 	t.Helper()
 	first, err := s.Log().FirstIndex()
@@ -77,7 +77,7 @@ func checkLog(t testing.TB, s *Store, lo, hi uint64) {
 		t.Fatal(err)
 	}
 	if first != lo || last != hi {
-		t.Fatalf("the log holds %d to %d, want %d to %d", first, last, lo, hi)
+		t.Fatalf("the log contains %d to %d, want %d to %d", first, last, lo, hi)
 	}
 	for i := lo; i <= hi && i > 0; i++ {
 		var got raft.Log
@@ -86,16 +86,16 @@ func checkLog(t testing.TB, s *Store, lo, hi uint64) {
 		}
 		want := entry(i)
 		if got.Index != i || got.Term != want.Term || got.Type != want.Type || !bytes.Equal(got.Data, want.Data) {
-			t.Fatalf("entry %d came back changed", i)
+			t.Fatalf("entry %d differs from what was written", i)
 		}
 	}
 	var none raft.Log
 	if err := s.Log().GetLog(hi+1, &none); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Fatalf("entry behind the end: %v", err)
+		t.Fatalf("reading past the end: got %v, want ErrLogNotFound", err)
 	}
 }
 
-// snapshot takes a snapshot at index with the content data.
+// snapshot writes a snapshot at index that contains data, and returns its ID.
 func snapshot(t testing.TB, s *Store, index uint64, data []byte) string {
 	t.Helper()
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "n", Address: "n"}}}
@@ -113,7 +113,7 @@ func snapshot(t testing.TB, s *Store, index uint64, data []byte) string {
 	return sink.ID()
 }
 
-// readSnapshot returns the content of the newest snapshot and its index.
+// readSnapshot returns the index and content of the newest snapshot.
 func readSnapshot(t testing.TB, s *Store) (uint64, []byte) {
 	t.Helper()
 	l, err := s.Snapshots().List()
@@ -138,7 +138,7 @@ func crashed(t testing.TB, s *Store) string {
 	return copyDir(t, string(s.dir))
 }
 
-// copyDir copies a directory, which a store may be using: its pool renames segments in the background.
+// copyDir copies a data directory. It retries if an open Store renames a segment during the copy.
 func copyDir(t testing.TB, from string) string {
 	t.Helper()
 	for {
@@ -166,7 +166,7 @@ func edit(t testing.TB, path string, change func(b []byte) []byte) {
 	}
 }
 
-// flip changes one bit of the file at path.
+// flip flips one bit of the file at path.
 func flip(t testing.TB, path string, offset, bit int) {
 	t.Helper()
 	edit(t, path, func(b []byte) []byte {
@@ -175,20 +175,20 @@ func flip(t testing.TB, path string, offset, bit int) {
 	})
 }
 
-// refused opens dir and returns the *CorruptError that it must give.
+// wantCorrupt checks that Open and OpenReadOnly reject dir, and returns Open's *CorruptError.
 func refused(t testing.TB, dir string) *CorruptError {
 	t.Helper()
 	lookRefuses(t, dir)
 	s, err := Open(options(t, dir))
 	if err == nil {
-		t.Fatalf("%s was opened", errors.Join(s.Close(), errors.New(dir)))
+		t.Fatalf("Open accepted %s", errors.Join(s.Close(), errors.New(dir)))
 	}
 	var c *CorruptError
 	if !errors.As(err, &c) {
-		t.Fatalf("not a CorruptError: %v", err)
+		t.Fatalf("got %v, want a CorruptError", err)
 	}
 	if c.Path == "" || !strings.Contains(err.Error(), "backup") {
-		t.Fatalf("no path or advice: %v", err)
+		t.Fatalf("error lacks the path or the recovery advice: %v", err)
 	}
 	return c
 }
@@ -223,7 +223,7 @@ func tailOf(t testing.TB, dir string) (path string, data []byte, s scan) {
 	return path, data, s
 }
 
-// A logBook is a slog.Logger's output for tests.
+// A logRecorder captures the output of a slog.Logger.
 type logBook struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
@@ -248,11 +248,11 @@ func (l *logBook) want(t testing.TB, s string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if text := l.b.String(); !strings.Contains(text, s) {
-		t.Fatalf("the log does not say %q:\n%s", s, text)
+		t.Fatalf("log output does not contain %q:\n%s", s, text)
 	}
 }
 
-// within waits until ok holds, for as long as a slow machine may need.
+// eventually polls until ok returns true. The deadline is generous enough for a slow machine.
 func within(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(time.Minute)
@@ -261,7 +261,7 @@ func within(t *testing.T, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-deadline:
-			t.Fatalf("not within a minute: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		case <-tick.C:
 		}
 	}

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// formatVersion is the version of the layout of a data directory. A server refuses directories of a newer one.
+// formatVersion is the version of the data directory layout. Open rejects newer versions.
 const formatVersion = 1
 
-// An identity is what the format file says.
+// An identity is the content of the format file.
 type identity struct {
-	cluster string // 32 hexadecimal digits, shared by the members of a cluster
-	node    string // 32 hexadecimal digits, of this data directory alone
-	name    string // of the node, for people; see CheckName
+	cluster string // 32 hex digits, shared by all members of the cluster
+	node    string // 32 hex digits, unique to this data directory
+	name    string // the human-readable node name; see CheckName
 }
 
 func newIdentity(name string) identity {
@@ -29,7 +29,7 @@ func randomID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// encode gives the content of the format file.
+// encode returns the content of the format file.
 func (i identity) encode() []byte {
 	s := fmt.Sprintf("doubledutch-data %d\ncluster %s\nnode %s\nname %s\n", formatVersion, i.cluster, i.node, i.name)
 	return fmt.Appendf(nil, "%scheck %08x\n", s, crc32.Checksum([]byte(s), castagnoli))
@@ -51,10 +51,10 @@ func parseIdentity(path, s string) (identity, error) {
 		return i, corrupt(path, "it is empty")
 	}
 	if _, err := fmt.Sscanf(s, "doubledutch-data %d\n", &version); err != nil {
-		return i, corrupt(path, "it is not the format file of a data directory")
+		return i, corrupt(path, "it is not a DoubleDutch format file")
 	}
 	if version > formatVersion && version < 1000 {
-		return i, fmt.Errorf("%s: %w (format %d, this one knows up to %d); start the newer version",
+		return i, fmt.Errorf("%s: %w (format %d, but this version supports up to %d); run the newer version",
 			path, ErrNewer, version, formatVersion)
 	}
 	at := strings.LastIndex(s, "check ") // a name may contain the word, but no space
@@ -68,7 +68,7 @@ func parseIdentity(path, s string) (identity, error) {
 	_, err := fmt.Sscanf(body, "doubledutch-data %d\ncluster %s\nnode %s\nname %s\n",
 		&version, &i.cluster, &i.node, &i.name)
 	if err != nil || version != formatVersion || CheckName(i.name) != nil || !validID(i.cluster) || !validID(i.node) {
-		return i, corrupt(path, "it can't be understood")
+		return i, corrupt(path, "its fields are invalid")
 	}
 	return i, nil
 }

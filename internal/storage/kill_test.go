@@ -13,8 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// TestHelperAppend is the process that TestKillAtSync kills: it appends, takes snapshots, truncates and votes, and says on
-// its standard output what was acknowledged.
+// TestHelperAppend is the subprocess that TestKillAtSync kills. It appends, votes, takes snapshots
+// and truncates, and prints each acknowledged operation.
 func TestHelperAppend(t *testing.T) {
 	dir := os.Getenv("STORAGE_TEST_APPEND")
 	if dir == "" {
@@ -44,7 +44,8 @@ func TestHelperAppend(t *testing.T) {
 	fmt.Println("closed 1")
 }
 
-// A process that is killed at any of its first syncs, in a first start or a later one, has lost nothing that it had acknowledged.
+// A process that is killed at a sync loses no acknowledged write, in a new or an existing
+// directory.
 func TestKillAtSync(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a process for each sync")
@@ -71,14 +72,14 @@ func TestKillAtSync(t *testing.T) {
 		case err != nil:
 			kills++
 		case n == 1:
-			t.Fatal("strace killed nobody at the first sync")
-		default: // strace counts for each thread, and none has made so many: begin again
+			t.Fatal("strace did not kill the process at the first sync")
+		default: // strace counts per thread, and no thread synced n times: start over
 			n = -1
 		}
 	}
 }
 
-// appendElsewhere runs TestHelperAppend on dir in another process, behind the command by.
+// appendInSubprocess runs TestHelperAppend on dir, prefixed with the wrapper command.
 func appendElsewhere(dir string, by ...string) (string, error) {
 	args := append(by, os.Args[0], "-test.run=^TestHelperAppend$")
 	c := exec.Command(args[0], args[1:]...)
@@ -87,7 +88,7 @@ func appendElsewhere(dir string, by ...string) (string, error) {
 	return string(out), err
 }
 
-// checkAcknowledged opens dir and compares it with what out says was acknowledged.
+// checkAcknowledged checks that dir contains every write that out lists as acknowledged.
 func checkAcknowledged(t *testing.T, n int, dir, out string) {
 	t.Helper()
 	acked := make(map[string]uint64)
@@ -110,12 +111,12 @@ func checkAcknowledged(t *testing.T, n int, dir, out string) {
 		t.Fatal(err)
 	}
 	if last < acked["log"] || term < acked["term"] {
-		t.Fatalf("killed at sync %d: log %d and term %d, but acknowledged were %v", n, last, term, acked)
+		t.Fatalf("killed at sync %d: log %d and term %d, want at least %v", n, last, term, acked)
 	}
 	checkLog(t, s, first, last)
 	if acked["snapshot"] > 0 {
 		if i, b := readSnapshot(t, s); i < acked["snapshot"] || !bytes.Equal(b, fmt.Appendf(nil, "state %d", i)) {
-			t.Fatalf("killed at sync %d: snapshot %d %q, acknowledged was %d", n, i, b, acked["snapshot"])
+			t.Fatalf("killed at sync %d: snapshot %d %q, want at least %d", n, i, b, acked["snapshot"])
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// A layout is the path of a data directory and knows the paths in it.
+// A layout is the path of a data directory. Its methods return the paths inside it.
 type layout string
 
 const (
@@ -27,12 +27,12 @@ func (l layout) log() string       { return l.path("log") }
 func (l layout) meta() string      { return filepath.Join(l.log(), "meta") }
 func (l layout) reserve() string   { return l.path("reserve") }
 func (l layout) snapshots() string { return l.path("snapshots") }
-func (l layout) planting() string  { return l.path("restoring") } // there while Plant is at work
+func (l layout) planting() string  { return l.path("restoring") } // exists during Bootstrap
 
-// ours are the names of what we make in a data directory, but for the format file.
+// ownEntries lists the entries that a first start may create before it writes the format file.
 var ours = []string{"LOCK", "format.tmp", "log", "reserve", "snapshots"}
 
-// create makes the directory if it is missing.
+// create creates the directory if it does not exist.
 func (l layout) create(g *guard) error {
 	if ok, err := exists(string(l)); ok || err != nil {
 		return err
@@ -46,7 +46,7 @@ func (l layout) create(g *guard) error {
 	return syncDir(g, filepath.Dir(string(l)))
 }
 
-// mustHaveData refuses a directory that is missing or empty, or is not ours.
+// requireData returns an error if the directory is missing, empty or not a data directory.
 func (l layout) mustHaveData() error {
 	if ok, err := exists(string(l)); err != nil || !ok {
 		return errors.Join(err, fmt.Errorf("%w: %s does not exist", ErrNoData, l))
@@ -58,8 +58,9 @@ func (l layout) mustHaveData() error {
 	return err
 }
 
-// fresh says that the directory has no data yet: it is empty, or its first start did not get far enough to write the format
-// file. It is an error if there is something in it that is not ours, or that a first start can't have left behind.
+// fresh reports whether the directory has no data yet: it is empty, or its first start crashed
+// before writing the format file. It returns an error if there is no format file but the directory
+// contains something that a first start cannot have created.
 func (l layout) fresh() (bool, error) {
 	st, err := os.Stat(string(l))
 	if err != nil {
@@ -81,7 +82,7 @@ func (l layout) fresh() (bool, error) {
 			case l.marker():
 				return false, l.noFormat()
 			case l.planting(), l.planting() + tmpSuffix:
-				return false, fmt.Errorf("%w in %s; remove what is in the directory, and restore again", ErrHalfPlanted, l)
+				return false, fmt.Errorf("%w in %s; empty the directory and restore again", ErrHalfPlanted, l)
 			}
 			return false, fmt.Errorf("%s is not a data directory: it has no format file, but contains %q; "+
 				"choose an empty directory or one that does not exist", l, e.Name())
@@ -93,7 +94,7 @@ func (l layout) fresh() (bool, error) {
 	return true, nil
 }
 
-// used says that the directory has segments or snapshots in it.
+// hasData reports whether the directory contains segments or snapshots.
 func (l layout) used() (bool, error) {
 	for _, dir := range []string{l.log(), l.snapshots()} {
 		entries, err := readDir(dir)
@@ -113,10 +114,11 @@ func (l layout) used() (bool, error) {
 }
 
 func (l layout) noFormat() error {
-	return corrupt(l.format(), "it is missing, although there is data in the directory")
+	return corrupt(l.format(), "it is missing, but the directory contains data")
 }
 
-// initialize fills a fresh directory. The format file comes last: without it, the next start begins anew.
+// initialize sets up a fresh directory. It writes the format file last, so that the next start
+// begins again if this one is interrupted.
 func (l layout) initialize(g *guard, name string) (identity, error) {
 	id := newIdentity(name)
 	if err := l.furnish(g, id); err != nil {
@@ -125,7 +127,7 @@ func (l layout) initialize(g *guard, name string) (identity, error) {
 	return id, writeFileAtomic(g, l.format(), id.encode())
 }
 
-// furnish makes everything in a fresh directory but the format file.
+// createContents creates everything in a fresh directory except the format file.
 func (l layout) furnish(g *guard, id identity) error {
 	for _, dir := range []string{l.log(), l.reserve(), l.snapshots()} {
 		if err := makeDir(g, dir); err != nil {
@@ -138,18 +140,20 @@ func (l layout) furnish(g *guard, id identity) error {
 	return syncDir(g, l.log())
 }
 
-// mustBeOne refuses a directory whose log and reserve are on different file systems, or mounts of one: segments move between them. There
-// is no such file; the kernel looks at the mounts first.
+// requireSameMount returns an error if log/ and reserve/ are on different mounts, because segments
+// are renamed between them. It probes by renaming a file that does not exist: the kernel compares
+// the mounts before it looks for the file.
 func (l layout) mustBeOne() error {
 	const none = "none" + tmpSuffix
 	err := os.Rename(filepath.Join(l.reserve(), none), filepath.Join(l.log(), none))
 	if errors.Is(err, syscall.EXDEV) {
-		return fmt.Errorf("%s and %s are on different file systems; they must be on one, because files move between them", l.reserve(), l.log())
+		return fmt.Errorf("%s and %s are on different file systems; put them on the same one, because WAL segments are moved between them", l.reserve(), l.log())
 	}
 	return nil
 }
 
-// complete does what whole does, and removes what an unfinished change of the format file has left.
+// tidy removes the leftovers of an interrupted format file update or restore, recreates reserve/ if
+// necessary, and then calls checkComplete.
 func (l layout) complete(g *guard) error {
 	if err := errors.Join(os.RemoveAll(l.format()+tmpSuffix), os.RemoveAll(l.planting())); err != nil {
 		return err
@@ -160,7 +164,7 @@ func (l layout) complete(g *guard) error {
 	return l.whole()
 }
 
-// whole checks that nothing is missing from a directory that has a format file, but for the reserve.
+// checkComplete checks that log/, snapshots/ and the meta file exist.
 func (l layout) whole() error {
 	for _, path := range []string{l.log(), l.snapshots(), l.meta()} {
 		ok, err := exists(path)

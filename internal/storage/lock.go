@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-// lockDir takes the lock at path for dir. It is held until the file is closed or the process ends.
+// lockDir locks the data directory dir exclusively, using the lock file at path. The lock is held
+// until the file is closed or the process exits.
 func lockDir(dir, path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, fileMode)
 	if err != nil {
@@ -25,7 +26,7 @@ func lockDir(dir, path string) (*os.File, error) {
 	return f, nil
 }
 
-// inUse makes an error of a lock that another process has one that says so.
+// inUse converts the error for a contended file lock into ErrLocked.
 func inUse(dir, path string, err error) error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return fmt.Errorf("%w: %s%s", ErrLocked, dir, lockHolder(path))
@@ -33,7 +34,8 @@ func inUse(dir, path string, err error) error {
 	return err
 }
 
-// writePID puts our process id into the lock file, for the message that another process prints. On a full disk it does without.
+// writePID records our PID in the lock file, so that another process can name it in its error
+// message. It ignores a full disk.
 func writePID(f *os.File) error {
 	if err := f.Chmod(fileMode); err != nil {
 		return err
@@ -48,7 +50,8 @@ func writePID(f *os.File) error {
 	return err
 }
 
-// lockHolder says who holds the lock at path, as far as it is known: those who only read the directory leave the number of the last server there.
+// lockHolder returns " (process N)" for the holder of the lock at path, or "" if it is unknown.
+// Read-only openers do not write their PID, so the file may name a server that has exited.
 func lockHolder(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {

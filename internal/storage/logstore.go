@@ -9,12 +9,12 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// logStore is the raft.LogStore of a Store: an inner one behind the guard. It is monotonic, whatever the inner one says.
+// logStore is the raft.LogStore of a Store. It wraps another LogStore with the guard.
 type logStore struct {
 	in     raft.LogStore
 	g      *guard
-	path   string // where the log lives, for messages
-	stored func() // called after each successful append; nil: nothing
+	path   string // the log's location, for error messages
+	stored func() // called after each successful append; may be nil
 }
 
 var _ raft.MonotonicLogStore = (*logStore)(nil)
@@ -22,27 +22,27 @@ var _ raft.MonotonicLogStore = (*logStore)(nil)
 func (l *logStore) FirstIndex() (uint64, error) { return l.in.FirstIndex() }
 func (l *logStore) LastIndex() (uint64, error)  { return l.in.LastIndex() }
 
-// IsMonotonic tells raft that the log has no gaps.
+// IsMonotonic tells Raft that the log cannot have gaps.
 func (l *logStore) IsMonotonic() bool { return true }
 
-// GetLog reads the entry at index. An absent one is raft.ErrLogNotFound; one that does not pass its checksum or can't be
-// read fails the Store.
+// GetLog reads the entry at index, or returns raft.ErrLogNotFound. A checksum mismatch or a read
+// error fails the Store.
 func (l *logStore) GetLog(index uint64, out *raft.Log) error {
 	err := l.in.GetLog(index, out)
 	switch {
 	case err == nil && out.Index != index:
-		return l.g.latch(corrupt(l.path, "entry %d is stored in the place of entry %d", out.Index, index))
+		return l.g.latch(corrupt(l.path, "reading entry %d returned entry %d", index, out.Index))
 	case err == nil, errors.Is(err, raft.ErrLogNotFound), errors.Is(err, wal.ErrClosed):
 		return err
 	case errors.Is(err, errBadEntry), errors.Is(err, wal.ErrCorrupt), errors.Is(err, io.EOF):
-		return l.g.latch(corrupt(l.path, "entry %d can't be read back: %v", index, err))
+		return l.g.latch(corrupt(l.path, "cannot read entry %d: %v", index, err))
 	}
 	return l.g.fail(fmt.Sprintf("read log entry %d", index), err)
 }
 
 func (l *logStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends logs and returns when they are on disk.
+// StoreLogs appends logs and returns once they are durable.
 func (l *logStore) StoreLogs(logs []*raft.Log) error {
 	n, err := l.g.begin("append to the log")
 	if err != nil {
@@ -57,7 +57,8 @@ func (l *logStore) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange removes the entries lo to hi, both included, which are a prefix or a suffix of the log.
+// DeleteRange removes the entries lo to hi inclusive, which must be a prefix or a suffix of the
+// log.
 func (l *logStore) DeleteRange(lo, hi uint64) error {
 	n, err := l.g.begin("truncate the log")
 	if err != nil {
@@ -66,7 +67,7 @@ func (l *logStore) DeleteRange(lo, hi uint64) error {
 	return l.g.end(n, l.in.DeleteRange(lo, hi))
 }
 
-// stableStore is the raft.StableStore of a Store: an inner one behind the guard.
+// stableStore is the raft.StableStore of a Store. It wraps another StableStore with the guard.
 type stableStore struct {
 	in raft.StableStore
 	g  *guard

@@ -10,20 +10,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A View is a data directory that is only read. Nothing in it changes, not even what Open would heal: that is seen as Open would leave it.
+// A View is a data directory opened read-only. It shows the directory as Open would leave it after
+// crash recovery, but changes nothing on disk.
 type View struct {
 	id    identity
 	snaps *snapshotStore
-	lock  *os.File // nil if the directory has no lock file, as a copy may not
+	lock  *os.File // nil if there is no lock file, which can happen in a copy
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	log    *logCheck
-	loaded string // the path of the segment in data
+	loaded string // the path of the segment cached in data
 	data   []byte
 }
 
-// OpenReadOnly opens the data directory o.Dir to be read, of a server that is stopped. No server can open it until Close. The errors are those of Open, and
-// ErrNoData (wrapped) for a directory without data. Only Dir and Logger of o count.
+// OpenReadOnly opens the data directory of a stopped server for reading. No server can open the
+// directory until Close. It returns the same errors as Open, and wraps ErrNoData if there is no
+// data. It uses only o.Dir and o.Logger.
 func OpenReadOnly(o Options) (*View, error) {
 	o = o.withDefaults()
 	g := newQuietGuard()
@@ -54,7 +56,7 @@ func look(o Options, g *guard) (*View, error) {
 	return v, nil
 }
 
-// read verifies what is in the directory, and remembers where it is.
+// read verifies the directory and indexes its log entries.
 func (v *View) read(o Options, dir layout, g *guard) (err error) {
 	if v.id, err = readIdentity(dir.format()); err != nil {
 		return err
@@ -79,22 +81,22 @@ func (v *View) read(o Options, dir layout, g *guard) (err error) {
 	return nil
 }
 
-// ClusterID is as that of a Store.
+// ClusterID returns the cluster ID; see [Store.ClusterID].
 func (v *View) ClusterID() string { return v.id.cluster }
 
-// Name is as that of a Store.
+// Name returns the node name; see [Store.Name].
 func (v *View) Name() string { return v.id.name }
 
-// Snapshots returns the snapshots, the newest first.
+// Snapshots lists the snapshots, newest first.
 func (v *View) Snapshots() ([]*raft.SnapshotMeta, error) { return v.snaps.List() }
 
-// Snapshot returns the content of a snapshot, after its checksums were compared.
+// Snapshot verifies a snapshot's checksums and returns its content.
 func (v *View) Snapshot(id string) (io.ReadCloser, error) {
 	_, r, err := v.snaps.Open(id)
 	return r, err
 }
 
-// LastIndex returns the index of the last entry in the log; 0 if there is none.
+// LastIndex returns the index of the last log entry, or 0 if the log is empty.
 func (v *View) LastIndex() uint64 {
 	if len(v.log.parts) == 0 {
 		return 0
@@ -102,7 +104,8 @@ func (v *View) LastIndex() uint64 {
 	return v.log.parts[len(v.log.parts)-1].last
 }
 
-// GetLog reads the entry at index. An absent one is raft.ErrLogNotFound. It is fast for one entry after the other.
+// GetLog reads the entry at index, or returns raft.ErrLogNotFound. It caches one segment, so
+// sequential reads are fast.
 func (v *View) GetLog(index uint64, out *raft.Log) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -121,15 +124,15 @@ func (v *View) GetLog(index uint64, out *raft.Log) error {
 	}
 	off := int(p.offsets[index-p.base])
 	if off+frameHeader > len(v.data) || off+frameSize(v.data[off:]) > len(v.data) {
-		return corrupt(p.path, "it has changed while it was read")
+		return corrupt(p.path, "it changed while it was being read")
 	}
 	if err := (checkedCodec{}).Decode(payload(v.data, off), out); err != nil {
-		return corrupt(p.path, "entry %d can't be read back: %v", index, err)
+		return corrupt(p.path, "cannot read entry %d: %v", index, err)
 	}
 	return nil
 }
 
-// Close lets servers open the directory again.
+// Close unlocks the directory.
 func (v *View) Close() error {
 	if v.lock == nil {
 		return nil
@@ -137,11 +140,12 @@ func (v *View) Close() error {
 	return v.lock.Close()
 }
 
-// shareDir takes the lock at path for dir together with others who only read it. It returns nil if there is no such file.
+// lockDirShared takes a shared lock on the data directory dir, using the lock file at path. It
+// returns nil if that file does not exist.
 func shareDir(dir, path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil //nolint:nilnil // no lock is an answer
+		return nil, nil //nolint:nilnil // a missing lock file is not an error
 	}
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// seen is what Look has seen in a directory that Open opens next.
+// viewContents is what OpenReadOnly found in a directory, for comparison with Open.
 type seen struct {
 	id       identity
 	logs     []raft.Log
@@ -22,7 +22,8 @@ type seen struct {
 	state    []byte
 }
 
-// mustLook reads dir, if there is something in it, and checks that this changes nothing.
+// readView reads dir with OpenReadOnly and checks that nothing on disk changes. It returns nil if
+// dir has no format file.
 func mustLook(t testing.TB, dir string) *seen {
 	t.Helper()
 	if ok, err := exists(layout(dir).format()); err != nil || !ok {
@@ -62,56 +63,56 @@ func mustLook(t testing.TB, dir string) *seen {
 		t.Fatal(err)
 	}
 	if after := everything(t, dir); after != before {
-		t.Fatalf("to look at a directory has changed it from\n%s\nto\n%s", before, after)
+		t.Fatalf("OpenReadOnly changed the directory from\n%s\nto\n%s", before, after)
 	}
 	return s
 }
 
-// compare checks that Open has found what Look has.
+// compare checks that Open found the same data as OpenReadOnly.
 func (s *seen) compare(t testing.TB, opened *Store) {
 	t.Helper()
 	if s == nil {
 		return
 	}
 	if s.id != opened.identity() {
-		t.Fatalf("seen %v, opened %v", s.id, opened.identity())
+		t.Fatalf("identity: OpenReadOnly found %v, Open found %v", s.id, opened.identity())
 	}
 	if newest, err := newestSnapshot(opened.Snapshots()); err != nil || s.snapshot != newest {
-		t.Fatalf("seen snapshot %d, opened %d, %v", s.snapshot, newest, err)
+		t.Fatalf("snapshot: OpenReadOnly found %d, Open found %d, %v", s.snapshot, newest, err)
 	} else if newest > 0 {
 		if _, state := readSnapshot(t, opened); !bytes.Equal(state, s.state) {
-			t.Fatal("seen another snapshot than opened")
+			t.Fatal("OpenReadOnly and Open found different snapshot contents")
 		}
 	}
 	first, _ := opened.Log().FirstIndex()
 	last, _ := opened.Log().LastIndex()
 	if n := len(s.logs); n == 0 && last != 0 || n > 0 && (s.logs[0].Index != last || s.logs[n-1].Index != first) {
-		t.Fatalf("seen %d entries, opened %d to %d", n, first, last)
+		t.Fatalf("OpenReadOnly found %d entries, Open found %d to %d", n, first, last)
 	}
 	for _, l := range s.logs {
 		var got raft.Log
 		if err := opened.Log().GetLog(l.Index, &got); err != nil || got.Term != l.Term || got.Type != l.Type || !bytes.Equal(got.Data, l.Data) {
-			t.Fatalf("seen another entry %d than opened: %v", l.Index, err)
+			t.Fatalf("entry %d differs between OpenReadOnly and Open: %v", l.Index, err)
 		}
 	}
 }
 
-// lookRefuses checks that Look takes nothing for whole that Open refuses, and changes nothing.
+// wantCorruptView checks that OpenReadOnly reports dir as corrupt and changes nothing.
 func lookRefuses(t testing.TB, dir string) {
 	t.Helper()
 	before := everything(t, dir)
 	var c *CorruptError
 	if v, err := OpenReadOnly(Options{Dir: dir}); err == nil {
-		t.Fatalf("%s was read", errors.Join(v.Close(), errors.New(dir)))
+		t.Fatalf("OpenReadOnly accepted %s", errors.Join(v.Close(), errors.New(dir)))
 	} else if !errors.As(err, &c) {
-		t.Fatalf("not a CorruptError: %v", err)
+		t.Fatalf("got %v, want a CorruptError", err)
 	}
 	if after := everything(t, dir); after != before {
-		t.Fatalf("to look at a directory has changed it from\n%s\nto\n%s", before, after)
+		t.Fatalf("OpenReadOnly changed the directory from\n%s\nto\n%s", before, after)
 	}
 }
 
-// everything is all that there is to know of the files below dir, but for when they were read.
+// fingerprint describes the metadata and content of all files under dir, except access times.
 func everything(t testing.TB, dir string) string {
 	t.Helper()
 	var b strings.Builder
@@ -145,7 +146,7 @@ func TestLookWhereNothingIs(t *testing.T) {
 		t.Errorf("a missing directory: %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("it was made: %v", err)
+		t.Errorf("OpenReadOnly created the directory: %v", err)
 	}
 	if err := os.Mkdir(dir, dirMode); err != nil {
 		t.Fatal(err)
@@ -155,13 +156,13 @@ func TestLookWhereNothingIs(t *testing.T) {
 	}
 }
 
-// Many may look at once, but not while a server is there; nor may one come meanwhile.
+// Read-only openers share the directory with each other, but not with a server.
 func TestLookBesideOthers(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, options(t, dir))
 	fill(t, s, 1, 3, 1)
 	if _, err := OpenReadOnly(Options{Dir: dir}); !errors.Is(err, ErrLocked) {
-		t.Errorf("beside a server: %v", err)
+		t.Errorf("OpenReadOnly while a server runs: got %v, want ErrLocked", err)
 	}
 	mustClose(t, s)
 	v, err := OpenReadOnly(Options{Dir: dir})
@@ -176,7 +177,7 @@ func TestLookBesideOthers(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := Open(options(t, dir)); !errors.Is(err, ErrLocked) {
-		t.Errorf("a server beside one that looks: %v", err)
+		t.Errorf("Open during a read-only open: got %v, want ErrLocked", err)
 	}
 	if err := v.Close(); err != nil {
 		t.Error(err)

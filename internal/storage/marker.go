@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A marker is left by a clean shutdown and says where the log ended then.
+// A marker is written by a clean shutdown and records where the log and the snapshots ended.
 type marker struct {
 	last     uint64 // index of the last entry; 0 for an empty log
 	snapshot uint64 // index of the newest snapshot; 0 for none
@@ -21,7 +21,8 @@ func writeMarker(g *guard, path string, m marker) error {
 	return writeFileAtomic(g, path, fmt.Appendf(nil, "%scheck %08x\n", s, crc32.Checksum([]byte(s), castagnoli)))
 }
 
-// readMarker reads the marker at path. There is none after a crash, and a damaged one counts as none; ok says which.
+// readMarker reads the marker at path. ok is false if the marker is corrupt or missing, as it is
+// after a crash.
 func readMarker(path string) (m marker, ok bool, err error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -38,7 +39,7 @@ func readMarker(path string) (m marker, ok bool, err error) {
 	return m, err == nil, nil
 }
 
-// newestSnapshot returns the index of the newest snapshot in s; 0 if there is none.
+// newestSnapshot returns the index of the newest snapshot in s, or 0 if there is none.
 func newestSnapshot(s raft.SnapshotStore) (uint64, error) {
 	l, err := s.List()
 	if err != nil || len(l) == 0 {

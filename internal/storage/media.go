@@ -7,23 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Media are what a Store keeps its things on, in place of a data directory, so that a simulation can decide what a crash
-// leaves and what fails. A write is durable when its call returns without error.
+// Media is a simulated disk that replaces the data directory, so that a test controls which writes
+// fail and what survives a crash. A write is durable once it has returned nil.
 type Media interface {
 	Log() raft.LogStore
 	Stable() raft.StableStore
 	Snapshots() raft.SnapshotStore
-	// Identity returns what SaveIdentity has put down, or nil. Both must not block.
+	// Identity returns the bytes last passed to SaveIdentity, or nil. Neither method may block.
 	Identity() []byte
 	SaveIdentity(id []byte) error
-	// Ended says that the process which the Store belongs to has ended in the simulation, although its goroutines still run.
+	// Ended reports whether the simulated process has exited. Its goroutines may still be running.
 	Ended() bool
-	// Full says that little space is left.
+	// Full reports whether the disk is nearly full.
 	Full() bool
 }
 
-// OpenOn opens a Store on m, as Open does on a directory: with the latch for failures, the watch for writes that hang,
-// and the identity of the first start. o.Dir is not used.
+// OpenOn opens a Store on m instead of o.Dir. As with Open, the Store is fail-stop, detects hung
+// writes, and keeps the identity that it was given at its first start.
 func OpenOn(o Options, m Media) (*Store, error) {
 	o = o.withDefaults()
 	id, err := identifyOn(m, o.Name)
@@ -42,7 +42,7 @@ func OpenOn(o Options, m Media) (*Store, error) {
 	return s, nil
 }
 
-// identifyOn reads the identity, or makes one.
+// identifyOn reads the identity from m, or creates one.
 func identifyOn(m Media, name string) (identity, error) {
 	saved := m.Identity()
 	if saved == nil {
@@ -59,8 +59,8 @@ func identifyOn(m Media, name string) (identity, error) {
 	return id, checkName(name, id.name)
 }
 
-// mediaStable is a stableStore that hides its failures from what is left of an ended process: raft panics when it can't
-// write its term or vote.
+// mediaStable is a stableStore that suppresses errors once the simulated process has exited. Its
+// Raft goroutines are still running, and would panic if they could not persist the term or vote.
 type mediaStable struct {
 	*stableStore
 	m Media
@@ -80,7 +80,7 @@ func (s *mediaStable) SetUint64(key []byte, val uint64) error {
 	return nil
 }
 
-// mediaSnapshots watches over the writing of snapshots, as snapshotStore does.
+// mediaSnapshots puts snapshot writes under the guard, as snapshotStore does.
 type mediaSnapshots struct {
 	raft.SnapshotStore
 	g *guard
@@ -100,7 +100,7 @@ func (s *mediaSnapshots) Create(version raft.SnapshotVersion, index, term uint64
 	return &mediaSink{SnapshotSink: sink, store: s}, nil
 }
 
-// end ends flight n. Lack of space is no failure of the Store.
+// end completes operation n. Running out of disk space does not fail the Store.
 func (s *mediaSnapshots) end(n int, err error) error {
 	if noSpace(err) {
 		s.g.land(n)

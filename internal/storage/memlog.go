@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// memLog is a raft.LogStore in memory: a slice of entries without gaps.
+// memLog is an in-memory raft.LogStore: a slice of consecutive entries.
 type memLog struct {
-	mu    sync.RWMutex // guards the rest
-	first uint64       // index of entries[0], if there is one
+	mu    sync.RWMutex // guards the fields below
+	first uint64       // index of logs[0], if there is one
 	logs  []raft.Log
 }
 
@@ -54,14 +54,15 @@ func (m *memLog) StoreLogs(logs []*raft.Log) error {
 			m.first = l.Index
 		}
 		if next := m.first + uint64(len(m.logs)); l.Index != next {
-			return fmt.Errorf("entry %d can't follow entry %d", l.Index, next-1)
+			return fmt.Errorf("entry %d cannot follow entry %d", l.Index, next-1)
 		}
 		m.logs = append(m.logs, *l)
 	}
 	return nil
 }
 
-// DeleteRange removes a prefix or a suffix. What a prefix leaves is copied, so that the memory of the removed entries is freed.
+// DeleteRange removes a prefix or a suffix. After removing a prefix it copies the remaining
+// entries, so that the old backing array can be freed.
 func (m *memLog) DeleteRange(lo, hi uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What is removed from the log in memory is given free, from either end, and the rest stays.
+// Entries removed from either end of the in-memory log are garbage collected.
 func TestVolatileLogGivesMemoryFree(t *testing.T) {
 	s := OpenVolatile(Options{})
 	const n = 100
@@ -38,13 +38,13 @@ func TestVolatileLogGivesMemoryFree(t *testing.T) {
 	}
 	m := s.log.in.(*memLog)
 	if cap(m.logs) > n {
-		t.Errorf("49 entries have room for %d", cap(m.logs))
+		t.Errorf("capacity for 49 entries is still %d", cap(m.logs))
 	}
 	if err := s.Log().DeleteRange(1, n); err != nil {
 		t.Fatal(err)
 	}
 	check(0, -1)
 	if cap(m.logs) != 0 {
-		t.Error("an empty log keeps its room")
+		t.Error("an empty log keeps its backing array")
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Memory is a disk in memory: it outlives the Stores that are opened on it one after another, as a data directory outlives
-// processes. It is for clusters that run inside a test. Its methods may be called from any goroutine.
+// Memory is an in-memory disk for clusters that run inside a test. It outlives the Stores that are
+// opened on it, just as a data directory outlives a process. It is safe for concurrent use.
 type Memory struct {
 	log    *memLog
 	stable *raft.InmemStore
 	snaps  *memSnapshots
 
-	mu       sync.Mutex // guards identity, and is held while anything is written
+	mu       sync.Mutex // guards identity, and is held during every write
 	identity []byte
 }
 
@@ -24,18 +24,18 @@ func NewMemory() *Memory {
 	return &Memory{log: newMemLog(), stable: raft.NewInmemStore(), snaps: &memSnapshots{}}
 }
 
-// Attach returns the disk as one process sees it. Once ended says so, nothing that is left of the process writes to it any
-// more: what is read after that, by whomever, stays. ended must not block.
+// Attach returns the disk as seen by one simulated process. Once ended returns true, all writes by
+// that process fail, so its leftover goroutines cannot change the disk. ended must not block.
 func (m *Memory) Attach(ended func() bool) Media { return &memoryMedia{m, ended} }
 
-var errEnded = errors.New("the process has ended")
+var errEnded = errors.New("the simulated process has exited")
 
 type memoryMedia struct {
 	m     *Memory
 	ended func() bool
 }
 
-// write does apply, unless the process has ended.
+// write calls apply, unless the process has exited.
 func (a *memoryMedia) write(apply func() error) error {
 	a.m.mu.Lock()
 	defer a.m.mu.Unlock()
@@ -51,7 +51,8 @@ func (a *memoryMedia) Snapshots() raft.SnapshotStore { return &memorySnapshots{a
 func (a *memoryMedia) Ended() bool                   { return a.ended() }
 func (a *memoryMedia) Full() bool                    { return false }
 
-// Identity is asked first by whoever opens the disk, and so waits for the last write of whoever had it before.
+// Identity is the first call that OpenOn makes. Taking the mutex here waits for the last write of
+// the previous process.
 func (a *memoryMedia) Identity() []byte {
 	a.m.mu.Lock()
 	defer a.m.mu.Unlock()

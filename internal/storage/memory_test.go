@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What one process has written is there for the next one, and what is left of a process that has ended writes no more.
+// Data written by one simulated process is visible to the next, and an exited process cannot write.
 func TestMemoryOutlivesItsProcesses(t *testing.T) {
 	m := NewMemory()
 	dead := false
@@ -48,20 +48,20 @@ func TestMemoryOutlivesItsProcesses(t *testing.T) {
 
 	dead = true
 	if err := first.Log().StoreLog(&raft.Log{Index: 4, Term: 1}); err == nil {
-		t.Error("a process that has ended wrote to the log")
+		t.Error("an exited process wrote to the log")
 	}
 	if err := first.Log().DeleteRange(2, 3); err == nil {
-		t.Error("a process that has ended cut the log")
+		t.Error("an exited process truncated the log")
 	}
 	if err := snap(first, "late"); err == nil {
-		t.Error("a process that has ended took a snapshot")
+		t.Error("an exited process took a snapshot")
 	}
 	_ = first.Stable().Set([]byte("k"), []byte("late"))
 	_ = first.Stable().SetUint64([]byte("n"), 9)
 
 	second := open(func() bool { return false })
 	if second.NodeID() != first.NodeID() || second.Name() != "n1" {
-		t.Error("the identity is another one")
+		t.Error("the identity changed")
 	}
 	lo, _ := second.Log().FirstIndex()
 	hi, _ := second.Log().LastIndex()
@@ -69,10 +69,10 @@ func TestMemoryOutlivesItsProcesses(t *testing.T) {
 		t.Errorf("the log is %d to %d, want 2 to 3", lo, hi)
 	}
 	if v, err := second.Stable().Get([]byte("k")); err != nil || string(v) != "v" {
-		t.Errorf("the value is %q, %v", v, err)
+		t.Errorf("got %q, %v, want v", v, err)
 	}
 	if n, _ := second.Stable().GetUint64([]byte("n")); n != 0 {
-		t.Errorf("a late number %d was written", n)
+		t.Errorf("an exited process wrote the value %d", n)
 	}
 	metas, err := second.Snapshots().List()
 	if err != nil || len(metas) != 1 {
@@ -83,6 +83,6 @@ func TestMemoryOutlivesItsProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text, _ := io.ReadAll(r); string(text) != "state" {
-		t.Errorf("the snapshot says %q", text)
+		t.Errorf("snapshot contains %q, want state", text)
 	}
 }

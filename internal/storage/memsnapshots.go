@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// memSnapshots is a raft.SnapshotStore in memory that keeps the newest finished snapshot.
+// memSnapshots is an in-memory raft.SnapshotStore that keeps only the newest finished snapshot.
 type memSnapshots struct {
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	newest *memSink   // nil when there is none
 	seq    int
 }
@@ -20,7 +20,7 @@ func (m *memSnapshots) Create(version raft.SnapshotVersion, index, term uint64, 
 	configurationIndex uint64, _ raft.Transport,
 ) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("snapshot version %d is not known", version)
+		return nil, fmt.Errorf("unsupported snapshot version %d", version)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -45,7 +45,7 @@ func (m *memSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.newest == nil || m.newest.meta.ID != id {
-		return nil, nil, fmt.Errorf("there is no snapshot %q", id)
+		return nil, nil, fmt.Errorf("snapshot %q does not exist", id)
 	}
 	meta := m.newest.meta
 	var parts []io.Reader
@@ -59,11 +59,11 @@ func (m *memSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 type memSink struct {
 	store *memSnapshots
 	meta  raft.SnapshotMeta
-	parts [][]byte // each of the same capacity: one text that grows would need its size several times over
+	parts [][]byte // fixed-size chunks; growing one slice would allocate several times the size
 	done  bool
 }
 
-// snapshotPart is how much memory a snapshot takes at a time.
+// snapshotChunk is the allocation unit of an in-memory snapshot.
 const snapshotPart = 64 << 10
 
 func (s *memSink) ID() string { return s.meta.ID }

@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestSnapshotInMemoryTakesItsSize: one that grew by copying itself would need several times as much, when a full server has it least.
+// A buffer that grew by copying would allocate several times the snapshot's size, which a server
+// near its memory limit cannot afford.
 func TestSnapshotInMemoryTakesItsSize(t *testing.T) {
 	var m memSnapshots
 	sink, err := m.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
@@ -32,7 +33,7 @@ func TestSnapshotInMemoryTakesItsSize(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if took := after.TotalAlloc - before.TotalAlloc; took > size*5/4 {
-		t.Errorf("%d bytes took %d", size, took)
+		t.Errorf("writing %d bytes allocated %d", size, took)
 	}
 	if err := sink.Close(); err != nil {
 		t.Fatal(err)
@@ -42,6 +43,6 @@ func TestSnapshotInMemoryTakesItsSize(t *testing.T) {
 		t.Fatal(meta, err)
 	}
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, text) {
-		t.Errorf("it reads as %d other bytes, %v", len(got), err)
+		t.Errorf("read %d bytes that differ from what was written, %v", len(got), err)
 	}
 }

@@ -15,18 +15,18 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// A metaFile holds what must survive besides the entries: the list of log segments, and raft's term and vote. It implements
+// A metaFile stores the list of log segments and Raft's term and vote. It implements
 // types.MetaStore.
 //
-// The file has two slots of fixed size and each change is written to the first, synced, written to the second and
-// synced. So at any moment one of them is whole, and both hold everything that was ever acknowledged: whichever slot a
-// crash or a flipped bit has spoilt, the other one is enough. All room is allocated when the file is made, so a full disk
-// does not stop a vote.
+// The file has two fixed-size slots. Each update is written and synced to the first slot, and then
+// to the second. At least one slot is therefore valid at all times, and both contain every
+// acknowledged update, so the file survives a torn write or a bit flip in either slot. The file is
+// preallocated, so a node can still vote when its disk is full.
 type metaFile struct {
 	path string
 	g    *guard
 
-	mu    sync.Mutex // guards the rest, and is held while writing
+	mu    sync.Mutex // guards the fields below, and is held while writing
 	f     *os.File   // nil once closed
 	seq   uint64
 	state metaState
@@ -36,8 +36,8 @@ type metaFile struct {
 type metaState struct {
 	NodeID string
 	Log    types.PersistentState
-	// Tail is the ID plus one of the newest segment whose file was made. When the meta file lists a newer one, the crash
-	// came before its file was; otherwise a missing file is damage.
+	// Tail is one more than the ID of the newest segment whose file has been created. A newer
+	// segment may be listed without a file after a crash. Any other missing file is corruption.
 	Tail   uint64
 	Stable map[string][]byte
 }
@@ -45,11 +45,11 @@ type metaState struct {
 const (
 	metaMagic    = 0x314154454d4444 // "DDMETA1"
 	metaSlot     = 512 << 10
-	metaHeader   = 24 // magic, sequence number, length, CRC-32C of all but itself
+	metaHeader   = 24 // magic, sequence number, length, CRC-32C of the rest
 	maxMetaState = metaSlot - metaHeader
 )
 
-// createMeta makes the file at path. It is durable when createMeta returns, and not there after a crash before that.
+// createMeta creates the meta file at path atomically. The caller must sync the directory.
 func createMeta(g *guard, path, nodeID string) error {
 	tmp := path + tmpSuffix
 	f, err := prepare(g, tmp, 2*metaSlot)
@@ -63,7 +63,8 @@ func createMeta(g *guard, path, nodeID string) error {
 	return os.Rename(tmp, path)
 }
 
-// openMeta opens the file at path, which must belong to the node, and makes both slots equal. healed says that they weren't.
+// openMeta opens the meta file at path, which must belong to nodeID. If the slots differ, it
+// rewrites both from the newest valid one and reports repaired.
 func openMeta(path, nodeID string, g *guard) (m *metaFile, healed bool, err error) {
 	m, equal, err := readMetaFile(path, nodeID, g)
 	if err != nil {
@@ -81,7 +82,8 @@ func openMeta(path, nodeID string, g *guard) (m *metaFile, healed bool, err erro
 	return m, true, nil
 }
 
-// readMetaFile returns the file at path, which must belong to the node, as if it were closed already. equal is as with readMeta.
+// readMetaFile reads the meta file at path, which must belong to nodeID, without keeping it open.
+// See readMeta for equal.
 func readMetaFile(path, nodeID string, g *guard) (m *metaFile, equal bool, err error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -92,32 +94,33 @@ func readMetaFile(path, nodeID string, g *guard) (m *metaFile, equal bool, err e
 		return nil, false, corrupt(path, "%v", err)
 	}
 	if state.NodeID != nodeID {
-		return nil, false, corrupt(path, "it belongs to node %q, and the data directory to node %q", state.NodeID, nodeID)
+		return nil, false, corrupt(path, "it belongs to node %q, but the data directory belongs to node %q", state.NodeID, nodeID)
 	}
 	return &metaFile{path: path, g: g, seq: seq, state: state}, equal, nil
 }
 
-// readMeta finds the newest whole slot in the bytes of a meta file. equal says that both slots are whole and the same.
+// readMeta returns the newest valid slot in raw. equal reports whether both slots are valid and
+// have the same sequence number.
 func readMeta(raw []byte) (seq uint64, state metaState, equal bool, err error) {
 	seqA, a, errA := readSlot(raw, 0)
 	seqB, b, errB := readSlot(raw, metaSlot)
 	switch {
 	case errA != nil && errB != nil:
-		return 0, state, false, fmt.Errorf("neither of its two copies can be read: %w", errA)
+		return 0, state, false, fmt.Errorf("both copies of the metadata are unreadable: %w", errA)
 	case errB != nil || errA == nil && seqA >= seqB:
 		return seqA, a, errB == nil && seqA == seqB, nil
 	}
 	return seqB, b, false, nil
 }
 
-// readSlot decodes the slot that begins at off.
+// readSlot decodes the slot at offset off.
 func readSlot(raw []byte, off int) (seq uint64, state metaState, err error) {
 	if len(raw) < off+metaHeader {
 		return 0, state, errors.New("the file is too short")
 	}
 	h := raw[off:]
 	if binary.LittleEndian.Uint64(h) != metaMagic {
-		return 0, state, errors.New("it does not begin like a meta file")
+		return 0, state, errors.New("the magic number is wrong")
 	}
 	seq = binary.LittleEndian.Uint64(h[8:])
 	n := int(binary.LittleEndian.Uint32(h[16:]))
@@ -138,7 +141,7 @@ func slotSum(header, body []byte) uint32 {
 	return crc32.Update(crc32.Checksum(header, castagnoli), castagnoli, body)
 }
 
-// write puts s into both slots and makes it the present state. m.mu must be held, unless nobody else knows m.
+// write stores s in both slots and makes it the current state. m.mu must be held once m is shared.
 func (m *metaFile) write(s metaState) error {
 	if m.f == nil {
 		return ErrClosed
@@ -148,7 +151,7 @@ func (m *metaFile) write(s metaState) error {
 		return err
 	}
 	if len(body) > maxMetaState {
-		return fmt.Errorf("the list of log segments has outgrown %s", m.path)
+		return fmt.Errorf("the list of log segments is too large for %s", m.path)
 	}
 	buf := make([]byte, metaHeader, metaHeader+len(body))
 	binary.LittleEndian.PutUint64(buf, metaMagic)
@@ -171,7 +174,7 @@ func (m *metaFile) write(s metaState) error {
 	return nil
 }
 
-// change applies f to a copy of the state and writes it. A failure is one of the Store.
+// update applies f to a copy of the state and writes the result. An error fails the Store.
 func (m *metaFile) change(op string, f func(*metaState)) error {
 	if err := m.g.err(); err != nil {
 		return err
@@ -196,8 +199,9 @@ func (m *metaFile) Load(string) (types.PersistentState, error) {
 	return s, nil
 }
 
-// CommitState makes s the list of segments. raft-wal v0.4.1 names its own entry format in new ones, whatever codec it was given, and
-// would not open them again; so the format is put right here and in segmentFiler.
+// CommitState stores s as the list of segments. raft-wal v0.4.1 labels new segments with its
+// built-in codec ID even when it is given another codec, and then fails to reopen them. CommitState
+// and segmentFiler correct the ID.
 func (m *metaFile) CommitState(s types.PersistentState) error {
 	s.Segments = slices.Clone(s.Segments)
 	for i := range s.Segments {
@@ -206,12 +210,12 @@ func (m *metaFile) CommitState(s types.PersistentState) error {
 	return m.change("write the list of log segments", func(c *metaState) { c.Log = s })
 }
 
-// created notes that the file of segment id exists.
+// markCreated records that the file of segment id exists.
 func (m *metaFile) created(id uint64) error {
 	return m.change("write the list of log segments", func(c *metaState) { c.Tail = max(c.Tail, id+1) })
 }
 
-// hasFile says whether the file of segment id was made, so that its absence is a loss.
+// wasCreated reports whether the file of segment id has been created and must therefore exist.
 func (m *metaFile) hasFile(id uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -225,17 +229,18 @@ func (m *metaFile) GetStable(key []byte) ([]byte, error) {
 	return slices.Clone(m.state.Stable[string(key)]), nil
 }
 
-// The keys under which raft keeps its vote.
+// The keys under which Raft stores its vote.
 const (
 	keyVoteTerm      = "LastVoteTerm"
 	keyVoteCandidate = "LastVoteCand"
 )
 
-// SetStable sets key to value; a nil value removes it.
+// SetStable sets key to value, or deletes key if value is nil.
 //
-// Raft writes a vote in two steps, first its term and then for whom it is. A crash in between would leave the candidate of an
-// older vote with the new term, and raft grants a vote that it finds recorded without comparing the logs again. So a new term takes
-// the old candidate away in the same write, and what such a crash leaves is no vote.
+// Raft persists a vote with two writes, the term and then the candidate. A crash in between would
+// pair the new term with the candidate of an older vote, and Raft grants a recorded vote without
+// comparing logs again. Writing a new term therefore also clears the candidate, so that such a
+// crash leaves no vote.
 func (m *metaFile) SetStable(key, value []byte) error {
 	return m.change("write term or vote", func(c *metaState) {
 		if c.Stable == nil {
@@ -252,7 +257,7 @@ func (m *metaFile) SetStable(key, value []byte) error {
 	})
 }
 
-// Close closes the file. A second call is harmless.
+// Close closes the file. It is idempotent.
 func (m *metaFile) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// mounted mounts a file system on a directory, or skips the test where that is not allowed.
+// mount mounts a file system on dir, or skips the test if that is not permitted.
 func mounted(t *testing.T, dir, kind, data string) {
 	t.Helper()
 	if err := syscall.Mount(kind, dir, kind, 0, data); err != nil {
-		t.Skipf("SKIP: no %s can be mounted here: %v", kind, err)
+		t.Skipf("SKIP: cannot mount %s here: %v", kind, err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
@@ -22,7 +22,8 @@ func mounted(t *testing.T, dir, kind, data string) {
 	})
 }
 
-// A data directory that is baked into an image lies in a lower layer of overlayfs, which moves none of its directories.
+// A data directory inside a container image is in a lower overlayfs layer, whose directories cannot
+// be renamed.
 func TestLowerLayer(t *testing.T) {
 	disk := t.TempDir()
 	mounted(t, disk, "tmpfs", "")
@@ -53,7 +54,8 @@ func TestLowerLayer(t *testing.T) {
 	checkLog(t, mustOpen(t, options(t, dir)), 1, 1000)
 }
 
-// Segments move between the log and its reserve. Where they can't, the first start says so, and not a rotation hours later.
+// Segments are renamed between log/ and reserve/. If that is impossible, Open must fail, rather
+// than a rotation hours later.
 func TestLogOnAnotherFileSystem(t *testing.T) {
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// defaultName is the host's name in characters that a node's name may have, or "node".
+// defaultName derives a node name from the host name.
 func defaultName() string {
 	host, err := os.Hostname()
 	if err != nil {
@@ -17,7 +17,8 @@ func defaultName() string {
 	return reducedName(host)
 }
 
-// reducedName makes a node's name of the name of a host.
+// sanitizeName turns a host name into a valid node name. It replaces invalid characters with
+// dashes, and returns "node" if nothing else remains.
 func reducedName(host string) string {
 	name := strings.Map(func(r rune) rune {
 		if inName(r) {
@@ -32,14 +33,14 @@ func reducedName(host string) string {
 	return name
 }
 
-// CheckName returns what is wrong with the name of a node, or nil.
+// CheckName returns an error if name is not a valid node name.
 func CheckName(name string) error {
 	if name == "" || len(name) > maxName {
-		return fmt.Errorf("the name of a node has 1 to %d characters", maxName)
+		return fmt.Errorf("a node name must have 1 to %d characters", maxName)
 	}
 	for _, r := range name {
 		if !inName(r) {
-			return fmt.Errorf("the name of a node consists of letters, digits, - and _, not %q", r)
+			return fmt.Errorf("a node name may contain only letters, digits, - and _, not %q", r)
 		}
 	}
 	return nil
@@ -49,27 +50,27 @@ func inName(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_'
 }
 
-// validID tells whether id is 32 lower-case hexadecimal digits.
+// validID reports whether id consists of 32 lower-case hex digits.
 func validID(id string) bool {
 	_, err := hex.DecodeString(id)
 	return err == nil && len(id) == 32 && strings.ToLower(id) == id
 }
 
-// checkName compares the name that is asked for with the one that the directory has. An empty one is none.
+// matchName checks the requested node name, if there is one, against the stored name.
 func checkName(asked, have string) error {
 	if asked == "" || asked == have {
 		return nil
 	}
-	return fmt.Errorf("the data directory belongs to the node %q, not to %q: a node keeps its name; "+
-		"start it with that name or with none, or give the new node a directory of its own", have, asked)
+	return fmt.Errorf("the data directory belongs to node %q, not %q, and a node cannot be renamed; "+
+		"use the stored name, omit the name, or give the new node its own directory", have, asked)
 }
 
-// SetCluster makes the Store a member of the cluster id, 32 lower-case hexadecimal digits, and returns when that is on
-// disk. It is refused once there is anything in the log or a snapshot: what is in them belongs to the cluster that the
-// Store is in. Call it before raft is started.
+// SetCluster durably sets the cluster ID, which is 32 lower-case hex digits. It fails if the Store
+// has log entries or a snapshot, because those belong to the current cluster. Call it before
+// starting Raft.
 func (s *Store) SetCluster(id string) error {
 	if !validID(id) {
-		return fmt.Errorf("%q is not the id of a cluster, which is 32 hexadecimal digits", id)
+		return fmt.Errorf("invalid cluster ID %q: want 32 lower-case hexadecimal digits", id)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +78,7 @@ func (s *Store) SetCluster(id string) error {
 		return nil
 	}
 	if err := s.empty(); err != nil {
-		return fmt.Errorf("join the cluster %s: %w", id, err)
+		return fmt.Errorf("join cluster %s: %w", id, err)
 	}
 	changed := s.id
 	changed.cluster = id
@@ -88,7 +89,7 @@ func (s *Store) SetCluster(id string) error {
 	return nil
 }
 
-// empty returns an error unless nothing was ever put into log and snapshots.
+// requireEmpty returns an error if the Store has log entries or a snapshot.
 func (s *Store) empty() error {
 	last, err := s.log.LastIndex()
 	if err != nil {
@@ -99,12 +100,12 @@ func (s *Store) empty() error {
 		return err
 	}
 	if last != 0 || snapshot != 0 {
-		return errors.New("the data directory holds entries of another cluster; give the node an empty one")
+		return errors.New("the data directory contains data from another cluster; start the node with an empty directory")
 	}
 	return nil
 }
 
-// rewriteFormat puts id into the format file. s.mu must be held.
+// rewriteFormat writes id to the format file. s.mu must be held.
 func (s *Store) rewriteFormat(id identity) error {
 	if s.media != nil {
 		return errors.Join(s.g.err(), s.media.SaveIdentity(id.encode()))

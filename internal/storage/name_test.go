@@ -19,7 +19,7 @@ func TestName(t *testing.T) {
 
 	s = mustOpen(t, options(t, dir))
 	if s.Name() != o.Name {
-		t.Fatalf("without one, the name is %q", s.Name())
+		t.Fatalf("reopened without a name: the name is %q", s.Name())
 	}
 	mustClose(t, s)
 	mustClose(t, mustOpen(t, o))
@@ -31,11 +31,11 @@ func TestName(t *testing.T) {
 	for _, name := range []string{"a b", "a/b", "ü", "a.b", strings.Repeat("x", maxName+1)} {
 		o := options(t, filepath.Join(t.TempDir(), "data"))
 		o.Name = name
-		if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "the name of a node") {
+		if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "a node name") {
 			t.Errorf("%q: %v", name, err)
 		}
 		if ok, err := exists(o.Dir); ok || err != nil {
-			t.Errorf("%q: it left a directory", name)
+			t.Errorf("%q: Open created the directory anyway", name)
 		}
 	}
 	if v := OpenVolatile(Options{Name: "east"}); v.Name() != "east" {
@@ -68,26 +68,26 @@ func TestSetCluster(t *testing.T) {
 	old, node, name := s.ClusterID(), s.NodeID(), s.Name()
 	for _, bad := range []string{"", "0a", strings.Repeat("0A", 16), strings.Repeat("0g", 16), id + "0a"} {
 		if err := s.SetCluster(bad); err == nil || s.ClusterID() != old {
-			t.Errorf("%q was taken: %v", bad, err)
+			t.Errorf("SetCluster accepted %q: %v", bad, err)
 		}
 	}
 	if err := s.SetCluster(id); err != nil {
 		t.Fatal(err)
 	}
 	if s.ClusterID() != id || s.NodeID() != node || s.Name() != name {
-		t.Fatal("not what was set")
+		t.Fatal("wrong identity after SetCluster")
 	}
-	dir := crashed(t, s) // it is durable at once
+	dir := crashed(t, s) // the change is durable immediately
 	s = mustOpen(t, options(t, dir))
 	if s.ClusterID() != id || s.NodeID() != node || s.Name() != name {
-		t.Fatal("it was not kept")
+		t.Fatal("wrong identity after a crash")
 	}
 	fill(t, s, 1, 3, 1)
 	if err := s.SetCluster(old); err == nil || s.ClusterID() != id {
 		t.Fatalf("with entries in the log: %v", err)
 	}
 	if err := s.SetCluster(id); err != nil {
-		t.Fatalf("the same one again: %v", err)
+		t.Fatalf("setting the same ID again: %v", err)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestSetClusterWithSnapshotOrVolatile(t *testing.T) {
 	}
 }
 
-// A failure while the format file is written is one of the Store, and the old cluster stays.
+// An error while writing the format file fails the Store and keeps the old cluster ID.
 func TestSetClusterFails(t *testing.T) {
 	book := new(errorBook)
 	o := options(t, t.TempDir())

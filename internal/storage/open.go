@@ -10,13 +10,17 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 )
 
-// Open opens the data directory o.Dir, or makes it. It returns ErrLocked (wrapped) if another process has it open,
-// ErrNewer (wrapped) if a newer version has written it, a *CorruptError if there is something in it that no crash
-// explains, a *FailedError if a write or sync failed or there is no space left, and otherwise the file system's error.
+// Open opens the data directory o.Dir, creating it if necessary. The error is one of:
 //
-// It reads and verifies everything in the directory, which takes about as long as reading it, and logs what it is at when
-// that takes longer than 2 s. A single write or sync that takes longer than HangTimeout ends Open with a *FailedError of
-// ErrHung; the directory then stays locked until that comes back, or the process ends.
+//   - ErrLocked (wrapped), if another process has the directory open
+//   - ErrNewer (wrapped), if a newer version wrote it
+//   - a *CorruptError, for an inconsistency that a crash cannot have caused
+//   - a *FailedError, if a write or sync failed or the disk is full
+//   - any other file system error
+//
+// Open reads and verifies the whole directory, and logs its progress if that takes more than 2 s.
+// If a single write or sync exceeds HangTimeout, Open returns a *FailedError that wraps ErrHung.
+// The directory then stays locked until that operation returns or the process exits.
 func Open(o Options) (*Store, error) {
 	o = o.withDefaults()
 	g := newQuietGuard()
@@ -28,7 +32,8 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// startFailure makes failures of the disk known as such. What failed first counts: what came after it may hide it.
+// classifyOpenError reports disk failures as a *FailedError. A failure latched in g takes
+// precedence over err, which may only be its consequence.
 func startFailure(dir string, g *guard, err error) error {
 	var f *FailedError
 	var c *CorruptError
@@ -40,14 +45,14 @@ func startFailure(dir string, g *guard, err error) error {
 		return err
 	case noSpace(err):
 		return &FailedError{Op: "open the data directory", Err: fmt.Errorf(
-			"no space is left on the file system of %s; make room there, without touching the directory, and start again (%w)", dir, err)}
+			"no space is left on the file system of %s; free some space outside the data directory and restart (%w)", dir, err)}
 	case errors.Is(err, syscall.EIO):
 		return failed("open the data directory", err)
 	}
 	return err
 }
 
-// open does what Open does, up to the background work.
+// open implements Open, except that it does not start the background goroutines.
 func open(o Options, g *guard) (*Store, error) {
 	dir := layout(o.Dir)
 	if o.Name != "" {
@@ -58,7 +63,8 @@ func open(o Options, g *guard) (*Store, error) {
 	if err := dir.create(g); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
-	if _, err := dir.fresh(); err != nil { // before the first change to a directory that may not be ours
+	// Check that this is a data directory before changing anything in it.
+	if _, err := dir.fresh(); err != nil {
 		return nil, err
 	}
 	if err := tighten(o.Dir); err != nil {
@@ -74,15 +80,16 @@ func open(o Options, g *guard) (*Store, error) {
 	}
 	s.lock = lock
 	if !flushes(lock) {
-		o.Logger.Warn("this file system can't make the disk empty its cache: a power cut may take locks that were granted just before", "dir", o.Dir)
+		o.Logger.Warn("file system cannot flush the disk cache; a power failure may lose recently granted locks", "dir", o.Dir)
 	}
-	if err := s.space.look(g); err != nil && !noSpace(err) { // without space, the Store is full, and open
-		return nil, errors.Join(g.fail("prepare a log segment", err), s.Close())
+	// A full disk is not an error here: the Store opens and reports Full.
+	if err := s.space.look(g); err != nil && !noSpace(err) {
+		return nil, errors.Join(g.fail("preallocate a log segment", err), s.Close())
 	}
 	return s, nil
 }
 
-// openLocked opens a directory that no other process uses.
+// openLocked opens a directory whose lock the caller holds.
 func openLocked(o Options, dir layout, g *guard) (*Store, error) {
 	id, err := identify(dir, o.Name, g)
 	if err != nil {
@@ -102,7 +109,7 @@ func openLocked(o Options, dir layout, g *guard) (*Store, error) {
 		return nil, err
 	}
 	if healed {
-		o.Logger.Warn("one of the two copies in the meta file was unfinished or damaged, and was written again", "file", dir.meta())
+		o.Logger.Warn("repaired a torn or corrupt copy in the WAL meta file from the other copy", "file", dir.meta())
 	}
 	if err := s.openParts(meta); err != nil {
 		return nil, errors.Join(err, meta.Close())
@@ -110,7 +117,7 @@ func openLocked(o Options, dir layout, g *guard) (*Store, error) {
 	return s, nil
 }
 
-// identify reads the format file, or makes it in a fresh directory.
+// identify reads the format file, or initializes the directory if it is fresh.
 func identify(dir layout, name string, g *guard) (identity, error) {
 	fresh, err := dir.fresh()
 	if err != nil {
@@ -132,7 +139,7 @@ func identify(dir layout, name string, g *guard) (identity, error) {
 	return id, dir.complete(g)
 }
 
-// openParts verifies the log and the snapshots and opens them.
+// openParts verifies and opens the log and the snapshots.
 func (s *Store) openParts(meta *metaFile) error {
 	pool, err := openPool(s.dir.reserve(), int64(s.o.SegmentSize), reserveSegments)
 	if err != nil {
@@ -147,7 +154,8 @@ func (s *Store) openParts(meta *metaFile) error {
 		return err
 	}
 	s.snaps = snaps
-	// The marker goes before anything changes that it speaks of. Otherwise a crash in between would make the next start refuse the directory.
+	// Remove the marker before changing anything that it describes. Otherwise a crash in between
+	// would make the next start report corruption.
 	if err := removeDurably(s.g, s.dir.marker()); err != nil {
 		return err
 	}
@@ -160,11 +168,11 @@ func (s *Store) openParts(meta *metaFile) error {
 	return s.dropStale()
 }
 
-// openLog opens raft-wal on what has been verified.
+// openLog opens raft-wal on the verified log.
 func (s *Store) openLog(meta *metaFile, pool *pool) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = corrupt(s.dir.log(), "the log can't be opened: %v", r)
+			err = corrupt(s.dir.log(), "cannot open the log: %v", r)
 		}
 	}()
 	files := segment.NewFiler(s.dir.log(), &segmentDir{pool: pool, meta: meta, g: s.g})
@@ -189,7 +197,7 @@ func (s *Store) openLog(meta *metaFile, pool *pool) (err error) {
 	return nil
 }
 
-// start begins the background work of an open directory.
+// start starts the watchdog and the disk space monitor.
 func (s *Store) start() {
 	s.g.arm(s.o)
 	s.running.Go(func() { s.g.watchdog(s.o.HangTimeout).watch(s.stop) })

@@ -5,55 +5,57 @@ import (
 	"time"
 )
 
-// Limits and defaults, with their relations. Sizes are bytes.
+// Limits and defaults. Sizes are in bytes.
 const (
 	defaultHangTimeout = 10 * time.Second
 	defaultMinFree     = 32 << 20
 	defaultSegmentSize = 16 << 20
-	minSegmentSize     = 64 << 10 // below this, raft-wal would rotate with nearly every batch
+	minSegmentSize     = 64 << 10 // smaller segments would rotate on almost every batch
 	maxSegmentSize     = 1 << 30  // offsets in a segment are 32 bits
-	smallestDefault    = 1 << 20  // the default segment is not scaled below this
+	smallestDefault    = 1 << 20  // lower bound when the default is scaled down
 
-	reserveSegments   = 2  // prepared segments: one for the next rotation, one to spare
-	segmentsPerDisk   = 16 // the default segment is at most this fraction of the file system
-	minFreePerDisk    = 4  // MinFree is at most this fraction of the file system
+	reserveSegments   = 2  // one for the next rotation, and a spare
+	segmentsPerDisk   = 16 // the default segment is at most 1/16 of the file system
+	minFreePerDisk    = 4  // MinFree is at most 1/4 of the file system
 	allocateStep      = 1 << 20
 	retainedSnapshots = 2
-	maxName           = 64 // characters of a node's name
+	maxName           = 64 // characters in a node name
 
-	startPatience    = 2 * time.Second  // a start that takes longer says what it is doing
-	startReportEvery = 10 * time.Second // and again after so long
+	startPatience    = 2 * time.Second  // a slower Open logs its progress
+	startReportEvery = 10 * time.Second // and repeats that at this interval
 
 	spaceInterval    = 250 * time.Millisecond
-	spaceEveryWrites = 64 // look at the free space again after so many writes, too
+	spaceEveryWrites = 64 // also check the free space after this many writes
 )
 
-// Options configure a Store. The zero value of each field but Dir means its default.
+// Options configures a Store. Every field except Dir has a default.
 type Options struct {
-	// Dir is the data directory; it is created when missing. Not used by OpenVolatile.
+	// Dir is the data directory. Open creates it if necessary. OpenVolatile ignores it.
 	Dir string
 
-	// Name is the node's name; see CheckName. It is kept in the directory when that is made; later,
-	// Open refuses another one. Default: the kept one, or for a new directory the host's name with a dash for each other
-	// character, or "node".
+	// Name is the node name; see CheckName. It is stored when the directory is created, and Open
+	// rejects a different name afterwards. The default is the stored name or, for a new directory,
+	// a name derived from the host name.
 	Name string
 
-	// Logger receives what an operator should know. Default: discard.
+	// Logger receives messages for operators. The default discards them.
 	Logger *slog.Logger
 
-	// Fatal is called once, with a *FailedError or a *CorruptError, before the failing call returns. It should end the
-	// process. When it returns, the Store refuses every later write. Default: panic.
+	// Fatal is called once, with a *FailedError or a *CorruptError, before the failing call
+	// returns. It should end the process. If it returns, the Store rejects all later writes. The
+	// default panics.
 	Fatal func(error)
 
-	// HangTimeout is how long a write or sync may take before the disk counts as hanging. Default 10 s.
+	// HangTimeout is how long a write or sync may take before the disk is considered hung. The
+	// default is 10 s.
 	HangTimeout time.Duration
 
-	// MinFree is the free space in bytes below which Full answers true. Default 32 MiB; at most a quarter of the file
-	// system is taken for it.
+	// MinFree is the free space in bytes below which Full returns true. The default is 32 MiB. It
+	// is capped at a quarter of the file system.
 	MinFree int64
 
-	// SegmentSize is the preallocated size of a log segment in bytes, 64 KiB to 1 GiB. Default 16 MiB, or a sixteenth of the
-	// file system when that is less (but at least 1 MiB).
+	// SegmentSize is the size of a log segment in bytes, from 64 KiB to 1 GiB. The default is 16
+	// MiB or a sixteenth of the file system, whichever is smaller, but at least 1 MiB.
 	SegmentSize int
 }
 
@@ -73,7 +75,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// scaled fits the space settings to a file system of total bytes.
+// scaled adapts MinFree and SegmentSize to a file system of total bytes.
 func (o Options) scaled(total int64) Options {
 	o.MinFree = min(o.MinFree, total/minFreePerDisk)
 	if o.SegmentSize == 0 {

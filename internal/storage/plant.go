@@ -10,31 +10,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// keyCurrentTerm is where raft keeps its term.
+// keyCurrentTerm is the key under which Raft stores its term.
 const keyCurrentTerm = "CurrentTerm"
 
-// A Seed is what a data directory begins with that does not begin empty.
+// A Seed is the initial state of a data directory that is restored from a backup.
 type Seed struct {
-	// Index and Term are of the log entry that the state comes after. Both are greater than 0; the log goes on behind them.
+	// Index and Term identify the last log entry that the state includes. Both must be positive.
 	Index, Term uint64
-	// Configuration returns the members of the cluster, given who this node has become.
+	// Configuration returns the cluster membership, given the new node's name and ID.
 	Configuration func(name, nodeID string) raft.Configuration
-	// Write writes the state, as a snapshot.
+	// Write writes the state in snapshot format.
 	Write func(w io.Writer) error
 }
 
-// BootstrapResult is who a planted directory belongs to; see Store.
+// BootstrapResult is the identity of a data directory that Bootstrap created.
 type BootstrapResult struct{ Name, NodeID, ClusterID string }
 
-// Bootstrap makes the data directory o.Dir with a snapshot in it, the beginning of a cluster of its own. The directory must be
-// empty or missing: otherwise the error wraps ErrHasData, and nothing was changed. After any other error what was made is
-// removed again. Everything is on disk when Plant returns; a directory that a crash has left half made is refused by Open
-// and Plant.
+// Bootstrap durably creates the data directory o.Dir for a new cluster, with s as its first
+// snapshot. The directory must be empty or missing. If it contains data, the error wraps ErrHasData
+// and nothing is changed. After any other error, Bootstrap removes what it created. If a crash
+// interrupts it, both Open and Bootstrap reject the partial directory.
 func Bootstrap(o Options, s Seed) (BootstrapResult, error) {
 	o = o.withDefaults()
 	g := newQuietGuard()
 	var p BootstrapResult
-	// What comes back after its time has left a whole directory, or one that is refused: nothing has to be undone.
+	// If bootstrap hangs and returns later, there is nothing to undo: the directory is either
+	// complete or will be rejected.
 	_, err := supervise(o, g, func() (_ *Store, err error) {
 		p, err = plant(o, g, s)
 		return nil, err
@@ -70,7 +71,7 @@ func plant(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
 		return p, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	// Once more: between the look and the lock, another process may have begun here.
+	// Check again: another process may have initialized the directory before we locked it.
 	if err := dir.mustBeFresh(); err != nil {
 		return p, err
 	}
@@ -84,7 +85,7 @@ func plant(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
 	return BootstrapResult{Name: id.name, NodeID: id.node, ClusterID: id.cluster}, nil
 }
 
-// mustBeFresh refuses a directory that has data in it, or is not ours.
+// requireFresh returns an error if the directory contains data or unrelated files.
 func (l layout) mustBeFresh() error {
 	fresh, err := l.fresh()
 	if err == nil && !fresh {
@@ -93,8 +94,9 @@ func (l layout) mustBeFresh() error {
 	return err
 }
 
-// sow fills a fresh directory. The format file comes last, and a marker is there until then, so that what a crash leaves is
-// not taken for an empty directory, in which every lock would be free.
+// restore fills a fresh directory from s. It keeps a marker in place until it has written the
+// format file, so that a partial restore is never mistaken for a new directory, in which every lock
+// would be free.
 func (l layout) sow(o Options, g *guard, id identity, s Seed) error {
 	if err := writeFileAtomic(g, l.planting(), nil); err != nil {
 		return err
@@ -114,7 +116,7 @@ func (l layout) sow(o Options, g *guard, id identity, s Seed) error {
 	return removeDurably(g, l.planting())
 }
 
-// plantTerm writes the term that raft goes on from, in the form in which raft-wal reads it.
+// restoreTerm stores Raft's current term, encoded the way raft-wal expects.
 func (l layout) plantTerm(g *guard, id identity, term uint64) error {
 	meta, _, err := openMeta(l.meta(), id.node, g)
 	if err != nil {
@@ -138,7 +140,7 @@ func (l layout) plantSnapshot(o Options, g *guard, id identity, s Seed) error {
 	return sink.Close()
 }
 
-// clear takes away what sow has made, and the directory itself if it was not there before.
+// undoRestore removes the files that restore created and, if all is set, the directory itself.
 func (l layout) clear(all bool) error {
 	var err error
 	for _, path := range []string{l.format() + tmpSuffix, l.log(), l.reserve(), l.snapshots(), l.planting(), l.lock()} {

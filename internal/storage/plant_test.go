@@ -36,7 +36,7 @@ func TestPlant(t *testing.T) {
 	s := mustOpen(t, options(t, dir))
 	checkModes(t, dir)
 	if s.Name() != "n1" || s.NodeID() != p.NodeID || s.ClusterID() != p.ClusterID || p.Name != "n1" {
-		t.Errorf("planted %+v, opened %s %s %s", p, s.Name(), s.NodeID(), s.ClusterID())
+		t.Errorf("Bootstrap returned %+v, Open found %s %s %s", p, s.Name(), s.NodeID(), s.ClusterID())
 	}
 	index, got := readSnapshot(t, s)
 	list, err := s.Snapshots().List()
@@ -51,14 +51,14 @@ func TestPlant(t *testing.T) {
 	if term, err := s.Stable().GetUint64([]byte(keyCurrentTerm)); err != nil || term != 7 {
 		t.Errorf("the term is %d, %v", term, err)
 	}
-	// The log goes on behind the snapshot.
+	// Appends continue after the snapshot.
 	fill(t, s, 42, 60, 5)
 	checkLog(t, s, 42, 60)
 	mustClose(t, s)
 	checkLog(t, mustOpen(t, options(t, dir)), 42, 60)
 }
 
-// TestPlantRefuses: a directory with data, of whatever kind, stays as it is.
+// Bootstrap leaves a directory that contains any kind of data unchanged.
 func TestPlantRefuses(t *testing.T) {
 	used := t.TempDir()
 	s := mustOpen(t, options(t, used))
@@ -80,7 +80,7 @@ func TestPlantRefuses(t *testing.T) {
 	}
 	before = listing(t, foreign)
 	if _, err := Bootstrap(Options{Dir: foreign}, seedOf(nil)); err == nil || listing(t, foreign) != before {
-		t.Errorf("somebody else's directory: %v, %s", err, listing(t, foreign))
+		t.Errorf("an unrelated directory: %v, %s", err, listing(t, foreign))
 	}
 	if _, err := Bootstrap(Options{Dir: filepath.Join(foreign, "new"), Name: "a b"}, seedOf(nil)); err == nil || listing(t, foreign) != before {
 		t.Errorf("a bad name: %v", err)
@@ -89,7 +89,6 @@ func TestPlantRefuses(t *testing.T) {
 
 var errNoState = errors.New("no state")
 
-// TestPlantFails: what could not be finished is taken away again.
 func TestPlantFails(t *testing.T) {
 	parent := t.TempDir()
 	s := seedOf(nil)
@@ -98,7 +97,7 @@ func TestPlantFails(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(filepath.Join(parent, "a", "b")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the directory is there: %v", err)
+		t.Errorf("the directory was not removed: %v", err)
 	}
 	dir := t.TempDir()
 	if _, err := Bootstrap(Options{Dir: dir}, s); !errors.Is(err, errNoState) || listing(t, dir) != "" {
@@ -109,7 +108,7 @@ func TestPlantFails(t *testing.T) {
 	}
 }
 
-// TestHalfPlanted: what a crash leaves before the last step is no empty directory, in which a server would begin anew.
+// An interrupted restore must not be mistaken for an empty directory.
 func TestHalfPlanted(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := Bootstrap(Options{Dir: dir}, seedOf([]byte("state"))); err != nil {
@@ -119,9 +118,9 @@ func TestHalfPlanted(t *testing.T) {
 	if err := os.WriteFile(whole.planting(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := mustOpen(t, options(t, dir)) // the crash came after all was done
+	s := mustOpen(t, options(t, dir)) // crashed just before removing the marker
 	if index, _ := readSnapshot(t, s); index != 41 {
-		t.Errorf("the snapshot is of entry %d", index)
+		t.Errorf("snapshot index is %d, want 41", index)
 	}
 	mustClose(t, s)
 	if ok, err := exists(whole.planting()); ok || err != nil {
@@ -133,15 +132,15 @@ func TestHalfPlanted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Open(options(t, string(half))); !errors.Is(err, ErrHalfPlanted) {
-			t.Errorf("open: %v", err)
+			t.Errorf("Open: got %v, want ErrRestoreInterrupted", err)
 		}
 		if _, err := Bootstrap(Options{Dir: string(half)}, seedOf(nil)); !errors.Is(err, ErrHalfPlanted) {
-			t.Errorf("plant: %v", err)
+			t.Errorf("Bootstrap: got %v, want ErrRestoreInterrupted", err)
 		}
 	}
 }
 
-// listing is what is below dir, names with sizes and modes.
+// listing returns the names under dir, with the mode and modification time of each file.
 func listing(t *testing.T, dir string) string {
 	t.Helper()
 	var b strings.Builder

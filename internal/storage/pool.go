@@ -9,26 +9,26 @@ import (
 	"sync"
 )
 
-// A pool keeps log segments ready, with all their blocks allocated. A rotation renames one into the log, so it needs no
-// free space: the pool is the reserve that the log lives on while the disk is full. New ones are made of segments that the log no
-// longer needs, as long as there are any: to remove those would hold up the disk, see snapshotStore.
-// Safe for concurrent use.
+// A pool keeps preallocated, zero-filled log segments in reserve/. A rotation renames one into the
+// log and needs no free space, so the log can keep growing for a while when the disk is full. The
+// pool recycles obsolete segments instead of deleting them, because freeing their blocks would
+// stall the disk (see snapshotStore). It is safe for concurrent use.
 type pool struct {
-	dir  string // the directory of prepared segments
-	size int64  // bytes of a segment as raft-wal asks for it
-	want int    // how many to keep
+	dir  string // the reserve/ directory
+	size int64  // the segment size that raft-wal requests, in bytes
+	want int    // the number of segments to keep ready
 
-	mu    sync.Mutex // guards the rest
+	mu    sync.Mutex // guards the fields below
 	ready []string
-	used  []string // to be made ready again
+	used  []string // obsolete segments waiting to be recycled
 	seq   int
 }
 
-// roomFor is what is allocated for a segment of size bytes: raft-wal ends a segment with the batch that goes over its
-// size, and an index.
+// allocatedSize returns the file size for a segment of nominal size. The margin is for the batch
+// that crosses the nominal size and for the index, which raft-wal appends to seal the segment.
 func roomFor(size int64) int64 { return size + size/8 + 256<<10 }
 
-// openPool takes over the prepared segments in dir, which must exist. Those of another size are removed.
+// openPool adopts the spare segments in dir, which must exist, and deletes all other files there.
 func openPool(dir string, size int64, want int) (*pool, error) {
 	p := &pool{dir: dir, size: size, want: want}
 	entries, err := readDir(dir)
@@ -46,7 +46,7 @@ func openPool(dir string, size int64, want int) (*pool, error) {
 	return p, nil
 }
 
-// usable says whether the file at path is a finished, unused segment of our size.
+// usable reports whether the file at path is a zero-filled spare segment of the right size.
 func (p *pool) usable(path string, e os.DirEntry) bool {
 	if !e.Type().IsRegular() || strings.HasSuffix(path, tmpSuffix) {
 		return false
@@ -64,14 +64,14 @@ func (p *pool) usable(path string, e os.DirEntry) bool {
 	return false
 }
 
-// missing says how many segments the pool is short of.
+// missing returns how many more spare segments the pool needs.
 func (p *pool) missing() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.want - len(p.ready)
 }
 
-// refill prepares one segment, watched by g.
+// refill adds one spare segment, under the watchdog of g.
 func (p *pool) refill(g *guard) error {
 	path := p.next("spare")
 	f, err := p.prepare(g, path+tmpSuffix, roomFor(p.size))
@@ -93,7 +93,7 @@ func (p *pool) refill(g *guard) error {
 	return nil
 }
 
-// next returns a new path.
+// next returns an unused path in the pool's directory.
 func (p *pool) next(kind string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,7 +101,7 @@ func (p *pool) next(kind string) string {
 	return filepath.Join(p.dir, fmt.Sprintf("%s-%d", kind, p.seq))
 }
 
-// prepare does what the function of that name does, with a used segment if there is any.
+// prepare is like the function prepare, but recycles an obsolete segment if there is one.
 func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	used := pop(p, &p.used)
 	if used == "" {
@@ -117,7 +117,7 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	return blank(g, f, size)
 }
 
-// recycle takes the segment at path out of the log, durably. It does nothing if there is none.
+// recycle durably moves the segment at path from the log into the pool. A missing file is ignored.
 func (p *pool) recycle(g *guard, path string) error {
 	used := p.next("used") + tmpSuffix
 	if err := os.Rename(path, used); errors.Is(err, os.ErrNotExist) {
@@ -134,7 +134,8 @@ func (p *pool) recycle(g *guard, path string) error {
 	return nil
 }
 
-// release removes the used segments and says whether there were any.
+// dropUsed deletes the segments that are waiting to be recycled, and reports whether it deleted
+// any.
 func (p *pool) release() (some bool) {
 	for used := pop(p, &p.used); used != ""; used = pop(p, &p.used) {
 		some = os.Remove(used) == nil || some
@@ -142,7 +143,8 @@ func (p *pool) release() (some bool) {
 	return some
 }
 
-// take puts a segment of size bytes at path and opens it: a prepared one, or, when there is none, a new one.
+// take moves a spare segment to path and opens it. If there is no spare of this size, it creates
+// one.
 func (p *pool) take(g *guard, path string, size int64) (*os.File, error) {
 	if size == p.size {
 		if spare := pop(p, &p.ready); spare != "" {
@@ -152,7 +154,7 @@ func (p *pool) take(g *guard, path string, size int64) (*os.File, error) {
 	tmp := filepath.Join(p.dir, filepath.Base(path)+tmpSuffix)
 	f, err := p.prepare(g, tmp, roomFor(size))
 	if err != nil {
-		return nil, fmt.Errorf("make a log segment of %d bytes in %s: %w", roomFor(size), filepath.Dir(path), err)
+		return nil, fmt.Errorf("create a log segment of %d bytes in %s: %w", roomFor(size), filepath.Dir(path), err)
 	}
 	if err := f.Close(); err != nil {
 		return nil, err
@@ -160,7 +162,8 @@ func (p *pool) take(g *guard, path string, size int64) (*os.File, error) {
 	return p.place(g, tmp, path)
 }
 
-// pop takes the first path out of one of the lists of p; "" when there is none.
+// pop removes and returns the first path of list, which is a field of p. It returns "" if the list
+// is empty.
 func pop(p *pool, list *[]string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -172,12 +175,12 @@ func pop(p *pool, list *[]string) string {
 	return path
 }
 
-// place moves the prepared segment to path, which must be free, and opens it.
+// install renames a spare segment to path, which must not exist, and opens it.
 func (p *pool) place(g *guard, spare, path string) (*os.File, error) {
 	if taken, err := exists(path); err != nil {
 		return nil, err
 	} else if taken {
-		return nil, fmt.Errorf("%s exists already", path)
+		return nil, fmt.Errorf("%s already exists", path)
 	}
 	if err := os.Rename(spare, path); err != nil {
 		return nil, err
@@ -188,8 +191,8 @@ func (p *pool) place(g *guard, spare, path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_RDWR, fileMode)
 }
 
-// prepare makes a file of size zero bytes with all its blocks allocated, durable but for its directory entry. If that
-// fails, nothing is left behind.
+// prepare creates and syncs a zero-filled file of size bytes. It does not sync the directory. On
+// failure, it removes the file.
 func prepare(g *guard, path string, size int64) (*os.File, error) {
 	if err := os.RemoveAll(path); err != nil {
 		return nil, err
@@ -201,7 +204,7 @@ func prepare(g *guard, path string, size int64) (*os.File, error) {
 	return blank(g, f, size)
 }
 
-// blank makes f what prepare makes.
+// zeroFill resizes f and fills it with zeros. On failure, it closes and removes the file.
 func blank(g *guard, f *os.File, size int64) (*os.File, error) {
 	err := f.Truncate(size)
 	if err == nil {
@@ -213,11 +216,11 @@ func blank(g *guard, f *os.File, size int64) (*os.File, error) {
 	return f, nil
 }
 
-// allocate fills f with zeros from offset from to offset to, durably. Written zeros, not only reserved blocks: the first write to
-// reserved blocks has to change the file system's metadata, which makes each sync of an append dearer. In small steps, so that
-// an append that is synced meanwhile does not have to wait for all of it.
+// allocate durably fills the range [from, to) of f with zeros. fallocate alone is not enough: the
+// first write to an unwritten extent updates file system metadata, which makes every append's sync
+// slower. It syncs in small steps, so that a concurrent append never waits for the whole range.
 func allocate(g *guard, f *os.File, from, to int64) error {
-	op := "make room in " + f.Name()
+	op := "preallocate " + f.Name()
 	err := g.step(op, func() error { return reserve(f, from, to) })
 	for off := from; off < to && err == nil; off += allocateStep {
 		err = g.step(op, func() error { return writeZeros(f, off, min(to, off+allocateStep)) })
@@ -228,7 +231,7 @@ func allocate(g *guard, f *os.File, from, to int64) error {
 	return g.step(op, f.Sync)
 }
 
-// writeZeros fills f with zeros from offset from to offset to.
+// writeZeros writes zeros to the range [from, to) of f and syncs them.
 func writeZeros(f *os.File, from, to int64) error {
 	for off := from; off < to; off += int64(len(zeros)) {
 		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), to-off)], off); err != nil {
@@ -238,7 +241,7 @@ func writeZeros(f *os.File, from, to int64) error {
 	return fdatasync(f)
 }
 
-// allZero says whether the file at path can be read and holds nothing but zeros.
+// allZero reports whether the file at path is readable and contains only zeros.
 func allZero(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// tape is a raft.FSM that keeps all commands.
+// recordingFSM is a raft.FSM that records all commands.
 type tape struct{ lines [][]byte }
 
 func (f *tape) Apply(l *raft.Log) any {
@@ -40,7 +40,8 @@ func (s tapeSnapshot) Persist(sink raft.SnapshotSink) error {
 
 func (tapeSnapshot) Release() {}
 
-// lead starts a raft of one voter on s and waits until it leads and has applied its log.
+// startLeader starts a single-voter Raft on s and waits until it is the leader and has applied its
+// log.
 func lead(t *testing.T, s *Store, f *tape) *raft.Raft {
 	t.Helper()
 	c := raft.DefaultConfig()
@@ -65,7 +66,7 @@ func lead(t *testing.T, s *Store, f *tape) *raft.Raft {
 	}
 	t.Cleanup(func() { _ = r.Shutdown().Error() })
 	if !<-r.LeaderCh() {
-		t.Fatal("it does not lead")
+		t.Fatal("the node did not become leader")
 	}
 	if err := r.Barrier(10 * time.Second).Error(); err != nil {
 		t.Fatal(err)
@@ -73,8 +74,8 @@ func lead(t *testing.T, s *Store, f *tape) *raft.Raft {
 	return r
 }
 
-// Raft itself on our stores: everything it has acknowledged is there after a crash and after a clean shutdown, through
-// snapshots, truncation of the log, rotation of segments and changes of term.
+// Everything that Raft acknowledges survives crashes and clean shutdowns, across snapshots, log
+// truncation, segment rotation and term changes.
 func TestRaft(t *testing.T) {
 	dir := t.TempDir()
 	n := 0
@@ -83,10 +84,10 @@ func TestRaft(t *testing.T) {
 		f := &tape{}
 		r := lead(t, s, f)
 		if v, err := s.Stable().GetUint64([]byte(keyVoteTerm)); v == 0 || err != nil {
-			t.Fatalf("raft keeps its vote elsewhere: %d, %v", v, err)
+			t.Fatalf("Raft did not store its vote under keyVoteTerm: %d, %v", v, err)
 		}
 		if len(f.lines) != n {
-			t.Fatalf("round %d: %d commands came back, want %d", round, len(f.lines), n)
+			t.Fatalf("round %d: recovered %d commands, want %d", round, len(f.lines), n)
 		}
 		for i, l := range f.lines {
 			if string(l[:8]) != fmt.Sprintf("%08d", i) {

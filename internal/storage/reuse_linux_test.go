@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inode tells one file from another whatever they are called.
+// inode returns the inode number of path, which identifies a file across renames.
 func inode(t *testing.T, path string) uint64 {
 	t.Helper()
 	var st unix.Stat_t
@@ -24,7 +24,7 @@ func inode(t *testing.T, path string) uint64 {
 	return st.Ino
 }
 
-// A snapshot is written over the one that is no longer needed, be that longer or shorter.
+// A snapshot overwrites the file of an obsolete one, whether that was larger or smaller.
 func TestSnapshotTakesTheRoomOfAnOldOne(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	var inodes []uint64
@@ -45,7 +45,7 @@ func TestSnapshotTakesTheRoomOfAnOldOne(t *testing.T) {
 	checkSnapshots(t, s)
 }
 
-// checkSnapshots opens a copy of the directory, which verifies all of it.
+// checkSnapshots opens a copy of the directory, which verifies all snapshots.
 func checkSnapshots(t *testing.T, s *Store) {
 	t.Helper()
 	_, want := readSnapshot(t, s)
@@ -54,11 +54,12 @@ func checkSnapshots(t *testing.T, s *Store) {
 		t.Errorf("after a crash: %d bytes instead of %d", len(got), len(want))
 	}
 	if ok, err := exists(filepath.Join(again.dir.snapshots(), "spare.tmp")); ok || err != nil {
-		t.Errorf("the spare file outlives its process: %v", err)
+		t.Errorf("Open did not remove the spare file: %v", err)
 	}
 }
 
-// Who reads a snapshot, as raft does to send it, reads it to its end although newer ones have taken its place.
+// Raft may still be sending a snapshot when newer ones replace it. The reader must be able to
+// finish.
 func TestSnapshotStaysForItsReader(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	want := bytes.Repeat([]byte("old"), 1<<20)
@@ -70,7 +71,7 @@ func TestSnapshotStaysForItsReader(t *testing.T) {
 		snapshot(t, s, 200+i, bytes.Repeat([]byte("new"), 1<<20))
 	}
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("it read %d bytes, %v", len(got), err)
+		t.Errorf("read %d bytes, %v, want the original snapshot", len(got), err)
 	}
 	if err := r.Close(); err != nil {
 		t.Error(err)
@@ -80,7 +81,7 @@ func TestSnapshotStaysForItsReader(t *testing.T) {
 	}
 }
 
-// A process that has too many files open can't read a snapshot for now, which is no damage.
+// Running out of file descriptors is a temporary error, not corruption.
 func TestSnapshotWithTooManyOpenFiles(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	id := snapshot(t, s, 100, []byte("state"))
@@ -103,7 +104,7 @@ func TestSnapshotWithTooManyOpenFiles(t *testing.T) {
 	}
 }
 
-// Segments that the log no longer needs become its next ones, blank as new ones are.
+// Obsolete segments are zeroed and reused.
 func TestSegmentIsUsedAgain(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 400, 10)
@@ -117,7 +118,7 @@ func TestSegmentIsUsedAgain(t *testing.T) {
 	}
 	for last := uint64(400); ; last += 50 {
 		if last > 4000 {
-			t.Fatal("none was used again")
+			t.Fatal("no segment was reused")
 		}
 		fill(t, s, last+1, last+50, 10)
 		paths := segments(t, string(s.dir))
@@ -130,7 +131,7 @@ func TestSegmentIsUsedAgain(t *testing.T) {
 	}
 }
 
-// When little space is left, segments that wait to be used again are removed.
+// Segments that are waiting to be recycled are deleted when disk space runs low.
 func TestUsedSegmentsGiveWay(t *testing.T) {
 	disk := mountTmpfs(t, "64m")
 	o := options(t, filepath.Join(disk, "data"))
@@ -152,7 +153,7 @@ func TestUsedSegmentsGiveWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := used(); n < 3 {
-		t.Fatalf("%d segments wait", n)
+		t.Fatalf("%d segments are waiting to be recycled, want at least 3", n)
 	}
 	fillDisk(t, filepath.Join(disk, "ballast"), 1<<20)
 	within(t, "segments are removed", func() bool { return used() == 0 })
@@ -163,8 +164,8 @@ func TestUsedSegmentsGiveWay(t *testing.T) {
 	fill(t, s, last+1, last+100, 10)
 }
 
-// An error of the disk while a snapshot is written is no matter whether the kernel was told to write there and then, or by the sync at
-// the end: the snapshot does not count.
+// An I/O error fails the snapshot, whether it happens during incremental writeback or in the final
+// fsync.
 func TestSnapshotThatTheDiskRefused(t *testing.T) {
 	behind := mountTmpfs(t, "48m")
 	dir := filepath.Join(mountImage(t, filepath.Join(behind, "disk"), 64<<20), "snapshots")
@@ -183,7 +184,7 @@ func TestSnapshotThatTheDiskRefused(t *testing.T) {
 	}
 	part := bytes.Repeat([]byte("state"), flowStep)
 	for i := range 3 {
-		if i == 2 { // the disk is well again
+		if i == 2 { // the disk recovers
 			if err := os.Remove(ballast); err != nil {
 				t.Fatal(err)
 			}
@@ -193,14 +194,14 @@ func TestSnapshotThatTheDiskRefused(t *testing.T) {
 		}
 	}
 	if err := sink.Close(); err == nil {
-		t.Error("it counts as written")
+		t.Error("Close succeeded despite the I/O error")
 	}
 	if l, err := s.List(); err != nil || len(l) != 0 {
 		t.Errorf("%d snapshots, %v", len(l), err)
 	}
 }
 
-// mountImage mounts a new ext4 file system of size bytes in the file at path.
+// mountImage creates an ext4 image of size bytes at path and mounts it.
 func mountImage(t *testing.T, path string, size int64) string {
 	t.Helper()
 	if err := errors.Join(os.WriteFile(path, nil, fileMode), os.Truncate(path, size)); err != nil {
@@ -220,14 +221,14 @@ func mountImage(t *testing.T, path string, size int64) string {
 	return dir
 }
 
-// What a crash, a lack of space or an early version has left is in nobody's way.
+// Leftovers from a crash, a full disk or an early version do not break snapshots.
 func TestSnapshotBesideRemains(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	gone := filepath.Join(s.dir.snapshots(), "gone.tmp", stateFile)
 	if err := errors.Join(os.Mkdir(filepath.Dir(gone), dirMode), os.WriteFile(gone, nil, fileMode)); err != nil {
 		t.Fatal(err)
 	}
-	for range 5 { // the same entry, maybe in the same millisecond
+	for range 5 { // the same index, possibly within one millisecond
 		snapshot(t, s, 100, []byte("state"))
 	}
 	id := snapshot(t, s, 200, []byte("newer"))
@@ -236,6 +237,6 @@ func TestSnapshotBesideRemains(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, got := readSnapshot(t, mustOpen(t, options(t, dir))); string(got) != "newer" {
-		t.Errorf("the snapshot without a seal says %q", got)
+		t.Errorf("snapshot without meta.check contains %q, want newer", got)
 	}
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// raft-wal's segment format, version 0: a header, then batches of frames. A frame is 8 bytes (type, three zeros, and a length or
-// a checksum), then its payload, filled up to a multiple of 8. A batch is any number of entry frames, at the end of a segment
-// an index frame, and a commit frame with the CRC-32C of the batch; the first batch includes the header. A batch is
-// written at once and then synced.
+// raft-wal's segment format, version 0, is a header followed by batches of frames. A frame has an
+// 8-byte header (the type, three zero bytes, and a length or checksum) and a payload padded to a
+// multiple of 8 bytes. A batch consists of entry frames, an index frame if it is the segment's last
+// batch, and a commit frame with the batch's CRC-32C. The first batch includes the segment header.
+// Each batch is written with one call and then synced.
 const (
 	segmentMagic  = 0x58eb6b0d
 	segmentHeader = 32
@@ -21,27 +22,28 @@ const (
 	frameIndex  = 2
 	frameCommit = 3
 
-	sectorSize = 512 // what a disk writes whole or not at all
+	sectorSize = 512 // the unit that a disk writes atomically
 )
 
-// A scan is what was found in the bytes of a segment.
+// A scan is the result of parsing a segment.
 type scan struct {
-	offsets    []uint32 // of the entry frames, in index order
-	end        int      // offset behind the last good batch
-	sealed     bool     // the last good batch has the index
+	offsets    []uint32 // offsets of the entry frames, in index order
+	end        int      // offset just past the last valid batch
+	sealed     bool     // the last valid batch contains the index
 	indexStart uint64   // offset of the index, if sealed
 
-	torn        int    // bytes, up to the last that is not zero, of a batch that a crash has cut short; they begin at end
-	tornEntries int    // how many entries of it can be seen
-	damage      string // what is wrong, if it is more than that
+	torn        int    // length of the torn batch at end, up to its last nonzero byte
+	tornEntries int    // number of recognizable entries in the torn batch
+	damage      string // describes the corruption, if any
 }
 
-// scanSegment reads a segment. A batch that is not whole counts as torn if a crash during its write explains all of it:
-// each sector is as written or still zero, and nothing was written after it. Otherwise it is damage.
+// scanSegment parses a segment. An invalid batch is considered torn if a crash during its write
+// fully explains it: every sector is either intact or still zero, and nothing follows it. Any other
+// invalid batch is corruption.
 func scanSegment(data []byte, info types.SegmentInfo) scan {
 	var s scan
 	if int64(len(data)) < roomFor(int64(info.SizeLimit)) {
-		s.damage = fmt.Sprintf("it is shorter than it was made: %d bytes instead of %d", len(data), roomFor(int64(info.SizeLimit)))
+		s.damage = fmt.Sprintf("it is truncated: %d bytes instead of %d", len(data), roomFor(int64(info.SizeLimit)))
 		return s
 	}
 	for !s.sealed {
@@ -55,12 +57,13 @@ func scanSegment(data []byte, info types.SegmentInfo) scan {
 		}
 	}
 	if !isZero(data[s.end:]) {
-		s.damage = fmt.Sprintf("there is something behind the end, at byte %d", s.end)
+		s.damage = fmt.Sprintf("unexpected data follows the end of the segment at byte %d", s.end)
 	}
 	return s
 }
 
-// accept takes over a batch whose checksum is right, and says what is wrong with its content.
+// accept adds a batch with a valid checksum to the scan. If its content is corrupt, accept returns
+// a description of the problem.
 func (s *scan) accept(data []byte, info types.SegmentInfo, b batch) string {
 	if s.end == 0 {
 		if err := checkHeader(data, info); err != nil {
@@ -70,7 +73,7 @@ func (s *scan) accept(data []byte, info types.SegmentInfo, b batch) string {
 	for _, off := range b.entries {
 		index := info.BaseIndex + uint64(len(s.offsets))
 		if e := payload(data, int(off)); checkEntry(e) != nil || entryIndex(e) != index {
-			return fmt.Sprintf("entry %d at byte %d does not pass its checksum", index, off)
+			return fmt.Sprintf("entry %d at byte %d fails its checksum", index, off)
 		}
 		s.offsets = append(s.offsets, off)
 	}
@@ -82,7 +85,7 @@ func (s *scan) accept(data []byte, info types.SegmentInfo, b batch) string {
 	return ""
 }
 
-// checkIndex compares the index of the segment with the entries.
+// checkIndex compares the segment's index with its entries and describes any mismatch.
 func (s *scan) checkIndex(index []byte) string {
 	if len(index) != 4*len(s.offsets) {
 		return fmt.Sprintf("the index has %d bytes for %d entries", len(index), len(s.offsets))
@@ -98,20 +101,20 @@ func (s *scan) checkIndex(index []byte) string {
 // The states of a batch.
 const (
 	batchGood       = iota
-	batchMismatch   // whole frames up to the commit, but the checksum is another
+	batchMismatch   // complete up to the commit frame, but the checksum is wrong
 	batchIncomplete // ends in zeros
-	batchBroken     // has a frame that nobody writes, or that does not end within the file
+	batchBroken     // has an invalid frame, or one that extends past the end of the file
 )
 
-// A batch is what was read from one start.
+// A batch is the result of parsing one batch.
 type batch struct {
 	state   int
 	entries []uint32 // offsets of the entry frames
 	index   int      // offset of the index frame, 0 for none
-	end     int      // offset behind the commit; in a batch that is incomplete or broken, of the frame where it is so
+	end     int      // offset past the commit frame, or of the frame where parsing stopped
 }
 
-// readBatch reads the batch that begins at start; at 0 that includes the segment's header.
+// readBatch parses the batch at offset start. The batch at offset 0 includes the segment header.
 func readBatch(data []byte, start int) batch {
 	b := batch{end: start}
 	if start == 0 {
@@ -144,7 +147,7 @@ func readBatch(data []byte, start int) batch {
 	}
 }
 
-// commit ends the batch with the commit frame at b.end.
+// commit completes the batch with the commit frame at b.end and verifies its checksum.
 func (b batch) commit(data []byte, start int) batch {
 	sum := crc32.Checksum(data[start:b.end], castagnoli)
 	switch {
@@ -158,7 +161,7 @@ func (b batch) commit(data []byte, start int) batch {
 	return b
 }
 
-// frameSize returns the length of the frame with header h, with its payload and padding.
+// frameSize returns the length of the frame with header h, including payload and padding.
 func frameSize(h []byte) int {
 	if h[0] == frameCommit {
 		return frameHeader
@@ -173,11 +176,11 @@ func payload(data []byte, off int) []byte {
 	return data[off+frameHeader : off+frameHeader+n]
 }
 
-// checkHeader compares the header of a segment with what the meta file says of it.
+// checkHeader compares a segment's header with its record in the meta file.
 func checkHeader(data []byte, info types.SegmentInfo) error {
 	field := func(i int) uint64 { return binary.LittleEndian.Uint64(data[i:]) }
 	if field(0) != segmentMagic || field(8) != info.BaseIndex || field(16) != info.ID || field(24) != info.Codec {
-		return fmt.Errorf("the header is not that of log segment %d, which begins with entry %d", info.ID, info.BaseIndex)
+		return fmt.Errorf("the header does not match log segment %d, which starts at entry %d", info.ID, info.BaseIndex)
 	}
 	return nil
 }

@@ -32,18 +32,18 @@ func TestCodec(t *testing.T) {
 			c := bytes.Clone(b.Bytes())
 			c[i/8] ^= 1 << (i % 8)
 			if (checkedCodec{}).Decode(c, &got) == nil {
-				t.Fatalf("bit %d was flipped unseen", i)
+				t.Fatalf("flipping bit %d was not detected", i)
 			}
 		}
 		for i := range b.Len() {
 			if (checkedCodec{}).Decode(b.Bytes()[:i], &got) == nil {
-				t.Fatalf("cut to %d bytes unseen", i)
+				t.Fatalf("truncation to %d bytes was not detected", i)
 			}
 		}
 	}
 }
 
-// seedSegment returns the content of a segment with some batches.
+// seedSegment returns the content of a segment with a few batches.
 func seedSegment(tb testing.TB) []byte {
 	o := options(tb, tb.TempDir())
 	s := mustOpen(tb, o)
@@ -58,8 +58,8 @@ func seedSegment(tb testing.TB) []byte {
 	return data
 }
 
-// FuzzScan changes a segment in any way. The scan must not panic, and what it calls a torn tail must be clean once zeroed,
-// with the same entries.
+// FuzzScan mutates a segment. The scan must not panic, and zeroing a tail that it considers torn
+// must leave a valid segment with the same entries.
 func FuzzScan(f *testing.F) {
 	seed := seedSegment(f)
 	used := lastNonZero(seed) + 1
@@ -80,12 +80,11 @@ func FuzzScan(f *testing.F) {
 		clear(data[s.end:])
 		again := scanSegment(data, info)
 		if again.damage != "" || again.torn != 0 || again.end != s.end || len(again.offsets) != len(s.offsets) {
-			t.Fatalf("%+v\nafter healing:\n%+v", s, again)
+			t.Fatalf("%+v\nafter repair:\n%+v", s, again)
 		}
 	})
 }
 
-// Random bytes are no log.
 func TestScanGarbage(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 20 {
@@ -99,7 +98,7 @@ func TestScanGarbage(t *testing.T) {
 	}
 }
 
-// BenchmarkVerify measures what Open does with a log of 64 MiB.
+// BenchmarkVerify measures Open on a 64 MiB log.
 func BenchmarkVerify(b *testing.B) {
 	dir := b.TempDir()
 	s := mustOpen(b, Options{Dir: dir})
@@ -119,7 +118,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// BenchmarkReplay measures reading a log of 64 MiB through GetLog, as raft does at a start.
+// BenchmarkReplay measures reading a 64 MiB log through GetLog, as Raft does at startup.
 func BenchmarkReplay(b *testing.B) {
 	s := mustOpen(b, Options{Dir: b.TempDir()})
 	data := bytes.Repeat([]byte("0123456789abcdef"), 16)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// parseSegmentName takes the name of a segment file apart.
+// parseSegmentName extracts the base index and the ID from a segment's file name.
 func parseSegmentName(name string) (base, id uint64, err error) {
 	n, err := fmt.Sscanf(name, "%020d-%016x"+segmentSuffix, &base, &id)
 	if err != nil || n != 2 || !strings.HasSuffix(name, segmentSuffix) {
@@ -17,7 +17,7 @@ func parseSegmentName(name string) (base, id uint64, err error) {
 
 var zeros [64 << 10]byte
 
-// isZero says whether b holds nothing but zeros.
+// isZero reports whether b contains only zeros.
 func isZero(b []byte) bool {
 	for len(b) > 0 {
 		n := min(len(b), len(zeros))

@@ -16,14 +16,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The files of a snapshot. The third has the CRC-32C of the first.
+// The files of a snapshot. meta.check contains the CRC-32C of meta.json.
 const (
 	metaJSON  = "meta.json"
 	stateFile = "state.bin"
 	sealFile  = "meta.check"
 )
 
-// crcTable is for the checksum of a state.
+// crcTable is used for the checksum of state.bin.
 var crcTable = crc64.MakeTable(crc64.ECMA)
 
 // snapshotMeta is the content of a snapshot's meta.json.
@@ -32,14 +32,16 @@ type snapshotMeta struct {
 	CRC []byte // CRC-64 (ECMA) of the state
 }
 
-// A snapshotName is a snapshot's directory by its name, term-index-milliseconds.
+// A snapshotName is the parsed name of a snapshot directory: term-index-milliseconds.
 type snapshotName struct {
 	name                string
 	term, index, millis uint64
 }
 
-// verify reads all snapshots and returns the index of the newest, 0 for none. A damaged one is ignored if the log, with the
-// entries first to last, can take its place; otherwise it is an error. seen is the newest index with those that are ignored.
+// verify checks all snapshots against a log that contains the entries first to last. A corrupt
+// snapshot is ignored if a newer snapshot or the log covers its content, and is an error otherwise.
+// newest is the index of the newest valid snapshot, and seen is the highest index including ignored
+// ones. Both are 0 if there is no such snapshot.
 func (s *snapshotStore) verify(first, last uint64) (newest, seen uint64, err error) {
 	names, err := s.names()
 	if err != nil {
@@ -62,18 +64,18 @@ func (s *snapshotStore) verify(first, last uint64) (newest, seen uint64, err err
 			continue
 		}
 		if replaceable := n.index <= newest || first > 0 && first <= newest+1 && n.index <= last; !replaceable {
-			return 0, 0, corrupt(filepath.Join(s.dir, n.name), "%v, and the log does not hold what was in it", err)
+			return 0, 0, corrupt(filepath.Join(s.dir, n.name), "%v, and the log no longer contains its entries", err)
 		}
 		s.ignored[n.name] = err
 	}
 	return newest, seen, nil
 }
 
-// heal removes the snapshots that verify has found damaged.
+// removeCorrupt deletes the snapshots that verify ignored.
 func (s *snapshotStore) heal() error {
 	for name, err := range s.ignored {
 		path := filepath.Join(s.dir, name)
-		s.logger.Warn("removed a damaged snapshot; the log still holds what was in it", "path", path, "error", err)
+		s.logger.Warn("removed a corrupt snapshot; no data was lost", "path", path, "error", err)
 		if err := os.RemoveAll(path); err != nil {
 			return err
 		}
@@ -82,7 +84,7 @@ func (s *snapshotStore) heal() error {
 	return nil
 }
 
-// names returns the finished snapshots in the directory, the newest first.
+// names lists the finished snapshots, newest first.
 func (s *snapshotStore) names() ([]snapshotName, error) {
 	entries, err := readDir(s.dir)
 	if err != nil {
@@ -109,12 +111,12 @@ func (s *snapshotStore) names() ([]snapshotName, error) {
 func (s *snapshotStore) check(n snapshotName) error {
 	m, err := checkSnapshot(s.dir, n.name)
 	if err == nil && (m.ID != n.name || m.Index != n.index || m.Term != n.term || m.Version != raft.SnapshotVersionMax) {
-		err = errors.New("its metadata is that of another snapshot")
+		err = errors.New("its metadata belongs to another snapshot")
 	}
 	return err
 }
 
-// checkSnapshot reads all of a snapshot and returns its metadata, if its checksums are right.
+// checkSnapshot verifies the checksums of a snapshot and returns its metadata.
 func checkSnapshot(dir, name string) (snapshotMeta, error) {
 	m, err := readSnapshotMeta(dir, name)
 	if err != nil {
@@ -127,12 +129,13 @@ func checkSnapshot(dir, name string) (snapshotMeta, error) {
 	case size != m.Size:
 		return m, fmt.Errorf("its state has %d bytes instead of %d", size, m.Size)
 	case !bytes.Equal(sum, m.CRC):
-		return m, errors.New("its state does not pass its checksum")
+		return m, errors.New("its state fails its checksum")
 	}
 	return m, nil
 }
 
-// readSnapshotMeta reads the metadata of a snapshot and compares it with its seal. Early versions have left some without one.
+// readSnapshotMeta reads a snapshot's metadata and verifies it against meta.check. That file is
+// optional, because early versions wrote it last and could crash before doing so.
 func readSnapshotMeta(dir, name string) (snapshotMeta, error) {
 	var m snapshotMeta
 	raw, err := os.ReadFile(filepath.Join(dir, name, metaJSON))
@@ -144,10 +147,10 @@ func readSnapshotMeta(dir, name string) (snapshotMeta, error) {
 		return m, err
 	}
 	if err == nil && string(seal) != sealOf(raw) {
-		return m, errors.New("its metadata does not pass its checksum")
+		return m, errors.New("its metadata fails its checksum")
 	}
 	if err := json.Unmarshal(raw, &m); err != nil {
-		return m, fmt.Errorf("its metadata can't be read: %w", err)
+		return m, fmt.Errorf("its metadata is invalid: %w", err)
 	}
 	return m, nil
 }

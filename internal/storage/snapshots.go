@@ -16,39 +16,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotStore is the raft.SnapshotStore of a Store. It keeps the newest snapshots, in the form that raft.FileSnapshotStore has
-// given them, with a checksum over the metadata too.
+// snapshotStore is the raft.SnapshotStore of a Store. It keeps the newest snapshots in the format
+// of raft.FileSnapshotStore, with an additional checksum over the metadata.
 //
-// A snapshot is written over one that is no longer needed, since to remove that would hold up the disk (docs/adr/0018-room-is-used-again.md).
+// A new snapshot overwrites the file of an obsolete one, because deleting a large file stalls the
+// disk (docs/adr/0018-room-is-used-again.md).
 //
-// A snapshot that does not fit on the disk is given up and no failure of the Store: nothing depends on it yet, and its
-// remains are removed.
+// A snapshot that does not fit on the disk is aborted and deleted. That does not fail the Store,
+// because nothing depends on the snapshot yet.
 type snapshotStore struct {
 	g      *guard
 	dir    string
 	logger *slog.Logger
 
-	lacking atomic.Bool // there was no space for the last snapshot, which was logged
+	lacking atomic.Bool // the last snapshot ran out of disk space, which has been logged
 
-	mu      sync.Mutex     // guards the rest, and is held while a snapshot begins, and while old ones go
-	millis  int64          // in the newest id
-	readers map[string]int // who reads a snapshot, by its id
+	mu      sync.Mutex     // guards the fields below; held while creating or deleting snapshots
+	millis  int64          // the timestamp in the newest snapshot ID
+	readers map[string]int // number of open readers, by snapshot ID
 
-	ignored map[string]error // damaged snapshots, by their id, and what is wrong with them
+	ignored map[string]error // corrupt snapshots and their errors, by snapshot ID
 }
 
 var _ raft.SnapshotStore = (*snapshotStore)(nil)
 
-// openSnapshots opens the snapshots in dir, which must exist, and removes those that a crash has left unfinished.
+// openSnapshots opens the snapshots in dir, which must exist, and deletes unfinished ones.
 func openSnapshots(dir string, logger *slog.Logger, g *guard) (*snapshotStore, error) {
 	s := &snapshotStore{g: g, dir: dir, logger: logger, readers: make(map[string]int), ignored: make(map[string]error)}
 	return s, s.sweep()
 }
 
-// spare is the file whose room the next snapshot takes, if there is one.
+// spare returns the path of the file that the next snapshot overwrites, if it exists.
 func (s *snapshotStore) spare() string { return filepath.Join(s.dir, "spare"+tmpSuffix) }
 
-// sweep removes the spare file and what unfinished snapshots have left.
+// sweep deletes the spare file and unfinished snapshots.
 func (s *snapshotStore) sweep() error {
 	entries, err := readDir(s.dir)
 	if err != nil {
@@ -63,12 +64,12 @@ func (s *snapshotStore) sweep() error {
 	return err
 }
 
-// Create begins a snapshot.
+// Create starts a snapshot.
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport,
 ) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("snapshot version %d is not known", version)
+		return nil, fmt.Errorf("unsupported snapshot version %d", version)
 	}
 	n, err := s.g.begin("create a snapshot")
 	if err != nil {
@@ -84,13 +85,13 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	tmp := filepath.Join(s.dir, meta.ID+tmpSuffix)
 	f, err := s.begin(tmp)
 	if err != nil {
-		_ = errors.Join(os.RemoveAll(tmp), os.RemoveAll(s.spare())) // the error of the snapshot is the one to tell
+		_ = errors.Join(os.RemoveAll(tmp), os.RemoveAll(s.spare())) // err is the more useful error
 		return nil, s.end(n, err)
 	}
 	return newSnapshotSink(s, tmp, meta, f), s.end(n, nil)
 }
 
-// begin makes the directory of a snapshot, and its state in the room of the spare file.
+// begin creates a snapshot's directory and opens its state file, reusing the spare file.
 func (s *snapshotStore) begin(tmp string) (*flow, error) {
 	if err := os.Mkdir(tmp, dirMode); err != nil {
 		return nil, err
@@ -102,12 +103,12 @@ func (s *snapshotStore) begin(tmp string) (*flow, error) {
 	return startFlow(path)
 }
 
-// end ends flight n of the guard. Lack of space is no failure of the Store.
+// end completes operation n of the guard. Running out of disk space does not fail the Store.
 func (s *snapshotStore) end(n int, err error) error {
 	if noSpace(err) {
 		s.g.land(n)
 		if !s.lacking.Swap(true) {
-			s.logger.Warn("there is no space for a snapshot", "error", err)
+			s.logger.Warn("not enough disk space for a snapshot", "error", err)
 		}
 		return err
 	}
@@ -116,7 +117,7 @@ func (s *snapshotStore) end(n int, err error) error {
 
 func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// reap takes away what is older than the snapshots to keep.
+// reap retires all but the newest retainedSnapshots snapshots.
 func (s *snapshotStore) reap() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,16 +128,17 @@ func (s *snapshotStore) reap() error {
 	return err
 }
 
-// retire removes a snapshot, whose room is left to the next one, unless somebody still reads it.
+// retire deletes a snapshot. Its state file becomes the spare file, unless it is still being read.
 func (s *snapshotStore) retire(id string) error {
-	gone := filepath.Join(s.dir, "gone"+tmpSuffix) // first as a whole: half a snapshot would be a damaged one
+	// Rename the directory first, because a partly deleted snapshot would look corrupt.
+	gone := filepath.Join(s.dir, "gone"+tmpSuffix)
 	if err := os.RemoveAll(gone); err != nil {
 		return err
 	}
 	old := filepath.Join(s.dir, id)
 	if err := os.Rename(old, gone); errors.Is(err, syscall.EXDEV) {
-		// Overlayfs moves no directory that comes from a lower layer, as an image of a container has it. Half of an older snapshot that a crash leaves
-		// is removed by heal.
+		// overlayfs cannot rename a directory from a lower layer, such as a container image. If a
+		// crash leaves this older snapshot partly deleted, the next start removes the rest.
 		return errors.Join(os.RemoveAll(old), syncDir(s.g, s.dir))
 	} else if err != nil {
 		return err
@@ -152,7 +154,7 @@ func (s *snapshotStore) retire(id string) error {
 	return os.RemoveAll(gone)
 }
 
-// List returns the snapshots, the newest first.
+// List returns the snapshots, newest first.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,7 +173,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return metas, nil
 }
 
-// Open returns a snapshot's metadata and content, after its checksums were compared.
+// Open verifies a snapshot's checksums and returns its metadata and content.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.read(id, 1)
 	m, err := checkSnapshot(s.dir, id)
@@ -186,7 +188,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return &m.SnapshotMeta, &snapshotReader{File: f, done: sync.OnceFunc(func() { s.read(id, -1) })}, nil
 }
 
-// read notes that there are n more readers of a snapshot.
+// addReaders adjusts the reader count of a snapshot by n.
 func (s *snapshotStore) read(id string, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -195,15 +197,16 @@ func (s *snapshotStore) read(id string, n int) {
 	}
 }
 
-// unreadable fails the Store for a snapshot that can't be read, unless it simply is not there, or was not looked at.
+// unreadable fails the Store because a snapshot cannot be read, unless the snapshot does not exist
+// or the process has run out of file descriptors.
 func (s *snapshotStore) unreadable(id string, err error) error {
 	if errors.Is(err, os.ErrNotExist) || tooManyOpen(err) {
 		return err
 	}
-	return s.g.latch(corrupt(filepath.Join(s.dir, id), "the snapshot can't be read: %v", err))
+	return s.g.latch(corrupt(filepath.Join(s.dir, id), "cannot read the snapshot: %v", err))
 }
 
-// snapshotReader reads the state of a snapshot, which stays as it is until Close.
+// snapshotReader reads a snapshot's state file, which is not reused until Close.
 type snapshotReader struct {
 	*os.File
 	done func()

@@ -17,11 +17,11 @@ import (
 // snapshotSink is a snapshot being written.
 type snapshotSink struct {
 	store *snapshotStore
-	tmp   string // its directory until it is closed
+	tmp   string // the snapshot's directory until Close renames it
 	meta  snapshotMeta
-	sum   hash.Hash64 // of the state
+	sum   hash.Hash64 // checksum of the state
 	file  *flow
-	out   *bufio.Writer // to file: a part of a block could only be written over an old one after that was read
+	out   *bufio.Writer // buffers file: overwriting a partial block would read it first
 	done  atomic.Bool
 }
 
@@ -41,7 +41,7 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 	return written, s.store.end(n, err)
 }
 
-// Close finishes the snapshot: it is durable and in the list when Close returns nil.
+// Close finishes the snapshot. If it returns nil, the snapshot is durable and listed.
 func (s *snapshotSink) Close() error {
 	if s.done.Swap(true) {
 		return nil
@@ -65,7 +65,7 @@ func (s *snapshotSink) Close() error {
 	return s.store.end(n, s.store.reap())
 }
 
-// finish makes the snapshot durable and then gives it its name.
+// finish syncs the snapshot and then renames it into place.
 func (s *snapshotSink) finish() error {
 	if err := errors.Join(s.file.f.Sync(), s.file.Close()); err != nil {
 		return err
@@ -91,12 +91,12 @@ func (s *snapshotSink) finish() error {
 	return syncDir(g, s.store.dir)
 }
 
-// Cancel gives the snapshot up.
+// Cancel aborts the snapshot.
 func (s *snapshotSink) Cancel() error {
 	if s.done.Swap(true) {
 		return nil
 	}
-	n, err := s.store.g.begin("give a snapshot up")
+	n, err := s.store.g.begin("cancel a snapshot")
 	if err != nil {
 		return err
 	}
@@ -104,10 +104,10 @@ func (s *snapshotSink) Cancel() error {
 	return s.store.end(n, nil)
 }
 
-// remove removes what was written.
+// remove deletes the unfinished snapshot.
 func (s *snapshotSink) remove() {
-	_ = s.file.Close() // again, maybe
+	_ = s.file.Close() // may already be closed
 	if err := os.RemoveAll(s.tmp); err != nil {
-		s.store.logger.Warn("can't remove an unfinished snapshot", "error", err)
+		s.store.logger.Warn("failed to remove an unfinished snapshot", "error", err)
 	}
 }

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// space watches the free space and keeps the pool of prepared segments filled.
+// A spaceMonitor watches the free disk space and keeps the segment pool filled.
 type space struct {
 	dir     string
 	minFree int64
-	segment int64 // bytes that a prepared segment takes
+	segment int64 // file size of a spare segment, in bytes
 	pool    *pool
 	logger  *slog.Logger
 	full    *atomic.Bool
 	writes  atomic.Uint64
 	wake    chan struct{}
 
-	mu      sync.Mutex // held during a look
-	failed  bool       // the last statfs failed, which was logged
-	lacking bool       // the last try to prepare a segment failed, which was logged
+	mu      sync.Mutex // held during check
+	failed  bool       // the last statfs failed, which has been logged
+	lacking bool       // the last refill failed, which has been logged
 }
 
 func newSpace(o Options, p *pool, full *atomic.Bool) *space {
@@ -30,12 +30,12 @@ func newSpace(o Options, p *pool, full *atomic.Bool) *space {
 	}
 }
 
-// run looks at the space, and again, until stop is closed.
+// run calls check periodically until stop is closed.
 func (s *space) run(stop <-chan struct{}) {
 	t := time.NewTicker(spaceInterval)
 	defer t.Stop()
 	for {
-		_ = s.look(nil) // it has said so itself
+		_ = s.look(nil) // check logs its errors
 		select {
 		case <-stop:
 			return
@@ -45,7 +45,7 @@ func (s *space) run(stop <-chan struct{}) {
 	}
 }
 
-// wrote notes one write and wakes run now and then. It does not block.
+// wrote counts a write and occasionally triggers a check. It does not block.
 func (s *space) wrote() {
 	if s.writes.Add(1)%spaceEveryWrites != 0 {
 		return
@@ -56,7 +56,8 @@ func (s *space) wrote() {
 	}
 }
 
-// look brings full and the pool up to date with the free space. The error is that of preparing a segment; g watches over it.
+// check refills the pool and updates full. It returns an error if a segment cannot be preallocated.
+// That work runs under the watchdog of g.
 func (s *space) look(g *guard) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,21 +80,22 @@ func (s *space) look(g *guard) error {
 	return nil
 }
 
-// refill prepares a segment. Without one the disk counts as full, however much is free: it may have run out of inodes, or of a quota.
+// refill preallocates one segment. If that fails, the disk is considered full regardless of the
+// free space, because it may be out of inodes or over quota.
 func (s *space) refill(g *guard) error {
 	err := s.pool.refill(g)
 	if err != nil {
 		s.full.Store(true)
 		if !s.lacking {
-			s.logger.Error("can't prepare a log segment", "error", err)
+			s.logger.Error("failed to preallocate a WAL segment", "error", err)
 		}
 	}
 	s.lacking = err != nil
 	return err
 }
 
-// mayRefill says whether there is room for one more prepared segment. On a disk that is full, what comes free is left alone
-// until there is clearly enough.
+// mayRefill reports whether there is space for another spare segment. While the disk is full, it
+// leaves freed space alone until there is clearly enough.
 func (s *space) mayRefill(free int64) bool {
 	if s.full.Load() {
 		return free-s.segment >= s.enough()
@@ -101,10 +103,10 @@ func (s *space) mayRefill(free int64) bool {
 	return free >= s.segment+s.segment/4
 }
 
-// enough is the free space at which a full disk is no longer full.
+// enough returns the free space at which a full disk stops being considered full.
 func (s *space) enough() int64 { return s.minFree + s.minFree/4 }
 
-// decide sets full by the free space that is left beside the pool.
+// updateFull sets full from the free space, with hysteresis.
 func (s *space) decide(free int64) {
 	switch {
 	case free < s.minFree || s.pool.missing() > 0:
@@ -114,23 +116,23 @@ func (s *space) decide(free int64) {
 	}
 }
 
-// setFull changes full and says so.
+// setFull sets full and logs any change.
 func (s *space) setFull(full bool, free int64) {
 	if s.full.Swap(full) == full {
 		return
 	}
 	if full {
-		s.logger.Error("the disk is nearly full: what needs more space is refused", "dir", s.dir, "free", free, "needed", s.minFree)
+		s.logger.Error("disk is nearly full; rejecting requests that need more space", "dir", s.dir, "free", free, "needed", s.minFree)
 		return
 	}
-	s.logger.Info("there is space on the disk again", "dir", s.dir, "free", free)
+	s.logger.Info("disk space is available again", "dir", s.dir, "free", free)
 }
 
-// free returns the free bytes; not ok when they can't be known.
+// free returns the free space in bytes. ok is false if statfs fails.
 func (s *space) free() (free int64, ok bool) {
 	_, free, err := statfs(s.dir)
 	if err != nil && !s.failed {
-		s.logger.Warn("can't tell the free space", "dir", s.dir, "error", err)
+		s.logger.Warn("failed to determine free disk space", "dir", s.dir, "error", err)
 	}
 	s.failed = err != nil
 	return free, err == nil

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountTmpfs mounts a file system of size bytes, or skips the test where that is not permitted.
+// mountTmpfs mounts a tmpfs of the given size, or skips the test if that is not permitted.
 func mountTmpfs(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -36,7 +36,7 @@ func fillDisk(t *testing.T, path string, left int64) {
 	}
 }
 
-// small is an entry such as a renewal makes.
+// small returns a 2 kB entry, like a batch of renewals.
 func small(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: make([]byte, 2000)}
 }
@@ -55,7 +55,7 @@ func TestDiskFull(t *testing.T) {
 	ballast := filepath.Join(disk, "ballast")
 	fillDisk(t, ballast, 300<<10)
 	within(t, "Full", s.Full)
-	said := func(text string) { // the store says so a moment later
+	said := func(text string) { // the message is logged just after Full changes
 		t.Helper()
 		within(t, text, func() bool { return book.count(text) > 0 })
 	}
@@ -63,7 +63,7 @@ func TestDiskFull(t *testing.T) {
 
 	before := len(segments(t, dir))
 	last := uint64(0)
-	for len(segments(t, dir)) < before+reserveSegments { // lives on the reserve
+	for len(segments(t, dir)) < before+reserveSegments { // use up the reserve
 		last++
 		if err := s.Log().StoreLog(small(last)); err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestDiskFull(t *testing.T) {
 	}
 	snapshotOnFullDisk(t, s)
 
-	mustClose(t, s) // a restart on the full disk
+	mustClose(t, s) // restart on the full disk
 	s = mustOpen(t, o)
 	if !s.Full() {
 		t.Fatal("not full after a restart")
@@ -93,15 +93,16 @@ func TestDiskFull(t *testing.T) {
 	}
 	within(t, "no longer Full", func() bool { return !s.Full() })
 	if s.space.pool.missing() != 0 {
-		t.Fatal("the reserve was not taken back")
+		t.Fatal("the reserve was not refilled")
 	}
-	said("space on the disk again")
-	if n := book.count("nearly full"); n != 2 { // once in each run
-		t.Fatalf("said %d times that the disk is full", n)
+	said("disk space is available again")
+	if n := book.count("nearly full"); n != 2 { // once per Open
+		t.Fatalf("logged the full disk %d times, want 2", n)
 	}
 }
 
-// snapshotOnFullDisk checks that a snapshot that does not fit fails and leaves nothing, and one that fits works.
+// snapshotOnFullDisk checks that an oversized snapshot fails and is deleted, and that a small one
+// succeeds.
 func snapshotOnFullDisk(t *testing.T, s *Store) {
 	t.Helper()
 	_, before, err := statfs(string(s.dir))
@@ -129,7 +130,7 @@ func snapshotOnFullDisk(t *testing.T, s *Store) {
 	snapshot(t, s, 10, []byte("small"))
 }
 
-// When the reserve is used up too, the next write fails, the process ends, and all that was acknowledged is there afterwards.
+// Once the reserve is exhausted, the next write fails the Store. No acknowledged entry is lost.
 func TestDiskFullToTheEnd(t *testing.T) {
 	disk := mountTmpfs(t, "24m")
 	o := options(t, filepath.Join(disk, "data"))
@@ -159,7 +160,8 @@ func TestDiskFullToTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = mustOpen(t, options(t, o.Dir))
-	// The entry whose write failed may be there: what failed may have been something after it, such as the next segment.
+	// The entry whose append failed may be present, because the failure may have been in a later
+	// step, such as creating the next segment.
 	end := lastIndex(t, s)
 	if end != last && end != last+1 {
 		t.Errorf("the log ends at %d, and %d entries were acknowledged", end, last)
@@ -192,7 +194,7 @@ func TestScaling(t *testing.T) {
 	}
 }
 
-// While there is space, but no segment can be prepared, the log says so once, and why.
+// If preallocation fails although there is free space, the cause is logged once.
 func TestNoSegmentCanBePrepared(t *testing.T) {
 	var book logBook
 	var full atomic.Bool
@@ -204,8 +206,8 @@ func TestNoSegmentCanBePrepared(t *testing.T) {
 			t.Fatal(err, full.Load())
 		}
 	}
-	if said, wrong := book.count("can't prepare a log segment"), book.count("nearly full"); said != 1 || wrong != 0 {
-		t.Errorf("said it %d times, and %d times that the disk is full", said, wrong)
+	if said, wrong := book.count("failed to preallocate a WAL segment"), book.count("nearly full"); said != 1 || wrong != 0 {
+		t.Errorf("logged the failure %d times and a full disk %d times, want 1 and 0", said, wrong)
 	}
 	if err := os.Mkdir(reserve, dirMode); err != nil {
 		t.Fatal(err)
@@ -215,7 +217,7 @@ func TestNoSegmentCanBePrepared(t *testing.T) {
 	}
 }
 
-// A prepared segment that is not zero, or has another size, is not used.
+// A spare segment that is not all zeros or has the wrong size is discarded.
 func TestUnusableReserve(t *testing.T) {
 	o := options(t, t.TempDir())
 	s := mustOpen(t, o)
@@ -234,7 +236,8 @@ func TestUnusableReserve(t *testing.T) {
 	checkLog(t, s, 1, 500)
 }
 
-// File systems count their blocks in fragments, which are smaller than what some like to read at once.
+// statfs counts blocks in units of the fragment size, which can be smaller than the preferred I/O
+// size.
 func TestBlockSize(t *testing.T) {
 	for _, c := range []struct{ bsize, frsize, want int64 }{{4096, 4096, 4096}, {1 << 20, 4096, 4096}, {4096, 0, 4096}} {
 		if got := blockSize(&unix.Statfs_t{Bsize: c.bsize, Frsize: c.frsize}); got != c.want {

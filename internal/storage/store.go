@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A Store is an open data directory, or its volatile stand-in. All methods are safe for concurrent use.
+// A Store is an open data directory, or its in-memory equivalent. It is safe for concurrent use.
 type Store struct {
 	o   Options
 	dir layout // empty for a volatile store
@@ -25,7 +25,7 @@ type Store struct {
 
 	full  atomic.Bool
 	space *space // nil for a volatile store
-	media Media  // in place of the directory; nil for any other store
+	media Media  // replaces the directory; nil unless opened with OpenOn
 
 	wal  closer // nil for a volatile store
 	lock *os.File
@@ -43,7 +43,7 @@ type closer interface{ Close() error }
 // Log returns the log. It implements raft.MonotonicLogStore.
 func (s *Store) Log() raft.LogStore { return s.log }
 
-// Stable returns the store of term and vote.
+// Stable returns the store for Raft's term and vote.
 func (s *Store) Stable() raft.StableStore {
 	if s.media != nil {
 		return &mediaStable{s.stable, s.media}
@@ -51,16 +51,17 @@ func (s *Store) Stable() raft.StableStore {
 	return s.stable
 }
 
-// Snapshots returns the snapshots.
+// Snapshots returns the snapshot store.
 func (s *Store) Snapshots() raft.SnapshotStore { return s.snaps }
 
-// ClusterID returns the 32 hexadecimal digits that all members of a cluster share.
+// ClusterID returns the ID that all members of the cluster share, as 32 hex digits.
 func (s *Store) ClusterID() string { return s.identity().cluster }
 
-// NodeID returns the 32 hexadecimal digits of this data directory. A directory that is lost takes its node id with it.
+// NodeID returns the ID of this data directory, as 32 hex digits. A node that loses its directory
+// gets a new ID.
 func (s *Store) NodeID() string { return s.identity().node }
 
-// Name returns the name of the node, of characters [A-Za-z0-9-_], as it was given when the directory was made.
+// Name returns the node name that was set when the directory was created.
 func (s *Store) Name() string { return s.identity().name }
 
 func (s *Store) identity() identity {
@@ -69,21 +70,21 @@ func (s *Store) identity() identity {
 	return s.id
 }
 
-// Full says that little free space is left on the disk, so that what needs more of it should be refused. Writes that free
-// or renew still have the reserve to live on.
+// Full reports whether the disk is nearly full. Callers should then reject operations that add
+// state. Releases and renewals can still be written, using the reserve.
 func (s *Store) Full() bool { return s.full.Load() || s.media != nil && s.media.Full() }
 
-// Stalled returns for how long the oldest write or sync in flight has been running; 0 if none is.
+// Stalled returns how long the oldest write or sync in flight has been running, or 0.
 func (s *Store) Stalled() time.Duration {
 	_, age := s.g.oldest(time.Now())
 	return age
 }
 
-// Err returns the failure that has stopped the Store, or nil.
+// Err returns the failure that stopped the Store, or nil.
 func (s *Store) Err() error { return s.g.err() }
 
-// Close leaves the marker of a clean shutdown, unless something failed before, and gives the directory free. Raft must have
-// been shut down. A second call does nothing.
+// Close writes the clean-shutdown marker, unless the Store has failed, and unlocks the directory.
+// Raft must have been shut down. Close is idempotent.
 func (s *Store) Close() error {
 	var err error
 	s.closed.Do(func() {
@@ -94,7 +95,7 @@ func (s *Store) Close() error {
 	return err
 }
 
-// shutDown closes the files in the order in which nothing is lost: the marker after the log, the lock last.
+// shutDown closes the log, writes the marker and releases the lock, in that order.
 func (s *Store) shutDown() error {
 	if s.wal == nil {
 		return nil
@@ -107,7 +108,8 @@ func (s *Store) shutDown() error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// leaveMarker writes the marker for a log that ends with entry last. It writes none if it can't see the snapshots.
+// leaveMarker writes the marker for a log that ends at index last. It fails without writing if the
+// snapshots cannot be listed.
 func (s *Store) leaveMarker(last uint64) error {
 	snapshot, err := newestSnapshot(s.snaps)
 	if err != nil {

@@ -90,7 +90,8 @@ func TestStableStore(t *testing.T) {
 	}
 }
 
-// A crash between the two writes of a vote leaves no vote, and not the old candidate in the new term.
+// A crash between the two writes of a vote leaves no vote, rather than the old candidate paired
+// with the new term.
 func TestHalfAVote(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	term, candidate := []byte("LastVoteTerm"), []byte("LastVoteCand")
@@ -123,7 +124,7 @@ func TestIsMonotonic(t *testing.T) {
 	for _, s := range []*Store{mustOpen(t, options(t, t.TempDir())), OpenVolatile(Options{})} {
 		m, ok := s.Log().(raft.MonotonicLogStore)
 		if !ok || !m.IsMonotonic() {
-			t.Fatal("raft is not told that the log takes no gaps")
+			t.Fatal("the log does not report itself as monotonic")
 		}
 	}
 }
@@ -136,7 +137,7 @@ func TestClosedStore(t *testing.T) {
 	}
 }
 
-// Snapshots that can't be listed for a moment are not taken for none.
+// A failure to list the snapshots must not be treated as an empty list.
 func TestSnapshotsOutOfSight(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	snapshot(t, s, 90, []byte("state"))
@@ -145,10 +146,10 @@ func TestSnapshotsOutOfSight(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.SetCluster(strings.Repeat("0a", 16)); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("another cluster was set: %v", err)
+		t.Errorf("SetCluster: got %v, want ErrNotExist", err)
 	}
 	if err := s.Close(); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("closed with %v", err)
+		t.Errorf("Close: got %v, want ErrNotExist", err)
 	}
 	if err := os.Rename(away, s.dir.snapshots()); err != nil {
 		t.Fatal(err)
@@ -159,7 +160,7 @@ func TestSnapshotsOutOfSight(t *testing.T) {
 	}
 }
 
-// The files of a data directory are private, whatever the umask is, and those of a directory that was too open become so.
+// Files are private regardless of the umask, and Open restricts permissions that are too broad.
 func TestPermissions(t *testing.T) {
 	defer umask(umask(0))
 	dir := filepath.Join(t.TempDir(), "data")
@@ -179,7 +180,8 @@ func TestPermissions(t *testing.T) {
 	checkModes(t, dir)
 }
 
-// A directory behind a symbolic link becomes private too, and what others have linked into it stays as it is.
+// Open follows symbolic links to its own directories when it restricts permissions, but not other
+// links.
 func TestPermissionsBehindLinks(t *testing.T) {
 	top := t.TempDir()
 	dir, moved, link, foreign := filepath.Join(top, "data"), filepath.Join(top, "elsewhere"), filepath.Join(top, "link"), filepath.Join(top, "foreign")
@@ -248,7 +250,7 @@ func TestSecondOpener(t *testing.T) {
 	}
 }
 
-// openElsewhere opens dir in a process of its own and returns what that says.
+// openInSubprocess opens dir in another process and returns that process's output.
 func openElsewhere(t *testing.T, dir string) string {
 	t.Helper()
 	c := exec.Command(os.Args[0], "-test.run=^TestHelperOpen$", "-test.v")
@@ -260,7 +262,7 @@ func openElsewhere(t *testing.T, dir string) string {
 	return string(out)
 }
 
-// TestHelperOpen is the other process of openElsewhere.
+// TestHelperOpen is the subprocess of openInSubprocess.
 func TestHelperOpen(t *testing.T) {
 	dir := os.Getenv("STORAGE_TEST_OPEN")
 	if dir == "" {
@@ -297,7 +299,7 @@ func TestForeignDirectory(t *testing.T) {
 	}
 }
 
-// The data directory, and snapshots in it, may be the root of a file system.
+// The data directory and snapshots/ may be mount points, which contain lost+found.
 func TestMountPoint(t *testing.T) {
 	dir := t.TempDir()
 	for _, path := range []string{"lost+found", "snapshots/lost+found"} {
@@ -322,7 +324,7 @@ func TestFormatFile(t *testing.T) {
 	if _, err := Open(options(t, dir)); err == nil || !strings.Contains(err.Error(), "newer version") {
 		t.Errorf("newer format: %v", err)
 	} else if !errors.Is(err, ErrNewer) {
-		t.Errorf("not known for newer: %v", err)
+		t.Errorf("got %v, want ErrNewer", err)
 	}
 
 	dir = copyDir(t, string(s.dir))
@@ -339,7 +341,7 @@ func TestFormatFile(t *testing.T) {
 		t.Errorf("no format file: %v", c)
 	}
 
-	// A format file of another directory does not go with this meta file.
+	// The format file of another directory does not match the meta file.
 	other := mustOpen(t, options(t, t.TempDir()))
 	dir = copyDir(t, string(s.dir))
 	edit(t, format(dir), func([]byte) []byte { return newIdentity("other").encode() })
@@ -349,7 +351,7 @@ func TestFormatFile(t *testing.T) {
 	mustClose(t, other)
 }
 
-// A first start that a crash has interrupted is done again.
+// A first start that was interrupted by a crash is repeated.
 func TestUnfinishedFirstStart(t *testing.T) {
 	dir := layout(t.TempDir())
 	if _, err := dir.initialize(nil, "n"); err != nil {
@@ -385,7 +387,7 @@ func TestVolatile(t *testing.T) {
 	fill(t, s, 500, 510, 3)
 	checkLog(t, s, 500, 510)
 	if s.Full() || s.Stalled() != 0 || s.NodeID() == "" || s.ClusterID() == "" {
-		t.Fatal("a volatile store that is full, stalled or has no name")
+		t.Fatal("the volatile store is full, stalled or has no IDs")
 	}
 	mustClose(t, s)
 }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// supervise runs open and returns what it does, or an error of ErrHung when one of its writes or syncs takes longer than
-// o.HangTimeout. An open that comes back later all the same is undone. While it takes long, the log says what it is at.
+// supervise runs open under a watchdog and logs its progress if it is slow. If one write or sync
+// exceeds o.HangTimeout, supervise returns an error that wraps ErrHung, and closes the Store if
+// open returns one later.
 func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error) {
 	if err := mayKeep(); err != nil {
 		return nil, err
@@ -42,7 +43,7 @@ func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error)
 	}
 }
 
-// startReport tells what a start is at that takes long.
+// startReport logs the progress of a slow Open.
 type startReport struct {
 	logger *slog.Logger
 	began  time.Time
@@ -54,7 +55,7 @@ func newStartReport(l *slog.Logger) *startReport {
 	return &startReport{logger: l, began: now, next: now.Add(startPatience)}
 }
 
-// look logs if it is time to.
+// logIfDue logs the current operation if a report is due.
 func (r *startReport) look(g *guard) {
 	now := time.Now()
 	if now.Before(r.next) {
@@ -63,7 +64,7 @@ func (r *startReport) look(g *guard) {
 	r.next = now.Add(startReportEvery)
 	op, age := g.oldest(now)
 	if op == "" {
-		op, age = "read and check what is there", now.Sub(r.began)
+		op, age = "verify existing data", now.Sub(r.began)
 	}
-	r.logger.Warn("preparing the log takes long", "doing", op, "for", age, "since_start", now.Sub(r.began))
+	r.logger.Warn("opening the data directory is slow", "doing", op, "for", age, "since_start", now.Sub(r.began))
 }

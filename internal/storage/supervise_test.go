@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A single write or sync that hangs ends the start, which says before what it is at.
+// One hung write or sync fails Open, which logs the operation while it waits.
 func TestHangingStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var book logBook
@@ -27,16 +27,16 @@ func TestHangingStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took < 10*time.Second || took > 11*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("failed after %v, want 10 to 11 s", took)
 		}
-		book.want(t, "preparing the log takes long")
+		book.want(t, "opening the data directory is slow")
 		book.want(t, "sync the thing")
 		close(block)
-		<-late.stop // what comes back later is closed
+		<-late.stop // a Store that is returned late gets closed
 	})
 }
 
-// Many slow steps are no hang, and no silence either.
+// Many slow steps do not count as a hang, but their progress is logged.
 func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var book logBook
@@ -54,8 +54,8 @@ func TestSlowStart(t *testing.T) {
 		if s != want || err != nil || g.err() != nil {
 			t.Fatal(s, err, g.err())
 		}
-		if n := book.count("preparing the log takes long"); n != 5 { // after 2, 12, 22, 32 and 42 s
-			t.Errorf("it said %d times what it is at", n)
+		if n := book.count("opening the data directory is slow"); n != 5 { // after 2, 12, 22, 32 and 42 s
+			t.Errorf("logged progress %d times, want 5", n)
 		}
 	})
 }
@@ -65,12 +65,12 @@ func TestQuickStartIsSilent(t *testing.T) {
 	o := options(t, t.TempDir())
 	o.Logger = book.logger()
 	mustOpen(t, o)
-	if book.count("takes long") != 0 {
-		t.Error("a quick start says that it takes long")
+	if book.count("is slow") != 0 {
+		t.Error("a fast Open was logged as slow")
 	}
 }
 
-// Failures of the disk are told apart from others, and what failed first from what came of it.
+// Disk failures are distinguished from other errors, and the first failure takes precedence.
 func TestStartFailure(t *testing.T) {
 	g := newQuietGuard()
 	var f *FailedError
@@ -85,7 +85,7 @@ func TestStartFailure(t *testing.T) {
 		}
 	}
 	_ = g.fail("sync", syscall.EIO)
-	if got := startFailure("d", g, corrupt("p", "what came of it")); !errors.Is(got, syscall.EIO) {
+	if got := startFailure("d", g, corrupt("p", "a consequence")); !errors.Is(got, syscall.EIO) {
 		t.Errorf("the first failure was lost: %v", got)
 	}
 }

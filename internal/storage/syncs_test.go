@@ -17,8 +17,8 @@ const (
 	tracedLooks   = 100
 )
 
-// TestHelperSyncs is the process whose system calls TestEveryBatchIsSynced counts. It writes its marks past the buffers of
-// the testing package, so that they stand in the trace where they belong.
+// TestHelperSyncs is the subprocess that TestEveryBatchIsSynced traces. It writes marks directly to
+// stdout, bypassing the testing package's buffers, so that they appear in order in the trace.
 func TestHelperSyncs(t *testing.T) {
 	dir := os.Getenv("STORAGE_TEST_SYNCS")
 	if dir == "" {
@@ -38,7 +38,7 @@ func TestHelperSyncs(t *testing.T) {
 	within(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
 	mark("idle")
 	dog := s.g.watchdog(s.o.HangTimeout)
-	for range tracedLooks { // all that is done without being asked for
+	for range tracedLooks { // all the background work of an idle Store
 		if err := s.space.look(s.g); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ var (
 	traceMark     = regexp.MustCompile(`write\(.*"mark (\w+)`)
 )
 
-// Each batch that is acknowledged was synced for itself; without batches nothing is synced.
+// Every acknowledged batch has its own sync, and an idle Store does not sync.
 func TestEveryBatchIsSynced(t *testing.T) {
 	strace, err := exec.LookPath("strace")
 	if err != nil {
@@ -88,7 +88,7 @@ func TestEveryBatchIsSynced(t *testing.T) {
 			syncs++
 		}
 		if idle && anySync.MatchString(line) {
-			t.Errorf("synced without need: %s", line)
+			t.Errorf("synced while idle: %s", line)
 		}
 	}
 	if acknowledged != tracedBatches {

@@ -7,23 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mayKeep tells whether data can be kept on this system.
+// checkPlatform returns an error if this OS cannot store data durably.
 func mayKeep() error { return nil }
 
-// fdatasync flushes f to the disk: on this system, File.Sync is F_FULLFSYNC, and the disk empties its cache.
+// fdatasync flushes f. On macOS, File.Sync uses F_FULLFSYNC, which also flushes the disk's cache.
 func fdatasync(f *os.File) error { return f.Sync() }
 
-// flushes tells whether a sync of f reaches the disk, and not only its cache. File.Sync makes do with less where a file system has no
-// F_FULLFSYNC, as on a network.
+// syncIsDurable reports whether syncing f flushes the disk's cache. File.Sync falls back to plain
+// fsync on file systems without F_FULLFSYNC, such as network file systems.
 func flushes(f *os.File) bool {
 	_, err := unix.FcntlInt(f.Fd(), unix.F_FULLFSYNC, 0)
 	return !errors.Is(err, unix.ENOTSUP)
 }
 
-// reserve does nothing: zeros are written, which takes the room as well.
+// fallocate does nothing on macOS. Writing the zeros allocates the blocks.
 func reserve(*os.File, int64, int64) error { return nil }
 
-// writeOut does nothing: there is no such call, and the sync at the end writes all.
+// syncRange does nothing, because macOS has no sync_file_range. The final fsync writes everything.
 func writeOut(*os.File, int64, int64, bool) {}
 
 // blockSize returns the unit in which st counts blocks.

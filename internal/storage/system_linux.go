@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mayKeep tells whether data can be kept on this system.
+// checkPlatform returns an error if this OS cannot store data durably.
 func mayKeep() error { return nil }
 
-// fdatasync flushes the data of f, and of its metadata what is needed to find the data again.
+// fdatasync flushes the data of f and the metadata that is needed to read it back.
 func fdatasync(f *os.File) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))
@@ -20,10 +20,10 @@ func fdatasync(f *os.File) error {
 	}
 }
 
-// flushes tells whether a sync of f reaches the disk, and not only its cache. The kernel sees to that.
+// syncIsDurable reports whether syncing f flushes the disk's cache, which Linux always does.
 func flushes(*os.File) bool { return true }
 
-// reserve allocates the blocks of f from offset from to offset to, where the file system can do that.
+// fallocate allocates the range [from, to) of f, if the file system supports that.
 func reserve(f *os.File, from, to int64) error {
 	if err := unix.Fallocate(int(f.Fd()), 0, from, to-from); !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
@@ -31,8 +31,8 @@ func reserve(f *os.File, from, to int64) error {
 	return nil
 }
 
-// writeOut has the kernel write n bytes of f at an offset to the disk. With wait it returns when they are there. It ignores errors: those of the
-// disk come again with the sync at the end, and a file system that cannot do it need not.
+// syncRange starts writeback of n bytes of f at offset at, and optionally waits for it. It ignores
+// errors: the final fsync reports I/O errors, and the call is only an optimization.
 func writeOut(f *os.File, at, n int64, wait bool) {
 	how := unix.SYNC_FILE_RANGE_WRITE
 	if wait {
@@ -41,7 +41,8 @@ func writeOut(f *os.File, at, n int64, wait bool) {
 	_ = unix.SyncFileRange(int(f.Fd()), at, n, how)
 }
 
-// blockSize returns the unit in which st counts blocks. Bsize is what the file system likes to read at once, and more than that on some.
+// blockSize returns the unit in which st counts blocks. Bsize is the preferred I/O size, which is
+// larger on some file systems.
 func blockSize(st *unix.Statfs_t) int64 {
 	if st.Frsize > 0 {
 		return st.Frsize

@@ -7,13 +7,13 @@ import (
 	"os"
 )
 
-// Nothing is kept here: the directory entries of this system can't be synced, and files that are open can't be renamed. All else is there to
-// be compiled.
+// Durable storage is not supported on other systems, where directories cannot be synced and open
+// files cannot be renamed. The functions below only exist so that the package compiles.
 
-var errSystem = errors.New("this system can't keep locks on disk as the server promises it: run the server on Linux or macOS (also in WSL or " +
-	"a container), or here with --volatile, which keeps nothing")
+var errSystem = errors.New("durable storage is not supported on this operating system: run the server on Linux or macOS " +
+	"(WSL and containers work), or use --volatile to keep locks in memory only")
 
-// mayKeep tells whether data can be kept on this system.
+// checkPlatform returns an error if this OS cannot store data durably.
 func mayKeep() error { return errSystem }
 
 func lockFile(*os.File) error               { return errSystem }

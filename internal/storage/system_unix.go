@@ -9,16 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes the lock of f, which ends with the process, or returns syscall.EWOULDBLOCK.
+// lockFile takes an exclusive lock on f, or returns syscall.EWOULDBLOCK. The kernel releases the
+// lock when the process exits.
 func lockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
-// shareFile takes the lock of f as one of several, or returns syscall.EWOULDBLOCK if a process has it alone.
+// lockFileShared takes a shared lock on f, or returns syscall.EWOULDBLOCK.
 func shareFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) }
 
-// runs tells whether there is a process pid.
+// processExists reports whether a process with this PID exists.
 func runs(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }
 
-// statfs returns the size of the file system of path and what we may still use of it, in bytes.
+// statfs returns the total and available bytes of the file system that contains path.
 func statfs(path string) (total, free int64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// judge decides what the bytes from s.end on are, which do not make a good batch b: nothing, a torn batch or damage.
+// classifyTail decides whether the bytes from s.end on, which parsed as the invalid batch b, are
+// unused space, a torn batch or corruption.
 func (s *scan) judge(data []byte, info types.SegmentInfo, b batch) {
 	rest := data[s.end:]
 	if isZero(rest) {
@@ -17,12 +18,17 @@ func (s *scan) judge(data []byte, info types.SegmentInfo, b batch) {
 	}
 }
 
-// notTorn says why a crash does not explain batch b, or nothing if it does. A crash leaves each sector of the last batch as
-// written or zero. So every frame that can be seen passes its checksum or has a sector of zeros in it, at least one
-// sector is missing, and nothing follows. A batch of which only a first part was written, wherever that ends, counts too.
+// whyNotTorn returns the reason why a crash cannot explain batch b, or "" if it can. After a crash,
+// each sector of the last batch is either intact or zero. So in a torn batch:
+//
+//   - every visible frame passes its checksum or contains a zero sector,
+//   - at least one sector is missing, and
+//   - nothing follows the batch.
+//
+// A batch that was written only up to an arbitrary byte is also considered torn.
 func (s *scan) notTorn(data []byte, info types.SegmentInfo, b batch) string {
 	if b.state == batchBroken {
-		return fmt.Sprintf("what is at byte %d was never written there", b.end)
+		return fmt.Sprintf("the frame at byte %d is invalid", b.end)
 	}
 	if s.end == 0 && checkHeader(data, info) != nil && !isZero(data[:segmentHeader]) {
 		return checkHeader(data, info).Error()
@@ -30,21 +36,21 @@ func (s *scan) notTorn(data []byte, info types.SegmentInfo, b batch) string {
 	gaps, bad := s.frames(data, info, b)
 	switch next := info.BaseIndex + uint64(len(s.offsets)); {
 	case bad != 0:
-		return fmt.Sprintf("what is at byte %d was written, but does not pass its checksum", bad)
+		return fmt.Sprintf("the frame at byte %d was written but fails its checksum", bad)
 	case b.state == batchMismatch && gaps == 0:
-		return fmt.Sprintf("the batch at byte %d was written to its end, but does not pass its checksum", s.end)
+		return fmt.Sprintf("the batch at byte %d was fully written but fails its checksum", s.end)
 	case b.state == batchMismatch && !isZero(data[b.end:]):
-		return fmt.Sprintf("the batch at byte %d does not pass its checksum, and more was written after it", s.end)
+		return fmt.Sprintf("the batch at byte %d fails its checksum and is followed by more data", s.end)
 	default:
 		if at := findBatch(data, s.end, next); at > 0 {
-			return fmt.Sprintf("the batch at byte %d is not whole, but a whole one follows at byte %d", s.end, at)
+			return fmt.Sprintf("the batch at byte %d is incomplete, but a valid batch follows at byte %d", s.end, at)
 		}
 	}
 	return ""
 }
 
-// frames looks at the frames of a batch that is not good. gaps is how many fail their check for a sector that was not written;
-// bad is the offset of one that fails without, or 0.
+// checkFrames checks the frames of an invalid batch. gaps is the number of frames that fail because
+// of an unwritten sector. bad is the offset of a frame that fails for another reason, or 0.
 func (s *scan) frames(data []byte, info types.SegmentInfo, b batch) (gaps, bad int) {
 	check := func(off int, ok bool) {
 		end := off + frameSize(data[off:])
@@ -70,14 +76,15 @@ func (s *scan) frames(data []byte, info types.SegmentInfo, b batch) (gaps, bad i
 	return gaps, bad
 }
 
-// hidesCommit says whether the last of a frame but zeros is a commit frame, which it would swallow if its length were wrong.
+// hidesCommit reports whether the last nonzero bytes of frame look like a commit frame. That
+// indicates a corrupt length field, which makes the frame swallow its batch's commit frame.
 func hidesCommit(frame []byte) bool {
 	at := lastNonZero(frame) / frameHeader * frameHeader
 	return frame[at] == frameCommit && isZero(frame[at+1:at+4])
 }
 
-// findBatch looks behind from for a whole batch whose first entry is at least next, or that only has the index, and returns
-// its offset, or 0.
+// findBatch returns the offset of the first valid batch after from that starts at index next or
+// later, or that contains only the segment index. It returns 0 if there is none.
 func findBatch(data []byte, from int, next uint64) int {
 	for off := max(from, segmentHeader-frameHeader) + frameHeader; off+frameHeader <= len(data); off += frameHeader {
 		if mayBegin(data, off, next) && readBatch(data, off).state == batchGood {
@@ -87,7 +94,7 @@ func findBatch(data []byte, from int, next uint64) int {
 	return 0
 }
 
-// mayBegin says whether a batch may begin at off: cheaply no in nearly all cases.
+// mayStartBatch is a cheap filter for findBatch. It reports whether a batch could start at off.
 func mayBegin(data []byte, off int, next uint64) bool {
 	h := data[off : off+frameHeader]
 	if h[1]|h[2]|h[3] != 0 || off+frameSize(h) > len(data) {
@@ -104,7 +111,8 @@ func mayBegin(data []byte, off int, next uint64) bool {
 	return index >= next && index-next <= uint64(len(data)) && checkEntry(e) == nil
 }
 
-// hasZeroSector says whether some sector's part of data[from:to] is all zeros, as if it had not been written.
+// hasZeroSector reports whether data[from:to] is all zeros within some sector, as if that sector
+// had never been written.
 func hasZeroSector(data []byte, from, to int) bool {
 	for from < to {
 		end := min(to, from/sectorSize*sectorSize+sectorSize)
@@ -116,7 +124,7 @@ func hasZeroSector(data []byte, from, to int) bool {
 	return false
 }
 
-// lastNonZero returns the offset of the last byte in b that is not zero, or -1.
+// lastNonZero returns the offset of the last nonzero byte in b, or -1.
 func lastNonZero(b []byte) int {
 	i := len(b) - 1
 	for i >= 0 && b[i] == 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// sample makes a directory with a snapshot, several segments and a tail whose last batch has the entries last-4 to last, as
-// a crash leaves it. first is the first entry in the log.
+// sample returns a crashed data directory with two snapshots and several segments. Its log contains
+// the entries first to last, and its last batch has five entries.
 func sample(t *testing.T) (dir string, first, last uint64) {
 	t.Helper()
 	s := mustOpen(t, options(t, t.TempDir()))
@@ -37,23 +37,23 @@ func sample(t *testing.T) (dir string, first, last uint64) {
 	return crashed(t, s), 200, last
 }
 
-// lastBatch returns where the last batch of the tail in dir begins and ends.
+// lastBatch returns the file and byte range of the last batch in dir.
 func lastBatch(t *testing.T, dir string) (path string, from, to int) {
 	t.Helper()
 	path, data, s := tailOf(t, dir)
 	from = int(s.offsets[len(s.offsets)-5])
 	if b := readBatch(data, from); b.state != batchGood || b.end != s.end {
-		t.Fatal("the last batch is not where it is thought to be")
+		t.Fatal("the last batch does not consist of the last five entries")
 	}
 	return path, from, s.end
 }
 
-// A batch that a crash has cut short goes, nothing else does, and the log goes on behind what is left.
+// Open drops a torn batch and nothing else, and appends continue from there.
 func TestTornTail(t *testing.T) {
 	master, first, last := sample(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	tear := map[string]func(b []byte){ // b is a batch
-		"zeros from somewhere on": func(b []byte) { clear(b[r.IntN(len(b)-16):]) },
+		"zeros from a random offset": func(b []byte) { clear(b[r.IntN(len(b)-16):]) },
 		"only the beginning":      func(b []byte) { clear(b[8+r.IntN(100):]) },
 		"nothing but the end":     func(b []byte) { clear(b[:len(b)-8-r.IntN(100)]) },
 		"all but the commit":      func(b []byte) { clear(b[len(b)-8:]) },
@@ -66,7 +66,7 @@ func TestTornTail(t *testing.T) {
 			healed(t, name, dir, first, last-5)
 		}
 	}
-	for range 30 { // some sectors were written and others not
+	for range 30 { // an arbitrary subset of the sectors was written
 		dir := copyDir(t, master)
 		path, from, to := lastBatch(t, dir)
 		edit(t, path, func(b []byte) []byte {
@@ -80,7 +80,7 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// dropSectors zeroes some sectors' parts of b[from:to], at least one.
+// dropSectors zeroes at least one random sector within b[from:to].
 func dropSectors(r *rand.Rand, b []byte, from, to int) {
 	must := from + r.IntN(to-from)
 	for at := from; at < to; {
@@ -92,7 +92,8 @@ func dropSectors(r *rand.Rand, b []byte, from, to int) {
 	}
 }
 
-// healed opens dir, which must work and give the entries first to last, and goes on with it.
+// checkRepaired checks that Open drops a torn batch from dir, finds the entries first to last, and
+// accepts appends.
 func healed(t *testing.T, name, dir string, first, last uint64) {
 	t.Helper()
 	var book logBook
@@ -102,9 +103,9 @@ func healed(t *testing.T, name, dir string, first, last uint64) {
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	book.want(t, "dropped an unfinished batch")
+	book.want(t, "dropped a torn batch")
 	if _, data, scan := tailOf(t, dir); scan.torn != 0 || !isZero(data[scan.end:]) {
-		t.Fatalf("%s: something was left behind the end", name)
+		t.Fatalf("%s: the torn batch was not zeroed", name)
 	}
 	checkLog(t, s, first, last)
 	fill(t, s, last+1, last+3, 1)
@@ -115,7 +116,7 @@ func healed(t *testing.T, name, dir string, first, last uint64) {
 	mustClose(t, s)
 }
 
-// After a clean shutdown, there is no torn batch.
+// After a clean shutdown, a batch that looks torn is corruption.
 func TestTornTailAfterCleanShutdown(t *testing.T) {
 	master, _, _ := sample(t)
 	s := mustOpen(t, options(t, master))
@@ -131,7 +132,7 @@ func TestTornTailAfterCleanShutdown(t *testing.T) {
 	}
 }
 
-// A flipped bit anywhere in what the log holds is found, in the last batch too, and so is a batch that is bad although others follow.
+// A bit flip anywhere in the log is detected, including in the last batch.
 func TestFlippedBitInLog(t *testing.T) {
 	master, _, _ := sample(t)
 	r := rand.New(rand.NewPCG(3, 4))
@@ -160,7 +161,7 @@ func TestFlippedBitInLog(t *testing.T) {
 	}
 }
 
-// In the last batch, every bit of every frame's header is tried, and some of each payload.
+// Flip every bit of every frame header in the last batch, and a sample of the payload bits.
 func TestFlippedBitInLastBatch(t *testing.T) {
 	master, _, _ := sample(t)
 	path, from, to := lastBatch(t, master)
@@ -184,7 +185,7 @@ func TestFlippedBitInLastBatch(t *testing.T) {
 		tried++
 		data[bit/8] ^= 1 << (bit % 8)
 		if s := scanSegment(data, segmentInfo(base, id)); s.damage == "" {
-			t.Errorf("bit %d of byte %d (the batch is at %d to %d) was taken for torn", bit%8, bit/8, from, to)
+			t.Errorf("bit %d of byte %d (the batch is at %d to %d) was misclassified as torn", bit%8, bit/8, from, to)
 		}
 		data[bit/8] ^= 1 << (bit % 8)
 	}
@@ -208,7 +209,7 @@ func TestBadBatchBeforeGoodOne(t *testing.T) {
 	for i, off := range tail.offsets[:len(tail.offsets)-5] {
 		dir := copyDir(t, master)
 		path, _, _ := tailOf(t, dir)
-		edit(t, path, func(b []byte) []byte { // the frame's header and all behind it in that sector
+		edit(t, path, func(b []byte) []byte { // Zero the frame header and the rest of its sector.
 			clear(b[off : off/sectorSize*sectorSize+sectorSize])
 			return b
 		})
@@ -218,7 +219,8 @@ func TestBadBatchBeforeGoodOne(t *testing.T) {
 	}
 }
 
-// A batch larger than what was allocated for its segment is kept whole, and heals like any other when it is torn.
+// A batch that exceeds its segment's preallocated size is stored completely, and is recognized as
+// torn like any other batch.
 func TestBatchLargerThanItsSegment(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 10, 1)
@@ -232,7 +234,7 @@ func TestBatchLargerThanItsSegment(t *testing.T) {
 	again := mustOpen(t, options(t, dir))
 	var l raft.Log
 	if err := again.Log().GetLog(11, &l); err != nil || !bytes.Equal(l.Data, big.Data) {
-		t.Fatal("the large entry came back changed:", err)
+		t.Fatal("the large entry differs from what was written:", err)
 	}
 	mustClose(t, again)
 
@@ -247,11 +249,12 @@ func TestBatchLargerThanItsSegment(t *testing.T) {
 		t.Fatal(scan.damage, scan.torn, len(scan.offsets))
 	}
 	if cut := scanSegment(data[:roomFor(minSegmentSize)], segmentInfo(1, 0)); cut.damage == "" {
-		t.Fatal("without the zeros, which are written first, it would not be known for torn")
+		t.Fatal("a truncated segment was accepted as torn")
 	}
 }
 
-// A last segment that lost some of the zeros at its end has lost nothing; one that may have lost a batch is refused.
+// A truncated last segment is repaired if it lost only trailing zeros, and rejected if it may have
+// lost a batch.
 func TestCutTail(t *testing.T) {
 	master, first, last := sample(t)
 	for name, c := range map[string]struct {
@@ -259,7 +262,7 @@ func TestCutTail(t *testing.T) {
 		heals bool
 	}{
 		"in the zeros":            {func(_, _, size int) int { return size - 100 }, true},
-		"just behind the batch":   {func(_, to, _ int) int { return to + frameHeader }, true},
+		"just after the batch":   {func(_, to, _ int) int { return to + frameHeader }, true},
 		"at the end of the batch": {func(_, to, _ int) int { return to }, false},
 		"inside the batch":        {func(from, to, _ int) int { return from + (to-from)/2 + 3 }, false},
 	} {
@@ -279,7 +282,7 @@ func TestCutTail(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		book.want(t, "cut off")
+		book.want(t, "was truncated")
 		checkLog(t, s, first, last)
 		fill(t, s, last+1, last+3, 1)
 		if err := s.Close(); err != nil {

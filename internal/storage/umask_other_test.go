@@ -4,7 +4,7 @@ package storage
 
 import "os"
 
-// umask has nothing to set here, where files have no modes.
+// umask does nothing on systems without file modes.
 func umask(int) int { return 0 }
 
 func ownerAndNumber(os.FileInfo) string { return "" }

@@ -10,7 +10,7 @@ import (
 
 func umask(mask int) int { return syscall.Umask(mask) }
 
-// ownerAndNumber tells whose a file is, and which.
+// ownerAndInode returns a file's UID, GID and inode number.
 func ownerAndNumber(info os.FileInfo) string {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {

@@ -12,23 +12,24 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// A logCheck verifies the log before raft-wal opens it: raft-wal itself looks only at the last batch, and takes a bad one for torn.
+// A logCheck verifies the whole log before raft-wal opens it. raft-wal itself checks only the last
+// batch, and assumes that a bad one is torn.
 type logCheck struct {
 	dir    string
 	meta   *metaFile
-	clean  bool // the log was closed cleanly, so there can't be a torn batch
+	clean  bool // the last shutdown was clean, so no batch can be torn
 	logger *slog.Logger
 	g      *guard
-	look   bool // nothing may change
+	look   bool // verify without repairing
 	buf    []byte
 
-	// What was found.
+	// Results.
 	first, last uint64 // index of the first and last entry; 0 for an empty log
-	torn        int    // bytes that were dropped from the end
+	torn        int    // bytes dropped from the end
 	parts       []logPart
 }
 
-// A logPart is the entries of one segment that count.
+// A logPart describes the live entries of one segment.
 type logPart struct {
 	path        string
 	base        uint64 // index of the entry at offsets[0]
@@ -36,7 +37,7 @@ type logPart struct {
 	offsets     []uint32
 }
 
-// run verifies all segments and heals the tail.
+// run verifies all segments and repairs the last one if necessary.
 func (c *logCheck) run() error {
 	state, err := c.meta.Load("")
 	if err != nil {
@@ -57,26 +58,26 @@ func (c *logCheck) run() error {
 	return nil
 }
 
-// checkInfo checks what the meta file says of segment i.
+// checkInfo validates the meta file's record of segment i.
 func (c *logCheck) checkInfo(segs []types.SegmentInfo, i int) error {
 	s := segs[i]
 	switch tail := i == len(segs)-1; {
 	case s.Codec != codecID:
-		return corrupt(c.meta.path, "log segment %d has the unknown entry format %d", s.ID, s.Codec)
+		return corrupt(c.meta.path, "log segment %d has unknown entry format %d", s.ID, s.Codec)
 	case s.SealTime.IsZero() != tail:
-		return corrupt(c.meta.path, "log segment %d is open, but not the last", s.ID)
+		return corrupt(c.meta.path, "log segment %d is in the wrong state: all segments except the last must be sealed", s.ID)
 	case i > 0 && s.BaseIndex != segs[i-1].MaxIndex+1:
 		return corrupt(c.meta.path, "there is a gap in the log before entry %d", s.BaseIndex)
 	}
 	return nil
 }
 
-// sealed verifies a segment that is no longer written to.
+// checkSealed verifies a sealed segment.
 func (c *logCheck) sealed(info types.SegmentInfo) error {
 	path := c.path(info)
 	data, err := c.read(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return corrupt(path, "the log segment with the entries %d to %d is missing", info.MinIndex, info.MaxIndex)
+		return corrupt(path, "the log segment with entries %d to %d is missing", info.MinIndex, info.MaxIndex)
 	}
 	if err != nil {
 		return err
@@ -88,22 +89,22 @@ func (c *logCheck) sealed(info types.SegmentInfo) error {
 	case !s.sealed || s.torn > 0:
 		return corrupt(path, "it ends early, at byte %d", s.end)
 	case s.indexStart != info.IndexStart || info.MinIndex < info.BaseIndex || info.MaxIndex-info.BaseIndex >= uint64(len(s.offsets)):
-		return corrupt(path, "it does not hold the entries %d to %d as the meta file says", info.MinIndex, info.MaxIndex)
+		return corrupt(path, "it does not contain entries %d to %d, which the meta file lists", info.MinIndex, info.MaxIndex)
 	}
 	c.saw(logPart{path, info.BaseIndex, info.MinIndex, info.MaxIndex, s.offsets})
 	return nil
 }
 
-// tail verifies the segment that is being written to, and heals what a crash leaves.
+// checkTail verifies the active segment and repairs the effects of a crash.
 func (c *logCheck) tail(state types.PersistentState) error {
 	info := state.Segments[len(state.Segments)-1]
 	path := c.path(info)
 	data, err := c.read(path)
 	if errors.Is(err, os.ErrNotExist) {
 		if c.meta.hasFile(info.ID) {
-			return corrupt(path, "the last log segment, from entry %d on, is missing", info.BaseIndex)
+			return corrupt(path, "the last log segment, which starts at entry %d, is missing", info.BaseIndex)
 		}
-		return nil // the crash came between listing the segment and making its file
+		return nil // crashed after listing the segment but before creating its file
 	}
 	if err != nil {
 		return err
@@ -119,7 +120,7 @@ func (c *logCheck) tail(state types.PersistentState) error {
 	}
 	if cut > 0 {
 		if s.torn > 0 || made-cut < int64(s.end)+frameHeader {
-			return corrupt(path, "its end is missing from byte %d on, and may have been acknowledged", made-cut)
+			return corrupt(path, "it is truncated at byte %d, and acknowledged entries may be missing", made-cut)
 		}
 		if err := c.lengthen(path, made-cut, made); err != nil {
 			return err
@@ -139,8 +140,8 @@ func (c *logCheck) tail(state types.PersistentState) error {
 	return nil
 }
 
-// lengthen gives the last segment back the zeros that its end has lost. Nothing else can have been there: batches follow
-// each other without a gap, and zeros are seen behind the last one.
+// extend restores the trailing zeros of a truncated last segment. No entries can have been lost,
+// because batches are contiguous and the caller found zeros after the last one.
 func (c *logCheck) lengthen(path string, from, to int64) error {
 	if c.look {
 		return nil
@@ -152,11 +153,12 @@ func (c *logCheck) lengthen(path string, from, to int64) error {
 	if err := errors.Join(allocate(c.g, f, from, to), f.Close()); err != nil {
 		return err
 	}
-	c.logger.Warn("the end of the last log segment was cut off; gave it back its zeros", "file", path, "bytes", to-from)
+	c.logger.Warn("last WAL segment was truncated; restored its preallocated space, no entries lost", "file", path, "bytes", to-from)
 	return nil
 }
 
-// heal writes zeros over a torn batch, so that no later check finds its remains behind newer batches.
+// dropTorn overwrites a torn batch with zeros, so that a later check does not find its remains
+// after newer batches.
 func (c *logCheck) heal(path string, size int, s scan) error {
 	if c.clean {
 		return corrupt(path, "the log was closed cleanly, but it ends in an unfinished batch at byte %d", s.end)
@@ -176,13 +178,13 @@ func (c *logCheck) heal(path string, size int, s scan) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	c.logger.Warn("dropped an unfinished batch from the end of the log: a crash cut it short before it was acknowledged",
+	c.logger.Warn("dropped a torn batch from the end of the WAL; a crash interrupted it before it was acknowledged",
 		"file", path, "bytes", s.torn, "entries_seen", s.tornEntries, "last_index", c.last)
 	return nil
 }
 
-// finishRotation ends what a crash has interrupted after the last segment got its index and before the next one was listed.
-// raft-wal would take no more entries.
+// finishRotation completes a rotation that crashed after sealing the last segment but before
+// listing the next one. raft-wal would otherwise reject all appends.
 func (c *logCheck) finishRotation(state types.PersistentState, s scan) error {
 	t := &state.Segments[len(state.Segments)-1]
 	t.SealTime = time.Now()
@@ -197,7 +199,7 @@ func (c *logCheck) finishRotation(state types.PersistentState, s scan) error {
 	return c.meta.CommitState(state)
 }
 
-// saw notes that the log has the entries of p.
+// addPart records that the log contains the entries of p.
 func (c *logCheck) saw(p logPart) {
 	if c.first == 0 {
 		c.first = p.first
@@ -210,7 +212,7 @@ func (c *logCheck) path(info types.SegmentInfo) string {
 	return filepath.Join(c.dir, segment.FileName(info))
 }
 
-// read returns the content of the file at path, until the next call.
+// read returns the content of the file at path. The result is valid until the next call.
 func (c *logCheck) read(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -222,7 +224,7 @@ func (c *logCheck) read(path string) ([]byte, error) {
 		return nil, err
 	}
 	if st.Size() > 2*maxSegmentSize {
-		return nil, corrupt(path, "it has %d bytes, more than any log segment", st.Size())
+		return nil, corrupt(path, "it has %d bytes, which exceeds the maximum segment size", st.Size())
 	}
 	if int64(cap(c.buf)) < st.Size() {
 		c.buf = make([]byte, st.Size())

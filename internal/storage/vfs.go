@@ -9,8 +9,9 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// segmentDir is the file system as raft-wal's segments see it. It takes new segments from the pool of prepared ones and
-// reports each error to the guard, also those of raft-wal's background rotation, which raft-wal itself only logs.
+// segmentDir is the file system interface that raft-wal uses for segments. It takes new segments
+// from the pool and reports errors to the guard, including those of background rotation, which
+// raft-wal only logs.
 type segmentDir struct {
 	pool *pool
 	meta *metaFile
@@ -34,7 +35,7 @@ func (d *segmentDir) ListDir(dir string) ([]string, error) {
 	return names, nil
 }
 
-// Create makes the segment file name, with room for size bytes and some more allocated. Its directory entry is durable.
+// Create durably creates the segment file name, preallocated to allocatedSize(size).
 func (d *segmentDir) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	if err := d.g.err(); err != nil {
 		return nil, err
@@ -49,7 +50,8 @@ func (d *segmentDir) Create(dir, name string, size uint64) (types.WritableFile, 
 	return newSegmentFile(f, d.g)
 }
 
-// noteCreated puts down in the meta file that the segment file name exists, so that its loss is noticed.
+// noteCreated records in the meta file that the segment file name exists, so that its loss can be
+// detected.
 func (d *segmentDir) noteCreated(name string) error {
 	_, id, err := parseSegmentName(name)
 	if err != nil {
@@ -58,7 +60,7 @@ func (d *segmentDir) noteCreated(name string) error {
 	return d.meta.created(id)
 }
 
-// Delete takes a segment out of the log that is no longer needed.
+// Delete moves an obsolete segment into the pool.
 func (d *segmentDir) Delete(dir, name string) error {
 	return d.pool.recycle(d.g, filepath.Join(dir, name))
 }
@@ -75,7 +77,7 @@ func (d *segmentDir) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return newSegmentFile(f, d.g)
 }
 
-// segmentFiler makes segments whose headers name our entry format; see metaFile.CommitState.
+// segmentFiler creates segments whose headers carry our codec ID; see metaFile.CommitState.
 type segmentFiler struct{ *segment.Filer }
 
 func (f segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
@@ -98,8 +100,8 @@ func newSegmentFile(f *os.File, g *guard) (*segmentFile, error) {
 	return &segmentFile{File: f, g: g, size: st.Size()}, nil
 }
 
-// WriteAt writes p at off. Where that goes over the end of the file, zeros are written and synced first, so that a crash
-// leaves zeros in place of what it has cut off, there too.
+// WriteAt writes p at off. If that would extend the file, it first writes and syncs zeros, so that
+// unwritten sectors read as zeros after a crash, as they do in the preallocated part.
 func (f *segmentFile) WriteAt(p []byte, off int64) (int, error) {
 	if end := off + int64(len(p)); end > f.size {
 		if err := allocate(f.g, f.File, f.size, end); err != nil {
@@ -114,7 +116,8 @@ func (f *segmentFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Sync makes what was written durable. The file's size and blocks are so already, and the data is enough.
+// Sync makes the written data durable. fdatasync is enough, because the file's size and block
+// allocation are already durable.
 func (f *segmentFile) Sync() error {
 	if err := fdatasync(f.File); err != nil {
 		return f.g.fail("sync "+f.Name(), err)
@@ -122,7 +125,7 @@ func (f *segmentFile) Sync() error {
 	return nil
 }
 
-// Close closes the file; a second call is harmless.
+// Close closes the file. It is idempotent.
 func (f *segmentFile) Close() error {
 	err := f.File.Close()
 	if errors.Is(err, os.ErrClosed) {

@@ -2,8 +2,8 @@ package storage
 
 import "github.com/hashicorp/raft"
 
-// OpenVolatile returns a Store that keeps everything in memory and loses it with the process. It starts no goroutine, and
-// takes o.Name as it is.
+// OpenVolatile returns a Store that keeps everything in memory. It starts no goroutines and does
+// not validate o.Name.
 func OpenVolatile(o Options) *Store {
 	o = o.withDefaults()
 	name := o.Name

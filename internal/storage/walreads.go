@@ -8,14 +8,15 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// sharedWAL is a raft-wal that may be closed or cut while others read it. raft-wal v0.4.1 alone panics if it is closed just after a reader has
-// seen that it is open; here the reader gets its ErrClosed. It also closes the segments that a cut removes, even under
-// readers that began before the last rotation.
+// sharedWAL makes it safe to close or truncate a raft-wal during concurrent reads. It works around
+// two races in raft-wal v0.4.1: a reader panics if the log is closed just after the reader saw it
+// open, and truncation closes segments that are in use by readers that started before the last
+// rotation.
 type sharedWAL struct {
 	raft.LogStore
 	closer
-	reading sync.RWMutex // Close holds it alone
-	cutting sync.Mutex   // held during DeleteRange, and while a read is tried again
+	reading sync.RWMutex // read-locked by readers, write-locked by Close
+	cutting sync.Mutex   // held during DeleteRange and while a read is retried
 }
 
 func (w *sharedWAL) FirstIndex() (uint64, error) {
@@ -30,7 +31,8 @@ func (w *sharedWAL) LastIndex() (uint64, error) {
 	return w.LogStore.LastIndex()
 }
 
-// GetLog tries once more after an error, while there is no cut: one may have been the reason. Other reads wait for no cut.
+// GetLog retries a failed read once with truncation blocked, because a concurrent truncation may
+// have caused the failure. The first attempt never waits for a truncation.
 func (w *sharedWAL) GetLog(index uint64, out *raft.Log) error {
 	w.reading.RLock()
 	defer w.reading.RUnlock()
@@ -43,7 +45,7 @@ func (w *sharedWAL) GetLog(index uint64, out *raft.Log) error {
 	return w.LogStore.GetLog(index, out)
 }
 
-// DeleteRange waits for no reader but one that tries again.
+// DeleteRange waits only for readers that are retrying.
 func (w *sharedWAL) DeleteRange(lo, hi uint64) error {
 	w.cutting.Lock()
 	defer w.cutting.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/metrics"
 )
 
-// slowWAL is a log whose reads take a while and must not see it closed meanwhile.
+// slowWAL is a log with slow reads, which fail if the log is closed during the read.
 type slowWAL struct {
 	raft.LogStore
 	reading, closed chan struct{}
@@ -36,7 +36,7 @@ func (w *slowWAL) Close() error {
 	return nil
 }
 
-// A store is closed once nobody reads its log any more, and those who come later get an error.
+// Close waits for reads in progress, and later reads return an error.
 func TestCloseWhileOthersRead(t *testing.T) {
 	for name, read := range map[string]func(raft.LogStore) error{
 		"FirstIndex": func(l raft.LogStore) error { _, err := l.FirstIndex(); return err },
@@ -66,7 +66,7 @@ func TestCloseWhileOthersRead(t *testing.T) {
 	}
 }
 
-// slowReader stops the first reader of a raft-wal once that has chosen the state of the log to read from.
+// slowReader pauses the first raft-wal reader after it has loaded the log's state.
 type slowReader struct {
 	metrics.NoOpCollector
 	once         sync.Once
@@ -82,14 +82,15 @@ func (r *slowReader) IncrementCounter(name string, _ uint64) {
 	}
 }
 
-// A cut waits for no reader, and is no failure for one that stood still while the log was rotated and then cut.
+// Truncation does not wait for readers, and does not fail a reader that was paused across a
+// rotation and the truncation.
 func TestCutWhileOthersRead(t *testing.T) {
 	for name, c := range map[string]struct {
 		lo, hi uint64
 		want   error
 	}{
-		"the entry goes":     {1, 500, raft.ErrLogNotFound},
-		"the entry is there": {201, 600, nil}, // since the leader has sent others in the place of those that were cut
+		"entry deleted":     {1, 500, raft.ErrLogNotFound},
+		"entry replaced": {201, 600, nil}, // A new leader has replaced the truncated entries.
 	} {
 		t.Run(name, func(t *testing.T) {
 			slow := &slowReader{stands: make(chan struct{}), goOn: make(chan struct{})}
