@@ -22,7 +22,7 @@ func (s *Store) verify(log *logCheck, snaps *snapshotStore) error {
 		return corrupt(string(s.dir), "at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
 			"but they now end at %d and %d", mark.last, mark.snapshot, log.last, seen)
 	}
-	if err := s.join(log, snapshot); err != nil {
+	if err := s.checkContiguous(log, snapshot); err != nil {
 		return err
 	}
 	if log.last == 0 && snapshot == 0 {
@@ -34,7 +34,7 @@ func (s *Store) verify(log *logCheck, snaps *snapshotStore) error {
 }
 
 // checkContiguous checks that there is no gap between the newest snapshot and the log.
-func (s *Store) join(log *logCheck, snapshot uint64) error {
+func (s *Store) checkContiguous(log *logCheck, snapshot uint64) error {
 	switch {
 	case log.last == 0:
 		return nil

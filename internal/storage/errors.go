@@ -16,7 +16,7 @@ var (
 	ErrNoData = errors.New("no data found")
 
 	// ErrRestoreInterrupted means that Bootstrap did not finish in this directory.
-	ErrHalfPlanted = errors.New("a restore was interrupted")
+	ErrRestoreInterrupted = errors.New("a restore was interrupted")
 
 	// ErrHasData means that Bootstrap was given a directory that already contains data.
 	ErrHasData = errors.New("data already exists")

@@ -112,7 +112,7 @@ func exists(path string) (bool, error) {
 
 // restrictPermissions removes group and other permissions from root and everything in it. It
 // follows a symbolic link only if the link is root itself or one of ownEntries.
-func tighten(root string) error {
+func restrictPermissions(root string) error {
 	root, err := filepath.EvalSymlinks(root)
 	if err != nil {
 		return err
@@ -125,8 +125,8 @@ func tighten(root string) error {
 			return filepath.SkipDir
 		}
 		if e.Type()&os.ModeSymlink != 0 {
-			if filepath.Dir(path) == root && slices.Contains(ours, e.Name()) {
-				return tighten(path)
+			if filepath.Dir(path) == root && slices.Contains(ownEntries, e.Name()) {
+				return restrictPermissions(path)
 			}
 			return nil
 		}

@@ -18,20 +18,20 @@ type guard struct {
 
 	failed atomic.Pointer[failure]
 
-	mu      sync.Mutex // guards inFlight
-	flights []flight
+	mu       sync.Mutex // guards inFlight
+	inFlight []operation
 }
 
 // A failure is the first error of a Store. Later writers block until Fatal has returned, so that
 // Fatal can end the process before they react to the error in their own way. Raft, for example,
 // panics if it cannot persist its term.
 type failure struct {
-	err  error
-	told chan struct{} // closed when Fatal has returned
+	err      error
+	reported chan struct{} // closed when Fatal has returned
 }
 
 // An operation is a write or sync in flight. A zero start marks an unused slot.
-type flight struct {
+type operation struct {
 	op    string
 	start time.Time
 }
@@ -58,12 +58,12 @@ func (g *guard) err() error {
 }
 
 // awaitErr is like err, but if there is a failure it first waits for Fatal to return.
-func (g *guard) verdict() error {
+func (g *guard) awaitErr() error {
 	f := g.failed.Load()
 	if f == nil {
 		return nil
 	}
-	<-f.told
+	<-f.reported
 	return f.err
 }
 
@@ -83,11 +83,11 @@ func failed(op string, err error) error {
 
 // latch records err and calls Fatal if this is the first failure. It returns the first failure.
 func (g *guard) latch(err error) error {
-	f := &failure{err: err, told: make(chan struct{})}
+	f := &failure{err: err, reported: make(chan struct{})}
 	if !g.failed.CompareAndSwap(nil, f) {
-		return g.verdict()
+		return g.awaitErr()
 	}
-	defer close(f.told)
+	defer close(f.reported)
 	g.logger.Error("storage failed", "error", err)
 	g.fatal(err)
 	return err
@@ -96,32 +96,32 @@ func (g *guard) latch(err error) error {
 // begin registers the start of op, or returns the latched failure. After a successful begin, the
 // caller must pass the returned handle to end.
 func (g *guard) begin(op string) (int, error) {
-	if err := g.verdict(); err != nil {
+	if err := g.awaitErr(); err != nil {
 		return 0, err
 	}
-	return g.takeOff(op), nil
+	return g.track(op), nil
 }
 
 // track registers the start of op and returns a handle for untrack.
-func (g *guard) takeOff(op string) int {
+func (g *guard) track(op string) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	for i := range g.flights {
-		if g.flights[i].start.IsZero() {
-			g.flights[i] = flight{op, now}
+	for i := range g.inFlight {
+		if g.inFlight[i].start.IsZero() {
+			g.inFlight[i] = operation{op, now}
 			return i
 		}
 	}
-	g.flights = append(g.flights, flight{op, now})
-	return len(g.flights) - 1
+	g.inFlight = append(g.inFlight, operation{op, now})
+	return len(g.inFlight) - 1
 }
 
 // step runs one write or sync under the watchdog. It returns a failure as a *FailedError but does
 // not latch it, because only the caller knows whether it is fatal. A nil guard just runs do.
 func (g *guard) step(op string, do func() error) error {
 	if g != nil {
-		defer g.land(g.takeOff(op))
+		defer g.untrack(g.track(op))
 	}
 	if err := do(); err != nil {
 		return failed(op, err)
@@ -132,19 +132,19 @@ func (g *guard) step(op string, do func() error) error {
 // end completes operation n with the result err. It returns an error if this or any earlier
 // operation failed, so a write that completes after the watchdog has fired is not acknowledged.
 func (g *guard) end(n int, err error) error {
-	op := g.land(n)
+	op := g.untrack(n)
 	if err != nil {
 		return g.fail(op, err)
 	}
-	return g.verdict()
+	return g.awaitErr()
 }
 
 // untrack removes operation n and returns its description.
-func (g *guard) land(n int) string {
+func (g *guard) untrack(n int) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	op := g.flights[n].op
-	g.flights[n] = flight{}
+	op := g.inFlight[n].op
+	g.inFlight[n] = operation{}
 	return op
 }
 
@@ -152,7 +152,7 @@ func (g *guard) land(n int) string {
 func (g *guard) oldest(now time.Time) (op string, age time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, f := range g.flights {
+	for _, f := range g.inFlight {
 		if !f.start.IsZero() && now.Sub(f.start) >= age {
 			op, age = f.op, now.Sub(f.start)
 		}
@@ -164,9 +164,9 @@ func (g *guard) oldest(now time.Time) (op string, age time.Duration) {
 func (g *guard) restart(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for i := range g.flights {
-		if !g.flights[i].start.IsZero() {
-			g.flights[i].start = now
+	for i := range g.inFlight {
+		if !g.inFlight[i].start.IsZero() {
+			g.inFlight[i].start = now
 		}
 	}
 }
@@ -181,18 +181,18 @@ type watchdog struct {
 func (g *guard) watchdog(timeout time.Duration) *watchdog { return &watchdog{g, timeout, time.Now()} }
 
 // interval returns how often check should be called.
-func (w *watchdog) every() time.Duration { return max(w.timeout/20, 5*time.Millisecond) }
+func (w *watchdog) interval() time.Duration { return max(w.timeout/20, 5*time.Millisecond) }
 
 // watch calls check periodically until stop is closed or an operation has hung.
 func (w *watchdog) watch(stop <-chan struct{}) {
-	t := time.NewTicker(w.every())
+	t := time.NewTicker(w.interval())
 	defer t.Stop()
 	for {
 		select {
 		case <-stop:
 			return
 		case <-t.C:
-			if w.look() != nil {
+			if w.check() != nil {
 				return
 			}
 		}
@@ -202,7 +202,7 @@ func (w *watchdog) watch(stop <-chan struct{}) {
 // check fails the guard and returns the latched failure if an operation has exceeded the timeout.
 // If the previous check was long ago, the process was paused or starved of CPU. That is not the
 // disk's fault, so all timers are reset.
-func (w *watchdog) look() error {
+func (w *watchdog) check() error {
 	now := time.Now()
 	if now.Sub(w.last) > w.timeout/4 {
 		w.g.restart(now)

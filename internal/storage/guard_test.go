@@ -40,26 +40,26 @@ func (f *faulty) Set(k, v []byte) error              { return f.write() }
 func (f *faulty) SetUint64(k []byte, v uint64) error { return f.write() }
 
 // An errorRecorder records the errors passed to Fatal.
-type errorBook struct {
+type errorRecorder struct {
 	mu   sync.Mutex // guards errs
 	errs []error
 }
 
-func (b *errorBook) add(err error) {
+func (b *errorRecorder) add(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.errs = append(b.errs, err)
 }
 
-func (b *errorBook) all() []error {
+func (b *errorRecorder) all() []error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.errs)
 }
 
 // newFaulty returns a Store backed by f, and a recorder of its Fatal calls.
-func newFaulty(f *faulty, timeout time.Duration) (*Store, *errorBook) {
-	fatal := new(errorBook)
+func newFaulty(f *faulty, timeout time.Duration) (*Store, *errorRecorder) {
+	fatal := new(errorRecorder)
 	o := Options{HangTimeout: timeout, Fatal: fatal.add}.withDefaults()
 	s := OpenVolatile(o)
 	s.log.in, s.stable.in = f, f
@@ -116,7 +116,7 @@ func TestDefaultFatalPanics(t *testing.T) {
 	t.Fatal("StoreLog returned, want a panic")
 }
 
-func TestMissingEntryIsNoFailure(t *testing.T) {
+func TestMissingEntryDoesNotFailStore(t *testing.T) {
 	s, fatal := newFaulty(&faulty{InmemStore: raft.NewInmemStore()}, time.Second)
 	var l raft.Log
 	if err := s.Log().GetLog(5, &l); !errors.Is(err, raft.ErrLogNotFound) || len(fatal.all()) != 0 {
@@ -129,7 +129,7 @@ type swapped struct{ raft.LogStore }
 
 func (s swapped) GetLog(i uint64, l *raft.Log) error { return s.LogStore.GetLog(i^1, l) }
 
-func TestEntryInAnothersPlace(t *testing.T) {
+func TestEntryWithWrongIndexFailsStore(t *testing.T) {
 	s, fatal := newFaulty(&faulty{InmemStore: raft.NewInmemStore()}, time.Second)
 	fill(t, s, 2, 3, 1)
 	s.log.in = swapped{s.log.in}
@@ -173,7 +173,7 @@ func TestHangingDisk(t *testing.T) {
 }
 
 // The timeout applies to each write, not to a series of writes.
-func TestSlowDiskIsNoHang(t *testing.T) {
+func TestSlowDiskDoesNotTriggerWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, fatal := newFaulty(&faulty{InmemStore: raft.NewInmemStore()}, time.Second)
 		s.running.Go(func() { s.g.watchdog(s.o.HangTimeout).watch(s.stop) })
@@ -195,18 +195,18 @@ func TestSlowDiskIsNoHang(t *testing.T) {
 }
 
 // After the process has been paused, an operation gets one full timeout again, and no more.
-func TestPauseIsNoHang(t *testing.T) {
+func TestProcessPauseDoesNotTriggerWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newQuietGuard()
-		dog := g.watchdog(10 * time.Second)
-		defer g.land(g.takeOff("sync"))
+		watchdog := g.watchdog(10 * time.Second)
+		defer g.untrack(g.track("sync"))
 		time.Sleep(11 * time.Second) // the watchdog does not run
-		if err := dog.look(); err != nil {
+		if err := watchdog.check(); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		for dog.look() == nil {
-			time.Sleep(dog.every())
+		for watchdog.check() == nil {
+			time.Sleep(watchdog.interval())
 		}
 		if took := time.Since(began); took < 10*time.Second || took > 11*time.Second {
 			t.Errorf("hang detected after %v, want 10 to 11 s", took)
@@ -277,18 +277,18 @@ func TestOpenSnapshotVerifies(t *testing.T) {
 
 // Repeated snapshot failures on a full disk are logged once.
 func TestNoSpaceForSnapshots(t *testing.T) {
-	var book logBook
+	var recorder logRecorder
 	o := options(t, t.TempDir())
-	o.Logger = book.logger()
+	o.Logger = recorder.logger()
 	s := mustOpen(t, o)
 	snaps := s.snaps.(*snapshotStore)
 	for want := range 2 {
 		for range 3 {
-			if err := snaps.end(s.g.takeOff("write"), syscall.ENOSPC); !errors.Is(err, syscall.ENOSPC) {
+			if err := snaps.end(s.g.track("write"), syscall.ENOSPC); !errors.Is(err, syscall.ENOSPC) {
 				t.Fatal(err)
 			}
 		}
-		if n := book.count("not enough disk space for a snapshot"); n != want+1 {
+		if n := recorder.count("not enough disk space for a snapshot"); n != want+1 {
 			t.Errorf("logged %d times, want %d", n, want+1)
 		}
 		snapshot(t, s, 100, []byte("state"))
@@ -311,10 +311,10 @@ func TestNoMarkerAfterFailure(t *testing.T) {
 
 // Log lines use the keys "error" and "component", like the rest of the server.
 func TestLogAttributes(t *testing.T) {
-	var book logBook
-	g := newGuard(Options{Logger: book.logger(), Fatal: func(error) {}})
+	var recorder logRecorder
+	g := newGuard(Options{Logger: recorder.logger(), Fatal: func(error) {}})
 	_ = g.fail("append", syscall.EIO)
-	book.want(t, `error="storage failed: append: input/output error"`)
-	hclogTo(book.logger(), "log").Warn("x")
-	book.want(t, "component=log")
+	recorder.want(t, `error="storage failed: append: input/output error"`)
+	hclogTo(recorder.logger(), "log").Warn("x")
+	recorder.want(t, "component=log")
 }

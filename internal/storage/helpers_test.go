@@ -24,7 +24,7 @@ func options(t testing.TB, dir string) Options {
 
 func mustOpen(t testing.TB, o Options) *Store {
 	t.Helper()
-	seen := mustLook(t, o.Dir)
+	seen := readView(t, o.Dir)
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -176,9 +176,9 @@ func flip(t testing.TB, path string, offset, bit int) {
 }
 
 // wantCorrupt checks that Open and OpenReadOnly reject dir, and returns Open's *CorruptError.
-func refused(t testing.TB, dir string) *CorruptError {
+func wantCorrupt(t testing.TB, dir string) *CorruptError {
 	t.Helper()
-	lookRefuses(t, dir)
+	wantCorruptView(t, dir)
 	s, err := Open(options(t, dir))
 	if err == nil {
 		t.Fatalf("Open accepted %s", errors.Join(s.Close(), errors.New(dir)))
@@ -217,33 +217,33 @@ func tailOf(t testing.TB, dir string) (path string, data []byte, s scan) {
 		t.Fatal(err)
 	}
 	s = scanSegment(data, segmentInfo(base, id))
-	if s.damage != "" {
-		t.Fatal(s.damage)
+	if s.corruption != "" {
+		t.Fatal(s.corruption)
 	}
 	return path, data, s
 }
 
 // A logRecorder captures the output of a slog.Logger.
-type logBook struct {
+type logRecorder struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
 }
 
-func (l *logBook) Write(p []byte) (int, error) {
+func (l *logRecorder) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-func (l *logBook) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+func (l *logRecorder) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
-func (l *logBook) count(s string) int {
+func (l *logRecorder) count(s string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.b.String(), s)
 }
 
-func (l *logBook) want(t testing.TB, s string) {
+func (l *logRecorder) want(t testing.TB, s string) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -253,7 +253,7 @@ func (l *logBook) want(t testing.TB, s string) {
 }
 
 // eventually polls until ok returns true. The deadline is generous enough for a slow machine.
-func within(t *testing.T, what string, ok func() bool) {
+func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(time.Minute)
 	tick := time.NewTicker(5 * time.Millisecond)

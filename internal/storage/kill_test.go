@@ -54,7 +54,7 @@ func TestKillAtSync(t *testing.T) {
 		prereq.Missing(t, "strace")
 	}
 	used := filepath.Join(t.TempDir(), "used")
-	if out, err := appendElsewhere(used); err != nil {
+	if out, err := appendInSubprocess(used); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for kills, n := 0, 1; kills < 30; n += 2 {
@@ -63,7 +63,7 @@ func TestKillAtSync(t *testing.T) {
 			dir = copyDir(t, used)
 		}
 		inject := fmt.Sprintf("inject=fsync,fdatasync:signal=SIGKILL:when=%d", n)
-		out, err := appendElsewhere(dir, "strace", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", inject)
+		out, err := appendInSubprocess(dir, "strace", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", inject)
 		if strings.Contains(out, "ptrace") {
 			t.Skip("strace is not permitted here")
 		}
@@ -80,8 +80,8 @@ func TestKillAtSync(t *testing.T) {
 }
 
 // appendInSubprocess runs TestHelperAppend on dir, prefixed with the wrapper command.
-func appendElsewhere(dir string, by ...string) (string, error) {
-	args := append(by, os.Args[0], "-test.run=^TestHelperAppend$")
+func appendInSubprocess(dir string, wrapper ...string) (string, error) {
+	args := append(wrapper, os.Args[0], "-test.run=^TestHelperAppend$")
 	c := exec.Command(args[0], args[1:]...)
 	c.Env = append(os.Environ(), "STORAGE_TEST_APPEND="+dir)
 	out, err := c.CombinedOutput()

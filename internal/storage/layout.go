@@ -20,17 +20,17 @@ const (
 
 func (l layout) path(name string) string { return filepath.Join(string(l), name) }
 
-func (l layout) lock() string      { return l.path("LOCK") }
-func (l layout) format() string    { return l.path("format") }
-func (l layout) marker() string    { return l.path("clean") }
-func (l layout) log() string       { return l.path("log") }
-func (l layout) meta() string      { return filepath.Join(l.log(), "meta") }
-func (l layout) reserve() string   { return l.path("reserve") }
-func (l layout) snapshots() string { return l.path("snapshots") }
-func (l layout) planting() string  { return l.path("restoring") } // exists during Bootstrap
+func (l layout) lock() string          { return l.path("LOCK") }
+func (l layout) format() string        { return l.path("format") }
+func (l layout) marker() string        { return l.path("clean") }
+func (l layout) log() string           { return l.path("log") }
+func (l layout) meta() string          { return filepath.Join(l.log(), "meta") }
+func (l layout) reserve() string       { return l.path("reserve") }
+func (l layout) snapshots() string     { return l.path("snapshots") }
+func (l layout) restoreMarker() string { return l.path("restoring") } // exists during Bootstrap
 
 // ownEntries lists the entries that a first start may create before it writes the format file.
-var ours = []string{"LOCK", "format.tmp", "log", "reserve", "snapshots"}
+var ownEntries = []string{"LOCK", "format.tmp", "log", "reserve", "snapshots"}
 
 // create creates the directory if it does not exist.
 func (l layout) create(g *guard) error {
@@ -47,7 +47,7 @@ func (l layout) create(g *guard) error {
 }
 
 // requireData returns an error if the directory is missing, empty or not a data directory.
-func (l layout) mustHaveData() error {
+func (l layout) requireData() error {
 	if ok, err := exists(string(l)); err != nil || !ok {
 		return errors.Join(err, fmt.Errorf("%w: %s does not exist", ErrNoData, l))
 	}
@@ -77,25 +77,25 @@ func (l layout) fresh() (bool, error) {
 		return false, err
 	}
 	for _, e := range entries {
-		if !slices.Contains(ours, e.Name()) {
+		if !slices.Contains(ownEntries, e.Name()) {
 			switch l.path(e.Name()) {
 			case l.marker():
 				return false, l.noFormat()
-			case l.planting(), l.planting() + tmpSuffix:
-				return false, fmt.Errorf("%w in %s; empty the directory and restore again", ErrHalfPlanted, l)
+			case l.restoreMarker(), l.restoreMarker() + tmpSuffix:
+				return false, fmt.Errorf("%w in %s; empty the directory and restore again", ErrRestoreInterrupted, l)
 			}
 			return false, fmt.Errorf("%s is not a data directory: it has no format file, but contains %q; "+
 				"choose an empty directory or one that does not exist", l, e.Name())
 		}
 	}
-	if used, err := l.used(); used || err != nil {
+	if used, err := l.hasData(); used || err != nil {
 		return false, errors.Join(l.noFormat(), err)
 	}
 	return true, nil
 }
 
 // hasData reports whether the directory contains segments or snapshots.
-func (l layout) used() (bool, error) {
+func (l layout) hasData() (bool, error) {
 	for _, dir := range []string{l.log(), l.snapshots()} {
 		entries, err := readDir(dir)
 		if errors.Is(err, os.ErrNotExist) {
@@ -121,14 +121,14 @@ func (l layout) noFormat() error {
 // begins again if this one is interrupted.
 func (l layout) initialize(g *guard, name string) (identity, error) {
 	id := newIdentity(name)
-	if err := l.furnish(g, id); err != nil {
+	if err := l.createContents(g, id); err != nil {
 		return id, err
 	}
 	return id, writeFileAtomic(g, l.format(), id.encode())
 }
 
 // createContents creates everything in a fresh directory except the format file.
-func (l layout) furnish(g *guard, id identity) error {
+func (l layout) createContents(g *guard, id identity) error {
 	for _, dir := range []string{l.log(), l.reserve(), l.snapshots()} {
 		if err := makeDir(g, dir); err != nil {
 			return err
@@ -143,7 +143,7 @@ func (l layout) furnish(g *guard, id identity) error {
 // requireSameMount returns an error if log/ and reserve/ are on different mounts, because segments
 // are renamed between them. It probes by renaming a file that does not exist: the kernel compares
 // the mounts before it looks for the file.
-func (l layout) mustBeOne() error {
+func (l layout) requireSameMount() error {
 	const none = "none" + tmpSuffix
 	err := os.Rename(filepath.Join(l.reserve(), none), filepath.Join(l.log(), none))
 	if errors.Is(err, syscall.EXDEV) {
@@ -154,18 +154,18 @@ func (l layout) mustBeOne() error {
 
 // tidy removes the leftovers of an interrupted format file update or restore, recreates reserve/ if
 // necessary, and then calls checkComplete.
-func (l layout) complete(g *guard) error {
-	if err := errors.Join(os.RemoveAll(l.format()+tmpSuffix), os.RemoveAll(l.planting())); err != nil {
+func (l layout) tidy(g *guard) error {
+	if err := errors.Join(os.RemoveAll(l.format()+tmpSuffix), os.RemoveAll(l.restoreMarker())); err != nil {
 		return err
 	}
 	if err := makeDir(g, l.reserve()); err != nil {
 		return err
 	}
-	return l.whole()
+	return l.checkComplete()
 }
 
 // checkComplete checks that log/, snapshots/ and the meta file exist.
-func (l layout) whole() error {
+func (l layout) checkComplete() error {
 	for _, path := range []string{l.log(), l.snapshots(), l.meta()} {
 		ok, err := exists(path)
 		if err != nil {

@@ -58,7 +58,7 @@ func lockHolder(path string) string {
 		return ""
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
-	if err != nil || pid <= 0 || !runs(pid) {
+	if err != nil || pid <= 0 || !processExists(pid) {
 		return ""
 	}
 	return fmt.Sprintf(" (process %d)", pid)

@@ -56,7 +56,7 @@ func identifyOn(m Media, name string) (identity, error) {
 	if err != nil {
 		return id, err
 	}
-	return id, checkName(name, id.name)
+	return id, matchName(name, id.name)
 }
 
 // mediaStable is a stableStore that suppresses errors once the simulated process has exited. Its
@@ -103,7 +103,7 @@ func (s *mediaSnapshots) Create(version raft.SnapshotVersion, index, term uint64
 // end completes operation n. Running out of disk space does not fail the Store.
 func (s *mediaSnapshots) end(n int, err error) error {
 	if noSpace(err) {
-		s.g.land(n)
+		s.g.untrack(n)
 		return err
 	}
 	return s.g.end(n, err)

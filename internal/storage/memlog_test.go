@@ -9,7 +9,7 @@ import (
 )
 
 // Entries removed from either end of the in-memory log are garbage collected.
-func TestVolatileLogGivesMemoryFree(t *testing.T) {
+func TestVolatileLogFreesDeletedEntries(t *testing.T) {
 	s := OpenVolatile(Options{})
 	const n = 100
 	var kept [n + 1]weak.Pointer[[4096]byte]

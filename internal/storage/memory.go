@@ -68,35 +68,35 @@ func (a *memoryMedia) SaveIdentity(id []byte) error {
 
 type memoryLog struct {
 	*memLog
-	by *memoryMedia
+	media *memoryMedia
 }
 
 func (l *memoryLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 func (l *memoryLog) StoreLogs(es []*raft.Log) error {
-	return l.by.write(func() error { return l.memLog.StoreLogs(es) })
+	return l.media.write(func() error { return l.memLog.StoreLogs(es) })
 }
 
 func (l *memoryLog) DeleteRange(lo, hi uint64) error {
-	return l.by.write(func() error { return l.memLog.DeleteRange(lo, hi) })
+	return l.media.write(func() error { return l.memLog.DeleteRange(lo, hi) })
 }
 
 type memoryStable struct {
 	*raft.InmemStore
-	by *memoryMedia
+	media *memoryMedia
 }
 
 func (s *memoryStable) Set(key, val []byte) error {
-	return s.by.write(func() error { return s.InmemStore.Set(key, val) })
+	return s.media.write(func() error { return s.InmemStore.Set(key, val) })
 }
 
 func (s *memoryStable) SetUint64(key []byte, val uint64) error {
-	return s.by.write(func() error { return s.InmemStore.SetUint64(key, val) })
+	return s.media.write(func() error { return s.InmemStore.SetUint64(key, val) })
 }
 
 type memorySnapshots struct {
 	*memSnapshots
-	by *memoryMedia
+	media *memoryMedia
 }
 
 func (s *memorySnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
@@ -106,12 +106,12 @@ func (s *memorySnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	if err != nil {
 		return nil, err
 	}
-	return &memorySink{sink, s.by}, nil
+	return &memorySink{sink, s.media}, nil
 }
 
 type memorySink struct {
 	raft.SnapshotSink
-	by *memoryMedia
+	media *memoryMedia
 }
 
-func (s *memorySink) Close() error { return s.by.write(s.SnapshotSink.Close) }
+func (s *memorySink) Close() error { return s.media.write(s.SnapshotSink.Close) }

@@ -64,7 +64,7 @@ type memSink struct {
 }
 
 // snapshotChunk is the allocation unit of an in-memory snapshot.
-const snapshotPart = 64 << 10
+const snapshotChunk = 64 << 10
 
 func (s *memSink) ID() string { return s.meta.ID }
 
@@ -72,11 +72,11 @@ func (s *memSink) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
 		last := len(s.parts) - 1
-		if last < 0 || len(s.parts[last]) == snapshotPart {
-			s.parts = append(s.parts, make([]byte, 0, snapshotPart))
+		if last < 0 || len(s.parts[last]) == snapshotChunk {
+			s.parts = append(s.parts, make([]byte, 0, snapshotChunk))
 			last++
 		}
-		room := min(len(p), snapshotPart-len(s.parts[last]))
+		room := min(len(p), snapshotChunk-len(s.parts[last]))
 		s.parts[last] = append(s.parts[last], p[:room]...)
 		s.meta.Size += int64(room)
 		p = p[room:]

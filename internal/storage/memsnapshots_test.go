@@ -11,7 +11,7 @@ import (
 
 // A buffer that grew by copying would allocate several times the snapshot's size, which a server
 // near its memory limit cannot afford.
-func TestSnapshotInMemoryTakesItsSize(t *testing.T) {
+func TestInMemorySnapshotDoesNotOverallocate(t *testing.T) {
 	var m memSnapshots
 	sink, err := m.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
 	if err != nil {

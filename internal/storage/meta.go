@@ -65,7 +65,7 @@ func createMeta(g *guard, path, nodeID string) error {
 
 // openMeta opens the meta file at path, which must belong to nodeID. If the slots differ, it
 // rewrites both from the newest valid one and reports repaired.
-func openMeta(path, nodeID string, g *guard) (m *metaFile, healed bool, err error) {
+func openMeta(path, nodeID string, g *guard) (m *metaFile, repaired bool, err error) {
 	m, equal, err := readMetaFile(path, nodeID, g)
 	if err != nil {
 		return nil, false, err
@@ -175,7 +175,7 @@ func (m *metaFile) write(s metaState) error {
 }
 
 // update applies f to a copy of the state and writes the result. An error fails the Store.
-func (m *metaFile) change(op string, f func(*metaState)) error {
+func (m *metaFile) update(op string, f func(*metaState)) error {
 	if err := m.g.err(); err != nil {
 		return err
 	}
@@ -207,16 +207,16 @@ func (m *metaFile) CommitState(s types.PersistentState) error {
 	for i := range s.Segments {
 		s.Segments[i].Codec = codecID
 	}
-	return m.change("write the list of log segments", func(c *metaState) { c.Log = s })
+	return m.update("write the list of log segments", func(c *metaState) { c.Log = s })
 }
 
 // markCreated records that the file of segment id exists.
-func (m *metaFile) created(id uint64) error {
-	return m.change("write the list of log segments", func(c *metaState) { c.Tail = max(c.Tail, id+1) })
+func (m *metaFile) markCreated(id uint64) error {
+	return m.update("write the list of log segments", func(c *metaState) { c.Tail = max(c.Tail, id+1) })
 }
 
 // wasCreated reports whether the file of segment id has been created and must therefore exist.
-func (m *metaFile) hasFile(id uint64) bool {
+func (m *metaFile) wasCreated(id uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return id < m.state.Tail
@@ -242,7 +242,7 @@ const (
 // comparing logs again. Writing a new term therefore also clears the candidate, so that such a
 // crash leaves no vote.
 func (m *metaFile) SetStable(key, value []byte) error {
-	return m.change("write term or vote", func(c *metaState) {
+	return m.update("write term or vote", func(c *metaState) {
 		if c.Stable == nil {
 			c.Stable = make(map[string][]byte)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // mount mounts a file system on dir, or skips the test if that is not permitted.
-func mounted(t *testing.T, dir, kind, data string) {
+func mount(t *testing.T, dir, kind, data string) {
 	t.Helper()
 	if err := syscall.Mount(kind, dir, kind, 0, data); err != nil {
 		t.Skipf("SKIP: cannot mount %s here: %v", kind, err)
@@ -24,9 +24,9 @@ func mounted(t *testing.T, dir, kind, data string) {
 
 // A data directory inside a container image is in a lower overlayfs layer, whose directories cannot
 // be renamed.
-func TestLowerLayer(t *testing.T) {
+func TestDataDirectoryInOverlayLowerLayer(t *testing.T) {
 	disk := t.TempDir()
-	mounted(t, disk, "tmpfs", "")
+	mount(t, disk, "tmpfs", "")
 	lower, upper, work, dir := filepath.Join(disk, "lower"), filepath.Join(disk, "upper"), filepath.Join(disk, "work"), filepath.Join(disk, "data")
 	for _, path := range []string{upper, work, dir} {
 		if err := os.Mkdir(path, dirMode); err != nil {
@@ -39,7 +39,7 @@ func TestLowerLayer(t *testing.T) {
 		snapshot(t, s, 100+i, []byte("from the image"))
 	}
 	mustClose(t, s)
-	mounted(t, dir, "overlay", fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", lower, upper, work))
+	mount(t, dir, "overlay", fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", lower, upper, work))
 
 	s = mustOpen(t, options(t, dir))
 	fill(t, s, 501, 1000, 7)
@@ -62,7 +62,7 @@ func TestLogOnAnotherFileSystem(t *testing.T) {
 	if err := os.Mkdir(log, dirMode); err != nil {
 		t.Fatal(err)
 	}
-	mounted(t, log, "tmpfs", "")
+	mount(t, log, "tmpfs", "")
 	if _, err := Open(options(t, dir)); err == nil || !strings.Contains(err.Error(), "different file systems") {
 		t.Fatalf("opened with a log on another file system: %v", err)
 	}

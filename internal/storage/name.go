@@ -14,14 +14,14 @@ func defaultName() string {
 	if err != nil {
 		host = ""
 	}
-	return reducedName(host)
+	return sanitizeName(host)
 }
 
 // sanitizeName turns a host name into a valid node name. It replaces invalid characters with
 // dashes, and returns "node" if nothing else remains.
-func reducedName(host string) string {
+func sanitizeName(host string) string {
 	name := strings.Map(func(r rune) rune {
-		if inName(r) {
+		if validNameChar(r) {
 			return r
 		}
 		return '-'
@@ -39,14 +39,14 @@ func CheckName(name string) error {
 		return fmt.Errorf("a node name must have 1 to %d characters", maxName)
 	}
 	for _, r := range name {
-		if !inName(r) {
+		if !validNameChar(r) {
 			return fmt.Errorf("a node name may contain only letters, digits, - and _, not %q", r)
 		}
 	}
 	return nil
 }
 
-func inName(r rune) bool {
+func validNameChar(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_'
 }
 
@@ -57,12 +57,12 @@ func validID(id string) bool {
 }
 
 // matchName checks the requested node name, if there is one, against the stored name.
-func checkName(asked, have string) error {
-	if asked == "" || asked == have {
+func matchName(requested, have string) error {
+	if requested == "" || requested == have {
 		return nil
 	}
 	return fmt.Errorf("the data directory belongs to node %q, not %q, and a node cannot be renamed; "+
-		"use the stored name, omit the name, or give the new node its own directory", have, asked)
+		"use the stored name, omit the name, or give the new node its own directory", have, requested)
 }
 
 // SetCluster durably sets the cluster ID, which is 32 lower-case hex digits. It fails if the Store
@@ -77,7 +77,7 @@ func (s *Store) SetCluster(id string) error {
 	if id == s.id.cluster {
 		return nil
 	}
-	if err := s.empty(); err != nil {
+	if err := s.requireEmpty(); err != nil {
 		return fmt.Errorf("join cluster %s: %w", id, err)
 	}
 	changed := s.id
@@ -90,7 +90,7 @@ func (s *Store) SetCluster(id string) error {
 }
 
 // requireEmpty returns an error if the Store has log entries or a snapshot.
-func (s *Store) empty() error {
+func (s *Store) requireEmpty() error {
 	last, err := s.log.LastIndex()
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestName(t *testing.T) {
+func TestNodeNameIsValidatedAndPersisted(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	o := options(t, dir)
 	o.Name = "east-1_b"
@@ -52,7 +52,7 @@ func TestDefaultName(t *testing.T) {
 		"...":                    "node",
 		strings.Repeat("ab", 50): strings.Repeat("ab", 50)[:maxName],
 	} {
-		if got := reducedName(host); got != want || CheckName(got) != nil {
+		if got := sanitizeName(host); got != want || CheckName(got) != nil {
 			t.Errorf("%q gives %q, want %q", host, got, want)
 		}
 	}
@@ -105,14 +105,14 @@ func TestSetClusterWithSnapshotOrVolatile(t *testing.T) {
 
 // An error while writing the format file fails the Store and keeps the old cluster ID.
 func TestSetClusterFails(t *testing.T) {
-	book := new(errorBook)
+	recorder := new(errorRecorder)
 	o := options(t, t.TempDir())
-	o.Fatal = book.add
+	o.Fatal = recorder.add
 	s := mustOpen(t, o)
 	old := s.ClusterID()
 	s.dir = layout(filepath.Join(o.Dir, "gone"))
 	var f *FailedError
-	if err := s.SetCluster(strings.Repeat("0b", 16)); !errors.As(err, &f) || s.ClusterID() != old || len(book.all()) != 1 {
-		t.Fatal(err, s.ClusterID(), book.all())
+	if err := s.SetCluster(strings.Repeat("0b", 16)); !errors.As(err, &f) || s.ClusterID() != old || len(recorder.all()) != 1 {
+		t.Fatal(err, s.ClusterID(), recorder.all())
 	}
 }

@@ -26,7 +26,7 @@ func Open(o Options) (*Store, error) {
 	g := newQuietGuard()
 	s, err := supervise(o, g, func() (*Store, error) { return open(o, g) })
 	if err != nil {
-		return nil, startFailure(o.Dir, g, err)
+		return nil, classifyOpenError(o.Dir, g, err)
 	}
 	s.start()
 	return s, nil
@@ -34,7 +34,7 @@ func Open(o Options) (*Store, error) {
 
 // classifyOpenError reports disk failures as a *FailedError. A failure latched in g takes
 // precedence over err, which may only be its consequence.
-func startFailure(dir string, g *guard, err error) error {
+func classifyOpenError(dir string, g *guard, err error) error {
 	var f *FailedError
 	var c *CorruptError
 	if first := g.err(); first != nil && !errors.As(err, &f) {
@@ -67,7 +67,7 @@ func open(o Options, g *guard) (*Store, error) {
 	if _, err := dir.fresh(); err != nil {
 		return nil, err
 	}
-	if err := tighten(o.Dir); err != nil {
+	if err := restrictPermissions(o.Dir); err != nil {
 		return nil, err
 	}
 	lock, err := lockDir(o.Dir, dir.lock())
@@ -79,11 +79,11 @@ func open(o Options, g *guard) (*Store, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	s.lock = lock
-	if !flushes(lock) {
+	if !syncIsDurable(lock) {
 		o.Logger.Warn("file system cannot flush the disk cache; a power failure may lose recently granted locks", "dir", o.Dir)
 	}
 	// A full disk is not an error here: the Store opens and reports Full.
-	if err := s.space.look(g); err != nil && !noSpace(err) {
+	if err := s.space.check(g); err != nil && !noSpace(err) {
 		return nil, errors.Join(g.fail("preallocate a log segment", err), s.Close())
 	}
 	return s, nil
@@ -95,7 +95,7 @@ func openLocked(o Options, dir layout, g *guard) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := dir.mustBeOne(); err != nil {
+	if err := dir.requireSameMount(); err != nil {
 		return nil, err
 	}
 	total, _, err := statfs(o.Dir)
@@ -104,11 +104,11 @@ func openLocked(o Options, dir layout, g *guard) (*Store, error) {
 	}
 	o = o.scaled(total)
 	s := &Store{o: o, id: id, dir: dir, g: g, stop: make(chan struct{})}
-	meta, healed, err := openMeta(dir.meta(), id.node, s.g)
+	meta, repaired, err := openMeta(dir.meta(), id.node, s.g)
 	if err != nil {
 		return nil, err
 	}
-	if healed {
+	if repaired {
 		o.Logger.Warn("repaired a torn or corrupt copy in the WAL meta file from the other copy", "file", dir.meta())
 	}
 	if err := s.openParts(meta); err != nil {
@@ -133,10 +133,10 @@ func identify(dir layout, name string, g *guard) (identity, error) {
 	if err != nil {
 		return id, err
 	}
-	if err := checkName(name, id.name); err != nil {
+	if err := matchName(name, id.name); err != nil {
 		return id, fmt.Errorf("%s: %w", dir, err)
 	}
-	return id, dir.complete(g)
+	return id, dir.tidy(g)
 }
 
 // openParts verifies and opens the log and the snapshots.
@@ -145,7 +145,7 @@ func (s *Store) openParts(meta *metaFile) error {
 	if err != nil {
 		return err
 	}
-	s.space = newSpace(s.o, pool, &s.full)
+	s.space = newSpaceMonitor(s.o, pool, &s.full)
 	snaps, err := openSnapshots(s.dir.snapshots(), s.o.Logger, s.g)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (s *Store) openParts(meta *metaFile) error {
 	if err := removeDurably(s.g, s.dir.marker()); err != nil {
 		return err
 	}
-	if err := snaps.heal(); err != nil {
+	if err := snaps.removeCorrupt(); err != nil {
 		return err
 	}
 	if err := s.openLog(meta, pool); err != nil {

@@ -21,7 +21,7 @@ const (
 	retainedSnapshots = 2
 	maxName           = 64 // characters in a node name
 
-	startPatience    = 2 * time.Second  // a slower Open logs its progress
+	slowStartAfter   = 2 * time.Second  // a slower Open logs its progress
 	startReportEvery = 10 * time.Second // and repeats that at this interval
 
 	spaceInterval    = 250 * time.Millisecond

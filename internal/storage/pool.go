@@ -26,7 +26,7 @@ type pool struct {
 
 // allocatedSize returns the file size for a segment of nominal size. The margin is for the batch
 // that crosses the nominal size and for the index, which raft-wal appends to seal the segment.
-func roomFor(size int64) int64 { return size + size/8 + 256<<10 }
+func allocatedSize(size int64) int64 { return size + size/8 + 256<<10 }
 
 // openPool adopts the spare segments in dir, which must exist, and deletes all other files there.
 func openPool(dir string, size int64, want int) (*pool, error) {
@@ -55,7 +55,7 @@ func (p *pool) usable(path string, e os.DirEntry) bool {
 	if err != nil {
 		return false
 	}
-	if n := 0; st.Size() == roomFor(p.size) {
+	if n := 0; st.Size() == allocatedSize(p.size) {
 		if _, err := fmt.Sscanf(e.Name(), "spare-%d", &n); err == nil {
 			p.seq = max(p.seq, n)
 			return allZero(path)
@@ -74,7 +74,7 @@ func (p *pool) missing() int {
 // refill adds one spare segment, under the watchdog of g.
 func (p *pool) refill(g *guard) error {
 	path := p.next("spare")
-	f, err := p.prepare(g, path+tmpSuffix, roomFor(p.size))
+	f, err := p.prepare(g, path+tmpSuffix, allocatedSize(p.size))
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return blank(g, f, size)
+	return zeroFill(g, f, size)
 }
 
 // recycle durably moves the segment at path from the log into the pool. A missing file is ignored.
@@ -136,11 +136,11 @@ func (p *pool) recycle(g *guard, path string) error {
 
 // dropUsed deletes the segments that are waiting to be recycled, and reports whether it deleted
 // any.
-func (p *pool) release() (some bool) {
+func (p *pool) dropUsed() (dropped bool) {
 	for used := pop(p, &p.used); used != ""; used = pop(p, &p.used) {
-		some = os.Remove(used) == nil || some
+		dropped = os.Remove(used) == nil || dropped
 	}
-	return some
+	return dropped
 }
 
 // take moves a spare segment to path and opens it. If there is no spare of this size, it creates
@@ -148,18 +148,18 @@ func (p *pool) release() (some bool) {
 func (p *pool) take(g *guard, path string, size int64) (*os.File, error) {
 	if size == p.size {
 		if spare := pop(p, &p.ready); spare != "" {
-			return p.place(g, spare, path)
+			return p.install(g, spare, path)
 		}
 	}
 	tmp := filepath.Join(p.dir, filepath.Base(path)+tmpSuffix)
-	f, err := p.prepare(g, tmp, roomFor(size))
+	f, err := p.prepare(g, tmp, allocatedSize(size))
 	if err != nil {
-		return nil, fmt.Errorf("create a log segment of %d bytes in %s: %w", roomFor(size), filepath.Dir(path), err)
+		return nil, fmt.Errorf("create a log segment of %d bytes in %s: %w", allocatedSize(size), filepath.Dir(path), err)
 	}
 	if err := f.Close(); err != nil {
 		return nil, err
 	}
-	return p.place(g, tmp, path)
+	return p.install(g, tmp, path)
 }
 
 // pop removes and returns the first path of list, which is a field of p. It returns "" if the list
@@ -176,7 +176,7 @@ func pop(p *pool, list *[]string) string {
 }
 
 // install renames a spare segment to path, which must not exist, and opens it.
-func (p *pool) place(g *guard, spare, path string) (*os.File, error) {
+func (p *pool) install(g *guard, spare, path string) (*os.File, error) {
 	if taken, err := exists(path); err != nil {
 		return nil, err
 	} else if taken {
@@ -201,11 +201,11 @@ func prepare(g *guard, path string, size int64) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return blank(g, f, size)
+	return zeroFill(g, f, size)
 }
 
 // zeroFill resizes f and fills it with zeros. On failure, it closes and removes the file.
-func blank(g *guard, f *os.File, size int64) (*os.File, error) {
+func zeroFill(g *guard, f *os.File, size int64) (*os.File, error) {
 	err := f.Truncate(size)
 	if err == nil {
 		err = allocate(g, f, 0, size)
@@ -221,7 +221,7 @@ func blank(g *guard, f *os.File, size int64) (*os.File, error) {
 // slower. It syncs in small steps, so that a concurrent append never waits for the whole range.
 func allocate(g *guard, f *os.File, from, to int64) error {
 	op := "preallocate " + f.Name()
-	err := g.step(op, func() error { return reserve(f, from, to) })
+	err := g.step(op, func() error { return fallocate(f, from, to) })
 	for off := from; off < to && err == nil; off += allocateStep {
 		err = g.step(op, func() error { return writeZeros(f, off, min(to, off+allocateStep)) })
 	}

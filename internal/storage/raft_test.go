@@ -12,37 +12,37 @@ import (
 )
 
 // recordingFSM is a raft.FSM that records all commands.
-type tape struct{ lines [][]byte }
+type recordingFSM struct{ lines [][]byte }
 
-func (f *tape) Apply(l *raft.Log) any {
+func (f *recordingFSM) Apply(l *raft.Log) any {
 	f.lines = append(f.lines, bytes.Clone(l.Data))
 	return nil
 }
 
-func (f *tape) Snapshot() (raft.FSMSnapshot, error) {
-	return tapeSnapshot(bytes.Join(f.lines, []byte("\n"))), nil
+func (f *recordingFSM) Snapshot() (raft.FSMSnapshot, error) {
+	return recordedSnapshot(bytes.Join(f.lines, []byte("\n"))), nil
 }
 
-func (f *tape) Restore(r io.ReadCloser) error {
+func (f *recordingFSM) Restore(r io.ReadCloser) error {
 	b, err := io.ReadAll(r)
 	f.lines = bytes.Split(b, []byte("\n"))
 	return err
 }
 
-type tapeSnapshot []byte
+type recordedSnapshot []byte
 
-func (s tapeSnapshot) Persist(sink raft.SnapshotSink) error {
+func (s recordedSnapshot) Persist(sink raft.SnapshotSink) error {
 	if _, err := sink.Write(s); err != nil {
 		return err
 	}
 	return sink.Close()
 }
 
-func (tapeSnapshot) Release() {}
+func (recordedSnapshot) Release() {}
 
 // startLeader starts a single-voter Raft on s and waits until it is the leader and has applied its
 // log.
-func lead(t *testing.T, s *Store, f *tape) *raft.Raft {
+func startLeader(t *testing.T, s *Store, f *recordingFSM) *raft.Raft {
 	t.Helper()
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID("node")
@@ -81,8 +81,8 @@ func TestRaft(t *testing.T) {
 	n := 0
 	for round := range 6 {
 		s := mustOpen(t, options(t, dir))
-		f := &tape{}
-		r := lead(t, s, f)
+		f := &recordingFSM{}
+		r := startLeader(t, s, f)
 		if v, err := s.Stable().GetUint64([]byte(keyVoteTerm)); v == 0 || err != nil {
 			t.Fatalf("Raft did not store its vote under keyVoteTerm: %d, %v", v, err)
 		}
@@ -122,8 +122,8 @@ func TestRaft(t *testing.T) {
 
 func TestRaftVolatile(t *testing.T) {
 	s := OpenVolatile(Options{})
-	f := &tape{}
-	r := lead(t, s, f)
+	f := &recordingFSM{}
+	r := startLeader(t, s, f)
 	for i := range 100 {
 		if err := r.Apply(fmt.Appendf(nil, "%d", i), time.Second).Error(); err != nil {
 			t.Fatal(err)

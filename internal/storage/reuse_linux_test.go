@@ -25,7 +25,7 @@ func inode(t *testing.T, path string) uint64 {
 }
 
 // A snapshot overwrites the file of an obsolete one, whether that was larger or smaller.
-func TestSnapshotTakesTheRoomOfAnOldOne(t *testing.T) {
+func TestSnapshotReusesObsoleteFile(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	var inodes []uint64
 	for i, size := range []int{5 << 20, 100, 3 << 20, 70, 4 << 20, 3 << 20, 10} {
@@ -60,7 +60,7 @@ func checkSnapshots(t *testing.T, s *Store) {
 
 // Raft may still be sending a snapshot when newer ones replace it. The reader must be able to
 // finish.
-func TestSnapshotStaysForItsReader(t *testing.T) {
+func TestSnapshotIsNotReusedWhileBeingRead(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	want := bytes.Repeat([]byte("old"), 1<<20)
 	_, r, err := s.Snapshots().Open(snapshot(t, s, 100, want))
@@ -105,7 +105,7 @@ func TestSnapshotWithTooManyOpenFiles(t *testing.T) {
 }
 
 // Obsolete segments are zeroed and reused.
-func TestSegmentIsUsedAgain(t *testing.T) {
+func TestSegmentsAreRecycled(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 400, 10)
 	old := make(map[uint64]bool)
@@ -132,7 +132,7 @@ func TestSegmentIsUsedAgain(t *testing.T) {
 }
 
 // Segments that are waiting to be recycled are deleted when disk space runs low.
-func TestUsedSegmentsGiveWay(t *testing.T) {
+func TestObsoleteSegmentsAreDeletedOnLowSpace(t *testing.T) {
 	disk := mountTmpfs(t, "64m")
 	o := options(t, filepath.Join(disk, "data"))
 	o.SegmentSize = 1 << 20
@@ -156,7 +156,7 @@ func TestUsedSegmentsGiveWay(t *testing.T) {
 		t.Fatalf("%d segments are waiting to be recycled, want at least 3", n)
 	}
 	fillDisk(t, filepath.Join(disk, "ballast"), 1<<20)
-	within(t, "segments are removed", func() bool { return used() == 0 })
+	eventually(t, "segments are removed", func() bool { return used() == 0 })
 	if s.Err() != nil {
 		t.Error(s.Err())
 	}
@@ -166,7 +166,7 @@ func TestUsedSegmentsGiveWay(t *testing.T) {
 
 // An I/O error fails the snapshot, whether it happens during incremental writeback or in the final
 // fsync.
-func TestSnapshotThatTheDiskRefused(t *testing.T) {
+func TestSnapshotFailsOnWritebackError(t *testing.T) {
 	behind := mountTmpfs(t, "48m")
 	dir := filepath.Join(mountImage(t, filepath.Join(behind, "disk"), 64<<20), "snapshots")
 	if err := os.Mkdir(dir, dirMode); err != nil {
@@ -182,7 +182,7 @@ func TestSnapshotThatTheDiskRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	part := bytes.Repeat([]byte("state"), flowStep)
+	part := bytes.Repeat([]byte("state"), writebackStep)
 	for i := range 3 {
 		if i == 2 { // the disk recovers
 			if err := os.Remove(ballast); err != nil {
@@ -222,7 +222,7 @@ func mountImage(t *testing.T, path string, size int64) string {
 }
 
 // Leftovers from a crash, a full disk or an early version do not break snapshots.
-func TestSnapshotBesideRemains(t *testing.T) {
+func TestSnapshotsTolerateLeftoverFiles(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	gone := filepath.Join(s.dir.snapshots(), "gone.tmp", stateFile)
 	if err := errors.Join(os.Mkdir(filepath.Dir(gone), dirMode), os.WriteFile(gone, nil, fileMode)); err != nil {
@@ -233,7 +233,7 @@ func TestSnapshotBesideRemains(t *testing.T) {
 	}
 	id := snapshot(t, s, 200, []byte("newer"))
 	dir := crashed(t, s)
-	if err := os.Remove(filepath.Join(dir, "snapshots", id, sealFile)); err != nil {
+	if err := os.Remove(filepath.Join(dir, "snapshots", id, checksumFile)); err != nil {
 		t.Fatal(err)
 	}
 	if _, got := readSnapshot(t, mustOpen(t, options(t, dir))); string(got) != "newer" {

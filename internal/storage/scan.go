@@ -34,7 +34,7 @@ type scan struct {
 
 	torn        int    // length of the torn batch at end, up to its last nonzero byte
 	tornEntries int    // number of recognizable entries in the torn batch
-	damage      string // describes the corruption, if any
+	corruption  string // describes the corruption, if any
 }
 
 // scanSegment parses a segment. An invalid batch is considered torn if a crash during its write
@@ -42,22 +42,22 @@ type scan struct {
 // invalid batch is corruption.
 func scanSegment(data []byte, info types.SegmentInfo) scan {
 	var s scan
-	if int64(len(data)) < roomFor(int64(info.SizeLimit)) {
-		s.damage = fmt.Sprintf("it is truncated: %d bytes instead of %d", len(data), roomFor(int64(info.SizeLimit)))
+	if int64(len(data)) < allocatedSize(int64(info.SizeLimit)) {
+		s.corruption = fmt.Sprintf("it is truncated: %d bytes instead of %d", len(data), allocatedSize(int64(info.SizeLimit)))
 		return s
 	}
 	for !s.sealed {
 		b := readBatch(data, s.end)
 		if b.state != batchGood {
-			s.judge(data, info, b)
+			s.classifyTail(data, info, b)
 			return s
 		}
-		if s.damage = s.accept(data, info, b); s.damage != "" {
+		if s.corruption = s.accept(data, info, b); s.corruption != "" {
 			return s
 		}
 	}
 	if !isZero(data[s.end:]) {
-		s.damage = fmt.Sprintf("unexpected data follows the end of the segment at byte %d", s.end)
+		s.corruption = fmt.Sprintf("unexpected data follows the end of the segment at byte %d", s.end)
 	}
 	return s
 }
@@ -101,7 +101,7 @@ func (s *scan) checkIndex(index []byte) string {
 // The states of a batch.
 const (
 	batchGood       = iota
-	batchMismatch   // complete up to the commit frame, but the checksum is wrong
+	batchMismatch   // tidy up to the commit frame, but the checksum is wrong
 	batchIncomplete // ends in zeros
 	batchBroken     // has an invalid frame, or one that extends past the end of the file
 )

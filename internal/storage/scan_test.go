@@ -74,25 +74,25 @@ func FuzzScan(f *testing.F) {
 		copy(data[min(int(at), len(data)):], put)
 		clear(data[min(int(zeroFrom), len(data)):])
 		s := scanSegment(data, info)
-		if s.damage != "" {
+		if s.corruption != "" {
 			return
 		}
 		clear(data[s.end:])
 		again := scanSegment(data, info)
-		if again.damage != "" || again.torn != 0 || again.end != s.end || len(again.offsets) != len(s.offsets) {
+		if again.corruption != "" || again.torn != 0 || again.end != s.end || len(again.offsets) != len(s.offsets) {
 			t.Fatalf("%+v\nafter repair:\n%+v", s, again)
 		}
 	})
 }
 
-func TestScanGarbage(t *testing.T) {
+func TestScanRejectsRandomBytes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 20 {
-		data := make([]byte, roomFor(minSegmentSize))
+		data := make([]byte, allocatedSize(minSegmentSize))
 		for i := range 5000 {
 			data[i] = byte(r.Uint32())
 		}
-		if s := scanSegment(data, segmentInfo(1, 0)); s.damage == "" {
+		if s := scanSegment(data, segmentInfo(1, 0)); s.corruption == "" {
 			t.Fatalf("%+v", s)
 		}
 	}

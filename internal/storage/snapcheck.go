@@ -18,9 +18,9 @@ import (
 
 // The files of a snapshot. meta.check contains the CRC-32C of meta.json.
 const (
-	metaJSON  = "meta.json"
-	stateFile = "state.bin"
-	sealFile  = "meta.check"
+	metaJSON     = "meta.json"
+	stateFile    = "state.bin"
+	checksumFile = "meta.check"
 )
 
 // crcTable is used for the checksum of state.bin.
@@ -47,19 +47,19 @@ func (s *snapshotStore) verify(first, last uint64) (newest, seen uint64, err err
 	if err != nil {
 		return 0, 0, err
 	}
-	damaged := make(map[string]error)
+	corrupted := make(map[string]error)
 	for _, n := range names {
 		seen = max(seen, n.index)
 		if err := s.check(n); tooManyOpen(err) {
 			return 0, 0, err
 		} else if err != nil {
-			damaged[n.name] = err
+			corrupted[n.name] = err
 		} else if newest == 0 {
 			newest = n.index
 		}
 	}
 	for _, n := range names {
-		err := damaged[n.name]
+		err := corrupted[n.name]
 		if err == nil {
 			continue
 		}
@@ -72,7 +72,7 @@ func (s *snapshotStore) verify(first, last uint64) (newest, seen uint64, err err
 }
 
 // removeCorrupt deletes the snapshots that verify ignored.
-func (s *snapshotStore) heal() error {
+func (s *snapshotStore) removeCorrupt() error {
 	for name, err := range s.ignored {
 		path := filepath.Join(s.dir, name)
 		s.logger.Warn("removed a corrupt snapshot; no data was lost", "path", path, "error", err)
@@ -142,11 +142,11 @@ func readSnapshotMeta(dir, name string) (snapshotMeta, error) {
 	if err != nil {
 		return m, err
 	}
-	seal, err := os.ReadFile(filepath.Join(dir, name, sealFile))
+	checksum, err := os.ReadFile(filepath.Join(dir, name, checksumFile))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return m, err
 	}
-	if err == nil && string(seal) != sealOf(raw) {
+	if err == nil && string(checksum) != metaChecksum(raw) {
 		return m, errors.New("its metadata fails its checksum")
 	}
 	if err := json.Unmarshal(raw, &m); err != nil {
@@ -155,7 +155,7 @@ func readSnapshotMeta(dir, name string) (snapshotMeta, error) {
 	return m, nil
 }
 
-func sealOf(meta []byte) string { return fmt.Sprintf("%08x\n", crc32.Checksum(meta, castagnoli)) }
+func metaChecksum(meta []byte) string { return fmt.Sprintf("%08x\n", crc32.Checksum(meta, castagnoli)) }
 
 // sumFile returns the size and CRC-64 (ECMA) of the file at path.
 func sumFile(path string) (int64, []byte, error) {

@@ -20,7 +20,7 @@ import (
 // of raft.FileSnapshotStore, with an additional checksum over the metadata.
 //
 // A new snapshot overwrites the file of an obsolete one, because deleting a large file stalls the
-// disk (docs/adr/0018-room-is-used-again.md).
+// disk (docs/adr/0018-reuse-disk-space.md).
 //
 // A snapshot that does not fit on the disk is aborted and deleted. That does not fail the Store,
 // because nothing depends on the snapshot yet.
@@ -29,7 +29,7 @@ type snapshotStore struct {
 	dir    string
 	logger *slog.Logger
 
-	lacking atomic.Bool // the last snapshot ran out of disk space, which has been logged
+	outOfSpace atomic.Bool // the last snapshot ran out of disk space, which has been logged
 
 	mu      sync.Mutex     // guards the fields below; held while creating or deleting snapshots
 	millis  int64          // the timestamp in the newest snapshot ID
@@ -92,7 +92,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 }
 
 // begin creates a snapshot's directory and opens its state file, reusing the spare file.
-func (s *snapshotStore) begin(tmp string) (*flow, error) {
+func (s *snapshotStore) begin(tmp string) (*writebackFile, error) {
 	if err := os.Mkdir(tmp, dirMode); err != nil {
 		return nil, err
 	}
@@ -100,14 +100,14 @@ func (s *snapshotStore) begin(tmp string) (*flow, error) {
 	if err := os.Rename(s.spare(), path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	return startFlow(path)
+	return openWriteback(path)
 }
 
 // end completes operation n of the guard. Running out of disk space does not fail the Store.
 func (s *snapshotStore) end(n int, err error) error {
 	if noSpace(err) {
-		s.g.land(n)
-		if !s.lacking.Swap(true) {
+		s.g.untrack(n)
+		if !s.outOfSpace.Swap(true) {
 			s.logger.Warn("not enough disk space for a snapshot", "error", err)
 		}
 		return err
@@ -175,21 +175,21 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 
 // Open verifies a snapshot's checksums and returns its metadata and content.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	s.read(id, 1)
+	s.addReaders(id, 1)
 	m, err := checkSnapshot(s.dir, id)
 	var f *os.File
 	if err == nil {
 		f, err = os.Open(filepath.Join(s.dir, id, stateFile))
 	}
 	if err != nil {
-		s.read(id, -1)
+		s.addReaders(id, -1)
 		return nil, nil, s.unreadable(id, err)
 	}
-	return &m.SnapshotMeta, &snapshotReader{File: f, done: sync.OnceFunc(func() { s.read(id, -1) })}, nil
+	return &m.SnapshotMeta, &snapshotReader{File: f, done: sync.OnceFunc(func() { s.addReaders(id, -1) })}, nil
 }
 
 // addReaders adjusts the reader count of a snapshot by n.
-func (s *snapshotStore) read(id string, n int) {
+func (s *snapshotStore) addReaders(id string, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.readers[id] += n; s.readers[id] == 0 {

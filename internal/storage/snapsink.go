@@ -20,12 +20,12 @@ type snapshotSink struct {
 	tmp   string // the snapshot's directory until Close renames it
 	meta  snapshotMeta
 	sum   hash.Hash64 // checksum of the state
-	file  *flow
+	file  *writebackFile
 	out   *bufio.Writer // buffers file: overwriting a partial block would read it first
 	done  atomic.Bool
 }
 
-func newSnapshotSink(s *snapshotStore, tmp string, meta raft.SnapshotMeta, f *flow) *snapshotSink {
+func newSnapshotSink(s *snapshotStore, tmp string, meta raft.SnapshotMeta, f *writebackFile) *snapshotSink {
 	return &snapshotSink{store: s, tmp: tmp, meta: snapshotMeta{SnapshotMeta: meta}, sum: crc64.New(crcTable), file: f, out: bufio.NewWriterSize(f, 64<<10)}
 }
 
@@ -46,22 +46,22 @@ func (s *snapshotSink) Close() error {
 	if s.done.Swap(true) {
 		return nil
 	}
-	written := s.store.g.step("write a snapshot", s.out.Flush)
-	if written == nil {
-		written = s.file.cut(s.store.g)
+	writeErr := s.store.g.step("write a snapshot", s.out.Flush)
+	if writeErr == nil {
+		writeErr = s.file.truncate(s.store.g)
 	}
 	n, err := s.store.g.begin("finish a snapshot")
 	if err != nil {
 		return errors.Join(err, s.file.Close())
 	}
-	if err = written; err == nil {
+	if err = writeErr; err == nil {
 		err = s.finish()
 	}
 	if err != nil {
 		s.remove()
 		return s.store.end(n, err)
 	}
-	s.store.lacking.Store(false)
+	s.store.outOfSpace.Store(false)
 	return s.store.end(n, s.store.reap())
 }
 
@@ -79,7 +79,7 @@ func (s *snapshotSink) finish() error {
 	if err := writeFile(g, filepath.Join(s.tmp, metaJSON), raw); err != nil {
 		return err
 	}
-	if err := writeFile(g, filepath.Join(s.tmp, sealFile), []byte(sealOf(raw))); err != nil {
+	if err := writeFile(g, filepath.Join(s.tmp, checksumFile), []byte(metaChecksum(raw))); err != nil {
 		return err
 	}
 	if err := syncDir(g, s.tmp); err != nil {

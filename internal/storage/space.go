@@ -8,7 +8,7 @@ import (
 )
 
 // A spaceMonitor watches the free disk space and keeps the segment pool filled.
-type space struct {
+type spaceMonitor struct {
 	dir     string
 	minFree int64
 	segment int64 // file size of a spare segment, in bytes
@@ -18,24 +18,24 @@ type space struct {
 	writes  atomic.Uint64
 	wake    chan struct{}
 
-	mu      sync.Mutex // held during check
-	failed  bool       // the last statfs failed, which has been logged
-	lacking bool       // the last refill failed, which has been logged
+	mu           sync.Mutex // held during check
+	statfsFailed bool       // the last statfs failed, which has been logged
+	refillFailed bool       // the last refill failed, which has been logged
 }
 
-func newSpace(o Options, p *pool, full *atomic.Bool) *space {
-	return &space{
-		dir: o.Dir, minFree: o.MinFree, segment: roomFor(p.size), pool: p,
+func newSpaceMonitor(o Options, p *pool, full *atomic.Bool) *spaceMonitor {
+	return &spaceMonitor{
+		dir: o.Dir, minFree: o.MinFree, segment: allocatedSize(p.size), pool: p,
 		logger: o.Logger, full: full, wake: make(chan struct{}, 1),
 	}
 }
 
 // run calls check periodically until stop is closed.
-func (s *space) run(stop <-chan struct{}) {
+func (s *spaceMonitor) run(stop <-chan struct{}) {
 	t := time.NewTicker(spaceInterval)
 	defer t.Stop()
 	for {
-		_ = s.look(nil) // check logs its errors
+		_ = s.check(nil) // check logs its errors
 		select {
 		case <-stop:
 			return
@@ -46,7 +46,7 @@ func (s *space) run(stop <-chan struct{}) {
 }
 
 // wrote counts a write and occasionally triggers a check. It does not block.
-func (s *space) wrote() {
+func (s *spaceMonitor) wrote() {
 	if s.writes.Add(1)%spaceEveryWrites != 0 {
 		return
 	}
@@ -58,11 +58,11 @@ func (s *space) wrote() {
 
 // check refills the pool and updates full. It returns an error if a segment cannot be preallocated.
 // That work runs under the watchdog of g.
-func (s *space) look(g *guard) error {
+func (s *spaceMonitor) check(g *guard) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	free, ok := s.free()
-	if ok && free < s.enough()+s.segment && s.pool.release() {
+	if ok && free < s.enough()+s.segment && s.pool.dropUsed() {
 		free, ok = s.free()
 	}
 	if !ok {
@@ -76,27 +76,27 @@ func (s *space) look(g *guard) error {
 			return nil
 		}
 	}
-	s.decide(free)
+	s.updateFull(free)
 	return nil
 }
 
 // refill preallocates one segment. If that fails, the disk is considered full regardless of the
 // free space, because it may be out of inodes or over quota.
-func (s *space) refill(g *guard) error {
+func (s *spaceMonitor) refill(g *guard) error {
 	err := s.pool.refill(g)
 	if err != nil {
 		s.full.Store(true)
-		if !s.lacking {
+		if !s.refillFailed {
 			s.logger.Error("failed to preallocate a WAL segment", "error", err)
 		}
 	}
-	s.lacking = err != nil
+	s.refillFailed = err != nil
 	return err
 }
 
 // mayRefill reports whether there is space for another spare segment. While the disk is full, it
 // leaves freed space alone until there is clearly enough.
-func (s *space) mayRefill(free int64) bool {
+func (s *spaceMonitor) mayRefill(free int64) bool {
 	if s.full.Load() {
 		return free-s.segment >= s.enough()
 	}
@@ -104,10 +104,10 @@ func (s *space) mayRefill(free int64) bool {
 }
 
 // enough returns the free space at which a full disk stops being considered full.
-func (s *space) enough() int64 { return s.minFree + s.minFree/4 }
+func (s *spaceMonitor) enough() int64 { return s.minFree + s.minFree/4 }
 
 // updateFull sets full from the free space, with hysteresis.
-func (s *space) decide(free int64) {
+func (s *spaceMonitor) updateFull(free int64) {
 	switch {
 	case free < s.minFree || s.pool.missing() > 0:
 		s.setFull(true, free)
@@ -117,7 +117,7 @@ func (s *space) decide(free int64) {
 }
 
 // setFull sets full and logs any change.
-func (s *space) setFull(full bool, free int64) {
+func (s *spaceMonitor) setFull(full bool, free int64) {
 	if s.full.Swap(full) == full {
 		return
 	}
@@ -129,11 +129,11 @@ func (s *space) setFull(full bool, free int64) {
 }
 
 // free returns the free space in bytes. ok is false if statfs fails.
-func (s *space) free() (free int64, ok bool) {
+func (s *spaceMonitor) free() (free int64, ok bool) {
 	_, free, err := statfs(s.dir)
-	if err != nil && !s.failed {
+	if err != nil && !s.statfsFailed {
 		s.logger.Warn("failed to determine free disk space", "dir", s.dir, "error", err)
 	}
-	s.failed = err != nil
+	s.statfsFailed = err != nil
 	return free, err == nil
 }

@@ -15,7 +15,7 @@ import (
 func mountTmpfs(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
-	mounted(t, dir, "tmpfs", "size="+size)
+	mount(t, dir, "tmpfs", "size="+size)
 	return dir
 }
 
@@ -44,22 +44,22 @@ func small(index uint64) *raft.Log {
 func TestDiskFull(t *testing.T) {
 	disk := mountTmpfs(t, "64m")
 	dir := filepath.Join(disk, "data")
-	var book logBook
-	o := Options{Dir: dir, Logger: book.logger(), Fatal: func(err error) { t.Errorf("Fatal: %v", err) }}
+	var recorder logRecorder
+	o := Options{Dir: dir, Logger: recorder.logger(), Fatal: func(err error) { t.Errorf("Fatal: %v", err) }}
 	s := mustOpen(t, o)
-	within(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
+	eventually(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
 	if s.Full() {
 		t.Fatal("full from the start")
 	}
 
 	ballast := filepath.Join(disk, "ballast")
 	fillDisk(t, ballast, 300<<10)
-	within(t, "Full", s.Full)
-	said := func(text string) { // the message is logged just after Full changes
+	eventually(t, "Full", s.Full)
+	logged := func(text string) { // the message is logged just after Full changes
 		t.Helper()
-		within(t, text, func() bool { return book.count(text) > 0 })
+		eventually(t, text, func() bool { return recorder.count(text) > 0 })
 	}
-	said("nearly full")
+	logged("nearly full")
 
 	before := len(segments(t, dir))
 	last := uint64(0)
@@ -91,12 +91,12 @@ func TestDiskFull(t *testing.T) {
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "no longer Full", func() bool { return !s.Full() })
+	eventually(t, "no longer Full", func() bool { return !s.Full() })
 	if s.space.pool.missing() != 0 {
 		t.Fatal("the reserve was not refilled")
 	}
-	said("disk space is available again")
-	if n := book.count("nearly full"); n != 2 { // once per Open
+	logged("disk space is available again")
+	if n := recorder.count("nearly full"); n != 2 { // once per Open
 		t.Fatalf("logged the full disk %d times, want 2", n)
 	}
 }
@@ -131,14 +131,14 @@ func snapshotOnFullDisk(t *testing.T, s *Store) {
 }
 
 // Once the reserve is exhausted, the next write fails the Store. No acknowledged entry is lost.
-func TestDiskFullToTheEnd(t *testing.T) {
+func TestDiskFullWithReserveExhausted(t *testing.T) {
 	disk := mountTmpfs(t, "24m")
 	o := options(t, filepath.Join(disk, "data"))
 	o.SegmentSize = 1 << 20
 	var fatal []error
 	o.Fatal = func(err error) { fatal = append(fatal, err) }
 	s := mustOpen(t, o)
-	within(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
+	eventually(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
 	ballast := filepath.Join(disk, "ballast")
 	fillDisk(t, ballast, 0)
 	var last uint64
@@ -178,7 +178,7 @@ func lastIndex(t *testing.T, s *Store) uint64 {
 	return last
 }
 
-func TestScaling(t *testing.T) {
+func TestDefaultsScaleWithFileSystem(t *testing.T) {
 	for _, c := range []struct {
 		total, minFree int64
 		segment        int
@@ -195,24 +195,24 @@ func TestScaling(t *testing.T) {
 }
 
 // If preallocation fails although there is free space, the cause is logged once.
-func TestNoSegmentCanBePrepared(t *testing.T) {
-	var book logBook
+func TestPreallocationFailureIsLoggedOnce(t *testing.T) {
+	var recorder logRecorder
 	var full atomic.Bool
 	reserve := filepath.Join(t.TempDir(), "reserve")
-	o := Options{Dir: t.TempDir(), Logger: book.logger()}.withDefaults()
-	s := newSpace(o, &pool{dir: reserve, size: minSegmentSize, want: reserveSegments}, &full)
+	o := Options{Dir: t.TempDir(), Logger: recorder.logger()}.withDefaults()
+	s := newSpaceMonitor(o, &pool{dir: reserve, size: minSegmentSize, want: reserveSegments}, &full)
 	for range 3 {
-		if err := s.look(nil); !errors.Is(err, os.ErrNotExist) || !full.Load() {
+		if err := s.check(nil); !errors.Is(err, os.ErrNotExist) || !full.Load() {
 			t.Fatal(err, full.Load())
 		}
 	}
-	if said, wrong := book.count("failed to preallocate a WAL segment"), book.count("nearly full"); said != 1 || wrong != 0 {
-		t.Errorf("logged the failure %d times and a full disk %d times, want 1 and 0", said, wrong)
+	if logged, wrong := recorder.count("failed to preallocate a WAL segment"), recorder.count("nearly full"); logged != 1 || wrong != 0 {
+		t.Errorf("logged the failure %d times and a full disk %d times, want 1 and 0", logged, wrong)
 	}
 	if err := os.Mkdir(reserve, dirMode); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.look(nil); err != nil || full.Load() {
+	if err := s.check(nil); err != nil || full.Load() {
 		t.Error(err, full.Load())
 	}
 }
@@ -221,7 +221,7 @@ func TestNoSegmentCanBePrepared(t *testing.T) {
 func TestUnusableReserve(t *testing.T) {
 	o := options(t, t.TempDir())
 	s := mustOpen(t, o)
-	within(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
+	eventually(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
 	mustClose(t, s)
 	spares, err := filepath.Glob(filepath.Join(s.dir.reserve(), "spare-*"))
 	if err != nil || len(spares) != reserveSegments {

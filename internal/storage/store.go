@@ -24,8 +24,8 @@ type Store struct {
 	snaps  raft.SnapshotStore
 
 	full  atomic.Bool
-	space *space // nil for a volatile store
-	media Media  // replaces the directory; nil unless opened with OpenOn
+	space *spaceMonitor // nil for a volatile store
+	media Media         // replaces the directory; nil unless opened with OpenOn
 
 	wal  closer // nil for a volatile store
 	lock *os.File

@@ -92,7 +92,7 @@ func TestStableStore(t *testing.T) {
 
 // A crash between the two writes of a vote leaves no vote, rather than the old candidate paired
 // with the new term.
-func TestHalfAVote(t *testing.T) {
+func TestCrashBetweenVoteWrites(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	term, candidate := []byte("LastVoteTerm"), []byte("LastVoteCand")
 	vote := func(n uint64, c string) {
@@ -138,7 +138,7 @@ func TestClosedStore(t *testing.T) {
 }
 
 // A failure to list the snapshots must not be treated as an empty list.
-func TestSnapshotsOutOfSight(t *testing.T) {
+func TestSnapshotListErrorIsNotIgnored(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	snapshot(t, s, 90, []byte("state"))
 	away := s.dir.path("away")
@@ -182,7 +182,7 @@ func TestPermissions(t *testing.T) {
 
 // Open follows symbolic links to its own directories when it restricts permissions, but not other
 // links.
-func TestPermissionsBehindLinks(t *testing.T) {
+func TestPermissionsWithSymlinks(t *testing.T) {
 	top := t.TempDir()
 	dir, moved, link, foreign := filepath.Join(top, "data"), filepath.Join(top, "elsewhere"), filepath.Join(top, "link"), filepath.Join(top, "foreign")
 	s := mustOpen(t, options(t, dir))
@@ -241,17 +241,17 @@ func TestSecondOpener(t *testing.T) {
 	if !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), strconv.Itoa(os.Getpid())) {
 		t.Fatalf("second opener: %v", err)
 	}
-	if out := openElsewhere(t, dir); !strings.Contains(out, ErrLocked.Error()) || !strings.Contains(out, dir) {
+	if out := openInSubprocess(t, dir); !strings.Contains(out, ErrLocked.Error()) || !strings.Contains(out, dir) {
 		t.Fatalf("opener in another process: %s", out)
 	}
 	mustClose(t, s)
-	if out := openElsewhere(t, dir); !strings.Contains(out, "opened") {
+	if out := openInSubprocess(t, dir); !strings.Contains(out, "opened") {
 		t.Fatalf("opener in another process, after Close: %s", out)
 	}
 }
 
 // openInSubprocess opens dir in another process and returns that process's output.
-func openElsewhere(t *testing.T, dir string) string {
+func openInSubprocess(t *testing.T, dir string) string {
 	t.Helper()
 	c := exec.Command(os.Args[0], "-test.run=^TestHelperOpen$", "-test.v")
 	c.Env = append(os.Environ(), "STORAGE_TEST_OPEN="+dir)
@@ -277,7 +277,7 @@ func TestHelperOpen(t *testing.T) {
 	t.Log("opened")
 }
 
-func TestForeignDirectory(t *testing.T) {
+func TestOpenRejectsUnrelatedDirectory(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "thesis.txt"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -329,7 +329,7 @@ func TestFormatFile(t *testing.T) {
 
 	dir = copyDir(t, string(s.dir))
 	edit(t, format(dir), func([]byte) []byte { return nil })
-	if c := refused(t, dir); !strings.Contains(c.What, "empty") {
+	if c := wantCorrupt(t, dir); !strings.Contains(c.What, "empty") {
 		t.Errorf("empty format file: %v", c)
 	}
 
@@ -337,7 +337,7 @@ func TestFormatFile(t *testing.T) {
 	if err := os.Remove(format(dir)); err != nil {
 		t.Fatal(err)
 	}
-	if c := refused(t, dir); !strings.Contains(c.What, "missing") {
+	if c := wantCorrupt(t, dir); !strings.Contains(c.What, "missing") {
 		t.Errorf("no format file: %v", c)
 	}
 
@@ -345,7 +345,7 @@ func TestFormatFile(t *testing.T) {
 	other := mustOpen(t, options(t, t.TempDir()))
 	dir = copyDir(t, string(s.dir))
 	edit(t, format(dir), func([]byte) []byte { return newIdentity("other").encode() })
-	if c := refused(t, dir); !strings.Contains(c.What, "belongs") {
+	if c := wantCorrupt(t, dir); !strings.Contains(c.What, "belongs") {
 		t.Errorf("foreign format file: %v", c)
 	}
 	mustClose(t, other)
@@ -392,7 +392,7 @@ func TestVolatile(t *testing.T) {
 	mustClose(t, s)
 }
 
-func TestStalledIsZeroAtRest(t *testing.T) {
+func TestStalledIsZeroWhenIdle(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 50, 1)
 	if d := s.Stalled(); d > time.Second {

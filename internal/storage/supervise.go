@@ -9,7 +9,7 @@ import (
 // exceeds o.HangTimeout, supervise returns an error that wraps ErrHung, and closes the Store if
 // open returns one later.
 func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error) {
-	if err := mayKeep(); err != nil {
+	if err := checkPlatform(); err != nil {
 		return nil, err
 	}
 	type result struct {
@@ -21,8 +21,8 @@ func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error)
 		s, err := open()
 		opened <- result{s, err}
 	}()
-	dog := g.watchdog(o.HangTimeout)
-	t := time.NewTicker(min(dog.every(), startPatience/4))
+	watchdog := g.watchdog(o.HangTimeout)
+	t := time.NewTicker(min(watchdog.interval(), slowStartAfter/4))
 	defer t.Stop()
 	report := newStartReport(o.Logger)
 	for {
@@ -30,7 +30,7 @@ func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error)
 		case r := <-opened:
 			return r.s, r.err
 		case <-t.C:
-			if err := dog.look(); err != nil {
+			if err := watchdog.check(); err != nil {
 				go func() {
 					if r := <-opened; r.s != nil {
 						_ = r.s.Close()
@@ -38,7 +38,7 @@ func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error)
 				}()
 				return nil, err
 			}
-			report.look(g)
+			report.logIfDue(g)
 		}
 	}
 }
@@ -52,11 +52,11 @@ type startReport struct {
 
 func newStartReport(l *slog.Logger) *startReport {
 	now := time.Now()
-	return &startReport{logger: l, began: now, next: now.Add(startPatience)}
+	return &startReport{logger: l, began: now, next: now.Add(slowStartAfter)}
 }
 
 // logIfDue logs the current operation if a report is due.
-func (r *startReport) look(g *guard) {
+func (r *startReport) logIfDue(g *guard) {
 	now := time.Now()
 	if now.Before(r.next) {
 		return

@@ -11,8 +11,8 @@ import (
 // One hung write or sync fails Open, which logs the operation while it waits.
 func TestHangingStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var book logBook
-		o := Options{Logger: book.logger(), HangTimeout: 10 * time.Second}.withDefaults()
+		var recorder logRecorder
+		o := Options{Logger: recorder.logger(), HangTimeout: 10 * time.Second}.withDefaults()
 		g := newQuietGuard()
 		block := make(chan struct{})
 		late := OpenVolatile(Options{})
@@ -29,8 +29,8 @@ func TestHangingStart(t *testing.T) {
 		if took < 10*time.Second || took > 11*time.Second {
 			t.Errorf("failed after %v, want 10 to 11 s", took)
 		}
-		book.want(t, "opening the data directory is slow")
-		book.want(t, "sync the thing")
+		recorder.want(t, "opening the data directory is slow")
+		recorder.want(t, "sync the thing")
 		close(block)
 		<-late.stop // a Store that is returned late gets closed
 	})
@@ -39,8 +39,8 @@ func TestHangingStart(t *testing.T) {
 // Many slow steps do not count as a hang, but their progress is logged.
 func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var book logBook
-		o := Options{Logger: book.logger(), HangTimeout: 10 * time.Second}.withDefaults()
+		var recorder logRecorder
+		o := Options{Logger: recorder.logger(), HangTimeout: 10 * time.Second}.withDefaults()
 		g := newQuietGuard()
 		want := OpenVolatile(Options{})
 		s, err := supervise(o, g, func() (*Store, error) {
@@ -54,38 +54,38 @@ func TestSlowStart(t *testing.T) {
 		if s != want || err != nil || g.err() != nil {
 			t.Fatal(s, err, g.err())
 		}
-		if n := book.count("opening the data directory is slow"); n != 5 { // after 2, 12, 22, 32 and 42 s
+		if n := recorder.count("opening the data directory is slow"); n != 5 { // after 2, 12, 22, 32 and 42 s
 			t.Errorf("logged progress %d times, want 5", n)
 		}
 	})
 }
 
 func TestQuickStartIsSilent(t *testing.T) {
-	var book logBook
+	var recorder logRecorder
 	o := options(t, t.TempDir())
-	o.Logger = book.logger()
+	o.Logger = recorder.logger()
 	mustOpen(t, o)
-	if book.count("is slow") != 0 {
+	if recorder.count("is slow") != 0 {
 		t.Error("a fast Open was logged as slow")
 	}
 }
 
 // Disk failures are distinguished from other errors, and the first failure takes precedence.
-func TestStartFailure(t *testing.T) {
+func TestClassifyOpenError(t *testing.T) {
 	g := newQuietGuard()
 	var f *FailedError
 	for _, err := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, failed("x", syscall.EROFS)} {
-		if got := startFailure("d", g, err); !errors.As(got, &f) || !errors.Is(got, err) {
+		if got := classifyOpenError("d", g, err); !errors.As(got, &f) || !errors.Is(got, err) {
 			t.Errorf("%v became %v", err, got)
 		}
 	}
 	for _, err := range []error{ErrLocked, ErrNewer, syscall.EACCES, corrupt("p", "w")} {
-		if got := startFailure("d", g, err); errors.As(got, &f) {
+		if got := classifyOpenError("d", g, err); errors.As(got, &f) {
 			t.Errorf("%v became %v", err, got)
 		}
 	}
 	_ = g.fail("sync", syscall.EIO)
-	if got := startFailure("d", g, corrupt("p", "a consequence")); !errors.Is(got, syscall.EIO) {
+	if got := classifyOpenError("d", g, corrupt("p", "a consequence")); !errors.Is(got, syscall.EIO) {
 		t.Errorf("the first failure was lost: %v", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 const (
 	tracedBatches = 40
-	tracedLooks   = 100
+	tracedChecks  = 100
 )
 
 // TestHelperSyncs is the subprocess that TestEveryBatchIsSynced traces. It writes marks directly to
@@ -35,14 +35,14 @@ func TestHelperSyncs(t *testing.T) {
 		fill(t, s, 3*i+1, 3*i+3, 3)
 		mark("acknowledged")
 	}
-	within(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
+	eventually(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
 	mark("idle")
-	dog := s.g.watchdog(s.o.HangTimeout)
-	for range tracedLooks { // all the background work of an idle Store
-		if err := s.space.look(s.g); err != nil {
+	watchdog := s.g.watchdog(s.o.HangTimeout)
+	for range tracedChecks { // all the background work of an idle Store
+		if err := s.space.check(s.g); err != nil {
 			t.Fatal(err)
 		}
-		_ = dog.look()
+		_ = watchdog.check()
 	}
 	mark("busy")
 	mustClose(t, s)

@@ -8,7 +8,7 @@ import (
 )
 
 // checkPlatform returns an error if this OS cannot store data durably.
-func mayKeep() error { return nil }
+func checkPlatform() error { return nil }
 
 // fdatasync flushes the data of f and the metadata that is needed to read it back.
 func fdatasync(f *os.File) error {
@@ -21,10 +21,10 @@ func fdatasync(f *os.File) error {
 }
 
 // syncIsDurable reports whether syncing f flushes the disk's cache, which Linux always does.
-func flushes(*os.File) bool { return true }
+func syncIsDurable(*os.File) bool { return true }
 
 // fallocate allocates the range [from, to) of f, if the file system supports that.
-func reserve(f *os.File, from, to int64) error {
+func fallocate(f *os.File, from, to int64) error {
 	if err := unix.Fallocate(int(f.Fd()), 0, from, to-from); !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
 	}
@@ -33,7 +33,7 @@ func reserve(f *os.File, from, to int64) error {
 
 // syncRange starts writeback of n bytes of f at offset at, and optionally waits for it. It ignores
 // errors: the final fsync reports I/O errors, and the call is only an optimization.
-func writeOut(f *os.File, at, n int64, wait bool) {
+func syncRange(f *os.File, at, n int64, wait bool) {
 	how := unix.SYNC_FILE_RANGE_WRITE
 	if wait {
 		how |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER

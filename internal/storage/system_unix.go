@@ -14,10 +14,10 @@ import (
 func lockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
 // lockFileShared takes a shared lock on f, or returns syscall.EWOULDBLOCK.
-func shareFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) }
+func lockFileShared(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) }
 
 // processExists reports whether a process with this PID exists.
-func runs(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }
+func processExists(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }
 
 // statfs returns the total and available bytes of the file system that contains path.
 func statfs(path string) (total, free int64, err error) {

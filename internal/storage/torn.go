@@ -8,12 +8,12 @@ import (
 
 // classifyTail decides whether the bytes from s.end on, which parsed as the invalid batch b, are
 // unused space, a torn batch or corruption.
-func (s *scan) judge(data []byte, info types.SegmentInfo, b batch) {
+func (s *scan) classifyTail(data []byte, info types.SegmentInfo, b batch) {
 	rest := data[s.end:]
 	if isZero(rest) {
 		return
 	}
-	if s.damage = s.notTorn(data, info, b); s.damage == "" {
+	if s.corruption = s.whyNotTorn(data, info, b); s.corruption == "" {
 		s.torn, s.tornEntries = lastNonZero(rest)+1, len(b.entries)
 	}
 }
@@ -26,14 +26,14 @@ func (s *scan) judge(data []byte, info types.SegmentInfo, b batch) {
 //   - nothing follows the batch.
 //
 // A batch that was written only up to an arbitrary byte is also considered torn.
-func (s *scan) notTorn(data []byte, info types.SegmentInfo, b batch) string {
+func (s *scan) whyNotTorn(data []byte, info types.SegmentInfo, b batch) string {
 	if b.state == batchBroken {
 		return fmt.Sprintf("the frame at byte %d is invalid", b.end)
 	}
 	if s.end == 0 && checkHeader(data, info) != nil && !isZero(data[:segmentHeader]) {
 		return checkHeader(data, info).Error()
 	}
-	gaps, bad := s.frames(data, info, b)
+	gaps, bad := s.checkFrames(data, info, b)
 	switch next := info.BaseIndex + uint64(len(s.offsets)); {
 	case bad != 0:
 		return fmt.Sprintf("the frame at byte %d was written but fails its checksum", bad)
@@ -51,7 +51,7 @@ func (s *scan) notTorn(data []byte, info types.SegmentInfo, b batch) string {
 
 // checkFrames checks the frames of an invalid batch. gaps is the number of frames that fail because
 // of an unwritten sector. bad is the offset of a frame that fails for another reason, or 0.
-func (s *scan) frames(data []byte, info types.SegmentInfo, b batch) (gaps, bad int) {
+func (s *scan) checkFrames(data []byte, info types.SegmentInfo, b batch) (gaps, bad int) {
 	check := func(off int, ok bool) {
 		end := off + frameSize(data[off:])
 		switch {
@@ -87,7 +87,7 @@ func hidesCommit(frame []byte) bool {
 // later, or that contains only the segment index. It returns 0 if there is none.
 func findBatch(data []byte, from int, next uint64) int {
 	for off := max(from, segmentHeader-frameHeader) + frameHeader; off+frameHeader <= len(data); off += frameHeader {
-		if mayBegin(data, off, next) && readBatch(data, off).state == batchGood {
+		if mayStartBatch(data, off, next) && readBatch(data, off).state == batchGood {
 			return off
 		}
 	}
@@ -95,7 +95,7 @@ func findBatch(data []byte, from int, next uint64) int {
 }
 
 // mayStartBatch is a cheap filter for findBatch. It reports whether a batch could start at off.
-func mayBegin(data []byte, off int, next uint64) bool {
+func mayStartBatch(data []byte, off int, next uint64) bool {
 	h := data[off : off+frameHeader]
 	if h[1]|h[2]|h[3] != 0 || off+frameSize(h) > len(data) {
 		return false

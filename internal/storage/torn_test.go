@@ -50,24 +50,24 @@ func lastBatch(t *testing.T, dir string) (path string, from, to int) {
 
 // Open drops a torn batch and nothing else, and appends continue from there.
 func TestTornTail(t *testing.T) {
-	master, first, last := sample(t)
+	template, first, last := sample(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	tear := map[string]func(b []byte){ // b is a batch
 		"zeros from a random offset": func(b []byte) { clear(b[r.IntN(len(b)-16):]) },
-		"only the beginning":      func(b []byte) { clear(b[8+r.IntN(100):]) },
-		"nothing but the end":     func(b []byte) { clear(b[:len(b)-8-r.IntN(100)]) },
-		"all but the commit":      func(b []byte) { clear(b[len(b)-8:]) },
+		"only the beginning":         func(b []byte) { clear(b[8+r.IntN(100):]) },
+		"nothing but the end":        func(b []byte) { clear(b[:len(b)-8-r.IntN(100)]) },
+		"all but the commit":         func(b []byte) { clear(b[len(b)-8:]) },
 	}
 	for name, f := range tear {
 		for range 6 {
-			dir := copyDir(t, master)
+			dir := copyDir(t, template)
 			path, from, to := lastBatch(t, dir)
 			edit(t, path, func(b []byte) []byte { f(b[from:to]); return b })
-			healed(t, name, dir, first, last-5)
+			checkRepaired(t, name, dir, first, last-5)
 		}
 	}
 	for range 30 { // an arbitrary subset of the sectors was written
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		path, from, to := lastBatch(t, dir)
 		edit(t, path, func(b []byte) []byte {
 			for whole := bytes.Clone(b); ; copy(b, whole) {
@@ -76,7 +76,7 @@ func TestTornTail(t *testing.T) {
 				}
 			}
 		})
-		healed(t, "sectors", dir, first, last-5)
+		checkRepaired(t, "sectors", dir, first, last-5)
 	}
 }
 
@@ -94,16 +94,16 @@ func dropSectors(r *rand.Rand, b []byte, from, to int) {
 
 // checkRepaired checks that Open drops a torn batch from dir, finds the entries first to last, and
 // accepts appends.
-func healed(t *testing.T, name, dir string, first, last uint64) {
+func checkRepaired(t *testing.T, name, dir string, first, last uint64) {
 	t.Helper()
-	var book logBook
+	var recorder logRecorder
 	o := options(t, dir)
-	o.Logger = book.logger()
+	o.Logger = recorder.logger()
 	s, err := Open(o)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	book.want(t, "dropped a torn batch")
+	recorder.want(t, "dropped a torn batch")
 	if _, data, scan := tailOf(t, dir); scan.torn != 0 || !isZero(data[scan.end:]) {
 		t.Fatalf("%s: the torn batch was not zeroed", name)
 	}
@@ -118,28 +118,28 @@ func healed(t *testing.T, name, dir string, first, last uint64) {
 
 // After a clean shutdown, a batch that looks torn is corruption.
 func TestTornTailAfterCleanShutdown(t *testing.T) {
-	master, _, _ := sample(t)
-	s := mustOpen(t, options(t, master))
+	template, _, _ := sample(t)
+	s := mustOpen(t, options(t, template))
 	mustClose(t, s)
-	path, from, to := lastBatch(t, master)
+	path, from, to := lastBatch(t, template)
 	edit(t, path, func(b []byte) []byte { clear(b[from+8 : to]); return b })
-	if c := refused(t, master); !strings.Contains(c.What, "closed cleanly") {
+	if c := wantCorrupt(t, template); !strings.Contains(c.What, "closed cleanly") {
 		t.Error(c)
 	}
 	edit(t, path, func(b []byte) []byte { clear(b[from:to]); return b })
-	if c := refused(t, master); !strings.Contains(c.What, "at the last shutdown") {
+	if c := wantCorrupt(t, template); !strings.Contains(c.What, "at the last shutdown") {
 		t.Error(c)
 	}
 }
 
 // A bit flip anywhere in the log is detected, including in the last batch.
 func TestFlippedBitInLog(t *testing.T) {
-	master, _, _ := sample(t)
+	template, _, _ := sample(t)
 	r := rand.New(rand.NewPCG(3, 4))
-	all := segments(t, master)
-	_, _, tail := tailOf(t, master)
+	all := segments(t, template)
+	_, _, tail := tailOf(t, template)
 	for i := range 6 * len(all) {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		path := segments(t, dir)[i%len(all)]
 		end := tail.end
 		if i%len(all) < len(all)-1 {
@@ -147,24 +147,24 @@ func TestFlippedBitInLog(t *testing.T) {
 		}
 		off, bit := r.IntN(end), r.IntN(8)
 		flip(t, path, off, bit)
-		if c := refused(t, dir); c.Path != path {
+		if c := wantCorrupt(t, dir); c.Path != path {
 			t.Errorf("flip in %s at %d: %v", path, off, c)
 		}
 		_ = os.RemoveAll(dir)
 	}
 	for range 10 {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		path, from, to := lastBatch(t, dir)
 		flip(t, path, from+r.IntN(to-from), r.IntN(8))
-		_ = refused(t, dir)
+		_ = wantCorrupt(t, dir)
 		_ = os.RemoveAll(dir)
 	}
 }
 
 // Flip every bit of every frame header in the last batch, and a sample of the payload bits.
 func TestFlippedBitInLastBatch(t *testing.T) {
-	master, _, _ := sample(t)
-	path, from, to := lastBatch(t, master)
+	template, _, _ := sample(t)
+	path, from, to := lastBatch(t, template)
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -184,13 +184,13 @@ func TestFlippedBitInLastBatch(t *testing.T) {
 		}
 		tried++
 		data[bit/8] ^= 1 << (bit % 8)
-		if s := scanSegment(data, segmentInfo(base, id)); s.damage == "" {
+		if s := scanSegment(data, segmentInfo(base, id)); s.corruption == "" {
 			t.Errorf("bit %d of byte %d (the batch is at %d to %d) was misclassified as torn", bit%8, bit/8, from, to)
 		}
 		data[bit/8] ^= 1 << (bit % 8)
 	}
-	if s := scanSegment(data, segmentInfo(base, id)); s.damage != "" || tried < 6*64 {
-		t.Fatal(s.damage, tried)
+	if s := scanSegment(data, segmentInfo(base, id)); s.corruption != "" || tried < 6*64 {
+		t.Fatal(s.corruption, tried)
 	}
 }
 
@@ -204,16 +204,16 @@ func sealedEnd(t *testing.T, path string) int {
 }
 
 func TestBadBatchBeforeGoodOne(t *testing.T) {
-	master, _, _ := sample(t)
-	_, _, tail := tailOf(t, master)
+	template, _, _ := sample(t)
+	_, _, tail := tailOf(t, template)
 	for i, off := range tail.offsets[:len(tail.offsets)-5] {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		path, _, _ := tailOf(t, dir)
 		edit(t, path, func(b []byte) []byte { // Zero the frame header and the rest of its sector.
 			clear(b[off : off/sectorSize*sectorSize+sectorSize])
 			return b
 		})
-		if c := refused(t, dir); c.Path != path {
+		if c := wantCorrupt(t, dir); c.Path != path {
 			t.Errorf("entry number %d: %v", i, c)
 		}
 	}
@@ -225,7 +225,7 @@ func TestBatchLargerThanItsSegment(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 10, 1)
 	big := entry(11)
-	big.Data = bytes.Repeat([]byte("x"), 3*int(roomFor(minSegmentSize)))
+	big.Data = bytes.Repeat([]byte("x"), 3*int(allocatedSize(minSegmentSize)))
 	if err := s.Log().StoreLog(big); err != nil {
 		t.Fatal(err)
 	}
@@ -243,46 +243,46 @@ func TestBatchLargerThanItsSegment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clear(data[roomFor(minSegmentSize):])
+	clear(data[allocatedSize(minSegmentSize):])
 	scan := scanSegment(data, segmentInfo(1, 0))
-	if scan.damage != "" || scan.torn == 0 || len(scan.offsets) != 10 {
-		t.Fatal(scan.damage, scan.torn, len(scan.offsets))
+	if scan.corruption != "" || scan.torn == 0 || len(scan.offsets) != 10 {
+		t.Fatal(scan.corruption, scan.torn, len(scan.offsets))
 	}
-	if cut := scanSegment(data[:roomFor(minSegmentSize)], segmentInfo(1, 0)); cut.damage == "" {
+	if cut := scanSegment(data[:allocatedSize(minSegmentSize)], segmentInfo(1, 0)); cut.corruption == "" {
 		t.Fatal("a truncated segment was accepted as torn")
 	}
 }
 
 // A truncated last segment is repaired if it lost only trailing zeros, and rejected if it may have
 // lost a batch.
-func TestCutTail(t *testing.T) {
-	master, first, last := sample(t)
+func TestTruncatedLastSegment(t *testing.T) {
+	template, first, last := sample(t)
 	for name, c := range map[string]struct {
-		at    func(from, to, size int) int
-		heals bool
+		at         func(from, to, size int) int
+		repairable bool
 	}{
 		"in the zeros":            {func(_, _, size int) int { return size - 100 }, true},
-		"just after the batch":   {func(_, to, _ int) int { return to + frameHeader }, true},
+		"just after the batch":    {func(_, to, _ int) int { return to + frameHeader }, true},
 		"at the end of the batch": {func(_, to, _ int) int { return to }, false},
 		"inside the batch":        {func(from, to, _ int) int { return from + (to-from)/2 + 3 }, false},
 	} {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		path, from, to := lastBatch(t, dir)
 		edit(t, path, func(b []byte) []byte { return b[:c.at(from, to, len(b))] })
-		if !c.heals {
-			if c := refused(t, dir); c.Path != path {
+		if !c.repairable {
+			if c := wantCorrupt(t, dir); c.Path != path {
 				t.Errorf("%s: %v", name, c)
 			}
 			continue
 		}
-		var book logBook
+		var recorder logRecorder
 		o := options(t, dir)
-		o.Logger = book.logger()
+		o.Logger = recorder.logger()
 		s, err := Open(o)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		book.want(t, "was truncated")
+		recorder.want(t, "was truncated")
 		checkLog(t, s, first, last)
 		fill(t, s, last+1, last+3, 1)
 		if err := s.Close(); err != nil {

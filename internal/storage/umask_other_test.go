@@ -7,4 +7,4 @@ import "os"
 // umask does nothing on systems without file modes.
 func umask(int) int { return 0 }
 
-func ownerAndNumber(os.FileInfo) string { return "" }
+func ownerAndInode(os.FileInfo) string { return "" }

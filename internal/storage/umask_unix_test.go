@@ -11,7 +11,7 @@ import (
 func umask(mask int) int { return syscall.Umask(mask) }
 
 // ownerAndInode returns a file's UID, GID and inode number.
-func ownerAndNumber(info os.FileInfo) string {
+func ownerAndInode(info os.FileInfo) string {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return ""

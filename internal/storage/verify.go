@@ -15,13 +15,13 @@ import (
 // A logCheck verifies the whole log before raft-wal opens it. raft-wal itself checks only the last
 // batch, and assumes that a bad one is torn.
 type logCheck struct {
-	dir    string
-	meta   *metaFile
-	clean  bool // the last shutdown was clean, so no batch can be torn
-	logger *slog.Logger
-	g      *guard
-	look   bool // verify without repairing
-	buf    []byte
+	dir      string
+	meta     *metaFile
+	clean    bool // the last shutdown was clean, so no batch can be torn
+	logger   *slog.Logger
+	g        *guard
+	readOnly bool // verify without repairing
+	buf      []byte
 
 	// Results.
 	first, last uint64 // index of the first and last entry; 0 for an empty log
@@ -49,9 +49,9 @@ func (c *logCheck) run() error {
 			return err
 		}
 		if info.SealTime.IsZero() {
-			return c.tail(state)
+			return c.checkTail(state)
 		}
-		if err := c.sealed(info); err != nil {
+		if err := c.checkSealed(info); err != nil {
 			return err
 		}
 	}
@@ -73,7 +73,7 @@ func (c *logCheck) checkInfo(segs []types.SegmentInfo, i int) error {
 }
 
 // checkSealed verifies a sealed segment.
-func (c *logCheck) sealed(info types.SegmentInfo) error {
+func (c *logCheck) checkSealed(info types.SegmentInfo) error {
 	path := c.path(info)
 	data, err := c.read(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -84,24 +84,24 @@ func (c *logCheck) sealed(info types.SegmentInfo) error {
 	}
 	s := scanSegment(data, info)
 	switch {
-	case s.damage != "":
-		return corrupt(path, "%s", s.damage)
+	case s.corruption != "":
+		return corrupt(path, "%s", s.corruption)
 	case !s.sealed || s.torn > 0:
 		return corrupt(path, "it ends early, at byte %d", s.end)
 	case s.indexStart != info.IndexStart || info.MinIndex < info.BaseIndex || info.MaxIndex-info.BaseIndex >= uint64(len(s.offsets)):
 		return corrupt(path, "it does not contain entries %d to %d, which the meta file lists", info.MinIndex, info.MaxIndex)
 	}
-	c.saw(logPart{path, info.BaseIndex, info.MinIndex, info.MaxIndex, s.offsets})
+	c.addPart(logPart{path, info.BaseIndex, info.MinIndex, info.MaxIndex, s.offsets})
 	return nil
 }
 
 // checkTail verifies the active segment and repairs the effects of a crash.
-func (c *logCheck) tail(state types.PersistentState) error {
+func (c *logCheck) checkTail(state types.PersistentState) error {
 	info := state.Segments[len(state.Segments)-1]
 	path := c.path(info)
 	data, err := c.read(path)
 	if errors.Is(err, os.ErrNotExist) {
-		if c.meta.hasFile(info.ID) {
+		if c.meta.wasCreated(info.ID) {
 			return corrupt(path, "the last log segment, which starts at entry %d, is missing", info.BaseIndex)
 		}
 		return nil // crashed after listing the segment but before creating its file
@@ -109,32 +109,32 @@ func (c *logCheck) tail(state types.PersistentState) error {
 	if err != nil {
 		return err
 	}
-	made := roomFor(int64(info.SizeLimit))
-	cut := made - int64(len(data))
-	if cut > 0 {
-		data = append(data, make([]byte, cut)...)
+	allocated := allocatedSize(int64(info.SizeLimit))
+	missing := allocated - int64(len(data))
+	if missing > 0 {
+		data = append(data, make([]byte, missing)...)
 	}
 	s := scanSegment(data, info)
-	if s.damage != "" {
-		return corrupt(path, "%s", s.damage)
+	if s.corruption != "" {
+		return corrupt(path, "%s", s.corruption)
 	}
-	if cut > 0 {
-		if s.torn > 0 || made-cut < int64(s.end)+frameHeader {
-			return corrupt(path, "it is truncated at byte %d, and acknowledged entries may be missing", made-cut)
+	if missing > 0 {
+		if s.torn > 0 || allocated-missing < int64(s.end)+frameHeader {
+			return corrupt(path, "it is truncated at byte %d, and acknowledged entries may be missing", allocated-missing)
 		}
-		if err := c.lengthen(path, made-cut, made); err != nil {
+		if err := c.extend(path, allocated-missing, allocated); err != nil {
 			return err
 		}
 	}
 	if n := uint64(len(s.offsets)); n > 0 {
-		c.saw(logPart{path, info.BaseIndex, info.MinIndex, info.BaseIndex + n - 1, s.offsets})
+		c.addPart(logPart{path, info.BaseIndex, info.MinIndex, info.BaseIndex + n - 1, s.offsets})
 	}
 	if s.torn > 0 {
-		if err := c.heal(path, len(data), s); err != nil {
+		if err := c.dropTorn(path, len(data), s); err != nil {
 			return err
 		}
 	}
-	if s.sealed && !c.look {
+	if s.sealed && !c.readOnly {
 		return c.finishRotation(state, s)
 	}
 	return nil
@@ -142,8 +142,8 @@ func (c *logCheck) tail(state types.PersistentState) error {
 
 // extend restores the trailing zeros of a truncated last segment. No entries can have been lost,
 // because batches are contiguous and the caller found zeros after the last one.
-func (c *logCheck) lengthen(path string, from, to int64) error {
-	if c.look {
+func (c *logCheck) extend(path string, from, to int64) error {
+	if c.readOnly {
 		return nil
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, fileMode)
@@ -159,12 +159,12 @@ func (c *logCheck) lengthen(path string, from, to int64) error {
 
 // dropTorn overwrites a torn batch with zeros, so that a later check does not find its remains
 // after newer batches.
-func (c *logCheck) heal(path string, size int, s scan) error {
+func (c *logCheck) dropTorn(path string, size int, s scan) error {
 	if c.clean {
 		return corrupt(path, "the log was closed cleanly, but it ends in an unfinished batch at byte %d", s.end)
 	}
 	c.torn = s.torn
-	if c.look {
+	if c.readOnly {
 		return nil
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, fileMode)
@@ -200,7 +200,7 @@ func (c *logCheck) finishRotation(state types.PersistentState, s scan) error {
 }
 
 // addPart records that the log contains the entries of p.
-func (c *logCheck) saw(p logPart) {
+func (c *logCheck) addPart(p logPart) {
 	if c.first == 0 {
 		c.first = p.first
 	}

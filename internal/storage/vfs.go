@@ -57,7 +57,7 @@ func (d *segmentDir) noteCreated(name string) error {
 	if err != nil {
 		return err
 	}
-	return d.meta.created(id)
+	return d.meta.markCreated(id)
 }
 
 // Delete moves an obsolete segment into the pool.

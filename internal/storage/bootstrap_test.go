@@ -25,7 +25,7 @@ func seedOf(state []byte) Seed {
 	}
 }
 
-func TestPlant(t *testing.T) {
+func TestBootstrap(t *testing.T) {
 	defer umask(umask(0))
 	dir := filepath.Join(t.TempDir(), "data")
 	state := bytes.Repeat([]byte("state"), 10_000)
@@ -59,7 +59,7 @@ func TestPlant(t *testing.T) {
 }
 
 // Bootstrap leaves a directory that contains any kind of data unchanged.
-func TestPlantRefuses(t *testing.T) {
+func TestBootstrapRejectsNonEmptyDirectory(t *testing.T) {
 	used := t.TempDir()
 	s := mustOpen(t, options(t, used))
 	if _, err := Bootstrap(Options{Dir: used}, seedOf(nil)); !errors.Is(err, ErrHasData) && !errors.Is(err, ErrLocked) {
@@ -89,7 +89,7 @@ func TestPlantRefuses(t *testing.T) {
 
 var errNoState = errors.New("no state")
 
-func TestPlantFails(t *testing.T) {
+func TestBootstrapCleansUpAfterFailure(t *testing.T) {
 	parent := t.TempDir()
 	s := seedOf(nil)
 	s.Write = func(io.Writer) error { return errNoState }
@@ -109,13 +109,13 @@ func TestPlantFails(t *testing.T) {
 }
 
 // An interrupted restore must not be mistaken for an empty directory.
-func TestHalfPlanted(t *testing.T) {
+func TestInterruptedBootstrapIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := Bootstrap(Options{Dir: dir}, seedOf([]byte("state"))); err != nil {
 		t.Fatal(err)
 	}
 	whole := layout(dir)
-	if err := os.WriteFile(whole.planting(), nil, 0o600); err != nil {
+	if err := os.WriteFile(whole.restoreMarker(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := mustOpen(t, options(t, dir)) // crashed just before removing the marker
@@ -123,7 +123,7 @@ func TestHalfPlanted(t *testing.T) {
 		t.Errorf("snapshot index is %d, want 41", index)
 	}
 	mustClose(t, s)
-	if ok, err := exists(whole.planting()); ok || err != nil {
+	if ok, err := exists(whole.restoreMarker()); ok || err != nil {
 		t.Errorf("the marker is still there (%v)", err)
 	}
 	half := layout(t.TempDir())
@@ -131,10 +131,10 @@ func TestHalfPlanted(t *testing.T) {
 		if err := os.Mkdir(half.path(name), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(options(t, string(half))); !errors.Is(err, ErrHalfPlanted) {
+		if _, err := Open(options(t, string(half))); !errors.Is(err, ErrRestoreInterrupted) {
 			t.Errorf("Open: got %v, want ErrRestoreInterrupted", err)
 		}
-		if _, err := Bootstrap(Options{Dir: string(half)}, seedOf(nil)); !errors.Is(err, ErrHalfPlanted) {
+		if _, err := Bootstrap(Options{Dir: string(half)}, seedOf(nil)); !errors.Is(err, ErrRestoreInterrupted) {
 			t.Errorf("Bootstrap: got %v, want ErrRestoreInterrupted", err)
 		}
 	}

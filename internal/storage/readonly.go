@@ -31,21 +31,21 @@ func OpenReadOnly(o Options) (*View, error) {
 	g := newQuietGuard()
 	var v *View
 	_, err := supervise(o, g, func() (_ *Store, err error) {
-		v, err = look(o, g)
+		v, err = openView(o, g)
 		return nil, err
 	})
 	if err != nil {
-		return nil, startFailure(o.Dir, g, err)
+		return nil, classifyOpenError(o.Dir, g, err)
 	}
 	return v, nil
 }
 
-func look(o Options, g *guard) (*View, error) {
+func openView(o Options, g *guard) (*View, error) {
 	dir := layout(o.Dir)
-	if err := dir.mustHaveData(); err != nil {
+	if err := dir.requireData(); err != nil {
 		return nil, err
 	}
-	lock, err := shareDir(o.Dir, dir.lock())
+	lock, err := lockDirShared(o.Dir, dir.lock())
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (v *View) read(o Options, dir layout, g *guard) (err error) {
 	if v.id, err = readIdentity(dir.format()); err != nil {
 		return err
 	}
-	if err := dir.whole(); err != nil {
+	if err := dir.checkComplete(); err != nil {
 		return err
 	}
 	meta, _, err := readMetaFile(dir.meta(), v.id.node, g)
@@ -69,7 +69,7 @@ func (v *View) read(o Options, dir layout, g *guard) (err error) {
 		return err
 	}
 	s := &Store{o: o, dir: dir, g: g}
-	log := &logCheck{dir: dir.log(), meta: meta, logger: o.Logger, g: g, look: true}
+	log := &logCheck{dir: dir.log(), meta: meta, logger: o.Logger, g: g, readOnly: true}
 	v.snaps = &snapshotStore{g: g, dir: dir.snapshots(), logger: o.Logger, readers: make(map[string]int), ignored: make(map[string]error)}
 	if err := s.verify(log, v.snaps); err != nil {
 		return err
@@ -142,7 +142,7 @@ func (v *View) Close() error {
 
 // lockDirShared takes a shared lock on the data directory dir, using the lock file at path. It
 // returns nil if that file does not exist.
-func shareDir(dir, path string) (*os.File, error) {
+func lockDirShared(dir, path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil //nolint:nilnil // a missing lock file is not an error
@@ -150,7 +150,7 @@ func shareDir(dir, path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := shareFile(f); err != nil {
+	if err := lockFileShared(f); err != nil {
 		return nil, errors.Join(inUse(dir, path, err), f.Close())
 	}
 	return f, nil

@@ -7,43 +7,43 @@ import (
 )
 
 // writebackStep is the number of bytes that are flushed or truncated at a time.
-const flowStep = 1 << 20
+const writebackStep = 1 << 20
 
 // A writebackFile writes a large file in place and has the kernel flush it incrementally. Otherwise
 // the final fsync would write the whole file at once and delay the WAL syncs that clients wait for
 // (by 43 to 82 ms for an 80 MB file in our measurements).
-type flow struct {
+type writebackFile struct {
 	f *os.File
 	// syncFD is a second descriptor for the same file, used for sync_file_range. The kernel reports
 	// a writeback error once per descriptor, so using f would hide the error from the final fsync.
-	hurry *os.File
+	syncFD *os.File
 	// Byte counts: written to the file, submitted for writeback, and known to be flushed.
-	size, begun, ended int64
+	size, submitted, flushed int64
 }
 
 // openWriteback opens or creates the file at path, without truncating it.
-func startFlow(path string) (*flow, error) {
+func openWriteback(path string) (*writebackFile, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, fileMode)
 	if err != nil {
 		return nil, err
 	}
-	hurry, err := os.OpenFile(path, os.O_WRONLY, 0)
+	syncFD, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &flow{f: f, hurry: hurry}, nil
+	return &writebackFile{f: f, syncFD: syncFD}, nil
 }
 
 // Write appends p. It blocks until writeback is at most two steps behind.
-func (w *flow) Write(p []byte) (int, error) {
+func (w *writebackFile) Write(p []byte) (int, error) {
 	n, err := w.f.Write(p)
 	w.size += int64(n)
-	for w.size-w.begun >= flowStep {
-		writeOut(w.hurry, w.begun, flowStep, false)
-		w.begun += flowStep
-		if w.begun-w.ended > flowStep {
-			writeOut(w.hurry, w.ended, flowStep, true)
-			w.ended += flowStep
+	for w.size-w.submitted >= writebackStep {
+		syncRange(w.syncFD, w.submitted, writebackStep, false)
+		w.submitted += writebackStep
+		if w.submitted-w.flushed > writebackStep {
+			syncRange(w.syncFD, w.flushed, writebackStep, true)
+			w.flushed += writebackStep
 		}
 	}
 	return n, err
@@ -51,13 +51,13 @@ func (w *flow) Write(p []byte) (int, error) {
 
 // truncate discards the old contents that follow the last byte written. It frees them in small
 // steps, so that no single system call takes long.
-func (w *flow) cut(g *guard) error {
+func (w *writebackFile) truncate(g *guard) error {
 	st, err := w.f.Stat()
 	if err != nil {
 		return err
 	}
 	for at := st.Size(); at > w.size; time.Sleep(time.Millisecond) {
-		at = max(w.size, at-flowStep)
+		at = max(w.size, at-writebackStep)
 		if err := g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
 			return err
 		}
@@ -66,4 +66,4 @@ func (w *flow) cut(g *guard) error {
 }
 
 // Close closes the file without syncing it.
-func (w *flow) Close() error { return errors.Join(w.f.Close(), w.hurry.Close()) }
+func (w *writebackFile) Close() error { return errors.Join(w.f.Close(), w.syncFD.Close()) }

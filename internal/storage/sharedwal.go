@@ -15,8 +15,8 @@ import (
 type sharedWAL struct {
 	raft.LogStore
 	closer
-	reading sync.RWMutex // read-locked by readers, write-locked by Close
-	cutting sync.Mutex   // held during DeleteRange and while a read is retried
+	reading    sync.RWMutex // read-locked by readers, write-locked by Close
+	truncating sync.Mutex   // held during DeleteRange and while a read is retried
 }
 
 func (w *sharedWAL) FirstIndex() (uint64, error) {
@@ -40,15 +40,15 @@ func (w *sharedWAL) GetLog(index uint64, out *raft.Log) error {
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) {
 		return err
 	}
-	w.cutting.Lock()
-	defer w.cutting.Unlock()
+	w.truncating.Lock()
+	defer w.truncating.Unlock()
 	return w.LogStore.GetLog(index, out)
 }
 
 // DeleteRange waits only for readers that are retrying.
 func (w *sharedWAL) DeleteRange(lo, hi uint64) error {
-	w.cutting.Lock()
-	defer w.cutting.Unlock()
+	w.truncating.Lock()
+	defer w.truncating.Unlock()
 	return w.LogStore.DeleteRange(lo, hi)
 }
 

@@ -13,25 +13,25 @@ import (
 )
 
 func TestMissingAndShortSegments(t *testing.T) {
-	master, _, _ := sample(t)
-	for i := range segments(t, master) {
-		dir := copyDir(t, master)
+	template, _, _ := sample(t)
+	for i := range segments(t, template) {
+		dir := copyDir(t, template)
 		path := segments(t, dir)[i]
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		if c := refused(t, dir); c.Path != path || !strings.Contains(c.What, "missing") {
+		if c := wantCorrupt(t, dir); c.Path != path || !strings.Contains(c.What, "missing") {
 			t.Errorf("segment %d removed: %v", i, c)
 		}
 
-		dir = copyDir(t, master)
+		dir = copyDir(t, template)
 		path = segments(t, dir)[i]
 		edit(t, path, func(b []byte) []byte { return b[:lastNonZero(b)/3] })
-		if c := refused(t, dir); c.Path != path {
+		if c := wantCorrupt(t, dir); c.Path != path {
 			t.Errorf("segment %d truncated: %v", i, c)
 		}
 
-		dir = copyDir(t, master)
+		dir = copyDir(t, template)
 		path = segments(t, dir)[i]
 		other := segments(t, dir)[(i+1)%len(segments(t, dir))]
 		b, err := os.ReadFile(other)
@@ -39,11 +39,11 @@ func TestMissingAndShortSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 		edit(t, path, func([]byte) []byte { return b })
-		if c := refused(t, dir); c.Path != path {
+		if c := wantCorrupt(t, dir); c.Path != path {
 			t.Errorf("segment %d replaced: %v", i, c)
 		}
 	}
-	dir := copyDir(t, master)
+	dir := copyDir(t, template)
 	foreign := filepath.Join(dir, "log", "mine.wal")
 	if err := os.WriteFile(foreign, []byte("x"), fileMode); err != nil {
 		t.Fatal(err)
@@ -52,16 +52,16 @@ func TestMissingAndShortSegments(t *testing.T) {
 	if _, err := Open(options(t, dir)); !errors.As(err, &c) {
 		t.Errorf("unrelated .wal file: got %v, want a CorruptError", err)
 	}
-	mustLook(t, dir) // no entries are missing, so a read-only open succeeds
+	readView(t, dir) // no entries are missing, so a read-only open succeeds
 }
 
-func TestMetaFile(t *testing.T) {
-	master, first, last := sample(t)
+func TestMetaFileSurvivesOneCorruptCopy(t *testing.T) {
+	template, first, last := sample(t)
 	meta := func(dir string) string { return layout(dir).meta() }
 	r := rand.New(rand.NewPCG(5, 6))
 	const used = metaHeader + 100
 	for i := range 24 {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		off := r.IntN(used) + i%2*metaSlot
 		flip(t, meta(dir), off, r.IntN(8))
 		s, err := Open(options(t, dir))
@@ -84,44 +84,44 @@ func TestMetaFile(t *testing.T) {
 		"zeros":        func(b []byte) []byte { clear(b); return b },
 		"foreign":      func(b []byte) []byte { return []byte(strings.Repeat("foreign ", 100)) },
 	} {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		edit(t, meta(dir), change)
-		if c := refused(t, dir); c.Path != meta(dir) {
+		if c := wantCorrupt(t, dir); c.Path != meta(dir) {
 			t.Errorf("%s: %v", what, c)
 		}
 	}
-	dir := copyDir(t, master)
+	dir := copyDir(t, template)
 	if err := os.Remove(meta(dir)); err != nil {
 		t.Fatal(err)
 	}
-	if c := refused(t, dir); c.Path != meta(dir) {
+	if c := wantCorrupt(t, dir); c.Path != meta(dir) {
 		t.Errorf("missing: %v", c)
 	}
 }
 
 func TestFlippedBitInFormatAndMarker(t *testing.T) {
-	master, first, last := sample(t)
+	template, first, last := sample(t)
 	r := rand.New(rand.NewPCG(7, 8))
-	format, err := os.ReadFile(layout(master).format())
+	format, err := os.ReadFile(layout(template).format())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 30 {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		flip(t, layout(dir).format(), r.IntN(len(format)), r.IntN(8))
 		if _, err := Open(options(t, dir)); err == nil {
 			t.Fatal("Open accepted a format file with a flipped bit")
 		}
 		_ = os.RemoveAll(dir)
 	}
-	s := mustOpen(t, options(t, master))
+	s := mustOpen(t, options(t, template))
 	mustClose(t, s)
-	marker, err := os.ReadFile(layout(master).marker())
+	marker, err := os.ReadFile(layout(template).marker())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 8 { // a corrupt marker is treated as missing
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		flip(t, layout(dir).marker(), r.IntN(len(marker)), r.IntN(8))
 		s := mustOpen(t, options(t, dir))
 		checkLog(t, s, first, last)
@@ -130,30 +130,30 @@ func TestFlippedBitInFormatAndMarker(t *testing.T) {
 }
 
 // A corrupt newest snapshot is fatal if the log does not reach back to the previous snapshot.
-func TestDamagedSnapshot(t *testing.T) {
-	master, _, _ := sample(t) // snapshots 150 and 300, log from 200 on
+func TestCorruptSnapshotIsRejected(t *testing.T) {
+	template, _, _ := sample(t) // snapshots 150 and 300, log from 200 on
 	r := rand.New(rand.NewPCG(9, 10))
-	for _, file := range []string{metaJSON, stateFile, sealFile} {
+	for _, file := range []string{metaJSON, stateFile, checksumFile} {
 		for range 8 {
-			dir := copyDir(t, master)
+			dir := copyDir(t, template)
 			path := newestSnapshotDir(t, dir)
 			b, err := os.ReadFile(filepath.Join(path, file))
 			if err != nil {
 				t.Fatal(err)
 			}
 			flip(t, filepath.Join(path, file), r.IntN(len(b)), r.IntN(8))
-			if c := refused(t, dir); c.Path != path {
+			if c := wantCorrupt(t, dir); c.Path != path {
 				t.Error(c)
 			}
 		}
 	}
 	for _, file := range []string{metaJSON, stateFile, ""} {
-		dir := copyDir(t, master)
+		dir := copyDir(t, template)
 		path := newestSnapshotDir(t, dir)
 		if err := os.RemoveAll(filepath.Join(path, file)); err != nil {
 			t.Fatal(err)
 		}
-		_ = refused(t, dir)
+		_ = wantCorrupt(t, dir)
 	}
 }
 
@@ -167,7 +167,7 @@ func newestSnapshotDir(t *testing.T, dir string) string {
 }
 
 // A corrupt snapshot is deleted if the log still contains all of its entries.
-func TestDamagedSnapshotThatTheLogReplaces(t *testing.T) {
+func TestCorruptSnapshotCoveredByLogIsRemoved(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		s := mustOpen(t, options(t, t.TempDir()))
 		fill(t, s, 1, 400, 9)
@@ -199,7 +199,7 @@ func (f writerFunc) Write(p []byte) (int, error) {
 
 // A crash right after a corrupt snapshot is deleted must not prevent the next start, even if the
 // previous shutdown was clean.
-func TestCrashWhileASnapshotIsRemoved(t *testing.T) {
+func TestCrashWhileRemovingCorruptSnapshot(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 400, 9)
 	snapshot(t, s, 300, []byte("state"))
@@ -236,7 +236,7 @@ func TestUnfinishedSnapshotIsRemoved(t *testing.T) {
 
 // A crash while installing a snapshot from the leader leaves a log that ends before the snapshot.
 // Open empties the log, and appends continue after the snapshot.
-func TestLogBeforeSnapshot(t *testing.T) {
+func TestLogEndingBeforeSnapshotIsDiscarded(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 100, 9)
 	snapshot(t, s, 500, []byte("arrived"))
@@ -254,7 +254,7 @@ func TestGapBetweenSnapshotAndLog(t *testing.T) {
 	if err := s.Log().DeleteRange(1, 350); err != nil {
 		t.Fatal(err)
 	}
-	if c := refused(t, crashed(t, s)); !strings.Contains(c.What, "351") || !strings.Contains(c.What, "300") {
+	if c := wantCorrupt(t, crashed(t, s)); !strings.Contains(c.What, "351") || !strings.Contains(c.What, "300") {
 		t.Error(c)
 	}
 }

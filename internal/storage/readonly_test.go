@@ -15,7 +15,7 @@ import (
 )
 
 // viewContents is what OpenReadOnly found in a directory, for comparison with Open.
-type seen struct {
+type viewContents struct {
 	id       identity
 	logs     []raft.Log
 	snapshot uint64
@@ -24,17 +24,17 @@ type seen struct {
 
 // readView reads dir with OpenReadOnly and checks that nothing on disk changes. It returns nil if
 // dir has no format file.
-func mustLook(t testing.TB, dir string) *seen {
+func readView(t testing.TB, dir string) *viewContents {
 	t.Helper()
 	if ok, err := exists(layout(dir).format()); err != nil || !ok {
 		return nil
 	}
-	before := everything(t, dir)
+	before := fingerprint(t, dir)
 	v, err := OpenReadOnly(Options{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &seen{id: v.id}
+	s := &viewContents{id: v.id}
 	list, err := v.Snapshots()
 	if err != nil {
 		t.Fatal(err)
@@ -62,14 +62,14 @@ func mustLook(t testing.TB, dir string) *seen {
 	if err := v.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if after := everything(t, dir); after != before {
+	if after := fingerprint(t, dir); after != before {
 		t.Fatalf("OpenReadOnly changed the directory from\n%s\nto\n%s", before, after)
 	}
 	return s
 }
 
 // compare checks that Open found the same data as OpenReadOnly.
-func (s *seen) compare(t testing.TB, opened *Store) {
+func (s *viewContents) compare(t testing.TB, opened *Store) {
 	t.Helper()
 	if s == nil {
 		return
@@ -98,22 +98,22 @@ func (s *seen) compare(t testing.TB, opened *Store) {
 }
 
 // wantCorruptView checks that OpenReadOnly reports dir as corrupt and changes nothing.
-func lookRefuses(t testing.TB, dir string) {
+func wantCorruptView(t testing.TB, dir string) {
 	t.Helper()
-	before := everything(t, dir)
+	before := fingerprint(t, dir)
 	var c *CorruptError
 	if v, err := OpenReadOnly(Options{Dir: dir}); err == nil {
 		t.Fatalf("OpenReadOnly accepted %s", errors.Join(v.Close(), errors.New(dir)))
 	} else if !errors.As(err, &c) {
 		t.Fatalf("got %v, want a CorruptError", err)
 	}
-	if after := everything(t, dir); after != before {
+	if after := fingerprint(t, dir); after != before {
 		t.Fatalf("OpenReadOnly changed the directory from\n%s\nto\n%s", before, after)
 	}
 }
 
 // fingerprint describes the metadata and content of all files under dir, except access times.
-func everything(t testing.TB, dir string) string {
+func fingerprint(t testing.TB, dir string) string {
 	t.Helper()
 	var b strings.Builder
 	err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {
@@ -124,7 +124,7 @@ func everything(t testing.TB, dir string) string {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(&b, path, info.Size(), info.Mode(), info.ModTime(), ownerAndNumber(info))
+		fmt.Fprintln(&b, path, info.Size(), info.Mode(), info.ModTime(), ownerAndInode(info))
 		if info.Mode().IsRegular() {
 			data, err := os.ReadFile(path)
 			if err != nil {
@@ -140,7 +140,7 @@ func everything(t testing.TB, dir string) string {
 	return b.String()
 }
 
-func TestLookWhereNothingIs(t *testing.T) {
+func TestOpenReadOnlyWithoutData(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if _, err := OpenReadOnly(Options{Dir: dir}); !errors.Is(err, ErrNoData) {
 		t.Errorf("a missing directory: %v", err)
@@ -157,7 +157,7 @@ func TestLookWhereNothingIs(t *testing.T) {
 }
 
 // Read-only openers share the directory with each other, but not with a server.
-func TestLookBesideOthers(t *testing.T) {
+func TestOpenReadOnlyTakesSharedLock(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, options(t, dir))
 	fill(t, s, 1, 3, 1)

@@ -37,7 +37,7 @@ func (w *slowWAL) Close() error {
 }
 
 // Close waits for reads in progress, and later reads return an error.
-func TestCloseWhileOthersRead(t *testing.T) {
+func TestCloseWaitsForReaders(t *testing.T) {
 	for name, read := range map[string]func(raft.LogStore) error{
 		"FirstIndex": func(l raft.LogStore) error { _, err := l.FirstIndex(); return err },
 		"LastIndex":  func(l raft.LogStore) error { _, err := l.LastIndex(); return err },
@@ -69,31 +69,31 @@ func TestCloseWhileOthersRead(t *testing.T) {
 // slowReader pauses the first raft-wal reader after it has loaded the log's state.
 type slowReader struct {
 	metrics.NoOpCollector
-	once         sync.Once
-	stands, goOn chan struct{}
+	once           sync.Once
+	paused, resume chan struct{}
 }
 
 func (r *slowReader) IncrementCounter(name string, _ uint64) {
 	if name == "log_entries_read" {
 		r.once.Do(func() {
-			close(r.stands)
-			<-r.goOn
+			close(r.paused)
+			<-r.resume
 		})
 	}
 }
 
 // Truncation does not wait for readers, and does not fail a reader that was paused across a
 // rotation and the truncation.
-func TestCutWhileOthersRead(t *testing.T) {
+func TestTruncateDuringRead(t *testing.T) {
 	for name, c := range map[string]struct {
 		lo, hi uint64
 		want   error
 	}{
-		"entry deleted":     {1, 500, raft.ErrLogNotFound},
+		"entry deleted":  {1, 500, raft.ErrLogNotFound},
 		"entry replaced": {201, 600, nil}, // A new leader has replaced the truncated entries.
 	} {
 		t.Run(name, func(t *testing.T) {
-			slow := &slowReader{stands: make(chan struct{}), goOn: make(chan struct{})}
+			slow := &slowReader{paused: make(chan struct{}), resume: make(chan struct{})}
 			in, err := wal.Open(t.TempDir(), wal.WithSegmentSize(minSegmentSize), wal.WithMetricsCollector(slow))
 			if err != nil {
 				t.Fatal(err)
@@ -104,7 +104,7 @@ func TestCutWhileOthersRead(t *testing.T) {
 			fill(t, s, 1, 400, 200) // each batch fills a segment
 			read := make(chan error)
 			go func() { read <- s.Log().GetLog(400, new(raft.Log)) }()
-			<-slow.stands
+			<-slow.paused
 			fill(t, s, 401, 600, 200)
 			if err := s.Log().DeleteRange(c.lo, c.hi); err != nil {
 				t.Fatal(err)
@@ -112,7 +112,7 @@ func TestCutWhileOthersRead(t *testing.T) {
 			if c.hi == 600 {
 				fill(t, s, c.lo, c.hi, 200)
 			}
-			close(slow.goOn)
+			close(slow.resume)
 			if err := <-read; !errors.Is(err, c.want) {
 				t.Errorf("read: %v, want %v", err, c.want)
 			}

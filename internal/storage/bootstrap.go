@@ -37,16 +37,16 @@ func Bootstrap(o Options, s Seed) (BootstrapResult, error) {
 	// If bootstrap hangs and returns later, there is nothing to undo: the directory is either
 	// complete or will be rejected.
 	_, err := supervise(o, g, func() (_ *Store, err error) {
-		p, err = plant(o, g, s)
+		p, err = bootstrap(o, g, s)
 		return nil, err
 	})
 	if err != nil {
-		return BootstrapResult{}, startFailure(o.Dir, g, err)
+		return BootstrapResult{}, classifyOpenError(o.Dir, g, err)
 	}
 	return p, nil
 }
 
-func plant(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
+func bootstrap(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
 	dir := layout(o.Dir)
 	if o.Name == "" {
 		o.Name = defaultName()
@@ -54,12 +54,12 @@ func plant(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
 	if err := CheckName(o.Name); err != nil {
 		return p, err
 	}
-	known, err := exists(string(dir))
+	existed, err := exists(string(dir))
 	if err != nil {
 		return p, err
 	}
-	if known {
-		if err := dir.mustBeFresh(); err != nil {
+	if existed {
+		if err := dir.requireFresh(); err != nil {
 			return p, err
 		}
 	}
@@ -72,21 +72,21 @@ func plant(o Options, g *guard, s Seed) (p BootstrapResult, err error) {
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	// Check again: another process may have initialized the directory before we locked it.
-	if err := dir.mustBeFresh(); err != nil {
+	if err := dir.requireFresh(); err != nil {
 		return p, err
 	}
-	if err := tighten(o.Dir); err != nil {
+	if err := restrictPermissions(o.Dir); err != nil {
 		return p, err
 	}
 	id := newIdentity(o.Name)
-	if err := dir.sow(o, g, id, s); err != nil {
-		return p, errors.Join(err, dir.clear(!known))
+	if err := dir.restore(o, g, id, s); err != nil {
+		return p, errors.Join(err, dir.undoRestore(!existed))
 	}
 	return BootstrapResult{Name: id.name, NodeID: id.node, ClusterID: id.cluster}, nil
 }
 
 // requireFresh returns an error if the directory contains data or unrelated files.
-func (l layout) mustBeFresh() error {
+func (l layout) requireFresh() error {
 	fresh, err := l.fresh()
 	if err == nil && !fresh {
 		err = fmt.Errorf("%w in %s", ErrHasData, l)
@@ -97,27 +97,27 @@ func (l layout) mustBeFresh() error {
 // restore fills a fresh directory from s. It keeps a marker in place until it has written the
 // format file, so that a partial restore is never mistaken for a new directory, in which every lock
 // would be free.
-func (l layout) sow(o Options, g *guard, id identity, s Seed) error {
-	if err := writeFileAtomic(g, l.planting(), nil); err != nil {
+func (l layout) restore(o Options, g *guard, id identity, s Seed) error {
+	if err := writeFileAtomic(g, l.restoreMarker(), nil); err != nil {
 		return err
 	}
-	if err := l.furnish(g, id); err != nil {
+	if err := l.createContents(g, id); err != nil {
 		return err
 	}
-	if err := l.plantTerm(g, id, s.Term); err != nil {
+	if err := l.restoreTerm(g, id, s.Term); err != nil {
 		return err
 	}
-	if err := l.plantSnapshot(o, g, id, s); err != nil {
+	if err := l.restoreSnapshot(o, g, id, s); err != nil {
 		return err
 	}
 	if err := writeFileAtomic(g, l.format(), id.encode()); err != nil {
 		return err
 	}
-	return removeDurably(g, l.planting())
+	return removeDurably(g, l.restoreMarker())
 }
 
 // restoreTerm stores Raft's current term, encoded the way raft-wal expects.
-func (l layout) plantTerm(g *guard, id identity, term uint64) error {
+func (l layout) restoreTerm(g *guard, id identity, term uint64) error {
 	meta, _, err := openMeta(l.meta(), id.node, g)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (l layout) plantTerm(g *guard, id identity, term uint64) error {
 	return errors.Join(meta.SetStable([]byte(keyCurrentTerm), binary.LittleEndian.AppendUint64(nil, term)), meta.Close())
 }
 
-func (l layout) plantSnapshot(o Options, g *guard, id identity, s Seed) error {
+func (l layout) restoreSnapshot(o Options, g *guard, id identity, s Seed) error {
 	snaps, err := openSnapshots(l.snapshots(), o.Logger, g)
 	if err != nil {
 		return err
@@ -141,9 +141,9 @@ func (l layout) plantSnapshot(o Options, g *guard, id identity, s Seed) error {
 }
 
 // undoRestore removes the files that restore created and, if all is set, the directory itself.
-func (l layout) clear(all bool) error {
+func (l layout) undoRestore(all bool) error {
 	var err error
-	for _, path := range []string{l.format() + tmpSuffix, l.log(), l.reserve(), l.snapshots(), l.planting(), l.lock()} {
+	for _, path := range []string{l.format() + tmpSuffix, l.log(), l.reserve(), l.snapshots(), l.restoreMarker(), l.lock()} {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	if all {
