@@ -60,7 +60,7 @@ func TestMetaFileSurvivesOneCorruptCopy(t *testing.T) {
 	meta := func(dir string) string { return layout(dir).meta() }
 	r := rand.New(rand.NewPCG(5, 6))
 	const used = metaHeader + 100
-	for i := range 24 {
+	for i := range trials(24) {
 		dir := copyDir(t, template)
 		off := r.IntN(used) + i%2*metaSlot
 		flip(t, meta(dir), off, r.IntN(8))
@@ -106,7 +106,7 @@ func TestFlippedBitInFormatAndMarker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 30 {
+	for range trials(30) {
 		dir := copyDir(t, template)
 		flip(t, layout(dir).format(), r.IntN(len(format)), r.IntN(8))
 		if _, err := Open(options(t, dir)); err == nil {
@@ -120,7 +120,7 @@ func TestFlippedBitInFormatAndMarker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 8 { // a corrupt marker is treated as missing
+	for range trials(8) { // a corrupt marker is treated as missing
 		dir := copyDir(t, template)
 		flip(t, layout(dir).marker(), r.IntN(len(marker)), r.IntN(8))
 		s := mustOpen(t, options(t, dir))
@@ -134,7 +134,7 @@ func TestCorruptSnapshotIsRejected(t *testing.T) {
 	template, _, _ := sample(t) // snapshots 150 and 300, log from 200 on
 	r := rand.New(rand.NewPCG(9, 10))
 	for _, file := range []string{metaJSON, stateFile, checksumFile} {
-		for range 8 {
+		for range trials(8) {
 			dir := copyDir(t, template)
 			path := newestSnapshotDir(t, dir)
 			b, err := os.ReadFile(filepath.Join(path, file))

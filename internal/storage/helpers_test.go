@@ -266,3 +266,12 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		}
 	}
 }
+
+// trials returns how many random cases to try: n, or a tenth of n under -short. Each case copies
+// and verifies a whole data directory.
+func trials(n int) int {
+	if testing.Short() {
+		return (n + 9) / 10
+	}
+	return n
+}

@@ -59,14 +59,14 @@ func TestTornTail(t *testing.T) {
 		"all but the commit":         func(b []byte) { clear(b[len(b)-8:]) },
 	}
 	for name, f := range tear {
-		for range 6 {
+		for range trials(6) {
 			dir := copyDir(t, template)
 			path, from, to := lastBatch(t, dir)
 			edit(t, path, func(b []byte) []byte { f(b[from:to]); return b })
 			checkRepaired(t, name, dir, first, last-5)
 		}
 	}
-	for range 30 { // an arbitrary subset of the sectors was written
+	for range trials(30) { // an arbitrary subset of the sectors was written
 		dir := copyDir(t, template)
 		path, from, to := lastBatch(t, dir)
 		edit(t, path, func(b []byte) []byte {
@@ -138,7 +138,7 @@ func TestFlippedBitInLog(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	all := segments(t, template)
 	_, _, tail := tailOf(t, template)
-	for i := range 6 * len(all) {
+	for i := range trials(6) * len(all) {
 		dir := copyDir(t, template)
 		path := segments(t, dir)[i%len(all)]
 		end := tail.end
@@ -152,7 +152,7 @@ func TestFlippedBitInLog(t *testing.T) {
 		}
 		_ = os.RemoveAll(dir)
 	}
-	for range 10 {
+	for range trials(10) {
 		dir := copyDir(t, template)
 		path, from, to := lastBatch(t, dir)
 		flip(t, path, from+r.IntN(to-from), r.IntN(8))
@@ -206,7 +206,7 @@ func sealedEnd(t *testing.T, path string) int {
 func TestBadBatchBeforeGoodOne(t *testing.T) {
 	template, _, _ := sample(t)
 	_, _, tail := tailOf(t, template)
-	for i, off := range tail.offsets[:len(tail.offsets)-5] {
+	for i, off := range tail.offsets[:trials(len(tail.offsets)-5)] {
 		dir := copyDir(t, template)
 		path, _, _ := tailOf(t, dir)
 		edit(t, path, func(b []byte) []byte { // Zero the frame header and the rest of its sector.
