@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// accept takes connections until the listener is closed.
+// accept accepts connections until the listener is closed.
 func (p *Peer) accept() {
 	for {
 		raw, err := p.listener.Accept()
@@ -18,8 +18,8 @@ func (p *Peer) accept() {
 			if p.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			p.log.Error("accepting a connection of the cluster failed", "error", err)
-			if !p.pause(minBackoff) { // out of file descriptors, say
+			p.log.Error("failed to accept a connection on the peer port", "error", err)
+			if !p.pause(minBackoff) { // for example, out of file descriptors
 				return
 			}
 			continue
@@ -33,7 +33,7 @@ func (p *Peer) accept() {
 	}
 }
 
-// pause waits for d, or returns false when the Peer is closed.
+// pause waits for d. It returns false if the Peer is closed first.
 func (p *Peer) pause(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -45,7 +45,7 @@ func (p *Peer) pause(d time.Duration) bool {
 	}
 }
 
-// welcome does the acceptor's part of the handshake, then hands the connection on.
+// handleConn runs the acceptor's side of the handshake and dispatches the connection by kind.
 func (p *Peer) welcome(c *conn) {
 	h, err := p.greet(c)
 	if err != nil {
@@ -63,7 +63,8 @@ func (p *Peer) welcome(c *conn) {
 	}
 }
 
-// greet returns a refusal when it was the other side's words that did not please, either way.
+// serverHandshake runs the acceptor's side of the handshake. The error wraps ErrRefused if either
+// side rejected the other's version or identity.
 func (p *Peer) greet(c *conn) (hello, error) {
 	ctx, cancel := p.within(handshakeTimeout)
 	defer cancel()
@@ -89,7 +90,7 @@ func (p *Peer) greet(c *conn) (hello, error) {
 		return h, err
 	}
 	if !v.ok {
-		return h, refused("the other side says: %s", v.sentence)
+		return h, refused("the remote node rejected the handshake: %s", v.sentence)
 	}
 	if !c.greeted(h.self, h.kind) {
 		return h, refused("too many connections")
@@ -99,8 +100,8 @@ func (p *Peer) greet(c *conn) (hello, error) {
 
 func (p *Peer) judgeHello(c *conn, self Identity, h hello) error {
 	if version(h) == 0 {
-		return fmt.Errorf("this node speaks the versions %d to %d of the peer protocol and the other one %d to %d; "+
-			"upgrade the older one", lowestVersion, highestVersion, h.lowest, h.highest)
+		return fmt.Errorf("the accepting node supports peer protocol versions %d to %d, but the dialing node supports %d to %d; "+
+			"upgrade the older node", lowestVersion, highestVersion, h.lowest, h.highest)
 	}
 	return p.judge(c, self, h.self, h.kind)
 }
@@ -115,16 +116,16 @@ func (p *Peer) secureAccepted(ctx context.Context, c *conn) error {
 	var notTLS tls.RecordHeaderError
 	if errors.As(err, &notTLS) && string(notTLS.RecordHeader[:]) == magic[:len(notTLS.RecordHeader)] {
 		c.Conn = c.raw
-		p.farewell(c, 0, errors.New("this node speaks TLS; give the other one --cluster-cert, --cluster-key and --cluster-ca too"))
+		p.farewell(c, 0, errors.New("the accepting node requires TLS; start the dialing node with --cluster-cert, --cluster-key and --cluster-ca"))
 		return err
 	}
 	if err != nil && !isNetwork(err) {
-		linger(c.raw) // so that the alert arrives
+		linger(c.raw) // let the TLS alert reach the other side
 	}
 	return err
 }
 
-// farewell says why the connection ends.
+// rejectHandshake tells the dialer why its connection is being closed.
 func (p *Peer) farewell(c *conn, version uint8, why error) {
 	_ = c.raw.SetDeadline(time.Now().Add(farewellTimeout))
 	if _, err := c.Write(appendAnswer(nil, verdict{version: version, sentence: why.Error()})); err != nil {
@@ -133,7 +134,8 @@ func (p *Peer) farewell(c *conn, version uint8, why error) {
 	linger(c.raw)
 }
 
-// linger waits a little for the other side to read the last words: closing with unread bytes would take them back.
+// linger briefly drains the connection so that the other side can read our last message. Closing a
+// socket with unread data sends a TCP reset, which could discard that message.
 func linger(raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(farewellTimeout))
 	if half, ok := raw.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
@@ -142,8 +144,8 @@ func linger(raw net.Conn) {
 	_, _ = io.CopyN(io.Discard, raw, 2*maxHandshake)
 }
 
-// dismiss ends a connection whose handshake failed, and counts it. An outsider can cause any number of these, so they
-// are logged seldom.
+// dropConn closes and counts a connection whose handshake failed. Anyone who can reach the port can
+// cause these failures, so their log messages are rate limited.
 func (p *Peer) dismiss(c *conn, h hello, err error) {
 	defer c.abort()
 	if p.ctx.Err() != nil {
@@ -152,16 +154,16 @@ func (p *Peer) dismiss(c *conn, h hello, err error) {
 	if errors.Is(err, ErrRefused) {
 		p.stats.refused.Add(1)
 		if more, ok := p.denied.now(); ok {
-			p.log.Warn("a peer was refused", "from", c.host, "name", h.self.Name, "kind", h.kind.String(), "reason", err,
+			p.log.Warn("rejected a peer connection", "from", c.host, "name", h.self.Name, "kind", h.kind.String(), "reason", err,
 				"unlogged", more)
 		}
 		return
 	}
 	if errors.Is(err, errLooksTLS) {
-		p.farewell(c, 0, errors.New("this node does not speak TLS"))
+		p.farewell(c, 0, errors.New("the accepting node does not use TLS"))
 	}
 	p.stats.strangers.Add(1)
 	if more, ok := p.strangers.now(); ok {
-		p.log.Warn("somebody who is no peer came to the cluster address", "from", c.host, "reason", err, "unlogged", more)
+		p.log.Warn("rejected unauthenticated connection on the peer port", "from", c.host, "reason", err, "unlogged", more)
 	}
 }

@@ -17,7 +17,7 @@ func BenchmarkCall(b *testing.B) {
 			here, there := start(b, "n1", mine...), start(b, "n2", yours...)
 			request := make([]byte, 200)
 			mustCall(b, here, there.Addr(), "warm")
-			b.SetParallelism(32) // times 2 processors: 64 in flight
+			b.SetParallelism(32) // 64 calls in flight on two CPUs
 			b.ReportAllocs()
 			b.ResetTimer()
 			b.RunParallel(func(pb *testing.PB) {

@@ -27,7 +27,7 @@ func TestAnswersComeInAnyOrder(t *testing.T) {
 		arrived.Done()
 		<-gates[i]
 		if i > 0 {
-			close(gates[i-1]) // the last one to come is the first to be answered
+			close(gates[i-1]) // respond in reverse order
 		}
 		return fmt.Appendf(nil, "%s %d", from.Name, i), nil
 	}))
@@ -64,7 +64,7 @@ func TestErrorsOfHandleArrive(t *testing.T) {
 	}))
 	a := start(t, "n1")
 	for request, want := range map[string]string{
-		"": "no such lock", "panic": "internal error", "huge": "is the most", "wordy": "xxx",
+		"": "no such lock", "panic": "internal error", "huge": "exceeds the limit", "wordy": "xxx",
 	} {
 		_, err := a.Call(patience(t), b.Addr(), []byte(request))
 		var remote *RemoteError
@@ -98,7 +98,7 @@ func TestBigPayloads(t *testing.T) {
 			}
 			wg.Wait()
 			if _, err := a.Call(patience(t), b.Addr(), make([]byte, MaxPayload+1)); !errors.Is(err, ErrUnreachable) {
-				t.Errorf("too much: %v", err)
+				t.Errorf("oversized request: got %v, want ErrUnreachable", err)
 			}
 		})
 	}
@@ -124,13 +124,13 @@ func TestCancelReachesHandle(t *testing.T) {
 		t.Errorf("cancelled: %v", err)
 	}
 	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Errorf("Handle is told %v", err)
+		t.Errorf("Handle's context ended with unexpected error %v", err)
 	}
 	if got := mustCall(t, a, b.Addr(), "still here"); got != "still here" {
 		t.Errorf("after a cancel: %q", got)
 	}
 	if n := a.Stats().Dialled; n != 1 {
-		t.Errorf("%d connections; a cancel must not cost one", n)
+		t.Errorf("dialed %d connections, want 1: a cancel must not close the connection", n)
 	}
 }
 
@@ -155,10 +155,10 @@ func TestCutMidCallIsBroken(t *testing.T) {
 	}()
 	_, err := a.Call(patience(t), b.Addr(), nil)
 	if !errors.Is(err, ErrBroken) || errors.Is(err, ErrUnreachable) {
-		t.Errorf("cut: %v", err)
+		t.Errorf("got %v, want ErrBroken", err)
 	}
 	if err := <-gone; !errors.Is(err, errGone) {
-		t.Errorf("Handle is told %v", err)
+		t.Errorf("Handle's context ended with unexpected error %v", err)
 	}
 	if got := mustCall(t, a, b.Addr(), "again"); got != "again" {
 		t.Errorf("after reconnecting: %q", got)
@@ -168,7 +168,7 @@ func TestCutMidCallIsBroken(t *testing.T) {
 	}
 }
 
-// What was on its way when a session failed does not arrive later: its calls may have been made again meanwhile.
+// Unsent data is discarded when a session fails, because its calls may already have been retried.
 func TestNothingFollowsAFailedSession(t *testing.T) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -184,7 +184,7 @@ func TestNothingFollowsAFailedSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = far.Close() }()
-	const size = 256 << 10 // more than the other side takes while nobody reads there
+	const size = 256 << 10 // more than the receiver buffers without reading
 	if err := near.(*net.TCPConn).SetWriteBuffer(size); err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func TestNobodyThereIsUnreachable(t *testing.T) {
 	a, b := start(t, "n1"), start(t, "n2")
 	addr := b.Addr()
 	_ = b.Close()
-	for range 2 { // the second fails out of memory
+	for range 2 { // the second call gets the cached error
 		if _, err := a.Call(patience(t), addr, nil); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrBroken) {
 			t.Errorf("refused connect: %v", err)
 		}
@@ -237,11 +237,12 @@ func TestJoinerBecomesMember(t *testing.T) {
 		t.Errorf("joining from %+v", f)
 	}
 	if f := <-froms; f.ClusterID != "c1" {
-		t.Errorf("calling from %+v over the connection of before", f)
+		t.Errorf("calling from %+v on the old Join connection", f)
 	}
 }
 
-// A member reaches a node that belongs to no cluster only when it says that this is what it wants; and never one of another.
+// A member can reach a node without a cluster only through Meet, and can never reach a node of
+// another cluster.
 func TestMeet(t *testing.T) {
 	froms := make(chan Identity, 1)
 	lone := start(t, "n2", as(Identity{Name: "n2", Instance: "i2"}), handling(func(_ context.Context, from Identity, request []byte) ([]byte, error) {
@@ -265,7 +266,7 @@ func TestMeet(t *testing.T) {
 	}
 	for _, addr := range []string{"169.254.169.254:80", "[fe80::1]:80", "0.0.0.0:80"} {
 		if _, err := start(t, "n1", dialsNothing(true)).Meet(patience(t), addr, nil); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "cannot have this address") {
-			t.Errorf("H16: %s: %v", addr, err)
+			t.Errorf("%s: got %v, want the address to be rejected", addr, err)
 		}
 	}
 }
@@ -289,7 +290,7 @@ func TestRecheckDisconnects(t *testing.T) {
 	a := start(t, "n1")
 	go func() {
 		<-began
-		b.Recheck() // nobody is removed yet
+		b.Recheck() // no node has been removed yet
 		mu.Lock()
 		removed = true
 		mu.Unlock()
@@ -318,8 +319,8 @@ func TestCloseEndsEverything(t *testing.T) {
 	for range 3 {
 		<-began
 	}
-	_ = rawDial(t, b) // a stranger who says nothing
-	eventually(t, "stranger seen", func() bool { return b.Stats().Open == 3 })
+	_ = rawDial(t, b) // a connection that never starts its handshake
+	eventually(t, "the silent connection is accepted", func() bool { return b.Stats().Open == 3 })
 	_, err := a.RaftLayer().Dial("127.0.0.1:1", 0)
 	if !errors.Is(err, ErrUnreachable) {
 		t.Errorf("port 1: %v", err)
@@ -345,15 +346,15 @@ func TestCloseEndsEverything(t *testing.T) {
 			t.Errorf("call: %v", err)
 		}
 		if p.accepted != 0 || p.greeting != 0 || len(p.perHost)+len(p.greetHost)+len(p.perInstance) != 0 {
-			t.Errorf("counts are left: %d %d %v %v %v", p.accepted, p.greeting, p.perHost, p.greetHost, p.perInstance)
+			t.Errorf("leaked connection counts: %d %d %v %v %v", p.accepted, p.greeting, p.perHost, p.greetHost, p.perInstance)
 		}
 		if free := p.busy; free.calls != totalCalls || free.bytes != totalBytes {
-			t.Errorf("room is lost: %d calls, %d bytes", free.calls, free.bytes)
+			t.Errorf("leaked capacity: only %d calls and %d bytes are available", free.calls, free.bytes)
 		}
 	}
 }
 
-// A caller that ignores the limits of a connection is not read from until there is room, and stays connected.
+// A caller that exceeds the per-connection limit gets backpressure, but is not disconnected.
 func TestTooManyCallsWait(t *testing.T) {
 	began, release := make(chan struct{}, connCalls), make(chan struct{})
 	b := start(t, "n2", handling(func(_ context.Context, _ Identity, r []byte) ([]byte, error) {
@@ -381,7 +382,7 @@ func TestTooManyCallsWait(t *testing.T) {
 	}
 	select {
 	case <-began:
-		t.Error("one call too many is handled")
+		t.Error("handled more than connCalls calls at once")
 	default:
 	}
 	close(release)
@@ -397,12 +398,13 @@ func TestNonsenseEndsCallConnection(t *testing.T) {
 	b := start(t, "n2")
 	a := start(t, "n1")
 	for name, b2 := range map[string][]byte{
-		"unknown kind":      {99, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
-		"answer to a serve": {frameAnswer, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
-		"too long":          {frameRequest, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 1},
-		"beat with payload": {frameBeat, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0},
+		"unknown kind":           {99, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
+		"unexpected response":    {frameAnswer, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
+		"too long":               {frameRequest, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 1},
+		"heartbeat with payload": {frameBeat, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0},
 	} {
-		// Before deathTime, which would end it in any case; a slow machine has several attempts.
+		// The connection must close before silenceTimeout would close it anyway. A slow machine
+		// gets several attempts.
 		eventually(t, name+" ends the connection", func() bool {
 			conn, err := a.dial(patience(t), b.Addr(), Call)
 			if err != nil {
@@ -414,7 +416,7 @@ func TestNonsenseEndsCallConnection(t *testing.T) {
 			}
 			_ = conn.SetReadDeadline(time.Now().Add(deathTime * 2 / 3))
 			for err == nil {
-				_, err = conn.Read(make([]byte, 100)) // perhaps a beat
+				_, err = conn.Read(make([]byte, 100)) // skip heartbeats
 			}
 			n, ok := errors.AsType[net.Error](err)
 			return !ok || !n.Timeout()
@@ -431,12 +433,12 @@ func TestConnectionsPerInstanceAreLimited(t *testing.T) {
 		}
 		defer conn.abort()
 	}
-	eventually(t, "all in", func() bool { return b.Stats().Accepted == maxConnsPerInstance })
+	eventually(t, "all connections are accepted", func() bool { return b.Stats().Accepted == maxConnsPerInstance })
 	conn, err := a.dial(patience(t), b.Addr(), Call)
-	if err == nil { // the acceptor finds out last
+	if err == nil { // the acceptor checks the limit after the dialer has finished
 		_ = conn.SetReadDeadline(time.Now().Add(2 * time.Second))
 		if _, err = conn.Read(make([]byte, 1)); err == nil {
-			t.Error("the connection lives")
+			t.Error("the connection over the limit is still open")
 		}
 		conn.abort()
 	}

@@ -21,14 +21,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// How long certificates are valid, and from when: clocks differ.
+// Certificate validity periods. Certificates are backdated by clockSlack to tolerate clock skew.
 const (
 	caValidity   = 10 * 365 * 24 * time.Hour
 	nodeValidity = 2 * 365 * 24 * time.Hour
 	clockSlack   = time.Hour
 )
 
-// Files of a small CA, in its directory.
+// File names in the CA directory.
 const (
 	CACertFile = "ca.pem"
 	CAKeyFile  = "ca-key.pem"
@@ -39,13 +39,13 @@ const (
 	pemKey  = "PRIVATE KEY"
 )
 
-// MakeCA makes a certificate authority for one cluster, valid for 10 years: the files CACertFile and CAKeyFile in dir,
-// which is made if need be. It refuses to replace one. Whoever has the key can make nodes of the cluster: it belongs
-// on none of them.
+// MakeCA creates a certificate authority (CA) for one cluster, valid for 10 years. It writes
+// CACertFile and CAKeyFile to dir, creating dir if necessary, and fails if either file exists.
+// Anyone who has the CA key can issue node certificates, so it should not be stored on a node.
 func MakeCA(dir string) error {
 	for _, name := range []string{CACertFile, CAKeyFile} {
 		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s is there already", filepath.Join(dir, name))
+			return fmt.Errorf("%s already exists", filepath.Join(dir, name))
 		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -65,16 +65,18 @@ func MakeCA(dir string) error {
 	return writePair(filepath.Join(dir, CACertFile), filepath.Join(dir, CAKeyFile), cert, key)
 }
 
-// MakeNode makes a key and a certificate for the node name, signed by the CA in dir and valid for 2 years (or as long as
-// the CA): the files NAME.pem and NAME-key.pem. It replaces those there are, which is how they are renewed; a running
-// node takes up the new ones by itself. hosts, names or IP addresses, are written into the certificate for others; the
-// nodes themselves go by the role.
+// MakeNode creates NAME.pem and NAME-key.pem in dir: a certificate and key for the named node,
+// signed by the CA in dir. The certificate is valid for 2 years, or until the CA expires if that is
+// sooner. Existing files are replaced, which renews the certificate; a running node reloads it
+// automatically. hosts are added as DNS or IP subject alternative names for other tools. Nodes
+// authenticate each other by role, not by host.
 func MakeNode(dir, name string, hosts []string) (TLSFiles, error) {
 	files := TLSFiles{
 		Cert: filepath.Join(dir, name+".pem"), Key: filepath.Join(dir, name+"-key.pem"), CA: filepath.Join(dir, CACertFile),
 	}
-	if !plain(name, maxName) || files.Cert == files.CA || strings.HasSuffix(name, "-key") { // files of others
-		return files, fmt.Errorf("%q cannot be the name of a node", name)
+	// Also reject names whose files would overwrite the CA or another node's key.
+	if !plain(name, maxName) || files.Cert == files.CA || strings.HasSuffix(name, "-key") {
+		return files, fmt.Errorf("%q cannot be used as a node name", name)
 	}
 	ca, caKey, err := loadCA(dir)
 	if err != nil {
@@ -137,7 +139,7 @@ func loadCA(dir string) (*x509.Certificate, any, error) {
 		return nil, nil, fmt.Errorf("%s: %w", CACertFile, err)
 	}
 	if time.Now().After(cert.NotAfter) {
-		return nil, nil, fmt.Errorf("%s has expired on %s", CACertFile, cert.NotAfter.Format(time.DateOnly))
+		return nil, nil, fmt.Errorf("%s expired on %s", CACertFile, cert.NotAfter.Format(time.DateOnly))
 	}
 	key, err := x509.ParsePKCS8PrivateKey(keyDER)
 	if err != nil {
@@ -152,12 +154,13 @@ func readPEM(path, kind string) ([]byte, error) {
 		return nil, err
 	}
 	if len(blocks) == 0 || blocks[0].Type != kind {
-		return nil, fmt.Errorf("%s holds no %s in PEM form", path, kind)
+		return nil, fmt.Errorf("%s does not contain a PEM-encoded %s", path, kind)
 	}
 	return blocks[0].Bytes, nil
 }
 
-// writePair writes the key first: a node that looks in between finds a pair that does not match, and keeps its old one.
+// writePair writes the key and then the certificate. A node that reloads in between sees a
+// mismatched pair and keeps its old one.
 func writePair(certPath, keyPath string, cert []byte, key *ecdsa.PrivateKey) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -169,13 +172,13 @@ func writePair(certPath, keyPath string, cert []byte, key *ecdsa.PrivateKey) err
 	return writePEM(certPath, pemCert, cert, 0o644)
 }
 
-// writePEM replaces the file at once, whatever the umask.
+// writePEM atomically replaces the file at path and sets its mode, regardless of the umask.
 func writePEM(path, kind string, der []byte, mode fs.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // with mode 0600
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // created with mode 0600
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // when it has not been renamed
+	defer func() { _ = os.Remove(f.Name()) }() // no-op after a successful rename
 	err = pem.Encode(f, &pem.Block{Type: kind, Bytes: der})
 	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
 	if err != nil {

@@ -5,22 +5,23 @@ import (
 	"sync"
 )
 
-// conn is one connection, from before its handshake to its end. The Peer keeps count of it until it is closed.
+// A conn is a connection that the Peer tracks from before its handshake until it is closed.
 type conn struct {
-	net.Conn // with TLS the *tls.Conn, which is set before anybody else uses the conn
+	net.Conn // raw, or the *tls.Conn around it; set before the conn is shared
 	raw      net.Conn
 	p        *Peer
 	outgoing bool
-	host     string // of the remote end
+	host     string // the remote IP address
 
-	// Written under p.mu, when the handshake is over; remote is empty before.
+	// Set under p.mu when the handshake completes. Until then, remote is empty.
 	kind   Kind
 	remote Identity
 
 	once sync.Once
 }
 
-// track counts a new connection. It returns nil when there are too many or the Peer is closed.
+// track registers a new connection. It returns nil if a connection limit is reached or the Peer is
+// closed.
 func (p *Peer) track(raw net.Conn, outgoing bool) *conn {
 	c := &conn{Conn: raw, raw: raw, p: p, outgoing: outgoing, host: hostOf(raw.RemoteAddr())}
 	p.mu.Lock()
@@ -43,7 +44,8 @@ func (p *Peer) track(raw net.Conn, outgoing bool) *conn {
 	return c
 }
 
-// greeted notes who is at the other end. It returns false when that one has too many connections.
+// establish records the remote identity after the handshake. It returns false if the connection is
+// closed or that instance has too many connections.
 func (c *conn) greeted(remote Identity, kind Kind) bool {
 	p := c.p
 	p.mu.Lock()
@@ -64,7 +66,7 @@ func (c *conn) greeted(remote Identity, kind Kind) bool {
 	return true
 }
 
-// who is at the other end: an empty Identity while nobody knows.
+// remoteInfo returns the remote identity and the kind. Both are zero until the handshake completes.
 func (c *conn) who() (Identity, Kind) {
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
@@ -94,20 +96,20 @@ func (c *conn) forget() {
 	}
 }
 
-// less counts down, and forgets what is no more.
+// decrement decrements m[key] and deletes the key at zero.
 func less(m map[string]int, key string) {
 	if m[key]--; m[key] <= 0 {
 		delete(m, key)
 	}
 }
 
-// Close ends the connection in good order: the other side reads an end and not an error.
+// Close closes the connection gracefully, so that the other side reads EOF.
 func (c *conn) Close() error {
 	c.once.Do(c.forget)
 	return c.Conn.Close()
 }
 
-// abort ends the connection at once.
+// abort closes the socket immediately, without a TLS close_notify.
 func (c *conn) abort() {
 	c.once.Do(c.forget)
 	_ = c.raw.Close()

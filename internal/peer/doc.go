@@ -1,20 +1,32 @@
-// Package peer is the channel between the nodes of a cluster: one TCP listener per node, for the RPCs of
-// hashicorp/raft and for calls (a request, an answer) of our own. It carries bytes and does not know what they mean.
+// Package peer is the transport between the nodes of a cluster. Each node has one TCP listener,
+// which carries both the RPCs of hashicorp/raft and our own multiplexed request/response calls. The
+// package does not interpret payloads.
 //
-// # What it guarantees
+// # Authentication
 //
-// A connection carries nothing before both ends have shown who they are. With TLS both present a certificate of the
-// cluster's CA that names the role of a node (see [RolePrefix]); both must belong to the same cluster, and Config.Admit
-// of both must agree. A node that knows no cluster yet may only make and get calls, of kind [Join].
+// A connection carries no data until a handshake has identified both ends. With TLS, each end
+// presents a certificate that is signed by the cluster's CA and has the node role (see
+// [RolePrefix]). Both nodes must have the same cluster ID, and Config.Admit must accept the
+// connection on both sides. A node that has no cluster ID yet can only make and receive calls of
+// kind [Join].
 //
-// A call ends in exactly one of these ways, and the difference matters to whoever retries: an answer; a [RemoteError];
-// [ErrRefused] or [ErrUnreachable], where the request certainly did not arrive; [ErrBroken], where nobody knows. When its connection has failed, the
-// system sends nothing more of a request, so that a copy of it over another connection is not followed by the first one.
+// Certificates are verified only during the handshake, so expiry does not close an established
+// connection. Neither does a membership change, unless [Peer.Recheck] is called.
 //
-// Nothing grows without bound: see limits.go. A node that is too busy stops reading, and its callers wait.
+// # Calls
 //
-// # What it does not
+// A call has exactly one of these results, which tell the caller whether a retry is safe:
 //
-// A certificate is judged when a connection begins; one that expires later ends no connection. Nor does a change of the
-// membership, unless [Peer.Recheck] is called. Calls are not ordered among each other, and never repeated.
+//   - a response or a [RemoteError]: the request was handled
+//   - [ErrRefused] or [ErrUnreachable]: the request was definitely not delivered
+//   - [ErrBroken]: the request may or may not have been handled
+//
+// When a connection fails, the kernel discards its unsent data, so an old request cannot be
+// transmitted after its retry on a new connection. Calls are not ordered, and this package never
+// sends a request twice.
+//
+// # Limits
+//
+// All resources are bounded; see limits.go. An overloaded node applies backpressure: it stops
+// reading, and its callers wait.
 package peer

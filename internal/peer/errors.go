@@ -10,31 +10,31 @@ import (
 )
 
 var (
-	// ErrRefused means that the two nodes do not belong together: one of them said no, and the text says why. Nothing
-	// was delivered. Trying again helps only after somebody has done something about it.
+	// ErrRefused means that one of the two nodes rejected the handshake. The error text says why.
+	// Nothing was delivered, and a retry will fail until the cause is fixed.
 	ErrRefused = errors.New("refused")
-	// ErrUnreachable means that the request was certainly not delivered.
+	// ErrUnreachable means that the request was definitely not delivered.
 	ErrUnreachable = errors.New("unreachable")
-	// ErrBroken means that the request was sent and no answer came: nobody knows whether it had an effect.
-	ErrBroken = errors.New("connection lost before the answer")
+	// ErrBroken means that the request was sent but no response arrived, so its outcome is unknown.
+	ErrBroken = errors.New("connection lost before the response arrived")
 )
 
-// A RemoteError is the error that the other side's Handle returned.
+// A RemoteError is an error returned by the remote node's Config.Handle.
 type RemoteError struct{ Text string }
 
 func (e *RemoteError) Error() string { return e.Text }
 
-// errRetired says that a connection ended before a call could be queued on it.
+// errRetired means that a session ended before the call was queued on it.
 var errRetired = errors.New("connection is closed")
 
-// errIdle ends a connection that nobody uses.
+// errIdle is the reason for closing an unused connection.
 var errIdle = errors.New("connection was idle")
 
 func refused(format string, a ...any) error {
 	return fmt.Errorf("%w: %s", ErrRefused, sentence(fmt.Sprintf(format, a...)))
 }
 
-// unreachable wraps the reason why nothing was sent to addr.
+// unreachable returns an ErrUnreachable for addr that also wraps the cause.
 func unreachable(addr string, why error) error {
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, why)
 }
@@ -43,7 +43,7 @@ func broken(addr string, why error) error {
 	return fmt.Errorf("%w: %s: %w", ErrBroken, addr, why)
 }
 
-// cause is what ended ctx, and always is ctx.Err() too.
+// cause returns an error that wraps both ctx.Err() and context.Cause(ctx).
 func cause(ctx context.Context) error {
 	if c := context.Cause(ctx); c != nil && !errors.Is(c, ctx.Err()) {
 		return fmt.Errorf("%w: %w", ctx.Err(), c)
@@ -51,7 +51,8 @@ func cause(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// sentence makes a text from the other side fit for logs and terminals: one line, bounded, no control characters.
+// sanitize makes text from a remote node safe for logs and terminals: one line of at most maxReason
+// bytes, without control characters.
 func sentence(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
@@ -69,7 +70,7 @@ func sentence(s string) string {
 	return s
 }
 
-// isRemoteAlert says whether the other side ended the TLS handshake.
+// isRemoteAlert reports whether err is a TLS alert sent by the other side.
 func isRemoteAlert(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error"

@@ -6,28 +6,29 @@ import (
 	"fmt"
 )
 
-// What frames are.
+// Frame types.
 const (
 	frameRequest = 1 + iota
 	frameAnswer
-	frameFailure // an answer that is a RemoteError's text
-	frameCancel  // the caller of a request has given up
-	frameBeat    // the sender lives
+	frameFailure // a response that carries the text of a RemoteError
+	frameCancel  // the caller has canceled a request
+	frameBeat    // the sender is alive
 )
 
-// A frame is type (1), id of the call (8), length of the payload (4), payload. Numbers are big-endian.
+// A frame consists of its type (1 byte), the call ID (8), the payload length (4) and the payload.
+// Numbers are big-endian.
 const frameHead = 1 + 8 + 4
 
 type frame struct {
 	kind    uint8
 	id      uint64
 	payload []byte
-	call    *call // of a request on its way out
-	room    int   // of an answer on its way out: bytes to give back to the gates when it is written
-	gated   bool  // whether room is to be given back
+	call    *call // outgoing requests only
+	room    int   // outgoing responses only: bytes to release once written
+	gated   bool  // whether the frame holds semaphore capacity
 }
 
-var errFrame = errors.New("a frame that makes no sense")
+var errFrame = errors.New("invalid frame")
 
 func putFrameHead(b *[frameHead]byte, f *frame) {
 	b[0] = f.kind
@@ -35,7 +36,7 @@ func putFrameHead(b *[frameHead]byte, f *frame) {
 	binary.BigEndian.PutUint32(b[9:], uint32(len(f.payload)))
 }
 
-// parseFrameHead judges kind and size before anybody reserves memory for the payload.
+// parseFrameHead validates the type and the size, before any memory is allocated for the payload.
 func parseFrameHead(b *[frameHead]byte) (f frame, size int, err error) {
 	f.kind, f.id = b[0], binary.BigEndian.Uint64(b[1:])
 	n := binary.BigEndian.Uint32(b[9:])

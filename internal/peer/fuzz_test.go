@@ -25,7 +25,7 @@ func FuzzFrameHead(f *testing.F) {
 	})
 }
 
-// FuzzCallStream feeds the answering side what a hostile member could send.
+// FuzzCallStream feeds arbitrary bytes to the serving side and checks that no capacity is leaked.
 func FuzzCallStream(f *testing.F) {
 	f.Add([]byte{frameRequest, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 'x', frameCancel, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, stream []byte) {

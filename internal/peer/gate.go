@@ -5,22 +5,24 @@ import (
 	"sync"
 )
 
-// gate bounds how many calls, and how many bytes of them, are under way. Who has to wait is let in in order.
+// A semaphore limits the number of calls in flight and their total size. Waiters are served in FIFO
+// order.
 type gate struct {
-	mu      sync.Mutex // guards what follows
-	calls   int        // free
-	bytes   int        // free
+	mu      sync.Mutex // guards the fields below
+	calls   int        // available calls
+	bytes   int        // available bytes
 	waiting []*entrant
 }
 
 type entrant struct {
 	bytes int
-	in    chan struct{} // closed when let in
+	in    chan struct{} // closed when the waiter has acquired its capacity
 }
 
 func newGate(calls, bytes int) *gate { return &gate{calls: calls, bytes: bytes} }
 
-// enter waits until there is room for a call of n bytes, n being less than all there are, or until ctx ends.
+// acquire blocks until there is capacity for one call of n bytes, or until ctx is done. n must not
+// exceed the total capacity.
 func (g *gate) enter(ctx context.Context, n int) error {
 	g.mu.Lock()
 	if len(g.waiting) == 0 && g.fitsLocked(n) {
@@ -40,7 +42,7 @@ func (g *gate) enter(ctx context.Context, n int) error {
 	}
 }
 
-// leave gives back what enter took.
+// release returns the capacity of one call of n bytes.
 func (g *gate) leave(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,14 +68,14 @@ func (g *gate) admitLocked() {
 	}
 }
 
-// giveUp takes e out of the line, or gives back what it got in the same moment.
+// abandon removes e from the queue. If e has just been granted, it releases that capacity instead.
 func (g *gate) giveUp(e *entrant) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, w := range g.waiting {
 		if w == e {
 			g.waiting = append(g.waiting[:i], g.waiting[i+1:]...)
-			g.admitLocked() // those behind may be smaller
+			g.admitLocked() // the next waiters may need less
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// dial connects to addr, and is done with the handshake when it returns.
+// dial connects to addr and completes the handshake.
 func (p *Peer) dial(ctx context.Context, addr string, kind Kind) (*conn, error) {
 	self := p.config.Self()
 	if err := self.check(); err != nil {
@@ -41,8 +41,8 @@ func (p *Peer) dial(ctx context.Context, addr string, kind Kind) (*conn, error) 
 	return c, nil
 }
 
-// introduce is the dialler's part of the handshake. It returns the version of the protocol that the other side has chosen, 0 if it has
-// chosen none.
+// clientHandshake runs the dialer's side of the handshake. It returns the protocol version that the
+// other side chose, or 0 on failure.
 func (p *Peer) introduce(ctx context.Context, c *conn, h hello) (uint8, error) {
 	defer p.limitTo(ctx, c)()
 	if err := p.secureDialled(ctx, c); err != nil {
@@ -59,7 +59,8 @@ func (p *Peer) introduce(ctx context.Context, c *conn, h hello) (uint8, error) {
 		return 0, refused("%s", v.sentence)
 	}
 	if why := p.judge(c, h.self, v.self, h.kind); why != nil {
-		_, _ = c.Write(appendConfirm(nil, verdict{sentence: why.Error()})) // it ends either way
+		// best effort: the connection is closed anyway
+		_, _ = c.Write(appendConfirm(nil, verdict{sentence: why.Error()}))
 		return 0, refused("%s", why)
 	}
 	if _, err := c.Write(appendConfirm(nil, verdict{ok: true})); err != nil {
@@ -71,7 +72,7 @@ func (p *Peer) introduce(ctx context.Context, c *conn, h hello) (uint8, error) {
 	return v.version, c.SetDeadline(time.Time{})
 }
 
-// learn notes which version of the protocol the node at addr speaks; 0: nobody knows.
+// recordVersion records the protocol version of the node at addr. 0 means unknown.
 func (p *Peer) learn(addr string, version uint8) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,8 +82,8 @@ func (p *Peer) learn(addr string, version uint8) {
 	p.versions[addr] = version
 }
 
-// TakesEntries tells whether the node at addr takes connections of kind Entries. It is false until that node has been dialled for something
-// else, and after it has refused a connection.
+// TakesEntries reports whether the node at addr accepts connections of kind Entries. It is false
+// until a connection of another kind has been dialed to that node, and after a rejected handshake.
 func (p *Peer) TakesEntries(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,29 +103,30 @@ func (p *Peer) secureDialled(ctx context.Context, c *conn) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &notTLS):
-		return refused("the other side does not speak TLS; give it --cluster-cert, --cluster-key and --cluster-ca too")
+		return refused("the remote node does not use TLS; start it with --cluster-cert, --cluster-key and --cluster-ca")
 	case isRemoteAlert(err):
-		return refused("the other side ends the TLS handshake: %s", err)
+		return refused("the remote node aborted the TLS handshake: %s", err)
 	case errors.As(err, &bad), !isNetwork(err):
-		return refused("this node does not trust the other side: %s", err)
+		return refused("this node does not trust the remote node's certificate: %s", err)
 	}
 	return err
 }
 
-// unread says why no answer came. With TLS 1.3 this is where a dialler learns that its certificate is not welcome.
+// classifyReadError explains a failure to read the handshake response. With TLS 1.3, this is the
+// point at which a dialer learns that its certificate was rejected.
 func unread(err error) error {
 	switch {
 	case isRemoteAlert(err):
-		return refused("the other side does not accept this node's certificate: %s", err)
+		return refused("the remote node does not accept this node's certificate: %s", err)
 	case errors.Is(err, errLooksTLS):
-		return refused("the other side speaks TLS; give this node --cluster-cert, --cluster-key and --cluster-ca too")
+		return refused("the remote node requires TLS; start this node with --cluster-cert, --cluster-key and --cluster-ca")
 	case errors.Is(err, errStranger):
-		return refused("nobody who speaks our protocol answers there")
+		return refused("the remote address is not a DoubleDutch peer port")
 	}
 	return err
 }
 
-// isNetwork tells failures of the connection from judgements about the other side.
+// isNetworkError reports whether err is a connection failure, as opposed to a rejection.
 func isNetwork(err error) bool {
 	var n net.Error
 	return errors.As(err, &n) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
@@ -132,7 +134,8 @@ func isNetwork(err error) bool {
 		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// limitTo bounds the handshake by ctx. The function that it returns ends the bound.
+// limitTo applies ctx's deadline to c and aborts c when ctx is done. The returned function cancels
+// the abort.
 func (p *Peer) limitTo(ctx context.Context, c *conn) func() bool {
 	if d, ok := ctx.Deadline(); ok {
 		_ = c.raw.SetDeadline(d)
@@ -140,7 +143,7 @@ func (p *Peer) limitTo(ctx context.Context, c *conn) func() bool {
 	return context.AfterFunc(ctx, c.abort)
 }
 
-// judge decides about the other side, once it has said who it is.
+// authorize decides whether to accept the remote identity for a connection of the given kind.
 func (p *Peer) judge(c *conn, self, remote Identity, kind Kind) error {
 	if err := remote.check(); err != nil {
 		return err
@@ -154,7 +157,7 @@ func (p *Peer) judge(c *conn, self, remote Identity, kind Kind) error {
 	return p.admit(remote, kind)
 }
 
-// nameFits holds the name that the other side gives against its certificate.
+// checkCertName checks that the remote certificate allows the claimed node name.
 func nameFits(c *conn, name string) error {
 	t, ok := c.Conn.(*tls.Conn)
 	if !ok {
@@ -162,7 +165,7 @@ func nameFits(c *conn, name string) error {
 	}
 	leaf := t.ConnectionState().PeerCertificates[0]
 	if !allowsName(roleNames(leaf), name) {
-		return fmt.Errorf("the certificate of %q is not for a node named %s: %s", leaf.Subject.CommonName, name, roleHelp)
+		return fmt.Errorf("the certificate of %q is not valid for node %s: %s", leaf.Subject.CommonName, name, roleHelp)
 	}
 	return nil
 }
@@ -172,13 +175,13 @@ func sameCluster(outgoing bool, self, remote Identity, kind Kind) error {
 	case kind == Join && (outgoing || remote.ClusterID == "" || self.ClusterID == ""):
 		return nil
 	case kind != Raft && kind != Call && kind != Join && kind != Entries:
-		return fmt.Errorf("this node does not know connections of %s", kind)
+		return fmt.Errorf("unsupported connection type: %s", kind)
 	case self.ClusterID == "":
 		return fmt.Errorf("node %s does not belong to a cluster yet", self.Name)
 	case remote.ClusterID == "":
 		return fmt.Errorf("node %s does not belong to a cluster yet", remote.Name)
 	case self.ClusterID != remote.ClusterID:
-		return fmt.Errorf("node %s belongs to another cluster than node %s; a node moves to another cluster only with "+
+		return fmt.Errorf("node %s belongs to a different cluster than node %s; to move a node to another cluster, start it with "+
 			"an empty data directory and --join", remote.Name, self.Name)
 	}
 	return nil

@@ -7,22 +7,22 @@ import (
 	"io"
 )
 
-// Identity says who a node is.
+// Identity identifies a node.
 type Identity struct {
-	ClusterID string // the cluster it belongs to; empty while it knows none
-	Name      string // what its operator calls it
-	Instance  string // random id of the data directory: a wiped node has another one under its old name
+	ClusterID string // empty until the node has joined a cluster
+	Name      string // chosen by the operator
+	Instance  string // random ID of the data directory; changes if the disk is wiped
 }
 
-// Kind says what a connection is for.
+// Kind is the purpose of a connection.
 type Kind uint8
 
-// The kinds of connections.
+// Connection kinds.
 const (
-	Raft    Kind = 1 + iota // carries the RPCs of hashicorp/raft
-	Call                    // carries calls between members of one cluster
-	Join                    // carries calls of, or to, a node that knows no cluster yet
-	Entries                 // carries the entries of raft's log alone; since version 2
+	Raft    Kind = 1 + iota // hashicorp/raft RPCs
+	Call                    // calls between members of one cluster
+	Join                    // calls from or to a node that has no cluster ID yet
+	Entries                 // Raft log entries only; since protocol version 2
 )
 
 func (k Kind) String() string {
@@ -39,23 +39,24 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// The handshake has three messages, which keep their form in all versions of the protocol:
+// The handshake has three messages, whose framing is the same in all protocol versions:
 //
-//	hello    magic, lowest and highest version, kind, 0, length (2), identity   from the dialler
-//	answer   magic, version, verdict, length (2), identity or sentence          from the acceptor
-//	confirm  verdict, length (2), sentence                                      from the dialler
+//	hello     dialer:   magic, lowest and highest version, kind, 0, length (2), identity
+//	response  acceptor: magic, version, verdict, length (2), identity or reason
+//	confirm   dialer:   verdict, length (2), reason
 //
-// An identity is three strings, each with its length (2) before it; what follows them is left to later versions. Numbers
-// are big-endian. The magic starts with a byte that neither TLS nor a text protocol starts with.
+// An identity is three strings, each prefixed with its length (2). Any trailing bytes are reserved
+// for later versions. Numbers are big-endian. The first byte of the magic distinguishes it from TLS
+// and from text protocols.
 const magic = "\x00ddpeer\n"
 
 const (
 	lowestVersion  = 1
 	highestVersion = 2
-	entriesVersion = 2 // the first that knows Entries
+	entriesVersion = 2 // the first version that supports Entries
 )
 
-// since is the lowest version of the protocol that has connections of the kind.
+// minVersion returns the lowest protocol version that supports the kind.
 func (k Kind) since() uint8 {
 	if k == Entries {
 		return entriesVersion
@@ -75,8 +76,8 @@ const (
 )
 
 var (
-	errStranger = errors.New("it does not speak the protocol of peers")
-	errLooksTLS = fmt.Errorf("%w: it speaks TLS", errStranger)
+	errStranger = errors.New("the remote side does not speak the peer protocol")
+	errLooksTLS = fmt.Errorf("%w: it sent a TLS record", errStranger)
 )
 
 type hello struct {
@@ -85,7 +86,8 @@ type hello struct {
 	self            Identity
 }
 
-// verdict is an answer or a confirmation: an identity when ok, a sentence when not.
+// A verdict is a response or confirm message. An accepting response carries an identity, and any
+// rejection carries a reason.
 type verdict struct {
 	ok       bool
 	version  uint8
@@ -125,7 +127,7 @@ func appendIdentity(b []byte, i Identity) []byte {
 	return b
 }
 
-// readHello reads a hello. It judges the magic before it waits for more.
+// readHello reads a hello message. It validates the magic before waiting for the rest.
 func readHello(r io.Reader) (hello, error) {
 	var h hello
 	head := make([]byte, helloHead)
@@ -139,7 +141,7 @@ func readHello(r io.Reader) (hello, error) {
 		return h, err
 	}
 	if version(h) == 0 {
-		return h, nil // the identity may have another form; the caller refuses
+		return h, nil // the identity's format is unknown; the caller rejects the version
 	}
 	h.self, err = parseIdentity(body)
 	return h, err
@@ -187,7 +189,8 @@ func readConfirm(r io.Reader) (verdict, error) {
 	return verdict{}, errStranger
 }
 
-// readMagic fills head, which starts with the magic, and gives up at the first byte that cannot be ours.
+// readMagic fills head, which must start with the magic. It fails early, without waiting for the
+// rest, if the first bytes belong to another protocol.
 func readMagic(r io.Reader, head []byte) error {
 	if _, err := io.ReadFull(r, head[:2]); err != nil {
 		return err
@@ -210,7 +213,7 @@ func readMagic(r io.Reader, head []byte) error {
 
 func readBody(r io.Reader, head int, size uint16) ([]byte, error) {
 	if head+int(size) > maxHandshake {
-		return nil, fmt.Errorf("%w: a message of %d bytes", errStranger, head+int(size))
+		return nil, fmt.Errorf("%w: a handshake message of %d bytes is too large", errStranger, head+int(size))
 	}
 	body := make([]byte, size)
 	_, err := io.ReadFull(r, body)
@@ -232,20 +235,20 @@ func parseIdentity(b []byte) (Identity, error) {
 	return i, i.check()
 }
 
-// check refuses identities that would not be safe to print or that are not whole.
+// check rejects an identity that is incomplete or unsafe to print.
 func (i Identity) check() error {
 	switch {
 	case i.ClusterID != "" && !plain(i.ClusterID, maxID):
-		return fmt.Errorf("%w: bad cluster id", errStranger)
+		return fmt.Errorf("%w: invalid cluster ID", errStranger)
 	case !plain(i.Name, maxName):
-		return fmt.Errorf("%w: bad name", errStranger)
+		return fmt.Errorf("%w: invalid node name", errStranger)
 	case !plain(i.Instance, maxID):
-		return fmt.Errorf("%w: bad instance id", errStranger)
+		return fmt.Errorf("%w: invalid instance ID", errStranger)
 	}
 	return nil
 }
 
-// plain says whether s has 1 to limit bytes, all of them letters, digits, '.', '-' or '_'.
+// validField reports whether s consists of 1 to limit ASCII letters, digits, '.', '-' or '_'.
 func plain(s string, limit int) bool {
 	for _, c := range []byte(s) {
 		letter := c|0x20 >= 'a' && c|0x20 <= 'z'
@@ -256,7 +259,8 @@ func plain(s string, limit int) bool {
 	return s != "" && len(s) <= limit
 }
 
-// version is the highest one that both sides speak, 0 if there is none.
+// commonVersion returns the highest protocol version that both sides support, or 0 if there is
+// none.
 func version(h hello) uint8 {
 	v := min(h.highest, highestVersion)
 	if v < h.lowest || v < lowestVersion {

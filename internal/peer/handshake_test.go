@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var errNo = errors.New("node n1 has lost its disk; remove it and join it anew")
+var errNo = errors.New("node n1 has lost its disk; remove it and join it again")
 
 func TestHandshakeDecides(t *testing.T) {
 	refuse := admitting(func(Identity, Kind) error { return errNo })
@@ -27,16 +27,16 @@ func TestHandshakeDecides(t *testing.T) {
 		name             string
 		dialler, aceptor []func(*Config)
 		kind             Kind
-		want             string // empty: admitted
+		want             string // the rejection reason; empty if accepted
 	}{
 		{"members, call", nil, nil, Call, ""},
 		{"members, raft", nil, nil, Raft, ""},
 		{"members, entries", nil, nil, Entries, ""},
-		{"another cluster", with(as(Identity{"c2", "n1", "i1"})), nil, Call, "another cluster"},
-		{"another cluster, raft", with(as(Identity{"c2", "n1", "i1"})), nil, Raft, "another cluster"},
-		{"another cluster, as if joining", with(as(Identity{"c2", "n1", "i1"})), nil, Join, "another cluster"},
+		{"another cluster", with(as(Identity{"c2", "n1", "i1"})), nil, Call, "a different cluster"},
+		{"another cluster, raft", with(as(Identity{"c2", "n1", "i1"})), nil, Raft, "a different cluster"},
+		{"another cluster, as if joining", with(as(Identity{"c2", "n1", "i1"})), nil, Join, "a different cluster"},
 		{"joining", with(as(Identity{"", "n1", "i1"})), nil, Join, ""},
-		{"joining one who has not joined either", with(as(Identity{"", "n1", "i1"})), with(as(Identity{"", "n2", "i2"})), Join, ""},
+		{"joining a node without a cluster", with(as(Identity{"", "n1", "i1"})), with(as(Identity{"", "n2", "i2"})), Join, ""},
 		{"no cluster yet, raft", with(as(Identity{"", "n1", "i1"})), nil, Raft, "n1 does not belong to a cluster yet"},
 		{"no cluster yet, call", with(as(Identity{"", "n1", "i1"})), nil, Call, "n1 does not belong to a cluster yet"},
 		{"the other has no cluster", nil, with(as(Identity{"", "n2", "i2"})), Raft, "n2 does not belong to a cluster yet"},
@@ -57,7 +57,7 @@ func TestHandshakeDecides(t *testing.T) {
 			if c.want != "" {
 				eventually(t, "counted", func() bool { return b.Stats().Refused == 1 })
 			} else if got := conn.remote.Name; got != "n2" {
-				t.Errorf("answered by %q", got)
+				t.Errorf("remote name is %q, want n2", got)
 			}
 		})
 	}
@@ -85,7 +85,7 @@ func TestCallAndRaftDialTellTheSentence(t *testing.T) {
 	conn, err := a.RaftLayer().Dial(raft.ServerAddress(b.Addr()), time.Second)
 	checkRefusal(t, err, errNo.Error())
 	if conn != nil {
-		t.Error("a connection in spite of the refusal")
+		t.Error("Dial returned a connection despite the rejection")
 	}
 }
 
@@ -97,7 +97,7 @@ func TestOtherVersionIsTold(t *testing.T) {
 	} {
 		v := sayHello(t, b, h)
 		if v.ok || !strings.Contains(v.sentence, "upgrade") {
-			t.Errorf("%+v: answer %+v", h, v)
+			t.Errorf("%+v: got %+v, want a rejection", h, v)
 		}
 	}
 	if v := sayHello(t, b, hello{lowest: 1, highest: 7, kind: Call, self: ident("n1")}); !v.ok || v.version != 2 {
@@ -147,15 +147,15 @@ func TestStrangersAreDroppedAndCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, _ := io.Copy(io.Discard, c); n != 0 {
-			t.Errorf("garbage %d is answered with %d bytes", i, n)
+			t.Errorf("garbage %d got a response of %d bytes, want none", i, n)
 		}
 		eventually(t, "counted", func() bool { return b.Stats().Strangers == uint64(i+1) })
 	}
-	if n := strings.Count(log.String(), "no peer"); n != 1 {
+	if n := strings.Count(log.String(), "unauthenticated connection"); n != 1 {
 		t.Errorf("%d lines logged, want 1 for all", n)
 	}
 	if got := mustCall(t, start(t, "n1"), b.Addr(), "x"); got != "x" {
-		t.Errorf("peers are not served after strangers: %q", got)
+		t.Errorf("call after the garbage: got %q, want x", got)
 	}
 }
 
@@ -163,9 +163,9 @@ func TestPeerAndTLSSpeakerTellEachOther(t *testing.T) {
 	files := certs(t, "n1", "n2")
 	plainPeer, tlsPeer := start(t, "n1"), start(t, "n2", withTLS(files["n2"]))
 	_, err := plainPeer.Call(patience(t), tlsPeer.Addr(), nil)
-	checkRefusal(t, err, "speaks TLS")
+	checkRefusal(t, err, "requires TLS")
 	_, err = tlsPeer.Call(patience(t), plainPeer.Addr(), nil)
-	checkRefusal(t, err, "does not speak TLS")
+	checkRefusal(t, err, "does not use TLS")
 }
 
 func TestHandshakeMessagesComeBack(t *testing.T) {
@@ -202,7 +202,7 @@ func FuzzHandshake(f *testing.F) {
 		for _, read := range []func(io.Reader) (verdict, error){readAnswer, readConfirm} {
 			v, err := read(bytes.NewReader(b))
 			if err == nil && (v.sentence != sentence(v.sentence) || len(v.sentence) > maxSentence) {
-				t.Errorf("unsafe sentence %q", v.sentence)
+				t.Errorf("unsanitized reason %q", v.sentence)
 			}
 		}
 	})

@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// TestMain fails when goroutines of this package outlive the tests.
+// TestMain fails if any of this package's goroutines outlive the tests.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if left := leaks(); code == 0 && left != "" {
-		fmt.Fprintln(os.Stderr, "goroutines are left:\n"+left)
+		fmt.Fprintln(os.Stderr, "leaked goroutines:\n"+left)
 		code = 1
 	}
 	os.Exit(code)
 }
 
-// leaks lists the goroutines that run code of this package, but for the caller's own.
+// leaks returns the stacks of all other goroutines that run this package's code.
 func leaks() string {
 	buf := make([]byte, 1<<20)
 	all := strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n")
@@ -41,7 +41,7 @@ func ident(name string) Identity {
 
 func echo(_ context.Context, _ Identity, request []byte) ([]byte, error) { return request, nil }
 
-// start opens a Peer on a loopback port that answers with what it is asked, unless change says otherwise.
+// start opens a Peer on a loopback port. By default, it echoes requests.
 func start(t testing.TB, name string, change ...func(*Config)) *Peer {
 	t.Helper()
 	c := Config{Listen: "127.0.0.1:0", Self: func() Identity { return ident(name) }, Handle: echo}
@@ -70,7 +70,7 @@ func logging(b *syncBuffer) func(*Config) {
 	return func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(b, nil)) }
 }
 
-// syncBuffer is a log that is read while it is written.
+// syncBuffer is a bytes.Buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu  chan struct{}
 	buf bytes.Buffer
@@ -90,7 +90,7 @@ func (b *syncBuffer) String() string {
 	return b.buf.String()
 }
 
-// patience ends a test that hangs.
+// testContext returns a context whose deadline only a hung test reaches.
 func patience(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
@@ -106,7 +106,7 @@ func mustCall(t testing.TB, p *Peer, addr, request string) string {
 	return string(answer)
 }
 
-// eventually waits until ok, looking again after each thing that could change it is given time to happen.
+// eventually polls until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
@@ -115,7 +115,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

@@ -2,68 +2,70 @@ package peer
 
 import "time"
 
-// All limits of the channel.
+// Limits and timeouts. Sizes are in bytes.
 const (
-	// A handshake, TLS included, is done within this time or the connection is closed.
+	// A connection is closed unless its handshake, including TLS, completes within this time.
 	handshakeTimeout = 5 * time.Second
-	// Connecting alone takes at most this time; a host that is gone answers nothing at all.
+	// Timeout for the TCP connect alone, because a dead host does not respond at all.
 	connectTimeout = 2 * time.Second
-	// A handshake message has at most this size, in bytes.
+	// Maximum size of a handshake message.
 	maxHandshake = 4 << 10
-	// A sentence that explains a refusal has at most this size, in bytes.
+	// Maximum size of the reason in a rejection.
 	maxSentence = 1 << 10
-	maxName     = 128 // bytes of a node's name
-	maxID       = 64  // bytes of the id of a cluster or an instance
-	// Who refuses a connection waits this long for the other side to read why.
+	maxName     = 128 // node name
+	maxID       = 64  // cluster ID or instance ID
+	// How long to wait for the other side to read a rejection.
 	farewellTimeout = time.Second
 
-	// MaxPayload is the largest request and the largest answer, in bytes.
+	// MaxPayload is the maximum size of a request or response, in bytes.
 	MaxPayload = 16 << 20
-	// The text of a RemoteError has at most this size, in bytes.
+	// Maximum size of the text of a RemoteError.
 	maxErrorText = 4 << 10
 
-	// Both ends of a call connection say each second that they live, and close it when they heard nothing for deathTime.
+	// Both ends of a call connection send heartbeats, and close the connection after silenceTimeout
+	// without any data.
 	beatEvery = time.Second
 	deathTime = 3 * time.Second
-	// One frame is read within this time, however steadily its bytes trickle in.
+	// Maximum time to read one frame, even if bytes keep trickling in.
 	frameTimeout = 30 * time.Second
-	// A write of at most writeChunk bytes that takes longer than this ends the connection.
+	// The connection is closed if writing writeChunk bytes takes longer than this.
 	writeTimeout = 10 * time.Second
 	writeChunk   = 256 << 10
 	bufferSize   = 64 << 10
-	// A call connection that nobody used for this long is closed.
+	// A call connection is closed after being unused for this long.
 	idleTimeout = time.Minute
-	// A connection that raft's transport does not take within this time is closed.
+	// A Raft connection is closed unless Raft's transport accepts it within this time.
 	raftAcceptTimeout = 5 * time.Second
 
-	// After a failed attempt to connect, calls to the address fail at once for a time that doubles up to maxBackoff.
+	// After a failed dial, calls to that address fail immediately for an exponentially growing
+	// period.
 	minBackoff = 25 * time.Millisecond
 	maxBackoff = 500 * time.Millisecond
 
-	// Connections from others: at all, from one IP address, still in their handshake (at all and from one IP
-	// address), and from one instance.
+	// Limits on incoming connections: all connections and unfinished handshakes, each in total and
+	// per IP address, and established connections per instance.
 	maxConns            = 512
 	maxConnsPerHost     = 256
 	maxHandshakes       = 128
 	maxHandshakeHost    = 64
 	maxConnsPerInstance = 64
-	// Addresses called at the same time.
+	// Maximum number of addresses being called at the same time.
 	maxLinks = 128
 
-	// Calls in flight on one connection, with the bytes of their requests: the caller waits before it sends more. The
-	// answering side holds to the same numbers, and to these for all connections together.
+	// Limits on calls in flight and on the size of their requests. Both sides enforce the limits
+	// per connection, and the serving side also enforces the totals. Callers block at the limit.
 	connCalls  = 1024
 	connBytes  = 64 << 20
 	totalCalls = 8192
 	totalBytes = 256 << 20
 
-	// Lines about strangers and refusals are logged at most once in this time.
+	// Minimum interval between log messages about rejected connections.
 	logEvery = 10 * time.Second
-	// How long a look at the certificate files holds.
+	// Minimum interval between checks for changed certificate files.
 	certCheckEvery = time.Second
 )
 
-// Relations that must hold; a negative constant does not convert.
+// Compile-time assertions: a negative constant cannot be converted to uint.
 const (
 	_ = uint(connBytes - MaxPayload)
 	_ = uint(totalBytes - connBytes)

@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// link is the way to one address: a session, or an attempt to get one, or the memory of one that failed.
+// A link is the outgoing call state for one address: a session, a dial in progress, or the last
+// dial error.
 type link struct {
 	p    *Peer
 	addr string
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	session  *session
 	attempt  *attempt
 	failures int
@@ -23,14 +24,14 @@ type link struct {
 	lastErr  error
 }
 
-// attempt is shared by all who call while it lasts.
+// An attempt is a dial in progress, shared by all concurrent callers.
 type attempt struct {
-	done    chan struct{} // closed when what follows is set
+	done    chan struct{} // closed once session and err are set
 	session *session
 	err     error
 }
 
-// link finds the link to addr, or makes one.
+// link returns the link to addr, creating it if necessary.
 func (p *Peer) link(addr string) (*link, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -45,15 +46,15 @@ func (p *Peer) link(addr string) (*link, error) {
 		p.sweepLocked()
 	}
 	if len(p.links) >= maxLinks {
-		return nil, unreachable(addr, fmt.Errorf("%d other addresses are being called", maxLinks))
+		return nil, unreachable(addr, fmt.Errorf("already connected to %d other addresses, which is the limit", maxLinks))
 	}
 	l = &link{p: p, addr: addr}
 	p.links[addr] = l
 	return l, nil
 }
 
-// sweepLocked forgets links that lead nowhere now. Whoever holds one may still use it. It takes the links' own mutexes
-// inside p.mu; nobody does it the other way round.
+// sweepLocked removes links that have neither a live session nor a dial in progress. Callers that
+// still hold such a link may keep using it. The lock order is p.mu, then link.mu.
 func (p *Peer) sweepLocked() {
 	for addr, l := range p.links {
 		l.mu.Lock()
@@ -65,7 +66,7 @@ func (p *Peer) sweepLocked() {
 	}
 }
 
-// connect returns a session that was alive a moment ago.
+// connect returns a live session, dialing if necessary. The session may fail at any time.
 func (l *link) connect(ctx context.Context) (*session, error) {
 	a, s, err := l.lookup()
 	if a == nil {
@@ -91,7 +92,7 @@ func (l *link) lookup() (*attempt, *session, error) {
 		l.attempt = a
 	}
 	l.mu.Unlock()
-	// Outside of l.mu, as spawn takes p.mu.
+	// spawn takes p.mu, so it must be called without l.mu.
 	if started && !l.p.spawn(func() { l.dial(a, kind) }) {
 		l.finish(a, nil, unreachable(l.addr, net.ErrClosed))
 	}
@@ -103,7 +104,7 @@ func (l *link) lookupLocked(kind Kind) (*attempt, *session, error) {
 		if s.kind == kind {
 			return nil, s, nil
 		}
-		s.retire() // it was opened before this node knew its cluster
+		s.retire() // opened before this node joined its cluster
 		l.session = nil
 	}
 	if l.attempt != nil {
@@ -144,7 +145,8 @@ func (l *link) finish(a *attempt, s *session, err error) {
 	close(a.done)
 }
 
-// backoff after so many failures in a row, spread by a quarter so that nodes do not go in step.
+// backoff returns the delay after the given number of consecutive failures, with ±12.5% jitter so
+// that nodes do not retry in lockstep.
 func backoff(failures int) time.Duration {
 	d := min(minBackoff<<min(failures-1, 10), maxBackoff)
 	return d - d/8 + rand.N(d/4)
@@ -160,14 +162,17 @@ func (p *Peer) dialCounted(ctx context.Context, addr string, kind Kind) (*conn, 
 	return c, err
 }
 
-// Call sends request to the node at addr and returns its answer, whose memory is the caller's. All calls to an address
-// share one connection, which is opened when it is needed. While connecting fails, calls fail at once and attempts are
-// made at growing distances, at most half a second. request is at most MaxPayload bytes and must not be changed any
-// more, not even after Call has returned. When ctx ends, so does Handle's on the other side, and the error wraps that of
-// ctx and also ErrUnreachable or ErrBroken, by what has become of the request.
+// Call sends request to the node at addr and returns the response, which the caller owns. request
+// may be up to MaxPayload bytes and must not be modified, even after Call returns.
+//
+// All calls to an address share one connection, which is opened on demand. After a failed dial,
+// calls fail immediately until the next attempt, with a backoff of up to about half a second.
+//
+// Canceling ctx also cancels the context of the remote Handle. The error then wraps ctx's error,
+// and ErrBroken if the request had been sent or ErrUnreachable if not.
 func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	if len(request) > MaxPayload {
-		return nil, unreachable(addr, fmt.Errorf("the request has %d bytes, and %d is the most", len(request), MaxPayload))
+		return nil, unreachable(addr, fmt.Errorf("request of %d bytes exceeds the limit of %d", len(request), MaxPayload))
 	}
 	err := errRetired
 	for range 3 {
@@ -188,7 +193,8 @@ func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 	return nil, unreachable(addr, err)
 }
 
-// Meet is Call over a connection of its own and of kind Join, so that it reaches a node that belongs to no cluster yet.
+// Meet is like Call, but uses a dedicated connection of kind Join, so it can reach a node that has
+// not joined a cluster yet.
 func (p *Peer) Meet(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	c, err := p.dialCounted(ctx, addr, Join)
 	if err != nil {

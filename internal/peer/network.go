@@ -10,20 +10,21 @@ import (
 	"time"
 )
 
-// A Network is where connections come from. Addresses are host:port.
+// A Network listens and dials. Addresses have the form host:port.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// tcp is the real network. Without open it keeps to loopback addresses.
+// tcp is the real Network. It is restricted to loopback addresses unless allowRemote is set.
 type tcp struct {
 	open bool
-	// connecting, if it is set, is asked right before a connection to an address is made that is allowed. Tests refuse there.
+	// beforeConnect, if set, is called just before connecting to a permitted address. Tests use it
+	// to prevent the connection.
 	connecting func() error
 }
 
-// Dead connections of raft, which have no beats, are noticed by TCP itself.
+// Raft connections have no heartbeat frames, so TCP keepalive detects dead ones.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 3 * time.Second, Interval: time.Second, Count: 3}
 
 func (t tcp) Listen(addr string) (net.Listener, error) {
@@ -48,9 +49,9 @@ func (t tcp) checkListen(addr string) error {
 	}
 	for _, ip := range ips {
 		if !ip.Unmap().IsLoopback() {
-			return fmt.Errorf("the cluster address %s can be reached by others, who could write into the log: "+
-				"give --cluster-cert, --cluster-key and --cluster-ca (`doubledutch cluster certs` makes them), "+
-				"or --insecure if the network itself is guarded", addr)
+			return fmt.Errorf("the cluster address %s is not a loopback address, so without TLS other hosts could write to the Raft log: "+
+				"set --cluster-cert, --cluster-key and --cluster-ca (`doubledutch cluster certs` creates the files), "+
+				"or --insecure if the network is trusted", addr)
 		}
 	}
 	return nil
@@ -61,7 +62,7 @@ func (t tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// control judges the IP address that a name stands for, right before it is connected to.
+// control checks the resolved IP address just before connecting.
 func (t tcp) control(_, addr string, _ syscall.RawConn) error {
 	ap, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -70,10 +71,10 @@ func (t tcp) control(_, addr string, _ syscall.RawConn) error {
 	switch ip := ap.Addr().Unmap(); {
 	case ip.IsUnspecified(), ip.IsMulticast():
 		return errNotANode
-	case ip.IsLinkLocalUnicast(): // where clouds keep their secrets
+	case ip.IsLinkLocalUnicast(): // includes cloud metadata services
 		return errNotANode
 	case !t.open && !ip.IsLoopback():
-		return errors.New("only loopback addresses are dialled without TLS: give --cluster-cert, --cluster-key and " +
+		return errors.New("only loopback addresses can be dialed without TLS: set --cluster-cert, --cluster-key and " +
 			"--cluster-ca, or --insecure")
 	}
 	if t.connecting != nil {
@@ -82,27 +83,27 @@ func (t tcp) control(_, addr string, _ syscall.RawConn) error {
 	return nil
 }
 
-var errNotANode = errors.New("a node cannot have this address")
+var errNotANode = errors.New("a node cannot have this address: link-local, multicast and unspecified addresses are not allowed")
 
-// address is an address in the words of its owner.
+// address is a net.Addr that keeps an address exactly as it was configured.
 type address string
 
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
 
-// checkAdvertise refuses what others could not dial.
+// checkAdvertise rejects an address that other nodes cannot dial.
 func checkAdvertise(addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return fmt.Errorf("cluster address: %w", err)
 	}
 	if ip, err := netip.ParseAddr(host); host == "" || port == "" || port == "0" || (err == nil && ip.IsUnspecified()) {
-		return fmt.Errorf("%s is no address that the other nodes could dial: say which one to advertise", addr)
+		return fmt.Errorf("other nodes cannot dial %s: set a host and port to advertise", addr)
 	}
 	return nil
 }
 
-// hostOf is the IP address of a remote end, by which connections are counted.
+// hostOf returns the IP address of a, which is the key for per-host limits.
 func hostOf(a net.Addr) string {
 	host, _, err := net.SplitHostPort(a.String())
 	if err != nil {

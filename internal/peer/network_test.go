@@ -51,7 +51,8 @@ func TestOnlyLoopbackWithoutTLS(t *testing.T) {
 
 var errWouldDial = errors.New("this address would be dialled")
 
-// dialsNothing is the real network up to the moment in which it would connect.
+// withoutConnecting uses the real network's address checks, but fails every dial just before it
+// would connect.
 func dialsNothing(open bool) func(*Config) {
 	return func(c *Config) { c.Network = tcp{open: open, connecting: func() error { return errWouldDial }} }
 }
@@ -109,7 +110,7 @@ func TestAddressesCalledAreLimited(t *testing.T) {
 	}
 }
 
-// memory is a Network of pipes whose cables can be cut without either end noticing.
+// memory is an in-memory Network made of pipes.
 type memory struct{ hosts map[string]*memoryHost }
 
 type memoryHost struct {
@@ -118,7 +119,7 @@ type memoryHost struct {
 	closed chan struct{}
 }
 
-var errNobody = errors.New("nobody listens there")
+var errNobody = errors.New("no listener at this address")
 
 func (m *memory) Listen(addr string) (net.Listener, error) {
 	h := &memoryHost{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}

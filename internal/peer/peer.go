@@ -12,43 +12,48 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Config says how a node takes part. Self and Handle are required.
+// Config configures a Peer. Self and Handle are required.
 type Config struct {
 	Listen    string    // host:port to bind
-	Advertise string    // host:port that others dial; empty: the bound address
-	TLS       *TLSFiles // nil: plain TCP, between loopback addresses only unless Insecure
-	Insecure  bool      // plain TCP with anybody: whoever reaches the port can write into the log
-	// Self is asked for each connection and each call, as a joining node learns its cluster's id only later. It must
-	// be quick.
+	Advertise string    // host:port that other nodes dial; defaults to the bound address
+	TLS       *TLSFiles // nil means plain TCP, restricted to loopback unless Insecure is set
+	// allow plain TCP anywhere; anyone who reaches the port can write to the log
+	Insecure bool
+	// Self returns this node's identity. It is called for every connection and call, because a
+	// joining node learns its cluster ID later. It must not block.
 	Self func() Identity
-	// Admit decides about a connection, on both sides of it: for the acceptor remote is who dials, for the dialler it
-	// is who answered. The cluster ids are equal already, unless kind is Join. Nil admits; the error's text, one
-	// sentence, is told to the other side. A nil function admits all.
+	// Admit decides whether to accept a connection, and is called on both the dialing and the
+	// accepting side. Unless kind is Join, the cluster IDs have already been found to match. The
+	// text of an error is sent to the other side, and should be one sentence. If Admit is nil, all
+	// connections are accepted.
 	Admit func(remote Identity, kind Kind) error
-	// Handle answers calls, each in its own goroutine. It owns request. from.ClusterID is empty when the caller does
-	// not belong to a cluster yet. ctx ends when the caller has given up or is gone and when the Peer closes; Handle
-	// must return then, as Close waits for it. The text of its error reaches the caller as a RemoteError.
+	// Handle serves a call, in a goroutine of its own. It owns request. from.ClusterID is empty if
+	// the caller has not joined a cluster yet. ctx is canceled when the caller cancels or
+	// disconnects, or the Peer closes. Handle must then return, because Close waits for it. An
+	// error reaches the caller as a RemoteError.
 	Handle func(ctx context.Context, from Identity, request []byte) ([]byte, error)
-	// Ended is told whose connection has ended, whatever the reason. It must be quick. Nil: nobody is told.
+	// Ended, if set, is called when an established connection closes for any reason. It must not
+	// block.
 	Ended  func(remote Identity)
-	Logger *slog.Logger // nil: no log
-	// Network is where connections come from; nil: TCP. Tests have one in memory, where any address will do.
+	Logger *slog.Logger // nil discards messages
+	// Network defaults to TCP. Tests use an in-memory network, which accepts any address.
 	Network Network
-	// Version is the newest version of the protocol to speak; 0: all that there are. Tests play earlier nodes with it.
+	// Version is the highest protocol version to use, or 0 for the latest. Tests set it to emulate
+	// older nodes.
 	Version uint8
 }
 
-// Peer is a node's end of the channel. Its methods may be called at the same time.
+// A Peer is one node's endpoint of the transport. It is safe for concurrent use.
 type Peer struct {
 	config   Config
 	log      *slog.Logger
 	network  Network
-	creds    *credentials // nil: plain
+	creds    *credentials // nil without TLS
 	listener net.Listener
 	addr     address
 	raft     *layer
 	entries  *layer
-	busy     *gate // calls being handled, over all connections
+	busy     *gate // limits the calls being handled across all connections
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -57,19 +62,19 @@ type Peer struct {
 	stats             counters
 	strangers, denied seldom
 
-	mu          sync.Mutex // guards what follows
+	mu          sync.Mutex // guards the fields below
 	closed      bool
-	conns       map[*conn]struct{} // all, both directions
+	conns       map[*conn]struct{} // incoming and outgoing
 	accepted    int
-	greeting    int // accepted ones in their handshake
+	greeting    int // accepted connections that are still in their handshake
 	perHost     map[string]int
 	greetHost   map[string]int
 	perInstance map[string]int
 	links       map[string]*link
-	versions    map[string]uint8 // of the protocol, by the address of who speaks it
+	versions    map[string]uint8 // negotiated protocol version, by address
 }
 
-// Listen opens the listener and begins to accept.
+// Listen opens the listener and starts accepting connections.
 func Listen(c Config) (*Peer, error) {
 	if c.Self == nil || c.Handle == nil {
 		return nil, errors.New("peer: Self and Handle are required")
@@ -111,7 +116,7 @@ func newPeer(c Config) *Peer {
 func (p *Peer) bind() error {
 	l, err := p.network.Listen(p.config.Listen)
 	if err != nil {
-		return fmt.Errorf("listen for the cluster: %w", err)
+		return fmt.Errorf("listen on the peer port: %w", err)
 	}
 	p.listener, p.addr = l, address(p.config.Advertise)
 	if p.addr == "" {
@@ -127,20 +132,22 @@ func (p *Peer) bind() error {
 	return nil
 }
 
-// Addr is the address that others dial.
+// Addr returns the advertised address, which other nodes dial.
 func (p *Peer) Addr() string { return string(p.addr) }
 
-// BoundAddr is the address that the listener is bound to.
+// BoundAddr returns the address that the listener is bound to.
 func (p *Peer) BoundAddr() string { return p.listener.Addr().String() }
 
-// RaftLayer is what raft's NetworkTransport runs on. Closing it ends raft's connections and not the Peer.
+// RaftLayer returns the stream layer for Raft's NetworkTransport. Closing it closes the Raft
+// connections but not the Peer.
 func (p *Peer) RaftLayer() raft.StreamLayer { return p.raft }
 
-// EntriesLayer is RaftLayer for connections that carry nothing but entries. Nodes of earlier versions refuse them, see TakesEntries.
+// EntriesLayer is like RaftLayer, for connections that carry only log entries. Older nodes reject
+// these connections; see TakesEntries.
 func (p *Peer) EntriesLayer() raft.StreamLayer { return p.entries }
 
-// Close ends all connections and returns when every goroutine, those of Handle included, has ended. It must not be
-// called from Handle, Admit or Self.
+// Close closes all connections and waits for all goroutines, including calls to Handle. It must not
+// be called from Handle, Admit or Self.
 func (p *Peer) Close() error {
 	p.mu.Lock()
 	if p.closed {
@@ -160,16 +167,16 @@ func (p *Peer) Close() error {
 	return err
 }
 
-// Recheck asks Admit again about every connection and ends those that it refuses now. Call it when the membership
-// has changed.
+// Recheck calls Admit again for every connection and closes those that it now rejects. Call it
+// after a membership change.
 func (p *Peer) Recheck() {
 	for _, c := range p.connections() {
 		remote, kind := c.who()
 		if remote.Name == "" {
-			continue // still in its handshake; Admit will be asked anyway
+			continue // still in its handshake, which calls Admit
 		}
 		if err := p.admit(remote, kind); err != nil {
-			p.log.Warn("a peer is disconnected", "name", remote.Name, "kind", kind.String(), "reason", err)
+			p.log.Warn("disconnected a peer that is no longer admitted", "name", remote.Name, "kind", kind.String(), "reason", err)
 			c.abort()
 		}
 	}
@@ -182,7 +189,7 @@ func (p *Peer) admit(remote Identity, kind Kind) error {
 	return p.config.Admit(remote, kind)
 }
 
-// connections lists those there are now.
+// connections returns a snapshot of the open connections.
 func (p *Peer) connections() []*conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -193,7 +200,7 @@ func (p *Peer) connections() []*conn {
 	return all
 }
 
-// spawn runs f in a goroutine that Close waits for. It returns false when the Peer is closed.
+// spawn runs f in a goroutine that Close waits for. It returns false if the Peer is closed.
 func (p *Peer) spawn(f func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -204,7 +211,7 @@ func (p *Peer) spawn(f func()) bool {
 	return true
 }
 
-// within is a context of the Peer that ends after d at the latest.
+// withTimeout returns a context that is done after d, or when the Peer closes.
 func (p *Peer) within(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.ctx, d)
 }

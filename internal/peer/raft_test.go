@@ -11,15 +11,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftNode is a member of a cluster with stores in memory.
+// raftNode is a cluster member with in-memory stores.
 type raftNode struct {
 	raft    *raft.Raft
 	applied chan string
-	last    string // of those applied
+	last    string // the last entry applied
 	trans   *raft.NetworkTransport
 }
 
-// Apply leaves out an entry that was proposed again after a change of leaders.
+// Apply skips an entry that was proposed again after a leader change.
 func (n *raftNode) Apply(l *raft.Log) any {
 	if entry := string(l.Data); entry != n.last {
 		n.last = entry
@@ -79,7 +79,7 @@ func TestRaftElectsAndReplicates(t *testing.T) {
 	apply(t, nodes, "b")
 	second := leaderOf(t, nodes)
 	if got := mustCall(t, peers[second], string(addressOf(members, other(names, first, second))), "x"); got != "x" {
-		t.Errorf("a call beside raft: %q", got)
+		t.Errorf("call alongside Raft traffic: got %q, want x", got)
 	}
 }
 
@@ -98,7 +98,8 @@ func leaderOf(t *testing.T, nodes map[string]*raftNode) string {
 	return leader
 }
 
-// apply has 20 entries replicated and waits until all nodes have applied them. On a busy machine, leaders change meanwhile.
+// apply replicates 20 entries and waits until all nodes have applied them. It tolerates leader
+// changes, which happen on a busy machine.
 func apply(t *testing.T, nodes map[string]*raftNode, prefix string) {
 	t.Helper()
 	for i := range 20 {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// layer is the raft.StreamLayer of a Peer for one kind of connections.
+// layer is a raft.StreamLayer for one kind of connection.
 type layer struct {
 	p      *Peer
 	kind   Kind
@@ -22,7 +22,7 @@ func newLayer(p *Peer, kind Kind) *layer {
 	return &layer{p: p, kind: kind, conns: make(chan *conn), closed: make(chan struct{})}
 }
 
-// offer hands a connection to Accept, or ends it when nobody takes it in time.
+// offer passes a connection to Accept, or closes it if it is not accepted in time.
 func (l *layer) offer(c *conn) {
 	t := time.NewTimer(raftAcceptTimeout)
 	defer t.Stop()
@@ -35,7 +35,7 @@ func (l *layer) offer(c *conn) {
 	}
 }
 
-// Accept is that of net.Listener: only connections of its kind, their handshakes done.
+// Accept returns the next connection of the layer's kind that has completed its handshake.
 func (l *layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
@@ -45,7 +45,7 @@ func (l *layer) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial connects within timeout, or within 5 s if that is less.
+// Dial connects within timeout, which is capped at handshakeTimeout.
 func (l *layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if timeout <= 0 {
 		timeout = handshakeTimeout
@@ -59,15 +59,15 @@ func (l *layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	defer cancel()
 	c, err := l.p.dialCounted(ctx, string(addr), l.kind)
 	if err != nil {
-		return nil, err // and not a nil *conn
+		return nil, err // avoid returning a typed nil
 	}
 	return c, nil
 }
 
-// Addr is the advertised address.
+// Addr returns the advertised address.
 func (l *layer) Addr() net.Addr { return l.p.addr }
 
-// Close ends Accept and the connections of its kind.
+// Close unblocks Accept and closes all connections of the layer's kind.
 func (l *layer) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	for _, c := range l.p.connections() {
@@ -78,14 +78,15 @@ func (l *layer) Close() error {
 	return nil
 }
 
-// asked is a connection on which the other side asks and this one answers, one after the other. A question that has begun goes on within
-// deathTime, or the connection ends: a process that stands still in the middle of a snapshot would hold up this node's raft, its vote included,
-// for as long as it stands.
+// An rpcConn is an incoming Raft connection, on which requests and responses alternate. It may be
+// idle indefinitely, but once a request has started, each read must return within silenceTimeout.
+// Otherwise a sender that stalled in the middle of a snapshot would block this node's Raft
+// goroutine, and with it this node's vote.
 type asked struct {
 	*conn
-	// Both are used by the reader, who also answers.
-	begun   bool // something of a question has come
-	limited bool // reading has a deadline
+	// No lock is needed, because one goroutine both reads and responds.
+	begun   bool // part of a request has been read
+	limited bool // a read deadline is set
 }
 
 func (a *asked) Read(b []byte) (int, error) {
@@ -101,7 +102,7 @@ func (a *asked) Read(b []byte) (int, error) {
 	a.limited = a.begun
 	n, err := a.conn.Read(b)
 	if err != nil {
-		a.abort() // who reads on gets an error at once
+		a.abort() // make further reads fail immediately
 	}
 	a.begun = a.begun || n > 0
 	return n, err

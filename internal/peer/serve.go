@@ -8,20 +8,20 @@ import (
 	"sync"
 )
 
-// served is a connection on which the other side calls.
+// A serverConn serves the calls that arrive on one connection.
 type served struct {
 	*wire
 	p    *Peer
-	room *gate // of this connection
+	room *gate // limits this connection's calls
 	ctx  context.Context
-	wg   sync.WaitGroup // the calls being handled
+	wg   sync.WaitGroup // the writer and the calls being handled
 
-	cancels map[uint64]context.CancelFunc // guarded by wire.mu; the calls being handled
+	cancels map[uint64]context.CancelFunc // by call ID; guarded by wire.mu
 }
 
-var errGone = errors.New("the caller's connection has ended")
+var errGone = errors.New("the caller disconnected")
 
-// serve answers calls until the connection ends.
+// serve handles calls until the connection closes.
 func (p *Peer) serve(c *conn) {
 	ctx, cancel := context.WithCancelCause(p.ctx)
 	defer cancel(nil)
@@ -33,11 +33,11 @@ func (p *Peer) serve(c *conn) {
 	s.beat = func() {}
 	s.wg.Go(func() {
 		s.write()
-		cancel(errGone) // wakes a reader that waits for room
+		cancel(errGone) // wake the reader if it is blocked on a semaphore
 	})
 	s.fail(s.read())
 	s.wg.Wait()
-	p.log.Debug("a call connection has ended", "from", c.remote.Name, "reason", s.failure())
+	p.log.Debug("peer call connection closed", "from", c.remote.Name, "reason", s.failure())
 }
 
 func (s *served) read() error {
@@ -60,7 +60,8 @@ func (s *served) read() error {
 	}
 }
 
-// request waits for room, reads the request and has it handled. While it waits nothing is read.
+// request acquires capacity, reads the payload and starts the handler. Nothing is read from the
+// connection while it waits for capacity.
 func (s *served) request(id uint64, size int) error {
 	if err := s.room.enter(s.ctx, size); err != nil {
 		return err
@@ -83,7 +84,7 @@ func (s *served) request(id uint64, size int) error {
 	if known {
 		s.giveBack(&f)
 		cancel()
-		return fmt.Errorf("%w: the id of a call twice", errFrame)
+		return fmt.Errorf("%w: duplicate call ID", errFrame)
 	}
 	s.wg.Go(func() { s.handle(ctx, f, payload) })
 	return nil
@@ -92,7 +93,7 @@ func (s *served) request(id uint64, size int) error {
 func (s *served) handle(ctx context.Context, f frame, request []byte) {
 	answer, err := s.ask(ctx, request)
 	if err == nil && len(answer) > MaxPayload {
-		err = fmt.Errorf("the answer has %d bytes, and %d is the most", len(answer), MaxPayload)
+		err = fmt.Errorf("response of %d bytes exceeds the limit of %d", len(answer), MaxPayload)
 	}
 	f.payload = answer
 	if err != nil {
@@ -103,7 +104,8 @@ func (s *served) handle(ctx context.Context, f frame, request []byte) {
 	s.mu.Lock()
 	cancel := s.cancels[f.id]
 	delete(s.cancels, f.id)
-	// An error that the end of the connection caused is no answer: the caller shall see a broken connection.
+	// Do not send an error that was caused by the connection closing: the caller must see
+	// ErrBroken.
 	ok := (err == nil || s.ctx.Err() == nil) && s.sendLocked(f)
 	s.mu.Unlock()
 	if cancel != nil {
@@ -114,11 +116,12 @@ func (s *served) handle(ctx context.Context, f frame, request []byte) {
 	}
 }
 
-// ask calls Handle. A request that makes it panic must not end node after node.
+// invoke calls Handle and recovers from panics, so that a retried request cannot crash one node
+// after another.
 func (s *served) ask(ctx context.Context, request []byte) (answer []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			s.p.log.Error("handling a call failed badly", "from", s.c.remote.Name, "stack", string(debug.Stack()))
+			s.p.log.Error("panic while handling a peer call", "from", s.c.remote.Name, "stack", string(debug.Stack()))
 			answer, err = nil, errors.New("internal error while handling the call")
 		}
 	}()
@@ -134,7 +137,7 @@ func (s *served) cancelCall(id uint64) {
 	}
 }
 
-// giveBack returns the room of a call when its answer has left.
+// release releases a call's capacity once its response has been written or dropped.
 func (s *served) giveBack(f *frame) {
 	if f.gated {
 		s.p.busy.leave(f.room)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// session is a connection on which this side calls.
+// A session is the calling side of a connection.
 type session struct {
 	*wire
 	addr string
@@ -15,17 +15,17 @@ type session struct {
 
 	// Guarded by wire.mu:
 	calls   map[uint64]*call
-	spare   []*call // to be used again; not a sync.Pool, as channels must not leave a synctest bubble
+	spare   []*call // free list; not a sync.Pool, because channels must not leave a synctest bubble
 	lastID  uint64
-	used    time.Time // when the last call began or ended
-	retired bool      // ends when its calls have
+	used    time.Time // when a call was last in flight
+	retired bool      // close once all calls have finished
 }
 
-// call is a request under way. Its channel has room for the one outcome.
+// A call is a request in flight. Its channel buffers the single outcome.
 type call struct {
 	outcome chan outcome
-	sent    bool // guarded by wire.mu: the writer has taken it
-	dropped bool // guarded by wire.mu: the caller gave up before
+	sent    bool // the writer has taken the request; guarded by wire.mu
+	dropped bool // canceled before it was sent; guarded by wire.mu
 }
 
 type outcome struct {
@@ -35,8 +35,8 @@ type outcome struct {
 
 func newSession(addr string, c *conn, kind Kind) *session {
 	if t, ok := c.raw.(*net.TCPConn); ok {
-		// When the session fails, its calls may be made again over another one. What the system has not sent by then must not follow later: it would
-		// be handled after the repetition.
+		// Discard unsent data on close. After the session fails, its calls may be retried on a new
+		// connection, and the original requests must not arrive after the retries.
 		_ = t.SetLinger(0)
 	}
 	s := &session{
@@ -57,7 +57,8 @@ func (s *session) failed() bool {
 	}
 }
 
-// call returns errRetired when the session ended before anything was queued.
+// call sends request and waits for the outcome. It returns errRetired if the session ended before
+// the request was queued.
 func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
 	if err := s.room.enter(ctx, len(request)); err != nil {
 		return nil, unreachable(s.addr, err)
@@ -72,7 +73,7 @@ func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
 	case o = <-c.outcome:
 	case <-ctx.Done():
 		if !s.giveUp(id) {
-			o = <-c.outcome // it came in the same moment
+			o = <-c.outcome // the outcome has just arrived
 			break
 		}
 		if c.sent {
@@ -84,7 +85,7 @@ func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
 	return o.answer, o.err
 }
 
-// begin queues the request. It returns nil when the session has ended.
+// begin queues the request. It returns nil if the session has ended.
 func (s *session) begin(request []byte) (c *call, id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +111,8 @@ func (s *session) reuse(c *call) {
 	s.spare = append(s.spare, c)
 }
 
-// takeLocked is called when the writer takes a frame: from now on the request may arrive.
+// takeLocked is called when the writer takes a frame, and reports whether to write it. From then
+// on, the request may be delivered.
 func (s *session) takeLocked(f *frame) bool {
 	if f.call == nil {
 		return true
@@ -122,8 +124,8 @@ func (s *session) takeLocked(f *frame) bool {
 	return true
 }
 
-// giveUp ends the wait for an answer, or returns false when there is one already. The call is not used again: the writer
-// may still look at it.
+// abandon cancels call id. It returns false if the call already has an outcome. An abandoned call
+// is not reused, because the writer may still refer to it.
 func (s *session) giveUp(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +142,7 @@ func (s *session) giveUp(id uint64) bool {
 	return true
 }
 
-// read hands answers to those who wait for them, until the session ends.
+// read dispatches responses to their callers until the session ends.
 func (s *session) read() {
 	for {
 		f, size, err := s.readHead()
@@ -163,7 +165,7 @@ func (s *session) read() {
 	}
 }
 
-// deliver drops answers that nobody waits for any more.
+// deliver passes an outcome to call id, unless that call was abandoned.
 func (s *session) deliver(id uint64, o outcome) {
 	s.mu.Lock()
 	c := s.calls[id]
@@ -174,10 +176,11 @@ func (s *session) deliver(id uint64, o outcome) {
 	}
 }
 
-// end fails the session and all calls that wait on it. The reader does it; it ends as soon as the wire has failed.
+// end fails the session and all of its pending calls. The reader calls it as soon as the wire
+// fails.
 func (s *session) end(err error) {
 	s.fail(err)
-	err = s.failure() // the first reason
+	err = s.failure() // report the first error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, c := range s.calls {
@@ -190,14 +193,15 @@ func (s *session) end(err error) {
 	}
 }
 
-// retire ends the session when its calls have ended.
+// retire makes the session close once its calls have finished.
 func (s *session) retire() {
 	s.mu.Lock()
 	s.retired = true
 	s.mu.Unlock()
 }
 
-// endIdle is called each second.
+// endIdle closes the session if it has no calls and is retired or has timed out. It runs with every
+// heartbeat.
 func (s *session) endIdle() {
 	s.mu.Lock()
 	if len(s.calls) > 0 {

@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Stats are numbers since the start, except for Open.
+// Stats are the transport's metrics. All fields except Open are counters.
 type Stats struct {
-	Open       int    // connections now, in both directions
-	Accepted   uint64 // connections that passed the handshake
-	Refused    uint64 // peers that were refused, or that refused us, after they had said who they are
-	Strangers  uint64 // connections that did not get so far: no TLS, no certificate, garbage, too slow
-	Limited    uint64 // connections that were one too many
-	Dialled    uint64 // connections of ours that passed the handshake
-	DialFailed uint64 // attempts that did not
+	Open       int    // open connections, incoming and outgoing
+	Accepted   uint64 // incoming connections that completed the handshake
+	Refused    uint64 // incoming connections that either side rejected after the hello
+	Strangers  uint64 // incoming connections without a valid hello or certificate
+	Limited    uint64 // incoming connections that exceeded a limit
+	Dialled    uint64 // outgoing connections that completed the handshake
+	DialFailed uint64 // failed dials
 	Sent       uint64 // calls sent
-	Broken     uint64 // calls sent whose answer never came
-	Handled    uint64 // calls answered
+	Broken     uint64 // calls that were sent but got no response
+	Handled    uint64 // calls handled
 }
 
 type counters struct {
 	accepted, refused, strangers, limited, dialled, dialFailed, sent, broken, handled atomic.Uint64
 }
 
-// Stats returns the numbers for metrics.
+// Stats returns the current metrics.
 func (p *Peer) Stats() Stats {
 	p.mu.Lock()
 	open := len(p.conns)
@@ -37,14 +37,15 @@ func (p *Peer) Stats() Stats {
 	}
 }
 
-// seldom lets something happen once in logEvery.
+// A logLimiter allows one log message per logEvery.
 type seldom struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	last time.Time
 	more int
 }
 
-// now says whether it may happen, and how often it was denied since the last time.
+// allow reports whether a message may be logged now and, if so, how many were suppressed since the
+// last one.
 func (s *seldom) now() (more int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The tests of this file run in virtual time.
+// The tests in this file run in virtual time.
 
-// relay is a Network between a and b that can swallow all that is sent, in both directions or in one, as a cut cable
-// does.
+// relay is a Network that can silently drop traffic in one or both directions, like a network
+// partition.
 type relay struct {
 	memory
 	mu   sync.Mutex // guards lose
@@ -49,7 +49,7 @@ func (r *relay) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return near, nil
 }
 
-// pump passes on data and the end of the connection, or neither.
+// pump forwards data and EOF, unless its direction is partitioned.
 func (r *relay) pump(to, from net.Conn, direction string) {
 	buf := make([]byte, 64<<10)
 	for {
@@ -70,7 +70,7 @@ func (r *relay) pump(to, from net.Conn, direction string) {
 	}
 }
 
-// pair starts n1 and n2 in a bubble, on one network.
+// pair starts n1 and n2 on the given network.
 func pair(t *testing.T, network Network, handle func(context.Context, Identity, []byte) ([]byte, error)) (a, b *Peer) {
 	t.Helper()
 	on := func(addr string) func(*Config) {
@@ -91,7 +91,7 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 			})
 			lost := make(chan error, 1)
 			go func() { _, err := a.Call(context.Background(), b.Addr(), nil); lost <- err }()
-			time.Sleep(10 * time.Minute) // a long call on a good connection is not cut
+			time.Sleep(10 * time.Minute) // a long call on a healthy connection does not time out
 			select {
 			case err := <-lost:
 				t.Fatalf("a good connection ended: %v", err)
@@ -113,12 +113,12 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 			_ = a.Close()
 			_ = b.Close()
 			synctest.Wait()
-			time.Sleep(time.Minute) // the pumps see the ends
+			time.Sleep(time.Minute) // let the pumps exit
 		})
 	}
 }
 
-// A process that stands still in the middle of a question keeps its connection; so does one that has nothing to ask.
+// An idle Raft connection stays open, but one that stalls in the middle of a request is closed.
 func TestQuestionThatDoesNotGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, &memory{}, echo)
@@ -200,7 +200,7 @@ func TestSilentStrangerIsDropped(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := c.Read(make([]byte, 1)); err == nil {
-				t.Error("a stranger is answered")
+				t.Error("an incomplete handshake got a response")
 			}
 			if d := time.Since(began); d != handshakeTimeout {
 				t.Errorf("dropped after %v", d)
@@ -208,7 +208,7 @@ func TestSilentStrangerIsDropped(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := b.Stats().Strangers; n != 3 {
-			t.Errorf("%d strangers", n)
+			t.Errorf("counted %d unauthenticated connections, want 3", n)
 		}
 		_ = a.Close()
 		_ = b.Close()
@@ -238,7 +238,7 @@ func TestSilentAcceptorIsUnreachable(t *testing.T) {
 			t.Error(err)
 		}
 		if d := time.Since(began); d != handshakeTimeout {
-			t.Errorf("given up after %v", d)
+			t.Errorf("timed out after %v", d)
 		}
 		_ = l.Close()
 		_ = a.Close()
@@ -297,7 +297,7 @@ func TestGateKeepsOrderAndBounds(t *testing.T) {
 		synctest.Wait()
 		small := enter(10)
 		if waits(first) || !waits(gone) || !waits(small) {
-			t.Error("the small one must stand behind the big one")
+			t.Error("the small request must queue behind the large one")
 		}
 		cancel()
 		if err := <-gone; !errors.Is(err, context.Canceled) {
@@ -305,11 +305,11 @@ func TestGateKeepsOrderAndBounds(t *testing.T) {
 		}
 		third := enter(0)
 		if waits(small) || !waits(third) {
-			t.Error("two are let in, not more")
+			t.Error("want exactly two calls in flight")
 		}
 		g.leave(60)
 		if waits(third) {
-			t.Error("the third is not let in")
+			t.Error("the third call is still blocked after a release")
 		}
 		g.leave(10)
 		g.leave(0)
@@ -319,7 +319,7 @@ func TestGateKeepsOrderAndBounds(t *testing.T) {
 	})
 }
 
-// A caller that reads no answers keeps its room only until its connection ends.
+// A caller that never reads its responses holds capacity only until its connection closes.
 func TestUnreadAnswersGiveBackTheirRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mine, yours := net.Pipe()
@@ -332,10 +332,10 @@ func TestUnreadAnswersGiveBackTheirRoom(t *testing.T) {
 			if _, err := mine.Write([]byte{frameRequest, 0, 0, 0, 0, 0, 0, 0, id, 0, 0, 0, 1, 'x'}); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait() // answered as far as can be: the first blocks the writer
+			synctest.Wait() // the first response blocks the writer, and the rest queue up
 		}
 		if p.busy.calls == totalCalls {
-			t.Error("no answer is waiting")
+			t.Error("no response is queued")
 		}
 		_ = mine.Close()
 		<-done
@@ -362,7 +362,7 @@ func TestSilentStrangersFromOneHostAreLimited(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.Read(make([]byte, 1)); err == nil || time.Since(began) != 0 {
-			t.Errorf("one too many is dropped after %v: %v", time.Since(began), err)
+			t.Errorf("the connection over the limit was dropped after %v: %v", time.Since(began), err)
 		}
 		time.Sleep(handshakeTimeout)
 		synctest.Wait()
@@ -370,7 +370,7 @@ func TestSilentStrangersFromOneHostAreLimited(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		if mustCall(t, a, b.Addr(), "x") != "x" {
-			t.Error("the peer does not get in afterwards")
+			t.Error("a peer cannot connect afterwards")
 		}
 		_ = a.Close()
 		_ = b.Close()

@@ -9,17 +9,18 @@ import (
 	"strings"
 )
 
-// RolePrefix starts the URI (a subject alternative name) by which a certificate gives its owner the role of a node:
-// "doubledutch:node:NAME" for the node of that name, "doubledutch:node" alone for a node of any name. A certificate
-// without such a URI, say one for clients, opens nothing here although the same CA has signed it.
+// RolePrefix is the prefix of the URI subject alternative name that marks a node certificate.
+// "doubledutch:node:NAME" is valid for the named node, and "doubledutch:node" for any node. A
+// certificate without such a URI, such as a client certificate, is rejected even if the cluster's
+// CA signed it.
 const RolePrefix = "doubledutch:node"
 
-const roleHelp = "it needs the URI " + RolePrefix + ":NAME among its alternative names"
+const roleHelp = "it needs the URI " + RolePrefix + ":NAME as a subject alternative name"
 
-// anyName is what a role without a name allows.
+// anyName stands for a role that is valid for every node name.
 const anyName = ""
 
-// roleNames lists the names that the roles in the certificate allow.
+// roleNames returns the node names that the certificate is valid for.
 func roleNames(cert *x509.Certificate) []string {
 	var names []string
 	for _, u := range cert.URIs {
@@ -33,21 +34,23 @@ func roleNames(cert *x509.Certificate) []string {
 	return names
 }
 
-// allowsName says whether one of the roles fits the node's name.
+// allowsName reports whether one of the roles is valid for the node name.
 func allowsName(roles []string, name string) bool {
 	return slices.Contains(roles, name) || slices.Contains(roles, anyName)
 }
 
-// config is for both ends.
+// config returns the TLS configuration for either side, given the key usage that the remote
+// certificate needs.
 //
-// The other end is judged by CA and role, and in the handshake by name, and not by host name: nodes move between
-// addresses, the address is what a configuration entry says and not who answers there, and a host name would prove
-// less than the role does, as web servers of the same CA have one too. That is why Go's own check is switched off and
-// done by verify, which runs on every connection: without session tickets there are no resumed ones.
+// The remote node is authenticated by CA and role, and later in our handshake by node name. Its
+// host name is not checked: nodes move between addresses, and a host name proves less than the
+// role, because web servers signed by the same CA also have one. Go's built-in verification is
+// therefore replaced by verify. Session tickets are disabled, so every connection is fully
+// verified.
 func (c *credentials) config(usage x509.ExtKeyUsage) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		InsecureSkipVerify:     true, //nolint:gosec // verify does it
+		InsecureSkipVerify:     true, //nolint:gosec // replaced by verify
 		ClientAuth:             tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true,
 		NextProtos:             []string{"doubledutch-peer"},
@@ -68,7 +71,7 @@ func (c *credentials) diallerConfig() *tls.Config  { return c.config(x509.ExtKey
 
 func (c *credentials) verify(s tls.ConnectionState, usage x509.ExtKeyUsage) error {
 	if len(s.PeerCertificates) == 0 {
-		return errors.New("no certificate was shown")
+		return errors.New("no certificate was presented")
 	}
 	_, roots := c.current()
 	others := x509.NewCertPool()
@@ -81,7 +84,7 @@ func (c *credentials) verify(s tls.ConnectionState, usage x509.ExtKeyUsage) erro
 		return err
 	}
 	if len(roleNames(leaf)) == 0 {
-		return fmt.Errorf("the certificate of %q names no role of a node: %s", leaf.Subject.CommonName, roleHelp)
+		return fmt.Errorf("the certificate of %q has no node role: %s", leaf.Subject.CommonName, roleHelp)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// certs makes a CA and certificates of nodes.
+// certs creates a CA and certificates for the named nodes.
 func certs(t testing.TB, names ...string) map[string]TLSFiles {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "pki")
@@ -31,7 +31,7 @@ func certs(t testing.TB, names ...string) map[string]TLSFiles {
 	return files
 }
 
-// special makes a certificate of the same CA that is unlike MakeNode's.
+// customCert creates a certificate for n1 from the same CA, modified by change.
 func special(t testing.TB, ca TLSFiles, change func(*x509.Certificate)) TLSFiles {
 	t.Helper()
 	dir := filepath.Dir(ca.CA)
@@ -70,7 +70,7 @@ func role(uris ...string) func(*x509.Certificate) {
 	}
 }
 
-// posing has p show and trust other files than it would take itself.
+// forceCert makes p present the certificate in f, even if it would refuse to load it.
 func posing(p *Peer, f TLSFiles, t testing.TB) {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
@@ -93,17 +93,17 @@ func TestTLSHandshakeMatrix(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		file     TLSFiles
-		dials    string // how n1's dialling ends; empty: it succeeds
-		isDialed string // how dialling n1 ends
+		dials    string // the error when n1 dials; empty for success
+		isDialed string // the error when n1 is dialed
 	}{
 		{"good", files["n1"], "", ""},
 		{"any name", special(t, files["n1"], role("doubledutch:node")), "", ""},
 		{"several names", special(t, files["n1"], role("spiffe://x/y", "doubledutch:node:n7", "doubledutch:node:n1")), "", ""},
-		{"other name", special(t, files["n1"], role("doubledutch:node:n7")), "not for a node named n1", "not for a node named n1"},
-		{"longer name", special(t, files["n1"], role("doubledutch:node:n11")), "not for a node named n1", "not for a node named n1"},
-		{"empty name", special(t, files["n1"], role("doubledutch:node:")), "does not accept", "no role of a node"},
-		{"no role", special(t, files["n1"], role()), "does not accept", "no role of a node"},
-		{"another role", special(t, files["n1"], role("doubledutch:client:n1")), "does not accept", "no role of a node"},
+		{"other name", special(t, files["n1"], role("doubledutch:node:n7")), "not valid for node n1", "not valid for node n1"},
+		{"longer name", special(t, files["n1"], role("doubledutch:node:n11")), "not valid for node n1", "not valid for node n1"},
+		{"empty name", special(t, files["n1"], role("doubledutch:node:")), "does not accept", "no node role"},
+		{"no role", special(t, files["n1"], role()), "does not accept", "no node role"},
+		{"another role", special(t, files["n1"], role("doubledutch:client:n1")), "does not accept", "no node role"},
 		{"expired", special(t, files["n1"], expired), "does not accept", "expired"},
 		{"not valid yet", special(t, files["n1"], early), "does not accept", "not yet valid"},
 		{"for clients only", special(t, files["n1"], clientOnly), "", "incompatible key usage"},
@@ -186,11 +186,11 @@ func TestRenewedFilesAreTakenUp(t *testing.T) {
 	}
 	for range 2 {
 		if look() != second {
-			t.Error("rubbish replaces the certificate")
+			t.Error("an invalid file replaced the certificate")
 		}
 	}
-	if n := strings.Count(log.String(), "cannot be used"); n != 1 {
-		t.Errorf("%d lines about rubbish, want 1", n)
+	if n := strings.Count(log.String(), "failed to reload"); n != 1 {
+		t.Errorf("%d log lines about the invalid file, want 1", n)
 	}
 }
 
@@ -204,11 +204,11 @@ func TestCertsFiles(t *testing.T) {
 		}
 	}
 	if err := MakeCA(dir); err == nil {
-		t.Error("the CA is replaced")
+		t.Error("MakeCA replaced an existing CA")
 	}
 	for _, bad := range []string{"", "../n1", "a b", "ca", "ca-key", "n1-key"} {
 		if _, err := MakeNode(dir, bad, nil); err == nil {
-			t.Errorf("a node may be called %q", bad)
+			t.Errorf("MakeNode accepted the name %q", bad)
 		}
 	}
 	pair, err := tls.LoadX509KeyPair(files["n1"].Cert, files["n1"].Key)

@@ -13,25 +13,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// TLSFiles names PEM files: the node's certificate with its chain, its private key, and the certificates of the CA
-// that the cluster trusts. They are read again when they change; files that do not fit leave the old ones in use.
+// TLSFiles holds the paths of three PEM files: the node's certificate chain, its private key, and
+// the CA certificates that the cluster trusts. The files are reloaded when they change. If the new
+// files are invalid, the old credentials stay in use.
 type TLSFiles struct{ Cert, Key, CA string }
 
-// credentials are the loaded files.
+// credentials holds the loaded TLSFiles.
 type credentials struct {
 	files TLSFiles
 	log   *slog.Logger
 
-	mu      sync.Mutex // guards what follows; held while three small files are read, at most once a second
+	mu      sync.Mutex // guards the fields below; held while the files are reloaded
 	pair    *tls.Certificate
 	roots   *x509.CertPool
 	seen    stamps
 	failing bool
-	failed  stamps // the last files that did not load
+	failed  stamps // the version of the files that last failed to load
 	checked time.Time
 }
 
-// stamps tell two states of the files apart.
+// stamps identifies a version of the three files.
 type stamps [3]struct {
 	modified time.Time
 	size     int64
@@ -49,7 +50,7 @@ func newCredentials(files TLSFiles, log *slog.Logger) (*credentials, error) {
 	return c, nil
 }
 
-// current returns what to show and whom to trust.
+// current returns this node's certificate and the trusted CAs, reloading them if necessary.
 func (c *credentials) current() (*tls.Certificate, *x509.CertPool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,15 +72,15 @@ func (c *credentials) refreshLocked() {
 	}
 	switch {
 	case err == nil:
-		c.log.Info("cluster certificates loaded anew")
+		c.log.Info("reloaded the cluster certificates")
 	case !c.failing || s != c.failed:
-		c.log.Error("the changed cluster certificates cannot be used; the old ones stay", "error", err)
+		c.log.Error("failed to reload the cluster certificates; keeping the previous ones", "error", err)
 	}
 	c.failing, c.failed = err != nil, s
 }
 
-// ReloadCertificates reads the TLS files now, whether they seem to have changed or not. If they cannot be used, the old ones stay
-// in use. Without TLS there is nothing to do.
+// ReloadCertificates reloads the TLS files now, even if they appear unchanged. On error, the old
+// credentials stay in use. Without TLS, it does nothing.
 func (p *Peer) ReloadCertificates() error {
 	if p.creds == nil {
 		return nil
@@ -110,7 +111,7 @@ func (c *credentials) loadLocked(s stamps) error {
 		return fmt.Errorf("load CA: %w", err)
 	}
 	if len(roleNames(pair.Leaf)) == 0 {
-		return errors.New("the certificate names no role of a node: " + roleHelp)
+		return errors.New("the certificate has no node role: " + roleHelp)
 	}
 	c.pair, c.roots, c.seen = &pair, roots, s
 	return nil
@@ -121,7 +122,7 @@ func (c *credentials) stat() (stamps, error) {
 	for i, name := range []string{c.files.Cert, c.files.Key, c.files.CA} {
 		info, err := os.Stat(name)
 		if err != nil {
-			return stamps{}, fmt.Errorf("look at certificates: %w", err)
+			return stamps{}, fmt.Errorf("check certificate files: %w", err)
 		}
 		s[i].modified, s[i].size = info.ModTime(), info.Size()
 	}

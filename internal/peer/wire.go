@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// wire is a call connection in use: frames go out through one goroutine, which gathers them in a buffer and sends it
-// when nothing more is there to be sent, and which says each second that this side lives.
+// A wire reads and writes the frames of a call connection. One goroutine does all the writing: it
+// buffers frames, flushes when the queue is empty, and sends heartbeats.
 type wire struct {
 	c     *conn
 	in    *bufio.Reader
 	pace  *pacedReader
-	taken func(*frame) bool // called under mu when a frame is about to be written; false: leave it
-	wrote func(*frame)      // called when a frame is written, or never will be; without mu
-	beat  func()            // called each second, without mu
+	taken func(*frame) bool // called under mu before a frame is written; false skips it
+	wrote func(*frame)      // called without mu after a frame is written or dropped
+	beat  func()            // called without mu before each heartbeat
 
-	headIn  [frameHead]byte // the reader's
-	headOut [frameHead]byte // the writer's
+	headIn  [frameHead]byte // used only by the reader
+	headOut [frameHead]byte // used only by the writer
 
-	wake chan struct{} // one token: there is something to write
+	wake chan struct{} // signals that the queue is not empty
 	done chan struct{} // closed when the wire has failed
 
-	mu    sync.Mutex // guards what follows, and what the owner of the wire says
+	mu    sync.Mutex // guards the fields below, and some fields of the embedding type
 	queue []frame
 	spare []frame
-	err   error // why the wire has failed
+	err   error // why the wire failed
 }
 
 func newWire(c *conn) *wire {
@@ -37,7 +37,7 @@ func newWire(c *conn) *wire {
 	}
 }
 
-// send queues a frame. It returns false when the wire has failed.
+// send queues a frame. It returns false if the wire has failed.
 func (w *wire) send(f frame) bool {
 	w.mu.Lock()
 	ok := w.sendLocked(f)
@@ -57,7 +57,7 @@ func (w *wire) sendLocked(f frame) bool {
 	return true
 }
 
-// fail ends the wire. The first reason counts.
+// fail closes the wire. Only the first error is kept.
 func (w *wire) fail(err error) {
 	w.mu.Lock()
 	first := w.err == nil
@@ -71,14 +71,14 @@ func (w *wire) fail(err error) {
 	}
 }
 
-// failure is why the wire has failed.
+// failure returns the error that closed the wire, or nil.
 func (w *wire) failure() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.err
 }
 
-// write sends what is queued until the wire fails.
+// write sends queued frames until the wire fails.
 func (w *wire) write() {
 	out := bufio.NewWriterSize(pacedWriter{w.c}, bufferSize)
 	ticks := time.NewTicker(beatEvery)
@@ -108,13 +108,13 @@ func (w *wire) write() {
 	}
 }
 
-// take gives everything queued to the writer, and keeps the array of the batch before for the next one.
+// take returns all queued frames. It reuses the previous batch's array for the new queue.
 func (w *wire) take() []frame {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	batch := w.queue
 	if w.err != nil {
-		return nil // the writer sees done
+		return nil // the writer will see that done is closed
 	}
 	w.queue, w.spare = w.spare[:0], batch
 	if w.taken == nil {
@@ -143,7 +143,7 @@ func (w *wire) writeAll(out *bufio.Writer, batch []frame) error {
 	return err
 }
 
-// drop lets go of what will not be written any more.
+// drop discards the frames that will never be written.
 func (w *wire) drop() {
 	w.mu.Lock()
 	rest := w.queue
@@ -165,8 +165,8 @@ func (w *wire) writeFrame(out *bufio.Writer, f *frame) error {
 	return err
 }
 
-// readHead reads the next frame up to its payload, beats left out. There may be any time between two frames, as long as
-// beats come.
+// readHead reads the next frame header, skipping heartbeats. It waits for as long as heartbeats
+// keep arriving.
 func (w *wire) readHead() (f frame, size int, err error) {
 	for {
 		w.pace.until = time.Time{}
@@ -179,7 +179,7 @@ func (w *wire) readHead() (f frame, size int, err error) {
 	}
 }
 
-// readPayload reads what follows a head. Its memory is the caller's.
+// readPayload reads the payload that follows a frame header. The caller owns the result.
 func (w *wire) readPayload(size int) ([]byte, error) {
 	if size == 0 {
 		return nil, nil
@@ -190,7 +190,8 @@ func (w *wire) readPayload(size int) ([]byte, error) {
 	return b, err
 }
 
-// pacedReader gives each read deathTime to bring something, and all reads of a frame until until.
+// A deadlineReader limits each read to silenceTimeout, and all reads to the deadline until, if that
+// is set.
 type pacedReader struct {
 	c     *conn
 	until time.Time
@@ -207,7 +208,7 @@ func (r *pacedReader) Read(b []byte) (int, error) {
 	return r.c.Read(b)
 }
 
-// pacedWriter writes in pieces and gives each of them its own time.
+// A deadlineWriter writes in chunks, each with its own deadline.
 type pacedWriter struct{ c *conn }
 
 func (w pacedWriter) Write(b []byte) (int, error) {
