@@ -27,7 +27,7 @@ func (p *Peer) accept() {
 		c := p.track(raw, false)
 		if c == nil {
 			_ = raw.Close()
-		} else if !p.spawn(func() { p.welcome(c) }) {
+		} else if !p.spawn(func() { p.handleConn(c) }) {
 			c.abort()
 		}
 	}
@@ -46,10 +46,10 @@ func (p *Peer) pause(d time.Duration) bool {
 }
 
 // handleConn runs the acceptor's side of the handshake and dispatches the connection by kind.
-func (p *Peer) welcome(c *conn) {
-	h, err := p.greet(c)
+func (p *Peer) handleConn(c *conn) {
+	h, err := p.serverHandshake(c)
 	if err != nil {
-		p.dismiss(c, h, err)
+		p.dropConn(c, h, err)
 		return
 	}
 	p.stats.accepted.Add(1)
@@ -65,11 +65,11 @@ func (p *Peer) welcome(c *conn) {
 
 // serverHandshake runs the acceptor's side of the handshake. The error wraps ErrRefused if either
 // side rejected the other's version or identity.
-func (p *Peer) greet(c *conn) (hello, error) {
-	ctx, cancel := p.within(handshakeTimeout)
+func (p *Peer) serverHandshake(c *conn) (hello, error) {
+	ctx, cancel := p.withTimeout(handshakeTimeout)
 	defer cancel()
 	defer p.limitTo(ctx, c)()
-	if err := p.secureAccepted(ctx, c); err != nil {
+	if err := p.serverTLS(ctx, c); err != nil {
 		return hello{}, err
 	}
 	h, err := readHello(c)
@@ -78,11 +78,11 @@ func (p *Peer) greet(c *conn) (hello, error) {
 	}
 	h.highest = min(h.highest, p.config.Version)
 	self := p.config.Self()
-	if err := p.judgeHello(c, self, h); err != nil {
-		p.farewell(c, version(h), err)
+	if err := p.authorizeHello(c, self, h); err != nil {
+		p.rejectHandshake(c, commonVersion(h), err)
 		return h, refused("%s", err)
 	}
-	if _, err := c.Write(appendAnswer(nil, verdict{ok: true, version: version(h), self: self})); err != nil {
+	if _, err := c.Write(appendResponse(nil, verdict{ok: true, version: commonVersion(h), self: self})); err != nil {
 		return h, err
 	}
 	v, err := readConfirm(c)
@@ -90,23 +90,23 @@ func (p *Peer) greet(c *conn) (hello, error) {
 		return h, err
 	}
 	if !v.ok {
-		return h, refused("the remote node rejected the handshake: %s", v.sentence)
+		return h, refused("the remote node rejected the handshake: %s", v.reason)
 	}
-	if !c.greeted(h.self, h.kind) {
+	if !c.establish(h.self, h.kind) {
 		return h, refused("too many connections")
 	}
 	return h, c.SetDeadline(time.Time{})
 }
 
-func (p *Peer) judgeHello(c *conn, self Identity, h hello) error {
-	if version(h) == 0 {
+func (p *Peer) authorizeHello(c *conn, self Identity, h hello) error {
+	if commonVersion(h) == 0 {
 		return fmt.Errorf("the accepting node supports peer protocol versions %d to %d, but the dialing node supports %d to %d; "+
 			"upgrade the older node", lowestVersion, highestVersion, h.lowest, h.highest)
 	}
-	return p.judge(c, self, h.self, h.kind)
+	return p.authorize(c, self, h.self, h.kind)
 }
 
-func (p *Peer) secureAccepted(ctx context.Context, c *conn) error {
+func (p *Peer) serverTLS(ctx context.Context, c *conn) error {
 	if p.creds == nil {
 		return nil
 	}
@@ -116,19 +116,19 @@ func (p *Peer) secureAccepted(ctx context.Context, c *conn) error {
 	var notTLS tls.RecordHeaderError
 	if errors.As(err, &notTLS) && string(notTLS.RecordHeader[:]) == magic[:len(notTLS.RecordHeader)] {
 		c.Conn = c.raw
-		p.farewell(c, 0, errors.New("the accepting node requires TLS; start the dialing node with --cluster-cert, --cluster-key and --cluster-ca"))
+		p.rejectHandshake(c, 0, errors.New("the accepting node requires TLS; start the dialing node with --cluster-cert, --cluster-key and --cluster-ca"))
 		return err
 	}
-	if err != nil && !isNetwork(err) {
+	if err != nil && !isNetworkError(err) {
 		linger(c.raw) // let the TLS alert reach the other side
 	}
 	return err
 }
 
 // rejectHandshake tells the dialer why its connection is being closed.
-func (p *Peer) farewell(c *conn, version uint8, why error) {
-	_ = c.raw.SetDeadline(time.Now().Add(farewellTimeout))
-	if _, err := c.Write(appendAnswer(nil, verdict{version: version, sentence: why.Error()})); err != nil {
+func (p *Peer) rejectHandshake(c *conn, version uint8, why error) {
+	_ = c.raw.SetDeadline(time.Now().Add(lingerTimeout))
+	if _, err := c.Write(appendResponse(nil, verdict{version: version, reason: why.Error()})); err != nil {
 		return
 	}
 	linger(c.raw)
@@ -137,7 +137,7 @@ func (p *Peer) farewell(c *conn, version uint8, why error) {
 // linger briefly drains the connection so that the other side can read our last message. Closing a
 // socket with unread data sends a TCP reset, which could discard that message.
 func linger(raw net.Conn) {
-	_ = raw.SetDeadline(time.Now().Add(farewellTimeout))
+	_ = raw.SetDeadline(time.Now().Add(lingerTimeout))
 	if half, ok := raw.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
 		return
 	}
@@ -146,24 +146,24 @@ func linger(raw net.Conn) {
 
 // dropConn closes and counts a connection whose handshake failed. Anyone who can reach the port can
 // cause these failures, so their log messages are rate limited.
-func (p *Peer) dismiss(c *conn, h hello, err error) {
+func (p *Peer) dropConn(c *conn, h hello, err error) {
 	defer c.abort()
 	if p.ctx.Err() != nil {
 		return
 	}
 	if errors.Is(err, ErrRefused) {
 		p.stats.refused.Add(1)
-		if more, ok := p.denied.now(); ok {
+		if suppressed, ok := p.rejectLog.allow(); ok {
 			p.log.Warn("rejected a peer connection", "from", c.host, "name", h.self.Name, "kind", h.kind.String(), "reason", err,
-				"unlogged", more)
+				"unlogged", suppressed)
 		}
 		return
 	}
 	if errors.Is(err, errLooksTLS) {
-		p.farewell(c, 0, errors.New("the accepting node does not use TLS"))
+		p.rejectHandshake(c, 0, errors.New("the accepting node does not use TLS"))
 	}
-	p.stats.strangers.Add(1)
-	if more, ok := p.strangers.now(); ok {
-		p.log.Warn("rejected unauthenticated connection on the peer port", "from", c.host, "reason", err, "unlogged", more)
+	p.stats.unauthenticated.Add(1)
+	if suppressed, ok := p.unauthLog.allow(); ok {
+		p.log.Warn("rejected unauthenticated connection on the peer port", "from", c.host, "reason", err, "unlogged", suppressed)
 	}
 }

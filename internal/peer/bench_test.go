@@ -9,12 +9,12 @@ import (
 func BenchmarkCall(b *testing.B) {
 	for _, secure := range []bool{false, true} {
 		b.Run(fmt.Sprintf("tls=%t", secure), func(b *testing.B) {
-			var mine, yours []func(*Config)
+			var local, remote []func(*Config)
 			if secure {
 				files := certs(b, "n1", "n2")
-				mine, yours = with(withTLS(files["n1"])), with(withTLS(files["n2"]))
+				local, remote = with(withTLS(files["n1"])), with(withTLS(files["n2"]))
 			}
-			here, there := start(b, "n1", mine...), start(b, "n2", yours...)
+			here, there := start(b, "n1", local...), start(b, "n2", remote...)
 			request := make([]byte, 200)
 			mustCall(b, here, there.Addr(), "warm")
 			b.SetParallelism(32) // 64 calls in flight on two CPUs

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-func TestAnswersComeInAnyOrder(t *testing.T) {
+func TestResponsesArriveOutOfOrder(t *testing.T) {
 	const n = 200
 	var arrived sync.WaitGroup
 	arrived.Add(n)
@@ -50,7 +50,7 @@ func TestAnswersComeInAnyOrder(t *testing.T) {
 	eventually(t, "all handled", func() bool { return b.Stats().Handled == n })
 }
 
-func TestErrorsOfHandleArrive(t *testing.T) {
+func TestHandlerErrorBecomesRemoteError(t *testing.T) {
 	b := start(t, "n2", handling(func(_ context.Context, _ Identity, r []byte) ([]byte, error) {
 		switch string(r) {
 		case "panic":
@@ -66,7 +66,7 @@ func TestErrorsOfHandleArrive(t *testing.T) {
 	for request, want := range map[string]string{
 		"": "no such lock", "panic": "internal error", "huge": "exceeds the limit", "wordy": "xxx",
 	} {
-		_, err := a.Call(patience(t), b.Addr(), []byte(request))
+		_, err := a.Call(testContext(t), b.Addr(), []byte(request))
 		var remote *RemoteError
 		if !errors.As(err, &remote) || !strings.Contains(remote.Text, want) || strings.Contains(remote.Text, "secret") {
 			t.Errorf("%q: %.100v", request, err)
@@ -80,24 +80,24 @@ func TestErrorsOfHandleArrive(t *testing.T) {
 func TestBigPayloads(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprintf("tls=%t", secure), func(t *testing.T) {
-			var mine, yours []func(*Config)
+			var local, remote []func(*Config)
 			if secure {
 				files := certs(t, "n1", "n2")
-				mine, yours = with(withTLS(files["n1"])), with(withTLS(files["n2"]))
+				local, remote = with(withTLS(files["n1"])), with(withTLS(files["n2"]))
 			}
-			a, b := start(t, "n1", mine...), start(t, "n2", yours...)
+			a, b := start(t, "n1", local...), start(t, "n2", remote...)
 			var wg sync.WaitGroup
 			for i, size := range []int{0, 1, bufferSize - frameHead, bufferSize, writeChunk + 1, MaxPayload} {
 				wg.Go(func() {
 					request := bytes.Repeat([]byte{byte(i), 7}, size/2+1)[:size]
-					answer, err := a.Call(patience(t), b.Addr(), request)
-					if err != nil || !bytes.Equal(answer, request) {
-						t.Errorf("%d bytes: %d back, %v", size, len(answer), err)
+					response, err := a.Call(testContext(t), b.Addr(), request)
+					if err != nil || !bytes.Equal(response, request) {
+						t.Errorf("%d bytes: %d back, %v", size, len(response), err)
 					}
 				})
 			}
 			wg.Wait()
-			if _, err := a.Call(patience(t), b.Addr(), make([]byte, MaxPayload+1)); !errors.Is(err, ErrUnreachable) {
+			if _, err := a.Call(testContext(t), b.Addr(), make([]byte, MaxPayload+1)); !errors.Is(err, ErrUnreachable) {
 				t.Errorf("oversized request: got %v, want ErrUnreachable", err)
 			}
 		})
@@ -134,7 +134,7 @@ func TestCancelReachesHandle(t *testing.T) {
 	}
 }
 
-func TestCutMidCallIsBroken(t *testing.T) {
+func TestDisconnectDuringCallReturnsErrBroken(t *testing.T) {
 	began := make(chan struct{})
 	gone := make(chan error, 1)
 	b := start(t, "n2", handling(func(ctx context.Context, _ Identity, r []byte) ([]byte, error) {
@@ -153,11 +153,11 @@ func TestCutMidCallIsBroken(t *testing.T) {
 			c.abort()
 		}
 	}()
-	_, err := a.Call(patience(t), b.Addr(), nil)
+	_, err := a.Call(testContext(t), b.Addr(), nil)
 	if !errors.Is(err, ErrBroken) || errors.Is(err, ErrUnreachable) {
 		t.Errorf("got %v, want ErrBroken", err)
 	}
-	if err := <-gone; !errors.Is(err, errGone) {
+	if err := <-gone; !errors.Is(err, errDisconnected) {
 		t.Errorf("Handle's context ended with unexpected error %v", err)
 	}
 	if got := mustCall(t, a, b.Addr(), "again"); got != "again" {
@@ -169,7 +169,7 @@ func TestCutMidCallIsBroken(t *testing.T) {
 }
 
 // Unsent data is discarded when a session fails, because its calls may already have been retried.
-func TestNothingFollowsAFailedSession(t *testing.T) {
+func TestFailedSessionDiscardsUnsentData(t *testing.T) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -198,12 +198,12 @@ func TestNothingFollowsAFailedSession(t *testing.T) {
 	}
 }
 
-func TestNobodyThereIsUnreachable(t *testing.T) {
+func TestClosedPortReturnsErrUnreachable(t *testing.T) {
 	a, b := start(t, "n1"), start(t, "n2")
 	addr := b.Addr()
 	_ = b.Close()
 	for range 2 { // the second call gets the cached error
-		if _, err := a.Call(patience(t), addr, nil); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrBroken) {
+		if _, err := a.Call(testContext(t), addr, nil); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrBroken) {
 			t.Errorf("refused connect: %v", err)
 		}
 	}
@@ -212,8 +212,8 @@ func TestNobodyThereIsUnreachable(t *testing.T) {
 	}
 	again := start(t, "n2", func(c *Config) { c.Listen = addr })
 	eventually(t, "reconnected", func() bool {
-		answer, err := a.Call(patience(t), again.Addr(), []byte("x"))
-		return err == nil && string(answer) == "x"
+		response, err := a.Call(testContext(t), again.Addr(), []byte("x"))
+		return err == nil && string(response) == "x"
 	})
 }
 
@@ -243,7 +243,7 @@ func TestJoinerBecomesMember(t *testing.T) {
 
 // A member can reach a node without a cluster only through Meet, and can never reach a node of
 // another cluster.
-func TestMeet(t *testing.T) {
+func TestMeetReachesOnlyUnjoinedNodes(t *testing.T) {
 	froms := make(chan Identity, 1)
 	lone := start(t, "n2", as(Identity{Name: "n2", Instance: "i2"}), handling(func(_ context.Context, from Identity, request []byte) ([]byte, error) {
 		froms <- from
@@ -251,21 +251,21 @@ func TestMeet(t *testing.T) {
 	}))
 	foreign := start(t, "n3", as(Identity{ClusterID: "c9", Name: "n3", Instance: "i3"}))
 	a := start(t, "n1")
-	if _, err := a.Call(patience(t), lone.Addr(), nil); !errors.Is(err, ErrRefused) {
+	if _, err := a.Call(testContext(t), lone.Addr(), nil); !errors.Is(err, ErrRefused) {
 		t.Errorf("call: %v", err)
 	}
-	answer, err := a.Meet(patience(t), lone.Addr(), []byte("hello"))
-	if err != nil || string(answer) != "hello" {
-		t.Fatalf("answer %q, error %v", answer, err)
+	response, err := a.Meet(testContext(t), lone.Addr(), []byte("hello"))
+	if err != nil || string(response) != "hello" {
+		t.Fatalf("answer %q, error %v", response, err)
 	}
 	if from := <-froms; from != ident("n1") {
 		t.Errorf("from %+v", from)
 	}
-	if _, err := a.Meet(patience(t), foreign.Addr(), nil); !errors.Is(err, ErrRefused) {
+	if _, err := a.Meet(testContext(t), foreign.Addr(), nil); !errors.Is(err, ErrRefused) {
 		t.Errorf("another cluster: %v", err)
 	}
 	for _, addr := range []string{"169.254.169.254:80", "[fe80::1]:80", "0.0.0.0:80"} {
-		if _, err := start(t, "n1", dialsNothing(true)).Meet(patience(t), addr, nil); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "cannot have this address") {
+		if _, err := start(t, "n1", withoutConnecting(true)).Meet(testContext(t), addr, nil); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "cannot have this address") {
 			t.Errorf("%s: got %v, want the address to be rejected", addr, err)
 		}
 	}
@@ -279,7 +279,7 @@ func TestRecheckDisconnects(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if removed {
-			return errNo
+			return errRejected
 		}
 		return nil
 	}), handling(func(ctx context.Context, _ Identity, _ []byte) ([]byte, error) {
@@ -296,11 +296,11 @@ func TestRecheckDisconnects(t *testing.T) {
 		mu.Unlock()
 		b.Recheck()
 	}()
-	if _, err := a.Call(patience(t), b.Addr(), nil); !errors.Is(err, ErrBroken) {
+	if _, err := a.Call(testContext(t), b.Addr(), nil); !errors.Is(err, ErrBroken) {
 		t.Errorf("in flight: %v", err)
 	}
-	_, err := a.Call(patience(t), b.Addr(), nil)
-	checkRefusal(t, err, errNo.Error())
+	_, err := a.Call(testContext(t), b.Addr(), nil)
+	checkRejection(t, err, errRejected.Error())
 }
 
 func TestCloseEndsEverything(t *testing.T) {
@@ -313,9 +313,9 @@ func TestCloseEndsEverything(t *testing.T) {
 	a, b := start(t, "n1", stuck), start(t, "n2", stuck)
 	errs := make(chan error, 3)
 	for range 2 {
-		go func() { _, err := a.Call(patience(t), b.Addr(), nil); errs <- err }()
+		go func() { _, err := a.Call(testContext(t), b.Addr(), nil); errs <- err }()
 	}
-	go func() { _, err := b.Call(patience(t), a.Addr(), nil); errs <- err }()
+	go func() { _, err := b.Call(testContext(t), a.Addr(), nil); errs <- err }()
 	for range 3 {
 		<-began
 	}
@@ -342,20 +342,20 @@ func TestCloseEndsEverything(t *testing.T) {
 		if _, err := p.RaftLayer().Accept(); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("accept: %v", err)
 		}
-		if _, err := p.Call(patience(t), a.Addr(), nil); !errors.Is(err, ErrUnreachable) {
+		if _, err := p.Call(testContext(t), a.Addr(), nil); !errors.Is(err, ErrUnreachable) {
 			t.Errorf("call: %v", err)
 		}
-		if p.accepted != 0 || p.greeting != 0 || len(p.perHost)+len(p.greetHost)+len(p.perInstance) != 0 {
-			t.Errorf("leaked connection counts: %d %d %v %v %v", p.accepted, p.greeting, p.perHost, p.greetHost, p.perInstance)
+		if p.accepted != 0 || p.handshakes != 0 || len(p.perHost)+len(p.handshakesPerHost)+len(p.perInstance) != 0 {
+			t.Errorf("leaked connection counts: %d %d %v %v %v", p.accepted, p.handshakes, p.perHost, p.handshakesPerHost, p.perInstance)
 		}
-		if free := p.busy; free.calls != totalCalls || free.bytes != totalBytes {
+		if free := p.handling; free.calls != totalCalls || free.bytes != totalBytes {
 			t.Errorf("leaked capacity: only %d calls and %d bytes are available", free.calls, free.bytes)
 		}
 	}
 }
 
 // A caller that exceeds the per-connection limit gets backpressure, but is not disconnected.
-func TestTooManyCallsWait(t *testing.T) {
+func TestCallLimitAppliesBackpressure(t *testing.T) {
 	began, release := make(chan struct{}, connCalls), make(chan struct{})
 	b := start(t, "n2", handling(func(_ context.Context, _ Identity, r []byte) ([]byte, error) {
 		began <- struct{}{}
@@ -363,7 +363,7 @@ func TestTooManyCallsWait(t *testing.T) {
 		return r, nil
 	}))
 	a := start(t, "n1")
-	conn, err := a.dial(patience(t), b.Addr(), Call)
+	conn, err := a.dial(testContext(t), b.Addr(), Call)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -388,33 +388,33 @@ func TestTooManyCallsWait(t *testing.T) {
 	close(release)
 	w := newWire(conn)
 	for range connCalls + 10 {
-		if f, _, err := w.readHead(); err != nil || f.kind != frameAnswer {
+		if f, _, err := w.readHead(); err != nil || f.kind != frameResponse {
 			t.Fatal(f, err)
 		}
 	}
 }
 
-func TestNonsenseEndsCallConnection(t *testing.T) {
+func TestInvalidFrameClosesConnection(t *testing.T) {
 	b := start(t, "n2")
 	a := start(t, "n1")
-	for name, b2 := range map[string][]byte{
+	for name, input := range map[string][]byte{
 		"unknown kind":           {99, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
-		"unexpected response":    {frameAnswer, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
+		"unexpected response":    {frameResponse, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0},
 		"too long":               {frameRequest, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 1},
-		"heartbeat with payload": {frameBeat, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0},
+		"heartbeat with payload": {frameHeartbeat, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0},
 	} {
 		// The connection must close before silenceTimeout would close it anyway. A slow machine
 		// gets several attempts.
 		eventually(t, name+" ends the connection", func() bool {
-			conn, err := a.dial(patience(t), b.Addr(), Call)
+			conn, err := a.dial(testContext(t), b.Addr(), Call)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer conn.abort()
-			if _, err = conn.Write(b2); err != nil {
+			if _, err = conn.Write(input); err != nil {
 				return false
 			}
-			_ = conn.SetReadDeadline(time.Now().Add(deathTime * 2 / 3))
+			_ = conn.SetReadDeadline(time.Now().Add(silenceTimeout * 2 / 3))
 			for err == nil {
 				_, err = conn.Read(make([]byte, 100)) // skip heartbeats
 			}
@@ -427,14 +427,14 @@ func TestNonsenseEndsCallConnection(t *testing.T) {
 func TestConnectionsPerInstanceAreLimited(t *testing.T) {
 	a, b := start(t, "n1"), start(t, "n2")
 	for range maxConnsPerInstance {
-		conn, err := a.dial(patience(t), b.Addr(), Call)
+		conn, err := a.dial(testContext(t), b.Addr(), Call)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.abort()
 	}
 	eventually(t, "all connections are accepted", func() bool { return b.Stats().Accepted == maxConnsPerInstance })
-	conn, err := a.dial(patience(t), b.Addr(), Call)
+	conn, err := a.dial(testContext(t), b.Addr(), Call)
 	if err == nil { // the acceptor checks the limit after the dialer has finished
 		_ = conn.SetReadDeadline(time.Now().Add(2 * time.Second))
 		if _, err = conn.Read(make([]byte, 1)); err == nil {

@@ -75,7 +75,7 @@ func MakeNode(dir, name string, hosts []string) (TLSFiles, error) {
 		Cert: filepath.Join(dir, name+".pem"), Key: filepath.Join(dir, name+"-key.pem"), CA: filepath.Join(dir, CACertFile),
 	}
 	// Also reject names whose files would overwrite the CA or another node's key.
-	if !plain(name, maxName) || files.Cert == files.CA || strings.HasSuffix(name, "-key") {
+	if !validField(name, maxName) || files.Cert == files.CA || strings.HasSuffix(name, "-key") {
 		return files, fmt.Errorf("%q cannot be used as a node name", name)
 	}
 	ca, caKey, err := loadCA(dir)

@@ -31,14 +31,14 @@ func (p *Peer) track(raw net.Conn, outgoing bool) *conn {
 	}
 	if !outgoing {
 		if p.accepted >= maxConns || p.perHost[c.host] >= maxConnsPerHost ||
-			p.greeting >= maxHandshakes || p.greetHost[c.host] >= maxHandshakeHost {
+			p.handshakes >= maxHandshakes || p.handshakesPerHost[c.host] >= maxHandshakesPerHost {
 			p.stats.limited.Add(1)
 			return nil
 		}
 		p.accepted++
-		p.greeting++
+		p.handshakes++
 		p.perHost[c.host]++
-		p.greetHost[c.host]++
+		p.handshakesPerHost[c.host]++
 	}
 	p.conns[c] = struct{}{}
 	return c
@@ -46,7 +46,7 @@ func (p *Peer) track(raw net.Conn, outgoing bool) *conn {
 
 // establish records the remote identity after the handshake. It returns false if the connection is
 // closed or that instance has too many connections.
-func (c *conn) greeted(remote Identity, kind Kind) bool {
+func (c *conn) establish(remote Identity, kind Kind) bool {
 	p := c.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,24 +59,24 @@ func (c *conn) greeted(remote Identity, kind Kind) bool {
 			return false
 		}
 		p.perInstance[remote.Instance]++
-		p.greeting--
-		less(p.greetHost, c.host)
+		p.handshakes--
+		decrement(p.handshakesPerHost, c.host)
 	}
 	c.remote, c.kind = remote, kind
 	return true
 }
 
 // remoteInfo returns the remote identity and the kind. Both are zero until the handshake completes.
-func (c *conn) who() (Identity, Kind) {
+func (c *conn) remoteInfo() (Identity, Kind) {
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	return c.remote, c.kind
 }
 
-func (c *conn) forget() {
+func (c *conn) untrack() {
 	p := c.p
 	defer func() {
-		if remote, _ := c.who(); remote.Name != "" && p.config.Ended != nil {
+		if remote, _ := c.remoteInfo(); remote.Name != "" && p.config.Ended != nil {
 			p.config.Ended(remote)
 		}
 	}()
@@ -87,17 +87,17 @@ func (c *conn) forget() {
 		return
 	}
 	p.accepted--
-	less(p.perHost, c.host)
+	decrement(p.perHost, c.host)
 	if c.remote.Name == "" {
-		p.greeting--
-		less(p.greetHost, c.host)
+		p.handshakes--
+		decrement(p.handshakesPerHost, c.host)
 	} else {
-		less(p.perInstance, c.remote.Instance)
+		decrement(p.perInstance, c.remote.Instance)
 	}
 }
 
 // decrement decrements m[key] and deletes the key at zero.
-func less(m map[string]int, key string) {
+func decrement(m map[string]int, key string) {
 	if m[key]--; m[key] <= 0 {
 		delete(m, key)
 	}
@@ -105,12 +105,12 @@ func less(m map[string]int, key string) {
 
 // Close closes the connection gracefully, so that the other side reads EOF.
 func (c *conn) Close() error {
-	c.once.Do(c.forget)
+	c.once.Do(c.untrack)
 	return c.Conn.Close()
 }
 
 // abort closes the socket immediately, without a TLS close_notify.
 func (c *conn) abort() {
-	c.once.Do(c.forget)
+	c.once.Do(c.untrack)
 	_ = c.raw.Close()
 }

@@ -31,7 +31,7 @@ var errRetired = errors.New("connection is closed")
 var errIdle = errors.New("connection was idle")
 
 func refused(format string, a ...any) error {
-	return fmt.Errorf("%w: %s", ErrRefused, sentence(fmt.Sprintf(format, a...)))
+	return fmt.Errorf("%w: %s", ErrRefused, sanitize(fmt.Sprintf(format, a...)))
 }
 
 // unreachable returns an ErrUnreachable for addr that also wraps the cause.
@@ -53,15 +53,15 @@ func cause(ctx context.Context) error {
 
 // sanitize makes text from a remote node safe for logs and terminals: one line of at most maxReason
 // bytes, without control characters.
-func sentence(s string) string {
+func sanitize(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
 			return ' '
 		}
 		return r
 	}, strings.ToValidUTF8(s, " "))
-	for len(s) > maxSentence {
-		cut := maxSentence
+	for len(s) > maxReason {
+		cut := maxReason
 		for cut > 0 && s[cut]&0xC0 == 0x80 {
 			cut--
 		}

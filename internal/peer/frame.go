@@ -9,10 +9,10 @@ import (
 // Frame types.
 const (
 	frameRequest = 1 + iota
-	frameAnswer
-	frameFailure // a response that carries the text of a RemoteError
-	frameCancel  // the caller has canceled a request
-	frameBeat    // the sender is alive
+	frameResponse
+	frameFailure   // a response that carries the text of a RemoteError
+	frameCancel    // the caller has canceled a request
+	frameHeartbeat // the sender is alive
 )
 
 // A frame consists of its type (1 byte), the call ID (8), the payload length (4) and the payload.
@@ -20,12 +20,12 @@ const (
 const frameHead = 1 + 8 + 4
 
 type frame struct {
-	kind    uint8
-	id      uint64
-	payload []byte
-	call    *call // outgoing requests only
-	room    int   // outgoing responses only: bytes to release once written
-	gated   bool  // whether the frame holds semaphore capacity
+	kind     uint8
+	id       uint64
+	payload  []byte
+	call     *call // outgoing requests only
+	reserved int   // outgoing responses only: bytes to release once written
+	acquired bool  // whether the frame holds semaphore capacity
 }
 
 var errFrame = errors.New("invalid frame")
@@ -42,11 +42,11 @@ func parseFrameHead(b *[frameHead]byte) (f frame, size int, err error) {
 	n := binary.BigEndian.Uint32(b[9:])
 	limit := uint32(0)
 	switch f.kind {
-	case frameRequest, frameAnswer:
+	case frameRequest, frameResponse:
 		limit = MaxPayload
 	case frameFailure:
 		limit = maxErrorText
-	case frameCancel, frameBeat:
+	case frameCancel, frameHeartbeat:
 	default:
 		return f, 0, fmt.Errorf("%w: kind %d", errFrame, f.kind)
 	}

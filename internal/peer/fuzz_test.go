@@ -29,25 +29,25 @@ func FuzzFrameHead(f *testing.F) {
 func FuzzCallStream(f *testing.F) {
 	f.Add([]byte{frameRequest, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 'x', frameCancel, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		mine, yours := net.Pipe()
+		local, remote := net.Pipe()
 		p := newPeer(Config{Self: func() Identity { return ident("n2") }, Handle: echo})
-		c := p.track(yours, false)
-		c.greeted(ident("n1"), Call)
+		c := p.track(remote, false)
+		c.establish(ident("n1"), Call)
 		done := make(chan struct{})
 		go func() { p.serve(c); close(done) }()
 		go func() {
-			_, _ = mine.Write(stream)
-			_ = mine.Close()
+			_, _ = local.Write(stream)
+			_ = local.Close()
 		}()
 		for buf := make([]byte, 4096); ; {
-			if _, err := mine.Read(buf); err != nil {
+			if _, err := local.Read(buf); err != nil {
 				break
 			}
 		}
 		<-done
 		p.cancel()
-		if p.busy.calls != totalCalls || p.busy.bytes != totalBytes || len(p.conns) != 0 {
-			t.Errorf("left: %d calls, %d bytes, %d connections", p.busy.calls, p.busy.bytes, len(p.conns))
+		if p.handling.calls != totalCalls || p.handling.bytes != totalBytes || len(p.conns) != 0 {
+			t.Errorf("left: %d calls, %d bytes, %d connections", p.handling.calls, p.handling.bytes, len(p.conns))
 		}
 	})
 }

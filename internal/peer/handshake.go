@@ -57,7 +57,7 @@ const (
 )
 
 // minVersion returns the lowest protocol version that supports the kind.
-func (k Kind) since() uint8 {
+func (k Kind) minVersion() uint8 {
 	if k == Entries {
 		return entriesVersion
 	}
@@ -70,14 +70,14 @@ const (
 )
 
 const (
-	helloHead   = len(magic) + 6
-	answerHead  = len(magic) + 4
-	confirmHead = 3
+	helloHead    = len(magic) + 6
+	responseHead = len(magic) + 4
+	confirmHead  = 3
 )
 
 var (
-	errStranger = errors.New("the remote side does not speak the peer protocol")
-	errLooksTLS = fmt.Errorf("%w: it sent a TLS record", errStranger)
+	errBadProtocol = errors.New("the remote side does not speak the peer protocol")
+	errLooksTLS    = fmt.Errorf("%w: it sent a TLS record", errBadProtocol)
 )
 
 type hello struct {
@@ -89,10 +89,10 @@ type hello struct {
 // A verdict is a response or confirm message. An accepting response carries an identity, and any
 // rejection carries a reason.
 type verdict struct {
-	ok       bool
-	version  uint8
-	self     Identity
-	sentence string
+	ok      bool
+	version uint8
+	self    Identity
+	reason  string
 }
 
 func appendHello(b []byte, h hello) []byte {
@@ -101,19 +101,19 @@ func appendHello(b []byte, h hello) []byte {
 	return appendSized(b, appendIdentity(nil, h.self))
 }
 
-func appendAnswer(b []byte, v verdict) []byte {
+func appendResponse(b []byte, v verdict) []byte {
 	b = append(b, magic...)
 	if v.ok {
 		return appendSized(append(b, v.version, verdictOK), appendIdentity(nil, v.self))
 	}
-	return appendSized(append(b, v.version, verdictRefused), []byte(sentence(v.sentence)))
+	return appendSized(append(b, v.version, verdictRefused), []byte(sanitize(v.reason)))
 }
 
 func appendConfirm(b []byte, v verdict) []byte {
 	if v.ok {
 		return appendSized(append(b, verdictOK), nil)
 	}
-	return appendSized(append(b, verdictRefused), []byte(sentence(v.sentence)))
+	return appendSized(append(b, verdictRefused), []byte(sanitize(v.reason)))
 }
 
 func appendSized(b, s []byte) []byte {
@@ -140,21 +140,21 @@ func readHello(r io.Reader) (hello, error) {
 	if err != nil {
 		return h, err
 	}
-	if version(h) == 0 {
+	if commonVersion(h) == 0 {
 		return h, nil // the identity's format is unknown; the caller rejects the version
 	}
 	h.self, err = parseIdentity(body)
 	return h, err
 }
 
-func readAnswer(r io.Reader) (verdict, error) {
+func readResponse(r io.Reader) (verdict, error) {
 	var v verdict
-	head := make([]byte, answerHead)
+	head := make([]byte, responseHead)
 	if err := readMagic(r, head); err != nil {
 		return v, err
 	}
 	rest := head[len(magic):]
-	body, err := readBody(r, answerHead, binary.BigEndian.Uint16(rest[2:]))
+	body, err := readBody(r, responseHead, binary.BigEndian.Uint16(rest[2:]))
 	if err != nil {
 		return v, err
 	}
@@ -164,9 +164,9 @@ func readAnswer(r io.Reader) (verdict, error) {
 		v.ok = true
 		v.self, err = parseIdentity(body)
 	case verdictRefused:
-		v.sentence = sentence(string(body))
+		v.reason = sanitize(string(body))
 	default:
-		err = errStranger
+		err = errBadProtocol
 	}
 	return v, err
 }
@@ -184,9 +184,9 @@ func readConfirm(r io.Reader) (verdict, error) {
 	case verdictOK:
 		return verdict{ok: true}, nil
 	case verdictRefused:
-		return verdict{sentence: sentence(string(body))}, nil
+		return verdict{reason: sanitize(string(body))}, nil
 	}
-	return verdict{}, errStranger
+	return verdict{}, errBadProtocol
 }
 
 // readMagic fills head, which must start with the magic. It fails early, without waiting for the
@@ -199,13 +199,13 @@ func readMagic(r io.Reader, head []byte) error {
 		return errLooksTLS
 	}
 	if string(head[:2]) != magic[:2] {
-		return errStranger
+		return errBadProtocol
 	}
 	if _, err := io.ReadFull(r, head[2:len(magic)]); err != nil {
 		return err
 	}
 	if string(head[:len(magic)]) != magic {
-		return errStranger
+		return errBadProtocol
 	}
 	_, err := io.ReadFull(r, head[len(magic):])
 	return err
@@ -213,7 +213,7 @@ func readMagic(r io.Reader, head []byte) error {
 
 func readBody(r io.Reader, head int, size uint16) ([]byte, error) {
 	if head+int(size) > maxHandshake {
-		return nil, fmt.Errorf("%w: a handshake message of %d bytes is too large", errStranger, head+int(size))
+		return nil, fmt.Errorf("%w: a handshake message of %d bytes is too large", errBadProtocol, head+int(size))
 	}
 	body := make([]byte, size)
 	_, err := io.ReadFull(r, body)
@@ -224,11 +224,11 @@ func parseIdentity(b []byte) (Identity, error) {
 	var i Identity
 	for _, s := range []*string{&i.ClusterID, &i.Name, &i.Instance} {
 		if len(b) < 2 {
-			return i, errStranger
+			return i, errBadProtocol
 		}
 		n := int(binary.BigEndian.Uint16(b))
 		if b = b[2:]; len(b) < n {
-			return i, errStranger
+			return i, errBadProtocol
 		}
 		*s, b = string(b[:n]), b[n:]
 	}
@@ -238,18 +238,18 @@ func parseIdentity(b []byte) (Identity, error) {
 // check rejects an identity that is incomplete or unsafe to print.
 func (i Identity) check() error {
 	switch {
-	case i.ClusterID != "" && !plain(i.ClusterID, maxID):
-		return fmt.Errorf("%w: invalid cluster ID", errStranger)
-	case !plain(i.Name, maxName):
-		return fmt.Errorf("%w: invalid node name", errStranger)
-	case !plain(i.Instance, maxID):
-		return fmt.Errorf("%w: invalid instance ID", errStranger)
+	case i.ClusterID != "" && !validField(i.ClusterID, maxID):
+		return fmt.Errorf("%w: invalid cluster ID", errBadProtocol)
+	case !validField(i.Name, maxName):
+		return fmt.Errorf("%w: invalid node name", errBadProtocol)
+	case !validField(i.Instance, maxID):
+		return fmt.Errorf("%w: invalid instance ID", errBadProtocol)
 	}
 	return nil
 }
 
 // validField reports whether s consists of 1 to limit ASCII letters, digits, '.', '-' or '_'.
-func plain(s string, limit int) bool {
+func validField(s string, limit int) bool {
 	for _, c := range []byte(s) {
 		letter := c|0x20 >= 'a' && c|0x20 <= 'z'
 		if !letter && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_' {
@@ -261,7 +261,7 @@ func plain(s string, limit int) bool {
 
 // commonVersion returns the highest protocol version that both sides support, or 0 if there is
 // none.
-func version(h hello) uint8 {
+func commonVersion(h hello) uint8 {
 	v := min(h.highest, highestVersion)
 	if v < h.lowest || v < lowestVersion {
 		return 0

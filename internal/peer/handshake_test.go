@@ -13,19 +13,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var errNo = errors.New("node n1 has lost its disk; remove it and join it again")
+var errRejected = errors.New("node n1 has lost its disk; remove it and join it again")
 
-func TestHandshakeDecides(t *testing.T) {
-	refuse := admitting(func(Identity, Kind) error { return errNo })
+func TestHandshakeAcceptsAndRejects(t *testing.T) {
+	refuse := admitting(func(Identity, Kind) error { return errRejected })
 	wiped := func(r Identity, _ Kind) error {
 		if r.Name == "n1" && r.Instance != "n1-disk" {
-			return errNo
+			return errRejected
 		}
 		return nil
 	}
 	for _, c := range []struct {
 		name             string
-		dialler, aceptor []func(*Config)
+		dialer, acceptor []func(*Config)
 		kind             Kind
 		want             string // the rejection reason; empty if accepted
 	}{
@@ -42,18 +42,18 @@ func TestHandshakeDecides(t *testing.T) {
 		{"the other has no cluster", nil, with(as(Identity{"", "n2", "i2"})), Raft, "n2 does not belong to a cluster yet"},
 		{"both have none", with(as(Identity{"", "n1", "i1"})), with(as(Identity{"", "n2", "i2"})), Raft, "to a cluster yet"},
 		{"unknown kind", nil, nil, Kind(9), "kind 9"},
-		{"refused by the acceptor", nil, with(refuse), Call, errNo.Error()},
-		{"refused by the dialler", with(refuse), nil, Call, errNo.Error()},
-		{"wiped dialler", with(as(Identity{"c1", "n1", "other"})), with(admitting(wiped)), Raft, errNo.Error()},
+		{"refused by the acceptor", nil, with(refuse), Call, errRejected.Error()},
+		{"refused by the dialler", with(refuse), nil, Call, errRejected.Error()},
+		{"wiped dialler", with(as(Identity{"c1", "n1", "other"})), with(admitting(wiped)), Raft, errRejected.Error()},
 		{"not wiped", nil, with(admitting(wiped)), Raft, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a, b := start(t, "n1", c.dialler...), start(t, "n2", c.aceptor...)
-			conn, err := a.dial(patience(t), b.Addr(), c.kind)
+			a, b := start(t, "n1", c.dialer...), start(t, "n2", c.acceptor...)
+			conn, err := a.dial(testContext(t), b.Addr(), c.kind)
 			if conn != nil {
 				defer conn.abort()
 			}
-			checkRefusal(t, err, c.want)
+			checkRejection(t, err, c.want)
 			if c.want != "" {
 				eventually(t, "counted", func() bool { return b.Stats().Refused == 1 })
 			} else if got := conn.remote.Name; got != "n2" {
@@ -65,7 +65,7 @@ func TestHandshakeDecides(t *testing.T) {
 
 func with(f ...func(*Config)) []func(*Config) { return f }
 
-func checkRefusal(t *testing.T, err error, want string) {
+func checkRejection(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
@@ -77,26 +77,26 @@ func checkRefusal(t *testing.T, err error, want string) {
 	}
 }
 
-func TestCallAndRaftDialTellTheSentence(t *testing.T) {
+func TestRejectionReasonReachesDialer(t *testing.T) {
 	a := start(t, "n1")
-	b := start(t, "n2", admitting(func(Identity, Kind) error { return errNo }))
-	_, err := a.Call(patience(t), b.Addr(), nil)
-	checkRefusal(t, err, errNo.Error())
+	b := start(t, "n2", admitting(func(Identity, Kind) error { return errRejected }))
+	_, err := a.Call(testContext(t), b.Addr(), nil)
+	checkRejection(t, err, errRejected.Error())
 	conn, err := a.RaftLayer().Dial(raft.ServerAddress(b.Addr()), time.Second)
-	checkRefusal(t, err, errNo.Error())
+	checkRejection(t, err, errRejected.Error())
 	if conn != nil {
 		t.Error("Dial returned a connection despite the rejection")
 	}
 }
 
-func TestOtherVersionIsTold(t *testing.T) {
+func TestVersionNegotiation(t *testing.T) {
 	b := start(t, "n2")
 	for _, h := range []hello{
 		{lowest: 3, highest: 4, kind: Call, self: ident("n1")},
 		{lowest: 0, highest: 0, kind: Call, self: ident("n1")},
 	} {
 		v := sayHello(t, b, h)
-		if v.ok || !strings.Contains(v.sentence, "upgrade") {
+		if v.ok || !strings.Contains(v.reason, "upgrade") {
 			t.Errorf("%+v: got %+v, want a rejection", h, v)
 		}
 	}
@@ -111,7 +111,7 @@ func sayHello(t *testing.T, p *Peer, h hello) verdict {
 	if _, err := c.Write(appendHello(nil, h)); err != nil {
 		t.Fatal(err)
 	}
-	v, err := readAnswer(c)
+	v, err := readResponse(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func rawDial(t *testing.T, p *Peer) net.Conn {
 	return c
 }
 
-func TestStrangersAreDroppedAndCounted(t *testing.T) {
+func TestInvalidHandshakesAreDroppedAndCounted(t *testing.T) {
 	log := newSyncBuffer()
 	b := start(t, "n2", logging(log))
 	tooLong := append([]byte(magic), 1, 1, 2, 0, 0xFF, 0xFF)
@@ -159,39 +159,39 @@ func TestStrangersAreDroppedAndCounted(t *testing.T) {
 	}
 }
 
-func TestPeerAndTLSSpeakerTellEachOther(t *testing.T) {
+func TestTLSMismatchIsExplained(t *testing.T) {
 	files := certs(t, "n1", "n2")
 	plainPeer, tlsPeer := start(t, "n1"), start(t, "n2", withTLS(files["n2"]))
-	_, err := plainPeer.Call(patience(t), tlsPeer.Addr(), nil)
-	checkRefusal(t, err, "requires TLS")
-	_, err = tlsPeer.Call(patience(t), plainPeer.Addr(), nil)
-	checkRefusal(t, err, "does not use TLS")
+	_, err := plainPeer.Call(testContext(t), tlsPeer.Addr(), nil)
+	checkRejection(t, err, "requires TLS")
+	_, err = tlsPeer.Call(testContext(t), plainPeer.Addr(), nil)
+	checkRejection(t, err, "does not use TLS")
 }
 
-func TestHandshakeMessagesComeBack(t *testing.T) {
+func TestHandshakeMessagesRoundTrip(t *testing.T) {
 	h := hello{lowest: 1, highest: 4, kind: Raft, self: Identity{"", "n-1.example_x", "a"}}
 	if got, err := readHello(bytes.NewReader(appendHello(nil, h))); err != nil || got != h {
 		t.Errorf("hello %+v, %v", got, err)
 	}
-	for _, v := range []verdict{{ok: true, version: 3, self: ident("n1")}, {version: 2, sentence: "no, thanks"}} {
-		if got, err := readAnswer(bytes.NewReader(appendAnswer(nil, v))); err != nil || !reflect.DeepEqual(got, v) {
+	for _, v := range []verdict{{ok: true, version: 3, self: ident("n1")}, {version: 2, reason: "no, thanks"}} {
+		if got, err := readResponse(bytes.NewReader(appendResponse(nil, v))); err != nil || !reflect.DeepEqual(got, v) {
 			t.Errorf("answer %+v, %v", got, err)
 		}
 	}
-	got, err := readConfirm(bytes.NewReader(appendConfirm(nil, verdict{sentence: "a\nb\x1b[31m" + strings.Repeat("ü", 2000)})))
-	if err != nil || !strings.HasPrefix(got.sentence, "a b [31mü") || len(got.sentence) > maxSentence {
-		t.Errorf("confirm %d bytes %.20q, %v", len(got.sentence), got.sentence, err)
+	got, err := readConfirm(bytes.NewReader(appendConfirm(nil, verdict{reason: "a\nb\x1b[31m" + strings.Repeat("ü", 2000)})))
+	if err != nil || !strings.HasPrefix(got.reason, "a b [31mü") || len(got.reason) > maxReason {
+		t.Errorf("confirm %d bytes %.20q, %v", len(got.reason), got.reason, err)
 	}
 }
 
 func FuzzHandshake(f *testing.F) {
 	f.Add(appendHello(nil, hello{1, 1, Raft, ident("n1")}))
-	f.Add(appendAnswer(nil, verdict{ok: true, version: 1, self: ident("n1")}))
-	f.Add(appendAnswer(nil, verdict{sentence: "no"}))
+	f.Add(appendResponse(nil, verdict{ok: true, version: 1, self: ident("n1")}))
+	f.Add(appendResponse(nil, verdict{reason: "no"}))
 	f.Add(appendConfirm(nil, verdict{ok: true}))
 	f.Add([]byte{0x16, 3, 1, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if h, err := readHello(bytes.NewReader(b)); err == nil && version(h) != 0 {
+		if h, err := readHello(bytes.NewReader(b)); err == nil && commonVersion(h) != 0 {
 			if err := h.self.check(); err != nil {
 				t.Errorf("accepted: %v", err)
 			}
@@ -199,10 +199,10 @@ func FuzzHandshake(f *testing.F) {
 				t.Errorf("%+v becomes %+v, %v", h, again, err)
 			}
 		}
-		for _, read := range []func(io.Reader) (verdict, error){readAnswer, readConfirm} {
+		for _, read := range []func(io.Reader) (verdict, error){readResponse, readConfirm} {
 			v, err := read(bytes.NewReader(b))
-			if err == nil && (v.sentence != sentence(v.sentence) || len(v.sentence) > maxSentence) {
-				t.Errorf("unsanitized reason %q", v.sentence)
+			if err == nil && (v.reason != sanitize(v.reason) || len(v.reason) > maxReason) {
+				t.Errorf("unsanitized reason %q", v.reason)
 			}
 		}
 	})

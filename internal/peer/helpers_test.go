@@ -91,7 +91,7 @@ func (b *syncBuffer) String() string {
 }
 
 // testContext returns a context whose deadline only a hung test reaches.
-func patience(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
 	return ctx
@@ -99,11 +99,11 @@ func patience(t testing.TB) context.Context {
 
 func mustCall(t testing.TB, p *Peer, addr, request string) string {
 	t.Helper()
-	answer, err := p.Call(patience(t), addr, []byte(request))
+	response, err := p.Call(testContext(t), addr, []byte(request))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(answer)
+	return string(response)
 }
 
 // eventually polls until ok returns true.
@@ -111,7 +111,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for ctx := patience(t); !ok(); {
+	for ctx := testContext(t); !ok(); {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -11,11 +11,11 @@ const (
 	// Maximum size of a handshake message.
 	maxHandshake = 4 << 10
 	// Maximum size of the reason in a rejection.
-	maxSentence = 1 << 10
-	maxName     = 128 // node name
-	maxID       = 64  // cluster ID or instance ID
+	maxReason = 1 << 10
+	maxName   = 128 // node name
+	maxID     = 64  // cluster ID or instance ID
 	// How long to wait for the other side to read a rejection.
-	farewellTimeout = time.Second
+	lingerTimeout = time.Second
 
 	// MaxPayload is the maximum size of a request or response, in bytes.
 	MaxPayload = 16 << 20
@@ -24,8 +24,8 @@ const (
 
 	// Both ends of a call connection send heartbeats, and close the connection after silenceTimeout
 	// without any data.
-	beatEvery = time.Second
-	deathTime = 3 * time.Second
+	heartbeatInterval = time.Second
+	silenceTimeout    = 3 * time.Second
 	// Maximum time to read one frame, even if bytes keep trickling in.
 	frameTimeout = 30 * time.Second
 	// The connection is closed if writing writeChunk bytes takes longer than this.
@@ -44,11 +44,11 @@ const (
 
 	// Limits on incoming connections: all connections and unfinished handshakes, each in total and
 	// per IP address, and established connections per instance.
-	maxConns            = 512
-	maxConnsPerHost     = 256
-	maxHandshakes       = 128
-	maxHandshakeHost    = 64
-	maxConnsPerInstance = 64
+	maxConns             = 512
+	maxConnsPerHost      = 256
+	maxHandshakes        = 128
+	maxHandshakesPerHost = 64
+	maxConnsPerInstance  = 64
 	// Maximum number of addresses being called at the same time.
 	maxLinks = 128
 
@@ -70,8 +70,8 @@ const (
 	_ = uint(connBytes - MaxPayload)
 	_ = uint(totalBytes - connBytes)
 	_ = uint(totalCalls - connCalls)
-	_ = uint(deathTime - 2*beatEvery)
-	_ = uint(maxHandshake - maxSentence - 64)
+	_ = uint(silenceTimeout - 2*heartbeatInterval)
+	_ = uint(maxHandshake - maxReason - 64)
 	_ = uint(maxHandshake - maxName - 2*maxID - 64)
 	_ = uint(maxConns - maxHandshakes - maxConnsPerInstance)
 )

@@ -184,10 +184,10 @@ func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 		if s, err = l.connect(ctx); err != nil {
 			return nil, err
 		}
-		var answer []byte
-		if answer, err = s.call(ctx, request); !errors.Is(err, errRetired) {
+		var response []byte
+		if response, err = s.call(ctx, request); !errors.Is(err, errRetired) {
 			p.count(err)
-			return answer, err
+			return response, err
 		}
 	}
 	return nil, unreachable(addr, err)
@@ -206,9 +206,9 @@ func (p *Peer) Meet(ctx context.Context, addr string, request []byte) ([]byte, e
 		return nil, unreachable(addr, net.ErrClosed)
 	}
 	defer s.retire()
-	answer, err := s.call(ctx, request)
+	response, err := s.call(ctx, request)
 	p.count(err)
-	return answer, err
+	return response, err
 }
 
 func (p *Peer) count(err error) {

@@ -18,10 +18,10 @@ type Network interface {
 
 // tcp is the real Network. It is restricted to loopback addresses unless allowRemote is set.
 type tcp struct {
-	open bool
+	allowRemote bool
 	// beforeConnect, if set, is called just before connecting to a permitted address. Tests use it
 	// to prevent the connection.
-	connecting func() error
+	beforeConnect func() error
 }
 
 // Raft connections have no heartbeat frames, so TCP keepalive detects dead ones.
@@ -40,7 +40,7 @@ func (t tcp) checkListen(addr string) error {
 	if err != nil {
 		return err
 	}
-	if t.open {
+	if t.allowRemote {
 		return nil
 	}
 	ips, err := net.DefaultResolver.LookupNetIP(context.Background(), "ip", host)
@@ -73,12 +73,12 @@ func (t tcp) control(_, addr string, _ syscall.RawConn) error {
 		return errNotANode
 	case ip.IsLinkLocalUnicast(): // includes cloud metadata services
 		return errNotANode
-	case !t.open && !ip.IsLoopback():
+	case !t.allowRemote && !ip.IsLoopback():
 		return errors.New("only loopback addresses can be dialed without TLS: set --cluster-cert, --cluster-key and " +
 			"--cluster-ca, or --insecure")
 	}
-	if t.connecting != nil {
-		return t.connecting()
+	if t.beforeConnect != nil {
+		return t.beforeConnect()
 	}
 	return nil
 }

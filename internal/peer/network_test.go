@@ -53,11 +53,13 @@ var errWouldDial = errors.New("this address would be dialled")
 
 // withoutConnecting uses the real network's address checks, but fails every dial just before it
 // would connect.
-func dialsNothing(open bool) func(*Config) {
-	return func(c *Config) { c.Network = tcp{open: open, connecting: func() error { return errWouldDial }} }
+func withoutConnecting(allowRemote bool) func(*Config) {
+	return func(c *Config) {
+		c.Network = tcp{allowRemote: allowRemote, beforeConnect: func() error { return errWouldDial }}
+	}
 }
 
-func TestAddressesThatAreNotDialled(t *testing.T) {
+func TestForbiddenAddressesAreNotDialed(t *testing.T) {
 	for _, c := range []struct {
 		addr     string
 		insecure bool
@@ -71,23 +73,23 @@ func TestAddressesThatAreNotDialled(t *testing.T) {
 		{"http://127.0.0.1:80/", true, ""},
 		{"127.0.0.1", true, "missing port"},
 	} {
-		p := start(t, "n1", dialsNothing(c.insecure))
-		_, err := p.Call(patience(t), c.addr, nil)
+		p := start(t, "n1", withoutConnecting(c.insecure))
+		_, err := p.Call(testContext(t), c.addr, nil)
 		if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), c.want) || errors.Is(err, errWouldDial) {
 			t.Errorf("%s: %v", c.addr, err)
 		}
 	}
 }
 
-func TestOtherAddressesAreDialled(t *testing.T) {
-	for addr, open := range map[string]bool{"127.0.0.1:80": false, "192.0.2.1:7334": true} {
-		if _, err := start(t, "n1", dialsNothing(open)).Call(patience(t), addr, nil); !errors.Is(err, errWouldDial) {
+func TestPermittedAddressesAreDialed(t *testing.T) {
+	for addr, allowRemote := range map[string]bool{"127.0.0.1:80": false, "192.0.2.1:7334": true} {
+		if _, err := start(t, "n1", withoutConnecting(allowRemote)).Call(testContext(t), addr, nil); !errors.Is(err, errWouldDial) {
 			t.Errorf("%s: %v", addr, err)
 		}
 	}
 }
 
-func TestAddressesCalledAreLimited(t *testing.T) {
+func TestNumberOfLinksIsLimited(t *testing.T) {
 	p := start(t, "n1", func(c *Config) { c.Network = &memory{} })
 	p.mu.Lock()
 	for i := range maxLinks {
@@ -95,7 +97,7 @@ func TestAddressesCalledAreLimited(t *testing.T) {
 		p.links[addr] = &link{p: p, addr: addr, attempt: &attempt{}}
 	}
 	p.mu.Unlock()
-	_, err := p.Call(patience(t), "one more", nil)
+	_, err := p.Call(testContext(t), "one more", nil)
 	if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "other addresses") {
 		t.Errorf("all in use: %v", err)
 	}
@@ -104,8 +106,8 @@ func TestAddressesCalledAreLimited(t *testing.T) {
 		l.attempt = nil
 	}
 	p.mu.Unlock()
-	_, err = p.Call(patience(t), "one more", nil)
-	if !errors.Is(err, errNobody) {
+	_, err = p.Call(testContext(t), "one more", nil)
+	if !errors.Is(err, errNoListener) {
 		t.Errorf("all idle: %v", err)
 	}
 }
@@ -119,7 +121,7 @@ type memoryHost struct {
 	closed chan struct{}
 }
 
-var errNobody = errors.New("no listener at this address")
+var errNoListener = errors.New("no listener at this address")
 
 func (m *memory) Listen(addr string) (net.Listener, error) {
 	h := &memoryHost{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
@@ -133,14 +135,14 @@ func (m *memory) Listen(addr string) (net.Listener, error) {
 func (m *memory) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	h := m.hosts[addr]
 	if h == nil {
-		return nil, errNobody
+		return nil, errNoListener
 	}
-	mine, yours := net.Pipe()
+	local, remote := net.Pipe()
 	select {
-	case h.conns <- yours:
-		return mine, nil
+	case h.conns <- remote:
+		return local, nil
 	case <-h.closed:
-		return nil, errNobody
+		return nil, errNoListener
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -53,25 +53,25 @@ type Peer struct {
 	addr     address
 	raft     *layer
 	entries  *layer
-	busy     *gate // limits the calls being handled across all connections
+	handling *semaphore // limits the calls being handled across all connections
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	stats             counters
-	strangers, denied seldom
+	stats                counters
+	unauthLog, rejectLog logLimiter
 
-	mu          sync.Mutex // guards the fields below
-	closed      bool
-	conns       map[*conn]struct{} // incoming and outgoing
-	accepted    int
-	greeting    int // accepted connections that are still in their handshake
-	perHost     map[string]int
-	greetHost   map[string]int
-	perInstance map[string]int
-	links       map[string]*link
-	versions    map[string]uint8 // negotiated protocol version, by address
+	mu                sync.Mutex // guards the fields below
+	closed            bool
+	conns             map[*conn]struct{} // incoming and outgoing
+	accepted          int
+	handshakes        int // accepted connections that are still in their handshake
+	perHost           map[string]int
+	handshakesPerHost map[string]int
+	perInstance       map[string]int
+	links             map[string]*link
+	versions          map[string]uint8 // negotiated protocol version, by address
 }
 
 // Listen opens the listener and starts accepting connections.
@@ -95,8 +95,8 @@ func Listen(c Config) (*Peer, error) {
 
 func newPeer(c Config) *Peer {
 	p := &Peer{
-		config: c, log: c.Logger, network: c.Network, busy: newGate(totalCalls, totalBytes),
-		conns: map[*conn]struct{}{}, perHost: map[string]int{}, greetHost: map[string]int{}, perInstance: map[string]int{},
+		config: c, log: c.Logger, network: c.Network, handling: newSemaphore(totalCalls, totalBytes),
+		conns: map[*conn]struct{}{}, perHost: map[string]int{}, handshakesPerHost: map[string]int{}, perInstance: map[string]int{},
 		links: map[string]*link{}, versions: map[string]uint8{},
 	}
 	if p.log == nil {
@@ -106,7 +106,7 @@ func newPeer(c Config) *Peer {
 		p.config.Version = highestVersion
 	}
 	if p.network == nil {
-		p.network = tcp{open: c.TLS != nil || c.Insecure}
+		p.network = tcp{allowRemote: c.TLS != nil || c.Insecure}
 	}
 	p.raft, p.entries = newLayer(p, Raft), newLayer(p, Entries)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -171,7 +171,7 @@ func (p *Peer) Close() error {
 // after a membership change.
 func (p *Peer) Recheck() {
 	for _, c := range p.connections() {
-		remote, kind := c.who()
+		remote, kind := c.remoteInfo()
 		if remote.Name == "" {
 			continue // still in its handshake, which calls Admit
 		}
@@ -212,6 +212,6 @@ func (p *Peer) spawn(f func()) bool {
 }
 
 // withTimeout returns a context that is done after d, or when the Peer closes.
-func (p *Peer) within(d time.Duration) (context.Context, context.CancelFunc) {
+func (p *Peer) withTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.ctx, d)
 }

@@ -118,7 +118,7 @@ func apply(t *testing.T, nodes map[string]*raftNode, prefix string) {
 				if want := fmt.Sprintf("%s%d", prefix, i); got != want {
 					t.Fatalf("%s applies %q, want %q", name, got, want)
 				}
-			case <-patience(t).Done():
+			case <-testContext(t).Done():
 				t.Fatalf("%s does not apply %s%d", name, prefix, i)
 			}
 		}

@@ -39,7 +39,7 @@ func (l *layer) offer(c *conn) {
 func (l *layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
-		return &asked{conn: c}, nil
+		return &rpcConn{conn: c}, nil
 	case <-l.closed:
 		return nil, net.ErrClosed
 	}
@@ -71,7 +71,7 @@ func (l *layer) Addr() net.Addr { return l.p.addr }
 func (l *layer) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	for _, c := range l.p.connections() {
-		if _, kind := c.who(); kind == l.kind {
+		if _, kind := c.remoteInfo(); kind == l.kind {
 			c.abort()
 		}
 	}
@@ -82,33 +82,33 @@ func (l *layer) Close() error {
 // idle indefinitely, but once a request has started, each read must return within silenceTimeout.
 // Otherwise a sender that stalled in the middle of a snapshot would block this node's Raft
 // goroutine, and with it this node's vote.
-type asked struct {
+type rpcConn struct {
 	*conn
 	// No lock is needed, because one goroutine both reads and responds.
-	begun   bool // part of a request has been read
-	limited bool // a read deadline is set
+	inRequest   bool // part of a request has been read
+	hasDeadline bool // c read deadline is set
 }
 
-func (a *asked) Read(b []byte) (int, error) {
-	if a.begun || a.limited {
+func (c *rpcConn) Read(b []byte) (int, error) {
+	if c.inRequest || c.hasDeadline {
 		var deadline time.Time
-		if a.begun {
-			deadline = time.Now().Add(deathTime)
+		if c.inRequest {
+			deadline = time.Now().Add(silenceTimeout)
 		}
-		if err := a.SetReadDeadline(deadline); err != nil {
+		if err := c.SetReadDeadline(deadline); err != nil {
 			return 0, err
 		}
 	}
-	a.limited = a.begun
-	n, err := a.conn.Read(b)
+	c.hasDeadline = c.inRequest
+	n, err := c.conn.Read(b)
 	if err != nil {
-		a.abort() // make further reads fail immediately
+		c.abort() // make further reads fail immediately
 	}
-	a.begun = a.begun || n > 0
+	c.inRequest = c.inRequest || n > 0
 	return n, err
 }
 
-func (a *asked) Write(b []byte) (int, error) {
-	a.begun = false
-	return a.conn.Write(b)
+func (c *rpcConn) Write(b []byte) (int, error) {
+	c.inRequest = false
+	return c.conn.Write(b)
 }

@@ -9,38 +9,38 @@ import (
 )
 
 // A serverConn serves the calls that arrive on one connection.
-type served struct {
+type serverConn struct {
 	*wire
-	p    *Peer
-	room *gate // limits this connection's calls
-	ctx  context.Context
-	wg   sync.WaitGroup // the writer and the calls being handled
+	p        *Peer
+	inFlight *semaphore // limits this connection's calls
+	ctx      context.Context
+	wg       sync.WaitGroup // the writer and the calls being handled
 
 	cancels map[uint64]context.CancelFunc // by call ID; guarded by wire.mu
 }
 
-var errGone = errors.New("the caller disconnected")
+var errDisconnected = errors.New("the caller disconnected")
 
 // serve handles calls until the connection closes.
 func (p *Peer) serve(c *conn) {
 	ctx, cancel := context.WithCancelCause(p.ctx)
 	defer cancel(nil)
-	s := &served{
-		wire: newWire(c), p: p, room: newGate(connCalls, connBytes), ctx: ctx,
+	s := &serverConn{
+		wire: newWire(c), p: p, inFlight: newSemaphore(connCalls, connBytes), ctx: ctx,
 		cancels: map[uint64]context.CancelFunc{},
 	}
-	s.wrote = s.giveBack
-	s.beat = func() {}
+	s.onWritten = s.release
+	s.onHeartbeat = func() {}
 	s.wg.Go(func() {
 		s.write()
-		cancel(errGone) // wake the reader if it is blocked on a semaphore
+		cancel(errDisconnected) // wake the reader if it is blocked on a semaphore
 	})
 	s.fail(s.read())
 	s.wg.Wait()
 	p.log.Debug("peer call connection closed", "from", c.remote.Name, "reason", s.failure())
 }
 
-func (s *served) read() error {
+func (s *serverConn) read() error {
 	for {
 		f, size, err := s.readHead()
 		if err != nil {
@@ -62,18 +62,18 @@ func (s *served) read() error {
 
 // request acquires capacity, reads the payload and starts the handler. Nothing is read from the
 // connection while it waits for capacity.
-func (s *served) request(id uint64, size int) error {
-	if err := s.room.enter(s.ctx, size); err != nil {
+func (s *serverConn) request(id uint64, size int) error {
+	if err := s.inFlight.acquire(s.ctx, size); err != nil {
 		return err
 	}
-	if err := s.p.busy.enter(s.ctx, size); err != nil {
-		s.room.leave(size)
+	if err := s.p.handling.acquire(s.ctx, size); err != nil {
+		s.inFlight.release(size)
 		return err
 	}
-	f := frame{kind: frameAnswer, id: id, room: size, gated: true}
+	f := frame{kind: frameResponse, id: id, reserved: size, acquired: true}
 	payload, err := s.readPayload(size)
 	if err != nil {
-		s.giveBack(&f)
+		s.release(&f)
 		return err
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -82,7 +82,7 @@ func (s *served) request(id uint64, size int) error {
 	s.cancels[id] = cancel
 	s.mu.Unlock()
 	if known {
-		s.giveBack(&f)
+		s.release(&f)
 		cancel()
 		return fmt.Errorf("%w: duplicate call ID", errFrame)
 	}
@@ -90,12 +90,12 @@ func (s *served) request(id uint64, size int) error {
 	return nil
 }
 
-func (s *served) handle(ctx context.Context, f frame, request []byte) {
-	answer, err := s.ask(ctx, request)
-	if err == nil && len(answer) > MaxPayload {
-		err = fmt.Errorf("response of %d bytes exceeds the limit of %d", len(answer), MaxPayload)
+func (s *serverConn) handle(ctx context.Context, f frame, request []byte) {
+	response, err := s.invoke(ctx, request)
+	if err == nil && len(response) > MaxPayload {
+		err = fmt.Errorf("response of %d bytes exceeds the limit of %d", len(response), MaxPayload)
 	}
-	f.payload = answer
+	f.payload = response
 	if err != nil {
 		text := err.Error()
 		f.kind, f.payload = frameFailure, []byte(text[:min(len(text), maxErrorText)])
@@ -112,23 +112,23 @@ func (s *served) handle(ctx context.Context, f frame, request []byte) {
 		cancel()
 	}
 	if !ok {
-		s.giveBack(&f)
+		s.release(&f)
 	}
 }
 
 // invoke calls Handle and recovers from panics, so that a retried request cannot crash one node
 // after another.
-func (s *served) ask(ctx context.Context, request []byte) (answer []byte, err error) {
+func (s *serverConn) invoke(ctx context.Context, request []byte) (response []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			s.p.log.Error("panic while handling a peer call", "from", s.c.remote.Name, "stack", string(debug.Stack()))
-			answer, err = nil, errors.New("internal error while handling the call")
+			response, err = nil, errors.New("internal error while handling the call")
 		}
 	}()
 	return s.p.config.Handle(ctx, s.c.remote, request)
 }
 
-func (s *served) cancelCall(id uint64) {
+func (s *serverConn) cancelCall(id uint64) {
 	s.mu.Lock()
 	cancel := s.cancels[id]
 	s.mu.Unlock()
@@ -138,9 +138,9 @@ func (s *served) cancelCall(id uint64) {
 }
 
 // release releases a call's capacity once its response has been written or dropped.
-func (s *served) giveBack(f *frame) {
-	if f.gated {
-		s.p.busy.leave(f.room)
-		s.room.leave(f.room)
+func (s *serverConn) release(f *frame) {
+	if f.acquired {
+		s.p.handling.release(f.reserved)
+		s.inFlight.release(f.reserved)
 	}
 }

@@ -9,9 +9,9 @@ import (
 // A session is the calling side of a connection.
 type session struct {
 	*wire
-	addr string
-	kind Kind
-	room *gate
+	addr     string
+	kind     Kind
+	inFlight *semaphore
 
 	// Guarded by wire.mu:
 	calls   map[uint64]*call
@@ -29,8 +29,8 @@ type call struct {
 }
 
 type outcome struct {
-	answer []byte
-	err    error
+	response []byte
+	err      error
 }
 
 func newSession(addr string, c *conn, kind Kind) *session {
@@ -40,11 +40,11 @@ func newSession(addr string, c *conn, kind Kind) *session {
 		_ = t.SetLinger(0)
 	}
 	s := &session{
-		wire: newWire(c), addr: addr, kind: kind, room: newGate(connCalls, connBytes),
+		wire: newWire(c), addr: addr, kind: kind, inFlight: newSemaphore(connCalls, connBytes),
 		calls: map[uint64]*call{}, used: time.Now(),
 	}
-	s.taken = s.takeLocked
-	s.beat = s.endIdle
+	s.onTake = s.takeLocked
+	s.onHeartbeat = s.endIdle
 	return s
 }
 
@@ -60,10 +60,10 @@ func (s *session) failed() bool {
 // call sends request and waits for the outcome. It returns errRetired if the session ended before
 // the request was queued.
 func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
-	if err := s.room.enter(ctx, len(request)); err != nil {
+	if err := s.inFlight.acquire(ctx, len(request)); err != nil {
 		return nil, unreachable(s.addr, err)
 	}
-	defer s.room.leave(len(request))
+	defer s.inFlight.release(len(request))
 	c, id := s.begin(request)
 	if c == nil {
 		return nil, errRetired
@@ -72,7 +72,7 @@ func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
 	select {
 	case o = <-c.outcome:
 	case <-ctx.Done():
-		if !s.giveUp(id) {
+		if !s.abandon(id) {
 			o = <-c.outcome // the outcome has just arrived
 			break
 		}
@@ -82,7 +82,7 @@ func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, unreachable(s.addr, cause(ctx))
 	}
 	s.reuse(c)
-	return o.answer, o.err
+	return o.response, o.err
 }
 
 // begin queues the request. It returns nil if the session has ended.
@@ -126,7 +126,7 @@ func (s *session) takeLocked(f *frame) bool {
 
 // abandon cancels call id. It returns false if the call already has an outcome. An abandoned call
 // is not reused, because the writer may still refer to it.
-func (s *session) giveUp(id uint64) bool {
+func (s *session) abandon(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.calls[id]
@@ -146,7 +146,7 @@ func (s *session) giveUp(id uint64) bool {
 func (s *session) read() {
 	for {
 		f, size, err := s.readHead()
-		if err == nil && f.kind != frameAnswer && f.kind != frameFailure {
+		if err == nil && f.kind != frameResponse && f.kind != frameFailure {
 			err = errFrame
 		}
 		var payload []byte
@@ -157,9 +157,9 @@ func (s *session) read() {
 			s.end(err)
 			return
 		}
-		o := outcome{answer: payload}
+		o := outcome{response: payload}
 		if f.kind == frameFailure {
-			o = outcome{err: &RemoteError{Text: sentence(string(payload))}}
+			o = outcome{err: &RemoteError{Text: sanitize(string(payload))}}
 		}
 		s.deliver(f.id, o)
 	}

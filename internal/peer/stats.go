@@ -21,7 +21,7 @@ type Stats struct {
 }
 
 type counters struct {
-	accepted, refused, strangers, limited, dialled, dialFailed, sent, broken, handled atomic.Uint64
+	accepted, refused, unauthenticated, limited, dialled, dialFailed, sent, broken, handled atomic.Uint64
 }
 
 // Stats returns the current metrics.
@@ -31,29 +31,29 @@ func (p *Peer) Stats() Stats {
 	p.mu.Unlock()
 	c := &p.stats
 	return Stats{
-		Open: open, Accepted: c.accepted.Load(), Refused: c.refused.Load(), Strangers: c.strangers.Load(),
+		Open: open, Accepted: c.accepted.Load(), Refused: c.refused.Load(), Strangers: c.unauthenticated.Load(),
 		Limited: c.limited.Load(), Dialled: c.dialled.Load(), DialFailed: c.dialFailed.Load(),
 		Sent: c.sent.Load(), Broken: c.broken.Load(), Handled: c.handled.Load(),
 	}
 }
 
 // A logLimiter allows one log message per logEvery.
-type seldom struct {
-	mu   sync.Mutex // guards the fields below
-	last time.Time
-	more int
+type logLimiter struct {
+	mu         sync.Mutex // guards the fields below
+	last       time.Time
+	suppressed int
 }
 
 // allow reports whether a message may be logged now and, if so, how many were suppressed since the
 // last one.
-func (s *seldom) now() (more int, ok bool) {
+func (s *logLimiter) allow() (suppressed int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := time.Now()
 	if !s.last.IsZero() && t.Sub(s.last) < logEvery {
-		s.more++
+		s.suppressed++
 		return 0, false
 	}
-	more, s.more, s.last = s.more, 0, t
-	return more, true
+	suppressed, s.suppressed, s.last = s.suppressed, 0, t
+	return suppressed, true
 }

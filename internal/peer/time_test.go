@@ -43,9 +43,9 @@ func (r *relay) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	near, mine := net.Pipe()
-	go r.pump(far, mine, "there")
-	go r.pump(mine, far, "back")
+	near, local := net.Pipe()
+	go r.pump(far, local, "there")
+	go r.pump(local, far, "back")
 	return near, nil
 }
 
@@ -79,14 +79,14 @@ func pair(t *testing.T, network Network, handle func(context.Context, Identity, 
 	return start(t, "n1", on("n1")), start(t, "n2", on("n2"))
 }
 
-func TestHalfOpenIsNoticed(t *testing.T) {
+func TestHalfOpenConnectionIsDetected(t *testing.T) {
 	for _, directions := range [][]string{{"there", "back"}, {"there"}, {"back"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &relay{}
-			told := make(chan time.Time, 1)
+			canceledAt := make(chan time.Time, 1)
 			a, b := pair(t, r, func(ctx context.Context, _ Identity, _ []byte) ([]byte, error) {
 				<-ctx.Done()
-				told <- time.Now()
+				canceledAt <- time.Now()
 				return nil, ctx.Err()
 			})
 			lost := make(chan error, 1)
@@ -103,10 +103,10 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 				t.Errorf("cut %v: %v", directions, err)
 			}
 			within := time.Since(cut)
-			if d := (<-told).Sub(cut); d > within {
+			if d := (<-canceledAt).Sub(cut); d > within {
 				within = d
 			}
-			if within > deathTime+beatEvery {
+			if within > silenceTimeout+heartbeatInterval {
 				t.Errorf("cut %v: noticed after %v", directions, within)
 			}
 			r.cut()
@@ -119,47 +119,47 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 }
 
 // An idle Raft connection stays open, but one that stalls in the middle of a request is closed.
-func TestQuestionThatDoesNotGoOn(t *testing.T) {
+func TestStalledRaftRequestTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, &memory{}, echo)
 		c, err := a.RaftLayer().Dial(raft.ServerAddress(b.Addr()), time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
-		asked, err := b.RaftLayer().Accept()
+		accepted, err := b.RaftLayer().Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
-		ask := func(question string) {
-			if _, err := c.Write([]byte(question)); err != nil {
-				t.Errorf("%s: %v", question, err)
+		send := func(request string) {
+			if _, err := c.Write([]byte(request)); err != nil {
+				t.Errorf("%s: %v", request, err)
 			}
 		}
 		buf := make([]byte, 10)
 		for range 2 {
 			go func() {
 				time.Sleep(time.Hour)
-				ask("half")
-				time.Sleep(deathTime - time.Millisecond)
-				ask("whole")
+				send("half")
+				time.Sleep(silenceTimeout - time.Millisecond)
+				send("whole")
 				_, _ = io.ReadFull(c, make([]byte, 6))
 			}()
 			for range 2 {
-				if _, err := asked.Read(buf); err != nil {
+				if _, err := accepted.Read(buf); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if _, err := asked.Write([]byte("answer")); err != nil {
+			if _, err := accepted.Write([]byte("answer")); err != nil {
 				t.Fatal(err)
 			}
 		}
-		go ask("half")
-		if _, err := asked.Read(buf); err != nil {
+		go send("half")
+		if _, err := accepted.Read(buf); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
 		for range 2 {
-			if _, err := asked.Read(buf); err == nil || time.Since(begin) != deathTime {
+			if _, err := accepted.Read(buf); err == nil || time.Since(begin) != silenceTimeout {
 				t.Errorf("%v after %v", err, time.Since(begin))
 			}
 		}
@@ -186,7 +186,7 @@ func TestIdleConnectionEnds(t *testing.T) {
 	})
 }
 
-func TestSilentStrangerIsDropped(t *testing.T) {
+func TestIncompleteHandshakeTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &memory{}
 		a, b := pair(t, m, echo)
@@ -246,11 +246,11 @@ func TestSilentAcceptorIsUnreachable(t *testing.T) {
 	})
 }
 
-func TestAttemptsGrowRare(t *testing.T) {
+func TestDialBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, &memory{}, echo)
 		for range 10_000 {
-			if _, err := a.Call(context.Background(), "nobody", nil); !errors.Is(err, errNobody) {
+			if _, err := a.Call(context.Background(), "nobody", nil); !errors.Is(err, errNoListener) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
@@ -263,7 +263,7 @@ func TestAttemptsGrowRare(t *testing.T) {
 	})
 }
 
-func TestRaftConnectionNobodyTakes(t *testing.T) {
+func TestUnacceptedRaftConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, &memory{}, echo)
 		c, err := a.RaftLayer().Dial("n2", time.Second)
@@ -280,22 +280,22 @@ func TestRaftConnectionNobodyTakes(t *testing.T) {
 	})
 }
 
-func TestGateKeepsOrderAndBounds(t *testing.T) {
+func TestSemaphoreIsFIFOAndBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(2, 100)
-		enter := func(n int) chan error {
+		g := newSemaphore(2, 100)
+		acquire := func(n int) chan error {
 			in := make(chan error, 1)
-			go func() { in <- g.enter(context.Background(), n) }()
+			go func() { in <- g.acquire(context.Background(), n) }()
 			synctest.Wait()
 			return in
 		}
 		waits := func(in chan error) bool { synctest.Wait(); return len(in) == 0 }
-		first := enter(60)
+		first := acquire(60)
 		ctx, cancel := context.WithCancel(context.Background())
 		gone := make(chan error, 1)
-		go func() { gone <- g.enter(ctx, 50) }()
+		go func() { gone <- g.acquire(ctx, 50) }()
 		synctest.Wait()
-		small := enter(10)
+		small := acquire(10)
 		if waits(first) || !waits(gone) || !waits(small) {
 			t.Error("the small request must queue behind the large one")
 		}
@@ -303,16 +303,16 @@ func TestGateKeepsOrderAndBounds(t *testing.T) {
 		if err := <-gone; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		third := enter(0)
+		third := acquire(0)
 		if waits(small) || !waits(third) {
 			t.Error("want exactly two calls in flight")
 		}
-		g.leave(60)
+		g.release(60)
 		if waits(third) {
 			t.Error("the third call is still blocked after a release")
 		}
-		g.leave(10)
-		g.leave(0)
+		g.release(10)
+		g.release(0)
 		if g.calls != 2 || g.bytes != 100 {
 			t.Errorf("%d calls, %d bytes are free", g.calls, g.bytes)
 		}
@@ -320,37 +320,37 @@ func TestGateKeepsOrderAndBounds(t *testing.T) {
 }
 
 // A caller that never reads its responses holds capacity only until its connection closes.
-func TestUnreadAnswersGiveBackTheirRoom(t *testing.T) {
+func TestUnreadResponsesReleaseCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mine, yours := net.Pipe()
+		local, remote := net.Pipe()
 		p := newPeer(Config{Self: func() Identity { return ident("n2") }, Handle: echo})
-		c := p.track(yours, false)
-		c.greeted(ident("n1"), Call)
+		c := p.track(remote, false)
+		c.establish(ident("n1"), Call)
 		done := make(chan struct{})
 		go func() { p.serve(c); close(done) }()
 		for id := range byte(5) {
-			if _, err := mine.Write([]byte{frameRequest, 0, 0, 0, 0, 0, 0, 0, id, 0, 0, 0, 1, 'x'}); err != nil {
+			if _, err := local.Write([]byte{frameRequest, 0, 0, 0, 0, 0, 0, 0, id, 0, 0, 0, 1, 'x'}); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait() // the first response blocks the writer, and the rest queue up
 		}
-		if p.busy.calls == totalCalls {
+		if p.handling.calls == totalCalls {
 			t.Error("no response is queued")
 		}
-		_ = mine.Close()
+		_ = local.Close()
 		<-done
-		if p.busy.calls != totalCalls || p.busy.bytes != totalBytes {
-			t.Errorf("lost: %d calls, %d bytes", totalCalls-p.busy.calls, totalBytes-p.busy.bytes)
+		if p.handling.calls != totalCalls || p.handling.bytes != totalBytes {
+			t.Errorf("lost: %d calls, %d bytes", totalCalls-p.handling.calls, totalBytes-p.handling.bytes)
 		}
 		p.cancel()
 	})
 }
 
-func TestSilentStrangersFromOneHostAreLimited(t *testing.T) {
+func TestHandshakesPerHostAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &memory{}
 		a, b := pair(t, m, echo)
-		for range maxHandshakeHost {
+		for range maxHandshakesPerHost {
 			if _, err := m.Dial(context.Background(), b.Addr()); err != nil {
 				t.Fatal(err)
 			}
@@ -366,7 +366,7 @@ func TestSilentStrangersFromOneHostAreLimited(t *testing.T) {
 		}
 		time.Sleep(handshakeTimeout)
 		synctest.Wait()
-		if s := b.Stats(); s.Limited != 1 || s.Strangers != maxHandshakeHost || s.Open != 0 {
+		if s := b.Stats(); s.Limited != 1 || s.Strangers != maxHandshakesPerHost || s.Open != 0 {
 			t.Errorf("%+v", s)
 		}
 		if mustCall(t, a, b.Addr(), "x") != "x" {

@@ -67,19 +67,19 @@ func (c *credentials) config(usage x509.ExtKeyUsage) *tls.Config {
 }
 
 func (c *credentials) acceptorConfig() *tls.Config { return c.config(x509.ExtKeyUsageClientAuth) }
-func (c *credentials) diallerConfig() *tls.Config  { return c.config(x509.ExtKeyUsageServerAuth) }
+func (c *credentials) dialerConfig() *tls.Config   { return c.config(x509.ExtKeyUsageServerAuth) }
 
 func (c *credentials) verify(s tls.ConnectionState, usage x509.ExtKeyUsage) error {
 	if len(s.PeerCertificates) == 0 {
 		return errors.New("no certificate was presented")
 	}
 	_, roots := c.current()
-	others := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, cert := range s.PeerCertificates[1:] {
-		others.AddCert(cert)
+		intermediates.AddCert(cert)
 	}
 	leaf := s.PeerCertificates[0]
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: others, KeyUsages: []x509.ExtKeyUsage{usage}})
+	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}})
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func certs(t testing.TB, names ...string) map[string]TLSFiles {
 }
 
 // customCert creates a certificate for n1 from the same CA, modified by change.
-func special(t testing.TB, ca TLSFiles, change func(*x509.Certificate)) TLSFiles {
+func customCert(t testing.TB, ca TLSFiles, change func(*x509.Certificate)) TLSFiles {
 	t.Helper()
 	dir := filepath.Dir(ca.CA)
 	caCert, caKey, err := loadCA(dir)
@@ -71,7 +71,7 @@ func role(uris ...string) func(*x509.Certificate) {
 }
 
 // forceCert makes p present the certificate in f, even if it would refuse to load it.
-func posing(p *Peer, f TLSFiles, t testing.TB) {
+func forceCert(p *Peer, f TLSFiles, t testing.TB) {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
@@ -97,30 +97,30 @@ func TestTLSHandshakeMatrix(t *testing.T) {
 		isDialed string // the error when n1 is dialed
 	}{
 		{"good", files["n1"], "", ""},
-		{"any name", special(t, files["n1"], role("doubledutch:node")), "", ""},
-		{"several names", special(t, files["n1"], role("spiffe://x/y", "doubledutch:node:n7", "doubledutch:node:n1")), "", ""},
-		{"other name", special(t, files["n1"], role("doubledutch:node:n7")), "not valid for node n1", "not valid for node n1"},
-		{"longer name", special(t, files["n1"], role("doubledutch:node:n11")), "not valid for node n1", "not valid for node n1"},
-		{"empty name", special(t, files["n1"], role("doubledutch:node:")), "does not accept", "no node role"},
-		{"no role", special(t, files["n1"], role()), "does not accept", "no node role"},
-		{"another role", special(t, files["n1"], role("doubledutch:client:n1")), "does not accept", "no node role"},
-		{"expired", special(t, files["n1"], expired), "does not accept", "expired"},
-		{"not valid yet", special(t, files["n1"], early), "does not accept", "not yet valid"},
-		{"for clients only", special(t, files["n1"], clientOnly), "", "incompatible key usage"},
-		{"for servers only", special(t, files["n1"], serverOnly), "does not accept", ""},
+		{"any name", customCert(t, files["n1"], role("doubledutch:node")), "", ""},
+		{"several names", customCert(t, files["n1"], role("spiffe://x/y", "doubledutch:node:n7", "doubledutch:node:n1")), "", ""},
+		{"other name", customCert(t, files["n1"], role("doubledutch:node:n7")), "not valid for node n1", "not valid for node n1"},
+		{"longer name", customCert(t, files["n1"], role("doubledutch:node:n11")), "not valid for node n1", "not valid for node n1"},
+		{"empty name", customCert(t, files["n1"], role("doubledutch:node:")), "does not accept", "no node role"},
+		{"no role", customCert(t, files["n1"], role()), "does not accept", "no node role"},
+		{"another role", customCert(t, files["n1"], role("doubledutch:client:n1")), "does not accept", "no node role"},
+		{"expired", customCert(t, files["n1"], expired), "does not accept", "expired"},
+		{"not valid yet", customCert(t, files["n1"], early), "does not accept", "not yet valid"},
+		{"for clients only", customCert(t, files["n1"], clientOnly), "", "incompatible key usage"},
+		{"for servers only", customCert(t, files["n1"], serverOnly), "does not accept", ""},
 		{"another CA", foreign["n1"], "does not accept", "unknown authority"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := start(t, "n1", withTLS(files["n1"])), start(t, "n2", withTLS(files["n2"]))
-			posing(a, c.file, t)
+			forceCert(a, c.file, t)
 			for _, kind := range []Kind{Call, Raft} {
-				conn, err := a.dial(patience(t), b.Addr(), kind)
-				checkRefusal(t, err, c.dials)
+				conn, err := a.dial(testContext(t), b.Addr(), kind)
+				checkRejection(t, err, c.dials)
 				if conn != nil {
 					conn.abort()
 				}
-				conn, err = b.dial(patience(t), a.Addr(), kind)
-				checkRefusal(t, err, c.isDialed)
+				conn, err = b.dial(testContext(t), a.Addr(), kind)
+				checkRejection(t, err, c.isDialed)
 				if conn != nil {
 					conn.abort()
 				}
@@ -129,13 +129,13 @@ func TestTLSHandshakeMatrix(t *testing.T) {
 	}
 }
 
-func TestNoCertificateNoPeer(t *testing.T) {
+func TestClientCertificateIsRequired(t *testing.T) {
 	b := start(t, "n2", withTLS(certs(t, "n2")["n2"]))
 	for _, version := range []uint16{tls.VersionTLS13, tls.VersionTLS12} {
 		c := tls.Client(rawDial(t, b), &tls.Config{InsecureSkipVerify: true, MinVersion: version, MaxVersion: version})
 		_, err := c.Write(appendHello(nil, hello{1, 1, Raft, ident("n1")}))
 		if err == nil {
-			_, err = readAnswer(c)
+			_, err = readResponse(c)
 		}
 		if err == nil || !isRemoteAlert(err) {
 			t.Errorf("TLS %x without a certificate: %v", version, err)
@@ -145,9 +145,9 @@ func TestNoCertificateNoPeer(t *testing.T) {
 	eventually(t, "counted", func() bool { return b.Stats().Strangers == 2 })
 }
 
-func TestOwnCertificateMustFit(t *testing.T) {
+func TestListenRejectsInvalidTLSFiles(t *testing.T) {
 	files := certs(t, "n1", "n2")
-	noRole := special(t, files["n1"], role())
+	noRole := customCert(t, files["n1"], role())
 	mixed := TLSFiles{Cert: files["n1"].Cert, Key: files["n2"].Key, CA: files["n1"].CA}
 	noCA := TLSFiles{Cert: files["n1"].Cert, Key: files["n1"].Key, CA: files["n1"].Key}
 	missing := TLSFiles{Cert: files["n1"].Cert + "x", Key: files["n1"].Key, CA: files["n1"].CA}
@@ -162,22 +162,22 @@ func TestOwnCertificateMustFit(t *testing.T) {
 	}
 }
 
-func TestRenewedFilesAreTakenUp(t *testing.T) {
+func TestRenewedCertificateIsReloaded(t *testing.T) {
 	files := certs(t, "n1")
 	log := newSyncBuffer()
 	p := start(t, "n1", withTLS(files["n1"]), logging(log))
-	look := func() *tls.Certificate {
+	reload := func() *tls.Certificate {
 		p.creds.mu.Lock()
 		p.creds.checked = time.Time{}
 		p.creds.mu.Unlock()
 		pair, _ := p.creds.current()
 		return pair
 	}
-	first := look()
+	first := reload()
 	if _, err := MakeNode(filepath.Dir(files["n1"].CA), "n1", nil); err != nil {
 		t.Fatal(err)
 	}
-	second := look()
+	second := reload()
 	if second == first {
 		t.Error("the renewed certificate is not used")
 	}
@@ -185,7 +185,7 @@ func TestRenewedFilesAreTakenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if look() != second {
+		if reload() != second {
 			t.Error("an invalid file replaced the certificate")
 		}
 	}

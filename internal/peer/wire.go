@@ -10,12 +10,12 @@ import (
 // A wire reads and writes the frames of a call connection. One goroutine does all the writing: it
 // buffers frames, flushes when the queue is empty, and sends heartbeats.
 type wire struct {
-	c     *conn
-	in    *bufio.Reader
-	pace  *pacedReader
-	taken func(*frame) bool // called under mu before a frame is written; false skips it
-	wrote func(*frame)      // called without mu after a frame is written or dropped
-	beat  func()            // called without mu before each heartbeat
+	c           *conn
+	in          *bufio.Reader
+	reader      *deadlineReader
+	onTake      func(*frame) bool // called under mu before a frame is written; false skips it
+	onWritten   func(*frame)      // called without mu after a frame is written or dropped
+	onHeartbeat func()            // called without mu before each heartbeat
 
 	headIn  [frameHead]byte // used only by the reader
 	headOut [frameHead]byte // used only by the writer
@@ -30,9 +30,9 @@ type wire struct {
 }
 
 func newWire(c *conn) *wire {
-	pace := &pacedReader{c: c}
+	reader := &deadlineReader{c: c}
 	return &wire{
-		c: c, in: bufio.NewReaderSize(pace, bufferSize), pace: pace,
+		c: c, in: bufio.NewReaderSize(reader, bufferSize), reader: reader,
 		wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 }
@@ -80,8 +80,8 @@ func (w *wire) failure() error {
 
 // write sends queued frames until the wire fails.
 func (w *wire) write() {
-	out := bufio.NewWriterSize(pacedWriter{w.c}, bufferSize)
-	ticks := time.NewTicker(beatEvery)
+	out := bufio.NewWriterSize(deadlineWriter{w.c}, bufferSize)
+	ticks := time.NewTicker(heartbeatInterval)
 	defer ticks.Stop()
 	defer w.drop()
 	for {
@@ -100,8 +100,8 @@ func (w *wire) write() {
 		select {
 		case <-w.wake:
 		case <-ticks.C:
-			w.beat()
-			w.send(frame{kind: frameBeat})
+			w.onHeartbeat()
+			w.send(frame{kind: frameHeartbeat})
 		case <-w.done:
 			return
 		}
@@ -117,11 +117,11 @@ func (w *wire) take() []frame {
 		return nil // the writer will see that done is closed
 	}
 	w.queue, w.spare = w.spare[:0], batch
-	if w.taken == nil {
+	if w.onTake == nil {
 		return batch
 	}
 	for i := range batch {
-		if f := &batch[i]; !w.taken(f) {
+		if f := &batch[i]; !w.onTake(f) {
 			f.kind = 0
 		}
 	}
@@ -135,8 +135,8 @@ func (w *wire) writeAll(out *bufio.Writer, batch []frame) error {
 		if err == nil && f.kind != 0 {
 			err = w.writeFrame(out, f)
 		}
-		if w.wrote != nil {
-			w.wrote(f)
+		if w.onWritten != nil {
+			w.onWritten(f)
 		}
 		*f = frame{}
 	}
@@ -150,8 +150,8 @@ func (w *wire) drop() {
 	w.queue = nil
 	w.mu.Unlock()
 	for i := range rest {
-		if w.wrote != nil {
-			w.wrote(&rest[i])
+		if w.onWritten != nil {
+			w.onWritten(&rest[i])
 		}
 	}
 }
@@ -169,11 +169,11 @@ func (w *wire) writeFrame(out *bufio.Writer, f *frame) error {
 // keep arriving.
 func (w *wire) readHead() (f frame, size int, err error) {
 	for {
-		w.pace.until = time.Time{}
+		w.reader.until = time.Time{}
 		if _, err = io.ReadFull(w.in, w.headIn[:]); err != nil {
 			return f, 0, err
 		}
-		if f, size, err = parseFrameHead(&w.headIn); err != nil || f.kind != frameBeat {
+		if f, size, err = parseFrameHead(&w.headIn); err != nil || f.kind != frameHeartbeat {
 			return f, size, err
 		}
 	}
@@ -184,7 +184,7 @@ func (w *wire) readPayload(size int) ([]byte, error) {
 	if size == 0 {
 		return nil, nil
 	}
-	w.pace.until = time.Now().Add(frameTimeout)
+	w.reader.until = time.Now().Add(frameTimeout)
 	b := make([]byte, size)
 	_, err := io.ReadFull(w.in, b)
 	return b, err
@@ -192,13 +192,13 @@ func (w *wire) readPayload(size int) ([]byte, error) {
 
 // A deadlineReader limits each read to silenceTimeout, and all reads to the deadline until, if that
 // is set.
-type pacedReader struct {
+type deadlineReader struct {
 	c     *conn
 	until time.Time
 }
 
-func (r *pacedReader) Read(b []byte) (int, error) {
-	deadline := time.Now().Add(deathTime)
+func (r *deadlineReader) Read(b []byte) (int, error) {
+	deadline := time.Now().Add(silenceTimeout)
 	if !r.until.IsZero() && r.until.Before(deadline) {
 		deadline = r.until
 	}
@@ -209,9 +209,9 @@ func (r *pacedReader) Read(b []byte) (int, error) {
 }
 
 // A deadlineWriter writes in chunks, each with its own deadline.
-type pacedWriter struct{ c *conn }
+type deadlineWriter struct{ c *conn }
 
-func (w pacedWriter) Write(b []byte) (int, error) {
+func (w deadlineWriter) Write(b []byte) (int, error) {
 	done := 0
 	for done < len(b) {
 		if err := w.c.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {

@@ -27,9 +27,9 @@ func (p *Peer) dial(ctx context.Context, addr string, kind Kind) (*conn, error) 
 		_ = raw.Close()
 		return nil, unreachable(addr, net.ErrClosed)
 	}
-	known, err := p.introduce(ctx, c, hello{lowest: kind.since(), highest: p.config.Version, kind: kind, self: self})
+	known, err := p.clientHandshake(ctx, c, hello{lowest: kind.minVersion(), highest: p.config.Version, kind: kind, self: self})
 	if err == nil || errors.Is(err, ErrRefused) {
-		p.learn(addr, known)
+		p.recordVersion(addr, known)
 	}
 	if err != nil {
 		c.abort()
@@ -43,37 +43,37 @@ func (p *Peer) dial(ctx context.Context, addr string, kind Kind) (*conn, error) 
 
 // clientHandshake runs the dialer's side of the handshake. It returns the protocol version that the
 // other side chose, or 0 on failure.
-func (p *Peer) introduce(ctx context.Context, c *conn, h hello) (uint8, error) {
+func (p *Peer) clientHandshake(ctx context.Context, c *conn, h hello) (uint8, error) {
 	defer p.limitTo(ctx, c)()
-	if err := p.secureDialled(ctx, c); err != nil {
+	if err := p.clientTLS(ctx, c); err != nil {
 		return 0, err
 	}
 	if _, err := c.Write(appendHello(nil, h)); err != nil {
 		return 0, err
 	}
-	v, err := readAnswer(c)
+	v, err := readResponse(c)
 	if err != nil {
-		return 0, unread(err)
+		return 0, classifyReadError(err)
 	}
 	if !v.ok {
-		return 0, refused("%s", v.sentence)
+		return 0, refused("%s", v.reason)
 	}
-	if why := p.judge(c, h.self, v.self, h.kind); why != nil {
+	if why := p.authorize(c, h.self, v.self, h.kind); why != nil {
 		// best effort: the connection is closed anyway
-		_, _ = c.Write(appendConfirm(nil, verdict{sentence: why.Error()}))
+		_, _ = c.Write(appendConfirm(nil, verdict{reason: why.Error()}))
 		return 0, refused("%s", why)
 	}
 	if _, err := c.Write(appendConfirm(nil, verdict{ok: true})); err != nil {
 		return 0, err
 	}
-	if !c.greeted(v.self, h.kind) {
+	if !c.establish(v.self, h.kind) {
 		return 0, net.ErrClosed
 	}
 	return v.version, c.SetDeadline(time.Time{})
 }
 
 // recordVersion records the protocol version of the node at addr. 0 means unknown.
-func (p *Peer) learn(addr string, version uint8) {
+func (p *Peer) recordVersion(addr string, version uint8) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.versions) >= maxLinks {
@@ -90,11 +90,11 @@ func (p *Peer) TakesEntries(addr string) bool {
 	return p.versions[addr] >= entriesVersion
 }
 
-func (p *Peer) secureDialled(ctx context.Context, c *conn) error {
+func (p *Peer) clientTLS(ctx context.Context, c *conn) error {
 	if p.creds == nil {
 		return nil
 	}
-	t := tls.Client(c.raw, p.creds.diallerConfig())
+	t := tls.Client(c.raw, p.creds.dialerConfig())
 	c.Conn = t
 	err := t.HandshakeContext(ctx)
 	var notTLS tls.RecordHeaderError
@@ -106,7 +106,7 @@ func (p *Peer) secureDialled(ctx context.Context, c *conn) error {
 		return refused("the remote node does not use TLS; start it with --cluster-cert, --cluster-key and --cluster-ca")
 	case isRemoteAlert(err):
 		return refused("the remote node aborted the TLS handshake: %s", err)
-	case errors.As(err, &bad), !isNetwork(err):
+	case errors.As(err, &bad), !isNetworkError(err):
 		return refused("this node does not trust the remote node's certificate: %s", err)
 	}
 	return err
@@ -114,20 +114,20 @@ func (p *Peer) secureDialled(ctx context.Context, c *conn) error {
 
 // classifyReadError explains a failure to read the handshake response. With TLS 1.3, this is the
 // point at which a dialer learns that its certificate was rejected.
-func unread(err error) error {
+func classifyReadError(err error) error {
 	switch {
 	case isRemoteAlert(err):
 		return refused("the remote node does not accept this node's certificate: %s", err)
 	case errors.Is(err, errLooksTLS):
 		return refused("the remote node requires TLS; start this node with --cluster-cert, --cluster-key and --cluster-ca")
-	case errors.Is(err, errStranger):
+	case errors.Is(err, errBadProtocol):
 		return refused("the remote address is not a DoubleDutch peer port")
 	}
 	return err
 }
 
 // isNetworkError reports whether err is a connection failure, as opposed to a rejection.
-func isNetwork(err error) bool {
+func isNetworkError(err error) bool {
 	var n net.Error
 	return errors.As(err, &n) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) ||
@@ -144,11 +144,11 @@ func (p *Peer) limitTo(ctx context.Context, c *conn) func() bool {
 }
 
 // authorize decides whether to accept the remote identity for a connection of the given kind.
-func (p *Peer) judge(c *conn, self, remote Identity, kind Kind) error {
+func (p *Peer) authorize(c *conn, self, remote Identity, kind Kind) error {
 	if err := remote.check(); err != nil {
 		return err
 	}
-	if err := nameFits(c, remote.Name); err != nil {
+	if err := checkCertName(c, remote.Name); err != nil {
 		return err
 	}
 	if err := sameCluster(c.outgoing, self, remote, kind); err != nil {
@@ -158,7 +158,7 @@ func (p *Peer) judge(c *conn, self, remote Identity, kind Kind) error {
 }
 
 // checkCertName checks that the remote certificate allows the claimed node name.
-func nameFits(c *conn, name string) error {
+func checkCertName(c *conn, name string) error {
 	t, ok := c.Conn.(*tls.Conn)
 	if !ok {
 		return nil
