@@ -89,8 +89,8 @@ func TestClusterChanges(t *testing.T) {
 		doubledutch(t, append(args, "--json", "--server", url)...).check(exitcode.OK, `"added": true`)
 		<-requests
 	}
-	doubledutch(t, "cluster", "remove", "a/b", "--server", url).check(exitcode.Usage, "the name of a node")
-	doubledutch(t, "cluster", "add", "a/b", "h4:1", "--server", url).check(exitcode.Usage, "the name of a node")
+	doubledutch(t, "cluster", "remove", "a/b", "--server", url).check(exitcode.Usage, "a node name")
+	doubledutch(t, "cluster", "add", "a/b", "h4:1", "--server", url).check(exitcode.Usage, "a node name")
 	doubledutch(t, "cluster", "add", "n4", "h4", "--server", url).check(exitcode.Usage, "is not a valid node address")
 	doubledutch(t, "cluster", "add", "n4", "0.0.0.0:7334", "--server", url).check(exitcode.Usage, "use a unicast address")
 	url, _ = fakeServer(t, respondWith(409, problemType, `{"status":409,"code":"refused","detail":"There is no node n9 in this cluster."}`))
@@ -115,8 +115,8 @@ func TestClusterCerts(t *testing.T) {
 	if again, err := os.ReadFile(got.Nodes[0].CA); err != nil || !bytes.Equal(ca, again) {
 		t.Errorf("the CA was replaced (%v)", err)
 	}
-	doubledutch(t, "cluster", "certs", dir, "a/b").check(exitcode.Usage, "the name of a node")
-	doubledutch(t, "cluster", "certs", dir, "ca").check(exitcode.Failure, "cannot be the name of a node")
+	doubledutch(t, "cluster", "certs", dir, "a/b").check(exitcode.Usage, "a node name")
+	doubledutch(t, "cluster", "certs", dir, "ca").check(exitcode.Failure, "cannot be used as a node name")
 
 	// A node starts with the generated files.
 	s := startServer(t, doubledutch(t, "--volatile", "--name", "n3", "--cluster-listen", "127.0.0.1:0",

@@ -47,8 +47,8 @@ func TestDiskFaultsAtStartup(t *testing.T) {
 		{"fdatasync:error=EIO:when=12", exitcode.StorageFailed, "input/output error"},
 		{"fdatasync,fsync:error=EROFS:when=4", exitcode.StorageFailed, "read-only file system"},
 		{"fdatasync,fsync:error=ENOSPC:when=4", exitcode.StorageFailed, "no space is left on the file system of"},
-		{"fallocate:error=ENOSPC:when=1", exitcode.StorageFailed, "make room there"},
-		{"fdatasync,fsync:delay_enter=3000000:when=4", exitcode.StorageHung, "disk does not answer"},
+		{"fallocate:error=ENOSPC:when=1", exitcode.StorageFailed, "free some space"},
+		{"fdatasync,fsync:delay_enter=3000000:when=4", exitcode.StorageHung, "disk has not responded"},
 	} {
 		t.Run(tt.inject, func(t *testing.T) {
 			t.Parallel()

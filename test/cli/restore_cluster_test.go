@@ -89,7 +89,7 @@ func TestClusterFromABackup(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, func() bool { return strings.Contains(n1.log.String()+log.String(), "belongs to another cluster") })
+	waitFor(t, func() bool { return strings.Contains(n1.log.String()+log.String(), "belongs to a different cluster") })
 	token := n1.acquire("lost", testKey("c"), `,"ttl":3600`)
 	if token <= lost || token>>40 != 1 {
 		t.Errorf("got fencing token %d, want one above %d", token, lost)

@@ -222,7 +222,7 @@ func TestServeRefusesToStart(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "format"), []byte("something else\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.StorageDamaged, "damaged")
+	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.StorageDamaged, "is corrupt")
 }
 
 func TestServeRejectsInvalidAddresses(t *testing.T) {

@@ -178,7 +178,7 @@ func TestTornTailHeals(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = s.restart()
-	if !strings.Contains(s.err.String(), "unfinished batch") {
+	if !strings.Contains(s.err.String(), "torn batch") {
 		t.Error("the log does not mention what was dropped")
 	}
 	w.verify(t, s)

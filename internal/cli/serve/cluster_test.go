@@ -27,7 +27,7 @@ func TestClusterFlagsThatContradict(t *testing.T) {
 		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1":                                    `"host1" is not a valid node address`,
 		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1:1,n1=host2:1":                       "node n1 is listed twice",
 		"--cluster-listen 127.0.0.1:0 --name n1 --cluster n1=host1:1,n2=host1:1":                       "n1 and n2 have the same address",
-		"--cluster-listen 127.0.0.1:0 --name n.1":                                                      "--name: the name of a node",
+		"--cluster-listen 127.0.0.1:0 --name n.1":                                                      "--name: a node name",
 		"--cluster-listen 127.0.0.1 --name n1":                                                         "--cluster-listen: ",
 		"--cluster-listen 127.0.0.1:0 --join host1":                                                    "--join: ",
 		"--cluster-listen 127.0.0.1:0 --cluster-cert x":                                                "must be used together",
