@@ -24,7 +24,7 @@ import (
 type client struct {
 	protocol, name string
 	argv           []string
-	least          int // operations, with the version
+	minPassed      int // operations, with the version
 }
 
 var clients = slices.Concat(
@@ -71,14 +71,14 @@ func java(class string) []string {
 var ports = map[string]string{"seed": "7333", "Redis": "6379", "MySQL": "3306"}
 
 func TestClients(t *testing.T) {
-	here := serve(t)
+	ours := serve(t)
 	realServers := map[string]string{"Redis": serveRedis(t), "MySQL": serveMariaDB(t)}
 	rows := make([]row, len(clients))
 	t.Run("all", func(t *testing.T) {
 		for i, c := range clients {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
-				rows[i] = rowOf(c, c.run(t, here))
+				rows[i] = rowOf(c, c.run(t, ours))
 			})
 			if host := realServers[c.protocol]; host != "" {
 				t.Run(c.name+" with a real server", func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestClients(t *testing.T) {
 		}
 	})
 	if !t.Failed() {
-		compare(t, rows)
+		checkTable(t, rows)
 	}
 }
 
@@ -109,8 +109,8 @@ func (c client) run(t *testing.T, host string) []external.Outcome {
 	switch {
 	case len(passed) == 0 && !t.Failed():
 		prereq.Missing(t, c.name)
-	case len(passed) < c.least:
-		t.Errorf("only %d operations passed, of at least %d", len(passed), c.least)
+	case len(passed) < c.minPassed:
+		t.Errorf("only %d operations passed, of at least %d", len(passed), c.minPassed)
 	}
 	return passed
 }
@@ -119,24 +119,24 @@ func (c client) run(t *testing.T, host string) []external.Outcome {
 func serve(t *testing.T, flags ...string) string {
 	t.Helper()
 	host := loopback(1)
-	argv := []string{program, "serve", "--volatile", "--listen", at(host, "seed"), "--terraform", "--redis-listen", at(host, "Redis"), "--mysql-listen", at(host, "MySQL")}
-	start(t, serves(host), append(argv, flags...)...)
+	argv := []string{program, "serve", "--volatile", "--listen", addressOf(host, "seed"), "--terraform", "--redis-listen", addressOf(host, "Redis"), "--mysql-listen", addressOf(host, "MySQL")}
+	start(t, isReady(host), append(argv, flags...)...)
 	return host
 }
 
-// at is where a host serves the protocol.
-func at(host, protocol string) string { return net.JoinHostPort(host, ports[protocol]) }
+// addressOf is where a host serves the protocol.
+func addressOf(host, protocol string) string { return net.JoinHostPort(host, ports[protocol]) }
 
-// serves tells whether our program can be used there.
-func serves(host string) func() error {
+// isReady tells whether our program can be used there.
+func isReady(host string) func() error {
 	return func() error {
-		answer, err := http.Get("http://" + at(host, "seed") + "/readyz")
+		reply, err := http.Get("http://" + addressOf(host, "seed") + "/readyz")
 		if err != nil {
 			return err
 		}
-		_ = answer.Body.Close()
-		if answer.StatusCode != http.StatusOK {
-			return fmt.Errorf("status %d", answer.StatusCode)
+		_ = reply.Body.Close()
+		if reply.StatusCode != http.StatusOK {
+			return fmt.Errorf("status %d", reply.StatusCode)
 		}
 		return nil
 	}
@@ -150,7 +150,7 @@ func serveRedis(t *testing.T) string {
 		return ""
 	}
 	host := loopback(2)
-	start(t, accepts(host, "Redis"), program, "--bind", host, "--port", ports["Redis"], "--dir", t.TempDir(), "--save", "")
+	start(t, isListening(host, "Redis"), program, "--bind", host, "--port", ports["Redis"], "--dir", t.TempDir(), "--save", "")
 	return host
 }
 
@@ -166,15 +166,15 @@ func serveMariaDB(t *testing.T) string {
 	if err := os.MkdirAll(filepath.Join(dir, "data", "app"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	start(t, accepts(host, "MySQL"), program, "--no-defaults", "--skip-grant-tables", "--user=root", "--bind-address="+host, "--port="+ports["MySQL"],
+	start(t, isListening(host, "MySQL"), program, "--no-defaults", "--skip-grant-tables", "--user=root", "--bind-address="+host, "--port="+ports["MySQL"],
 		"--datadir="+filepath.Join(dir, "data"), "--socket="+filepath.Join(dir, "socket"), "--pid-file="+filepath.Join(dir, "pid"))
 	return host
 }
 
-// accepts tells whether somebody serves the protocol there.
-func accepts(host, protocol string) func() error {
+// isListening tells whether somebody serves the protocol there.
+func isListening(host, protocol string) func() error {
 	return func() error {
-		c, err := net.Dial("tcp", at(host, protocol))
+		c, err := net.Dial("tcp", addressOf(host, protocol))
 		if err == nil {
 			_ = c.Close()
 		}
@@ -197,15 +197,15 @@ func start(t *testing.T, ready func() error, argv ...string) {
 // server is a program that runs until the end of the test.
 type server struct {
 	*harness.Process
-	name string
-	said harness.Output
+	name   string
+	output harness.Output
 }
 
 func launch(t *testing.T, argv ...string) *server {
 	t.Helper()
 	s := &server{name: argv[0]}
 	var err error
-	if s.Process, err = harness.Start(harness.Command{Argv: argv, Stdout: &s.said, Stderr: &s.said}); err != nil {
+	if s.Process, err = harness.Start(harness.Command{Argv: argv, Stdout: &s.output, Stderr: &s.output}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.KillAll)
@@ -217,7 +217,7 @@ func (s *server) await(t *testing.T, ready func() error) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	give := time.After(document.Patience)
+	deadline := time.After(document.Patience)
 	for {
 		err := ready()
 		if err == nil {
@@ -226,9 +226,9 @@ func (s *server) await(t *testing.T, ready func() error) {
 		select {
 		case <-tick.C:
 		case <-s.Ended():
-			t.Fatalf("%s ended: %s", s.name, s.said.String())
-		case <-give:
-			t.Fatalf("%s did not come up: %v: %s", s.name, err, s.said.String())
+			t.Fatalf("%s ended: %s", s.name, s.output.String())
+		case <-deadline:
+			t.Fatalf("%s did not come up: %v: %s", s.name, err, s.output.String())
 		}
 	}
 }

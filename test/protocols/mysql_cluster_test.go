@@ -21,12 +21,12 @@ import (
 func TestMySQLOnThreeNodes(t *testing.T) {
 	prereq.Tool(t, "mariadb")
 	nodes := serveCluster(t)
-	t.Run("connections have ids of their own", nodes.look)
-	t.Run("other protocols have the same locks", nodes.others)
+	t.Run("connections have ids of their own", nodes.connectionIDs)
+	t.Run("other protocols have the same locks", nodes.otherProtocols)
 	t.Run("KILL ends a connection of another node", nodes.kill)
 	t.Run("KILL QUERY ends a wait at another node", nodes.killQuery)
 	t.Run("a deadlock over two nodes is an error", nodes.deadlock)
-	t.Run("without a majority the connection ends before its lock passes on", nodes.loseMajority) // the last: it disturbs the others
+	t.Run("without a majority the connection ends before its lock passes on", nodes.loseQuorum) // the last: it disturbs the others
 }
 
 type mysqlNode struct {
@@ -45,11 +45,11 @@ func serveCluster(t *testing.T) (nodes mysqlNodes) {
 		members = append(members, fmt.Sprintf("n%d=%s:7334", i+1, nodes[i].host))
 	}
 	for i, n := range nodes {
-		nodes[i].server = launch(t, program, "serve", "--volatile", "--name", fmt.Sprintf("n%d", i+1), "--listen", at(n.host, "seed"),
-			"--mysql-listen", at(n.host, "MySQL"), "--redis-listen", at(n.host, "Redis"), "--cluster-listen", n.host+":7334", "--cluster", strings.Join(members, ","), "--max-ttl", "5s")
+		nodes[i].server = launch(t, program, "serve", "--volatile", "--name", fmt.Sprintf("n%d", i+1), "--listen", addressOf(n.host, "seed"),
+			"--mysql-listen", addressOf(n.host, "MySQL"), "--redis-listen", addressOf(n.host, "Redis"), "--cluster-listen", n.host+":7334", "--cluster", strings.Join(members, ","), "--max-ttl", "5s")
 	}
 	for _, n := range nodes {
-		n.await(t, serves(n.host))
+		n.await(t, isReady(n.host))
 	}
 	return nodes
 }
@@ -58,7 +58,7 @@ func serveCluster(t *testing.T) (nodes mysqlNodes) {
 type mysqlConnection struct {
 	t       *testing.T
 	in      io.Writer
-	answers *bufio.Scanner
+	results *bufio.Scanner
 }
 
 func (n mysqlNode) connect(t *testing.T) *mysqlConnection {
@@ -85,45 +85,45 @@ func (n mysqlNode) connect(t *testing.T) *mysqlConnection {
 	return &mysqlConnection{t, in, bufio.NewScanner(out)}
 }
 
-// ask returns the value that an expression has, or the error.
-func (c *mysqlConnection) ask(expression string) string { return c.do("SELECT " + expression) }
+// eval returns the value that an expression has, or the error.
+func (c *mysqlConnection) eval(expression string) string { return c.do("SELECT " + expression) }
 
 // do returns the one line that the statements print.
 func (c *mysqlConnection) do(statements string) string {
 	if _, err := io.WriteString(c.in, statements+";\n"); err != nil {
 		c.t.Error(err)
 	}
-	c.answers.Scan()
-	return c.answers.Text()
+	c.results.Scan()
+	return c.results.Text()
 }
 
-// later is ask for what has to wait.
-func (c *mysqlConnection) later(expression string) <-chan string {
-	answer := make(chan string, 1)
-	go func() { answer <- c.ask(expression) }()
-	return answer
+// evalAsync is ask for what has to wait.
+func (c *mysqlConnection) evalAsync(expression string) <-chan string {
+	result := make(chan string, 1)
+	go func() { result <- c.eval(expression) }()
+	return result
 }
 
-func (c *mysqlConnection) want(expression, answer string) {
+func (c *mysqlConnection) want(expression, result string) {
 	c.t.Helper()
-	if got := c.ask(expression); got != answer {
-		c.t.Errorf("%s is %s, and not %s", expression, got, answer)
+	if got := c.eval(expression); got != result {
+		c.t.Errorf("%s is %s, and not %s", expression, got, result)
 	}
 }
 
-func expect(t *testing.T, what, got, begins string) {
+func expect(t *testing.T, what, got, prefix string) {
 	t.Helper()
-	if !strings.HasPrefix(got, begins) {
-		t.Errorf("%s: %s, and not %s", what, got, begins)
+	if !strings.HasPrefix(got, prefix) {
+		t.Errorf("%s: %s, and not %s", what, got, prefix)
 	}
 }
 
-func (nodes *mysqlNodes) look(t *testing.T) {
+func (nodes *mysqlNodes) connectionIDs(t *testing.T) {
 	for i, n := range nodes {
 		holder := n.connect(t)
 		name := fmt.Sprintf("'look%d'", i)
 		holder.want("GET_LOCK("+name+", 0)", "1")
-		id := holder.ask("CONNECTION_ID()")
+		id := holder.eval("CONNECTION_ID()")
 		for _, other := range nodes {
 			c := other.connect(t)
 			c.want("IS_USED_LOCK("+name+")", id)
@@ -132,14 +132,14 @@ func (nodes *mysqlNodes) look(t *testing.T) {
 	}
 }
 
-func (nodes *mysqlNodes) others(t *testing.T) {
+func (nodes *mysqlNodes) otherProtocols(t *testing.T) {
 	get := func(path string) string {
-		answer, err := http.Get("http://" + at(nodes[1].host, "seed") + path)
+		result, err := http.Get("http://" + addressOf(nodes[1].host, "seed") + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = answer.Body.Close() }()
-		text, err := io.ReadAll(answer.Body)
+		defer func() { _ = result.Body.Close() }()
+		text, err := io.ReadAll(result.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +152,7 @@ func (nodes *mysqlNodes) others(t *testing.T) {
 	expect(t, "releaseLock", get("/releaseLock/others/"+key), "released")
 	c.want("GET_LOCK('Others', 0)", "1")
 	expect(t, "getLock", get("/getLock/others"), "false")
-	if token, found := c.ask("LOCK_TOKEN('Others')"), get("/v1/locks/others"); !strings.Contains(found, `"token":`+token+`,`) {
+	if token, found := c.eval("LOCK_TOKEN('Others')"), get("/v1/locks/others"); !strings.Contains(found, `"token":`+token+`,`) {
 		t.Errorf("the fencing token is %s, in %s", token, found)
 	}
 }
@@ -161,19 +161,19 @@ func (nodes *mysqlNodes) kill(t *testing.T) {
 	holder, other := nodes[0].connect(t), nodes[1].connect(t)
 	holder.want("GET_LOCK('kill', 0)", "1")
 	other.want("GET_LOCK('kill', 0)", "0")
-	expect(t, "KILL", other.do("KILL "+holder.ask("CONNECTION_ID()")+"; SELECT 'done'"), "done")
+	expect(t, "KILL", other.do("KILL "+holder.eval("CONNECTION_ID()")+"; SELECT 'done'"), "done")
 	other.want("GET_LOCK('kill', 60)", "1")
-	expect(t, "the connection", holder.ask("1"), "ERROR 20") // 2006 or 2013: it is lost
+	expect(t, "the connection", holder.eval("1"), "ERROR 20") // 2006 or 2013: it is lost
 }
 
 func (nodes *mysqlNodes) killQuery(t *testing.T) {
 	holder, waiter, killer := nodes[0].connect(t), nodes[1].connect(t), nodes[2].connect(t)
 	holder.want("GET_LOCK('query', 0)", "1")
-	kill := "KILL QUERY " + waiter.ask("CONNECTION_ID()") + "; SELECT 'done'"
-	for answer := waiter.later("GET_LOCK('query', 600)"); ; {
+	kill := "KILL QUERY " + waiter.eval("CONNECTION_ID()") + "; SELECT 'done'"
+	for result := waiter.evalAsync("GET_LOCK('query', 600)"); ; {
 		expect(t, "KILL QUERY", killer.do(kill), "done") // again and again: it may come before the wait
 		select {
-		case got := <-answer:
+		case got := <-result:
 			expect(t, "the wait", got, "ERROR 1317")
 			waiter.want("IS_FREE_LOCK('query')", "0")
 			return
@@ -186,20 +186,20 @@ func (nodes *mysqlNodes) deadlock(t *testing.T) {
 	a, b := nodes[0].connect(t), nodes[1].connect(t)
 	a.want("GET_LOCK('a', 0)", "1")
 	b.want("GET_LOCK('b', 0)", "1")
-	first, second := a.later("GET_LOCK('b', 600)"), b.later("GET_LOCK('a', 600)")
-	var refused string
+	first, second := a.evalAsync("GET_LOCK('b', 600)"), b.evalAsync("GET_LOCK('a', 600)")
+	var rejected string
 	loser, other := a, second
 	select {
-	case refused = <-first:
-	case refused = <-second:
+	case rejected = <-first:
+	case rejected = <-second:
 		loser, other = b, first
 	}
-	expect(t, "the deadlock", refused, "ERROR 3058")
+	expect(t, "the deadlock", rejected, "ERROR 3058")
 	loser.want("RELEASE_ALL_LOCKS()", "1")
 	expect(t, "the other", <-other, "1")
 }
 
-func (nodes *mysqlNodes) loseMajority(t *testing.T) {
+func (nodes *mysqlNodes) loseQuorum(t *testing.T) {
 	holder := nodes[0].connect(t)
 	holder.want("GET_LOCK('majority', 0)", "1")
 	for _, n := range nodes[1:] {
@@ -207,16 +207,16 @@ func (nodes *mysqlNodes) loseMajority(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ended := holder.ask("SLEEP(6000)")
+	ended := holder.eval("SLEEP(6000)")
 	for _, n := range nodes[1:] {
 		if err := n.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 	}
 	expect(t, "the connection", ended, "ERROR 20")
-	other, answer := nodes[1].connect(t), ""
-	for answer != "1" { // it may be refused until there is a leader
-		if answer = other.ask("GET_LOCK('majority', 60)"); answer == "" {
+	other, result := nodes[1].connect(t), ""
+	for result != "1" { // it may be refused until there is a leader
+		if result = other.eval("GET_LOCK('majority', 60)"); result == "" {
 			t.Fatal("nobody gets the lock")
 		}
 	}

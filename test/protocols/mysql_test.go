@@ -25,8 +25,8 @@ var mysqlClients = []client{
 	{"MySQL", "MariaDB Connector/J", java("MariaDB"), 6},
 }
 
-// TestGetLockPage runs the examples of docs/migrate/mysql.md. Its tables are tested in internal/server.
-func TestGetLockPage(t *testing.T) {
+// TestMySQLManual runs the examples of docs/migrate/mysql.md. Its tables are tested in internal/server.
+func TestMySQLManual(t *testing.T) {
 	blocks, err := document.Read("docs/migrate/mysql.md", "<!-- run mysql -->")
 	if err != nil || len(blocks) == 0 {
 		t.Fatalf("the page has %d examples: %v", len(blocks), err)
@@ -37,7 +37,7 @@ func TestGetLockPage(t *testing.T) {
 	}
 	const apiKey = "the-key-of-this-test"
 	host := serve(t, "--api-key", apiKey)
-	h := &document.House{Address: at(host, "seed"), Program: program, Python: interpreter}
+	h := &document.House{Address: addressOf(host, "seed"), Program: program, Python: interpreter}
 	for _, b := range blocks {
 		for i, line := range b.Code {
 			b.Code[i] = strings.ReplaceAll(line, "127.0.0.1", host)
@@ -49,9 +49,9 @@ func TestGetLockPage(t *testing.T) {
 	}
 }
 
-// TestStatementsOfLibraries has what libraries send whose languages are on few machines, in this order on one connection. MariaDB gives the same
+// TestMySQLLibraryStatements has what libraries send whose languages are on few machines, in this order on one connection. MariaDB gives the same
 // answers.
-func TestStatementsOfLibraries(t *testing.T) {
+func TestMySQLLibraryStatements(t *testing.T) {
 	prereq.Tool(t, "mariadb")
 	hosts := []string{serve(t)}
 	if real := serveMariaDB(t); real != "" {
@@ -60,7 +60,7 @@ func TestStatementsOfLibraries(t *testing.T) {
 	for _, host := range hosts {
 		c := mysqlNode{host: host}.connect(t)
 		expect(t, "USE", c.do("USE app; SELECT 'done'"), "done")
-		for _, s := range []struct{ statement, answer string }{
+		for _, s := range []struct{ statement, reply string }{
 			{"SELECT GET_LOCK(SUBSTRING(CONCAT(DATABASE(), 'mutex'), 1, 64), 0)", "1"}, // Yii 2
 			{"SELECT IS_FREE_LOCK('appmutex')", "0"},
 			{"SELECT RELEASE_LOCK(SUBSTRING(CONCAT(DATABASE(), 'mutex'), 1, 64))", "1"},
@@ -71,8 +71,8 @@ func TestStatementsOfLibraries(t *testing.T) {
 			{"SELECT LENGTH(SYSDATE(6))", "26"},
 			{"SELECT RELEASE_ALL_LOCKS()", "2"},
 		} {
-			if got := c.do(s.statement); got != s.answer {
-				t.Errorf("%s at %s: %s, and not %s", s.statement, host, got, s.answer)
+			if got := c.do(s.statement); got != s.reply {
+				t.Errorf("%s at %s: %s, and not %s", s.statement, host, got, s.reply)
 			}
 		}
 	}

@@ -38,11 +38,11 @@ func takeTurns(t *testing.T, kind int, turns int64, work time.Duration, hosts ..
 	}
 	for i := range kind {
 		host := hosts[i%len(hosts)]
-		w := open(t, host, "2")
+		w := dialRedis(t, host, "2")
 		all.Go(func() {
 			for total.Load() < turns {
 				value := fmt.Sprintf("%d of %d", asking[i], i)
-				if w.ask("SET", "fair", value, "NX", "PX", ttl) != "+OK" {
+				if w.do("SET", "fair", value, "NX", "PX", ttl) != "+OK" {
 					time.Sleep(pause)
 					continue
 				}
@@ -52,9 +52,9 @@ func takeTurns(t *testing.T, kind int, turns int64, work time.Duration, hosts ..
 		})
 		all.Go(func() {
 			for total.Load() < turns {
-				key := ask(t, host, "getLock/fair/5?timeout=60")
+				key := httpGet(t, host, "getLock/fair/5?timeout=60")
 				did(&waiting[i])
-				ask(t, host, "releaseLock/fair/"+key)
+				httpGet(t, host, "releaseLock/fair/"+key)
 			}
 		})
 	}
@@ -68,8 +68,8 @@ func takeTurns(t *testing.T, kind int, turns int64, work time.Duration, hosts ..
 // TestBriefWait: a client that is refused while others want the lock, too, is answered soon, at once if it has more to say, and has nothing then.
 func TestBriefWait(t *testing.T) {
 	host := serve(t)
-	w := open(t, host, "2")
-	key := ask(t, host, "getLock/brief/60")
+	w := dialRedis(t, host, "2")
+	key := httpGet(t, host, "getLock/brief/60")
 	set := []string{"SET", "brief", "mine", "NX", "PX", "60000"}
 	script := []string{"EVAL", "if redis.call('exists', KEYS[1]) == 1 then return nil end return redis.call('set', KEYS[1], ARGV[1])", "1", "brief", "mine"}
 	// soonest is how long the refusal of a command takes at least when the client says more after so long.
@@ -82,10 +82,10 @@ func TestBriefWait(t *testing.T) {
 				time.Sleep(more)
 				w.send("PING")
 			}
-			if got := w.answer(); got != "$-1" {
+			if got := w.reply(); got != "$-1" {
 				t.Fatalf("got %s", got)
 			}
-			if best = min(best, time.Since(start)); more > 0 && w.answer() != "+PONG" {
+			if best = min(best, time.Since(start)); more > 0 && w.reply() != "+PONG" {
 				t.Fatal("no answer to the second command")
 			}
 		}
@@ -101,6 +101,6 @@ func TestBriefWait(t *testing.T) {
 			t.Errorf("a command that comes %v later is held up for %v", more, took-more)
 		}
 	}
-	ask(t, host, "releaseLock/brief/"+key)
+	httpGet(t, host, "releaseLock/brief/"+key)
 	w.expect(":0", "EXISTS", "brief")
 }

@@ -39,33 +39,33 @@ import (
 // A client that asks again and again never finds the lock free while others queue for it, so whoever is two turns ahead has to rest.
 type relay struct {
 	*testing.T
-	nodes   []*node
-	runners []*runner
-	resting []*runner // who wait for a turn
-	inside  *runner   // who has the lock, or nil
-	since   time.Time
-	victims []*runner // during whose turns the leader is yet to be killed
-	dead    *node     // the last one, until the lock has gone on
-	died    time.Time
+	nodes        []*node
+	participants []*participant
+	idle         []*participant // who wait for a turn
+	inside       *participant   // who has the lock, or nil
+	since        time.Time
+	victims      []*participant // during whose turns the leader is yet to be killed
+	dead         *node          // the last one, until the lock has gone on
+	died         time.Time
 }
 
 const (
 	turnsBetween = 3 // that each program has, at least, before the first kill and after each
-	looks        = 5 // how often a program says that it is in
+	checks       = 5 // how often a program says that it is in
 )
 
-// runner is a program that takes part.
-type runner struct {
+// participant is a program that takes part.
+type participant struct {
 	name    string
 	argv    []string
-	answers io.WriteCloser
+	replies io.WriteCloser
 	turns   []int // before the first kill, and after each
-	looks   int
+	checks  int
 }
 
 // line is what a program has said, or "" for its end.
 type line struct {
-	from *runner
+	from *participant
 	text string
 	err  error
 }
@@ -80,19 +80,19 @@ func TestRelay(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", inGo, "./clients/relay").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	runners := []*runner{
+	participants := []*participant{
 		{name: "Python, MySQL", argv: python("relay/relay.py")},
 		{name: "Java, Redis", argv: java("Relay")},
 		{name: "Go, HTTP", argv: []string{inGo}},
 		{name: "JavaScript, Redis", argv: []string{"node", "relay/relay.mjs"}},
 		{name: "bash, original and Terraform", argv: []string{"bash", "relay/relay.sh"}},
 	}
-	for _, p := range runners {
+	for _, p := range participants {
 		p.turns = []int{0}
 	}
-	r := &relay{T: t, nodes: startNodes(t), runners: runners, victims: runners[:2]}
+	r := &relay{T: t, nodes: startNodes(t), participants: participants, victims: participants[:2]}
 	r.run()
-	for _, p := range runners {
+	for _, p := range participants {
 		t.Logf("%-30s %v turns", p.name, p.turns)
 	}
 }
@@ -101,22 +101,22 @@ func TestRelay(t *testing.T) {
 func (r *relay) run() {
 	ctx, cancel := context.WithTimeout(r.Context(), 3*document.Patience)
 	defer cancel()
-	lines := make(chan line, 2*len(r.runners)) // nobody says more before an answer
-	for i, p := range r.runners {
+	lines := make(chan line, 2*len(r.participants)) // nobody says more before an answer
+	for i, p := range r.participants {
 		if err := p.start(ctx, r.hostsFor(i), lines); err != nil {
 			r.Fatal(err)
 		}
 	}
-	for running := len(r.runners); running > 0; {
+	for running := len(r.participants); running > 0; {
 		l := <-lines
 		switch l.text {
 		case "ready":
-			r.resting = append(r.resting, l.from)
+			r.idle = append(r.idle, l.from)
 		case "in":
-			r.comesIn(l.from)
+			r.enter(l.from)
 		case "out":
 			r.inside = nil
-			l.from.answer("go")
+			l.from.reply("go")
 		case "":
 			if running--; l.err != nil {
 				r.Fatalf("%s ended after %v turns: %v", l.from.name, l.from.turns, l.err)
@@ -137,13 +137,13 @@ func (r *relay) hostsFor(i int) (hosts []string) {
 	return hosts
 }
 
-// comesIn answers a program that says that it has the lock.
-func (r *relay) comesIn(p *runner) {
+// enter answers a program that says that it has the lock.
+func (r *relay) enter(p *participant) {
 	if r.inside != p {
 		if r.inside != nil {
 			r.Fatalf("%s came in while %s was inside, for %v", p.name, r.inside.name, time.Since(r.since))
 		}
-		r.inside, r.since, p.looks = p, time.Now(), 0
+		r.inside, r.since, p.checks = p, time.Now(), 0
 		p.turns[len(p.turns)-1]++
 		if r.dead != nil {
 			r.Logf("the next one came in %v after the end of the leader", time.Since(r.died).Round(time.Millisecond))
@@ -151,50 +151,50 @@ func (r *relay) comesIn(p *runner) {
 			r.dead = nil
 		}
 	}
-	if p.looks++; p.looks == 2 && len(r.victims) > 0 && p == r.victims[0] && r.least() >= turnsBetween {
+	if p.checks++; p.checks == 2 && len(r.victims) > 0 && p == r.victims[0] && r.minTurns() >= turnsBetween {
 		r.killLeader()
 	}
-	if p.looks < looks {
-		p.answer("stay")
+	if p.checks < checks {
+		p.reply("stay")
 	} else {
-		p.answer("go")
+		p.reply("go")
 	}
 }
 
 // killLeader kills the leader while a program is inside.
 func (r *relay) killLeader() {
 	for _, n := range r.nodes {
-		n.await(r.T, serves(n.host))
+		n.await(r.T, isReady(n.host))
 	}
 	r.dead, r.died = r.leader(), time.Now()
 	r.dead.KillAll()
 	r.Logf("%s, which led, was killed while this was inside: %s", r.dead.name, r.victims[0].name)
 	r.victims = r.victims[1:]
-	for _, p := range r.runners {
+	for _, p := range r.participants {
 		p.turns = append(p.turns, 0)
 	}
 }
 
-// least is how many turns each program has had, at least, since the last kill.
-func (r *relay) least() int {
-	least := r.runners[0].turns
-	for _, p := range r.runners {
-		if n := len(p.turns) - 1; p.turns[n] < least[n] {
-			least = p.turns
+// fewest is how many turns each program has had, at least, since the last kill.
+func (r *relay) minTurns() int {
+	fewest := r.participants[0].turns
+	for _, p := range r.participants {
+		if n := len(p.turns) - 1; p.turns[n] < fewest[n] {
+			fewest = p.turns
 		}
 	}
-	return least[len(least)-1]
+	return fewest[len(fewest)-1]
 }
 
 // wake lets those begin a turn who are not ahead of the others, or ends all when it is over.
 func (r *relay) wake() {
-	over := len(r.victims) == 0 && r.least() >= turnsBetween
-	r.resting = slices.DeleteFunc(r.resting, func(p *runner) bool {
+	over := len(r.victims) == 0 && r.minTurns() >= turnsBetween
+	r.idle = slices.DeleteFunc(r.idle, func(p *participant) bool {
 		switch {
 		case over:
-			_ = p.answers.Close()
-		case p.turns[len(p.turns)-1] < r.least()+2:
-			p.answer("go")
+			_ = p.replies.Close()
+		case p.turns[len(p.turns)-1] < r.minTurns()+2:
+			p.reply("go")
 		default:
 			return false
 		}
@@ -202,31 +202,31 @@ func (r *relay) wake() {
 	})
 }
 
-func (p *runner) answer(text string) { _, _ = fmt.Fprintln(p.answers, text) }
+func (p *participant) reply(text string) { _, _ = fmt.Fprintln(p.replies, text) }
 
 // start starts the program with the addresses of all nodes, and passes on what it says.
-func (p *runner) start(ctx context.Context, hosts []string, lines chan<- line) error {
+func (p *participant) start(ctx context.Context, hosts []string, lines chan<- line) error {
 	cmd := exec.CommandContext(ctx, p.argv[0], append(p.argv[1:len(p.argv):len(p.argv)], hosts...)...)
 	cmd.Dir, cmd.WaitDelay = "clients", time.Second
 	cmd.Env = append(document.Environment(), "PYTHONDONTWRITEBYTECODE=1")
-	var complaints harness.Output
-	cmd.Stderr = &complaints
+	var stderr harness.Output
+	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
 	}
-	if p.answers, err = cmd.StdinPipe(); err != nil {
+	if p.replies, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	go func() {
-		for said := bufio.NewScanner(out); said.Scan(); {
-			lines <- line{from: p, text: said.Text()}
+		for output := bufio.NewScanner(out); output.Scan(); {
+			lines <- line{from: p, text: output.Text()}
 		}
 		if err := cmd.Wait(); err != nil {
-			lines <- line{from: p, err: fmt.Errorf("%w: %s", err, complaints.String())}
+			lines <- line{from: p, err: fmt.Errorf("%w: %s", err, stderr.String())}
 			return
 		}
 		lines <- line{from: p}

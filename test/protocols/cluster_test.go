@@ -31,12 +31,12 @@ func startNodes(t *testing.T) []*node {
 	for _, n := range nodes {
 		n.argv = []string{
 			program, "serve", "--name", n.name, "--data-dir", filepath.Join(dir, n.name), "--cluster-listen", n.host + ":7334", "--cluster", strings.Join(members, ","),
-			"--listen", at(n.host, "seed"), "--terraform", "--redis-listen", at(n.host, "Redis"), "--mysql-listen", at(n.host, "MySQL"), "--max-ttl", "5s",
+			"--listen", addressOf(n.host, "seed"), "--terraform", "--redis-listen", addressOf(n.host, "Redis"), "--mysql-listen", addressOf(n.host, "MySQL"), "--max-ttl", "5s",
 		}
 		n.server = launch(t, n.argv...)
 	}
 	for _, n := range nodes {
-		n.await(t, serves(n.host))
+		n.await(t, isReady(n.host))
 	}
 	return nodes
 }
@@ -44,13 +44,13 @@ func startNodes(t *testing.T) []*node {
 // leader returns the node that leads.
 func (r *relay) leader() *node {
 	r.Helper()
-	answer, err := http.Get("http://" + at(r.nodes[0].host, "seed") + "/v1/cluster")
+	reply, err := http.Get("http://" + addressOf(r.nodes[0].host, "seed") + "/v1/cluster")
 	if err != nil {
 		r.Fatal(err)
 	}
-	defer func() { _ = answer.Body.Close() }()
+	defer func() { _ = reply.Body.Close() }()
 	var cluster struct{ Leader string }
-	if err := json.NewDecoder(answer.Body).Decode(&cluster); err != nil {
+	if err := json.NewDecoder(reply.Body).Decode(&cluster); err != nil {
 		r.Fatal(err)
 	}
 	for _, n := range r.nodes {

@@ -17,9 +17,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// asked are commands that a real Redis and this server answer alike, errors included. Each line has a connection of its own, and begins
+// sameReplies are commands that a real Redis and this server answer alike, errors included. Each line has a connection of its own, and begins
 // without keys. Words are separated by blanks, or stand in single quotes.
-var asked = []string{
+var sameReplies = []string{
 	"SET a 1; GET a; get a; GET b; EXISTS a b a; TYPE a; TYPE b; STRLEN a; STRLEN b; DEL a b; GET a; SET a ''; GET a; GETRANGE a 0 -1",
 	"SET a x NX; SET a y NX; GET a; SET a y XX; GET a; SET b y XX; GET b; SETNX a z; SETNX b z; SETNX b z; DEL a a; UNLINK a b",
 	"SET a 1 GET; SET a 2 GET; SET a 3 NX GET; SET a 4 XX GET; GET a; SET b 1 NX GET; SET b 2 NX GET; SET c 1 XX GET; GET c",
@@ -69,8 +69,8 @@ var asked = []string{
 	"READONLY; CLUSTER INFO; CONFIG GET nothing; CONFIG; BLPOP lock-signal:x y; BLPOP lock-signal:x -1",
 }
 
-// differs are commands that are answered in another way here, and why.
-var differs = []struct{ why, before, command, here, there string }{
+// differentReplies are commands that are answered in another way here, and why.
+var differentReplies = []struct{ why, before, command, ours, reference string }{
 	{"centuries are for ever", "SET a 1 EX 18446744074", "TTL a", ":-1", ":18446744074"},
 	{"all databases are the same", "", "SELECT 99", "+OK", "-ERR DB index is out of range"},
 	{"the locks of different libraries exclude each other", "SET a 1", "HEXISTS a f", ":0", "-WRONGTYPE Operation against a key holding the wrong kind of value"},
@@ -81,33 +81,33 @@ var differs = []struct{ why, before, command, here, there string }{
 	{"there are no data", "", "INCR a", "-ERR unknown command 'INCR': this is DoubleDutch, a lock server, and no Redis", ":1"},
 }
 
-func TestRedisAnswers(t *testing.T) {
-	there := serveRedis(t)
-	if there == "" {
+func TestRedisRepliesMatchRedis(t *testing.T) {
+	reference := serveRedis(t)
+	if reference == "" {
 		prereq.Missing(t, "redis-server")
 	}
-	here := serve(t)
+	ours := serve(t)
 	for _, version := range []string{"2", "3"} {
-		for _, line := range asked {
-			h, r := open(t, here, version), open(t, there, version)
+		for _, line := range sameReplies {
+			h, r := dialRedis(t, ours, version), dialRedis(t, reference, version)
 			for command := range strings.SplitSeq(line, "; ") {
-				if got, want := h.ask(wordsOf(command)...), r.ask(wordsOf(command)...); got != want {
+				if got, want := h.do(splitCommand(command)...), r.do(splitCommand(command)...); got != want {
 					t.Errorf("RESP%s: %s\n  in %s\n here: %s\nthere: %s", version, command, line, got, want)
 				}
 			}
 		}
-		for _, d := range differs {
-			h, r := open(t, here, version), open(t, there, version)
+		for _, d := range differentReplies {
+			h, r := dialRedis(t, ours, version), dialRedis(t, reference, version)
 			if d.before != "" {
-				h.ask(wordsOf(d.before)...)
-				r.ask(wordsOf(d.before)...)
+				h.do(splitCommand(d.before)...)
+				r.do(splitCommand(d.before)...)
 			}
-			if got, want := h.ask(wordsOf(d.command)...), r.ask(wordsOf(d.command)...); !strings.HasPrefix(got, d.here) || !strings.HasPrefix(want, d.there) {
+			if got, want := h.do(splitCommand(d.command)...), r.do(splitCommand(d.command)...); !strings.HasPrefix(got, d.ours) || !strings.HasPrefix(want, d.reference) {
 				t.Errorf("RESP%s: %s\n here: %s\nthere: %s", version, d.command, got, want)
 			}
 		}
 	}
-	t.Run("at random", func(t *testing.T) { compareAtRandom(t, open(t, here, "3"), open(t, there, "3")) })
+	t.Run("at random", func(t *testing.T) { compareRandomPipelines(t, dialRedis(t, ours, "3"), dialRedis(t, reference, "3")) })
 }
 
 // What libraries have as scripts: Redisson's to lock, to renew and to release, and how nearly all others release.
@@ -123,24 +123,24 @@ const (
 	extend  = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end`
 )
 
-// compareAtRandom has a few clients take the same few locks in turn.
-func compareAtRandom(t *testing.T, here, there *wire) {
+// compareRandomPipelines has a few clients take the same few locks in turn.
+func compareRandomPipelines(t *testing.T, ours, reference *respConn) {
 	const seed, commands = 1, 2000
 	random := rand.New(rand.NewPCG(seed, 0))
-	one := func(of ...string) string { return of[random.IntN(len(of))] }
+	pick := func(of ...string) string { return of[random.IntN(len(of))] }
 	for range commands {
-		key, value := one("a", "b"), one("x", "y", "z")
-		latch := "redisson_unlock_latch:{lock}:" + one("1", "2", "3")
+		key, value := pick("a", "b"), pick("x", "y", "z")
+		latch := "redisson_unlock_latch:{lock}:" + pick("1", "2", "3")
 		var command []string
 		switch random.IntN(16) {
 		case 0, 1:
 			command = []string{"SET", key, value, "NX", "PX", "60000"}
 		case 2:
-			command = []string{"SET", key, value, one("XX", "GET", "KEEPTTL", "NX")}
+			command = []string{"SET", key, value, pick("XX", "GET", "KEEPTTL", "NX")}
 		case 3:
-			command = []string{one("GET", "STRLEN", "EXISTS", "TYPE", "DEL", "UNLINK"), one("a", "b", "c")}
+			command = []string{pick("GET", "STRLEN", "EXISTS", "TYPE", "DEL", "UNLINK"), pick("a", "b", "c")}
 		case 4:
-			command = []string{one("SETNX", "SET"), key, value}
+			command = []string{pick("SETNX", "SET"), key, value}
 		case 5, 6:
 			command = []string{"EVAL", release, "1", key, value}
 		case 7:
@@ -154,49 +154,49 @@ func compareAtRandom(t *testing.T, here, there *wire) {
 		case 12:
 			command = []string{"DEL", latch}
 		case 13:
-			command = []string{one("MSETNX", "MSET"), "a", value, key, value}
+			command = []string{pick("MSETNX", "MSET"), "a", value, key, value}
 		case 14:
-			command = []string{one("WATCH", "MULTI", "EXEC", "EXEC", "DISCARD", "UNWATCH"), key}[:1+random.IntN(2)]
+			command = []string{pick("WATCH", "MULTI", "EXEC", "EXEC", "DISCARD", "UNWATCH"), key}[:1+random.IntN(2)]
 		case 15:
-			command = []string{one("GETSET", "EXPIRE", "PTTL"), key, "100"}
+			command = []string{pick("GETSET", "EXPIRE", "PTTL"), key, "100"}
 		}
-		if got, want := here.ask(command...), there.ask(command...); got != want {
+		if got, want := ours.do(command...), reference.do(command...); got != want {
 			t.Fatalf("seed %d: %q\n here: %s\nthere: %s", seed, command, got, want)
 		}
 	}
 }
 
-// wire is a connection that speaks the protocol of Redis.
-type wire struct {
+// respConn is a connection that speaks the protocol of Redis.
+type respConn struct {
 	t    *testing.T
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-func open(t *testing.T, host, version string) *wire {
+func dialRedis(t *testing.T, host, version string) *respConn {
 	t.Helper()
 	conn, err := net.Dial("tcp", net.JoinHostPort(host, ports["Redis"]))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	w := &wire{t, conn, bufio.NewReader(conn)}
-	w.ask("HELLO", version)
-	w.ask("DEL", "a", "b", "c")
+	w := &respConn{t, conn, bufio.NewReader(conn)}
+	w.do("HELLO", version)
+	w.do("DEL", "a", "b", "c")
 	return w
 }
 
-// ask sends a command and returns its answer, as redis-cli would print it on one line.
-func (w *wire) ask(words ...string) string {
+// do sends a command and returns its answer, as redis-cli would print it on one line.
+func (w *respConn) do(args ...string) string {
 	w.t.Helper()
-	w.send(words...)
-	return w.answer()
+	w.send(args...)
+	return w.reply()
 }
 
-func (w *wire) send(words ...string) {
+func (w *respConn) send(args ...string) {
 	w.t.Helper()
-	b := fmt.Appendf(nil, "*%d\r\n", len(words))
-	for _, word := range words {
+	b := fmt.Appendf(nil, "*%d\r\n", len(args))
+	for _, word := range args {
 		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(word), word)
 	}
 	if _, err := w.conn.Write(b); err != nil {
@@ -204,7 +204,7 @@ func (w *wire) send(words ...string) {
 	}
 }
 
-func (w *wire) answer() string {
+func (w *respConn) reply() string {
 	w.t.Helper()
 	_ = w.conn.SetReadDeadline(time.Now().Add(external.Patience))
 	line, err := w.in.ReadString('\n')
@@ -230,19 +230,19 @@ func (w *wire) answer() string {
 	}
 	parts := make([]string, n)
 	for i := range parts {
-		parts[i] = w.answer()
+		parts[i] = w.reply()
 	}
 	return string(kind) + "[" + strings.Join(parts, " ") + "]"
 }
 
-// wordsOf splits a command as a shell would.
-func wordsOf(command string) (words []string) {
+// splitCommand splits a command as a shell would.
+func splitCommand(command string) (args []string) {
 	for i, part := range strings.Split(command, "'") {
 		if i%2 == 1 {
-			words = append(words, part)
+			args = append(args, part)
 		} else {
-			words = append(words, strings.Fields(part)...)
+			args = append(args, strings.Fields(part)...)
 		}
 	}
-	return words
+	return args
 }

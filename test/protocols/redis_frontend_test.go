@@ -13,17 +13,17 @@ import (
 const apiKey = "for-the-tests-of-the-doors"
 
 // What clients of Redis meet only here, or do not do by themselves.
-func TestRedisDoor(t *testing.T) {
+func TestRedisFrontend(t *testing.T) {
 	host := serve(t, "--api-key", apiKey)
-	login := func(t *testing.T) *wire {
-		w := open(t, host, "2")
+	login := func(t *testing.T) *respConn {
+		w := dialRedis(t, host, "2")
 		w.expect("+OK", "AUTH", "worker", apiKey)
 		return w
 	}
 	t.Run("password", func(t *testing.T) {
-		w := open(t, host, "2")
+		w := dialRedis(t, host, "2")
 		for _, command := range []string{"GET a", "SET a 1 NX", "PING", "INFO", "SUBSCRIBE redisson_lock__channel:{a}", "EVAL 'return 1' 0", "BLPOP lock-signal:a 0"} {
-			w.expect("-NOAUTH", wordsOf(command)...)
+			w.expect("-NOAUTH", splitCommand(command)...)
 		}
 		w.expect("-WRONGPASS", "AUTH", "wrong")
 		w.expect("-WRONGPASS", "HELLO", "3", "AUTH", "default", "wrong")
@@ -44,7 +44,7 @@ func TestRedisDoor(t *testing.T) {
 			_, _ = io.WriteString(w.conn, strings.Repeat("SET many 1 NX PX 60000\r\nGET many\r\nDEL many\r\n\r\n", 500))
 		}()
 		for range 500 {
-			if got := w.answer() + w.answer() + w.answer(); got != `+OK"1":1` {
+			if got := w.reply() + w.reply() + w.reply(); got != `+OK"1":1` {
 				t.Fatal(got)
 			}
 		}
@@ -63,7 +63,7 @@ func TestRedisDoor(t *testing.T) {
 			if _, err := io.WriteString(w.conn, sent); err != nil {
 				t.Fatal(err)
 			}
-			if got := w.answer(); !strings.HasPrefix(got, want) {
+			if got := w.reply(); !strings.HasPrefix(got, want) {
 				t.Errorf("%.40q: got %s, want %s", sent, got, want)
 			}
 		}
@@ -95,19 +95,19 @@ func TestRedisDoor(t *testing.T) {
 		}
 	})
 	t.Run("other protocols", func(t *testing.T) {
-		key := ask(t, host, "getLock/shared/600")
+		key := httpGet(t, host, "getLock/shared/600")
 		w, redisson := login(t), login(t)
 		w.expect("$-1", "SET", "shared", "1", "NX")
 		w.expect(`"held with the token `, "GET", "shared")
 		w.expect("-LOCKED", "DEL", "shared")
 		redisson.expect(":1", "EVAL", redissonLock, "1", "shared", "60000", "me")
 		redisson.expect("*[\"subscribe\"", "SUBSCRIBE", "redisson_lock__channel:{shared}")
-		ask(t, host, "releaseLock/shared/"+key)
-		if got := redisson.answer(); got != `*["message" "redisson_lock__channel:{shared}" "0"]` {
+		httpGet(t, host, "releaseLock/shared/"+key)
+		if got := redisson.reply(); got != `*["message" "redisson_lock__channel:{shared}" "0"]` {
 			t.Error(got)
 		}
 		w.expect("$-1", "EVAL", redissonLock, "1", "shared", "60000", "me")
-		if got := ask(t, host, "getLock/shared"); got != "false" {
+		if got := httpGet(t, host, "getLock/shared"); got != "false" {
 			t.Errorf("a lock that Redisson holds was granted: %s", got)
 		}
 		w.expect(":", "LOCK.TOKEN", "shared", "me")
@@ -116,31 +116,31 @@ func TestRedisDoor(t *testing.T) {
 }
 
 // Libraries try again if a server says that it is loading, and only then.
-func TestRedisWhileANodeStarts(t *testing.T) {
+func TestRedisLoadingDuringStartup(t *testing.T) {
 	host := loopback(31)
 	members := "n1=" + host + ":7334,n2=" + loopback(32) + ":7334,n3=" + loopback(33) + ":7334"
-	start(t, accepts(host, "Redis"), program, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--cluster-listen", host+":7334", "--cluster", members,
-		"--listen", at(host, "seed"), "--redis-listen", at(host, "Redis"))
-	w := open(t, host, "2")
+	start(t, isListening(host, "Redis"), program, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--cluster-listen", host+":7334", "--cluster", members,
+		"--listen", addressOf(host, "seed"), "--redis-listen", addressOf(host, "Redis"))
+	w := dialRedis(t, host, "2")
 	for _, command := range []string{"PING", "HELLO 3 AUTH default secret", "AUTH secret", "SET a 1 NX PX 60000", "EVAL 'return 1' 0", "SUBSCRIBE redisson_lock__channel:{a}"} {
-		w.expect("-LOADING ", wordsOf(command)...)
+		w.expect("-LOADING ", splitCommand(command)...)
 	}
 }
 
-// ask asks the first interface of the server.
-func ask(t *testing.T, host, path string) string {
+// httpGet asks the first interface of the server.
+func httpGet(t *testing.T, host, path string) string {
 	t.Helper()
 	request, err := http.NewRequest(http.MethodGet, "http://"+net.JoinHostPort(host, ports["seed"])+"/"+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	request.Header.Set("Authorization", "Bearer "+apiKey)
-	answer, err := http.DefaultClient.Do(request)
+	reply, err := http.DefaultClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = answer.Body.Close() }()
-	text, err := io.ReadAll(answer.Body)
+	defer func() { _ = reply.Body.Close() }()
+	text, err := io.ReadAll(reply.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,9 +148,9 @@ func ask(t *testing.T, host, path string) string {
 }
 
 // expect sends a command whose answer has to begin so.
-func (w *wire) expect(want string, words ...string) {
+func (w *respConn) expect(want string, args ...string) {
 	w.t.Helper()
-	if got := w.ask(words...); !strings.HasPrefix(got, want) {
-		w.t.Errorf("%.200q: got %s, want %s", words, got, want)
+	if got := w.do(args...); !strings.HasPrefix(got, want) {
+		w.t.Errorf("%.200q: got %s, want %s", args, got, want)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// around are the programs in which the examples of docs/migrate/redis.md run: the file, its text, and what runs it in the directory clients.
-var around = map[string]struct {
+// exampleWrappers are the programs in which the examples of docs/migrate/redis.md run: the file, its text, and what runs it in the directory clients.
+var exampleWrappers = map[string]struct {
 	file, before, after string
 	run                 []string
 }{
@@ -53,19 +53,19 @@ class Example {
 	},
 }
 
-// TestRedisDocument runs each example of the page with its library, and sees that a lock was taken.
-func TestRedisDocument(t *testing.T) {
+// TestRedisManual runs each example of the page with its library, and sees that a lock was taken.
+func TestRedisManual(t *testing.T) {
 	blocks, err := document.Read("docs/migrate/redis.md", "<!-- run redis -->")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(blocks) != len(around) {
+	if len(blocks) != len(exampleWrappers) {
 		t.Fatalf("%d examples are marked", len(blocks))
 	}
 	host := serve(t, "--api-key", apiKey)
 	for _, b := range blocks {
 		t.Run(b.Language, func(t *testing.T) {
-			p := around[b.Language]
+			p := exampleWrappers[b.Language]
 			prereq.Tool(t, p.run[0])
 			if _, err := os.Stat("clients/java/target/jars"); err != nil {
 				prereq.Missing(t, "client: run make protocol-clients")
@@ -91,10 +91,10 @@ func TestRedisDocument(t *testing.T) {
 // newestToken takes a lock, and returns its token.
 func newestToken(t *testing.T, host string) int {
 	t.Helper()
-	w := open(t, host, "2")
+	w := dialRedis(t, host, "2")
 	w.expect("+OK", "AUTH", apiKey)
 	w.expect("+OK", "SET", "newest", "1")
-	token, err := strconv.Atoi(strings.TrimPrefix(w.ask("LOCK.TOKEN", "newest", "1"), ":"))
+	token, err := strconv.Atoi(strings.TrimPrefix(w.do("LOCK.TOKEN", "newest", "1"), ":"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,22 +45,22 @@ func readRow(line string) (r row, ok bool) {
 }
 
 const (
-	tableBegins = "|---|---|---|---|\n"
-	tableEnds   = "\n\n"
+	tableStart = "|---|---|---|---|\n"
+	tableEnd   = "\n\n"
 )
 
-// compare holds the table of the page against what was seen, or writes it. Machines have different versions of a client, and some have
+// checkTable holds the table of the page against what was seen, or writes it. Machines have different versions of a client, and some have
 // not all: neither makes the table wrong.
-func compare(t *testing.T, seen []row) {
+func checkTable(t *testing.T, seen []row) {
 	t.Helper()
 	path := filepath.Join(document.Root, page)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, begins := strings.Cut(string(text), tableBegins)
-	table, after, ends := strings.Cut(rest, tableEnds)
-	if !begins || !ends {
+	before, rest, prefix := strings.Cut(string(text), tableStart)
+	table, after, ends := strings.Cut(rest, tableEnd)
+	if !prefix || !ends {
 		t.Fatalf("%s has no table", page)
 	}
 	old := map[string]row{}
@@ -83,7 +83,7 @@ func compare(t *testing.T, seen []row) {
 	switch {
 	case now == table:
 	case *update:
-		if err := os.WriteFile(path, []byte(before+tableBegins+now+tableEnds+after), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(before+tableStart+now+tableEnd+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	default:
