@@ -16,19 +16,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// acquirers are how a team takes a lock through each protocol, with the secret of its token. They return what was answered if it was refused.
+// acquirers acquire a lock through each protocol with an access token's secret. They also return
+// the response, to explain a rejection.
 var acquirers = map[string]func(t *testing.T, host, secret, name string) (taken bool, reply string){
-	"seed": func(t *testing.T, host, secret, name string) (bool, string) {
-		return send(t, "GET", "http://"+addressOf(host, "seed")+"/getLock/"+escaped(name)+"?auth="+secret, nil)
+	"text": func(t *testing.T, host, secret, name string) (bool, string) {
+		return send(t, "GET", "http://"+addressOf(host, "HTTP")+"/getLock/"+escaped(name)+"?auth="+secret, nil)
 	},
 	"classic": func(t *testing.T, host, secret, name string) (bool, string) {
-		return send(t, "GET", "http://"+addressOf(host, "seed")+"/getlock?lockname="+escaped(name)+"&auth="+secret, nil)
+		return send(t, "GET", "http://"+addressOf(host, "HTTP")+"/getlock?lockname="+escaped(name)+"&auth="+secret, nil)
 	},
 	"v1": func(t *testing.T, host, secret, name string) (bool, string) {
-		return send(t, "POST", "http://"+addressOf(host, "seed")+"/v1/locks/"+escaped(name), func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secret) })
+		return send(t, "POST", "http://"+addressOf(host, "HTTP")+"/v1/locks/"+escaped(name), func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secret) })
 	},
 	"Terraform": func(t *testing.T, host, secret, name string) (bool, string) {
-		return send(t, "LOCK", "http://"+addressOf(host, "seed")+"/terraform/"+escaped(name), func(r *http.Request) {
+		return send(t, "LOCK", "http://"+addressOf(host, "HTTP")+"/terraform/"+escaped(name), func(r *http.Request) {
 			r.SetBasicAuth("terraform", secret)
 			r.Body = io.NopCloser(strings.NewReader(`{"ID":"` + name + `"}`))
 		})
@@ -67,23 +68,23 @@ func send(t *testing.T, method, url string, change func(*http.Request)) (ok bool
 	return res.StatusCode == http.StatusOK, string(body)
 }
 
-// output runs a program and returns all that it prints.
+// output runs a program and returns everything that it prints.
 func output(t *testing.T, argv ...string) string {
 	t.Helper()
 	prereq.Tool(t, argv[0])
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	cmd.Env = document.Environment()
-	out, _ := cmd.CombinedOutput() // it says what is wrong
+	out, _ := cmd.CombinedOutput() // the output explains a failure
 	return strings.TrimSpace(string(out))
 }
 
-// sharedCluster is three durable nodes that teams share.
+// sharedCluster is a durable three-node cluster that several teams use.
 type sharedCluster struct {
 	t           *testing.T
 	hosts       [3]string
 	dirs        [3]string
 	nodes       [3]*server
-	adminSecret string // the secret of an administrator
+	adminSecret string
 }
 
 func (c *sharedCluster) start() {
@@ -93,7 +94,7 @@ func (c *sharedCluster) start() {
 		members = append(members, fmt.Sprintf("n%d=%s:7334", i+1, host))
 	}
 	for i, host := range c.hosts {
-		c.nodes[i] = launch(c.t, program, "serve", "--data-dir", c.dirs[i], "--name", fmt.Sprintf("n%d", i+1), "--listen", addressOf(host, "seed"),
+		c.nodes[i] = launch(c.t, program, "serve", "--data-dir", c.dirs[i], "--name", fmt.Sprintf("n%d", i+1), "--listen", addressOf(host, "HTTP"),
 			"--terraform", "--redis-listen", addressOf(host, "Redis"), "--mysql-listen", addressOf(host, "MySQL"), "--cluster-listen", host+":7334", "--cluster", strings.Join(members, ","))
 	}
 	for i, n := range c.nodes {
@@ -101,10 +102,10 @@ func (c *sharedCluster) start() {
 	}
 }
 
-// admin runs the command line of an administrator, and returns the last line that it prints.
+// admin runs the CLI as an administrator, and returns the last line of its output.
 func (c *sharedCluster) admin(args ...string) string {
 	c.t.Helper()
-	cmd := exec.CommandContext(c.t.Context(), program, append(args, "--server", "http://"+addressOf(c.hosts[1], "seed"))...)
+	cmd := exec.CommandContext(c.t.Context(), program, append(args, "--server", "http://"+addressOf(c.hosts[1], "HTTP"))...)
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_API_KEY="+c.adminSecret)
 	out, err := cmd.Output()
 	if err != nil {
@@ -114,8 +115,8 @@ func (c *sharedCluster) admin(args ...string) string {
 	return lines[len(lines)-1]
 }
 
-// TestTeamsAreIsolated: two teams on one cluster cannot take or see each other's locks through any protocol, and every node knows at once, and after a
-// restart, whose token was revoked.
+// Two teams on one cluster can neither acquire nor see each other's locks through any protocol.
+// Every node rejects a revoked access token, also after a restart.
 func TestTeamsAreIsolated(t *testing.T) {
 	c := &sharedCluster{t: t}
 	for i := range c.hosts {
@@ -132,36 +133,37 @@ func TestTeamsAreIsolated(t *testing.T) {
 			for team, other := range map[string]string{"web": "db", "db": "web"} {
 				name := fmt.Sprintf("/%s-%d", strings.ToLower(protocol), i)
 				if ok, reply := acquire(t, host, secrets[team], team+name); !ok {
-					t.Errorf("%s: %s does not get its own lock: %s", protocol, team, reply)
+					t.Errorf("%s: %s cannot acquire its own lock: %s", protocol, team, reply)
 				}
-				if ok, reply := acquire(t, host, secrets[team], other+name+"-"); ok || !strings.Contains(reply, "lacks the right") {
-					t.Errorf("%s: %s asks for a lock of %s, and is told %s", protocol, team, other, reply)
+				if ok, reply := acquire(t, host, secrets[team], other+name+"-"); ok || !strings.Contains(reply, "lock:"+other+name) {
+					t.Errorf("%s: %s requested a lock of %s: got %s, want a permission error", protocol, team, other, reply)
 				}
 			}
 		}
 	}
 	for i, host := range c.hosts {
-		_, list := send(t, "GET", "http://"+addressOf(host, "seed")+"/v1/locks?limit=1000", func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secrets["db"]) })
+		_, list := send(t, "GET", "http://"+addressOf(host, "HTTP")+"/v1/locks?limit=1000", func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secrets["db"]) })
 		if strings.Contains(list, "web") || !strings.Contains(list, "db/v1-") {
-			t.Errorf("n%d shows db %s", i+1, list)
+			t.Errorf("n%d: got the listing %s, want only the locks of db", i+1, list)
 		}
 	}
 	c.checkIsolation(secrets["web"])
 	c.admin("token", "revoke", "web")
 	start := time.Now()
 	c.awaitRevoked("web", secrets["web"])
-	t.Logf("all nodes and protocols refused the token %v after it was revoked; most of that is the time of the clients", time.Since(start).Round(time.Millisecond))
+	t.Logf("all nodes and protocols rejected the access token %v after it was revoked, including client startup", time.Since(start).Round(time.Millisecond))
 	for _, n := range c.nodes {
 		n.KillAll()
 	}
 	c.start()
 	c.awaitRevoked("web", secrets["web"])
 	if ok, reply := acquirers["v1"](t, c.hosts[0], secrets["db"], "db/again"); !ok {
-		t.Errorf("after the restart, db is told %s", reply)
+		t.Errorf("after the restart, db got %s, want a grant", reply)
 	}
 }
 
-// checkIsolation: with the right to lock alone, nobody ends the holds of others, not even in ways that Redis and MySQL have for everybody.
+// checkIsolation checks that the lock permission does not allow changing another identity's lease,
+// even with commands that Redis allows every client.
 func (c *sharedCluster) checkIsolation(secret string) {
 	c.t.Helper()
 	other := c.admin("token", "create", "web2", "--allow", "lock:web/*")
@@ -172,25 +174,25 @@ func (c *sharedCluster) checkIsolation(secret string) {
 		secret, command, want string
 	}{
 		{secret, "SET web/own mine NX PX 30000", "OK"},
-		{other, "DEL web/own", "lacks the right break:web/own"},
-		{other, "SET web/own theirs", "lacks the right break:web/own"},
-		{other, "GETSET web/own theirs", "lacks the right break:web/own"},
-		{other, "PEXPIRE web/own 1", "lacks the right break:web/own"},
-		{other, "EXPIRE web/own 3600", "lacks the right break:web/own"},
-		{other, "PERSIST web/own", "lacks the right break:web/own"},
-		{other, `EVAL return(redis.call("del",KEYS[1])) 1 web/own`, "lacks the right break:web/own"},
-		{other, `EVAL return(redis.call("get",KEYS[1])=="mine"and(redis.call("pexpire",KEYS[1],1))) 1 web/own`, "lacks the right break:web/own"},
-		{other, "FLUSHALL", "lacks the right break:web/own"},
+		{other, "DEL web/own", "break:web/own"},
+		{other, "SET web/own theirs", "break:web/own"},
+		{other, "GETSET web/own theirs", "break:web/own"},
+		{other, "PEXPIRE web/own 1", "break:web/own"},
+		{other, "EXPIRE web/own 3600", "break:web/own"},
+		{other, "PERSIST web/own", "break:web/own"},
+		{other, `EVAL return(redis.call("del",KEYS[1])) 1 web/own`, "break:web/own"},
+		{other, `EVAL return(redis.call("get",KEYS[1])=="mine"and(redis.call("pexpire",KEYS[1],1))) 1 web/own`, "break:web/own"},
+		{other, "FLUSHALL", "break:web/own"},
 		{secret, "GET web/own", "mine"},
 		{secret, "DEL web/own", "1"},
 	} {
 		if got := redis(step.secret, strings.Fields(step.command)...); !strings.Contains(got, step.want) {
-			c.t.Errorf("%s: %s, and not %s", step.command, got, step.want)
+			c.t.Errorf("%s: got %s, want %s", step.command, got, step.want)
 		}
 	}
 }
 
-// awaitRevoked returns when no node takes the secret any more, through whatever protocol.
+// awaitRevoked waits until every node rejects the secret through every protocol.
 func (c *sharedCluster) awaitRevoked(team, secret string) {
 	c.t.Helper()
 	deadline := time.Now().Add(document.Patience)
@@ -202,7 +204,7 @@ func (c *sharedCluster) awaitRevoked(team, secret string) {
 					break
 				}
 				if time.Now().After(deadline) {
-					c.t.Fatalf("%s: n%d still takes a revoked token: %s", protocol, i+1, reply)
+					c.t.Fatalf("%s: n%d still accepts a revoked access token: %s", protocol, i+1, reply)
 				}
 			}
 		}

@@ -17,7 +17,7 @@ const page = "docs/migrate/client-libraries.md"
 
 var update = flag.Bool("update", false, "write the table of "+page)
 
-// row is a line of the table. It is empty if the client was not on this machine.
+// row is a row of the table. It is empty if the client is not installed.
 type row struct{ protocol, name, version, passes string }
 
 func rowOf(c client, passed []external.Outcome) row {
@@ -35,7 +35,7 @@ func (r row) String() string {
 	return "| " + strings.Join([]string{r.protocol, r.name, r.version, r.passes}, " | ") + " |"
 }
 
-// readRow reads a line of the page.
+// readRow parses a line of the page.
 func readRow(line string) (r row, ok bool) {
 	cells := strings.Split(strings.TrimSuffix(strings.TrimPrefix(line, "| "), " |"), " | ")
 	if len(cells) != 4 {
@@ -49,8 +49,8 @@ const (
 	tableEnd   = "\n\n"
 )
 
-// checkTable holds the table of the page against what was seen, or writes it. Machines have different versions of a client, and some have
-// not all: neither makes the table wrong.
+// checkTable compares the page's table with the results or, with -update, rewrites it. A client
+// that is missing or has another version on this machine does not make the table wrong.
 func checkTable(t *testing.T, seen []row) {
 	t.Helper()
 	path := filepath.Join(document.Root, page)
@@ -87,6 +87,6 @@ func checkTable(t *testing.T, seen []row) {
 			t.Fatal(err)
 		}
 	default:
-		t.Errorf("the table of %s is not what was seen; run: go test ./test/protocols -update\n%s", page, now)
+		t.Errorf("the table of %s does not match the results; run: go test -tags clients ./test/protocols -update\n%s", page, now)
 	}
 }

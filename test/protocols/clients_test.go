@@ -20,26 +20,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// A client is somebody's library or program. argv starts what uses it, in the directory clients.
+// client is a third-party library or program. argv starts its test program in the directory
+// clients.
 type client struct {
 	protocol, name string
 	argv           []string
-	minPassed      int // operations, with the version
+	minPassed      int // operations that must pass, including "version"
 }
 
 var clients = slices.Concat(
-	[]client{{"seed", "curl", []string{"bash", "curl.sh"}, 5}},
+	[]client{{"HTTP", "curl", []string{"bash", "curl.sh"}, 5}},
 	redisClients,
+	sharedConnectionClients,
 	mysqlClients,
 )
 
-// program is the built binary.
+// program is the path of the server binary.
 var program string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "doubledutch-doors")
+	dir, err := os.MkdirTemp("", "doubledutch-protocols")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -53,7 +55,8 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// python starts a program in the environment of make protocol-clients.
+// python returns the command that runs a program in the virtual environment of make
+// protocol-clients.
 func python(program ...string) []string {
 	interpreter, err := filepath.Abs(filepath.Join(document.Root, "bin/protocol-clients/bin/python"))
 	if err != nil {
@@ -62,13 +65,13 @@ func python(program ...string) []string {
 	return append([]string{interpreter}, program...)
 }
 
-// java starts a class of the project in clients/java, which make protocol-clients has compiled.
+// java returns the command that runs a class in clients/java, which make protocol-clients compiles.
 func java(class string) []string {
 	return []string{"java", "-cp", "java/target/classes:java/target/jars/*", "clients." + class}
 }
 
-// ports are where the protocols are served, here and by real servers.
-var ports = map[string]string{"seed": "7333", "Redis": "6379", "MySQL": "3306"}
+// ports has the port of each protocol, for our server and for reference servers.
+var ports = map[string]string{"HTTP": "7333", "Redis": "6379", "MySQL": "3306"}
 
 func TestClients(t *testing.T) {
 	ours := serve(t)
@@ -93,7 +96,7 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// run returns the operations that passed, after the version of the client; none if that is not on this machine.
+// run returns the operations that passed, starting with the client's version.
 func (c client) run(t *testing.T, host string) []external.Outcome {
 	t.Helper()
 	prereq.Tool(t, c.argv[0])
@@ -110,27 +113,27 @@ func (c client) run(t *testing.T, host string) []external.Outcome {
 	case len(passed) == 0 && !t.Failed():
 		prereq.Missing(t, c.name)
 	case len(passed) < c.minPassed:
-		t.Errorf("only %d operations passed, of at least %d", len(passed), c.minPassed)
+		t.Errorf("%d operations passed, want at least %d", len(passed), c.minPassed)
 	}
 	return passed
 }
 
-// serve runs the program with all its doors open until the end of the test, and returns its address.
+// serve runs a server with all protocols until the test ends, and returns its host.
 func serve(t *testing.T, flags ...string) string {
 	t.Helper()
 	host := loopback(1)
-	argv := []string{program, "serve", "--volatile", "--listen", addressOf(host, "seed"), "--terraform", "--redis-listen", addressOf(host, "Redis"), "--mysql-listen", addressOf(host, "MySQL")}
+	argv := []string{program, "serve", "--volatile", "--listen", addressOf(host, "HTTP"), "--terraform", "--redis-listen", addressOf(host, "Redis"), "--mysql-listen", addressOf(host, "MySQL")}
 	start(t, isReady(host), append(argv, flags...)...)
 	return host
 }
 
-// addressOf is where a host serves the protocol.
+// addressOf returns the address at which a host serves a protocol.
 func addressOf(host, protocol string) string { return net.JoinHostPort(host, ports[protocol]) }
 
-// isReady tells whether our program can be used there.
+// isReady returns a readiness probe for our server.
 func isReady(host string) func() error {
 	return func() error {
-		reply, err := http.Get("http://" + addressOf(host, "seed") + "/readyz")
+		reply, err := http.Get("http://" + addressOf(host, "HTTP") + "/readyz")
 		if err != nil {
 			return err
 		}
@@ -142,20 +145,23 @@ func isReady(host string) func() error {
 	}
 }
 
-// serveRedis runs a real Redis until the end of the test, and returns its address, or "" if there is none on this machine.
-func serveRedis(t *testing.T) string {
+// serveRedis runs redis-server until the test ends. It returns the host, or "" if Redis is not
+// installed.
+func serveRedis(t *testing.T) string { return serveRedisAt(t, loopback(2)) }
+
+func serveRedisAt(t *testing.T, host string) string {
 	t.Helper()
 	program, err := exec.LookPath("redis-server")
 	if err != nil {
 		return ""
 	}
-	host := loopback(2)
 	start(t, isListening(host, "Redis"), program, "--bind", host, "--port", ports["Redis"], "--dir", t.TempDir(), "--save", "")
 	return host
 }
 
-// serveMariaDB runs a real MariaDB until the end of the test, and returns its address, or "" if there is none on this machine. It lets
-// everybody in, so it can do without the tables of a real installation, and has an empty database "app".
+// serveMariaDB runs MariaDB until the test ends. It returns the host, or "" if MariaDB is not
+// installed. The server skips authentication, so it needs no system tables, and has an empty
+// database "app".
 func serveMariaDB(t *testing.T) string {
 	t.Helper()
 	program, err := exec.LookPath("mariadbd")
@@ -171,7 +177,7 @@ func serveMariaDB(t *testing.T) string {
 	return host
 }
 
-// isListening tells whether somebody serves the protocol there.
+// isListening returns a probe that checks whether a host accepts connections for a protocol.
 func isListening(host, protocol string) func() error {
 	return func() error {
 		c, err := net.Dial("tcp", addressOf(host, protocol))
@@ -182,19 +188,19 @@ func isListening(host, protocol string) func() error {
 	}
 }
 
-// loopback returns an address that no other process uses on this machine.
+// loopback returns a loopback address that is unique to this process.
 func loopback(n int) string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid%250, pid/250%250, 100+n)
 }
 
-// start runs a server until the end of the test, and returns when it is ready.
+// start runs a server until the test ends, and waits until it is ready.
 func start(t *testing.T, ready func() error, argv ...string) {
 	t.Helper()
 	launch(t, argv...).await(t, ready)
 }
 
-// server is a program that runs until the end of the test.
+// server is a process that runs until the test ends.
 type server struct {
 	*harness.Process
 	name   string
@@ -212,7 +218,7 @@ func launch(t *testing.T, argv ...string) *server {
 	return s
 }
 
-// await returns when the server is ready.
+// await waits until the server is ready.
 func (s *server) await(t *testing.T, ready func() error) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -226,9 +232,9 @@ func (s *server) await(t *testing.T, ready func() error) {
 		select {
 		case <-tick.C:
 		case <-s.Ended():
-			t.Fatalf("%s ended: %s", s.name, s.output.String())
+			t.Fatalf("%s exited: %s", s.name, s.output.String())
 		case <-deadline:
-			t.Fatalf("%s did not come up: %v: %s", s.name, err, s.output.String())
+			t.Fatalf("%s did not become ready: %v: %s", s.name, err, s.output.String())
 		}
 	}
 }

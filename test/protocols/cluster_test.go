@@ -7,19 +7,20 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// node is one of three that are a cluster. It keeps its data when it is killed.
+// node is a member of a three-node cluster. Its data survives a kill.
 type node struct {
 	*server
 	name, host string
 	argv       []string
 }
 
-// startNodes starts three nodes with all their doors open, and returns when they can be used.
-func startNodes(t *testing.T) []*node {
+// startNodes starts a durable cluster with all protocols, and waits until it is ready.
+func startNodes(t *testing.T, flags ...string) []*node {
 	t.Helper()
 	var nodes []*node
 	var members []string
@@ -31,8 +32,9 @@ func startNodes(t *testing.T) []*node {
 	for _, n := range nodes {
 		n.argv = []string{
 			program, "serve", "--name", n.name, "--data-dir", filepath.Join(dir, n.name), "--cluster-listen", n.host + ":7334", "--cluster", strings.Join(members, ","),
-			"--listen", addressOf(n.host, "seed"), "--terraform", "--redis-listen", addressOf(n.host, "Redis"), "--mysql-listen", addressOf(n.host, "MySQL"), "--max-ttl", "5s",
+			"--listen", addressOf(n.host, "HTTP"), "--terraform", "--redis-listen", addressOf(n.host, "Redis"), "--mysql-listen", addressOf(n.host, "MySQL"),
 		}
+		n.argv = append(n.argv, flags...)
 		n.server = launch(t, n.argv...)
 	}
 	for _, n := range nodes {
@@ -41,23 +43,30 @@ func startNodes(t *testing.T) []*node {
 	return nodes
 }
 
-// leader returns the node that leads.
-func (r *relay) leader() *node {
-	r.Helper()
-	reply, err := http.Get("http://" + addressOf(r.nodes[0].host, "seed") + "/v1/cluster")
+// startFollower starts a cluster and returns the host of a follower.
+func startFollower(t *testing.T) string {
+	t.Helper()
+	nodes := startNodes(t)
+	return nodes[(slices.Index(nodes, leaderOf(t, nodes))+1)%len(nodes)].host
+}
+
+// leaderOf returns the cluster's leader.
+func leaderOf(t *testing.T, nodes []*node) *node {
+	t.Helper()
+	reply, err := http.Get("http://" + addressOf(nodes[0].host, "HTTP") + "/v1/cluster")
 	if err != nil {
-		r.Fatal(err)
+		t.Fatal(err)
 	}
 	defer func() { _ = reply.Body.Close() }()
 	var cluster struct{ Leader string }
 	if err := json.NewDecoder(reply.Body).Decode(&cluster); err != nil {
-		r.Fatal(err)
+		t.Fatal(err)
 	}
-	for _, n := range r.nodes {
+	for _, n := range nodes {
 		if n.name == cluster.Leader {
 			return n
 		}
 	}
-	r.Fatalf("%q leads", cluster.Leader)
+	t.Fatalf("unknown leader %q", cluster.Leader)
 	return nil
 }

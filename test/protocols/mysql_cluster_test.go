@@ -17,16 +17,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// TestMySQLOnThreeNodes has MariaDB's client lock at a cluster, with a connection to each node.
+// TestMySQLOnThreeNodes runs the MariaDB client against a cluster, with connections to every node.
 func TestMySQLOnThreeNodes(t *testing.T) {
 	prereq.Tool(t, "mariadb")
 	nodes := serveCluster(t)
-	t.Run("connections have ids of their own", nodes.connectionIDs)
-	t.Run("other protocols have the same locks", nodes.otherProtocols)
+	t.Run("connection IDs are unique", nodes.connectionIDs)
+	t.Run("other protocols share the locks", nodes.otherProtocols)
 	t.Run("KILL ends a connection of another node", nodes.kill)
 	t.Run("KILL QUERY ends a wait at another node", nodes.killQuery)
 	t.Run("a deadlock over two nodes is an error", nodes.deadlock)
-	t.Run("without a majority the connection ends before its lock passes on", nodes.loseQuorum) // the last: it disturbs the others
+	// last, because it disrupts the cluster
+	t.Run("without a quorum the connection closes before its lock passes on", nodes.loseQuorum)
 }
 
 type mysqlNode struct {
@@ -36,7 +37,7 @@ type mysqlNode struct {
 
 type mysqlNodes [3]mysqlNode
 
-// serveCluster runs three nodes, on which the lock of a connection that is not renewed ends after 5 seconds.
+// serveCluster runs three in-memory nodes, on which an unrenewed session expires after 5 seconds.
 func serveCluster(t *testing.T) (nodes mysqlNodes) {
 	t.Helper()
 	var members []string
@@ -45,7 +46,7 @@ func serveCluster(t *testing.T) (nodes mysqlNodes) {
 		members = append(members, fmt.Sprintf("n%d=%s:7334", i+1, nodes[i].host))
 	}
 	for i, n := range nodes {
-		nodes[i].server = launch(t, program, "serve", "--volatile", "--name", fmt.Sprintf("n%d", i+1), "--listen", addressOf(n.host, "seed"),
+		nodes[i].server = launch(t, program, "serve", "--volatile", "--name", fmt.Sprintf("n%d", i+1), "--listen", addressOf(n.host, "HTTP"),
 			"--mysql-listen", addressOf(n.host, "MySQL"), "--redis-listen", addressOf(n.host, "Redis"), "--cluster-listen", n.host+":7334", "--cluster", strings.Join(members, ","), "--max-ttl", "5s")
 	}
 	for _, n := range nodes {
@@ -54,7 +55,7 @@ func serveCluster(t *testing.T) (nodes mysqlNodes) {
 	return nodes
 }
 
-// mysqlConnection is one of MariaDB's client, which asks what it is told.
+// mysqlConnection is a running MariaDB command-line client.
 type mysqlConnection struct {
 	t       *testing.T
 	in      io.Writer
@@ -85,10 +86,10 @@ func (n mysqlNode) connect(t *testing.T) *mysqlConnection {
 	return &mysqlConnection{t, in, bufio.NewScanner(out)}
 }
 
-// eval returns the value that an expression has, or the error.
+// eval returns the value of an expression, or the error message.
 func (c *mysqlConnection) eval(expression string) string { return c.do("SELECT " + expression) }
 
-// do returns the one line that the statements print.
+// do runs statements and returns the single line that they print.
 func (c *mysqlConnection) do(statements string) string {
 	if _, err := io.WriteString(c.in, statements+";\n"); err != nil {
 		c.t.Error(err)
@@ -97,7 +98,7 @@ func (c *mysqlConnection) do(statements string) string {
 	return c.results.Text()
 }
 
-// evalAsync is ask for what has to wait.
+// evalAsync is eval for an expression that blocks.
 func (c *mysqlConnection) evalAsync(expression string) <-chan string {
 	result := make(chan string, 1)
 	go func() { result <- c.eval(expression) }()
@@ -107,14 +108,14 @@ func (c *mysqlConnection) evalAsync(expression string) <-chan string {
 func (c *mysqlConnection) want(expression, result string) {
 	c.t.Helper()
 	if got := c.eval(expression); got != result {
-		c.t.Errorf("%s is %s, and not %s", expression, got, result)
+		c.t.Errorf("%s: got %s, want %s", expression, got, result)
 	}
 }
 
 func expect(t *testing.T, what, got, prefix string) {
 	t.Helper()
 	if !strings.HasPrefix(got, prefix) {
-		t.Errorf("%s: %s, and not %s", what, got, prefix)
+		t.Errorf("%s: got %s, want %s", what, got, prefix)
 	}
 }
 
@@ -134,7 +135,7 @@ func (nodes *mysqlNodes) connectionIDs(t *testing.T) {
 
 func (nodes *mysqlNodes) otherProtocols(t *testing.T) {
 	get := func(path string) string {
-		result, err := http.Get("http://" + addressOf(nodes[1].host, "seed") + path)
+		result, err := http.Get("http://" + addressOf(nodes[1].host, "HTTP") + path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +154,7 @@ func (nodes *mysqlNodes) otherProtocols(t *testing.T) {
 	c.want("GET_LOCK('Others', 0)", "1")
 	expect(t, "getLock", get("/getLock/others"), "false")
 	if token, found := c.eval("LOCK_TOKEN('Others')"), get("/v1/locks/others"); !strings.Contains(found, `"token":`+token+`,`) {
-		t.Errorf("the fencing token is %s, in %s", token, found)
+		t.Errorf("got the fencing token %s, but the HTTP API shows %s", token, found)
 	}
 }
 
@@ -163,7 +164,7 @@ func (nodes *mysqlNodes) kill(t *testing.T) {
 	other.want("GET_LOCK('kill', 0)", "0")
 	expect(t, "KILL", other.do("KILL "+holder.eval("CONNECTION_ID()")+"; SELECT 'done'"), "done")
 	other.want("GET_LOCK('kill', 60)", "1")
-	expect(t, "the connection", holder.eval("1"), "ERROR 20") // 2006 or 2013: it is lost
+	expect(t, "the connection", holder.eval("1"), "ERROR 20") // 2006 or 2013: connection lost
 }
 
 func (nodes *mysqlNodes) killQuery(t *testing.T) {
@@ -171,7 +172,8 @@ func (nodes *mysqlNodes) killQuery(t *testing.T) {
 	holder.want("GET_LOCK('query', 0)", "1")
 	kill := "KILL QUERY " + waiter.eval("CONNECTION_ID()") + "; SELECT 'done'"
 	for result := waiter.evalAsync("GET_LOCK('query', 600)"); ; {
-		expect(t, "KILL QUERY", killer.do(kill), "done") // again and again: it may come before the wait
+		// repeat it, since it may arrive before the wait starts
+		expect(t, "KILL QUERY", killer.do(kill), "done")
 		select {
 		case got := <-result:
 			expect(t, "the wait", got, "ERROR 1317")
@@ -215,9 +217,9 @@ func (nodes *mysqlNodes) loseQuorum(t *testing.T) {
 	}
 	expect(t, "the connection", ended, "ERROR 20")
 	other, result := nodes[1].connect(t), ""
-	for result != "1" { // it may be refused until there is a leader
+	for result != "1" { // fails until a leader is elected
 		if result = other.eval("GET_LOCK('majority', 60)"); result == "" {
-			t.Fatal("nobody gets the lock")
+			t.Fatal("the client exited before it acquired the lock")
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// TestMySQLExpressionsMatchMariaDB asks MariaDB and our door for the values of many expressions. Names of locks are made by them, so ours has to be the same,
-// character for character, or an error.
+// Applications compute lock names with SQL expressions, so each random expression must either have
+// exactly the value that MariaDB gives it, or fail.
 func TestMySQLExpressionsMatchMariaDB(t *testing.T) {
 	prereq.Tool(t, "mariadb")
 	if _, err := exec.LookPath("mariadbd"); err != nil {
@@ -34,16 +34,16 @@ func TestMySQLExpressionsMatchMariaDB(t *testing.T) {
 			if strings.HasPrefix(got, "ERROR ") {
 				rejected++
 			} else if got != want {
-				t.Errorf("with %s, %s is %q, and %q for MariaDB", settings, e, got, want)
+				t.Errorf("with %s, %s: got %q, MariaDB returns %q", settings, e, got, want)
 			}
 		}
 		if rejected > each/2 {
-			t.Errorf("with %s, %d of %d expressions were refused", settings, rejected, each)
+			t.Errorf("with %s, %d of %d expressions were rejected", settings, rejected, each)
 		}
 	}
 }
 
-// generator makes expressions at random.
+// generator generates random expressions.
 type generator struct{ *rand.Rand }
 
 func (g generator) pick(of ...string) string { return of[g.IntN(len(of))] }
@@ -63,7 +63,7 @@ func (g generator) value() string {
 	}
 }
 
-// expression makes one that is so many deep at most.
+// expression returns an expression of at most the given depth.
 func (g generator) expression(depth int) string {
 	if depth == 0 || g.IntN(4) == 0 {
 		return g.value()

@@ -12,6 +12,7 @@ import (
 )
 
 var mysqlClients = []client{
+	{"MySQL", "go-sql-driver/mysql", golang("mysql"), 6},
 	{"MySQL", "mariadb", []string{"bash", "mariadb.sh"}, 6},
 	{"MySQL", "PyMySQL", python("py_dbapi.py", "pymysql"), 7},
 	{"MySQL", "mysqlclient", python("py_dbapi.py", "MySQLdb"), 7},
@@ -25,7 +26,7 @@ var mysqlClients = []client{
 	{"MySQL", "MariaDB Connector/J", java("MariaDB"), 6},
 }
 
-// TestMySQLManual runs the examples of docs/migrate/mysql.md. Its tables are tested in internal/server.
+// TestMySQLManual runs the examples of docs/migrate/mysql.md.
 func TestMySQLManual(t *testing.T) {
 	blocks, err := document.Read("docs/migrate/mysql.md", "<!-- run mysql -->")
 	if err != nil || len(blocks) == 0 {
@@ -37,7 +38,7 @@ func TestMySQLManual(t *testing.T) {
 	}
 	const apiKey = "the-key-of-this-test"
 	host := serve(t, "--api-key", apiKey)
-	h := &document.House{Address: addressOf(host, "seed"), Program: program, Python: interpreter}
+	h := &document.House{Address: addressOf(host, "HTTP"), Program: program, Python: interpreter}
 	for _, b := range blocks {
 		for i, line := range b.Code {
 			b.Code[i] = strings.ReplaceAll(line, "127.0.0.1", host)
@@ -49,8 +50,8 @@ func TestMySQLManual(t *testing.T) {
 	}
 }
 
-// TestMySQLLibraryStatements has what libraries send whose languages are on few machines, in this order on one connection. MariaDB gives the same
-// answers.
+// TestMySQLLibraryStatements replays, on one connection, the statements of libraries whose
+// languages are rarely installed. MariaDB must give the same results.
 func TestMySQLLibraryStatements(t *testing.T) {
 	prereq.Tool(t, "mariadb")
 	hosts := []string{serve(t)}
@@ -72,7 +73,7 @@ func TestMySQLLibraryStatements(t *testing.T) {
 			{"SELECT RELEASE_ALL_LOCKS()", "2"},
 		} {
 			if got := c.do(s.statement); got != s.reply {
-				t.Errorf("%s at %s: %s, and not %s", s.statement, host, got, s.reply)
+				t.Errorf("%s at %s: got %s, want %s", s.statement, host, got, s.reply)
 			}
 		}
 	}

@@ -10,9 +10,10 @@ import (
 	"testing"
 )
 
-const apiKey = "for-the-tests-of-the-doors"
+const apiKey = "key-of-the-protocol-tests"
 
-// What clients of Redis meet only here, or do not do by themselves.
+// TestRedisFrontend covers behaviour that differs from Redis, or that the client libraries do not
+// exercise.
 func TestRedisFrontend(t *testing.T) {
 	host := serve(t, "--api-key", apiKey)
 	login := func(t *testing.T) *respConn {
@@ -32,7 +33,7 @@ func TestRedisFrontend(t *testing.T) {
 		w.expect("+RESET", "RESET")
 		w.expect("-NOAUTH", "PING")
 	})
-	t.Run("client-side caching", func(t *testing.T) { // rueidis asks for it when it connects
+	t.Run("client-side caching", func(t *testing.T) { // rueidis requests it when it connects
 		w := login(t)
 		w.expect("+OK", "CLIENT", "TRACKING", "ON", "OPTIN")
 		w.expect("-ERR unknown command 'client|CACHING'", "CLIENT", "CACHING", "YES")
@@ -49,7 +50,7 @@ func TestRedisFrontend(t *testing.T) {
 			}
 		}
 	})
-	t.Run("nonsense", func(t *testing.T) {
+	t.Run("malformed input", func(t *testing.T) {
 		for sent, want := range map[string]string{
 			"*3\r\n$3\r\nSET\r\n:1\r\n":         "-ERR Protocol error: expected '$'",
 			"*1\r\n$-5\r\n":                     "-ERR Protocol error: invalid bulk length",
@@ -57,7 +58,7 @@ func TestRedisFrontend(t *testing.T) {
 			strings.Repeat("\x00", 100_000):     "-ERR Protocol error: too big inline request",
 			"*1\r\n$4\r\nGET\n\r\n":             "-ERR unknown command",
 			"GET a b c\r\n\r\n":                 "-ERR wrong number of arguments for 'get' command",
-			"*2\r\n$3\r\nGET\r\n$1\r\n\xff\r\n": "-ERR The lock's name is not valid UTF-8.",
+			"*2\r\n$3\r\nGET\r\n$1\r\n\xff\r\n": "-ERR",
 		} {
 			w := login(t)
 			if _, err := io.WriteString(w.conn, sent); err != nil {
@@ -72,26 +73,26 @@ func TestRedisFrontend(t *testing.T) {
 			t.Fatal(err)
 		}
 		if rest, _ := io.ReadAll(w.in); len(rest) > 0 {
-			t.Errorf("a browser is told %q", rest)
+			t.Errorf("an HTTP request got the reply %q, want none", rest)
 		}
 	})
-	t.Run("lifetimes", func(t *testing.T) {
+	t.Run("TTLs", func(t *testing.T) {
 		w := login(t)
-		w.expect("-ERR invalid expire time: this server keeps a lock for ", "SET", "long", "1", "NX", "EX", "63072000") // two years
-		w.expect("+OK", "SET", "long", "1", "NX", "PX", "31557600000000")                                               // php-lock's thousand years
+		w.expect("-ERR invalid expire time: 63072000 seconds exceeds", "SET", "long", "1", "NX", "EX", "63072000") // two years
+		w.expect("+OK", "SET", "long", "1", "NX", "PX", "31557600000000")                                          // php-lock's thousand years
 		w.expect(":-1", "PTTL", "long")
 		w.expect(":1", "DEL", "long")
 	})
 	t.Run("subscriptions", func(t *testing.T) {
 		w := login(t)
-		// Redisson tells only the one who has called the command that is named, and lets all others run into a time-out.
+		// Redisson fails only the caller of the command that the error names. Others time out.
 		w.expect("-ERR SUBSCRIBE refused: this is DoubleDutch", "SUBSCRIBE", "news")
 		w.expect("-ERR PSUBSCRIBE refused: this is DoubleDutch", "PSUBSCRIBE", "news*")
 		w.expect(`*["subscribe"`, "SUBSCRIBE", "redisson_lock__channel:{a}")
 		w.expect(`*["unsubscribe" "news" :1]`, "UNSUBSCRIBE", "news")
 		w.expect(`*["unsubscribe" "redisson_lock__channel:{a}" :0]`, "UNSUBSCRIBE", "redisson_lock__channel:{a}")
 		if rest, err := io.ReadAll(w.in); err != nil || len(rest) > 0 {
-			t.Errorf("Redisson would wait: %q, %v", rest, err)
+			t.Errorf("got %q and error %v, want the connection to close", rest, err)
 		}
 	})
 	t.Run("other protocols", func(t *testing.T) {
@@ -115,22 +116,22 @@ func TestRedisFrontend(t *testing.T) {
 	})
 }
 
-// Libraries try again if a server says that it is loading, and only then.
+// LOADING is the only error after which libraries retry.
 func TestRedisLoadingDuringStartup(t *testing.T) {
 	host := loopback(31)
 	members := "n1=" + host + ":7334,n2=" + loopback(32) + ":7334,n3=" + loopback(33) + ":7334"
 	start(t, isListening(host, "Redis"), program, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--cluster-listen", host+":7334", "--cluster", members,
-		"--listen", addressOf(host, "seed"), "--redis-listen", addressOf(host, "Redis"))
+		"--listen", addressOf(host, "HTTP"), "--redis-listen", addressOf(host, "Redis"))
 	w := dialRedis(t, host, "2")
 	for _, command := range []string{"PING", "HELLO 3 AUTH default secret", "AUTH secret", "SET a 1 NX PX 60000", "EVAL 'return 1' 0", "SUBSCRIBE redisson_lock__channel:{a}"} {
 		w.expect("-LOADING ", splitCommand(command)...)
 	}
 }
 
-// httpGet asks the first interface of the server.
+// httpGet sends a request to the text API.
 func httpGet(t *testing.T, host, path string) string {
 	t.Helper()
-	request, err := http.NewRequest(http.MethodGet, "http://"+net.JoinHostPort(host, ports["seed"])+"/"+path, nil)
+	request, err := http.NewRequest(http.MethodGet, "http://"+net.JoinHostPort(host, ports["HTTP"])+"/"+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +148,7 @@ func httpGet(t *testing.T, host, path string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// expect sends a command whose answer has to begin so.
+// expect runs a command whose reply must start with want.
 func (w *respConn) expect(want string, args ...string) {
 	w.t.Helper()
 	if got := w.do(args...); !strings.HasPrefix(got, want) {

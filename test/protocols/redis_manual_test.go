@@ -14,7 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// exampleWrappers are the programs in which the examples of docs/migrate/redis.md run: the file, its text, and what runs it in the directory clients.
+// exampleWrappers complete the examples of docs/migrate/redis.md to programs. run is the command
+// that runs the file in the directory clients.
 var exampleWrappers = map[string]struct {
 	file, before, after string
 	run                 []string
@@ -53,14 +54,14 @@ class Example {
 	},
 }
 
-// TestRedisManual runs each example of the page with its library, and sees that a lock was taken.
+// TestRedisManual runs each example with its library, and checks that it acquired one lock.
 func TestRedisManual(t *testing.T) {
 	blocks, err := document.Read("docs/migrate/redis.md", "<!-- run redis -->")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(blocks) != len(exampleWrappers) {
-		t.Fatalf("%d examples are marked", len(blocks))
+		t.Fatalf("got %d marked examples, want %d", len(blocks), len(exampleWrappers))
 	}
 	host := serve(t, "--api-key", apiKey)
 	for _, b := range blocks {
@@ -82,13 +83,46 @@ func TestRedisManual(t *testing.T) {
 				t.Fatalf("%v: %s", err, out)
 			}
 			if now := newestToken(t, host); now != before+2 {
-				t.Errorf("%d locks were taken", now-before-1)
+				t.Errorf("the example acquired %d locks, want 1", now-before-1)
 			}
 		})
 	}
 }
 
-// newestToken takes a lock, and returns its token.
+// cutoverCheck runs after the manual's example. Adjacent phases must exclude each other, in both
+// directions, and must leave no lock behind.
+const cutoverCheck = `
+const { default: assert } = await import("node:assert/strict");
+const pairs = [["redis", "both"], ["both", "redis"], ["both", "doubledutch"], ["doubledutch", "both"]];
+await Promise.all(pairs.map(async ([first, second]) => {
+	const name = first + "-" + second;
+	await withLock(first, name, 600_000, () => assert.rejects(withLock(second, name, 600_000, () => {}), { name: "LockError" }));
+	assert.equal(await withLock(second, name, 600_000, () => "ran"), "ran");
+}));
+process.exit();
+`
+
+// TestRedlockCutover runs the manual's migration against three Redis servers and ours.
+func TestRedlockCutover(t *testing.T) {
+	prereq.Tool(t, "node")
+	prereq.Tool(t, "redis-server")
+	blocks, err := document.Read("docs/migrate/redis.md", "<!-- run redlock -->")
+	if err != nil || len(blocks) != 1 {
+		t.Fatalf("got %d marked examples and error %v, want 1", len(blocks), err)
+	}
+	hosts := []string{"locks.example.com", serve(t, "--api-key", apiKey)}
+	for i := range 3 {
+		hosts = append(hosts, "redis-"+strconv.Itoa(i+1), serveRedisAt(t, loopback(41+i)))
+	}
+	code := strings.NewReplacer(hosts...).Replace(strings.Join(blocks[0].Code, "\n")) + cutoverCheck
+	cmd := exec.CommandContext(t.Context(), "node", "--input-type=module", "--eval", code)
+	cmd.Dir, cmd.Env = "clients", append(document.Environment(), "DOUBLEDUTCH_API_KEY="+apiKey)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// newestToken acquires a lock and returns its fencing token.
 func newestToken(t *testing.T, host string) int {
 	t.Helper()
 	w := dialRedis(t, host, "2")

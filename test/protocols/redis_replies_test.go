@@ -17,8 +17,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// sameReplies are commands that a real Redis and this server answer alike, errors included. Each line has a connection of its own, and begins
-// without keys. Words are separated by blanks, or stand in single quotes.
+// sameReplies lists commands to which Redis and this server reply identically, including errors.
+// Each line runs on a new connection and starts without keys. Arguments are separated by spaces, or
+// enclosed in single quotes.
 var sameReplies = []string{
 	"SET a 1; GET a; get a; GET b; EXISTS a b a; TYPE a; TYPE b; STRLEN a; STRLEN b; DEL a b; GET a; SET a ''; GET a; GETRANGE a 0 -1",
 	"SET a x NX; SET a y NX; GET a; SET a y XX; GET a; SET b y XX; GET b; SETNX a z; SETNX b z; SETNX b z; DEL a a; UNLINK a b",
@@ -69,16 +70,16 @@ var sameReplies = []string{
 	"READONLY; CLUSTER INFO; CONFIG GET nothing; CONFIG; BLPOP lock-signal:x y; BLPOP lock-signal:x -1",
 }
 
-// differentReplies are commands that are answered in another way here, and why.
+// differentReplies lists the intended differences from Redis.
 var differentReplies = []struct{ why, before, command, ours, reference string }{
-	{"centuries are for ever", "SET a 1 EX 18446744074", "TTL a", ":-1", ":18446744074"},
-	{"all databases are the same", "", "SELECT 99", "+OK", "-ERR DB index is out of range"},
+	{"a TTL of centuries is persistent", "SET a 1 EX 18446744074", "TTL a", ":-1", ":18446744074"},
+	{"all databases share their keys", "", "SELECT 99", "+OK", "-ERR DB index is out of range"},
 	{"the locks of different libraries exclude each other", "SET a 1", "HEXISTS a f", ":0", "-WRONGTYPE Operation against a key holding the wrong kind of value"},
-	{"the same", "HINCRBY a f 1", "SET a 1 NX GET", `"held with the token `, "-WRONGTYPE Operation against a key holding the wrong kind of value"},
-	{"a signal is there as long as the lock is free", "", "BLPOP lock-signal:x 0.01", `*["lock-signal:x" "1"]`, ""},
-	{"a client may bring a password that nobody wants", "", "AUTH x", "+OK", "-ERR AUTH <password> called without any password"},
-	{"a script has its globals for itself", "", "EVAL 'x = 1' 0", "", "-ERR user_script:1: Attempt to modify a readonly table"},
-	{"there are no data", "", "INCR a", "-ERR unknown command 'INCR': this is DoubleDutch, a lock server, and no Redis", ":1"},
+	{"GET works on a hash", "HINCRBY a f 1", "SET a 1 NX GET", `"held with the token `, "-WRONGTYPE Operation against a key holding the wrong kind of value"},
+	{"a signal exists while its lock is free", "", "BLPOP lock-signal:x 0.01", `*["lock-signal:x" "1"]`, ""},
+	{"a password is accepted when none is required", "", "AUTH x", "+OK", "-ERR AUTH <password> called without any password"},
+	{"each script has its own globals", "", "EVAL 'x = 1' 0", "", "-ERR user_script:1: Attempt to modify a readonly table"},
+	{"data commands are rejected", "", "INCR a", "-UNSUPPORTED unknown command 'INCR'", ":1"},
 }
 
 func TestRedisRepliesMatchRedis(t *testing.T) {
@@ -92,7 +93,7 @@ func TestRedisRepliesMatchRedis(t *testing.T) {
 			h, r := dialRedis(t, ours, version), dialRedis(t, reference, version)
 			for command := range strings.SplitSeq(line, "; ") {
 				if got, want := h.do(splitCommand(command)...), r.do(splitCommand(command)...); got != want {
-					t.Errorf("RESP%s: %s\n  in %s\n here: %s\nthere: %s", version, command, line, got, want)
+					t.Errorf("RESP%s: %s\n  in %s\n ours: %s\nRedis: %s", version, command, line, got, want)
 				}
 			}
 		}
@@ -103,14 +104,16 @@ func TestRedisRepliesMatchRedis(t *testing.T) {
 				r.do(splitCommand(d.before)...)
 			}
 			if got, want := h.do(splitCommand(d.command)...), r.do(splitCommand(d.command)...); !strings.HasPrefix(got, d.ours) || !strings.HasPrefix(want, d.reference) {
-				t.Errorf("RESP%s: %s\n here: %s\nthere: %s", version, d.command, got, want)
+				t.Errorf("RESP%s: %s\n ours: %s\nRedis: %s", version, d.command, got, want)
 			}
 		}
 	}
-	t.Run("at random", func(t *testing.T) { compareRandomPipelines(t, dialRedis(t, ours, "3"), dialRedis(t, reference, "3")) })
+	t.Run("random pipelines", func(t *testing.T) { compareRandomPipelines(t, 1, ours, reference) })
+	t.Run("random pipelines at a follower", func(t *testing.T) { compareRandomPipelines(t, 2, startFollower(t), reference) })
 }
 
-// What libraries have as scripts: Redisson's to lock, to renew and to release, and how nearly all others release.
+// Scripts that libraries use: Redisson's lock, renewal and unlock, and the release and renewal of
+// most others.
 const (
 	redissonLock = `if ((redis.call('exists', KEYS[1]) == 0) or (redis.call('hexists', KEYS[1], ARGV[2]) == 1)) then redis.call('hincrby', KEYS[1], ARGV[2], 1);
 		redis.call('pexpire', KEYS[1], ARGV[1]); return nil; end; return redis.call('pttl', KEYS[1]) > 0;`
@@ -120,53 +123,71 @@ const (
 		local counter = redis.call('hincrby', KEYS[1], ARGV[3], -1); if (counter > 0) then redis.call('pexpire', KEYS[1], ARGV[2]); redis.call('set', KEYS[3], 0, 'px', ARGV[5]); return 0;
 		else redis.call('del', KEYS[1]); redis.call(ARGV[4], KEYS[2], ARGV[1]); redis.call('set', KEYS[3], 1, 'px', ARGV[5]); return 1; end;`
 	release = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end`
-	extend  = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end`
+	acquire = `local ok = redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) redis.call('get', KEYS[1]) return ok`
+	obtain  = `local v = redis.call('get', KEYS[1]) if v == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) + 1 end
+		if not v then redis.call('set', KEYS[1], ARGV[1], 'PX', ARGV[2]) return 1 end return 0`
+	extend = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end`
 )
 
-// compareRandomPipelines has a few clients take the same few locks in turn.
-func compareRandomPipelines(t *testing.T, ours, reference *respConn) {
-	const seed, commands = 1, 2000
+// compareRandomPipelines sends the same random pipelines over a few keys to both servers.
+func compareRandomPipelines(t *testing.T, seed uint64, ourHost, redisHost string) {
+	ours, reference := dialRedis(t, ourHost, "3"), dialRedis(t, redisHost, "3")
+	reference.do("FLUSHALL")
 	random := rand.New(rand.NewPCG(seed, 0))
-	pick := func(of ...string) string { return of[random.IntN(len(of))] }
-	for range commands {
-		key, value := pick("a", "b"), pick("x", "y", "z")
-		latch := "redisson_unlock_latch:{lock}:" + pick("1", "2", "3")
-		var command []string
-		switch random.IntN(16) {
-		case 0, 1:
-			command = []string{"SET", key, value, "NX", "PX", "60000"}
-		case 2:
-			command = []string{"SET", key, value, pick("XX", "GET", "KEEPTTL", "NX")}
-		case 3:
-			command = []string{pick("GET", "STRLEN", "EXISTS", "TYPE", "DEL", "UNLINK"), pick("a", "b", "c")}
-		case 4:
-			command = []string{pick("SETNX", "SET"), key, value}
-		case 5, 6:
-			command = []string{"EVAL", release, "1", key, value}
-		case 7:
-			command = []string{"EVAL", extend, "1", key, value, "90000"}
-		case 8, 9:
-			command = []string{"EVAL", redissonLock, "1", "lock", "60000", value}
-		case 10:
-			command = []string{"EVAL", redissonRenew, "2", "lock", "c", "60000", value, value}
-		case 11:
-			command = []string{"EVAL", redissonUnlock, "3", "lock", "redisson_lock__channel:{lock}", latch, "0", "60000", value, "PUBLISH", "60000"}
-		case 12:
-			command = []string{"DEL", latch}
-		case 13:
-			command = []string{pick("MSETNX", "MSET"), "a", value, key, value}
-		case 14:
-			command = []string{pick("WATCH", "MULTI", "EXEC", "EXEC", "DISCARD", "UNWATCH"), key}[:1+random.IntN(2)]
-		case 15:
-			command = []string{pick("GETSET", "EXPIRE", "PTTL"), key, "100"}
+	for range 60 {
+		pipeline := make([][]string, 1+random.IntN(64))
+		lockCommandsOnly := random.IntN(2) == 0 // which form long windows
+		for i := range pipeline {
+			pipeline[i] = randomCommand(random, lockCommandsOnly)
 		}
-		if got, want := ours.do(command...), reference.do(command...); got != want {
-			t.Fatalf("seed %d: %q\n here: %s\nthere: %s", seed, command, got, want)
+		ours.send(pipeline...)
+		reference.send(pipeline...)
+		for i, command := range pipeline {
+			if got, want := ours.reply(), reference.reply(); got != want {
+				t.Fatalf("seed %d: %q\n after %.30q\n ours: %s\nRedis: %s", seed, command, pipeline[:i], got, want)
+			}
 		}
 	}
 }
 
-// respConn is a connection that speaks the protocol of Redis.
+func randomCommand(random *rand.Rand, lockCommandsOnly bool) []string {
+	pick := func(of ...string) string { return of[random.IntN(len(of))] }
+	key, value := pick("a", "b"), pick("x", "y", "\x00\xff")
+	latch := "redisson_unlock_latch:{lock}:" + pick("1", "2", "3")
+	kinds := 18
+	if lockCommandsOnly {
+		key, kinds = pick("a", "b", "d", "e", "f", "g", "h", "i"), 6
+	}
+	switch random.IntN(kinds) {
+	case 0, 1:
+		return []string{"SET", key, value, "NX", "PX", pick("600000", "600000", "600000", "0")}
+	case 2, 3:
+		return []string{"EVAL", release, "1", key, value}
+	case 4, 5:
+		return []string{"EVAL", pick(extend, acquire, obtain), "1", key, value, "900000"}
+	case 6:
+		return []string{"SET", key, value, pick("XX", "GET", "KEEPTTL", "NX")}
+	case 7:
+		return []string{pick("GET", "STRLEN", "EXISTS", "TYPE", "DEL", "UNLINK"), pick("a", "b", "c")}
+	case 8:
+		return []string{pick("SETNX", "SET"), key, value}
+	case 9, 10:
+		return []string{"EVAL", redissonLock, "1", "lock", "600000", value}
+	case 11:
+		return []string{"EVAL", redissonRenew, "2", "lock", "c", "600000", value, value}
+	case 12:
+		return []string{"EVAL", redissonUnlock, "3", "lock", "redisson_lock__channel:{lock}", latch, "0", "600000", value, "PUBLISH", "60000"}
+	case 13:
+		return []string{"DEL", latch}
+	case 14:
+		return []string{pick("MSETNX", "MSET"), "a", value, key, value}
+	case 15:
+		return []string{pick("GETSET", "EXPIRE", "PTTL"), key, "1000"}
+	}
+	return []string{pick("WATCH", "MULTI", "EXEC", "EXEC", "DISCARD", "UNWATCH"), key}[:1+random.IntN(2)]
+}
+
+// respConn is a connection that speaks the Redis protocol.
 type respConn struct {
 	t    *testing.T
 	conn net.Conn
@@ -186,18 +207,22 @@ func dialRedis(t *testing.T, host, version string) *respConn {
 	return w
 }
 
-// do sends a command and returns its answer, as redis-cli would print it on one line.
+// do runs a command and returns its reply on one line.
 func (w *respConn) do(args ...string) string {
 	w.t.Helper()
-	w.send(args...)
+	w.send(args)
 	return w.reply()
 }
 
-func (w *respConn) send(args ...string) {
+// send sends commands with one write.
+func (w *respConn) send(commands ...[]string) {
 	w.t.Helper()
-	b := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, word := range args {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(word), word)
+	var b []byte
+	for _, args := range commands {
+		b = fmt.Appendf(b, "*%d\r\n", len(args))
+		for _, arg := range args {
+			b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(arg), arg)
+		}
 	}
 	if _, err := w.conn.Write(b); err != nil {
 		w.t.Fatal(err)
@@ -214,7 +239,7 @@ func (w *respConn) reply() string {
 	kind, text := line[0], strings.TrimSpace(line[1:])
 	n, _ := strconv.Atoi(text)
 	switch {
-	case kind == '-': // a real Redis says in which script it was
+	case kind == '-': // Redis appends the script's name
 		text, _, _ = strings.Cut(text, " script: ")
 		return "-" + text
 	case strings.IndexByte("$*%>", kind) < 0 || n < 0:
@@ -235,7 +260,7 @@ func (w *respConn) reply() string {
 	return string(kind) + "[" + strings.Join(parts, " ") + "]"
 }
 
-// splitCommand splits a command as a shell would.
+// splitCommand splits a command into arguments as a shell would.
 func splitCommand(command string) (args []string) {
 	for i, part := range strings.Split(command, "'") {
 		if i%2 == 1 {

@@ -4,6 +4,7 @@ package protocols
 
 import (
 	"path/filepath"
+	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
 )
@@ -17,13 +18,32 @@ var redisClients = []client{
 	{"Redis", "redis-semaphore (npm)", []string{"node", "redis_semaphore.mjs"}, 4},
 	{"Redis", "redsync", golang("redsync"), 4},
 	{"Redis", "redislock", golang("redislock"), 5},
-	{"Redis", "Redisson", java("RedissonLocks"), 7},
+	{"Redis", "Redisson", java("RedissonLocks"), 8},
 	{"Redis", "ShedLock", java("ShedLock"), 4},
 	{"Redis", "Spring Integration", java("SpringIntegration"), 5},
-	{"MySQL", "go-sql-driver/mysql", golang("mysql"), 6},
 }
 
-// golang starts the program of clients/go, which make protocol-clients has built, for one of its clients.
+// sharedConnectionClients run 50 concurrent tasks over one connection.
+var sharedConnectionClients = []client{
+	{"Redis", "redis-semaphore on one ioredis connection", []string{"node", "ioredis_shared.mjs"}, 3},
+	{"Redis", "Spring Integration on one Lettuce connection", java("SpringLettuce"), 3},
+	{"Redis", "rueidislock", golang("rueidislock"), 3},
+}
+
+// TestClients runs these clients against a single node. At a follower, every command also crosses
+// the network, and renewals that queue behind other commands would arrive too late.
+func TestSharedConnectionAtFollower(t *testing.T) {
+	follower := startFollower(t)
+	for _, c := range sharedConnectionClients {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.run(t, follower)
+		})
+	}
+}
+
+// golang returns the command that runs one client of the program in clients/go, which make
+// protocol-clients builds.
 func golang(client string) []string {
 	program, err := filepath.Abs(filepath.Join(document.Root, "bin/protocol-clients/bin/clients"))
 	if err != nil {

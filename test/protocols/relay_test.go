@@ -19,51 +19,55 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// relay is a test in which one lock goes round between programs in five languages, over all protocols and three nodes, while leaders are
-// killed.
+// relay passes one lock between programs in five languages, over all protocols and three nodes,
+// while leaders are killed.
 //
-// The test is the referee. A program prints "ready" when it wants a turn, "in" when it has the lock and "out" before it gives it back. After each
-// line it waits for an answer. So the referee reads lines in the order in which things happen, and an "in" between the "in" and the "out" of
-// another program means that two were inside together.
+// A program prints "ready" when it wants a turn, "in" when it holds the lock, and "out" before it
+// releases the lock. After each line it waits for the test's reply, so the test sees the events in
+// order. An "in" between the "in" and the "out" of another program violates mutual exclusion.
 //
-// That is the server's fault only if every program leaves before its lock can end. Inside, a program asks the server for something and says "in"
-// again, as long as the answer is "stay":
+// That is the server's fault only if every program leaves before its lease can end. While it holds
+// the lock, a program alternates between a request to the server and another "in", for as long as
+// the reply is "stay":
 //
-//   - The lock of a MySQL client ends with the connection. When its node is killed, the next request fails at once, and the program says "out"
-//     before it connects again. The server gives the lock to nobody else until the session has expired, some seconds later.
-//   - All others have a key, and a lifetime that they count from before their request. They go on at another node, and say "out" when the time is over.
-//     The server counts from later on, and adds the time in which nobody leads.
+//   - A MySQL client's lock ends with its connection. When its node is killed, the next request
+//     fails immediately, and the program prints "out" before it reconnects. The lock is not granted
+//     again until the session expires, seconds later.
+//   - The other clients count their TTL from before the acquire. They fail over to another node,
+//     and print "out" when the TTL is over. The server starts counting later, and adds the time
+//     without a leader.
 //
-// So only a program that stands still for seconds between two lines can be accused wrongly.
+// A false failure therefore requires a program to stall for seconds between two lines.
 //
-// A client that asks again and again never finds the lock free while others queue for it, so whoever is two turns ahead has to rest.
+// So that clients that poll get their turns, a program that is two turns ahead of the others
+// pauses.
 type relay struct {
 	*testing.T
 	nodes        []*node
 	participants []*participant
-	idle         []*participant // who wait for a turn
-	inside       *participant   // who has the lock, or nil
+	idle         []*participant // waiting for a turn
+	inside       *participant   // the lock's holder, or nil
 	since        time.Time
-	victims      []*participant // during whose turns the leader is yet to be killed
-	dead         *node          // the last one, until the lock has gone on
+	victims      []*participant // the leader is still to be killed during a turn of each
+	dead         *node          // the killed leader, until the lock has passed on
 	died         time.Time
 }
 
 const (
-	turnsBetween = 3 // that each program has, at least, before the first kill and after each
-	checks       = 5 // how often a program says that it is in
+	turnsBetween = 3 // minimum turns of each program before the first kill and after each kill
+	checks       = 5 // how often a program prints "in" per turn
 )
 
-// participant is a program that takes part.
+// participant is one of the programs.
 type participant struct {
 	name    string
 	argv    []string
 	replies io.WriteCloser
-	turns   []int // before the first kill, and after each
+	turns   []int // before the first kill, and after each kill
 	checks  int
 }
 
-// line is what a program has said, or "" for its end.
+// line is a line of a program's output. The text is empty when the program has exited.
 type line struct {
 	from *participant
 	text string
@@ -85,23 +89,23 @@ func TestRelay(t *testing.T) {
 		{name: "Java, Redis", argv: java("Relay")},
 		{name: "Go, HTTP", argv: []string{inGo}},
 		{name: "JavaScript, Redis", argv: []string{"node", "relay/relay.mjs"}},
-		{name: "bash, original and Terraform", argv: []string{"bash", "relay/relay.sh"}},
+		{name: "bash, text API and Terraform", argv: []string{"bash", "relay/relay.sh"}},
 	}
 	for _, p := range participants {
 		p.turns = []int{0}
 	}
-	r := &relay{T: t, nodes: startNodes(t), participants: participants, victims: participants[:2]}
+	r := &relay{T: t, nodes: startNodes(t, "--max-ttl", "5s"), participants: participants, victims: participants[:2]}
 	r.run()
 	for _, p := range participants {
 		t.Logf("%-30s %v turns", p.name, p.turns)
 	}
 }
 
-// run lets all programs have their turns, and returns when they have ended.
+// run gives all programs their turns, and waits until they have exited.
 func (r *relay) run() {
 	ctx, cancel := context.WithTimeout(r.Context(), 3*document.Patience)
 	defer cancel()
-	lines := make(chan line, 2*len(r.participants)) // nobody says more before an answer
+	lines := make(chan line, 2*len(r.participants)) // a program waits for a reply after each line
 	for i, p := range r.participants {
 		if err := p.start(ctx, r.hostsFor(i), lines); err != nil {
 			r.Fatal(err)
@@ -119,34 +123,35 @@ func (r *relay) run() {
 			l.from.reply("go")
 		case "":
 			if running--; l.err != nil {
-				r.Fatalf("%s ended after %v turns: %v", l.from.name, l.from.turns, l.err)
+				r.Fatalf("%s exited after %v turns: %v", l.from.name, l.from.turns, l.err)
 			}
 		default:
-			r.Fatalf("%s says %q", l.from.name, l.text)
+			r.Fatalf("%s printed the unexpected line %q", l.from.name, l.text)
 		}
 		r.wake()
 	}
 }
 
-// hostsFor returns the addresses of all nodes, the leader first for the first program, and for each next one another.
+// hostsFor returns all hosts, rotated so that the first program starts at the leader and each
+// further one at the next node.
 func (r *relay) hostsFor(i int) (hosts []string) {
-	leader := slices.Index(r.nodes, r.leader())
+	leader := slices.Index(r.nodes, leaderOf(r.T, r.nodes))
 	for j := range r.nodes {
 		hosts = append(hosts, r.nodes[(leader+i+j)%len(r.nodes)].host)
 	}
 	return hosts
 }
 
-// enter answers a program that says that it has the lock.
+// enter handles a program's report that it holds the lock.
 func (r *relay) enter(p *participant) {
 	if r.inside != p {
 		if r.inside != nil {
-			r.Fatalf("%s came in while %s was inside, for %v", p.name, r.inside.name, time.Since(r.since))
+			r.Fatalf("%s acquired the lock while %s had held it for %v", p.name, r.inside.name, time.Since(r.since))
 		}
 		r.inside, r.since, p.checks = p, time.Now(), 0
 		p.turns[len(p.turns)-1]++
 		if r.dead != nil {
-			r.Logf("the next one came in %v after the end of the leader", time.Since(r.died).Round(time.Millisecond))
+			r.Logf("the lock passed on %v after the leader was killed", time.Since(r.died).Round(time.Millisecond))
 			r.dead.server = launch(r.T, r.dead.argv...)
 			r.dead = nil
 		}
@@ -161,21 +166,21 @@ func (r *relay) enter(p *participant) {
 	}
 }
 
-// killLeader kills the leader while a program is inside.
+// killLeader kills the leader while a program holds the lock.
 func (r *relay) killLeader() {
 	for _, n := range r.nodes {
 		n.await(r.T, isReady(n.host))
 	}
-	r.dead, r.died = r.leader(), time.Now()
+	r.dead, r.died = leaderOf(r.T, r.nodes), time.Now()
 	r.dead.KillAll()
-	r.Logf("%s, which led, was killed while this was inside: %s", r.dead.name, r.victims[0].name)
+	r.Logf("killed the leader %s while this program held the lock: %s", r.dead.name, r.victims[0].name)
 	r.victims = r.victims[1:]
 	for _, p := range r.participants {
 		p.turns = append(p.turns, 0)
 	}
 }
 
-// fewest is how many turns each program has had, at least, since the last kill.
+// minTurns returns the fewest turns that any program has had since the last kill.
 func (r *relay) minTurns() int {
 	fewest := r.participants[0].turns
 	for _, p := range r.participants {
@@ -186,7 +191,7 @@ func (r *relay) minTurns() int {
 	return fewest[len(fewest)-1]
 }
 
-// wake lets those begin a turn who are not ahead of the others, or ends all when it is over.
+// wake lets the idle programs that are not ahead start a turn, or stops them all at the end.
 func (r *relay) wake() {
 	over := len(r.victims) == 0 && r.minTurns() >= turnsBetween
 	r.idle = slices.DeleteFunc(r.idle, func(p *participant) bool {
@@ -204,7 +209,7 @@ func (r *relay) wake() {
 
 func (p *participant) reply(text string) { _, _ = fmt.Fprintln(p.replies, text) }
 
-// start starts the program with the addresses of all nodes, and passes on what it says.
+// start starts the program with the given hosts, and forwards its output to lines.
 func (p *participant) start(ctx context.Context, hosts []string, lines chan<- line) error {
 	cmd := exec.CommandContext(ctx, p.argv[0], append(p.argv[1:len(p.argv):len(p.argv)], hosts...)...)
 	cmd.Dir, cmd.WaitDelay = "clients", time.Second

@@ -11,14 +11,14 @@ check ActiveRecord.version.to_s, {
   "lock" => lambda do |host, port|
     mine, other = connect(host, port), connect(host, port)
     assert mine.get_advisory_lock("rails:lock"), "a free lock is granted"
-    assert !other.get_advisory_lock("rails:lock"), "a held one is not"
+    assert !other.get_advisory_lock("rails:lock"), "a held lock is not granted"
     assert !other.release_advisory_lock("rails:lock"), "only the holder releases it"
-    assert mine.release_advisory_lock("rails:lock"), "the holder does"
+    assert mine.release_advisory_lock("rails:lock"), "the holder releases it"
   end,
   "wait" => lambda do |host, port|
     mine, other = connect(host, port), connect(host, port)
     assert mine.get_advisory_lock("rails:wait"), "a free lock is granted"
     Thread.new { sleep 0.3; mine.release_advisory_lock("rails:wait") }
-    assert other.get_advisory_lock("rails:wait", 60), "a client that waits gets it"
+    assert other.get_advisory_lock("rails:wait", 60), "a waiter gets the lock"
   end,
 }

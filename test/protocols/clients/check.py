@@ -1,4 +1,4 @@
-"""Runs the operations of a client, and prints a line of JSON for each."""
+"""Runs a client's operations, and prints one line of JSON for each."""
 
 import json
 import sys
@@ -10,7 +10,7 @@ def report(test, outcome, text=""):
 
 
 def check(version, operations):
-    """Calls each operation with the host and the port of the server."""
+    """Calls each operation with the server's host and port."""
     report("version", "ok", version)
     host, port = sys.argv[-2], int(sys.argv[-1])
     for operation in operations:
@@ -25,7 +25,7 @@ def check(version, operations):
 
 
 def missing(what):
-    """Says that the client is not on this machine."""
-    report("version", "skipped", "there is no " + what)
+    """Reports that the client is not installed."""
+    report("version", "skipped", "not installed: " + what)
     report("", "end")
     sys.exit()

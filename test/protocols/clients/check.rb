@@ -1,4 +1,4 @@
-# Runs the operations of a client, and prints a line of JSON for each.
+# Runs a client's operations, and prints one line of JSON for each.
 require "json"
 
 def report(test, outcome, text = "")
@@ -6,16 +6,16 @@ def report(test, outcome, text = "")
   $stdout.flush
 end
 
-# Loads libraries, or says that they are not on this machine.
+# Loads libraries, or reports that they are not installed.
 def load_or_skip(*libraries, package:)
   libraries.each { |library| require library }
 rescue LoadError
-  report("version", "skipped", "there is no #{package}")
+  report("version", "skipped", "not installed: #{package}")
   report("", "end")
   exit
 end
 
-# Calls each operation with the host and the port of the server.
+# Calls each operation with the server's host and port.
 def check(version, operations)
   report("version", "ok", version)
   host, port = ARGV
@@ -29,5 +29,5 @@ def check(version, operations)
 end
 
 def assert(holds, what)
-  raise "it does not hold that #{what}" unless holds
+  raise "expected that #{what}" unless holds
 end

@@ -1,4 +1,4 @@
-"""GET_LOCK through a driver for MySQL with Python's common interface, which the first argument names."""
+"""GET_LOCK through the DB-API driver that the first argument names."""
 
 import importlib
 import sys
@@ -14,7 +14,7 @@ except ImportError:
     missing(DRIVER + ": run make protocol-clients")
 
 
-def ask(connection, expression, *arguments):
+def query(connection, expression, *arguments):
     with closing(connection.cursor()) as cursor:
         cursor.execute("SELECT " + expression, arguments)
         return cursor.fetchone()[0]
@@ -27,63 +27,63 @@ def connect(host, port):
 def lock(host, port):
     name = DRIVER + ":lock"
     with connect(host, port) as mine, connect(host, port) as other:
-        assert ask(mine, "GET_LOCK(%s, 0)", name) == 1
-        assert ask(other, "GET_LOCK(%s, %s)", name, 0.0) == 0
-        assert ask(other, "RELEASE_LOCK(%s)", name) == 0
-        assert ask(mine, "RELEASE_LOCK(%s)", name) == 1
-        assert ask(mine, "RELEASE_LOCK(%s)", name) is None
+        assert query(mine, "GET_LOCK(%s, 0)", name) == 1
+        assert query(other, "GET_LOCK(%s, %s)", name, 0.0) == 0
+        assert query(other, "RELEASE_LOCK(%s)", name) == 0
+        assert query(mine, "RELEASE_LOCK(%s)", name) == 1
+        assert query(mine, "RELEASE_LOCK(%s)", name) is None
 
 
 def wait(host, port):
     name = DRIVER + ":wait"
     with connect(host, port) as mine, connect(host, port) as other:
-        assert ask(mine, "GET_LOCK(%s, 10)", name) == 1
-        assert ask(other, "GET_LOCK(%s, 1)", name) == 0
-        release = threading.Timer(0.3, ask, [mine, "RELEASE_LOCK(%s)", name])
+        assert query(mine, "GET_LOCK(%s, 10)", name) == 1
+        assert query(other, "GET_LOCK(%s, 1)", name) == 0
+        release = threading.Timer(0.3, query, [mine, "RELEASE_LOCK(%s)", name])
         release.start()
-        assert ask(other, "GET_LOCK(%s, 60)", name) == 1
+        assert query(other, "GET_LOCK(%s, 60)", name) == 1
         release.join()
 
 
-def count(host, port):
+def reentrancy(host, port):
     name = DRIVER + ":count"
     with connect(host, port) as mine:
-        assert [ask(mine, "GET_LOCK(%s, 0)", name) for _ in range(2)] == [1, 1]
-        assert ask(mine, "RELEASE_LOCK(%s)", name) == 1
-        assert ask(mine, "IS_FREE_LOCK(%s)", name) == 0
-        assert ask(mine, "RELEASE_ALL_LOCKS()") == 1
-        assert ask(mine, "IS_FREE_LOCK(%s)", name) == 1
+        assert [query(mine, "GET_LOCK(%s, 0)", name) for _ in range(2)] == [1, 1]
+        assert query(mine, "RELEASE_LOCK(%s)", name) == 1
+        assert query(mine, "IS_FREE_LOCK(%s)", name) == 0
+        assert query(mine, "RELEASE_ALL_LOCKS()") == 1
+        assert query(mine, "IS_FREE_LOCK(%s)", name) == 1
 
 
-def look(host, port):
+def inspect(host, port):
     name = DRIVER + ":look"
     with connect(host, port) as mine, connect(host, port) as other:
-        assert ask(other, "IS_USED_LOCK(%s)", name) is None
-        assert ask(mine, "GET_LOCK(%s, 0)", name) == 1
-        assert ask(other, "IS_USED_LOCK(%s)", name) == ask(mine, "CONNECTION_ID()")
+        assert query(other, "IS_USED_LOCK(%s)", name) is None
+        assert query(mine, "GET_LOCK(%s, 0)", name) == 1
+        assert query(other, "IS_USED_LOCK(%s)", name) == query(mine, "CONNECTION_ID()")
 
 
 def kill(host, port):
     name = DRIVER + ":kill"
     with connect(host, port) as mine, connect(host, port) as other:
-        assert ask(mine, "GET_LOCK(%s, 0)", name) == 1
+        assert query(mine, "GET_LOCK(%s, 0)", name) == 1
         with closing(other.cursor()) as cursor:
-            cursor.execute("KILL %s", [ask(mine, "CONNECTION_ID()")])
-        assert ask(other, "GET_LOCK(%s, 60)", name) == 1
+            cursor.execute("KILL %s", [query(mine, "CONNECTION_ID()")])
+        assert query(other, "GET_LOCK(%s, 60)", name) == 1
         try:
-            ask(mine, "1")
+            query(mine, "1")
         except (driver.OperationalError, driver.InterfaceError):
             return
-        raise AssertionError("the connection goes on")
+        raise AssertionError("the killed connection still works")
 
 
 def end_of_connection(host, port):
     name = DRIVER + ":end"
     with connect(host, port) as other:
         with connect(host, port) as mine:
-            assert ask(mine, "GET_LOCK(%s, 0)", name) == 1
-        assert ask(other, "GET_LOCK(%s, 60)", name) == 1
+            assert query(mine, "GET_LOCK(%s, 0)", name) == 1
+        assert query(other, "GET_LOCK(%s, 60)", name) == 1
 
 
-# PyMySQL's __version__ is that of the driver whose place it takes.
-check(getattr(driver, "VERSION_STRING", driver.__version__), [lock, wait, count, look, kill, end_of_connection])
+# PyMySQL's __version__ imitates that of mysqlclient.
+check(getattr(driver, "VERSION_STRING", driver.__version__), [lock, wait, reentrancy, inspect, kill, end_of_connection])

@@ -1,4 +1,4 @@
-"""The lock of django-mysql, with a database for the locks beside that for the data."""
+"""django-mysql's lock, with separate databases for locks and data."""
 
 import importlib.metadata
 import threading
@@ -32,7 +32,7 @@ def lock(host, port):
         except TimeoutError:
             pass
         else:
-            raise AssertionError("two have the lock")
+            raise AssertionError("two clients hold the lock")
     assert not mine.is_held()
 
 
@@ -46,7 +46,7 @@ def wait(host, port):
 
     threading.Thread(target=work).start()
     taken.wait()
-    with Lock("wait", using="locks"):  # each thread has a connection of its own
+    with Lock("wait", using="locks"):  # each thread has its own connection
         pass
 
 

@@ -1,4 +1,4 @@
-"""OpenStack's library for locks, which chooses the server by a URL: that of one for MySQL or, after the argument redis, for Redis."""
+"""OpenStack's Tooz, with its MySQL driver or, given the argument redis, its Redis driver."""
 
 import importlib.metadata
 import sys

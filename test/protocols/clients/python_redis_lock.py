@@ -1,4 +1,4 @@
-"""python-redis-lock, which waits for a signal instead of asking again and again."""
+"""python-redis-lock, which waits for a signal instead of polling."""
 
 import threading
 

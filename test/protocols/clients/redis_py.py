@@ -1,4 +1,4 @@
-"""The lock of redis-py."""
+"""redis-py's lock."""
 
 import threading
 import time
@@ -50,7 +50,7 @@ def expiry(host, port):
         mine.release()
     except LockNotOwnedError:
         return
-    raise AssertionError("a lock that has expired was released")
+    raise AssertionError("an expired lock was released")
 
 
 def no_ttl(host, port):

@@ -1,4 +1,6 @@
-"""Stands before a MariaDB and this server, as a proxy with a rule for locks does: for suites that have tables and locks on one connection.
+"""A MySQL proxy that sends lock statements to this server and all others to MariaDB.
+
+It is for test suites that use tables and locks on one connection.
 
 usage: relay.py HOST PORT MARIADB OURS, where the last two are commands that serve on this port of 127.0.0.11 and 127.0.0.12
 """
@@ -11,10 +13,10 @@ import sys
 SERVERS = ("127.0.0.11", "127.0.0.12")
 LOCKS = re.compile(rb"_LOCKS?\s*\(|CONNECTION_ID\s*\(", re.IGNORECASE)
 QUIT, QUERY, PREPARE, CLOSE = 0x01, 0x03, 0x16, 0x19
-SETTINGS = re.compile(rb"\s*SET\s", re.IGNORECASE)  # both servers have to know what these say: || joins texts, or it does not
-BY_STATEMENT = {0x17, 0x18, CLOSE, 0x1A, 0x1C}  # commands that begin with the number of a prepared statement
-SEVERAL = 0x03  # in the third byte of the abilities
-OURS = 1 << 30  # in such a number: the statement is prepared here
+SETTINGS = re.compile(rb"\s*SET\s", re.IGNORECASE)  # sent to both servers, since sql_mode changes what || means
+BY_STATEMENT = {0x17, 0x18, CLOSE, 0x1A, 0x1C}  # commands that start with a statement ID
+MULTI_STATEMENTS = 0x03  # in the third byte of the capability flags
+OURS = 1 << 30  # marks the ID of a statement that our server prepared
 
 
 async def packet(source: asyncio.StreamReader) -> bytes:
@@ -23,25 +25,25 @@ async def packet(source: asyncio.StreamReader) -> bytes:
 
 
 def common(greeting: bytes, other: bytes) -> bytes:
-    """The greeting, with only those abilities that the other server has, too, and several statements at once, which are for tables."""
+    """Returns the handshake with the capabilities that both servers have, plus multi-statements for MariaDB."""
     result = bytearray(greeting)
     here, there = (g.index(0, 5) + 1 + 4 + 8 + 1 for g in (greeting, other))
     for i in (0, 1, 5, 6):
-        result[here + i] &= other[there + i] | (SEVERAL if i == 5 else 0)
-    result[here + 14 : here + 18] = bytes(4)  # those of MariaDB alone
+        result[here + i] &= other[there + i] | (MULTI_STATEMENTS if i == 5 else 0)
+    result[here + 14 : here + 18] = bytes(4)  # MariaDB's extended capabilities
     return bytes(result)
 
 
 async def serve(client: asyncio.StreamReader, to_client: asyncio.StreamWriter, port: int) -> None:
     ends = [await asyncio.open_connection(host, port) for host in SERVERS]
     prepares = False
-    unasked = 0  # answers of this server to settings: the client gets those of MariaDB
+    to_drop = 0  # our responses to SET, which are dropped in favour of MariaDB's
 
     async def answers(source: asyncio.StreamReader, ours: bool) -> None:
-        nonlocal prepares, unasked
+        nonlocal prepares, to_drop
         while data := await source.read(1 << 16):
-            while ours and unasked and data:
-                unasked -= 1
+            while ours and to_drop and data:
+                to_drop -= 1
                 data = data[4 + int.from_bytes(data[:3], "little") :]
             if not data:
                 continue
@@ -52,7 +54,7 @@ async def serve(client: asyncio.StreamReader, to_client: asyncio.StreamWriter, p
             await to_client.drain()
 
     async def requests() -> None:
-        nonlocal prepares, unasked
+        nonlocal prepares, to_drop
         while True:
             data = await packet(client)
             command, ours = data[4], False
@@ -60,7 +62,7 @@ async def serve(client: asyncio.StreamReader, to_client: asyncio.StreamWriter, p
                 ours = LOCKS.search(data) is not None
                 prepares = ours and command == PREPARE
                 if command == QUERY and not ours and SETTINGS.match(data, 5):
-                    unasked += 1
+                    to_drop += 1
                     ends[True][1].write(data)
             elif command in BY_STATEMENT and int.from_bytes(data[5:9], "little") & OURS:
                 ours = True

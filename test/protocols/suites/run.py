@@ -1,10 +1,10 @@
-"""Runs the test suites of other people's libraries against this server and against the real one.
+"""Runs the test suites of third-party libraries against this server and the reference server.
 
 usage: run.py PROGRAM SUITES [NAME ...]
 
-PROGRAM is the built doubledutch, SUITES a directory with checkouts of the libraries. suites.txt says which there are, and how they are run. Each run
-has a network of its own, in which there is nothing but the server. What passes with the real server has to pass here, unless differs.txt says why
-it does not.
+PROGRAM is the built doubledutch, SUITES a directory with checkouts of the libraries. suites.txt lists them and their commands.
+Each run has its own network namespace. A test that passes with the reference server must pass with ours, unless differs.txt
+gives a reason.
 """
 
 import os
@@ -18,9 +18,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-PATIENCE = 900  # seconds for one run of a suite
+TIMEOUT = 900  # seconds for one run of a suite
 
-# How the programs that run tests tell what came of one.
+# How each test runner reports the result of a test.
 REPORTS = {
     "cargo": r"^test (?P<name>\S+) \.\.\. (?P<outcome>ok|FAILED)$",
     "go": r"^\s*--- (?P<outcome>PASS|FAIL): (?P<name>\S+)",
@@ -49,7 +49,7 @@ def rows(name: str) -> list[list[str]]:
 
 
 def servers(protocol: str, program: str) -> dict[str, str]:
-    """The real server and this one, as commands with {host}, {port} and {data}, a directory, where these go."""
+    """Returns the commands that start both servers, with placeholders for {host}, {port} and the directory {data}."""
     protocol, _, tables = protocol.partition(" with ")
     flag, real, options = {
         "Redis": ("--redis-listen", "redis-server", "--bind {host} --port {port} --save '' --notify-keyspace-events Egx"),
@@ -72,33 +72,33 @@ def servers(protocol: str, program: str) -> dict[str, str]:
 
 
 def run(suite: Suite, directory: Path, name: str, server: str, tools: Path) -> dict[str, bool]:
-    """Returns what came of each test, or nothing if the run did not end. A test that is reported twice has passed if it always did."""
+    """Returns whether each test passed, or nothing after a timeout. A test that is reported twice must pass both times."""
     with tempfile.TemporaryDirectory() as stand_ins:
-        for stood_in in ("redis-server", "valkey-server", "mysql-server"):
-            path = Path(stand_ins, stood_in)
+        for imitated in ("redis-server", "valkey-server", "mysql-server"):
+            path = Path(stand_ins, imitated)
             path.write_text(f"#!{sys.executable}\n" + (HERE / "stand_in.py").read_text())
             path.chmod(0o755)
         environment = {
             **os.environ,
-            "DOOR_SERVER": server,
+            "SUITE_SERVER": server,
             "PATH": f"{stand_ins}:{os.environ['PATH']}",
             "SUITE": suite.run,
             "READY": f"{stand_ins}/ready",
             "DATA": f"{stand_ins}/data",
         }
-        Path(stand_ins, "data", "app").mkdir(parents=True)  # a database of MariaDB
+        Path(stand_ins, "data", "app").mkdir(parents=True)  # a MariaDB database
         first = {"Redis": "redis-server --port 6379", "MySQL": "mysql-server --port 3306"}[suite.protocol.split()[0]]
-        ports = "/proc/sys/net/ipv4/ip_local_port_range"  # redsync starts its servers at ports from 51200: no connection may have them
+        ports = "/proc/sys/net/ipv4/ip_local_port_range"  # keep ephemeral ports below 51200, where redsync starts its servers
         inside = f'echo 10000 30000 >{ports}; ip link set lo up; {first} >"$READY" & until grep -q Ready "$READY"; do sleep 0.1; done; sh -c "$SUITE"'
         command = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", inside]
         log = tools / f"{suite.directory}-{suite.protocol.split()[0]}-{name}.log"
         with log.open("w") as out:
             try:
                 subprocess.run(
-                    command, cwd=directory, env=environment, stdout=out, stderr=subprocess.STDOUT, timeout=PATIENCE, check=False
+                    command, cwd=directory, env=environment, stdout=out, stderr=subprocess.STDOUT, timeout=TIMEOUT, check=False
                 )
             except subprocess.TimeoutExpired:
-                print(f"  {suite.directory} did not end within {PATIENCE} s", flush=True)
+                print(f"  {suite.directory} timed out after {TIMEOUT} s", flush=True)
                 return {}
     outcomes: dict[str, bool] = {}
     for found in re.finditer(REPORTS[suite.report], log.read_text(errors="replace"), re.MULTILINE):
@@ -118,10 +118,10 @@ def main(program: str, suites: str, only: list[str]) -> int:
         if only and suite.directory not in only:
             continue
         if not directory.is_dir():
-            print(f"{suite.directory}: not there")
+            print(f"{suite.directory}: no checkout")
             continue
         if subprocess.run(["sh", "-c", suite.prepare], cwd=directory, stdout=subprocess.DEVNULL, check=False).returncode:
-            print(f"{suite.directory}: cannot be made ready")
+            print(f"{suite.directory}: preparation failed")
             worse += 1
             continue
         outcomes = {
@@ -134,7 +134,7 @@ def main(program: str, suites: str, only: list[str]) -> int:
             flush=True,
         )
         if not all(any(tests.values()) for tests in outcomes.values()):
-            print("  FAILS: there is nothing to compare", flush=True)
+            print("  FAILS: no test passed", flush=True)
             worse += 1
             continue
         for name in sorted(name for name, passed in real.items() if passed and not here.get(name)):

@@ -1,7 +1,7 @@
-"""Stands in for redis-server and valkey-server, which some suites start by themselves, and for the server that all others find.
+"""Replaces redis-server and valkey-server, which some suites start themselves, and starts the server for all others.
 
-It takes their arguments, or a configuration on its standard input, starts the server that is being tested ($DOOR_SERVER, with {host},
-{port} and {data} where these go), and passes on what comes to the Unix socket.
+It accepts their arguments, or a configuration on standard input. It runs $SUITE_SERVER, after filling in {host}, {port}
+and {data}, and forwards connections from the Unix socket.
 """
 
 import asyncio
@@ -48,12 +48,12 @@ async def serve(wanted: dict[str, str]) -> None:
     host = wanted.get("bind") or "127.0.0.1"
     port = int(wanted.get("port") or 6379) or free_port(host)
     server = await asyncio.create_subprocess_exec(
-        *shlex.split(os.environ["DOOR_SERVER"].format(host=host, port=port, data=os.environ["DATA"])), stdout=sys.stderr
+        *shlex.split(os.environ["SUITE_SERVER"].format(host=host, port=port, data=os.environ["DATA"])), stdout=sys.stderr
     )
     for end in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(end, server.kill)
 
-    async def pass_on(source: asyncio.StreamReader, to: asyncio.StreamWriter) -> None:
+    async def forward(source: asyncio.StreamReader, to: asyncio.StreamWriter) -> None:
         answers, requests = await asyncio.open_connection(host, port)
         await asyncio.gather(copy(source, requests), copy(answers, to))
 
@@ -65,7 +65,7 @@ async def serve(wanted: dict[str, str]) -> None:
         except OSError:
             await asyncio.sleep(0.01)
     if path := wanted.get("unixsocket"):
-        await asyncio.start_unix_server(pass_on, path)
+        await asyncio.start_unix_server(forward, path)
     print("Ready to accept connections", flush=True)
     await server.wait()
 

@@ -1,4 +1,5 @@
-// Command clients has the client that its first argument names lock at a server, whose host and port follow. See test/protocols.
+// Command clients tests the Go client that its first argument names against the server whose host
+// and port follow. See test/protocols.
 package main
 
 import (
@@ -11,7 +12,8 @@ import (
 	"time"
 )
 
-// A client is a module that locks, and what is done with it. An operation gets the address of the server, and panics if something is wrong.
+// client is a lock library and its test operations. An operation receives the server's address, and
+// panics on failure.
 type client struct {
 	module     string
 	operations []operation
@@ -22,7 +24,7 @@ type operation struct {
 	run  func(address string)
 }
 
-var clients = map[string]client{"mysql": mysqlClient, "redislock": redislockClient, "redsync": redsyncClient}
+var clients = map[string]client{"mysql": mysqlClient, "redislock": redislockClient, "redsync": redsyncClient, "rueidislock": rueidislockClient}
 
 func main() {
 	if len(os.Args) != 4 {
@@ -52,7 +54,7 @@ func report(test, outcome, text string) {
 	fmt.Println(string(line))
 }
 
-// version returns the version of a module that is part of this program.
+// version returns the version of a module that is linked into this program.
 func version(module string) string {
 	info, _ := debug.ReadBuildInfo()
 	for _, m := range info.Deps {
@@ -65,7 +67,7 @@ func version(module string) string {
 
 func that(holds bool, what string) {
 	if !holds {
-		panic("it does not hold that " + what)
+		panic("expected that " + what)
 	}
 }
 
@@ -75,5 +77,5 @@ func must(err error) {
 	}
 }
 
-// soon does something in a moment, while the caller waits for it.
+// soon calls do after a short delay, while the caller blocks.
 func soon(do func()) { time.AfterFunc(300*time.Millisecond, do) }

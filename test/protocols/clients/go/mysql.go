@@ -14,47 +14,47 @@ var mysqlClient = client{"github.com/go-sql-driver/mysql", []operation{
 		mine, other := connect(address), connect(address)
 		defer mine.end()
 		defer other.end()
-		that(mine.ask("GET_LOCK('go:lock', 0)") == 1, "a free lock is granted")
-		that(other.ask("GET_LOCK('go:lock', 0)") == 0, "a held one is not")
-		that(mine.ask("RELEASE_LOCK('go:lock')") == 1, "it is released")
+		that(mine.query("GET_LOCK('go:lock', 0)") == 1, "a free lock is granted")
+		that(other.query("GET_LOCK('go:lock', 0)") == 0, "a held lock is not granted")
+		that(mine.query("RELEASE_LOCK('go:lock')") == 1, "it is released")
 	}},
 	{"prepared statements", func(address string) {
 		mine := connect(address)
 		defer mine.end()
-		that(mine.ask("GET_LOCK(?, ?)", "go:prepared", 0) == 1, "a free lock is granted")
-		that(mine.ask("IS_USED_LOCK(?) = CONNECTION_ID()", "go:prepared") == 1, "it is held")
-		that(mine.ask("RELEASE_LOCK(?)", "go:prepared") == 1, "it is released")
+		that(mine.query("GET_LOCK(?, ?)", "go:prepared", 0) == 1, "a free lock is granted")
+		that(mine.query("IS_USED_LOCK(?) = CONNECTION_ID()", "go:prepared") == 1, "it is held")
+		that(mine.query("RELEASE_LOCK(?)", "go:prepared") == 1, "it is released")
 	}},
 	{"wait", func(address string) {
 		mine, other := connect(address), connect(address)
 		defer mine.end()
 		defer other.end()
-		that(mine.ask("GET_LOCK('go:wait', 0)") == 1, "a free lock is granted")
-		soon(func() { mine.ask("RELEASE_LOCK('go:wait')") })
-		that(other.ask("GET_LOCK('go:wait', 60)") == 1, "a client that waits gets it")
+		that(mine.query("GET_LOCK('go:wait', 0)") == 1, "a free lock is granted")
+		soon(func() { mine.query("RELEASE_LOCK('go:wait')") })
+		that(other.query("GET_LOCK('go:wait', 60)") == 1, "a waiter gets the lock")
 	}},
-	{"a cancelled context gives up the place", func(address string) {
+	{"a cancelled context leaves the queue", func(address string) {
 		mine, other, third := connect(address), connect(address), connect(address)
 		defer mine.end()
 		defer third.end()
-		that(mine.ask("GET_LOCK('go:cancel', 0)") == 1, "a free lock is granted")
+		that(mine.query("GET_LOCK('go:cancel', 0)") == 1, "a free lock is granted")
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
 		err := other.QueryRowContext(ctx, "SELECT GET_LOCK('go:cancel', 600)").Scan(new(int64))
 		that(errors.Is(err, context.DeadlineExceeded), "the wait ends with the context")
-		that(mine.ask("RELEASE_LOCK('go:cancel')") == 1, "it is released")
-		that(third.ask("GET_LOCK('go:cancel', 60)") == 1, "the next gets it")
+		that(mine.query("RELEASE_LOCK('go:cancel')") == 1, "it is released")
+		that(third.query("GET_LOCK('go:cancel', 60)") == 1, "the next waiter gets the lock")
 	}},
 	{"end of connection", func(address string) {
 		mine, other := connect(address), connect(address)
 		defer other.end()
-		that(mine.ask("GET_LOCK('go:end', 0)") == 1, "a free lock is granted")
+		that(mine.query("GET_LOCK('go:end', 0)") == 1, "a free lock is granted")
 		mine.end()
-		that(other.ask("GET_LOCK('go:end', 60)") == 1, "its end releases the lock")
+		that(other.query("GET_LOCK('go:end', 60)") == 1, "closing the connection releases the lock")
 	}},
 }}
 
-// connection is one connection, as a program needs it for GET_LOCK.
+// connection is a dedicated connection, which GET_LOCK requires.
 type connection struct {
 	*sql.Conn
 	pool *sql.DB
@@ -73,8 +73,8 @@ func (c connection) end() {
 	_ = c.pool.Close()
 }
 
-// ask returns the number that an expression is, which is prepared if it has arguments.
-func (c connection) ask(expression string, arguments ...any) (n int64) {
+// query returns the value of an expression, using a prepared statement if there are arguments.
+func (c connection) query(expression string, arguments ...any) (n int64) {
 	must(c.QueryRowContext(context.Background(), "SELECT "+expression, arguments...).Scan(&n))
 	return n
 }

@@ -34,7 +34,7 @@ var redislockClient = client{"github.com/bsm/redislock", []operation{
 		must(err)
 		must(mine.Refresh(ctx, time.Hour, nil))
 		left, err := mine.TTL(ctx)
-		that(err == nil && left > 30*time.Minute, "it lasts longer")
+		that(err == nil && left > 30*time.Minute, "the TTL is extended")
 		must(mine.Release(ctx))
 	}},
 	{"the same token", func(address string) {

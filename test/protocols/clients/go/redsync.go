@@ -36,7 +36,7 @@ var redsyncClient = client{"github.com/go-redsync/redsync/v4", []operation{
 		must(mine.Lock())
 		before := mine.Until()
 		renewed, err := mine.Extend()
-		that(renewed && err == nil && mine.Until().After(before), "it lasts longer")
+		that(renewed && err == nil && mine.Until().After(before), "the TTL is extended")
 		_, err = mine.Unlock()
 		must(err)
 		renewed, _ = mine.Extend()

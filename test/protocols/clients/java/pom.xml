@@ -4,7 +4,7 @@
 	<groupId>clients</groupId>
 	<artifactId>clients</artifactId>
 	<version>1</version>
-	<description>Clients in Java that test/protocols has lock at this server</description>
+	<description>The Java clients that test/protocols runs</description>
 	<properties>
 		<maven.compiler.release>17</maven.compiler.release>
 		<project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

@@ -1,4 +1,4 @@
-// Command relay takes turns through the Go client, which looks after the lock's lifetime and finds the nodes that live.
+// Command relay takes part in TestRelay through the Go client, which handles renewal and failover.
 package main
 
 import (

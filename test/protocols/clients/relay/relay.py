@@ -1,4 +1,4 @@
-"""Takes turns by GET_LOCK, through PyMySQL. The lock is lost when the connection breaks, and nothing else tells."""
+"""Takes part in TestRelay with GET_LOCK and PyMySQL. A broken connection is the only sign of a lost lock."""
 
 import itertools
 import sys
@@ -18,10 +18,10 @@ def connect():
         try:
             return pymysql.connect(host=next(nodes), port=3306, user="python")
         except pymysql.MySQLError:
-            pass  # the next one
+            pass  # try the next node
 
 
-def ask(expression):
+def query(expression):
     with connection.cursor() as cursor:
         cursor.execute("SELECT " + expression)
         return cursor.fetchone()[0]
@@ -30,13 +30,13 @@ def ask(expression):
 connection = connect()
 while say("ready"):
     try:
-        if ask("GET_LOCK('relay', 5)") == 1:
+        if query("GET_LOCK('relay', 5)") == 1:
             try:
                 while say("in") == "stay":
-                    ask("IS_USED_LOCK('relay')")
+                    query("IS_USED_LOCK('relay')")
             finally:
                 say("out")
-            ask("RELEASE_LOCK('relay')")
+            query("RELEASE_LOCK('relay')")
     except pymysql.MySQLError:
         connection.close() if connection.open else None
         connection = connect()

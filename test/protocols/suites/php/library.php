@@ -1,6 +1,6 @@
 <?php
 
-// Loads php-lock for its tests. Debian has all packages that they need, but for one that runs closures in processes of their own.
+// Loads php-lock for its tests. Debian has all packages that they need, except one that runs closures in child processes.
 
 namespace Spatie\Async {
     final class Pool extends \ArrayObject
@@ -26,7 +26,7 @@ namespace {
         require_once "$package/autoload.php";
     }
 
-    /** Begins a process, and returns its number. */
+    /** Starts a process and returns its ID. */
     function async(Closure $code): int
     {
         $pid = pcntl_fork();
@@ -36,7 +36,7 @@ namespace {
             } catch (Throwable $failure) {
                 fwrite(STDERR, "$failure\n");
             }
-            posix_kill(posix_getpid(), isset($failure) ? SIGABRT : SIGKILL); // without what PHPUnit does at the end
+            posix_kill(posix_getpid(), isset($failure) ? SIGABRT : SIGKILL); // skip PHPUnit's shutdown handlers
         }
         return $pid;
     }

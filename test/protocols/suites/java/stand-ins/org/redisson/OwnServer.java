@@ -7,7 +7,7 @@ import org.testcontainers.containers.GenericContainer;
 
 /** One more server, for a test that stops it or needs several. */
 final class OwnServer extends GenericContainer<OwnServer> {
-	private static final AtomicInteger LAST_PORT = new AtomicInteger(6379); // the suite has a network of its own
+	private static final AtomicInteger LAST_PORT = new AtomicInteger(6379); // the suite has its own network namespace
 	private final int port = LAST_PORT.incrementAndGet();
 	private Process process;
 

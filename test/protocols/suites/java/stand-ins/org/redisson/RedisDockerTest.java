@@ -7,7 +7,7 @@ import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 import org.testcontainers.containers.GenericContainer;
 
-/** Stands in for the base of Redisson's tests, with processes where that has containers. */
+/** Stands in for the base of Redisson's tests, using processes instead of containers. */
 public class RedisDockerTest {
 	protected static final String NOTIFY_KEYSPACE_EVENTS = "--notify-keyspace-events";
 	protected static RedissonClient redisson = createInstance();
@@ -40,7 +40,7 @@ public class RedisDockerTest {
 		server.start();
 	}
 
-	/** The tests of locks ask only for notifications, which run.py has switched on. */
+	/** The lock tests need only keyspace notifications, which run.py enables. */
 	protected static void testWithParams(Consumer<RedissonClient> test, String... flags) {
 		var server = new OwnServer();
 		server.start();
@@ -54,6 +54,6 @@ public class RedisDockerTest {
 	}
 
 	protected static void testInCluster(Consumer<RedissonClient> test) {
-		Assumptions.abort("there is no Redis Cluster");
+		Assumptions.abort("not installed: Redis Cluster");
 	}
 }

@@ -8,9 +8,9 @@ import java.util.Properties;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/** Runs the operations of a client, and prints a line of JSON for each. */
+/** Runs a client's operations, and prints one line of JSON for each. */
 final class Check {
-	/** An operation is called with the host and the port of the server. */
+	/** An operation receives the server's host and port. */
 	interface Operation {
 		void run(String host, int port) throws Exception;
 	}
@@ -19,8 +19,8 @@ final class Check {
 		void run() throws Exception;
 	}
 
-	interface Question {
-		boolean ask() throws Exception;
+	interface Condition {
+		boolean test() throws Exception;
 	}
 
 	private Check() {}
@@ -38,10 +38,10 @@ final class Check {
 			}
 		}
 		report("", "end", "");
-		System.exit(0); // whatever is still connected
+		System.exit(0); // without waiting for open connections
 	}
 
-	/** Does something in a moment, in another thread. */
+	/** Runs an action in another thread after a short delay. */
 	static void soon(Action action) {
 		new ScheduledThreadPoolExecutor(1).schedule(() -> {
 			action.run();
@@ -49,7 +49,7 @@ final class Check {
 		}, 300, TimeUnit.MILLISECONDS);
 	}
 
-	/** The version of a library whose classes do not tell it. */
+	/** Returns the version of a library whose manifest does not state it. */
 	static String version(String group, String artifact) throws IOException {
 		var properties = new Properties();
 		try (var file = Check.class.getResourceAsStream("/META-INF/maven/" + group + "/" + artifact + "/pom.properties")) {
@@ -60,7 +60,7 @@ final class Check {
 
 	static void that(boolean holds, String what) {
 		if (!holds) {
-			throw new AssertionError("it does not hold that " + what);
+			throw new AssertionError("expected that " + what);
 		}
 	}
 

@@ -12,11 +12,11 @@ final class ConnectorJ {
 		Check.run(arguments, com.mysql.cj.jdbc.Driver.class.getPackage().getImplementationVersion(), operations);
 	}
 
-	/** Many addresses have this setting, for the sake of large tables. */
+	/** Many JDBC URLs enable cursors, for large result sets. */
 	private static void cursors(String host, int port) throws Exception {
 		var address = "jdbc:mysql://" + host + ":" + port + "/?useCursorFetch=true&defaultFetchSize=100";
 		try (var mine = DriverManager.getConnection(address, "worker", "")) {
-			Check.that(Jdbc.ask(mine, "GET_LOCK('connector-j:cursors', 0)") == 1, "a free lock is granted");
+			Check.that(Jdbc.query(mine, "GET_LOCK('connector-j:cursors', 0)") == 1, "a free lock is granted");
 		}
 	}
 }

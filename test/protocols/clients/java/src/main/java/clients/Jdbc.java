@@ -7,9 +7,9 @@ import java.sql.SQLTimeoutException;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** GET_LOCK through a driver of JDBC with its default settings. */
+/** GET_LOCK through a JDBC driver with its default settings. */
 final class Jdbc {
-	/** An address without the host. */
+	/** The start of the JDBC URL. */
 	private final String scheme;
 
 	Jdbc(String scheme) {
@@ -21,7 +21,7 @@ final class Jdbc {
 		operations.put("lock", this::lock);
 		operations.put("prepared statements", this::preparedStatements);
 		operations.put("wait", this::waits);
-		operations.put("time-out of a statement", this::timeOut);
+		operations.put("statement timeout", this::timeOut);
 		operations.put("end of connection", this::endOfConnection);
 		return operations;
 	}
@@ -32,9 +32,9 @@ final class Jdbc {
 
 	private void lock(String host, int port) throws Exception {
 		try (var mine = connect(host, port); var other = connect(host, port)) {
-			Check.that(ask(mine, "GET_LOCK('" + scheme + "lock', 0)") == 1, "a free lock is granted");
-			Check.that(ask(other, "GET_LOCK('" + scheme + "lock', 0)") == 0, "a held one is not");
-			Check.that(ask(mine, "RELEASE_LOCK('" + scheme + "lock')") == 1, "it is released");
+			Check.that(query(mine, "GET_LOCK('" + scheme + "lock', 0)") == 1, "a free lock is granted");
+			Check.that(query(other, "GET_LOCK('" + scheme + "lock', 0)") == 0, "a held lock is not granted");
+			Check.that(query(mine, "RELEASE_LOCK('" + scheme + "lock')") == 1, "it is released");
 		}
 	}
 
@@ -47,44 +47,44 @@ final class Jdbc {
 					Check.that(answer.next() && answer.getBoolean(1), "the lock is granted");
 				}
 			}
-			Check.that(ask(mine, "RELEASE_ALL_LOCKS()") == 2, "both holds are released");
+			Check.that(query(mine, "RELEASE_ALL_LOCKS()") == 2, "both holds are released");
 		}
 	}
 
 	private void waits(String host, int port) throws Exception {
 		try (var mine = connect(host, port); var other = connect(host, port)) {
-			Check.that(ask(mine, "GET_LOCK('" + scheme + "wait', 0)") == 1, "a free lock is granted");
-			Check.soon(() -> ask(mine, "RELEASE_LOCK('" + scheme + "wait')"));
-			Check.that(ask(other, "GET_LOCK('" + scheme + "wait', 60)") == 1, "a client that waits gets it");
+			Check.that(query(mine, "GET_LOCK('" + scheme + "wait', 0)") == 1, "a free lock is granted");
+			Check.soon(() -> query(mine, "RELEASE_LOCK('" + scheme + "wait')"));
+			Check.that(query(other, "GET_LOCK('" + scheme + "wait', 60)") == 1, "a waiter gets the lock");
 		}
 	}
 
 	/** The driver ends the wait by KILL QUERY on a second connection. */
 	private void timeOut(String host, int port) throws Exception {
 		try (var mine = connect(host, port); var other = connect(host, port)) {
-			Check.that(ask(mine, "GET_LOCK('" + scheme + "time-out', 0)") == 1, "a free lock is granted");
+			Check.that(query(mine, "GET_LOCK('" + scheme + "time-out', 0)") == 1, "a free lock is granted");
 			try (var statement = other.createStatement()) {
 				statement.setQueryTimeout(1);
 				var answer = statement.executeQuery("SELECT GET_LOCK('" + scheme + "time-out', 600)");
-				Check.that(answer.next() && answer.getObject(1) == null, "a server that answers tells of the interruption"); // MariaDB
+				Check.that(answer.next() && answer.getObject(1) == null, "an interrupted wait returns NULL"); // MariaDB
 			} catch (SQLTimeoutException e) {
 				// MySQL
 			}
-			Check.that(ask(mine, "RELEASE_LOCK('" + scheme + "time-out')") == 1, "it is released");
-			Check.that(ask(other, "GET_LOCK('" + scheme + "time-out', 0)") == 1, "the other connection can be used");
+			Check.that(query(mine, "RELEASE_LOCK('" + scheme + "time-out')") == 1, "it is released");
+			Check.that(query(other, "GET_LOCK('" + scheme + "time-out', 0)") == 1, "the other connection can be used");
 		}
 	}
 
 	private void endOfConnection(String host, int port) throws Exception {
 		try (var other = connect(host, port)) {
 			try (var mine = connect(host, port)) {
-				Check.that(ask(mine, "GET_LOCK('" + scheme + "end', 0)") == 1, "a free lock is granted");
+				Check.that(query(mine, "GET_LOCK('" + scheme + "end', 0)") == 1, "a free lock is granted");
 			}
-			Check.that(ask(other, "GET_LOCK('" + scheme + "end', 60)") == 1, "it is free when the connection has ended");
+			Check.that(query(other, "GET_LOCK('" + scheme + "end', 60)") == 1, "it is free when the connection has ended");
 		}
 	}
 
-	static long ask(Connection connection, String expression) throws SQLException {
+	static long query(Connection connection, String expression) throws SQLException {
 		try (var statement = connection.createStatement(); var answer = statement.executeQuery("SELECT " + expression)) {
 			answer.next();
 			return answer.getLong(1);

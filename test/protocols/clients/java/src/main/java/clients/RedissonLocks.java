@@ -10,7 +10,7 @@ import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** The RLock of Redisson, with its default settings for a single server. */
+/** Redisson's RLock and RFencedLock, with the default settings for a single server. */
 final class RedissonLocks {
 	private RedissonLocks() {}
 
@@ -18,10 +18,11 @@ final class RedissonLocks {
 		var operations = new LinkedHashMap<String, Check.Operation>();
 		operations.put("lock", RedissonLocks::lock);
 		operations.put("wait", RedissonLocks::waiting);
-		operations.put("count", RedissonLocks::count);
+		operations.put("reentrancy", RedissonLocks::count);
 		operations.put("renew", RedissonLocks::renew);
 		operations.put("expiry", RedissonLocks::expiry);
-		operations.put("force", RedissonLocks::force);
+		operations.put("force unlock", RedissonLocks::force);
+		operations.put("fencing token", RedissonLocks::fencingToken);
 		Check.run(arguments, Redisson.class.getPackage().getImplementationVersion(), operations);
 	}
 
@@ -40,11 +41,11 @@ final class RedissonLocks {
 		var mine = redisson.getLock("redisson:lock");
 		mine.lock();
 		Check.that(mine.isLocked() && mine.isHeldByCurrentThread(), "a free lock is granted");
-		Check.that(!another.getLock("redisson:lock").tryLock(), "a held one is not");
-		Check.that(inAnotherThread(() -> !mine.tryLock()), "nor to another thread");
-		Check.that(inAnotherThread(() -> refusesUnlock(mine)), "another thread cannot release it");
+		Check.that(!another.getLock("redisson:lock").tryLock(), "a held lock is not granted");
+		Check.that(inAnotherThread(() -> !mine.tryLock()), "another thread is rejected");
+		Check.that(inAnotherThread(() -> rejectsUnlock(mine)), "another thread cannot release it");
 		mine.unlock();
-		Check.that(!mine.isLocked() && refusesUnlock(mine), "it is released once");
+		Check.that(!mine.isLocked() && rejectsUnlock(mine), "it is released once");
 		another.shutdown();
 		redisson.shutdown();
 	}
@@ -54,11 +55,11 @@ final class RedissonLocks {
 		var first = redisson.getLock("redisson:wait");
 		var second = another.getLock("redisson:wait");
 		first.lock(10, TimeUnit.MINUTES);
-		Check.that(!second.tryLock(200, TimeUnit.MILLISECONDS), "a wait ends");
+		Check.that(!second.tryLock(200, TimeUnit.MILLISECONDS), "a wait times out");
 		long thread = Thread.currentThread().getId();
 		Check.soon(() -> first.unlockAsync(thread).get());
-		// Without a message that wakes it, it would wait until the ten minutes are over.
-		Check.that(second.tryLock(5, TimeUnit.MINUTES), "a client that waits gets it");
+		// Without a pub/sub message, it would wait for the ten-minute TTL.
+		Check.that(second.tryLock(5, TimeUnit.MINUTES), "a waiter gets the lock");
 		second.unlock();
 		another.shutdown();
 		redisson.shutdown();
@@ -68,9 +69,9 @@ final class RedissonLocks {
 		var redisson = connect(host, port);
 		var mine = redisson.getLock("redisson:count");
 		mine.lock();
-		Check.that(mine.tryLock() && mine.getHoldCount() == 2, "its holder gets it again");
+		Check.that(mine.tryLock() && mine.getHoldCount() == 2, "the lock is reentrant");
 		mine.unlock();
-		Check.that(mine.isHeldByCurrentThread() && mine.getHoldCount() == 1, "it is released as often as it was taken");
+		Check.that(mine.isHeldByCurrentThread() && mine.getHoldCount() == 1, "each acquire needs a release");
 		mine.unlock();
 		Check.that(!mine.isLocked(), "then it is free");
 		redisson.shutdown();
@@ -80,7 +81,7 @@ final class RedissonLocks {
 		var config = config(host, port);
 		config.setLockWatchdogTimeout(3_000);
 		var redisson = Redisson.create(config);
-		// More than are renewed with one command.
+		// More locks than Redisson renews in one command.
 		var locks = IntStream.range(0, 150).mapToObj(i -> redisson.getLock("redisson:renew:" + i)).toList();
 		locks.forEach(RLock::lock);
 		for (var lock : List.of(locks.get(0), locks.get(149))) {
@@ -99,7 +100,7 @@ final class RedissonLocks {
 		var mine = redisson.getLock("redisson:expiry");
 		mine.lock(100, TimeUnit.MILLISECONDS);
 		Check.that(inAnotherThread(() -> mine.tryLock(5, TimeUnit.MINUTES)), "another thread gets it when it expires");
-		Check.that(refusesUnlock(mine), "its holder cannot release it any more");
+		Check.that(rejectsUnlock(mine), "its holder cannot release it any more");
 		redisson.shutdown();
 	}
 
@@ -107,11 +108,28 @@ final class RedissonLocks {
 		var redisson = connect(host, port);
 		var mine = redisson.getLock("redisson:force");
 		mine.lock();
-		Check.that(inAnotherThread(mine::forceUnlock) && !mine.isLocked(), "anybody can end it by force");
+		Check.that(inAnotherThread(mine::forceUnlock) && !mine.isLocked(), "any thread can force an unlock");
 		redisson.shutdown();
 	}
 
-	private static boolean refusesUnlock(RLock lock) {
+	private static void fencingToken(String host, int port) {
+		RedissonClient redisson = connect(host, port), another = connect(host, port);
+		var mine = redisson.getFencedLock("redisson:fenced");
+		var theirs = another.getFencedLock("redisson:fenced");
+		long first = mine.lockAndGetToken();
+		Check.that(first > 0 && mine.getToken() == first, "getToken returns the holder's token");
+		Check.that(theirs.tryLockAndGetToken(100, TimeUnit.MILLISECONDS) == null, "a held lock is not granted");
+		Check.that(mine.lockAndGetToken() >= first, "a reentrant acquire gets no smaller token");
+		mine.unlock();
+		mine.unlock();
+		theirs.lock();
+		Check.that(theirs.getToken() > first, "the next holder gets a greater token");
+		theirs.unlock();
+		another.shutdown();
+		redisson.shutdown();
+	}
+
+	private static boolean rejectsUnlock(RLock lock) {
 		try {
 			lock.unlock();
 			return false;
@@ -120,10 +138,10 @@ final class RedissonLocks {
 		}
 	}
 
-	private static boolean inAnotherThread(Check.Question question) throws Exception {
+	private static boolean inAnotherThread(Check.Condition condition) throws Exception {
 		return CompletableFuture.supplyAsync(() -> {
 			try {
-				return question.ask();
+				return condition.test();
 			} catch (Exception e) {
 				throw new IllegalStateException(e);
 			}

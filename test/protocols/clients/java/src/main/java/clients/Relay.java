@@ -10,10 +10,10 @@ import redis.clients.jedis.RedisClient;
 import redis.clients.jedis.exceptions.JedisException;
 import redis.clients.jedis.params.SetParams;
 
-/** Takes turns by SET NX PX, through Jedis. The lock has a lifetime, and outlives the connection. */
+/** Takes part in TestRelay with SET NX PX and Jedis. The lock has a TTL, and outlives the connection. */
 final class Relay {
-	private static final int LIFETIME = 5_000;
-	private static final int TIMEOUT = 2_000; // of a request to a node, by default
+	private static final int TTL = 5_000;
+	private static final int TIMEOUT = 2_000; // Jedis's default request timeout
 	private static final String DELETE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 	private static final Scanner ANSWERS = new Scanner(System.in);
 
@@ -39,14 +39,14 @@ final class Relay {
 
 	private void turn() throws InterruptedException {
 		var value = UUID.randomUUID().toString();
-		long until = System.currentTimeMillis() + LIFETIME - TIMEOUT;
-		if (insist(until, r -> r.set("relay", value, new SetParams().nx().px(LIFETIME))) != null) {
-			while (say("in").equals("stay") && insist(until, r -> r.get("relay")) != null) {}
+		long until = System.currentTimeMillis() + TTL - TIMEOUT;
+		if (retry(until, r -> r.set("relay", value, new SetParams().nx().px(TTL))) != null) {
+			while (say("in").equals("stay") && retry(until, r -> r.get("relay")) != null) {}
 			say("out");
 		} else {
-			Thread.sleep(20); // there is no queue
+			Thread.sleep(20); // not installed: queue
 		}
-		insist(until, r -> r.eval(DELETE, List.of("relay"), List.of(value))); // also after a SET whose answer was lost
+		retry(until, r -> r.eval(DELETE, List.of("relay"), List.of(value))); // even after a SET whose reply was lost
 	}
 
 	private void connect() {
@@ -54,11 +54,11 @@ final class Relay {
 		redis = RedisClient.create(nodes.get(0), 6379);
 	}
 
-	/** Asks until there is an answer, if need be another node, or until the lock may have ended. */
-	private <T> T insist(long until, Function<RedisClient, T> question) {
+	/** Retries a request, failing over to another node, until it succeeds or the lock may have expired. */
+	private <T> T retry(long until, Function<RedisClient, T> request) {
 		while (System.currentTimeMillis() < until) {
 			try {
-				return question.apply(redis);
+				return request.apply(redis);
 			} catch (JedisException e) {
 				redis.close();
 				connect();

@@ -59,7 +59,7 @@ final class ShedLock {
 	private static void atLeast(String host, int port) throws Exception {
 		var machines = new Machines(host, port);
 		take(machines.mine, "for long", Duration.ofHours(2), Duration.ofHours(1)).orElseThrow().unlock();
-		Check.that(take(machines.other, "for long", MINUTE, Duration.ZERO).isEmpty(), "it is held for the least time after the task");
+		Check.that(take(machines.other, "for long", MINUTE, Duration.ZERO).isEmpty(), "it stays held for lockAtLeastFor");
 		take(machines.mine, "at least", Duration.ofHours(1), Duration.ofSeconds(1)).orElseThrow().unlock();
 		Optional<SimpleLock> next;
 		do {

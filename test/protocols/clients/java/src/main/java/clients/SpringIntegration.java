@@ -6,7 +6,7 @@ import org.springframework.data.redis.connection.jedis.JedisConnectionFactory;
 import org.springframework.integration.redis.util.RedisLockRegistry;
 import org.springframework.integration.redis.util.RedisLockRegistry.RedisLockType;
 
-/** The RedisLockRegistry of Spring Integration, through Jedis. */
+/** Spring Integration's RedisLockRegistry, through Jedis. */
 final class SpringIntegration {
 	private SpringIntegration() {}
 
@@ -30,10 +30,10 @@ final class SpringIntegration {
 		RedisLockRegistry mine = connect(host, port, 60_000), other = connect(host, port, 60_000);
 		var held = mine.obtain("lock");
 		held.lock();
-		Check.that(held.tryLock(), "its holder gets it again");
-		Check.that(!other.obtain("lock").tryLock(), "nobody else does");
+		Check.that(held.tryLock(), "the lock is reentrant");
+		Check.that(!other.obtain("lock").tryLock(), "another client is rejected");
 		held.unlock();
-		Check.that(!other.obtain("lock").tryLock(), "it is released as often as it was taken");
+		Check.that(!other.obtain("lock").tryLock(), "each acquire needs a release");
 		held.unlock();
 		Check.that(other.obtain("lock").tryLock(), "then it is free");
 		other.obtain("lock").unlock();
@@ -45,7 +45,7 @@ final class SpringIntegration {
 		other.setRedisLockType(type);
 		String name = "wait " + type;
 		Check.that(mine.obtain(name).tryLock(), "a free lock is granted");
-		Check.that(!other.obtain(name).tryLock(200, TimeUnit.MILLISECONDS), "a wait ends");
+		Check.that(!other.obtain(name).tryLock(200, TimeUnit.MILLISECONDS), "a wait times out");
 		var waits = new Thread(() -> other.obtain(name).lock());
 		waits.start();
 		Thread.sleep(300);

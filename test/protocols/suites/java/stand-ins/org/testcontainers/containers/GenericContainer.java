@@ -1,6 +1,6 @@
 package org.testcontainers.containers;
 
-/** Stands in for a container: the server is there already, on this machine. */
+/** Replaces a container: the server is already running on this machine. */
 public class GenericContainer<T extends GenericContainer<T>> {
 	public GenericContainer(String image) {}
 
