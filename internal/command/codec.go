@@ -53,10 +53,24 @@ func Check(c *Command) (err error) {
 	// A trial encoding is faster than visiting the strings by reflection.
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
-	if *buf, err = (proto.MarshalOptions{}).MarshalAppend((*buf)[:0], c); err != nil {
+	if *buf, err = (proto.MarshalOptions{}).MarshalAppend((*buf)[:0], unwrapFrequent(c)); err != nil {
 		return errNotUTF8
 	}
 	return nil
+}
+
+// unwrapFrequent returns the operation inside c if it is a frequent one, and otherwise c. Encoding
+// the oneof takes reflection, which costs as much as the operation itself.
+func unwrapFrequent(c *Command) proto.Message {
+	switch op := c.GetOp().(type) {
+	case *Command_Acquire:
+		return op.Acquire
+	case *Command_Release:
+		return op.Release
+	case *Command_Conditional:
+		return op.Conditional
+	}
+	return c
 }
 
 // checkKnown returns an error if c contains anything that this version does not know.

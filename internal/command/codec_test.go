@@ -54,6 +54,11 @@ func everyKind() []*Command {
 		}, Seen: 6}),
 		FromRemoveAccessToken(&RemoveAccessToken{Name: "ci", Seen: 7}),
 		FromPutLimit(&PutLimit{Name: "db", Slots: 3}), FromRemoveLimit(&RemoveLimit{Name: "db"}),
+		FromConditional(&Conditional{Name: "db", Metadata: "m", Identity: "ci", Ttl: 1, IfFree: &Acquire{Name: "db", Key: key, Ttl: 1}}),
+		FromTxn(&Txn{Owner: "o", Locks: []*TxnLock{{
+			Name: "db", Token: 1, Holders: 2, Blocked: true, Deadline: proto.Int64(3), LastEnded: proto.Uint64(4),
+			Acquire: &Acquire{Key: key, Ttl: 1}, RenewTtl: 5, Release: 1, ForceReason: "r",
+		}}}),
 		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
 	)
 }

@@ -128,6 +128,12 @@ func (s *Schema) Of(c *Command) uint32 {
 	return ops[op.Number()].required(m)
 }
 
+// Fits reports whether c requires at most the given version. It is cheaper than Of if that is the
+// newest version, as it usually is.
+func (s *Schema) Fits(c *Command, version uint32) bool {
+	return version >= s.version && c.GetRaise() == nil || s.Of(c) <= version
+}
+
 // required returns the version that the field requires, given that it is set in m.
 func (f *versionedField) required(m protoreflect.Message) uint32 {
 	v := m.Get(f.field)
@@ -171,7 +177,9 @@ func (s *Schema) Trim(settings *Settings, level uint32) {
 func (s *Schema) NewEntry(term uint64, time int64, cmds []*Command) *Entry {
 	version := uint32(1)
 	for _, c := range cmds {
-		version = max(version, s.Of(c))
+		if version < s.version || c.GetRaise() != nil {
+			version = max(version, s.Of(c))
+		}
 	}
 	return &Entry{Version: version, Term: term, Time: time, Commands: cmds}
 }
@@ -205,7 +213,7 @@ func (s *Schema) Decode(data []byte) (*Entry, error) {
 	}
 	for i, c := range e.GetCommands() {
 		err := checkKnown(c)
-		if err == nil && s.Of(c) > e.GetVersion() {
+		if err == nil && !s.Fits(c, e.GetVersion()) {
 			err = errTooNew
 		}
 		if err != nil {

@@ -94,7 +94,7 @@ func (s *testServer) ProposeAll(ctx context.Context, batch []node.Proposal) {
 	for i := range batch {
 		if noQuorum {
 			batch[i].Err = node.ErrUnavailable
-		} else if command.Current.Of(batch[i].Command) > s.Level() {
+		} else if !command.Current.Fits(batch[i].Command, s.Level()) {
 			batch[i].Err = node.ErrNotYetSupported
 		}
 	}

@@ -216,11 +216,15 @@ func TestTimeoutsDoNotAddUpWithoutQuorum(t *testing.T) {
 	})
 }
 
-// BenchmarkPipeline measures an acquire/release cycle in pipelines of the given depth.
+// BenchmarkPipeline measures an acquire/release cycle without pipelining, and in pipelines of 64.
 func BenchmarkPipeline(b *testing.B) {
-	for _, depth := range []int{1, 64} {
-		b.Run(fmt.Sprint("depth=", depth), func(b *testing.B) {
-			c := newServer(b).connect()
+	for name, depth := range map[string]int{"single": 1, "memory": 64, "durable": 64} {
+		b.Run(name, func(b *testing.B) {
+			var config node.Config
+			if name == "durable" {
+				config.Dir = b.TempDir()
+			}
+			c := newServerWith(b, config).connect()
 			c.do("SCRIPT", "LOAD", releaseScript)
 			acquires, releases := lockCycle(depth)
 			requests, replies := [][]byte{encode(acquires...), encode(releases...)}, make([]byte, depth*len("+OK\r\n"))

@@ -83,7 +83,7 @@ func (r *Replicator) validate(batch []Proposal) {
 	for b := range live(batch) {
 		if err := command.Check(b.Command); err != nil {
 			b.Err = fmt.Errorf("%w: %w", nodeerr.ErrMalformed, err)
-		} else if r.opts.Schema.Of(b.Command) > r.fsm.Level() {
+		} else if !r.opts.Schema.Fits(b.Command, r.fsm.Level()) {
 			notYet := &nodeerr.NotYetError{}
 			if reasons := r.lagging.Load(); reasons != nil {
 				notYet.Behind = *reasons
