@@ -53,6 +53,10 @@ type history struct {
 	text   uint64
 	byLock map[string]*lockHistory
 	spare  *lockHistory // an unused value, to save an allocation
+	// free holds dropped leases for reuse. readers is the number of open snapshots, during which
+	// nothing is added to it.
+	free    []*past
+	readers int
 }
 
 // lockHistory is the history of one lock.
@@ -121,10 +125,11 @@ func (h *history) prune(now Time, retention time.Duration, most int, text uint64
 // been dropped.
 func (h *history) trim() {
 	for len(h.list) > 0 && h.list[0].dropped != 0 {
+		h.recycle(h.list[0])
 		h.list = h.list[1:]
 	}
 	if h.n == 0 {
-		h.list, h.byLock = nil, nil
+		h.list, h.byLock, h.free = nil, nil, nil
 		return
 	}
 	if len(h.list) > 2*h.n+1024 {
@@ -132,10 +137,34 @@ func (h *history) trim() {
 		for _, p := range h.list {
 			if p.dropped == 0 {
 				list = append(list, p)
+			} else {
+				h.recycle(p)
 			}
 		}
 		h.list = list
 	}
+}
+
+// maxFreePast bounds history.free.
+const maxFreePast = 4096
+
+// recycle keeps a lease that has left the list for reuse, unless a snapshot may still read it.
+func (h *history) recycle(p *past) {
+	if h.readers == 0 && len(h.free) < maxFreePast {
+		*p = past{}
+		h.free = append(h.free, p)
+	}
+}
+
+// newPast returns an unused value. Once the history is full, it rarely allocates.
+func (h *history) newPast() *past {
+	last := len(h.free) - 1
+	if last < 0 {
+		return new(past)
+	}
+	p := h.free[last]
+	h.free[last], h.free = nil, h.free[:last]
+	return p
 }
 
 // mean returns the mean duration of a lock's past leases in microseconds, and their number.
@@ -197,7 +226,8 @@ func (t *Table) remember(c *grant.Claim, kind EventKind, counts bool) {
 		return
 	}
 	l := c.Lock()
-	p := &past{
+	p := t.past.newPast()
+	*p = past{
 		name: l.Name(), owner: ownerName(c), token: c.Token(), since: first.since, ended: t.Now(), waited: first.waited, cause: t.cause,
 		permits: permitsOf(c), slots: l.Slots(), mode: uint8(c.Mode()), how: uint8(kind),
 	}

@@ -140,7 +140,7 @@ func (c *checker) rest() {
 	c.must(c.text == t.text, "%d bytes of text, counted as %d", c.text, t.text)
 	c.must(maps.Equal(c.usage, t.usage), "access tokens use %v, counted as %v", c.usage, t.usage)
 	c.must(maps.Equal(c.fanOut, t.fanOut), "the fan-out of a lock is wrong")
-	c.must(t.spent.n == len(t.spent.index), "%d spent keys, %d in the index", t.spent.n, len(t.spent.index))
+	c.must(t.spent.n == t.spent.index.n, "%d spent keys, %d in the index", t.spent.n, t.spent.index.n)
 	c.history()
 	c.broken()
 	for i, a := range t.calendar {

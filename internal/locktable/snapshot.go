@@ -86,6 +86,7 @@ const (
 func (t *Table) Snapshot() *Snapshot {
 	s := t.newSnapshot()
 	t.snapshots = append(t.snapshots, s)
+	t.past.readers = len(t.snapshots)
 	return s
 }
 
@@ -114,6 +115,7 @@ func (t *Table) newSnapshot() *Snapshot {
 // Close ends the snapshot, whether or not it is complete. It is idempotent.
 func (s *Snapshot) Close() {
 	s.table.snapshots = slices.DeleteFunc(s.table.snapshots, func(x *Snapshot) bool { return x == s })
+	s.table.past.readers = len(s.table.snapshots)
 }
 
 // Next returns the next chunk of up to most records, or io.EOF after the last one. The chunk is

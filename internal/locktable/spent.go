@@ -11,10 +11,11 @@ const spentRecordLen = 1024
 // spentKeys remembers recently used lock keys, so that a delayed retry cannot acquire a lock again.
 // It is a queue of append-only chunks, so a snapshot can read it concurrently.
 type spentKeys struct {
-	index  map[Key]struct{}
+	index  spentIndex
 	chunks []*spentChunk
 	head   int // index of the oldest key in the first chunk
 	n      int
+	first  uint32 // the sequence number of the oldest key, which may wrap around
 	broken brokenKeys
 }
 
@@ -26,29 +27,36 @@ type spentKey struct {
 }
 
 func (s *spentKeys) has(k Key) bool {
-	_, ok := s.index[k]
-	return ok
+	for seq := range s.index.candidates(&k) {
+		if s.at(int(seq-s.first)).key == k {
+			return true
+		}
+	}
+	return false
+}
+
+// at returns the ith oldest key.
+func (s *spentKeys) at(i int) *spentKey {
+	i += s.head
+	return &s.chunks[i/spentChunkLen][i%spentChunkLen]
 }
 
 func (s *spentKeys) add(k Key, at Time) {
-	if s.index == nil {
-		s.index = make(map[Key]struct{})
-	}
-	s.index[k] = struct{}{}
-	end := s.head + s.n
-	if end == len(s.chunks)*spentChunkLen {
+	s.index.add(&k, s.first+uint32(s.n))
+	if s.head+s.n == len(s.chunks)*spentChunkLen {
 		s.chunks = append(s.chunks, new(spentChunk))
 	}
-	s.chunks[end/spentChunkLen][end%spentChunkLen] = spentKey{key: k, at: at}
+	*s.at(s.n) = spentKey{key: k, at: at}
 	s.n++
 }
 
 // prune drops keys older than retention, and the oldest ones beyond most.
 func (s *spentKeys) prune(now Time, retention time.Duration, most int) {
-	for s.n > 0 && (s.n > most || s.chunks[0][s.head].at.Add(retention) <= now) {
-		delete(s.index, s.chunks[0][s.head].key)
-		s.broken.forget(s.chunks[0][s.head].key)
+	for s.n > 0 && (s.n > most || s.at(0).at.Add(retention) <= now) {
+		s.index.remove(&s.at(0).key, s.first)
+		s.broken.forget(s.at(0).key)
 		s.n--
+		s.first++
 		if s.head++; s.head == spentChunkLen {
 			s.chunks[0] = nil
 			s.chunks, s.head = s.chunks[1:], 0
@@ -62,7 +70,7 @@ func (s *spentKeys) prune(now Time, retention time.Duration, most int) {
 // clone returns a view of the current keys, without the index, that later calls do not change.
 func (s *spentKeys) clone() spentKeys {
 	c := *s
-	c.index, c.broken.index = nil, nil
+	c.index, c.broken.index = spentIndex{}, nil
 	c.chunks = append([]*spentChunk(nil), s.chunks...)
 	return c
 }
@@ -71,8 +79,7 @@ func (s *spentKeys) clone() spentKeys {
 func (s *spentKeys) slice(i, most int) []spentKey {
 	var out []spentKey
 	for ; i < s.n && len(out) < most; i++ {
-		p := s.head + i
-		out = append(out, s.chunks[p/spentChunkLen][p%spentChunkLen])
+		out = append(out, *s.at(i))
 	}
 	return out
 }

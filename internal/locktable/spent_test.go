@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -23,11 +24,35 @@ func TestSpentKeysGoInOrder(t *testing.T) {
 		if i%100 == 0 && (!slices.Equal(s.slice(0, i+1), want) || !slices.Equal(seen.slice(0, i+1), before)) {
 			t.Fatalf("%d keys are remembered after key %d, or not the last ones", s.n, i)
 		}
-		if !s.has(want[0].key) || len(s.index) != len(want) {
-			t.Fatalf("%d keys in the index after key %d", len(s.index), i)
+		if !s.has(want[0].key) || s.index.n != len(want) {
+			t.Fatalf("%d keys in the index after key %d", s.index.n, i)
 		}
 	}
 	if s.prune(Time(time.Hour)+10*spentChunkLen, time.Hour, most); s.n != 0 || len(s.chunks) != 0 {
 		t.Errorf("%d keys in %d chunks are too old", s.n, len(s.chunks))
+	}
+}
+
+// The index must find exactly the remembered keys while it grows, shrinks and wraps around.
+func TestSpentIndexMatchesQueue(t *testing.T) {
+	key := func(i int) (k Key) {
+		binary.BigEndian.PutUint64(k[:], uint64(i))
+		return k
+	}
+	s, next := spentKeys{first: math.MaxUint32 - 3000}, 0
+	for _, most := range []int{5000, 3, 700, 1} {
+		for range 6000 {
+			s.add(key(next), 0)
+			s.prune(0, time.Hour, most)
+			next++
+		}
+		for i := range next + 100 {
+			if got, want := s.has(key(i)), i >= next-most && i < next; got != want {
+				t.Fatalf("with the last %d of %d keys: has(%d) = %v, want %v", most, next, i, got, want)
+			}
+		}
+		if limit := max(minSpentSlots, 8*most); len(s.index.slots) > limit {
+			t.Errorf("%d keys take %d slots, want at most %d", most, len(s.index.slots), limit)
+		}
 	}
 }

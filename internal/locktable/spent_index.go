@@ -1,0 +1,93 @@
+package locktable
+
+import (
+	"hash/maphash"
+	"iter"
+)
+
+// spentIndex maps spent keys to their sequence numbers in spentKeys. Every acquire looks up a key,
+// and every release adds one and removes another, all at random places. A Go map would store the
+// keys again and miss the cache several times for each operation; this table has 8 bytes per slot
+// and usually misses once.
+//
+// It uses open addressing with linear probing. Clients choose keys, so the hash is randomly seeded,
+// which does not affect the table's behaviour.
+type spentIndex struct {
+	slots []spentSlot // a power of two; at most five eighths are in use
+	n     int
+	seed  maphash.Seed
+}
+
+type spentSlot struct {
+	hash uint32 // 0 if the slot is empty
+	seq  uint32
+}
+
+const minSpentSlots = 16
+
+func (x *spentIndex) hash(k *Key) uint32 { return uint32(maphash.Bytes(x.seed, k[:])) | 1<<31 }
+
+func (x *spentIndex) mask() uint32 { return uint32(len(x.slots) - 1) }
+
+// candidates iterates over the sequence numbers of the keys that have the same hash as k.
+func (x *spentIndex) candidates(k *Key) iter.Seq[uint32] {
+	return func(yield func(uint32) bool) {
+		if x.n == 0 {
+			return
+		}
+		hash, mask := x.hash(k), x.mask()
+		for i := hash & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
+			if x.slots[i].hash == hash && !yield(x.slots[i].seq) {
+				return
+			}
+		}
+	}
+}
+
+func (x *spentIndex) add(k *Key, seq uint32) {
+	if x.slots == nil {
+		x.seed = maphash.MakeSeed()
+	}
+	// The slack lets a full queue of 2^k keys add one before it drops one, without doubling.
+	if x.n++; x.n > len(x.slots)/2+len(x.slots)/8 {
+		x.resize(max(minSpentSlots, 2*len(x.slots)))
+	}
+	x.insert(spentSlot{x.hash(k), seq})
+}
+
+func (x *spentIndex) insert(s spentSlot) {
+	i := s.hash & x.mask()
+	for x.slots[i].hash != 0 {
+		i = (i + 1) & x.mask()
+	}
+	x.slots[i] = s
+}
+
+// remove removes a key, which must have been added with seq.
+func (x *spentIndex) remove(k *Key, seq uint32) {
+	want, mask := spentSlot{x.hash(k), seq}, x.mask()
+	gap := want.hash & mask
+	for x.slots[gap] != want {
+		gap = (gap + 1) & mask
+	}
+	// Move later slots back into the gap, unless that would put them before their home position.
+	for i := (gap + 1) & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
+		if (i-x.slots[i].hash)&mask >= (i-gap)&mask {
+			x.slots[gap], gap = x.slots[i], i
+		}
+	}
+	x.slots[gap] = spentSlot{}
+	if x.n--; x.n < len(x.slots)/8 && len(x.slots) > minSpentSlots {
+		x.resize(len(x.slots) / 2)
+	}
+}
+
+func (x *spentIndex) resize(size int) {
+	old := x.slots
+	x.slots = make([]spentSlot, size)
+	for _, s := range old {
+		if s.hash != 0 {
+			x.insert(s)
+		}
+	}
+}
