@@ -204,11 +204,20 @@ func completeLog(seed int64) []*command.Entry {
 		put(e.now, e.cmds)
 	}
 	put(1, append(accessCommands(), quotaCommands()...))
+	// A conflict and a missed release, which change nothing. Effective transactions follow at the end.
+	put(1, []*command.Command{
+		command.FromTxn(&command.Txn{Locks: []*command.TxnLock{{Name: "z", Token: 1, Holders: 1}}}),
+		command.FromConditional(&command.Conditional{Name: "z"}),
+	})
 	for len(entries) < leastReleased || len(seen.missing()) > 0 {
 		if len(entries) == mostReleased {
 			return nil
 		}
 		put(g.now(), writable(g.entry()))
+	}
+	for range 100 {
+		put(g.now(), writable(g.entry()))
+		put(m.now, writable([]*command.Command{g.txn(), g.conditional()}))
 	}
 	return entries
 }
