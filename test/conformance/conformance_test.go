@@ -122,6 +122,9 @@ func runScenario(t *testing.T, d driver, s scenario, server string, send transpo
 	}
 
 	connect := request{"op": "connect", "servers": urls}
+	if s.Servers == nil { // the default of 3 s could expire on an overloaded machine
+		connect["try_timeout"] = 30
+	}
 	maps.Copy(connect, s.Client)
 	r.step("connect", connect)
 	defer r.cleanUp()

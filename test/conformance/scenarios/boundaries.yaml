@@ -62,3 +62,13 @@
     - {op: release, lease: most}
     - {op: acquire, names: "{64 names}"}
     - {op: state, name: $n63, want: {held: true}}
+
+- name: operator limit of zero pauses the lock
+  forms: [lock, names, any]
+  steps:
+    - {op: limit, name: $a, slots: 0}
+    - {op: acquire, lock: $a, want: held}
+    - {op: acquire, lock: $a, wait: -1, lease: waiter, background: true}
+    - {op: state, name: $a, want: {queue_length: 1}}
+    - {op: limit, name: $a, slots: 1}
+    - {op: await, lease: waiter, permits: [1]}

@@ -60,3 +60,9 @@
 - name: per-lock options have no shared mode
   steps:
     - {op: acquire, any: [{name: $a, mode: shared}, $b], want: rejected}
+
+- name: member with too few permits is skipped
+  steps:
+    - {op: limit, name: $small, slots: 1}
+    - {op: limit, name: $large, slots: 4}
+    - {op: acquire, any: [$small, $large], take: 2, want: {locks: [{name: $large, permits: [1, 2]}]}}

@@ -76,3 +76,26 @@
     - {op: acquire, lock: $gpu, slots: 4, take: 2, lease: semaphore}
     - {op: release, lease: semaphore, used: [{amount: 1}], want: rejected, says: [$gpu]}
     - {op: state, name: $gpu, want: {held: false}}
+
+- name: one report for each lock
+  steps:
+    - {op: acquire, names: [$in, "$out:a&b=c+d e", $cache], slots: 100, per: 3600, take: 10, lease: l}
+    - {op: release, lease: l, used: [{amount: 3, name: $in}, {amount: 25, name: "$out:a&b=c+d e"}]}
+    - {op: state, name: $in, want: {taken: 3}}
+    - {op: state, name: "$out:a&b=c+d e", want: {taken: 25}}
+    - {op: state, name: $cache, want: {taken: 10}}
+
+- name: report counts after the lease has expired
+  steps:
+    - {op: acquire, lock: $tokens, slots: 90000, per: 3600, take: 2000, ttl: 4, lease: l}
+    - {op: fault, kind: no_leader, method: POST}
+    - {op: state, name: $tokens, want: {holder_count: 0}}
+    - {op: release, lease: l, used: [{amount: 8000}], want: lost|ok}
+    - {op: state, name: $tokens, want: {taken: 8000}}
+
+- name: unnamed report goes to the only rate limit that an operator has set
+  steps:
+    - {op: limit, name: $tokens, slots: 10, per: 3600}
+    - {op: acquire, names: [$mutex, $tokens], lease: l}
+    - {op: release, lease: l, used: [{amount: 3}]}
+    - {op: state, name: $tokens, want: {taken: 3}}
