@@ -73,6 +73,9 @@
     - {op: acquire, lock: $tokens, slots: 10, per: 3600, take: 2, lease: other}
     - {op: release, lease: other, used: [{amount: 1, name: $misspelt}], want: rejected, says: [$misspelt]}
     - {op: state, name: $tokens, want: {taken: 6, holder_count: 0}}
+
+- name: report for a semaphore is rejected
+  steps:
     - {op: acquire, lock: $gpu, slots: 4, take: 2, lease: semaphore}
     - {op: release, lease: semaphore, used: [{amount: 1}], want: rejected, says: [$gpu]}
     - {op: state, name: $gpu, want: {held: false}}
