@@ -60,8 +60,10 @@
 - name: https address of an http server
   servers: [https+healthy]
   steps:
-    - {op: acquire, lock: $a, want: unavailable, says: [HTTPS, "http://{address}"], within: 0}
-    - {op: acquire, lock: $a, wait: 60, want: unavailable, says: [HTTPS, "http://{address}"], within: 0}
+    # An HTTP library may not tell a connection that broke during the TLS handshake from one that
+    # broke later, and the outcome is then unknown.
+    - {op: acquire, lock: $a, want: unavailable|unknown, says: [HTTPS, "http://{address}"], within: 0}
+    - {op: acquire, lock: $a, wait: 60, want: unavailable|unknown, says: [HTTPS, "http://{address}"], within: 0}
 
 - name: http address of an https server
   servers: [https_only]
