@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// calculate adds, subtracts, multiplies, or returns what is left by a division (%), which is null for that by 0. Where values are vague, only whole
-// numbers come out as in MariaDB, and those only as long as they are small.
+// calculate applies +, -, * or % to a and b. The result of % is NULL if b is 0. If an operand is
+// ambiguous, only small integer results are sure to match MariaDB's, so anything else is an error.
 func calculate(op string, a, b value) (value, error) {
 	made, err := calculateExactly(op, a, b)
 	if err != nil || made.kind == null || !a.vague && !b.vague {
@@ -22,7 +22,8 @@ func calculate(op string, a, b value) (value, error) {
 	return made, nil
 }
 
-// calculateExactly is calculate for values whose types are certain. Exact numbers stay exact.
+// calculateExactly is calculate without the check for ambiguous operands. Integers and decimals use
+// arbitrary precision.
 func calculateExactly(op string, a, b value) (value, error) {
 	for _, v := range []value{a, b} {
 		if err := v.numeric(); err != nil {
@@ -80,12 +81,12 @@ func outOfRange(what, op string) error {
 	return fail(1690, "22003", "%s value is out of range in a calculation with '%s'", what, op)
 }
 
-// widen returns n * 10^digits.
+// scaleUp returns n * 10^digits.
 func widen(n *big.Int, digits int) *big.Int {
 	return new(big.Int).Mul(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil))
 }
 
-// negate is the minus sign.
+// negate implements unary minus.
 func negate(v value) (value, error) {
 	n, scale, exact := v.exact()
 	switch {
@@ -99,7 +100,8 @@ func negate(v value) (value, error) {
 	return exactly(n, 0)
 }
 
-// compare returns -1, 0 or 1. Neither value may be null. Where the answer depends on a collation, or on how a server rounds, it is an error.
+// compare returns -1, 0 or 1. Neither value may be NULL. It returns an error if the result would
+// depend on the collation or on how the server rounds.
 func compare(a, b value) (int, error) {
 	x, xScale, xExact := a.exact()
 	y, yScale, yExact := b.exact()
@@ -120,7 +122,7 @@ func compare(a, b value) (int, error) {
 			return 0, errVague
 		}
 		if math.Abs(v.real()) >= 1<<53 {
-			return 0, unsupported("comparisons of such large numbers with others than whole ones")
+			return 0, unsupported("comparing numbers of 2^53 or more with non-integers")
 		}
 	}
 	switch p, q := a.real(), b.real(); {
@@ -132,7 +134,8 @@ func compare(a, b value) (int, error) {
 	return 0, nil
 }
 
-// compareTexts knows what all usual collations have in common: case does not count, and digits come before letters.
+// compareTexts implements only what the common collations agree on: comparisons are
+// case-insensitive, and digits sort before letters.
 func compareTexts(a, b value) (int, error) {
 	if a.kind == octets || b.kind == octets {
 		if a.foreign || b.foreign {
@@ -144,12 +147,12 @@ func compareTexts(a, b value) (int, error) {
 		return 0, nil
 	}
 	if a.kind == date || b.kind == date || !printable(a.s) || !printable(b.s) || strings.TrimRight(a.s, " ") == strings.TrimRight(b.s, " ") {
-		return 0, unsupported("comparisons of dates, of characters outside ASCII, and of spaces at the end")
+		return 0, unsupported("comparing dates, non-ASCII strings or strings that differ only in trailing spaces")
 	}
 	return strings.Compare(strings.ToLower(a.s), strings.ToLower(b.s)), nil
 }
 
-// printable tells whether s is made of what can be printed in ASCII.
+// printable reports whether s contains only printable ASCII characters.
 func printable(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {

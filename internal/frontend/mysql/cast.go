@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// cast reads the rest of CAST(x AS type), CONVERT(x, type) and CONVERT(x USING charset).
+// cast parses the rest of CAST(x AS type), CONVERT(x, type) or CONVERT(x USING charset), after x.
 func (p *parser) cast(e expression) (expression, error) {
 	if p.word("USING") != "" {
 		to, err := p.textIn(-1)
@@ -57,7 +57,7 @@ func (p *parser) cast(e expression) (expression, error) {
 	return strict(kind, to, e), p.need(")")
 }
 
-// sizes reads the numbers in brackets behind a type.
+// sizes parses the optional numbers in parentheses after a type name.
 func (p *parser) sizes() (sizes []int, err error) {
 	if p.symbol("(") == "" {
 		return nil, nil
@@ -75,23 +75,24 @@ func (p *parser) sizes() (sizes []int, err error) {
 	}
 }
 
-// textIn reads the name of a character set, and is toText for that.
+// textIn parses a character set name and returns the conversion to a string in that character set.
 func (p *parser) textIn(most int) (func(v []value) (value, error), error) {
 	set := p.next().text
 	if charsetOf(set) != utf8Charset {
-		return nil, unsupported("texts in the character set " + brief(set))
+		return nil, unsupported("strings in the character set " + brief(set))
 	}
 	return func(v []value) (value, error) {
 		made, err := toText(most)(v)
 		if !strings.EqualFold(set, "utf8mb4") && strings.ContainsFunc(made.s, func(r rune) bool { return r > 0xffff }) {
-			return made, unsupported("characters such as 😀 in the character set " + brief(set) + ": take utf8mb4")
+			return made, unsupported("characters such as 😀 in the character set " + brief(set) + " (use utf8mb4)")
 		}
 		return made, err
 	}, nil
 }
 
-// toText makes a text of at most so many characters; -1: of all. Calculations with such a text are rounded to whole numbers, or not, by what else is
-// in them.
+// toText returns a conversion to a string of at most limit characters, or of any length if limit is
+// -1. The result is ambiguous, because MariaDB may or may not round it to an integer in arithmetic,
+// depending on the other operands.
 func toText(most int) func(v []value) (value, error) {
 	return func(v []value) (value, error) {
 		s, err := v[0].characters()
@@ -102,7 +103,7 @@ func toText(most int) func(v []value) (value, error) {
 	}
 }
 
-// rounded returns a value as a whole number. Of a text, the digits at its beginning count.
+// rounded converts v to an integer. A string is converted by its leading digits.
 func rounded(v value) (*big.Int, error) {
 	if err := v.numeric(); err != nil {
 		return nil, err
@@ -120,7 +121,7 @@ func rounded(v value) (*big.Int, error) {
 	return shorten(n, scale), nil
 }
 
-// firstDigits returns the whole number at the beginning of a text, or 0.
+// firstDigits returns the integer at the start of s, or 0.
 func firstDigits(s string) *big.Int {
 	s = strings.TrimLeft(s, " \t\r\n")
 	digits := strings.TrimLeft(s, "+-")
@@ -138,7 +139,7 @@ func firstDigits(s string) *big.Int {
 	return n
 }
 
-// shorten returns n / 10^digits, with halves rounded away from zero.
+// scaleDown returns n / 10^digits, rounding half away from zero.
 func shorten(n *big.Int, digits int) *big.Int {
 	if digits <= 0 {
 		return widen(n, -digits)
@@ -161,7 +162,8 @@ func toInteger(v []value) (value, error) {
 	return number(n.Int64()), nil
 }
 
-// toUnsigned takes a negative whole number for the one with the same bits, as MySQL does.
+// toUnsigned implements CAST(x AS UNSIGNED). Like MySQL, it reinterprets the bits of a negative
+// integer.
 func toUnsigned(v []value) (value, error) {
 	if v[0].kind == integer {
 		return positive(uint64(v[0].i)), nil
@@ -176,7 +178,7 @@ func toUnsigned(v []value) (value, error) {
 	return positive(n.Uint64()), nil
 }
 
-// toDecimal rounds to a type such as DECIMAL(10, 2).
+// toDecimal returns a conversion that rounds to a type such as DECIMAL(10, 2).
 func toDecimal(sizes []int) func(v []value) (value, error) {
 	digits, scale := 10, 0
 	if len(sizes) > 0 {
@@ -187,12 +189,12 @@ func toDecimal(sizes []int) func(v []value) (value, error) {
 	}
 	return func(v []value) (value, error) {
 		x := v[0]
-		if x.kind == text || x.kind == real { // its digits are exact
+		if x.kind == text || x.kind == real { // parse the printed digits as an exact number
 			x, _, _ = parseNumber(strings.TrimPrefix(x.String(), "-"))
 		}
 		n, had, exact := x.exact()
 		if !exact || x.unsure() || len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale) {
-			return value{}, unsupported("this value as a DECIMAL of this size")
+			return value{}, unsupported("casting this value to a DECIMAL of this size")
 		}
 		if x.kind != v[0].kind && strings.HasPrefix(v[0].String(), "-") {
 			n.Neg(n)

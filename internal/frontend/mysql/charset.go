@@ -5,19 +5,20 @@ import (
 	"unicode/utf8"
 )
 
-// charset is how the bytes of a client stand for characters.
+// charset is a client's character set.
 type charset uint8
 
 const (
 	utf8Charset charset = iota
 	latin1
-	asciiOnly // unknown to this server: only ASCII is certain
+	asciiOnly // any other character set; only its ASCII range is supported
 )
 
-// charsetOf returns the character set of that name, or of a collation of it.
+// charsetOf returns the character set for a character set name or a collation name.
 func charsetOf(name string) charset {
 	switch name, _, _ = strings.Cut(strings.ToLower(name), "_"); name {
-	case "utf8", "utf8mb3", "utf8mb4", "uca1400": // the last are collations of MariaDB that go with all of them
+	// uca1400 is MariaDB's prefix for Unicode collations
+	case "utf8", "utf8mb3", "utf8mb4", "uca1400":
 		return utf8Charset
 	case "latin1":
 		return latin1
@@ -25,7 +26,7 @@ func charsetOf(name string) charset {
 	return asciiOnly
 }
 
-// charsetNumbered returns that of a collation, which a client names by its number when it connects.
+// charsetByCollationID returns the character set for the collation ID in a client's handshake.
 func charsetNumbered(collation int) charset {
 	switch {
 	case collation == 33, collation == 45, collation == 46, collation == 76, collation == 83, collation >= 192 && collation <= 247, collation >= 255 && collation <= 323:
@@ -38,20 +39,20 @@ func charsetNumbered(collation int) charset {
 
 func (c charset) String() string { return [...]string{"utf8mb4", "latin1", "ascii"}[c] }
 
-// highLatin1 are the characters 0x80 to 0x9f of latin1, which in MySQL is that of Windows.
+// highLatin1 maps the bytes 0x80 to 0x9f of MySQL's latin1, which is really Windows-1252.
 var highLatin1 = []rune("€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ")
 
-// decode returns what the client has sent as UTF-8.
+// decode converts s from the client's character set to UTF-8.
 func (c charset) decode(s string) (string, error) {
 	switch {
 	case c == utf8Charset && utf8.ValidString(s), isASCII(s):
 		return s, nil
 	case c != latin1:
-		why := "bytes that are no text in the character set of the connection, utf8mb4"
+		why := "bytes that are not valid in the connection's character set, utf8mb4"
 		if c == asciiOnly {
-			why = "characters outside ASCII, which this server reads in utf8mb4 and latin1 only"
+			why = "non-ASCII characters, which this server supports only in utf8mb4 and latin1"
 		}
-		return "", fail(1300, "HY000", "The statement has %s. Connect with the character set utf8mb4.", why)
+		return "", fail(1300, "HY000", "The statement contains %s. Connect with the character set utf8mb4.", why)
 	}
 	var b strings.Builder
 	for i := range len(s) {
@@ -64,7 +65,7 @@ func (c charset) decode(s string) (string, error) {
 	return b.String(), nil
 }
 
-// encode returns s in the character set of the client, with question marks for missing characters.
+// encode converts s to the client's character set, replacing unrepresentable characters with '?'.
 func (c charset) encode(s string) string {
 	if c == utf8Charset || isASCII(s) {
 		return s
@@ -102,15 +103,15 @@ func isASCII(s string) bool {
 	return true
 }
 
-var errForeign = fail(1235, "42000", "Digests, lengths and bytes of characters outside ASCII depend on the character set of the connection. Connect with the character set utf8mb4.")
+var errForeign = fail(1235, "42000", "The hash, byte length and binary value of a non-ASCII string depend on the connection's character set. Connect with the character set utf8mb4.")
 
-// received makes a value of a text that the client has sent in this character set.
+// decodeValue returns a string value for s, which the client sent in this character set.
 func (c charset) received(s string) (value, error) {
 	t, err := c.decode(s)
 	return value{kind: text, s: t, foreign: c != utf8Charset && !isASCII(t)}, err
 }
 
-// bytes returns the bytes of a value as the server of a database sees them.
+// bytes returns the bytes that MySQL would see for v. It fails if v was transcoded.
 func (v value) bytes() (string, error) {
 	if v.foreign {
 		return "", errForeign
@@ -118,11 +119,11 @@ func (v value) bytes() (string, error) {
 	return v.String(), nil
 }
 
-// characters returns the value as a text. Bytes outside ASCII are refused.
+// characters returns v as a character string. It rejects binary strings with non-ASCII bytes.
 func (v value) characters() (string, error) {
 	s := v.String()
 	if v.kind == octets && !isASCII(s) {
-		return "", unsupported("characters of binary strings")
+		return "", unsupported("character functions on non-ASCII binary strings")
 	}
 	return s, nil
 }

@@ -14,23 +14,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Frontend serves all clients of this protocol on one node.
+// Frontend serves the MySQL connections of one node.
 type Frontend struct {
 	cluster Cluster
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	clients map[uint32]*client
-	last    uint32 // the last connection id
+	last    uint32 // the most recent connection ID counter
 }
 
-// New returns a door for a node of the cluster.
+// New returns a Frontend for a node of the cluster.
 func New(cluster Cluster) *Frontend {
 	d := &Frontend{cluster: cluster, clients: make(map[uint32]*client), last: rand.Uint32()}
 	cluster.Answer(killTopic, d.killed)
 	return d
 }
 
-// enter gives the client an id that no other connection of the cluster has: the node's place, and a number of its own.
+// register assigns c a connection ID that is unique across the cluster: the node's seat in the top
+// byte, and a counter in the rest.
 func (d *Frontend) enter(c *client) {
 	seat := uint32(d.cluster.Seat()&0x7f) << 24
 	d.mu.Lock()
@@ -48,7 +49,7 @@ func (d *Frontend) leave(c *client) {
 	delete(d.clients, c.id)
 }
 
-// client is one connection.
+// A client is one connection.
 type client struct {
 	door   *Frontend
 	svc    *service.Service
@@ -56,36 +57,37 @@ type client struct {
 	reader io.Reader
 	id     uint32
 	scramble
-	interrupted atomic.Bool // by KILL QUERY, during the present request
+	interrupted atomic.Bool // set by KILL QUERY during the current request
 
-	sequence byte   // of the next packet
-	out      []byte // what flush sends
+	sequence byte   // sequence number of the next packet
+	out      []byte // buffered until flush
 
 	user      string
-	charset   charset     // that it has connected with
-	certified auth.Caller // whom its certificate is for, if it has one
+	charset   charset     // from the handshake
+	certified auth.Caller // the identity in its TLS client certificate, if any
 	state
 }
 
-// state is what RESET CONNECTION resets.
+// state is the session state that COM_RESET_CONNECTION resets.
 type state struct {
-	session                 *service.Session
-	tokens                  map[string][]uint64 // of the holds, by lock
+	session *service.Session
+	// fencing tokens by lock name, one per reentrant acquire
+	tokens                  map[string][]uint64
 	database                string
 	autocommit, transaction bool
-	variables               map[string]value // of the user
-	system                  map[string]value // as far as the connection has set them
+	variables               map[string]value // user variables
+	system                  map[string]value // system variables that the connection has set
 	dialect                 dialect
-	results                 charset        // of the answers
-	zone                    *time.Location // of NOW()
-	started                 time.Time      // the present statement
-	until                   time.Time      // when the statement has to end; zero: there is no limit
+	results                 charset        // character_set_results
+	zone                    *time.Location // time_zone
+	started                 time.Time      // start of the current statement
+	until                   time.Time      // deadline of the current statement; zero if none
 	prepared                map[uint32]*prepared
 	lastPrepared            uint32
-	parameters              []value // of the present statement
+	parameters              []value // parameters of the current statement
 }
 
-// reset ends all locks and begins a new session.
+// reset releases all locks and starts a new session.
 func (c *client) reset(database string) {
 	if c.session != nil {
 		c.session.ReleaseAll()
@@ -102,7 +104,7 @@ func (c *client) host() string {
 	return host
 }
 
-// Serve serves one connection until it ends.
+// Serve serves one connection until it closes.
 func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
 	c := &client{door: d, svc: at, conn: conn, reader: conn}
 	conn.Interrupted = c.interrupted.Load
@@ -113,7 +115,8 @@ func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
 	if late.Stop(); err != nil {
 		return
 	}
-	// The connection ends before the holds: otherwise the client might believe that it still has a lock that is already free.
+	// Close the connection before releasing its locks. Otherwise the client could still treat a
+	// lock as held after it has been released.
 	defer func() {
 		_ = conn.Close()
 		c.session.ReleaseAll()
@@ -137,7 +140,7 @@ func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
 	}
 }
 
-// Commands of the protocol.
+// Command codes.
 const (
 	comQuit       = 0x01
 	comInitDB     = 0x02
@@ -170,7 +173,7 @@ func (c *client) answer(command byte, b []byte) error {
 		return c.fetch(f.uint32(), f.uint32())
 	case comClose:
 		delete(c.prepared, f.uint32())
-		return nil // nothing is answered
+		return nil // COM_STMT_CLOSE has no response
 	case comLongData:
 		return c.longData(f.uint32())
 	case comPing, comReset:
@@ -198,10 +201,13 @@ func (c *client) answer(command byte, b []byte) error {
 	return nil
 }
 
-// longData is a part of a parameter. The client waits for no answer, so the execution will be refused.
+// longData handles COM_STMT_SEND_LONG_DATA, which is not supported. The command has no response, so
+// the error is reported when the statement is executed.
 func (c *client) longData(id uint32) error {
 	if st := c.prepared[id]; st != nil {
-		st.run = func(*client) (*result, error) { return nil, unsupported("parameters that are sent in parts") }
+		st.run = func(*client) (*result, error) {
+			return nil, unsupported("parameters sent with COM_STMT_SEND_LONG_DATA")
+		}
 	}
 	return nil
 }
@@ -217,7 +223,7 @@ func (c *client) query(s string) error {
 	return c.run(st, func(r *result) { c.sendResult(r, false) })
 }
 
-// run evaluates a statement and writes its answer. send writes a result.
+// run executes a statement. It passes a result set to send, and otherwise sends OK.
 func (c *client) run(st *statement, send func(r *result)) error {
 	c.started = time.Now()
 	c.until = c.lastMoment(st)
@@ -234,7 +240,7 @@ func (c *client) run(st *statement, send func(r *result)) error {
 	return nil
 }
 
-// counted is the name of an error in the metrics.
+// metricError converts a MySQL error into the API error under which it is counted in the metrics.
 func counted(err error) error {
 	if f := (*failure)(nil); errors.As(err, &f) {
 		return apierr.New(apierr.CodeInvalidRequest, f.text)

@@ -2,9 +2,10 @@ package mysql
 
 import "time"
 
-// Functions of the time, in the zone of the connection.
+// Date and time functions.
 
-// clock is a function that returns a time. Its optional argument says how many digits of a second to show.
+// clock returns a builtin that formats a time. Its optional argument is the number of fractional
+// digits.
 func clock(layout string, read func(c *client) time.Time) builtin {
 	return builtin{0, 1, date, func(a []expression) expression {
 		return expression{kind: date, eval: func(c *client) (value, error) {
@@ -20,14 +21,14 @@ func clock(layout string, read func(c *client) time.Time) builtin {
 			}
 			s := read(c).Format(layout + ".000000")
 			if digits == 0 {
-				digits = -1 // no point
+				digits = -1 // drop the decimal point too
 			}
 			return value{kind: date, s: s[:len(layout)+1+int(digits)]}, nil
 		}}
 	}}
 }
 
-// begun is when the statement began: NOW() is the same everywhere in a statement.
+// statementTime returns the statement's start time, because NOW() is constant within a statement.
 func begun(c *client) time.Time { return c.started.In(c.zone) }
 
 func begunUTC(c *client) time.Time { return c.started.UTC() }

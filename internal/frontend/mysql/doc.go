@@ -1,10 +1,17 @@
-// Package mysql lets programs that lock with MySQL's GET_LOCK keep their driver and change the address only. It speaks the client/server
-// protocol of MySQL 8 and answers the statements that drivers send when they connect, the lock functions, and expressions around them.
-// It stores no data and says so.
+// Package mysql implements enough of the MySQL 8 client/server protocol for applications that lock
+// with GET_LOCK to keep their driver and change only the address. It supports the lock functions,
+// the expressions that are used around them, and the statements that drivers send when they
+// connect. It stores no data, and rejects statements that need any.
 //
-// Such a client watches nothing but its connection. So its locks end with the connection, and the connection ends before another client can
-// get the locks: see service.Session.
+// A MySQL client does not renew its locks: it assumes that it holds them for as long as its
+// connection is open. Locks are therefore released when the connection closes, and the connection
+// is always closed before another client can acquire them. See service.Session.
 //
-// A statement goes through lex.go (tokens), parse.go and statements.go (functions that evaluate it), and packet.go writes the answer.
-// login.go has the greeting, and kill.go ends connections of this and of other nodes.
+// Lock names are often computed in SQL, and two names that differ by one digit are different locks.
+// The evaluator therefore either produces exactly the string that MariaDB would, or returns an
+// error.
+//
+// lex.go splits a statement into tokens, and parse.go and statements.go compile it into closures.
+// result.go and packet.go write the response. login.go implements the handshake, and kill.go
+// implements KILL across the cluster.
 package mysql

@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// failure is an error of MySQL. Drivers recognise errors by the number, and some by the state.
+// A sqlError is an error in MySQL's format. Drivers identify errors by number or by SQLSTATE.
 type failure struct {
 	number uint16
 	state  string
@@ -22,23 +22,23 @@ func fail(number uint16, state, format string, args ...any) *failure {
 
 var (
 	errInterrupted = fail(1317, "70100", "Query execution was interrupted")
-	errTooDeep     = fail(1436, "HY000", "The expressions of this statement stand in each other more than %d deep.", maxDepth)
-	errTooMany     = fail(1436, "HY000", "The expressions of this statement have more than %d values.", maxOperands)
+	errTooDeep     = fail(1436, "HY000", "The statement nests expressions more than %d levels deep.", maxDepth)
+	errTooMany     = fail(1436, "HY000", "The statement has more than %d operands.", maxOperands)
 )
 
-// unsupported tells a program that this server is no database.
+// unsupported returns the error for a feature that only a real database has.
 func unsupported(what string) *failure {
-	return fail(1235, "42000", "This is DoubleDutch, a lock server, and no database: it has GET_LOCK and the functions around it, and does not know %s.", what)
+	return fail(1235, "42000", "This is DoubleDutch, a lock server, not a database. It supports GET_LOCK and related functions, but not %s.", what)
 }
 
 func syntax(near string) *failure {
 	if near == "" {
 		return fail(1064, "42000", "You have an error in your SQL syntax: the statement ends too early.")
 	}
-	return fail(1064, "42000", "You have an error in your SQL syntax near '%.80s', or use what only a database has. This is DoubleDutch, a lock server.", near)
+	return fail(1064, "42000", "You have an error in your SQL syntax near '%.80s'. This is DoubleDutch, a lock server, which supports only a small subset of SQL.", near)
 }
 
-// asFailure turns an error of the desk into one of MySQL.
+// asSQLError converts a service error into a MySQL error.
 func asFailure(err error) *failure {
 	if f := (*failure)(nil); errors.As(err, &f) {
 		return f
@@ -59,5 +59,5 @@ func asFailure(err error) *failure {
 	return fail(1105, "HY000", "%s", r.Detail)
 }
 
-// brief quotes a name in an error, shortened.
+// quote quotes s for an error message, truncating it if necessary.
 func brief(s string) string { return fmt.Sprintf("'%.80s'", s) }

@@ -18,17 +18,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// house is a server with one client of this door.
+// A fixture is a server with one logged-in MySQL client.
 type house struct {
 	t    *testing.T
 	node *node.Node
 	door *Frontend
 	wire net.Conn
 
-	before func() // is called before the server acquires a lock
+	before func() // called before the server acquires a lock
 }
 
-// newHouse logs a client in, by that name and with that collation.
+// newFixture logs a client in with the given user name and collation ID.
 func newHouse(t *testing.T, user string, collation byte) *house {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
@@ -49,7 +49,7 @@ func newHouse(t *testing.T, user string, collation byte) *house {
 	return h
 }
 
-// meddler is the node, with something that happens in between.
+// hookedNode is a node that calls the fixture's hook before each acquire.
 type meddler struct {
 	*node.Node
 	house *house
@@ -83,7 +83,7 @@ func (h *house) packet() []byte {
 	return b
 }
 
-// ask sends a statement with one short value, and returns that or the error.
+// query runs a statement that selects one short value, and returns the value or the error.
 func (h *house) ask(statement string) string {
 	h.t.Helper()
 	h.send(0, append([]byte{comQuery}, statement...))
@@ -91,7 +91,8 @@ func (h *house) ask(statement string) string {
 	if first[0] == 0xff {
 		return fmt.Sprintf("error %d: %s", binary.LittleEndian.Uint16(first[1:]), first[9:])
 	}
-	_, _, row, _ := h.packet(), h.packet(), h.packet(), h.packet() // the column, its end, and that of the rows
+	// The column definition, EOF, the row and another EOF.
+	_, _, row, _ := h.packet(), h.packet(), h.packet(), h.packet()
 	if row[0] == 0xfb {
 		return "NULL"
 	}
@@ -105,7 +106,7 @@ func (h *house) expect(statement, want string) {
 	}
 }
 
-// TestSlowLogin: whoever has not logged in may be anybody, and keeps others from connecting in the end.
+// Connections that never log in must not use up the server's connection limit.
 func TestSlowLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
@@ -119,18 +120,18 @@ func TestSlowLogin(t *testing.T) {
 		if _, err := theirs.Write([]byte{32}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(loginTimeout + time.Second) // virtual
+		time.Sleep(loginTimeout + time.Second) // virtual time
 		select {
 		case <-over:
 		default:
-			t.Error("the server waits on")
+			t.Error("the connection is still open after the login timeout")
 		}
 		_ = theirs.Close()
 		<-over
 	})
 }
 
-// TestKillOfAWaitThatBegins: KILL QUERY has answered that the statement ends, so it does, also if it had no place in the queue yet.
+// KILL QUERY interrupts a GET_LOCK even if it has not joined the queue yet.
 func TestKillOfAWaitThatBegins(t *testing.T) {
 	h := newHouse(t, "ann", utf8mb4)
 	held := &command.Acquire{Name: "a", Key: service.NewKey(), Ttl: int64(time.Minute)}
@@ -142,7 +143,7 @@ func TestKillOfAWaitThatBegins(t *testing.T) {
 		var n uint32
 		_, _ = fmt.Sscan(id, &n)
 		if !h.door.killed(binary.BigEndian.AppendUint32([]byte{1}, n)) {
-			t.Error("there is no such connection")
+			t.Error("KILL QUERY did not find the connection")
 		}
 	}
 	h.expect("SELECT GET_LOCK('a', 3)", "error 1317")
@@ -150,13 +151,13 @@ func TestKillOfAWaitThatBegins(t *testing.T) {
 	h.expect("SELECT GET_LOCK('b', 3)", "1")
 }
 
-// TestLongestWait: programs that wait for as long as it takes write large numbers, too.
+// Some applications pass a huge timeout to wait forever.
 func TestLongestWait(t *testing.T) {
 	h := newHouse(t, "ann", utf8mb4)
 	h.expect("SELECT GET_LOCK('a', 2147483647)", "1")
 }
 
-// TestTokenOfALostHold: the token of a hold that is gone would let its owner write.
+// LOCK_TOKEN must not return the fencing token of a lease that is known to be lost.
 func TestTokenOfALostHold(t *testing.T) {
 	h := newHouse(t, "ann", utf8mb4)
 	h.expect("SELECT GET_LOCK('a', 0)", "1")
@@ -168,13 +169,13 @@ func TestTokenOfALostHold(t *testing.T) {
 	h.expect("SELECT LOCK_TOKEN('a')", "NULL")
 }
 
-// TestUserInLatin1: the name of the user is the owner of the locks.
+// The user name becomes the lock owner, so it is converted to UTF-8.
 func TestUserInLatin1(t *testing.T) {
 	h := newHouse(t, "J\xf6rg", latin1Swedish)
 	h.expect("SELECT GET_LOCK('a', 0)", "1")
 	err := h.node.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) {
 		if l, _ := table.Lock("a", 1); len(l.Holders) != 1 || l.Holders[0].Owner != "Jörg" {
-			t.Errorf("the holders are %+v", l.Holders)
+			t.Errorf("got holders %+v, want one with owner Jörg", l.Holders)
 		}
 	})
 	if err != nil {
@@ -182,35 +183,34 @@ func TestUserInLatin1(t *testing.T) {
 	}
 }
 
-// TestLikeTakesNoTime: with each % that a pattern has, it could take twenty times as long.
+// Naive backtracking would take exponential time in the number of % wildcards.
 func TestLikeTakesNoTime(t *testing.T) {
 	found := make(chan bool)
 	go func() { found <- like("character_set_connection", strings.Repeat("%", 60)+"z") }()
 	select {
 	case <-time.After(30 * time.Second):
-		t.Fatal("it has not ended yet")
+		t.Fatal("like did not return")
 	case yes := <-found:
 		if yes {
-			t.Error("there is no z in the name")
+			t.Error("got a match, want none")
 		}
 	}
 	for pattern, want := range map[string]bool{
 		"": false, "%": true, "a_b": true, "a__": true, "a_": false, "%b": true, "a%": true, "%_%b%": true, `a\_b`: true, `a\%b`: false, "%%%": true, "b%": false, `a_b\`: false,
 	} {
 		if got := like("a_b", pattern); got != want {
-			t.Errorf("%s: %v", pattern, got)
+			t.Errorf("%s: got %v, want %v", pattern, got, want)
 		}
 	}
 }
 
-// TestLongExpression: evaluating one takes memory for each of its operators at the same time.
+// A long chain of operators is evaluated recursively, so its length is limited.
 func TestLongExpression(t *testing.T) {
 	h := newHouse(t, "ann", utf8mb4)
 	h.expect("SELECT "+strings.Repeat("1+", 20_000)+"1", "error 1436")
 	h.expect("SELECT "+strings.Repeat("1+", 5_000)+"1", "5001")
 }
 
-// TestUnfinishedStatement says what is wrong.
 func TestUnfinishedStatement(t *testing.T) {
 	for _, s := range []string{"SELECT", "SELECT 1 +", "SELECT GET_LOCK('a',"} {
 		if _, err := answerTo(s); err == nil || !strings.HasSuffix(err.Error(), "the statement ends too early.") {
@@ -219,14 +219,14 @@ func TestUnfinishedStatement(t *testing.T) {
 	}
 }
 
-// TestLargePreparedStatements: a connection cannot keep a gigabyte of them.
+// The total size of a connection's prepared statements is limited.
 func TestLargePreparedStatements(t *testing.T) {
 	h := newHouse(t, "ann", utf8mb4)
 	prepare := func() []byte {
 		h.send(0, append([]byte{comPrepare}, "SELECT 1 /*"+strings.Repeat("x", 1_000_000)+"*/"...))
 		answer := h.packet()
 		if answer[0] == 0 {
-			_, _ = h.packet(), h.packet() // the column, and its end
+			_, _ = h.packet(), h.packet() // the column definition and EOF
 		}
 		return answer
 	}
@@ -238,10 +238,10 @@ func TestLargePreparedStatements(t *testing.T) {
 		}
 	}
 	if last[0] != 0xff || binary.LittleEndian.Uint16(last[1:]) != 1461 {
-		t.Fatalf("20 MB were prepared: %q", last)
+		t.Fatalf("preparing 20 MB: got %q, want error 1461", last)
 	}
 	h.send(0, append([]byte{comClose}, first[1:5]...))
 	if again := prepare(); again[0] != 0 {
-		t.Errorf("there is room again: %q", again)
+		t.Errorf("preparing after a close: got %q, want OK", again)
 	}
 }

@@ -12,27 +12,28 @@ import (
 	"unicode/utf8"
 )
 
-// builtin is a function of the language.
+// A builtin is a SQL function.
 type builtin struct {
-	least, most int // arguments
+	least, most int // number of arguments
 	kind        kind
-	// make returns an expression that evaluates a call.
+	// compile returns the expression for a call.
 	make func(arguments []expression) expression
 }
 
-// plain is a builtin that only needs values, and is null if one of them is.
+// strictBuiltin returns a builtin that depends only on its arguments, and is NULL if any of them
+// is.
 func plain(arguments int, k kind, f func(v []value) (value, error)) builtin {
 	return builtin{arguments, arguments, k, func(a []expression) expression { return strict(k, f, a...) }}
 }
 
-// about is a builtin without arguments that returns something about the connection.
+// connBuiltin returns a builtin that has no arguments and operates on the connection.
 func about(k kind, f func(c *client) value) builtin {
 	return builtin{0, 0, k, func([]expression) expression {
 		return expression{kind: k, eval: func(c *client) (value, error) { return f(c), nil }}
 	}}
 }
 
-// cut is LEFT and RIGHT.
+// sliceBuiltin implements LEFT and RIGHT.
 func cut(part func(r []rune, n int) []rune) builtin {
 	return plain(2, text, func(v []value) (value, error) {
 		s, err := v[0].characters()
@@ -45,9 +46,10 @@ func digest(sum []byte) value { return words(hex.EncodeToString(sum)) }
 
 var builtins map[string]builtin
 
-func init() { // the functions refer to the table by way of the parser
+func init() { // avoids an initialization cycle through the parser
 	user := about(text, func(c *client) value { return words(c.user + "@" + c.host()) })
-	account := about(text, func(c *client) value { return words(c.user + "@%") }) // the same from all machines
+	// accounts are not tied to a host
+	account := about(text, func(c *client) value { return words(c.user + "@%") })
 	database := about(text, func(c *client) value {
 		if c.database == "" {
 			return value{}
@@ -56,7 +58,8 @@ func init() { // the functions refer to the table by way of the parser
 	})
 	now, today := clock(time.DateTime, begun), clock(time.DateOnly, begun)
 	sha := onBytes(text, func(b []byte) (v value) {
-		fips140.WithoutEnforcement(func() { d := sha1.Sum(b); v = digest(d[:]) }) // it hashes names, and protects nothing
+		// SHA-1 only hashes lock names here, so it is allowed in FIPS mode.
+		fips140.WithoutEnforcement(func() { d := sha1.Sum(b); v = digest(d[:]) })
 		return v
 	})
 	lower, upper := plain(1, text, inCase(strings.ToLower)), plain(1, text, inCase(strings.ToUpper))
@@ -94,7 +97,8 @@ func init() { // the functions refer to the table by way of the parser
 		"UTC_TIMESTAMP": clock(time.DateTime, begunUTC), "SYSDATE": clock(time.DateTime, present),
 		"UNIX_TIMESTAMP": about(integer, func(c *client) value { return number(c.started.Unix()) }),
 
-		// CONVERT_TZ only answers Django, which asks whether it IS NULL to learn whether there are tables of time zones: see make.
+		// CONVERT_TZ exists only for Django, which checks whether its result IS NULL to detect time
+		// zone tables. See compileCall.
 		"CONVERT_TZ": plain(3, text, func(v []value) (value, error) {
 			if v[1].s == "UTC" || v[2].s == "UTC" {
 				return value{}, nil
@@ -138,7 +142,7 @@ func init() { // the functions refer to the table by way of the parser
 	}
 }
 
-// sha2 is SHA2(s, bits). With NULL for the bits there are 256, as with 0.
+// sha2 implements SHA2(s, bits). A length of 0 or NULL means 256.
 func sha2(v []value) (value, error) {
 	s, err := v[0].bytes()
 	if err != nil || v[0].kind == null {
@@ -164,7 +168,7 @@ func sha2(v []value) (value, error) {
 
 var errZones = unsupported("CONVERT_TZ")
 
-// make returns the call of a function, or says that there is none.
+// compileCall returns the expression for a call of the named builtin.
 func (p *parser) make(name string, t token, arguments []expression) (expression, error) {
 	b, ok := builtins[name]
 	if !ok {

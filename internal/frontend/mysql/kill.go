@@ -11,22 +11,23 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// Cluster connects the doors of several nodes; *node.Node implements it.
+// Cluster lets the frontends on different nodes reach each other. *node.Node implements it.
 type Cluster interface {
-	// Seat is this node's place among the members of the cluster.
+	// Seat returns this node's position among the cluster's members.
 	Seat() int
-	// Call sends the message to the other nodes, until one says that it has done it.
+	// Call sends message to the other nodes until one of them handles it, and reports whether any
+	// did.
 	Call(ctx context.Context, topic string, message []byte) bool
-	// Answer has f called for the messages of other nodes.
+	// Answer registers f as the handler for other nodes' messages on topic.
 	Answer(topic string, f func(message []byte) bool)
 }
 
 const killTopic = "mysql-kill"
 
-// patience is how long KILL waits for the other nodes.
+// killTimeout is how long KILL waits for the other nodes.
 const patience = 5 * time.Second
 
-// kill reads KILL [CONNECTION | QUERY] id.
+// kill parses KILL [CONNECTION | QUERY] id.
 func (p *parser) kill() (*statement, error) {
 	p.word("HARD", "SOFT")
 	query := p.word("CONNECTION", "QUERY") == "QUERY"
@@ -40,8 +41,8 @@ func (p *parser) kill() (*statement, error) {
 	}}, err
 }
 
-// kill ends a connection, or only its present statement, on whatever node. That node ends the connection before other clients can get its
-// locks.
+// kill closes a connection on any node or, if query is set, interrupts its current statement. The
+// connection is closed before other clients can acquire its locks.
 func (c *client) kill(id int64, query bool) error {
 	if err := c.svc.Admit(c.conn.Caller()); err != nil {
 		return err
@@ -53,7 +54,8 @@ func (c *client) kill(id int64, query bool) error {
 	if query {
 		message[0] = 1
 	}
-	if c.svc.Require(c.conn.Caller(), acl.Break, "") != nil { // it may end only its own connections, as in MySQL
+	// As in MySQL, a caller without the permission may kill only its own connections.
+	if c.svc.Require(c.conn.Caller(), acl.Break, "") != nil {
 		message = append(message, c.svc.IdentityOf(c.conn.Caller())...)
 	}
 	order := &service.AuditEvent{Action: service.ActionKill, Name: "connection " + strconv.FormatInt(id, 10), Owner: c.user}
@@ -74,13 +76,14 @@ func (c *client) kill(id int64, query bool) error {
 	return err
 }
 
-// errNobody is a refusal, so that the audit log knows that nothing was done.
+// errNoConnection is an API error, so that the audit log records that nothing was done.
 var errNobody error = apierr.New(apierr.CodeNotHeld, "There is no such connection.")
 
 func unknownThread(id int64) error { return fail(1094, "HY000", "Unknown thread id: %d", id) }
 
-// killed ends the connection that a message names, and tells whether it is on this node. The message has the number of the connection and,
-// unless the sender may end all connections, the identity that the connection must have.
+// killLocal executes a KILL message, and reports whether it found the connection on this node. The
+// message consists of a KILL QUERY flag (1 byte), the connection ID (4 bytes) and, unless the
+// sender may kill any connection, the identity that the connection must have.
 func (d *Frontend) killed(message []byte) bool {
 	if len(message) < 5 {
 		return false

@@ -11,14 +11,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// lonely is a cluster without other nodes.
+// singleNode is a Cluster without other nodes.
 type lonely struct{}
 
 func (lonely) Seat() int                                 { return 0 }
 func (lonely) Call(context.Context, string, []byte) bool { return false }
 func (lonely) Answer(string, func([]byte) bool)          {}
 
-// witness is an audit that remembers what came of the orders.
+// auditRecorder is an audit log that records the outcome of each event.
 type witness struct{ ended []error }
 
 func (w *witness) Ready() error { return nil }
@@ -28,7 +28,7 @@ func (w *witness) Write(_ service.Client, _ *service.AuditEvent, err error) erro
 	return nil
 }
 
-// TestKillOfNobody: the audit log knows that nothing was done, so that such lines are bounded.
+// The audit log must learn that nothing was done, so that it can rate limit such lines.
 func TestKillOfNobody(t *testing.T) {
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
@@ -42,9 +42,9 @@ func TestKillOfNobody(t *testing.T) {
 	defer func() { _ = errors.Join(ours.Close(), theirs.Close()) }()
 	c := &client{door: New(lonely{}), svc: d, conn: service.NewConn(ours)}
 	if f := asFailure(c.kill(7, false)); f.number != 1094 {
-		t.Errorf("the client is told %v", f)
+		t.Errorf("got %v, want error 1094", f)
 	}
 	if len(w.ended) != 1 || w.ended[0] == nil || apierr.Indeterminate(w.ended[0]) {
-		t.Errorf("the audit is told %v", w.ended)
+		t.Errorf("audited outcomes are %v, want one definite failure", w.ended)
 	}
 }

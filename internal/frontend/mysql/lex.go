@@ -10,36 +10,37 @@ import (
 	"unicode/utf8"
 )
 
-// token is a part of a statement.
+// A token is a lexical token of a statement.
 type token struct {
 	kind       tokenKind
-	text       string // a string without its quotes, a word as it was written
-	kindOfText kind   // of a string: text, or octets if it was written in digits
-	quoted     bool   // of a word: it is a name, and not a word of the language
-	start, end int    // its place in the statement
+	text       string // a string without its quotes, or a word as written
+	kindOfText kind   // strings only: text, or octets for a binary literal
+	quoted     bool   // words only: a quoted identifier, which is never a keyword
+	start, end int    // byte offsets in the statement
 }
 
 type tokenKind uint8
 
 const (
 	endToken       tokenKind = iota
-	wordToken                // a name or a word of the language; `quoted` names as well
+	wordToken                // a keyword or an identifier, possibly quoted
 	variableToken            // @name
 	systemToken              // @@name, @@scope.name
-	stringToken              // also one in hexadecimal or binary digits
-	numberToken              //
+	stringToken              // includes hexadecimal and bit literals
+	numberToken              // an unsigned numeric literal
 	parameterToken           // ?
-	symbolToken              // an operator or a bracket
+	symbolToken              // an operator or punctuation
 )
 
-// lex splits a statement. Comments are left out; the contents of /*! … */ count, as in MySQL.
+// lex splits a statement into tokens. It skips comments but, like MySQL, includes the content of
+// executable comments (/*! … */).
 func lex(s string, d dialect) ([]token, error) {
 	l := lexer{s: s, dialect: d}
 	for {
 		l.skip()
 		t, err := l.next()
 		if err == nil && l.disputed != "" {
-			err = unsupported("comments that count in MySQL or in MariaDB only, such as " + brief(l.disputed))
+			err = unsupported("executable comments that MySQL and MariaDB treat differently, such as " + brief(l.disputed))
 		}
 		if err != nil {
 			return nil, err
@@ -55,21 +56,23 @@ type lexer struct {
 	s        string
 	at       int
 	dialect  dialect
-	executed bool   // within /*! … */
-	disputed string // a comment that MySQL and MariaDB read differently
+	executed bool   // inside /*! … */
+	disputed string // a comment that MySQL and MariaDB interpret differently
 	tokens   []token
 }
 
 func (l *lexer) rest() string { return l.s[l.at:] }
 
-// versioned is the beginning of a comment that counts in some versions.
+// versioned matches the start of an executable comment, with its optional minimum version.
 var versioned = regexp.MustCompile(`^/\*(M?)!([0-9]{5,6})?`)
 
-// limiting is the rest of a comment that only limits the time of statements. Each database has its own words for that, and programs send both.
+// timeLimitOnly matches the body of an executable comment that only sets a statement time limit.
+// MySQL and MariaDB use different variables for that, so applications send both.
 var limiting = regexp.MustCompile(`(?i)^[\s,]*(SET\s+)?((SESSION|LOCAL)\s+|@@SESSION\.)?max_(execution|statement)_time\s*:?=[\s0-9.]+,?\s*\*/`)
 
-// skip goes past white space and comments. A comment with a version has the meaning that it has for the version of this server. If MariaDB may read it
-// differently, it is refused: that leaves out what is for MySQL from 5.7 on, and takes what is for itself.
+// skip skips white space and comments. A versioned comment is executed if this server's version is
+// high enough. The comment is marked as disputed if MariaDB might treat it differently: MariaDB
+// ignores comments for MySQL 5.7 and later, and executes its own /*M! comments.
 func (l *lexer) skip() {
 	for {
 		rest := strings.TrimLeftFunc(l.rest(), unicode.IsSpace)
@@ -99,9 +102,9 @@ func (l *lexer) skip() {
 	}
 }
 
-// pass goes behind the next end, or to the end of the statement.
+// skipPast advances past the next occurrence of end, or to the end of the statement.
 func (l *lexer) pass(rest, end string) {
-	begin := len(end) // a comment does not end with the star that begins it
+	begin := len(end) // so that /*/ does not close itself
 	if i := strings.Index(rest[begin:], end); i >= 0 {
 		l.at += begin + i + len(end)
 		return
@@ -109,7 +112,7 @@ func (l *lexer) pass(rest, end string) {
 	l.at = len(l.s)
 }
 
-// The longest come first.
+// symbols lists the multi-character operators, longest first.
 var symbols = []string{"<=>", ":=", "<=", ">=", "<>", "!=", "||", "&&"}
 
 func (l *lexer) next() (token, error) {
@@ -166,7 +169,7 @@ func letter(s string) bool {
 	return r == '_' || r == '$' || unicode.IsLetter(r) || unicode.IsDigit(r)
 }
 
-// word reads letters, digits and the characters of more.
+// word reads letters, digits and any of the characters in more.
 func (l *lexer) word(more string) string {
 	from := l.at
 	for l.at < len(l.s) && (letter(l.rest()) || strings.IndexByte(more, l.s[l.at]) >= 0) {
@@ -176,7 +179,8 @@ func (l *lexer) word(more string) string {
 	return l.s[from:l.at]
 }
 
-// introduced reads the string after _utf8mb4, N and the like, and after X and B, which has digits.
+// prefixedString turns the word t into a string token if it is the prefix of a string literal: a
+// character set introducer such as _utf8mb4, or N, X or B.
 func (l *lexer) introduced(t *token) (err error) {
 	word, from := strings.ToLower(t.text), l.at
 	if word[0] == '_' {
@@ -189,7 +193,7 @@ func (l *lexer) introduced(t *token) (err error) {
 	}
 	if word != "n" && word != "x" && word != "b" && word[0] != '_' {
 		l.at = from
-		return nil // two tokens: SELECT'a'
+		return nil // two tokens, as in SELECT'a'
 	}
 	t.kind, t.kindOfText = stringToken, text
 	if t.text, err = l.quoted(q[0], false); err != nil {
@@ -203,7 +207,7 @@ func (l *lexer) introduced(t *token) (err error) {
 	case word == "_binary":
 		t.kindOfText = octets
 	case word != "n" && charsetOf(word[1:]) != utf8Charset && !isASCII(t.text):
-		return unsupported("characters outside ASCII after " + word)
+		return unsupported("non-ASCII characters after " + word)
 	}
 	if word[0] == '_' && l.dialect.client != utf8Charset && !isASCII(t.text) {
 		return errForeign
@@ -211,7 +215,7 @@ func (l *lexer) introduced(t *token) (err error) {
 	return nil
 }
 
-// digits reads a string that is written in hexadecimal (x) or binary (b) digits.
+// digits decodes a hexadecimal (base "x") or bit (base "b") literal.
 func (t *token) digits(s, base string) error {
 	t.kind, t.kindOfText = stringToken, octets
 	if base == "b" {
@@ -251,7 +255,7 @@ func (l *lexer) number() (token, error) {
 
 var escapes = map[byte]string{'0': "\x00", 'b': "\b", 'n': "\n", 'r': "\r", 't': "\t", 'Z': "\x1a", '%': `\%`, '_': `\_`}
 
-// quoted reads a string or a quoted name. Within it, the quote is written twice.
+// quoted reads a string or a quoted identifier. A doubled quote stands for the quote character.
 func (l *lexer) quoted(quote byte, name bool) (string, error) {
 	from := l.at
 	l.at++

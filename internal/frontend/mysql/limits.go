@@ -3,21 +3,21 @@ package mysql
 import "time"
 
 const (
-	maxPacket      = 1 << 20  // a request; also what @@max_allowed_packet says
-	maxLoginPacket = 16 << 10 // a request of a client that has not logged in
-	maxText        = 64 << 10 // a text that an expression makes
-	maxDepth       = 100      // of expressions in each other
-	maxOperands    = 10_000   // of the expressions of a statement: a + b + c is as deep as it is long
-	maxParameters  = 1000     // of one statement
-	maxPrepared    = 1000     // statements of one connection
-	maxPreparedAll = 16 << 20 // all of their texts
-	maxVariables   = 100      // of one connection
+	maxPacket      = 1 << 20  // bytes in a request; reported as @@max_allowed_packet
+	maxLoginPacket = 16 << 10 // bytes in a request before login
+	maxText        = 64 << 10 // bytes in a computed string
+	maxDepth       = 100      // nesting depth of expressions
+	maxOperands    = 10_000   // per statement, because a + b + c evaluates recursively
+	maxParameters  = 1000     // per statement
+	maxPrepared    = 1000     // prepared statements per connection
+	maxPreparedAll = 16 << 20 // total bytes of their SQL text
+	maxVariables   = 100      // user variables per connection
 	maxLockName    = 64       // characters, as in MySQL
-	maxUser        = 255      // bytes; it becomes the owner of locks
-	maxDigits      = 65       // of an exact number, as in MySQL
-	maxScale       = 30       // of those behind the point
+	maxUser        = 255      // bytes in a user name, which becomes the lock owner
+	maxDigits      = 65       // digits in a DECIMAL, as in MySQL
+	maxScale       = 30       // digits after the decimal point
 
-	maxStatementSeconds = 31_536_000           // how long the time limit of a statement can be
-	loginTimeout        = 2 * time.Minute      // how long a client may take to log in
-	longestWait         = 365 * 24 * time.Hour // for a lock; a longer one has no end
+	maxStatementSeconds = 31_536_000           // highest statement time limit
+	loginTimeout        = 2 * time.Minute      // time allowed for logging in
+	longestWait         = 365 * 24 * time.Hour // a longer GET_LOCK timeout means forever
 )

@@ -13,20 +13,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// stranger is the connection id that IS_USED_LOCK returns for a client of another protocol. No connection has it.
+// otherProtocolID is the connection ID that IS_USED_LOCK returns for a holder that uses another
+// protocol. It is never assigned to a connection.
 const stranger = math.MaxUint32
 
-// lockName returns the name of a lock. As in MySQL, upper and lower case are the same. The answer to a question is no name, as in MariaDB: with ||
-// for OR, 'job-' || 'A' and 'job-' || 'B' would be one lock.
+// lockName validates v as a lock name and converts it to lower case, because MySQL's lock names are
+// case-insensitive. It rejects booleans: || means OR by default, so 'job-' || 'A' and 'job-' || 'B'
+// would otherwise be the same lock.
 func lockName(v value) (string, error) {
 	s := v.String()
 	switch {
 	case v.kind == octets && !utf8.ValidString(s):
-		return "", fail(3057, "42000", "Incorrect user-level lock name: it is made of bytes that are no text.")
+		return "", fail(3057, "42000", "Incorrect user-level lock name: it is not valid UTF-8.")
 	case v.kind == null:
 		return "", fail(3057, "42000", "Incorrect user-level lock name 'NULL'.")
 	case v.answer:
-		return "", fail(3057, "42000", "Incorrect user-level lock name: it is the answer to a question, 1 or 0. Texts are joined by CONCAT, and by || only with sql_mode='PIPES_AS_CONCAT'.")
+		return "", fail(3057, "42000", "Incorrect user-level lock name: it is a boolean. Use CONCAT to join strings; || means OR unless sql_mode includes PIPES_AS_CONCAT.")
 	case s == "":
 		return "", fail(3057, "42000", "Incorrect user-level lock name ''.")
 	case utf8.RuneCountInString(s) > maxLockName:
@@ -35,7 +37,7 @@ func lockName(v value) (string, error) {
 	return strings.ToLower(s), nil
 }
 
-// onLock is a function of a lock's name.
+// lockBuiltin returns a builtin whose only argument is a lock name.
 func onLock(k kind, f func(c *client, name string) (value, error)) builtin {
 	return builtin{1, 1, k, func(a []expression) expression {
 		return expression{kind: k, eval: func(c *client) (value, error) {
@@ -52,7 +54,7 @@ func onLock(k kind, f func(c *client, name string) (value, error)) builtin {
 	}}
 }
 
-// getLock is GET_LOCK(name, timeout).
+// getLock implements GET_LOCK(name, timeout).
 func getLock(a []expression) expression {
 	name, wait := a[0], condition(a[1])
 	return expression{kind: integer, eval: func(c *client) (value, error) {
@@ -66,7 +68,7 @@ func getLock(a []expression) expression {
 		}
 		patience := timeout(v[1])
 		if patience > longestWait {
-			patience = -1 // the lock table refuses what nobody lives to see
+			patience = -1 // the lock table would reject such a long timeout
 		}
 		token, err := c.acquire(name, patience)
 		if isHeld(err) {
@@ -80,7 +82,8 @@ func getLock(a []expression) expression {
 	}}
 }
 
-// acquire is interrupted by KILL QUERY.
+// acquire waits for the lock and returns its fencing token. KILL QUERY and the statement's time
+// limit interrupt the wait.
 func (c *client) acquire(name string, wait time.Duration) (uint64, error) {
 	var token uint64
 	err := c.bounded(wait, func(wait time.Duration) (err error) {
@@ -93,8 +96,10 @@ func (c *client) acquire(name string, wait time.Duration) (uint64, error) {
 	return token, err
 }
 
-// timeout returns how long to wait; negative: without end. Programs for MySQL write -1 for that. A negative number with a fraction is the
-// rest of a time that has run out. MySQL takes whole seconds, this server also fractions.
+// timeout converts a timeout in seconds to a duration, where negative means forever. MySQL
+// applications pass -1 to wait forever. A negative fractional value, however, is taken to be the
+// remaining time until a deadline that has passed, and means no waiting. Unlike MySQL, this server
+// supports fractions of a second.
 func timeout(v value) time.Duration {
 	s := v.real()
 	switch {
@@ -106,7 +111,7 @@ func timeout(v value) time.Duration {
 	return time.Duration(s * float64(time.Second))
 }
 
-// sleep is SLEEP(seconds). It returns 1 if KILL QUERY or max_execution_time has ended it.
+// sleep implements SLEEP(seconds). It returns 1 if KILL QUERY or max_execution_time interrupts it.
 func sleep(a []expression) expression {
 	return expression{kind: integer, eval: func(c *client) (value, error) {
 		v, err := a[0].eval(c)
@@ -137,7 +142,7 @@ func releaseLock(c *client, name string) (value, error) {
 	if left := c.session.Held(name); left > 0 {
 		c.tokens[name] = c.tokens[name][:left]
 	} else {
-		delete(c.tokens, name) // also if an operator had ended the hold, which is an error
+		delete(c.tokens, name) // even if the release failed because an operator broke the lock
 	}
 	if err != nil {
 		return value{}, err
@@ -164,7 +169,8 @@ func isFreeLock(c *client, name string) (value, error) {
 
 func isUsedLock(c *client, name string) (value, error) { return c.holder(name) }
 
-// lockToken is LOCK_TOKEN(name), which MySQL does not have: the fencing token of this connection's hold, or null.
+// lockToken implements LOCK_TOKEN(name), an extension that returns the fencing token of this
+// connection's lease, or NULL.
 func lockToken(c *client, name string) (value, error) {
 	if t := c.tokens[name]; len(t) > 0 {
 		return number(int64(t[len(t)-1])), nil
@@ -172,7 +178,7 @@ func lockToken(c *client, name string) (value, error) {
 	return value{}, nil
 }
 
-// holder returns the id of the connection that holds the lock, or null.
+// holder returns the ID of the connection that holds the lock, or NULL.
 func (c *client) holder(name string) (value, error) {
 	var id value
 	err := c.svc.ReadLock(c.conn, name, func(t *locktable.Table, now locktable.Time) {
@@ -185,7 +191,7 @@ func (c *client) holder(name string) (value, error) {
 	return id, err
 }
 
-// The metadata of a hold begins with these words. Other nodes read the id of the connection there.
+// metadataPrefix precedes the connection ID in a lease's metadata, where any node can read it.
 const metadataPrefix = "mysql connection "
 
 func (c *client) metadata() string {

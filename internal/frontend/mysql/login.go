@@ -15,16 +15,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
 )
 
-// Capabilities of client and server.
+// Capability flags.
 const (
-	isMySQL          = 1 << 0 // MariaDB's clients take a server without it for a MariaDB
+	isMySQL          = 1 << 0 // without this flag, MariaDB clients assume a MariaDB server
 	canLongFlags     = 1 << 2
 	canConnectWithDB = 1 << 3
 	canProtocol41    = 1 << 9
 	canTLS           = 1 << 11
 	canTransactions  = 1 << 13
 	canSecure        = 1 << 15
-	canResults       = 1 << 17 // results of several statements; there never are any
+	canResults       = 1 << 17 // multiple result sets, although none are ever sent
 	canPrepared      = 1 << 18
 	canPlugin        = 1 << 19
 	canAttributes    = 1 << 20
@@ -34,13 +34,13 @@ const (
 		canAttributes | canLongResponse
 )
 
-// Ways in which a client proves that it knows the password, without sending it.
+// The supported authentication plugins. Both are challenge-response schemes.
 const (
 	nativePlugin = "mysql_native_password"
 	sha2Plugin   = "caching_sha2_password"
 )
 
-// scramble is the challenge of the server. None of its bytes is zero.
+// scramble is the server's authentication challenge. It contains no zero bytes.
 type scramble [20]byte
 
 func newScramble() (s scramble) {
@@ -53,7 +53,8 @@ func newScramble() (s scramble) {
 
 var errLogin = errors.New("the client has not logged in")
 
-// login greets the client, starts TLS if it wants that, and finds out who it is.
+// login sends the server greeting, starts TLS if the client requests it, and authenticates the
+// client.
 func (c *client) login() error {
 	c.scramble = newScramble()
 	can := uint32(capabilities)
@@ -95,11 +96,11 @@ func (c *client) login() error {
 	}
 	c.certified = c.conn.Caller()
 	c.reader = bufio.NewReaderSize(c.conn, 1<<10)
-	f.take(4) // the longest packet that the client takes
+	f.take(4) // the client's maximum packet size
 	c.charset = charsetNumbered(int(f.byte()))
-	f.take(23) // unused bytes
+	f.take(23) // reserved
 	if flags&canProtocol41 == 0 || f.short {
-		return c.deny(fail(1043, "08S01", "Bad handshake: this server wants a client of MySQL 4.1 or newer."))
+		return c.deny(fail(1043, "08S01", "Bad handshake: this server requires the MySQL 4.1 protocol or newer."))
 	}
 	c.user = f.terminated()
 	var proof []byte
@@ -122,14 +123,16 @@ func (c *client) login() error {
 	return c.admit(plugin, proof, database)
 }
 
-// deny refuses the client, with the reason.
+// deny sends f to the client and returns errLogin.
 func (c *client) deny(f *failure) error {
 	c.sendError(f)
 	return errors.Join(errLogin, c.flush())
 }
 
-// admit checks the client: it must prove that it knows the API key or a token, if there are any, or have a certificate and no password. If
-// it has no proof yet, or one for another plugin, the server asks for one.
+// authenticate checks the client's credentials, if the server requires any. The client must either
+// prove that it knows the API key or an access token, or present a TLS certificate and no password.
+// If the client uses another plugin than mysql_native_password and its proof is missing or wrong,
+// the server requests a new proof with caching_sha2_password.
 func (c *client) admit(plugin string, proof []byte, database string) error {
 	who, err := c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.proves(k, plugin, proof) })
 	if (plugin != nativePlugin || fips140.Enabled()) && (err != nil || len(proof) == 0) {
@@ -145,16 +148,19 @@ func (c *client) admit(plugin string, proof []byte, database string) error {
 		}
 		who, err = c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.proves(k, plugin, proof) })
 	}
-	if err != nil && len(proof) <= 1 && !c.svc.IsAnonymous(c.certified) { // there is no password
+	// no password: use the certificate
+	if err != nil && len(proof) <= 1 && !c.svc.IsAnonymous(c.certified) {
 		who, err = c.certified, c.svc.Admit(c.certified)
 	}
-	if err != nil && apierr.From(err).Code != apierr.CodeUnauthorized { // this node does not know yet who may connect
+	// for example, this node has not loaded the access tokens yet
+	if err != nil && apierr.From(err).Code != apierr.CodeUnauthorized {
 		return c.deny(asFailure(err))
 	}
 	if err != nil {
-		return c.deny(fail(1045, "28000", "Access denied for user '%.80s': the password must be the API key of this server, or an access token.", c.user))
+		return c.deny(fail(1045, "28000", "Access denied for user '%.80s': the password must be the server's API key or an access token.", c.user))
 	}
-	if user, err := c.charset.decode(c.user); err == nil { // it becomes the owner of locks
+	// The user name becomes the owner of locks, so it must be valid UTF-8.
+	if user, err := c.charset.decode(c.user); err == nil {
 		c.user = user
 	} else {
 		c.user = strings.ToValidUTF8(c.user, "?")
@@ -165,13 +171,13 @@ func (c *client) admit(plugin string, proof []byte, database string) error {
 	c.conn.SetCaller(who)
 	c.reset(database)
 	if plugin == sha2Plugin && len(proof) > 1 {
-		c.packet([]byte{1, 3}) // the proof is enough, no need for the password itself
+		c.packet([]byte{1, 3}) // fast authentication succeeded
 	}
 	c.sendOK()
 	return c.flush()
 }
 
-// proves reports whether the client has shown that it knows the key.
+// verifyProof reports whether proof shows that the client knows the secret with the hashes k.
 func (c *client) proves(k *auth.KeyHashes, plugin string, proof []byte) bool {
 	switch {
 	case plugin == nativePlugin && len(proof) == sha1.Size && !fips140.Enabled():
@@ -192,7 +198,7 @@ func (c *client) proves(k *auth.KeyHashes, plugin string, proof []byte) bool {
 	return false
 }
 
-// changeUser answers COM_CHANGE_USER: the connection gets another user, and all its locks end.
+// changeUser handles COM_CHANGE_USER, which authenticates again and releases all locks.
 func (c *client) changeUser(f *fields) error {
 	c.user = f.terminated()
 	proof := f.take(uint64(f.byte()))

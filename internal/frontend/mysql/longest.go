@@ -8,7 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// Time limits of statements: max_execution_time, which counts for SELECT, max_statement_time of MariaDB, or a hint in the statement.
+// Errors for statement time limits. A limit is set by MySQL's max_execution_time or the equivalent
+// optimizer hint, which apply only to SELECT, or by MariaDB's max_statement_time.
 
 var (
 	errExecutionTime = fail(3024, "HY000", "Query execution was interrupted, maximum statement execution time exceeded")
@@ -17,7 +18,7 @@ var (
 
 var hinted = regexp.MustCompile(`(?is)^\s*/\*\+.*?\bMAX_EXECUTION_TIME\s*\(\s*([0-9]{1,10})\s*\).*?\*/`)
 
-// hint returns what /*+ MAX_EXECUTION_TIME(n) */ behind the first word says, or null.
+// hint returns n from a /*+ MAX_EXECUTION_TIME(n) */ hint after the first keyword, or NULL.
 func (p *parser) hint(first token) (value, error) {
 	m := hinted.FindStringSubmatch(p.s[first.end:p.peek().start])
 	if m == nil {
@@ -27,7 +28,7 @@ func (p *parser) hint(first token) (value, error) {
 	return v, err
 }
 
-// lastMoment returns when a statement that begins now has to end, or the zero time.
+// deadlineOf returns the deadline of the statement that started at c.started, or the zero time.
 func (c *client) lastMoment(st *statement) time.Time {
 	longest := time.Duration(c.systemValue("max_statement_time").real() * float64(time.Second))
 	if st.reads {
@@ -45,8 +46,9 @@ func (c *client) lastMoment(st *statement) time.Time {
 	return c.started.Add(longest)
 }
 
-// bounded calls f with the time that it may wait; negative: without end. That is wait, or less if the statement has to end before. over
-// tells whether an error of f means that this time has run out.
+// withinDeadline calls f with wait, where negative means forever, shortened to the statement's
+// deadline. If it was shortened and timedOut reports that f used up the time, withinDeadline
+// returns the error for the exceeded time limit.
 func (c *client) bounded(wait time.Duration, f func(wait time.Duration) error, over func(error) bool) error {
 	if c.until.IsZero() {
 		return f(wait)
@@ -65,7 +67,7 @@ func (c *client) bounded(wait time.Duration, f func(wait time.Duration) error, o
 	return errExecutionTime
 }
 
-// isHeld reports whether err says that a lock was not to be had in time.
+// isHeld reports whether err means that the lock was not acquired in time.
 func isHeld(err error) bool {
 	r := (*apierr.Error)(nil)
 	return errors.As(err, &r) && r.Code == apierr.CodeHeld

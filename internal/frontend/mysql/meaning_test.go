@@ -12,7 +12,8 @@ func newClient() *client {
 	return &client{state: state{system: map[string]value{}, variables: map[string]value{}, zone: time.UTC}}
 }
 
-// TestDigits: names of locks are made of numbers, and two that differ in a digit are two. test/protocols asks MariaDB for many more.
+// Numbers become part of lock names, so they must be formatted exactly as MariaDB does.
+// test/protocols compares many more cases with a real MariaDB.
 func TestDigits(t *testing.T) {
 	for s, want := range map[string]string{
 		`18446744073709551615`: `18446744073709551615`, `9223372036854775808`: `9223372036854775808`, `99999999999999999999`: `99999999999999999999`,
@@ -24,12 +25,11 @@ func TestDigits(t *testing.T) {
 		`'shard', CRC32('customer 7') % 16`: `shard5`, `-7 MOD 3`: `-1`, `MOD(7.5, 2)`: `1.5`, `COALESCE(7 % 0, 'none')`: `none`,
 	} {
 		if got, err := newClient().answerTo("SELECT CONCAT(" + s + ") AS x"); err != nil || got != "x="+want {
-			t.Errorf("%s is %s, %v, and not %s", s, got, err, want)
+			t.Errorf("%s: got %s, %v, want %s", s, got, err, want)
 		}
 	}
 }
 
-// TestSettings: what a connection sets changes what its next statements mean.
 func TestSettings(t *testing.T) {
 	for _, c := range []struct{ set, ask, want string }{
 		{`SET sql_mode='PIPES_AS_CONCAT'`, `SELECT 'job-' || 'A' AS x, 1 || 2 * 3 AS y`, `x=job-A, y=36`},
@@ -54,7 +54,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-// TestNothingIsGuessed has what MySQL and MariaDB take for something else than this server would.
+// These statements might give a different result in MySQL or MariaDB, so they must be rejected.
 func TestNothingIsGuessed(t *testing.T) {
 	for _, c := range []struct {
 		set, ask string
@@ -116,17 +116,17 @@ func TestNothingIsGuessed(t *testing.T) {
 		}
 		got, err := newClient().answerTo(statements...)
 		if f := (*failure)(nil); !errors.As(err, &f) || f.number != c.want {
-			t.Errorf("%q: %s, %v, and not error %d", statements, got, err, c.want)
+			t.Errorf("%q: got %s, %v, want error %d", statements, got, err, c.want)
 		}
 	}
 }
 
-// TestRefusedSetting: SET changes all of its variables or none, and SELECT … INTO those before the mistake.
+// A failed SET changes no variable. A failed SELECT … INTO keeps the assignments before the error.
 func TestRefusedSetting(t *testing.T) {
 	c := newClient()
 	for _, s := range []string{`SET @a='new', time_zone='Nowhere/Atall'`, `SET time_zone='+02:00', @a=18446744073709551615 + 1`, `SELECT 'new', 18446744073709551615 + 1 INTO @b, @a`} {
 		if _, err := c.answerTo(s); err == nil {
-			t.Errorf("%s is accepted", s)
+			t.Errorf("%s succeeded, want an error", s)
 		}
 	}
 	if got, err := c.answerTo(`SELECT @a AS a, @b AS b, @@time_zone AS zone`); got != "a=NULL, b=new, zone=SYSTEM" {
@@ -161,7 +161,7 @@ func TestParameters(t *testing.T) {
 	} {
 		v, err := (&fields{b: c.sent}).parameter(c.typ, c.unsigned, c.from)
 		if (err != nil) != (c.want == "") || err == nil && v.String() != c.want {
-			t.Errorf("type %d, %q: %s, %v, and not %q", c.typ, c.sent, v, err, c.want)
+			t.Errorf("type %d, %q: got %s, %v, want %q", c.typ, c.sent, v, err, c.want)
 		}
 	}
 }
@@ -172,7 +172,7 @@ func TestTimeout(t *testing.T) {
 		floating(1e300): -1,
 	} {
 		if got := timeout(v); got != want {
-			t.Errorf("%s: %v, and not %v", v, got, want)
+			t.Errorf("%s: got %v, want %v", v, got, want)
 		}
 	}
 }
@@ -198,7 +198,7 @@ func TestLastMoment(t *testing.T) {
 			t.Fatal(err)
 		}
 		if at := a.lastMoment(st); at.IsZero() != (c.want == 0) || c.want > 0 && at.Sub(a.started) != c.want {
-			t.Errorf("%q: %v", c.statements, at)
+			t.Errorf("%q: got deadline %v, want %v after the start", c.statements, at, c.want)
 		}
 	}
 }

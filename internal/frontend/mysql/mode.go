@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// dialect has the settings of a connection that change the meaning of its statements.
+// dialect holds the connection settings that affect how statements are parsed.
 type dialect struct {
 	pipesConcat, ansiQuotes, plainBackslash bool // sql_mode
 	client                                  charset
-	cased                                   bool // texts may be compared by a collation for which case counts
+	cased                                   bool // a case-sensitive collation may be in effect
 }
 
-// modes are the parts of sql_mode that this server accepts: those that it follows, and those (nil) that change nothing here.
+// modes lists the accepted sql_mode values. Those with a nil function have no effect here.
 var modes = map[string]func(d *dialect){
 	"PIPES_AS_CONCAT": func(d *dialect) { d.pipesConcat = true }, "ANSI_QUOTES": func(d *dialect) { d.ansiQuotes = true },
 	"NO_BACKSLASH_ESCAPES": func(d *dialect) { d.plainBackslash = true },
@@ -27,16 +27,18 @@ var modes = map[string]func(d *dialect){
 	"STRICT_ALL_TABLES": nil, "STRICT_TRANS_TABLES": nil, "TIME_TRUNCATE_FRACTIONAL": nil, "TRADITIONAL": nil,
 }
 
-// numberedModes are the bits of sql_mode that have the same meaning in MySQL and MariaDB and are worth a number.
+// numberedModes maps bits of a numeric sql_mode to names. It has only the common ones on which
+// MySQL and MariaDB agree.
 var numberedModes = map[int]string{
 	0: "REAL_AS_FLOAT", 1: "PIPES_AS_CONCAT", 2: "ANSI_QUOTES", 3: "IGNORE_SPACE", 5: "ONLY_FULL_GROUP_BY", 19: "NO_AUTO_VALUE_ON_ZERO",
 	20: "NO_BACKSLASH_ESCAPES", 21: "STRICT_TRANS_TABLES", 22: "STRICT_ALL_TABLES",
 }
 
-// setMode sets sql_mode. A mode that this server does not follow is refused: the statements after it would not mean what the client thinks.
+// setMode sets sql_mode. It rejects unimplemented modes, because later statements would not mean
+// what the client expects.
 func (c *client) setMode(v value) (value, error) {
 	wanted := strings.ToUpper(v.String())
-	refused := fail(1231, "42000", "Variable 'sql_mode' can't be set to the value of '%.200s': this server follows %s, and knows those that only matter for tables.", wanted,
+	refused := fail(1231, "42000", "Variable 'sql_mode' can't be set to the value of '%.200s': this server implements %s, and ignores modes that only affect tables.", wanted,
 		strings.Join(followed(), ", "))
 	names := map[string]bool{}
 	if v.kind == integer || v.kind == unsigned {
@@ -73,7 +75,7 @@ func (c *client) setMode(v value) (value, error) {
 	return words(strings.Join(slices.Sorted(maps.Keys(names)), ",")), nil
 }
 
-// followed are the modes that change what a statement means.
+// implementedModes returns the sorted names of the modes that have an effect.
 func followed() (names []string) {
 	for name, follow := range modes {
 		if follow != nil {
@@ -84,15 +86,17 @@ func followed() (names []string) {
 	return names
 }
 
-// errNarrower: characters that are missing in the other character set would become question marks, and so different names the same.
-var errNarrower = unsupported("a connection whose texts get another character set than those of the client")
+// errLossyCharset rejects a conversion that would replace characters with '?', which could turn
+// different lock names into the same one.
+var errNarrower = unsupported("a connection character set other than UTF-8 for a UTF-8 client")
 
-// setCharset is for the variables that say in which character set the client speaks, and in which one it is answered.
+// setCharset returns the setter for the named character_set_* variable.
 func setCharset(name string) func(c *client, v value) (value, error) {
 	return func(c *client, v value) (value, error) {
 		set := charsetOf(v.String())
 		switch {
-		case v.kind == null && name == "character_set_results": // whatever the server has: UTF-8
+		// NULL means no conversion from UTF-8
+		case v.kind == null && name == "character_set_results":
 			c.results = utf8Charset
 		case v.kind != text:
 			return v, fail(1115, "42000", "Unknown character set: '%.80s'", v.String())
@@ -107,7 +111,7 @@ func setCharset(name string) func(c *client, v value) (value, error) {
 	}
 }
 
-// setCollation is for collation_connection, and for COLLATE after NAMES.
+// setCollation sets collation_connection, directly or through SET NAMES … COLLATE.
 func setCollation(c *client, v value) (value, error) {
 	if charsetOf(v.String()) != utf8Charset && c.dialect.client == utf8Charset {
 		return v, errNarrower
@@ -118,10 +122,10 @@ func setCollation(c *client, v value) (value, error) {
 	return words(strings.ToLower(v.String())), nil
 }
 
-// insensitive reports whether case does not count in a collation.
+// insensitive reports whether a collation is case-insensitive.
 func insensitive(collation string) bool { return strings.HasSuffix(strings.ToLower(collation), "_ci") }
 
-// setMilliseconds and setSeconds are for the longest time that a statement may take; 0: there is none.
+// setMilliseconds and setSeconds validate a statement time limit. 0 means no limit.
 func setMilliseconds(c *client, v value) (value, error) { return v, c.setLongest(v, 1e-3) }
 
 func setSeconds(c *client, v value) (value, error) { return v, c.setLongest(v, 1) }
@@ -129,7 +133,7 @@ func setSeconds(c *client, v value) (value, error) { return v, c.setLongest(v, 1
 func (c *client) setLongest(v value, unit float64) error {
 	s := v.real() * unit
 	if v.kind == null || v.kind == text || s < 0 || s > maxStatementSeconds {
-		return fail(1231, "42000", "A statement can be limited to %s seconds, and not to '%.80s'.", strconv.Itoa(maxStatementSeconds), v.String())
+		return fail(1231, "42000", "A statement time limit must be a number that amounts to between 0 and %s seconds, not '%.80s'.", strconv.Itoa(maxStatementSeconds), v.String())
 	}
 	return nil
 }

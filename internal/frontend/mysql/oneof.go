@@ -1,7 +1,8 @@
 package mysql
 
-// oneOf is an expression whose value is that of one of several, such as IF and COALESCE. The others count all the same: with a text among them the
-// value is a text, and a number gets the digits of the type that can hold them all.
+// oneOf returns an expression that selects one of several alternatives, as IF, CASE and COALESCE
+// do. The alternatives that are not selected still affect the result's type: it is a string if any
+// of them is, and otherwise the numeric type that can represent them all.
 func oneOf(several []expression, choose func(c *client) (value, error)) expression {
 	return expression{kind: common(several), eval: func(c *client) (value, error) {
 		v, err := choose(c)
@@ -25,12 +26,12 @@ func oneOf(several []expression, choose func(c *client) (value, error)) expressi
 		}
 		switch {
 		case !alike && len(several) > 1:
-			return v, unsupported("a choice between numbers of different types")
+			return v, unsupported("IF, CASE or COALESCE over numbers of different types")
 		case texts:
 			return words(v.String()), nil
 		case v.unsure(), v.vague && v.kind == decimal:
 			return v, errVague
-		case mixed: // the type that has all whole numbers
+		case mixed: // only DECIMAL covers both signed and unsigned integers
 			return value{kind: decimal, s: v.String()}, nil
 		}
 		v.vague = v.vague || unset
@@ -38,10 +39,10 @@ func oneOf(several []expression, choose func(c *client) (value, error)) expressi
 	}}
 }
 
-// isWhole reports whether k has whole numbers only.
+// isInteger reports whether k is a signed or unsigned integer type.
 func (k kind) isWhole() bool { return k == integer || k == unsigned }
 
-// common returns the kind that all have, or null.
+// commonKind returns the kind that all the expressions share, or null.
 func common(several []expression) kind {
 	for _, e := range several {
 		if e.kind != several[0].kind {

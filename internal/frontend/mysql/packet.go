@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// readPacket reads one request of the client, which is at most so long.
+// readPacket reads one packet of at most limit bytes.
 func (c *client) readPacket(most int) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(c.reader, head[:]); err != nil {
@@ -22,7 +22,7 @@ func (c *client) readPacket(most int) ([]byte, error) {
 	return b, err
 }
 
-// packet adds a packet to what flush sends.
+// packet buffers a packet until the next flush.
 func (c *client) packet(payload []byte) {
 	n := len(payload)
 	c.out = append(c.out, byte(n), byte(n>>8), byte(n>>16), c.sequence)
@@ -41,13 +41,13 @@ func (c *client) flush() error {
 	return err
 }
 
-// The state of the session that each answer tells.
+// Server status flags, which are sent with every response.
 const (
 	statusTransaction = 1
 	statusAutocommit  = 2
-	statusBackslash   = 0x200 // a backslash in a string means itself
-	statusCursor      = 0x40  // the rows have to be fetched
-	statusLastRow     = 0x80  // of those that were fetched
+	statusBackslash   = 0x200 // NO_BACKSLASH_ESCAPES is in effect
+	statusCursor      = 0x40  // a cursor is open
+	statusLastRow     = 0x80  // the cursor's last row has been sent
 )
 
 func (c *client) status() uint16 {
@@ -70,7 +70,7 @@ func (c *client) sendOK() {
 	c.packet(b)
 }
 
-// sendEnd ends a list of columns or rows. status is added to the state of the session.
+// sendEOF ends a list of columns or rows. status is added to the session's status flags.
 func (c *client) sendEnd(status uint16) {
 	b := []byte{0xfe, 0, 0, 0, 0}
 	binary.LittleEndian.PutUint16(b[3:], c.status()|status)
@@ -83,7 +83,7 @@ func (c *client) sendError(f *failure) {
 	c.packet(b)
 }
 
-// appendLength writes a number as the protocol writes lengths.
+// appendLength appends a length-encoded integer.
 func appendLength(b []byte, n uint64) []byte {
 	switch {
 	case n < 251:
@@ -98,7 +98,8 @@ func appendLength(b []byte, n uint64) []byte {
 
 func appendString(b []byte, s string) []byte { return append(appendLength(b, uint64(len(s))), s...) }
 
-// fields reads the parts of a packet. If a part is missing, so are all after it, and short is set.
+// A decoder reads the fields of a packet. A read past the end returns zeros and sets short, and so
+// does every later read.
 type fields struct {
 	b     []byte
 	short bool
@@ -132,7 +133,7 @@ func (f *fields) length() uint64 {
 	}
 }
 
-// terminated reads up to a zero byte, or to the end.
+// terminated reads a NUL-terminated string, or the rest of the packet if there is no NUL.
 func (f *fields) terminated() string {
 	for i, b := range f.b {
 		if b == 0 {

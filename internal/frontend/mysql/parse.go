@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// expression is a part of a statement, ready to be evaluated.
+// An expression is a compiled SQL expression.
 type expression struct {
 	kind kind
 	eval func(c *client) (value, error)
-	look bool // it is a constant, a parameter or a variable, and can be evaluated twice
+	look bool // a constant, parameter or variable, which is safe to evaluate twice
 }
 
 func constant(v value) expression {
 	return expression{kind: v.kind, eval: func(*client) (value, error) { return v, nil }, look: true}
 }
 
-// parser turns tokens into expressions. Its methods consume what they read.
+// A parser is a recursive descent parser that compiles tokens into expressions.
 type parser struct {
 	s          string
 	dialect    dialect
@@ -25,8 +25,8 @@ type parser struct {
 	depth      int
 	operands   int
 	parameters int
-	listed     int            // how many expressions of a list stand before the present one
-	reads      map[string]int // the variables that a list reads, with listed for the last time
+	listed     int            // index of the select list item being parsed
+	reads      map[string]int // for each user variable, the index of the last item that reads it
 }
 
 func (p *parser) peek() token { return p.tokens[p.at] }
@@ -39,7 +39,8 @@ func (p *parser) next() token {
 	return t
 }
 
-// word consumes the next token if it is one of these words, which are in upper case, and returns which; otherwise "".
+// word consumes and returns the next token if it is one of the given upper-case keywords. Otherwise
+// it returns "".
 func (p *parser) word(wanted ...string) string {
 	if t := p.peek(); t.kind == wordToken && !t.quoted {
 		for _, w := range wanted {
@@ -52,7 +53,7 @@ func (p *parser) word(wanted ...string) string {
 	return ""
 }
 
-// symbol is word for operators and brackets.
+// symbol is like word, for operators and punctuation.
 func (p *parser) symbol(wanted ...string) string {
 	if t := p.peek(); t.kind == symbolToken {
 		for _, w := range wanted {
@@ -72,7 +73,7 @@ func (p *parser) need(symbol string) error {
 	return nil
 }
 
-// wrong is the error for the next token.
+// unexpected returns a syntax error at the next token.
 func (p *parser) wrong() error { return syntax(p.s[p.peek().start:]) }
 
 func (p *parser) ended() bool {
@@ -81,7 +82,7 @@ func (p *parser) ended() bool {
 	return p.peek().kind == endToken
 }
 
-// expression reads one, from the operators that bind least to those that bind most.
+// expression parses an expression. The methods that follow go from lowest to highest precedence.
 func (p *parser) expression() (expression, error) {
 	if p.depth++; p.depth > maxDepth {
 		return expression{}, errTooDeep
@@ -98,7 +99,8 @@ func (p *parser) and() (expression, error) {
 	return p.logic(p.not, func() bool { return p.word("AND") != "" || p.symbol("&&") != "" }, false)
 }
 
-// logic reads a chain of AND or OR. It stops evaluating when the result is certain, so that no lock is taken without need.
+// logic parses a chain of AND or OR. Evaluation short-circuits on an operand that equals decides,
+// so that no lock is acquired unnecessarily.
 func (p *parser) logic(part func() (expression, error), more func() bool, decides bool) (expression, error) {
 	left, err := part()
 	for err == nil && more() {
@@ -207,7 +209,7 @@ func (p *parser) product() (expression, error) {
 	})
 }
 
-// joined reads texts with || between them, if that joins them.
+// concatenation parses a chain of || if PIPES_AS_CONCAT is set.
 func (p *parser) joined() (expression, error) {
 	left, err := p.unary()
 	for err == nil && p.dialect.pipesConcat && p.symbol("||") != "" {
@@ -218,7 +220,7 @@ func (p *parser) joined() (expression, error) {
 	return left, err
 }
 
-// chain reads parts with operators between them that bind alike.
+// chain parses a chain of arithmetic operators of equal precedence.
 func (p *parser) chain(part func() (expression, error), operator func() string) (expression, error) {
 	left, err := part()
 	for err == nil {
@@ -261,13 +263,14 @@ func (p *parser) unary() (expression, error) {
 	return e, err
 }
 
-// asBytes is BINARY and CAST(x AS BINARY).
+// asBytes implements BINARY x and CAST(x AS BINARY).
 func asBytes(v []value) (value, error) {
 	s, err := v[0].bytes()
 	return value{kind: octets, s: s}, err
 }
 
-// compare is the function compare for this statement. Without ordered it only matters whether the values are equal.
+// compare is like the function compare, but also rejects comparisons that depend on the statement's
+// collation. If ordered is false, only equality matters.
 func (p *parser) compare(a, b value, ordered bool) (int, error) {
 	order, err := compare(a, b)
 	if err != nil || a.kind < text || b.kind < text || a.s == b.s {
@@ -346,7 +349,7 @@ func (p *parser) primary() (expression, error) {
 	return expression{}, p.wrong()
 }
 
-// name reads a word that is not followed by a bracket.
+// name parses a word that is not followed by a parenthesis.
 func (p *parser) name(t token) (expression, error) {
 	switch strings.ToUpper(t.text) {
 	case "NULL":
@@ -361,10 +364,12 @@ func (p *parser) name(t token) (expression, error) {
 	return expression{}, noColumn(t.text)
 }
 
-// noColumn is the error for programs that take this server for their database, or have forgotten quotes.
+// noColumn is the error for a column reference. Usually the application has mistaken this server
+// for its database, or a string lacks its quotes.
 func noColumn(name string) error { return unsupported("columns such as " + brief(name)) }
 
-// choice reads the rest of CASE WHEN condition THEN … END or CASE subject WHEN value THEN … END. What is not chosen is not evaluated.
+// caseExpression parses the rest of CASE [subject] WHEN … THEN … [ELSE …] END. Only the selected
+// branch is evaluated.
 func (p *parser) choice() (expression, error) {
 	subject, otherwise := constant(number(1)), constant(value{})
 	matches := func(_, when value) (bool, error) { return when.isTrue(), nil }
@@ -418,10 +423,10 @@ func (p *parser) choice() (expression, error) {
 	}), nil
 }
 
-// branch is WHEN when THEN then.
+// A branch is one WHEN … THEN … clause.
 type branch struct{ when, then expression }
 
-// branches reads at least one. If searched, they have conditions.
+// branches parses one or more branches. If searched is set, each WHEN is a condition.
 func (p *parser) branches(searched bool) (all []branch, err error) {
 	for p.word("WHEN") != "" {
 		var b branch
@@ -445,7 +450,7 @@ func (p *parser) branches(searched bool) (all []branch, err error) {
 	return all, nil
 }
 
-// call reads the arguments of a function.
+// call parses the arguments of a function call.
 func (p *parser) call(t token) (expression, error) {
 	name := strings.ToUpper(t.text)
 	var arguments []expression
@@ -467,7 +472,7 @@ func (p *parser) call(t token) (expression, error) {
 	return p.make(name, t, arguments)
 }
 
-// function returns an expression that evaluates its arguments, in order, and then f.
+// function returns an expression that evaluates the arguments in order and passes them to f.
 func function(k kind, f func(v []value) (value, error), arguments ...expression) expression {
 	return expression{kind: k, eval: func(c *client) (value, error) {
 		v, err := c.all(arguments)
@@ -480,7 +485,7 @@ func function(k kind, f func(v []value) (value, error), arguments ...expression)
 	}}
 }
 
-// strict is function for functions that return null if an argument is null.
+// strict is like function, but the result is NULL if any argument is NULL.
 func strict(k kind, f func(v []value) (value, error), arguments ...expression) expression {
 	return function(k, func(v []value) (value, error) {
 		for _, a := range v {
@@ -492,7 +497,8 @@ func strict(k kind, f func(v []value) (value, error), arguments ...expression) e
 	}, arguments...)
 }
 
-// condition is e as a condition. Bytes and dates are refused, since servers treat them differently.
+// condition wraps e for use as a condition. It rejects binary strings and dates, which MySQL and
+// MariaDB treat differently.
 func condition(e expression) expression {
 	return expression{kind: e.kind, eval: func(c *client) (value, error) {
 		v, err := e.eval(c)
@@ -503,7 +509,7 @@ func condition(e expression) expression {
 	}}
 }
 
-// all evaluates expressions in order.
+// evalAll evaluates the expressions in order.
 func (c *client) all(expressions []expression) ([]value, error) {
 	v := make([]value, len(expressions))
 	for i, e := range expressions {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// answerTo evaluates a statement that needs no server, and returns its columns and values as "name=value, …".
+// evaluate runs a statement that needs no server, and returns its result as "name=value, …".
 func answerTo(s string) (string, error) {
 	c := &client{user: "ann", state: state{
 		autocommit: true, variables: map[string]value{"a": number(7)}, system: map[string]value{}, tokens: map[string][]uint64{"job": {4, 5}}, zone: time.UTC,
@@ -15,7 +15,7 @@ func answerTo(s string) (string, error) {
 	return c.answerTo(s)
 }
 
-// answerTo evaluates one statement after another, and returns the answer to the last.
+// evaluate runs the statements in order and returns the result of the last one.
 func (c *client) answerTo(statements ...string) (string, error) {
 	var r *result
 	for _, s := range statements {
@@ -46,7 +46,7 @@ func (c *client) answerTo(statements ...string) (string, error) {
 
 func TestStatements(t *testing.T) {
 	for s, want := range map[string]string{
-		// The name of a column is the text of the expression, byte for byte, but a string loses its quotes.
+		// A column is named by its exact source text, or by the content of a string literal.
 		`SELECT  1 , 'x', x'41', 'a' "b"`:                                 `1=1, x=x, x'41'=A, ab=ab`,
 		`select 1+1 as two, 2 zwei, 3 "drei";`:                            `two=2, zwei=2, drei=3`,
 		"SELECT /* no */ 1 -- really\n+ 1":                                "1 -- really\n+ 1=2",
@@ -73,7 +73,7 @@ func TestStatements(t *testing.T) {
 
 		`SELECT 2, 1 INTO @a, @b;`: `ok`, `SELECT 1 FROM DUAL LIMIT 1 INTO @a`: `ok`,
 
-		// What drivers send when they connect.
+		// Statements that drivers send when they connect.
 		`SET NAMES 'utf8mb4' COLLATE 'utf8mb4_0900_ai_ci'`:                                                          `ok`,
 		`set autocommit=1,sql_mode=CONCAT(@@sql_mode,',STRICT_TRANS_TABLES'),session_track_schema=1,NAMES utf8mb4`:  `ok`,
 		`SET /*!50708 SESSION max_execution_time=5000, */ /*M!100108 SESSION max_statement_time=5, */ autocommit=1`: `ok`,
@@ -92,7 +92,7 @@ func TestRefusedStatements(t *testing.T) {
 		`SELECT CASE 1 END`: 1064, `⮅`: 1064, `SELECT CASE WHEN 1 THEN 2`: 1064, `SELECT 1 INTO a`: 1064, `SELECT 1 INTO @a, @b`: 1222,
 		`SELECT * FROM users`: 1235, `SELECT 1 FROM users`: 1235, `INSERT INTO t VALUES (1)`: 1235, `SELECT no_such(1)`: 1235,
 		`SELECT GET_LOCK('a')`: 1582, `SELECT name`: 1235, `SELECT @@no_such`: 1193, "SELECT '\xff'": 1300,
-		// Nothing that looks like a lock may be ignored.
+		// A lock function must never be silently ignored.
 		`SET x = GET_LOCK('a', 1)`: 1235, `SET STATEMENT max_statement_time=1 FOR SELECT GET_LOCK('a', 1)`: 1235,
 		`SELECT GET_LOCK(NULL, 1)`: 3057, `SELECT GET_LOCK('', 1)`: 3057, `SELECT IS_FREE_LOCK('` + strings.Repeat("ü", 65) + `')`: 3938,
 		`SELECT ` + strings.Repeat("(", 1000) + `1`: 1436, `SELECT ` + strings.Repeat("-", 999) + `1`: 1436,

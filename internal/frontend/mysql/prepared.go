@@ -7,23 +7,23 @@ import (
 	"strings"
 )
 
-// prepared is a statement that a client sends once and executes often.
+// prepared is a prepared statement.
 type prepared struct {
 	*statement
-	size   int    // of its text
-	types  []byte // of the parameters, two bytes each, from the last execution that sent them
+	size   int    // length of the SQL text
+	types  []byte // two bytes per parameter, from the last execution that sent them
 	cursor *result
-	left   [][]value // of the cursor's rows
+	left   [][]value // the cursor's remaining rows
 }
 
-// prepare answers COM_STMT_PREPARE.
+// prepare handles COM_STMT_PREPARE.
 func (c *client) prepare(s string) error {
 	size := len(s)
 	for _, st := range c.prepared {
 		size += st.size
 	}
 	if len(c.prepared) >= maxPrepared || size > maxPreparedAll {
-		return fail(1461, "42000", "Can't keep more than %d prepared statements on one connection, or more than %d MiB of them.",
+		return fail(1461, "42000", "Can't keep more than %d prepared statements on one connection, or more than %d MiB of their text.",
 			maxPrepared, maxPreparedAll>>20)
 	}
 	st, err := parse(s, c.dialect)
@@ -55,7 +55,7 @@ func (c *client) prepare(s string) error {
 	return nil
 }
 
-// execute answers COM_STMT_EXECUTE.
+// execute handles COM_STMT_EXECUTE.
 func (c *client) execute(b []byte) error {
 	f := &fields{b: b}
 	st := c.prepared[f.uint32()]
@@ -63,7 +63,7 @@ func (c *client) execute(b []byte) error {
 		return fail(1243, "HY000", "Unknown prepared statement handler given to EXECUTE")
 	}
 	wantsCursor := f.byte()&1 == 1
-	f.take(4) // how often to execute it: always once
+	f.take(4) // the iteration count, which is always 1
 	var err error
 	if c.parameters, err = st.read(f, c.dialect.client); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (c *client) execute(b []byte) error {
 	})
 }
 
-// fetch answers COM_STMT_FETCH: so many rows of a cursor, at most.
+// fetch handles COM_STMT_FETCH. It sends up to limit rows from a cursor.
 func (c *client) fetch(id, most uint32) error {
 	st := c.prepared[id]
 	if st == nil || st.cursor == nil {
@@ -94,7 +94,7 @@ func (c *client) fetch(id, most uint32) error {
 	return nil
 }
 
-// read returns the values of the parameters.
+// read decodes the parameter values of an execution.
 func (st *prepared) read(f *fields, from charset) ([]value, error) {
 	n := st.parameters
 	if n == 0 {
@@ -125,11 +125,11 @@ func (st *prepared) read(f *fields, from charset) ([]value, error) {
 
 var errMalformed = fail(1835, "HY000", "Malformed communication packet.")
 
-// parameter reads one value of a type of the protocol. Texts are in the character set from.
+// parameter decodes one value of protocol type typ. Strings are in the character set from.
 func (f *fields) parameter(typ byte, isUnsigned bool, from charset) (v value, err error) {
 	switch typ {
 	case typeNull:
-	case 1, 2, 3, 8, 9, 13: // whole numbers
+	case 1, 2, 3, 8, 9, 13: // integer types
 		size := map[byte]int{1: 1, 2: 2, 13: 2, 3: 4, 9: 4, 8: 8}[typ]
 		var wide [8]byte
 		copy(wide[:], f.take(uint64(size)))
@@ -142,8 +142,9 @@ func (f *fields) parameter(typ byte, isUnsigned bool, from charset) (v value, er
 	case 4:
 		single := math.Float32frombits(f.uint32())
 		v = floating(float64(single))
-		if v.String() != strconv.FormatFloat(float64(single), 'f', -1, 32) { // MySQL and MariaDB would write other digits than the program
-			return v, unsupported("numbers of single precision that are not exact")
+		// MySQL and MariaDB widen a FLOAT, which can add digits that the application never wrote.
+		if v.String() != strconv.FormatFloat(float64(single), 'f', -1, 32) {
+			return v, unsupported("inexact FLOAT parameters")
 		}
 	case 5:
 		v = floating(math.Float64frombits(binary.LittleEndian.Uint64(f.take(8))))
@@ -162,7 +163,7 @@ func (f *fields) parameter(typ byte, isUnsigned bool, from charset) (v value, er
 	case 249, 250, 251, 252:
 		v = value{kind: octets, s: string(f.take(f.length()))}
 	default:
-		return v, unsupported("dates, bits and the like as parameters")
+		return v, unsupported("parameters of other types than numbers and strings")
 	}
 	if f.short {
 		return v, errMalformed

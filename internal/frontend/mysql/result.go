@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// result is a table of values.
+// A result is a result set.
 type result struct {
 	columns []column
 	rows    [][]value
@@ -13,10 +13,10 @@ type result struct {
 
 type column struct {
 	name string
-	kind kind // as far as it is known before there are rows
+	kind kind // the static type, or null if it depends on the value
 }
 
-// Types of the protocol.
+// Column types, collation IDs and column flags.
 const (
 	typeDouble     = 5
 	typeNull       = 6
@@ -40,7 +40,8 @@ func (r *result) kindOf(i int) kind {
 
 func (c *client) sendColumn(name string, k kind) {
 	b := appendString(nil, "def")
-	for _, s := range []string{"", "", "", name, ""} { // schema, table, its own name, the column's name, its own name
+	// schema, table, original table, name, original name
+	for _, s := range []string{"", "", "", name, ""} {
 		b = appendString(b, c.results.encode(s))
 	}
 	charset, length, typ, flags, decimals := uint16(binaryCharset), uint32(21), byte(typeLongLong), uint16(flagBinary), byte(0)
@@ -69,7 +70,8 @@ func (c *client) sendColumn(name string, k kind) {
 	c.packet(append(b, decimals, 0, 0))
 }
 
-// sendResult sends a table: as texts, or in the binary form that prepared statements have.
+// sendResult sends a result set in the text protocol, or in the binary protocol of prepared
+// statements.
 func (c *client) sendResult(r *result, binaryForm bool) {
 	c.sendColumns(r, 0)
 	c.sendRows(r, r.rows, binaryForm)
@@ -102,7 +104,7 @@ func (c *client) sendRows(r *result, rows [][]value, binaryForm bool) {
 	}
 }
 
-// encode returns v as a text in the character set of the answers.
+// encode formats v in the character set for results.
 func (c *client) encode(v value) string {
 	if v.kind == octets {
 		return v.s

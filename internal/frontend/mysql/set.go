@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// settable are the system variables that change the meaning of statements or the answers. SET changes them for the connection. It accepts
-// all others, which are for databases, and ignores them.
+// settable lists the system variables that affect statements or responses here. SET changes them
+// for the connection. It accepts and ignores all other system variables.
 var settable = map[string]func(c *client, v value) (value, error){
 	"autocommit": func(c *client, v value) (value, error) {
 		c.autocommit = v.isTrue() || strings.EqualFold(v.s, "ON") || strings.EqualFold(v.s, "TRUE")
@@ -19,19 +19,20 @@ var settable = map[string]func(c *client, v value) (value, error){
 	"max_execution_time": setMilliseconds, "max_statement_time": setSeconds, "time_zone": setZone,
 	"timestamp": func(_ *client, v value) (value, error) {
 		if v.isTrue() {
-			return v, unsupported("another time than the present one")
+			return v, unsupported("SET timestamp")
 		}
 		return v, nil
 	},
 }
 
-// assignment is what SET does to one variable.
+// An assignment is the part of a SET statement that sets one variable.
 type assignment struct {
 	to  expression
 	set func(c *client, v value) error
 }
 
-// set reads SET. As in MariaDB, all values are certain before the first variable changes, and if one is refused, none changes.
+// set parses SET. As in MariaDB, all values are evaluated before the first assignment, and no
+// variable changes if any assignment fails.
 func (p *parser) set() (*statement, error) {
 	if p.word("STATEMENT") != "" {
 		return nil, unsupported("SET STATEMENT")
@@ -67,7 +68,7 @@ func (p *parser) set() (*statement, error) {
 	}}, nil
 }
 
-// setting reads one part of SET.
+// setting parses one comma-separated part of SET.
 func (p *parser) setting() ([]assignment, error) {
 	global := p.word("SESSION", "LOCAL", "GLOBAL", "PERSIST") // in upper case
 	if p.word("NAMES") != "" {
@@ -101,7 +102,7 @@ func (p *parser) setting() ([]assignment, error) {
 	return []assignment{setSystem(name, e)}, err
 }
 
-// settingValue reads an expression, or a word that stands for itself.
+// settingValue parses an expression, or a bare word such as ON, which is taken as a string.
 func (p *parser) settingValue(name string) (expression, error) {
 	t := p.peek()
 	if after := p.tokens[min(p.at+1, len(p.tokens)-1)]; t.kind == wordToken && (after.kind == endToken || after.text == "," || after.text == ";" || after.text == "COLLATE") {
@@ -117,7 +118,7 @@ func (p *parser) settingValue(name string) (expression, error) {
 	return p.expression()
 }
 
-// setSystem sets a system variable.
+// setSystem returns an assignment to a system variable.
 func setSystem(name string, to expression) assignment {
 	return assignment{to, func(c *client, v value) error {
 		v, err := settable[name](c, v)
@@ -128,7 +129,8 @@ func setSystem(name string, to expression) assignment {
 	}}
 }
 
-// names reads the character set after NAMES or CHARACTER SET.
+// names parses the character set after NAMES or CHARACTER SET, and assigns it to the given
+// variables.
 func (p *parser) names(variables ...string) (all []assignment, err error) {
 	t := p.next()
 	if t.kind != wordToken && t.kind != stringToken {
@@ -149,7 +151,7 @@ func (p *parser) names(variables ...string) (all []assignment, err error) {
 	return all, nil
 }
 
-// setZone sets the zone of NOW().
+// setZone sets time_zone.
 func setZone(c *client, v value) (value, error) {
 	name := v.String()
 	if strings.EqualFold(name, "SYSTEM") || strings.EqualFold(name, "UTC") {

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// statement is a parsed statement.
+// A statement is a compiled SQL statement.
 type statement struct {
-	label      string   // for the metrics
-	reads      bool     // it is a SELECT
-	longest    value    // how many milliseconds it may take, by its hint
-	columns    []column // of its result; none: it has none
+	label      string   // the metrics label
+	reads      bool     // max_execution_time applies only to SELECT
+	longest    value    // milliseconds from a MAX_EXECUTION_TIME hint, or NULL
+	columns    []column // empty if there is no result set
 	parameters int
 	run        func(c *client) (*result, error)
 }
 
-// nothing is for statements that only matter to a database.
+// noop runs statements that have no effect on a lock server.
 func nothing(*client) (*result, error) { return nil, nil }
 
-// parse reads one statement of a client that has set d. It changes nothing.
+// parse compiles one statement in the dialect d. It has no side effects.
 func parse(s string, d dialect) (*statement, error) {
 	s, err := d.client.decode(s)
 	if err != nil {
@@ -57,7 +57,7 @@ func parse(s string, d dialect) (*statement, error) {
 	if st.label == "" {
 		st.label = strings.ToLower(first.text)
 	}
-	for _, t := range tokens { // the label of a statement is its first lock function
+	for _, t := range tokens { // label the statement by its first lock function
 		if name := strings.ToUpper(t.text); t.kind == wordToken && lockFunctions[name] {
 			st.label = strings.ToLower(name)
 			break
@@ -72,7 +72,7 @@ var lockFunctions = map[string]bool{
 
 var statements map[string]func(p *parser) (*statement, error)
 
-func init() { // the statements refer to the table by way of the parser
+func init() { // avoids an initialization cycle through the parser
 	skip := func(p *parser) (*statement, error) { return &statement{run: nothing}, p.skip() }
 	transaction := func(begins bool) func(p *parser) (*statement, error) {
 		return func(p *parser) (*statement, error) {
@@ -89,7 +89,8 @@ func init() { // the statements refer to the table by way of the parser
 	}
 }
 
-// skip passes words that mean nothing here. It refuses lock functions, which would otherwise be ignored in silence.
+// skip skips tokens up to a semicolon or one of the given symbols. It rejects lock functions, which
+// must never be silently ignored.
 func (p *parser) skip(until ...string) error {
 	for depth := 0; p.peek().kind != endToken; {
 		t := p.peek()
@@ -97,7 +98,7 @@ func (p *parser) skip(until ...string) error {
 			return nil
 		}
 		if t.kind == wordToken && lockFunctions[strings.ToUpper(t.text)] {
-			return unsupported(t.text + " in this place")
+			return unsupported(t.text + " in this kind of statement")
 		}
 		switch t.text {
 		case "(":
@@ -110,7 +111,7 @@ func (p *parser) skip(until ...string) error {
 	return nil
 }
 
-// list reads expressions up to one that no comma follows, with the names of their columns.
+// list parses a select list and names its columns.
 func (p *parser) list() ([]expression, []column, error) {
 	var list []expression
 	var columns []column
@@ -138,7 +139,8 @@ func (p *parser) list() ([]expression, []column, error) {
 	}
 }
 
-// columnName is the text of an expression, byte for byte; a string loses its quotes.
+// columnName returns the default column name: the expression's exact source text, or the content of
+// a string literal.
 func (p *parser) columnName(read []token) string {
 	s := p.s[read[0].start:read[len(read)-1].end]
 	hex := strings.ContainsRune("xX0", rune(s[0]))
@@ -152,7 +154,8 @@ func (p *parser) columnName(read []token) string {
 	return name
 }
 
-// clause reports whether a clause of SELECT follows, and not the name of a column.
+// atClause reports whether the next word starts a SELECT clause, as opposed to being a column
+// alias.
 func (p *parser) clause() bool {
 	at := p.at
 	defer func() { p.at = at }()
@@ -179,7 +182,7 @@ func (p *parser) selection() (*statement, error) {
 		}
 		rows = t.text != "0"
 		if t.kind == parameterToken {
-			p.parameters++ // one row is below any sensible limit
+			p.parameters++ // assume that the limit allows the one row
 		}
 	}
 	if len(into) == 0 {
@@ -201,7 +204,7 @@ func (p *parser) selection() (*statement, error) {
 	}}, nil
 }
 
-// into reads INTO @a, @b.
+// into parses INTO @a, @b.
 func (p *parser) into() (names []string, err error) {
 	if p.word("INTO") == "" {
 		return nil, nil
@@ -218,14 +221,16 @@ func (p *parser) into() (names []string, err error) {
 	}
 }
 
-// keep returns a statement that sets variables to the values of expressions. As in MariaDB, each is set before the next expression is evaluated.
+// selectInto returns a statement that assigns the expressions to variables. As in MariaDB, each
+// variable is set before the next expression is evaluated.
 func (p *parser) keep(list []expression, names []string) (*statement, error) {
 	if len(list) != len(names) {
 		return nil, fail(1222, "21000", "The used SELECT statements have a different number of columns")
 	}
 	for i, name := range names {
-		if p.reads[name] > i { // MariaDB takes the old value or the new one, by the type of the variable
-			return nil, unsupported("SELECT … INTO with a variable that it sets first and reads then, @" + name)
+		// MariaDB reads either the old or the new value, depending on the variable's type.
+		if p.reads[name] > i {
+			return nil, unsupported("SELECT … INTO that sets and then reads @" + name)
 		}
 	}
 	return &statement{run: func(c *client) (*result, error) {
@@ -250,13 +255,13 @@ func (p *parser) do() (*statement, error) {
 	}}, err
 }
 
-// setVariable sets a variable of the user.
+// setVariable sets a user variable.
 func (c *client) setVariable(name string, v value) error {
 	if len(c.variables) >= maxVariables && c.variables[name].kind == null {
-		return fail(1105, "HY000", "A connection can have %d variables.", maxVariables)
+		return fail(1105, "HY000", "A connection can have at most %d user variables.", maxVariables)
 	}
 	if len(v.s) > maxText {
-		return fail(1105, "HY000", "The value of a variable can have %d bytes.", maxText)
+		return fail(1105, "HY000", "The value of a user variable can be at most %d bytes long.", maxText)
 	}
 	if v.cancelled && strings.Contains(v.s, ".") {
 		return errVague
@@ -276,7 +281,7 @@ func (p *parser) use() (*statement, error) {
 	}}, nil
 }
 
-// lists are what SHOW has, always without rows.
+// showColumns has the columns of each supported SHOW statement. Only SHOW VARIABLES returns rows.
 var lists = map[string][]string{
 	"WARNINGS": {"Level", "Code", "Message"}, "ERRORS": {"Level", "Code", "Message"}, "DATABASES": {"Database"}, "SCHEMAS": {"Database"},
 	"TABLES": {"Tables"}, "STATUS": {"Variable_name", "Value"}, "COLLATION": {"Collation", "Charset", "Id", "Default", "Compiled", "Sortlen"},
@@ -305,7 +310,8 @@ func (p *parser) show() (*statement, error) {
 	return &statement{columns: r.columns, run: func(*client) (*result, error) { return r, nil }}, p.skip()
 }
 
-// wanted reads LIKE 'pattern', or WHERE with the names of variables.
+// variableFilter parses the LIKE or WHERE clause of SHOW VARIABLES. For WHERE, it selects the
+// variables whose names appear as strings.
 func (p *parser) wanted() func(name string) bool {
 	if p.word("LIKE") != "" {
 		pattern := strings.ToLower(p.next().text)
@@ -323,7 +329,7 @@ func (p *parser) wanted() func(name string) bool {
 	return func(string) bool { return true }
 }
 
-// listVariables returns the system variables whose names are wanted.
+// listVariables returns a row for each system variable that wanted selects.
 func (c *client) listVariables(wanted func(name string) bool) (rows [][]value) {
 	for _, name := range slices.Sorted(maps.Keys(systemVariables)) {
 		if wanted(name) {

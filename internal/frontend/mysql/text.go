@@ -6,13 +6,13 @@ import (
 	"unicode"
 )
 
-// Functions of texts.
+// String functions.
 
 func errTooLong() error {
 	return fail(1301, "HY000", "Result of concat() was larger than max_allowed_packet (%d) - truncated", maxText)
 }
 
-// concat joins values. With bytes among them, the result is bytes.
+// concat implements CONCAT. The result is binary if any argument is.
 func concat(v []value) (value, error) {
 	made := value{kind: text}
 	for _, part := range v {
@@ -38,7 +38,8 @@ func concat(v []value) (value, error) {
 	return made, nil
 }
 
-// concatWith is CONCAT_WS: the first value stands between the others, of which nulls are left out.
+// concatWith implements CONCAT_WS: it joins the non-NULL arguments, using the first as the
+// separator.
 func concatWith(v []value) (value, error) {
 	if v[0].kind == null {
 		return v[0], nil
@@ -56,7 +57,8 @@ func concatWith(v []value) (value, error) {
 	return concat(parts)
 }
 
-// substring is SUBSTRING(s, from, length). The first character is 1, the last -1.
+// substring implements SUBSTRING(s, from, length). Position 1 is the first character, and -1 the
+// last.
 func substring(v []value) (value, error) {
 	s, err := v[0].characters()
 	r := []rune(s)
@@ -74,7 +76,8 @@ func substring(v []value) (value, error) {
 	return words(string(r[from-1 : from-1+min(length, n-from+1)])), err
 }
 
-// inCase is LOWER and UPPER. Versions of MySQL differ in which of the rarer letters have two cases.
+// convertCase implements LOWER and UPPER. It rejects rare letters, whose case mappings differ
+// between MySQL versions.
 func inCase(change func(string) string) func(v []value) (value, error) {
 	return func(v []value) (value, error) {
 		s := v[0].String()
@@ -83,13 +86,13 @@ func inCase(change func(string) string) func(v []value) (value, error) {
 			return !usual && (unicode.IsUpper(r) || unicode.IsLower(r) || unicode.IsTitle(r))
 		})
 		if rare || v[0].kind == octets {
-			return value{}, unsupported("the upper and lower case of bytes and of rare letters")
+			return value{}, unsupported("UPPER and LOWER on binary strings, or on letters other than common Latin, Greek and Cyrillic ones")
 		}
 		return words(change(s)), nil
 	}
 }
 
-// onBytes is a function of the bytes of a value.
+// bytesBuiltin returns a builtin that operates on the bytes of its argument.
 func onBytes(k kind, f func(b []byte) value) builtin {
 	return plain(1, k, func(v []value) (value, error) {
 		s, err := v[0].bytes()

@@ -8,34 +8,37 @@ import (
 	"strings"
 )
 
-// kind is the type of a value. For an expression, null means that its type is known only after it was evaluated.
+// kind is the type of a value. On an expression, null means that the type is not known until
+// evaluation.
 type kind uint8
 
 const (
 	null     kind = iota
-	integer       // from -2^63 to 2^63-1
-	unsigned      // from 0 to 2^64-1
-	decimal       // with exact digits
-	real          // with a floating point
+	integer       // BIGINT
+	unsigned      // BIGINT UNSIGNED
+	decimal       // DECIMAL
+	real          // DOUBLE
 	text
-	octets // bytes that are no text
-	date   // a date or a time, as a text
+	octets // a binary string
+	date   // a date or time, stored as a string
 )
 
-// value is the value of an expression. Lock names are made of values, and two names that differ by a digit are two locks. So nothing is
-// rounded, and values whose text is not certain are refused.
+// A value is the result of an expression. Values become lock names, so every digit matters: an
+// operation fails if its result might differ from MariaDB's.
 type value struct {
 	kind kind
-	i    int64 // of an integer; of an unsigned, its bits
+	i    int64 // an integer, or the bits of an unsigned
 	f    float64
-	s    string // of all others; of a decimal its digits, as MySQL writes them
-	// foreign: the client has sent characters outside ASCII in a character set other than UTF-8, so that s has other bytes than the client.
+	s    string // all other kinds; a decimal is stored as MySQL prints it
+	// transcoded means that s contains non-ASCII characters that were converted to UTF-8, so its
+	// bytes differ from those that the client sent.
 	foreign bool
-	// answer: it is the 1 or 0 of a question, such as a = b.
+	// boolean marks the 1 or 0 that a predicate such as a = b returns.
 	answer bool
-	// vague: MariaDB has another type for it, which shows in calculations.
+	// ambiguous means that MariaDB gives the value a different type, which can affect arithmetic.
 	vague bool
-	// cancelled: it is a decimal, and a part of its calculation was 0. MariaDB keeps fewer digits of it in a variable.
+	// viaZero marks a decimal with an intermediate result of 0. MariaDB keeps fewer of its digits
+	// when it is stored in a variable.
 	cancelled bool
 }
 
@@ -51,7 +54,7 @@ func truth(b bool) value {
 	return v
 }
 
-// String is the value as a text, digit for digit as MySQL writes it.
+// String formats the value exactly as MySQL does.
 func (v value) String() string {
 	switch v.kind {
 	case integer:
@@ -64,7 +67,8 @@ func (v value) String() string {
 	return v.s
 }
 
-// formatReal writes the fewest digits that make the same number, and an exponent where the point would stand far from them.
+// formatReal returns the shortest representation that round-trips. It uses an exponent for very
+// large and very small numbers.
 func formatReal(f float64) string {
 	if f == 0 {
 		return "0"
@@ -81,7 +85,7 @@ func formatReal(f float64) string {
 
 var numberAtBegin = regexp.MustCompile(`^[ \t\r\n]*([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?)`)
 
-// real is the value as a number. Of a text, its beginning counts, as in MySQL.
+// real converts the value to a float. As in MySQL, a string is converted by its numeric prefix.
 func (v value) real() float64 {
 	switch v.kind {
 	case integer:
@@ -98,20 +102,22 @@ func (v value) real() float64 {
 	return 0
 }
 
-// kept is the value as MariaDB reads it from a variable: in calculations, a decimal has 38 digits after the point, and a number of 2^63 and more may be
-// negative. Null is a text, and so is what is chosen between that and a number.
+// fromVariable marks the values whose type changes when MariaDB reads them from a user variable. A
+// decimal gets 38 fractional digits in arithmetic, an unsigned value of 2^63 or more may turn
+// negative, and NULL is typed as a string, which affects the result of IF and COALESCE.
 func (v value) kept() value {
 	v.vague = v.vague || v.kind == decimal || v.kind == unsigned && v.i < 0 || v.kind == null
 	return v
 }
 
-// unsure reports whether MariaDB may take the value for a negative number.
+// signAmbiguous reports whether MariaDB might treat the value as negative.
 func (v value) unsure() bool { return v.vague && v.kind == unsigned && v.i < 0 }
 
-// numeric refuses values that MySQL and MariaDB read as different numbers, or as a number that the text does not show.
+// checkNumeric rejects values that MySQL and MariaDB convert to different numbers, or to a number
+// that differs from their printed form.
 func (v value) numeric() error {
 	if v.kind == octets || v.kind == date {
-		return unsupported("calculations with dates and bytes")
+		return unsupported("dates and binary strings as numbers")
 	}
 	if v.kind == text && v.vague && v.real() != math.Trunc(v.real()) {
 		return errVague
@@ -119,9 +125,9 @@ func (v value) numeric() error {
 	return nil
 }
 
-var errVague = fail(1235, "42000", "With variables, and with CAST(… AS CHAR), MariaDB may calculate other digits than they show. Put smaller ones than 2^63 into CAST(… AS DECIMAL(20, 2)) or the like.")
+var errVague = fail(1235, "42000", "Arithmetic on this user variable or CAST(… AS CHAR) might give different digits in MariaDB. Give the value an explicit type, such as CAST(… AS DECIMAL(20, 2)), and keep it below 2^63.")
 
-// whole is the value as a whole number, for lengths and the like.
+// toInt converts the value to an integer, for arguments such as lengths and positions.
 func (v value) whole() int64 {
 	switch v.kind {
 	case integer:
@@ -152,7 +158,7 @@ func (v value) whole() int64 {
 
 func (v value) isTrue() bool { return v.kind != null && v.real() != 0 }
 
-// exact returns n and scale of a value that is n / 10^scale, and false for those that are not exact.
+// exact returns an integer or decimal as n / 10^scale. ok is false for other kinds.
 func (v value) exact() (n *big.Int, scale int, ok bool) {
 	switch v.kind {
 	case integer:
@@ -167,11 +173,11 @@ func (v value) exact() (n *big.Int, scale int, ok bool) {
 	return nil, 0, false
 }
 
-// exactly returns n / 10^scale as a decimal.
+// decimalValue returns n / 10^scale as a decimal.
 func exactly(n *big.Int, scale int) (value, error) {
 	digits := new(big.Int).Abs(n).String()
 	if len(digits) > maxDigits || scale > maxScale {
-		return value{}, fail(1690, "22003", "DECIMAL value is out of range: this server calculates with %d digits, %d of them after the point.", maxDigits, maxScale)
+		return value{}, fail(1690, "22003", "DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.", maxDigits, maxScale)
 	}
 	if missing := scale + 1 - len(digits); missing > 0 {
 		digits = strings.Repeat("0", missing) + digits
@@ -187,7 +193,7 @@ func exactly(n *big.Int, scale int) (value, error) {
 
 var literal = regexp.MustCompile(`^([0-9]*)(?:\.([0-9]*))?(?:[eE][+-]?[0-9]+)?$`)
 
-// parseNumber reads a number without a sign, as it stands in a statement.
+// parseNumber parses an unsigned numeric literal.
 func parseNumber(s string) (v value, ok bool, err error) {
 	m := literal.FindStringSubmatch(s)
 	if m == nil || m[1]+m[2] == "" {

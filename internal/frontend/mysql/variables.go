@@ -2,13 +2,14 @@ package mysql
 
 import "strings"
 
-// version decides what drivers do, and some frameworks want a minimum. It is that of a present MySQL 8, so that they need nothing special.
+// version is the reported server version. Drivers adapt to it and some frameworks require a
+// minimum, so it is that of a current MySQL 8 release.
 const version = "8.4.7-DoubleDutch"
 
-// versionNumber is version as comments name it: /*!80407 … */ counts, and what is newer does not.
+// versionNumber is version as it appears in executable comments such as /*!80407 … */.
 const versionNumber = 80407
 
-// systemVariables are the variables that drivers, frameworks and proxies read.
+// systemVariables has the defaults of the variables that drivers, frameworks and proxies read.
 var systemVariables = map[string]value{
 	"auto_increment_increment": number(1), "autocommit": number(1), "character_set_client": words("utf8mb4"),
 	"character_set_connection": words("utf8mb4"), "character_set_database": words("utf8mb4"), "character_set_results": words("utf8mb4"),
@@ -26,7 +27,7 @@ var systemVariables = map[string]value{
 	"version_compile_machine": words("any"), "version_compile_os": words("any"), "wait_timeout": number(28800),
 }
 
-// systemVariable is @@name or @@scope.name.
+// systemVariable compiles @@name or @@scope.name.
 func systemVariable(name string) (expression, error) {
 	name = strings.ToLower(name)
 	global := false
@@ -43,7 +44,7 @@ func systemVariable(name string) (expression, error) {
 	return expression{kind: v.kind, eval: func(c *client) (value, error) { return c.systemValue(name), nil }}, nil
 }
 
-// systemValue is what the connection has set a variable to, or what that is for all.
+// systemValue returns the connection's value of a system variable, or its default.
 func (c *client) systemValue(name string) value {
 	if name == "autocommit" {
 		return truth(c.autocommit)
@@ -54,10 +55,11 @@ func (c *client) systemValue(name string) value {
 	return systemVariables[name]
 }
 
-// like reports whether s has the form of a pattern with % and _. Only the newest % is tried again, so that the time has a bound.
+// like reports whether s matches a LIKE pattern. It backtracks only to the most recent %, so it
+// cannot take exponential time.
 func like(s, pattern string) bool {
 	p, n := 0, 0
-	percent, after := -1, 0 // the newest %, and where in s its match ends
+	percent, after := -1, 0 // position of the most recent %, and the end of its match in s
 	for n < len(s) {
 		if p < len(pattern) && pattern[p] == '%' {
 			percent, after = p, n
@@ -78,7 +80,7 @@ func like(s, pattern string) bool {
 	return strings.Trim(pattern[p:], "%") == ""
 }
 
-// likeByte compares a byte with the first element of a pattern, and returns how long that is.
+// likeByte matches c against the first element of a pattern, and returns that element's length.
 func likeByte(pattern string, c byte) (size int, ok bool) {
 	switch {
 	case pattern == "":
