@@ -10,7 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// TestAuditOfTerraform: everybody who finds a lock taken is shown an ID, and can force the lock open by it if it has the right.
+// A run that finds the lock held receives a public ID. Unlocking with that ID requires the break
+// permission and is audited.
 func TestAuditOfTerraform(t *testing.T) {
 	a := servertest.StartAudited(t)
 	a.PutToken(servertest.NewToken("runs", "canary-token-of-runs", "lock:*"))
@@ -37,7 +38,7 @@ func TestAuditOfTerraform(t *testing.T) {
 	a.WantLastLine(line)
 }
 
-// TestForceUnlockNeedsTheRightToBreak, and not also that to lock.
+// Force-unlock requires the break permission, but not the lock permission.
 func TestForceUnlockNeedsTheRightToBreak(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.AddToken("admin", "admin")

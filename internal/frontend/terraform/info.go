@@ -16,18 +16,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// info is how Terraform describes a lock. The names of the fields are those of Terraform.
+// lockInfo is Terraform's JSON description of a lock.
 type info struct {
 	ID        string
 	Operation string `json:",omitzero"`
 	Info      string `json:",omitzero"`
 	Who       string `json:",omitzero"`
 	Version   string `json:",omitzero"`
-	Created   string // RFC 3339, or Terraform drops it all
+	Created   string // must be RFC 3339, or Terraform discards the whole object
 	Path      string `json:",omitzero"`
 }
 
-// parse returns the lock that Terraform describes, or false if there is no ID.
+// parse decodes a lockInfo. It returns false if the JSON is invalid or has no ID.
 func parse(body []byte) (*info, bool) {
 	var i info
 	if err := json.Unmarshal(body, &i); err != nil || i.ID == "" {
@@ -40,16 +40,16 @@ func parse(body []byte) (*info, bool) {
 }
 
 const (
-	// Listings show the protocol by this.
+	// protocol marks the owner and metadata of Terraform's leases.
 	protocol = "terraform "
-	// This much of an ID is enough to distinguish runs.
+	// shortID is the length of an ID prefix that is enough to tell runs apart.
 	shortID = 8
-	// What the lock table takes, with room for the rest.
+	// Byte limits, with a margin below those of the lock table.
 	maxWho, maxMetadata = 200, 4000
 )
 
-// shown is the description for others. The ID of a run proves that the lock is its own, so others get another ID, which is made from the
-// first. With it, they can force the lock open.
+// public returns the description that other clients see. A run's own ID proves ownership, so it is
+// replaced by a hash, which can only be used to force-unlock.
 func (i *info) shown(lock string) *info {
 	s := *i
 	hash := sha256.Sum256([]byte("shown\x00" + lock + "\x00" + i.ID))
@@ -58,7 +58,7 @@ func (i *info) shown(lock string) *info {
 	return &s
 }
 
-// owner says who runs Terraform, and which run it is. i is as others see it.
+// owner returns the lease's owner: the user and the run. i must be the public description.
 func (i *info) owner() string {
 	run := protocol + cut(i.ID, shortID)
 	if i.Who == "" {
@@ -67,7 +67,7 @@ func (i *info) owner() string {
 	return cut(i.Who, maxWho) + ", " + run
 }
 
-// cut returns at most n bytes of s.
+// truncate returns at most n bytes of s, as valid UTF-8.
 func cut(s string, n int) string {
 	if len(s) > n {
 		s = s[:n]
@@ -75,7 +75,8 @@ func cut(s string, n int) string {
 	return strings.ToValidUTF8(s, "")
 }
 
-// metadata keeps the description for those who find the lock taken. i is as others see it.
+// metadata encodes i as the lease's metadata, for runs that find the lock held. i must be the
+// public description.
 func (i *info) metadata() string {
 	text, err := json.Marshal(i)
 	if err != nil || len(text) > maxMetadata {
@@ -84,7 +85,7 @@ func (i *info) metadata() string {
 	return protocol + string(text)
 }
 
-// holderOf returns the description of whoever has the lock, Terraform or not.
+// holderOf describes the lock's holder, which may use another protocol.
 func holderOf(out *locktable.Outcome) *info {
 	h := out.Holder
 	if i, ok := described(h.Metadata); ok {
@@ -94,7 +95,7 @@ func holderOf(out *locktable.Outcome) *info {
 	return &info{ID: "(held by " + cmp.Or(who, "somebody") + ", not by Terraform)", Who: who}
 }
 
-// described reads what metadata has written.
+// parseMetadata decodes the result of lockInfo.metadata.
 func described(metadata string) (*info, bool) {
 	text, ok := strings.CutPrefix(metadata, protocol)
 	if !ok {
@@ -103,8 +104,8 @@ func described(metadata string) (*info, bool) {
 	return parse([]byte(text))
 }
 
-// fail puts an error into the form of a lock, the only one that Terraform reads. The code of the error is in the ID, since Terraform may
-// show nothing else.
+// formatError formats an error as a lockInfo, the only response body that Terraform reads. The ID
+// carries the holder or the error code, because Terraform may print nothing else.
 func fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	i := &info{ID: "(" + string(r.Code) + ")"}
 	created := time.Now()
@@ -117,16 +118,17 @@ func fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	}
 	i.Info = r.Detail
 	if r.Held != nil && r.Held.Holder != nil {
-		i.Info += " It ends in " + r.Held.Holder.Deadline.Sub(r.Held.Now).Round(time.Second).String() + " at the latest."
+		i.Info += " The lease expires in " + r.Held.Holder.Deadline.Sub(r.Held.Now).Round(time.Second).String() + "."
 	}
 	text, err := json.Marshal(i)
-	if err != nil { // some text of the holder is not UTF-8
+	if err != nil { // the holder's description is not valid UTF-8
 		text, _ = json.Marshal(&info{ID: "(" + string(r.Code) + ")", Created: i.Created})
 	}
 	return append(b, text...), httpserver.JSONType
 }
 
-// appendGrant answers a run that has the lock. Terraform does not read it; people and scripts find the fencing token here.
+// appendGrant appends the response to a successful LOCK. Terraform ignores it, but scripts can read
+// the fencing token from it.
 func appendGrant(b []byte, id string, out *locktable.Outcome) []byte {
 	b = append(b, `{"ID":`...)
 	b = httpserver.AppendString(b, id)

@@ -18,7 +18,7 @@ import (
 	"testing"
 )
 
-// The real Terraform, with a configuration that needs no provider and a state in memory.
+// The tests in this file run the real Terraform, with a configuration that needs no provider.
 
 const configuration = `
 terraform {
@@ -33,7 +33,7 @@ resource "terraform_data" "work" {
 }
 `
 
-// keepState is a store that wants a password and knows no locks.
+// startStateStore starts an in-memory HTTP state store that requires a password and has no locking.
 func keepState(t *testing.T, password string) *httptest.Server {
 	var mu sync.Mutex
 	var state []byte
@@ -57,7 +57,7 @@ func keepState(t *testing.T, password string) *httptest.Server {
 	return s
 }
 
-// project is a directory in which Terraform runs.
+// A project is a Terraform working directory.
 type project struct {
 	*rig
 	program, dir string
@@ -68,7 +68,7 @@ func openProject(t *testing.T, password string) *project {
 	t.Helper()
 	program, err := exec.LookPath("terraform")
 	if err != nil {
-		t.Skip("SKIP: there is no terraform on this machine")
+		t.Skip("SKIP: terraform is not installed")
 	}
 	p := &project{rig: start(t, password), program: program, dir: t.TempDir()}
 	for name, text := range map[string]string{"main.tf": configuration, "settings": ""} {
@@ -78,7 +78,7 @@ func openProject(t *testing.T, password string) *project {
 	}
 	p.env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + p.dir, "TF_CLI_CONFIG_FILE=" + filepath.Join(p.dir, "settings"), "TF_IN_AUTOMATION=1",
-		"CHECKPOINT_DISABLE=1", // or it would ask its makers for news
+		"CHECKPOINT_DISABLE=1", // disable Terraform's update check
 		"TF_HTTP_ADDRESS=" + keepState(t, password).URL, "TF_HTTP_USERNAME=ci", "TF_HTTP_PASSWORD=" + password,
 	}
 	if out, err := p.run("init", "-input=false"); err != nil {
@@ -87,7 +87,7 @@ func openProject(t *testing.T, password string) *project {
 	return p
 }
 
-// asThePageSays adds the variables of the page's first lines, with the server of this test.
+// useDocumentedEnv sets the two environment variables from the manual, pointing at the test server.
 func (p *project) asThePageSays() {
 	p.t.Helper()
 	page, err := os.ReadFile("../../../docs/migrate/terraform.md")
@@ -96,7 +96,7 @@ func (p *project) asThePageSays() {
 	}
 	lines := regexp.MustCompile(`(?m)^export (TF_HTTP_\w+)='http://127\.0\.0\.1:7333/terraform/(.*)'$`).FindAllStringSubmatch(string(page), -1)
 	if len(lines) != 2 {
-		p.t.Fatalf("the page sets %d variables", len(lines))
+		p.t.Fatalf("the manual sets %d environment variables, want 2", len(lines))
 	}
 	for _, l := range lines {
 		p.env = append(p.env, l[1]+"="+p.url+l[2])
@@ -116,16 +116,16 @@ func (p *project) run(args ...string) (string, error) {
 	return out.String(), err
 }
 
-// apply runs to the end.
+// apply runs terraform apply to completion.
 func (p *project) apply(more ...string) (string, error) {
 	return p.run(append([]string{"apply", "-auto-approve", "-input=false", "-var=gate=/dev/null"}, more...)...)
 }
 
-// slowApply is one that has the lock, and works until it is let go on.
+// A slowApply is a terraform apply that holds the lock and blocks until finish is called.
 type slowApply struct {
 	*exec.Cmd
 	out  bytes.Buffer
-	gate *os.File // the run reads it to its end
+	gate *os.File // a FIFO that the run reads until EOF
 }
 
 func (p *project) slowApply() *slowApply {
@@ -139,31 +139,34 @@ func (p *project) slowApply() *slowApply {
 		p.t.Fatal(err)
 	}
 	p.t.Cleanup(func() { _ = syscall.Kill(-a.Process.Pid, syscall.SIGKILL) })
-	// A holder in the table is not enough: the server takes back a grant whose client dies before the answer.
-	p.until("the work of a run", func() bool {
+	// Wait until the run is working. A holder in the lock table is not enough, because the server
+	// rolls back a grant whose client dies before it gets the response.
+	p.until("the run to start working", func() bool {
 		var err error
-		a.gate, err = os.OpenFile(gate, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails until the run reads
+		// fails until the run opens it
+		a.gate, err = os.OpenFile(gate, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		return err == nil
 	})
 	p.t.Cleanup(func() { _ = a.gate.Close() })
 	return a
 }
 
-// goOn returns when the run has ended.
+// finish unblocks the run and waits for it to exit.
 func (a *slowApply) goOn() error { return errors.Join(a.gate.Close(), a.Wait()) }
 
 var takenBy = regexp.MustCompile(`HTTP remote state already locked:\s+ID=([0-9a-f-]{36})`)
 
-// refusedFor runs Terraform while another run has the lock, and returns the ID that it tells of that.
+// applyWhileLocked checks that terraform apply fails on a held lock, and returns the ID that it
+// prints.
 func (p *project) refusedFor() string {
 	p.t.Helper()
 	out, err := p.apply()
 	id := takenBy.FindStringSubmatch(out)
 	if err == nil || id == nil {
-		p.t.Fatalf("beside another run: %v, %s", err, out)
+		p.t.Fatalf("apply on a held lock: got %v, %s, want a lock error", err, out)
 	}
 	if l := p.lock("prod"); !strings.Contains(l.Holders[0].Metadata, id[1]) {
-		p.t.Errorf("told of %s, but the lock is that of %+v", id[1], l.Holders[0])
+		p.t.Errorf("Terraform printed ID %s, but the holder is %+v", id[1], l.Holders[0])
 	}
 	return id[1]
 }
@@ -202,7 +205,7 @@ func TestKilledRun(t *testing.T) {
 	_ = killed.Wait()
 	id := p.refusedFor()
 	if out, err := p.run("force-unlock", "-force", id); err == nil || !strings.Contains(out, "409") {
-		t.Errorf("force-unlock without leave: %v, %s", err, out)
+		t.Errorf("force-unlock without ?force=true: %v, %s", err, out)
 	}
 	p.env = append(p.env, "TF_HTTP_UNLOCK_ADDRESS="+p.url+"prod?force=true")
 	if out, err := p.run("force-unlock", "-force", id); err != nil {
@@ -213,18 +216,20 @@ func TestKilledRun(t *testing.T) {
 	}
 }
 
-// TestRunOutlivesItsLock: its user learns that another run may have worked meanwhile.
+// If the lease expires during a run, the run reports an error, because another run may have
+// overlapped it.
 func TestRunOutlivesItsLock(t *testing.T) {
 	p := openProject(t, "")
 	p.env = append(p.env, "TF_HTTP_LOCK_ADDRESS="+p.url+"prod?ttl=3s", "TF_HTTP_UNLOCK_ADDRESS="+p.url+"prod")
 	slow := p.slowApply()
-	p.until("the end of the lock", func() bool { return p.lock("prod").NumHolders == 0 })
+	p.until("the lease to expire", func() bool { return p.lock("prod").NumHolders == 0 })
 	if err := slow.goOn(); err == nil || !strings.Contains(slow.out.String(), "404") {
 		t.Errorf("%v, %s", err, slow.out.String())
 	}
 }
 
-// TestWrongPassword: the store of the state takes it, the server does not; and a key in the address counts first.
+// The server rejects a password that is only valid for the state store. The auth query parameter
+// takes precedence over the password.
 func TestWrongPassword(t *testing.T) {
 	p := openProject(t, "open sesame")
 	store := keepState(t, "another")

@@ -1,7 +1,9 @@
-// Package terraform locks for the backend "http" of Terraform and OpenTofu. Their state is kept elsewhere.
+// Package terraform implements state locking for the "http" backend of Terraform and OpenTofu. The
+// state itself is stored elsewhere.
 //
-// A run chooses an ID for its lock, which nobody else learns. The server makes the key of the hold from it, so that a repeated request
-// finds its own lock. Other clients see another ID, by which they can force the lock open, but not release it. Terraform never renews.
+// Each run chooses a random lock ID, which the server treats as a secret. The lock key is derived
+// from that ID, so retries are idempotent. Other clients see a separate public ID, which can only
+// be used to force-unlock. Terraform never renews its lease.
 package terraform
 
 import (
@@ -21,9 +23,10 @@ import (
 
 type door struct{ svc *service.Service }
 
-var errOff = apierr.New(httpserver.CodeNotFound, "This is DoubleDutch, a lock server. It locks for Terraform when it was started with --terraform.")
+var errOff = apierr.New(httpserver.CodeNotFound, "Terraform state locking is not enabled on this DoubleDutch server. Start the server with --terraform.")
 
-// Frontend returns the interface. If it is off, it says how to switch it on.
+// Frontend returns the Terraform routes. If on is false, they respond with an error that says how
+// to enable them.
 func Frontend(d *service.Service, on bool) httpserver.Frontend {
 	t := &door{d}
 	lock, unlock := t.lock, t.unlock
@@ -44,7 +47,7 @@ func (t *door) lock(c *httpserver.Call) error {
 	}
 	run, ok := parse(body)
 	if !ok {
-		return apierr.New(httpserver.CodeInvalidBody, "This address locks for Terraform and keeps no state: the body must be the JSON of a lock, with its ID.")
+		return apierr.New(httpserver.CodeInvalidBody, "The body must be Terraform's lock info: a JSON object with an ID. This endpoint provides locking only and does not store state.")
 	}
 	shown := run.shown(c.Params[0])
 	a := &command.Acquire{Name: c.Params[0], Key: keyOf(c, run.ID), Owner: shown.owner(), Metadata: shown.metadata()}
@@ -68,7 +71,7 @@ func (t *door) lock(c *httpserver.Call) error {
 
 const keyAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
-// keyOf returns the key that stands for the ID of a run, which may be any text.
+// keyOf derives the lock key from the lock name and the run's ID, which may be any string.
 func keyOf(c *httpserver.Call, id string) string {
 	hash := sha256.Sum256([]byte(c.Params[0] + "\x00" + id))
 	for i, b := range hash {
@@ -77,8 +80,8 @@ func keyOf(c *httpserver.Call, id string) string {
 	return string(hash[:locktable.KeyLen])
 }
 
-// times reads ttl and wait from the query. If a lock ended before its run, another run could begin: so the default is the longest lifetime
-// that the server grants.
+// parseDurations reads ttl and wait from the query. The default TTL is the server's maximum,
+// because a lease that expired during a run would let a second run start.
 func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
 	q, err := c.Query()
 	if err != nil {
@@ -98,7 +101,8 @@ func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
 	return err
 }
 
-// duration reads one such as 12h, or a number of seconds.
+// duration parses a query parameter that is a duration such as 12h, or a number of seconds. names
+// are the parameter's name and its aliases.
 func duration(q url.Values, otherwise time.Duration, words ...string) (int64, error) {
 	if httpserver.FirstParam(q, words...) == nil {
 		return int64(otherwise), nil
@@ -124,7 +128,7 @@ func (t *door) unlock(c *httpserver.Call) error {
 	}
 	run, ok := parse(body)
 	if !ok {
-		return apierr.New(httpserver.CodeInvalidBody, "The body must be the JSON of the lock, with its ID.")
+		return apierr.New(httpserver.CodeInvalidBody, "The body must be Terraform's lock info: a JSON object with an ID.")
 	}
 	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
@@ -157,9 +161,9 @@ func (t *door) unlock(c *httpserver.Call) error {
 	return c.Text("")
 }
 
-var errNotHeld = apierr.New(apierr.CodeNotHeld, "This run does not hold the lock: it has expired, or somebody has forced it open. Another run may have had it meanwhile.")
+var errNotHeld = apierr.New(apierr.CodeNotHeld, "This run does not hold the lock. If its lease expired or was force-unlocked, another run may have held the lock in the meantime.")
 
-// shownFor returns the fencing token of the hold that others see under this ID, or 0.
+// tokenByPublicID returns the fencing token of the lease with this public ID, or 0.
 func (t *door) shownFor(c *httpserver.Call, id string) (token uint64, err error) {
 	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) {
 		l, _ := tb.Lock(c.Params[0], 1)
@@ -172,7 +176,8 @@ func (t *door) shownFor(c *httpserver.Call, id string) (token uint64, err error)
 	return token, err
 }
 
-// hasReleased reports whether the run has released the lock before: a request is repeated when its answer was lost.
+// hasReleased reports whether the run has already released the lock, in which case this request is
+// a retry after a lost response.
 func (t *door) hasReleased(c *httpserver.Call, run *info) (yes bool, err error) {
 	const newest = 100
 	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, _ locktable.Time) {
@@ -186,15 +191,15 @@ func (t *door) hasReleased(c *httpserver.Call, run *info) (yes bool, err error) 
 	return yes, err
 }
 
-// force answers an UNLOCK without an ID, as `terraform force-unlock` sends it. It might hit a run that has got the lock in between, so the
-// address has to allow it.
+// force handles an UNLOCK without an ID, which is what `terraform force-unlock` sends. It could
+// break the lease of a run that has acquired the lock in the meantime, so it requires ?force=true.
 func (t *door) force(c *httpserver.Call) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
 	}
 	if force, err := httpserver.Param(q, "force"); err != nil || force != "true" {
-		return apierr.New(apierr.CodeRefused, "This UNLOCK does not say which lock it means. To end the hold of whoever has it now, add ?force=true to the address, or use doubledutch break.")
+		return apierr.New(apierr.CodeRefused, "The UNLOCK request has no lock ID. To force-unlock the current holder, add ?force=true to the unlock address or run doubledutch break.")
 	}
 	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
@@ -210,7 +215,7 @@ func (t *door) force(c *httpserver.Call) error {
 	return t.breakUpTo(c, newest, "forced open by an UNLOCK without an ID")
 }
 
-// breakUpTo ends the holds with tokens up to this one, if the caller may break them.
+// breakUpTo breaks the leases whose fencing tokens are at most token, if the caller has permission.
 func (t *door) breakUpTo(c *httpserver.Call, token uint64, why string) error {
 	b := &command.Break{Name: c.Params[0], UpToToken: token, Owner: "terraform force-unlock", Reason: why}
 	out, err := t.svc.Do(c, command.FromBreak(b))

@@ -16,14 +16,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// patience bounds what only something that hangs will miss.
+// testTimeout is a deadline that only a hung test reaches.
 const patience = time.Minute
 
-// rig is a server with a node.
+// A fixture is a server with a single node.
 type rig struct {
 	t    *testing.T
 	node *node.Node
-	url  string // of the door
+	url  string // the base URL of the Terraform routes
 }
 
 func start(t *testing.T, apiKey string) *rig {
@@ -53,7 +53,7 @@ func start(t *testing.T, apiKey string) *rig {
 	return &rig{t: t, node: n, url: "http://" + s.Addr().String() + "/terraform/"}
 }
 
-// lock returns how the lock stands.
+// lock returns the current state of the named lock.
 func (r *rig) lock(name string) (l locktable.LockInfo) {
 	r.t.Helper()
 	if err := r.node.Read(r.t.Context(), func(t *locktable.Table, _ locktable.Time) { l, _ = t.Lock(name, 1) }); err != nil {
@@ -69,12 +69,12 @@ func (r *rig) until(what string, ok func() bool) {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-deadline:
-			r.t.Fatalf("%s: not within %v", what, patience)
+			r.t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// send returns the status and the members of the answer.
+// send sends a request and returns the response's status and JSON fields.
 func (r *rig) send(method, path, body string) (int, map[string]any) {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.url+path, strings.NewReader(body))
@@ -116,48 +116,48 @@ const (
 
 var looksLikeID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// TestShownID: what others are shown of a run lets them force its lock open, and is no proof that it is theirs.
+// The public ID can force-unlock a run's lease, but does not reveal the run's own ID.
 func TestShownID(t *testing.T) {
 	r := start(t, "")
 	r.want(200, "LOCK", "prod", one)
 	held := r.want(409, "LOCK", "prod", two)
-	shown, err := json.Marshal(held) // more than OpenTofu's force-unlock sends
+	shown, err := json.Marshal(held) // a superset of what OpenTofu's force-unlock sends
 	if err != nil {
 		t.Fatal(err)
 	}
 	if metadata := r.lock("prod").Holders[0].Metadata; strings.Contains(metadata, "b88bf315") {
-		t.Errorf("listings show %s", metadata)
+		t.Errorf("the metadata reveals the run's ID: %s", metadata)
 	}
 	r.want(404, "UNLOCK", "other", string(shown))
 	r.want(200, "UNLOCK", "prod", string(shown))
 	if told := r.want(409, "UNLOCK", "prod", one); !strings.Contains(told["Info"].(string), "terraform force-unlock") {
-		t.Errorf("the run whose lock was forced open is told %v", told)
+		t.Errorf("the force-unlocked run got %v, want a mention of force-unlock", told)
 	}
 	r.want(200, "LOCK", "prod", two)
-	r.want(404, "UNLOCK", "prod", string(shown)) // it is not that of the next run
+	r.want(404, "UNLOCK", "prod", string(shown)) // the ID does not match the next run
 }
 
-// TestRequests are those of two runs, with the methods of Terraform and those that every proxy lets through.
+// Two runs contend for a lock, using Terraform's default methods and then the proxy-friendly ones.
 func TestRequests(t *testing.T) {
 	for _, methods := range [][2]string{{"LOCK", "UNLOCK"}, {"POST", "DELETE"}} {
 		r := start(t, "")
 		lock, unlock := methods[0], methods[1]
 		first := r.want(200, lock, "prod", one)
 		if again := r.want(200, lock, "prod", one); again["token"] != first["token"] {
-			t.Errorf("a repeated request got %v after %v", again, first)
+			t.Errorf("a retry got %v, want %v", again, first)
 		}
 		held := r.want(409, lock, "prod", two)
 		shown, _ := held["ID"].(string)
 		if !looksLikeID.MatchString(shown) || strings.Contains(one, shown) || held["Who"] != "jane@ci-7" || held["Created"] != "2026-12-18T17:35:49.319858631Z" ||
-			!strings.HasPrefix(held["Info"].(string), "Somebody else holds the lock. It ends in ") {
-			t.Errorf("the second run is told %v", held)
+			!strings.Contains(held["Info"].(string), ". The lease expires in ") {
+			t.Errorf("the second run got %v, want the first run's public description", held)
 		}
 		if l := r.lock("prod"); len(l.Holders) != 1 || l.Holders[0].Owner != "jane@ci-7, terraform "+shown[:8] || l.Holders[0].TTL != 366*24*time.Hour {
 			t.Errorf("%+v", l)
 		}
 		r.want(404, unlock, "prod", two)
 		r.want(200, unlock, "prod", one)
-		r.want(200, unlock, "prod", one) // the answer to the first was lost
+		r.want(200, unlock, "prod", one) // a retry after a lost response
 		r.want(200, lock, "prod", two)
 		r.want(409, lock, "prod", one)
 		r.want(200, unlock, "prod", two)
@@ -176,35 +176,35 @@ func TestLifetimeAndWait(t *testing.T) {
 		status, _ := r.send("LOCK", "prod?wait=10m", two)
 		got <- status
 	}()
-	r.until("a place in the queue", func() bool { return r.lock("prod").NumWaiters == 1 })
+	r.until("a waiter", func() bool { return r.lock("prod").NumWaiters == 1 })
 	r.want(200, "UNLOCK", "prod", one)
 	if status := <-got; status != 200 {
-		t.Errorf("after its wait: %d", status)
+		t.Errorf("the waiter got status %d, want 200", status)
 	}
-	// A run that is slower than its lock is told so, whoever has the lock now.
+	// A run whose lease has expired gets an error when it unlocks.
 	r.want(200, "LOCK", "short?ttl=0.001", one)
-	r.until("the end of the lock", func() bool { return r.lock("short").NumHolders == 0 })
+	r.until("the lease to expire", func() bool { return r.lock("short").NumHolders == 0 })
 	r.want(404, "UNLOCK", "short", one)
 }
 
-// TestForce: what `terraform force-unlock` sends says nothing of the lock that its user means.
+// `terraform force-unlock` does not say which lease it means, so it requires ?force=true.
 func TestForce(t *testing.T) {
 	r := start(t, "")
 	r.want(200, "LOCK", "prod", one)
 	r.want(409, "UNLOCK", "prod", "")
 	r.want(409, "UNLOCK", "prod?force=yes", "")
 	if r.lock("prod").NumHolders != 1 {
-		t.Error("the lock was forced open without leave")
+		t.Error("the lock was force-unlocked without ?force=true")
 	}
 	r.want(200, "UNLOCK", "prod?force=true", "")
-	r.want(200, "UNLOCK", "prod?force=true", "") // free already
+	r.want(200, "UNLOCK", "prod?force=true", "") // the lock is already free
 	r.want(200, "LOCK", "prod", two)
 	if told := r.want(409, "UNLOCK", "prod", one); !strings.Contains(told["Info"].(string), "terraform force-unlock") {
-		t.Errorf("the first run is told %v", told)
+		t.Errorf("the first run got %v, want a mention of force-unlock", told)
 	}
 }
 
-// TestOthersHoldTheLock: there is an ID also then, since Terraform shows nothing else.
+// The ID names a holder that uses another protocol, because Terraform prints only the ID.
 func TestOthersHoldTheLock(t *testing.T) {
 	r := start(t, "")
 	res, err := http.Post(strings.Replace(r.url, "/terraform/", "/v1/locks/prod?owner=nightly", 1), "", nil)
@@ -232,11 +232,11 @@ func TestBadRequests(t *testing.T) {
 	r.want(400, "LOCK", "%00", one)
 	r.want(400, "UNLOCK", "%00", one)
 	r.want(400, "UNLOCK", "prod", "x")
-	r.want(405, "GET", "prod", "") // its state is not here; 404 would mean that there is none yet
+	r.want(405, "GET", "prod", "") // Terraform would take 404 to mean that no state exists yet.
 	long := strings.Repeat("ü", 5000)
 	r.want(200, "LOCK", "long", `{"ID":"`+long+`","Who":"`+long+`","Info":"`+long+`"}`)
 	r.want(200, "UNLOCK", "long", `{"ID":"`+long+`","Who":"`+long+`"}`)
 	if r.lock("prod").NumHolders != 0 {
-		t.Error("a request that was refused took the lock")
+		t.Error("a rejected request acquired the lock")
 	}
 }
