@@ -9,24 +9,24 @@ import (
 // calculate applies +, -, * or % to a and b. The result of % is NULL if b is 0. If an operand is
 // ambiguous, only small integer results are sure to match MariaDB's, so anything else is an error.
 func calculate(op string, a, b value) (value, error) {
-	made, err := calculateExactly(op, a, b)
-	if err != nil || made.kind == null || !a.vague && !b.vague {
-		return made, err
+	out, err := calculateExactly(op, a, b)
+	if err != nil || out.kind == null || !a.ambiguous && !b.ambiguous {
+		return out, err
 	}
-	for _, v := range []value{a, b, made} {
+	for _, v := range []value{a, b, out} {
 		if f := v.real(); v.kind == decimal || f != math.Trunc(f) || math.Abs(f) >= 1e15 {
-			return v, errVague
+			return v, errAmbiguous
 		}
 	}
-	made.vague = true
-	return made, nil
+	out.ambiguous = true
+	return out, nil
 }
 
 // calculateExactly is calculate without the check for ambiguous operands. Integers and decimals use
 // arbitrary precision.
 func calculateExactly(op string, a, b value) (value, error) {
 	for _, v := range []value{a, b} {
-		if err := v.numeric(); err != nil {
+		if err := v.checkNumeric(); err != nil {
 			return value{}, err
 		}
 	}
@@ -40,12 +40,12 @@ func calculateExactly(op string, a, b value) (value, error) {
 		if math.IsInf(f, 0) || math.IsNaN(f) {
 			return value{}, outOfRange("DOUBLE", op)
 		}
-		return floating(f), nil
+		return floatValue(f), nil
 	}
 	scale := xScale + yScale
 	if op != "*" {
 		scale = max(xScale, yScale)
-		x, y = widen(x, scale-xScale), widen(y, scale-yScale)
+		x, y = scaleUp(x, scale-xScale), scaleUp(y, scale-yScale)
 	}
 	n := new(big.Int)
 	switch op {
@@ -60,29 +60,29 @@ func calculateExactly(op string, a, b value) (value, error) {
 	}
 	switch {
 	case a.kind == decimal || b.kind == decimal:
-		made, err := exactly(n, scale)
+		out, err := decimalValue(n, scale)
 		if op == "%" && n.Sign() == 0 && x.Sign() < 0 {
-			made.s = "-" + made.s
+			out.s = "-" + out.s
 		}
-		made.cancelled = n.Sign() == 0 || a.cancelled || b.cancelled
-		return made, err
+		out.viaZero = n.Sign() == 0 || a.viaZero || b.viaZero
+		return out, err
 	case a.kind == unsigned || b.kind == unsigned:
 		if n.IsUint64() {
-			return positive(n.Uint64()), nil
+			return uintValue(n.Uint64()), nil
 		}
 		return value{}, outOfRange("BIGINT UNSIGNED", op)
 	case n.IsInt64():
-		return number(n.Int64()), nil
+		return intValue(n.Int64()), nil
 	}
 	return value{}, outOfRange("BIGINT", op)
 }
 
 func outOfRange(what, op string) error {
-	return fail(1690, "22003", "%s value is out of range in a calculation with '%s'", what, op)
+	return newError(1690, "22003", "%s value is out of range in a calculation with '%s'", what, op)
 }
 
 // scaleUp returns n * 10^digits.
-func widen(n *big.Int, digits int) *big.Int {
+func scaleUp(n *big.Int, digits int) *big.Int {
 	return new(big.Int).Mul(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil))
 }
 
@@ -90,14 +90,14 @@ func widen(n *big.Int, digits int) *big.Int {
 func negate(v value) (value, error) {
 	n, scale, exact := v.exact()
 	switch {
-	case !exact || v.vague || v.cancelled:
-		return calculate("-", number(0), v)
+	case !exact || v.ambiguous || v.viaZero:
+		return calculate("-", intValue(0), v)
 	case v.kind == decimal:
-		return exactly(n.Neg(n), scale)
+		return decimalValue(n.Neg(n), scale)
 	case n.Neg(n).IsInt64():
-		return number(n.Int64()), nil
+		return intValue(n.Int64()), nil
 	}
-	return exactly(n, 0)
+	return decimalValue(n, 0)
 }
 
 // compare returns -1, 0 or 1. Neither value may be NULL. It returns an error if the result would
@@ -106,20 +106,20 @@ func compare(a, b value) (int, error) {
 	x, xScale, xExact := a.exact()
 	y, yScale, yExact := b.exact()
 	switch {
-	case a.unsure() && b.kind == decimal, b.unsure() && a.kind == decimal:
-		return 0, errVague
+	case a.signAmbiguous() && b.kind == decimal, b.signAmbiguous() && a.kind == decimal:
+		return 0, errAmbiguous
 	case xExact && yExact:
 		scale := max(xScale, yScale)
-		return widen(x, scale-xScale).Cmp(widen(y, scale-yScale)), nil
+		return scaleUp(x, scale-xScale).Cmp(scaleUp(y, scale-yScale)), nil
 	case a.kind >= text && b.kind >= text:
 		return compareTexts(a, b)
 	}
 	for _, v := range []value{a, b} {
-		if err := v.numeric(); err != nil {
+		if err := v.checkNumeric(); err != nil {
 			return 0, err
 		}
-		if v.vague && v.kind.isWhole() {
-			return 0, errVague
+		if v.ambiguous && v.kind.isInteger() {
+			return 0, errAmbiguous
 		}
 		if math.Abs(v.real()) >= 1<<53 {
 			return 0, unsupported("comparing numbers of 2^53 or more with non-integers")
@@ -138,8 +138,8 @@ func compare(a, b value) (int, error) {
 // case-insensitive, and digits sort before letters.
 func compareTexts(a, b value) (int, error) {
 	if a.kind == octets || b.kind == octets {
-		if a.foreign || b.foreign {
-			return 0, errForeign
+		if a.transcoded || b.transcoded {
+			return 0, errTranscoded
 		}
 		return strings.Compare(a.s, b.s), nil
 	}

@@ -17,7 +17,7 @@ func (p *parser) cast(e expression) (expression, error) {
 		return strict(text, to, e), p.need(")")
 	}
 	if p.word("AS") == "" && p.symbol(",") == "" {
-		return e, p.wrong()
+		return e, p.unexpected()
 	}
 	t := p.next()
 	sizes, err := p.sizes()
@@ -37,10 +37,10 @@ func (p *parser) cast(e expression) (expression, error) {
 		kind, to = decimal, toDecimal(sizes)
 	case name == "DOUBLE":
 		kind, to = real, func(v []value) (value, error) {
-			if v[0].unsure() {
-				return v[0], errVague
+			if v[0].signAmbiguous() {
+				return v[0], errAmbiguous
 			}
-			return floating(v[0].real()), v[0].numeric()
+			return floatValue(v[0].real()), v[0].checkNumeric()
 		}
 	case name == "CHAR" || name == "NCHAR":
 		to = toText(append(sizes, -1)[0])
@@ -52,7 +52,7 @@ func (p *parser) cast(e expression) (expression, error) {
 	case name == "BINARY" && len(sizes) == 0:
 		kind, to = octets, asBytes
 	default:
-		return e, unsupported("the type " + brief(t.text))
+		return e, unsupported("the type " + quote(t.text))
 	}
 	return strict(kind, to, e), p.need(")")
 }
@@ -76,36 +76,36 @@ func (p *parser) sizes() (sizes []int, err error) {
 }
 
 // textIn parses a character set name and returns the conversion to a string in that character set.
-func (p *parser) textIn(most int) (func(v []value) (value, error), error) {
+func (p *parser) textIn(limit int) (func(v []value) (value, error), error) {
 	set := p.next().text
 	if charsetOf(set) != utf8Charset {
-		return nil, unsupported("strings in the character set " + brief(set))
+		return nil, unsupported("strings in the character set " + quote(set))
 	}
 	return func(v []value) (value, error) {
-		made, err := toText(most)(v)
-		if !strings.EqualFold(set, "utf8mb4") && strings.ContainsFunc(made.s, func(r rune) bool { return r > 0xffff }) {
-			return made, unsupported("characters such as 😀 in the character set " + brief(set) + " (use utf8mb4)")
+		out, err := toText(limit)(v)
+		if !strings.EqualFold(set, "utf8mb4") && strings.ContainsFunc(out.s, func(r rune) bool { return r > 0xffff }) {
+			return out, unsupported("characters such as 😀 in the character set " + quote(set) + " (use utf8mb4)")
 		}
-		return made, err
+		return out, err
 	}, nil
 }
 
 // toText returns a conversion to a string of at most limit characters, or of any length if limit is
 // -1. The result is ambiguous, because MariaDB may or may not round it to an integer in arithmetic,
 // depending on the other operands.
-func toText(most int) func(v []value) (value, error) {
+func toText(limit int) func(v []value) (value, error) {
 	return func(v []value) (value, error) {
 		s, err := v[0].characters()
-		if r := []rune(s); most >= 0 && len(r) > most {
-			s = string(r[:most])
+		if r := []rune(s); limit >= 0 && len(r) > limit {
+			s = string(r[:limit])
 		}
-		return value{kind: text, s: s, vague: true}, err
+		return value{kind: text, s: s, ambiguous: true}, err
 	}
 }
 
 // rounded converts v to an integer. A string is converted by its leading digits.
 func rounded(v value) (*big.Int, error) {
-	if err := v.numeric(); err != nil {
+	if err := v.checkNumeric(); err != nil {
 		return nil, err
 	}
 	n, scale, exact := v.exact()
@@ -118,7 +118,7 @@ func rounded(v value) (*big.Int, error) {
 		}
 		return nil, outOfRange("DOUBLE", "CAST")
 	}
-	return shorten(n, scale), nil
+	return scaleDown(n, scale), nil
 }
 
 // firstDigits returns the integer at the start of s, or 0.
@@ -140,15 +140,15 @@ func firstDigits(s string) *big.Int {
 }
 
 // scaleDown returns n / 10^digits, rounding half away from zero.
-func shorten(n *big.Int, digits int) *big.Int {
+func scaleDown(n *big.Int, digits int) *big.Int {
 	if digits <= 0 {
-		return widen(n, -digits)
+		return scaleUp(n, -digits)
 	}
-	half := widen(big.NewInt(5), digits-1)
+	half := scaleUp(big.NewInt(5), digits-1)
 	if n.Sign() < 0 {
 		half.Neg(half)
 	}
-	return new(big.Int).Quo(new(big.Int).Add(n, half), widen(big.NewInt(1), digits))
+	return new(big.Int).Quo(new(big.Int).Add(n, half), scaleUp(big.NewInt(1), digits))
 }
 
 func toInteger(v []value) (value, error) {
@@ -159,14 +159,14 @@ func toInteger(v []value) (value, error) {
 	if !n.IsInt64() {
 		return value{}, outOfRange("BIGINT", "CAST")
 	}
-	return number(n.Int64()), nil
+	return intValue(n.Int64()), nil
 }
 
 // toUnsigned implements CAST(x AS UNSIGNED). Like MySQL, it reinterprets the bits of a negative
 // integer.
 func toUnsigned(v []value) (value, error) {
 	if v[0].kind == integer {
-		return positive(uint64(v[0].i)), nil
+		return uintValue(uint64(v[0].i)), nil
 	}
 	n, err := rounded(v[0])
 	if err != nil {
@@ -175,7 +175,7 @@ func toUnsigned(v []value) (value, error) {
 	if !n.IsUint64() {
 		return value{}, outOfRange("BIGINT UNSIGNED", "CAST")
 	}
-	return positive(n.Uint64()), nil
+	return uintValue(n.Uint64()), nil
 }
 
 // toDecimal returns a conversion that rounds to a type such as DECIMAL(10, 2).
@@ -193,16 +193,16 @@ func toDecimal(sizes []int) func(v []value) (value, error) {
 			x, _, _ = parseNumber(strings.TrimPrefix(x.String(), "-"))
 		}
 		n, had, exact := x.exact()
-		if !exact || x.unsure() || len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale) {
+		if !exact || x.signAmbiguous() || len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale) {
 			return value{}, unsupported("casting this value to a DECIMAL of this size")
 		}
 		if x.kind != v[0].kind && strings.HasPrefix(v[0].String(), "-") {
 			n.Neg(n)
 		}
-		n = shorten(n, had-scale)
+		n = scaleDown(n, had-scale)
 		if len(new(big.Int).Abs(n).String()) > digits {
 			return value{}, outOfRange("DECIMAL", "CAST")
 		}
-		return exactly(n, scale)
+		return decimalValue(n, scale)
 	}
 }

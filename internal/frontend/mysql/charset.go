@@ -27,7 +27,7 @@ func charsetOf(name string) charset {
 }
 
 // charsetByCollationID returns the character set for the collation ID in a client's handshake.
-func charsetNumbered(collation int) charset {
+func charsetByCollationID(collation int) charset {
 	switch {
 	case collation == 33, collation == 45, collation == 46, collation == 76, collation == 83, collation >= 192 && collation <= 247, collation >= 255 && collation <= 323:
 		return utf8Charset
@@ -52,7 +52,7 @@ func (c charset) decode(s string) (string, error) {
 		if c == asciiOnly {
 			why = "non-ASCII characters, which this server supports only in utf8mb4 and latin1"
 		}
-		return "", fail(1300, "HY000", "The statement contains %s. Connect with the character set utf8mb4.", why)
+		return "", newError(1300, "HY000", "The statement contains %s. Connect with the character set utf8mb4.", why)
 	}
 	var b strings.Builder
 	for i := range len(s) {
@@ -103,18 +103,18 @@ func isASCII(s string) bool {
 	return true
 }
 
-var errForeign = fail(1235, "42000", "The hash, byte length and binary value of a non-ASCII string depend on the connection's character set. Connect with the character set utf8mb4.")
+var errTranscoded = newError(1235, "42000", "The hash, byte length and binary value of a non-ASCII string depend on the connection's character set. Connect with the character set utf8mb4.")
 
 // decodeValue returns a string value for s, which the client sent in this character set.
-func (c charset) received(s string) (value, error) {
+func (c charset) decodeValue(s string) (value, error) {
 	t, err := c.decode(s)
-	return value{kind: text, s: t, foreign: c != utf8Charset && !isASCII(t)}, err
+	return value{kind: text, s: t, transcoded: c != utf8Charset && !isASCII(t)}, err
 }
 
 // bytes returns the bytes that MySQL would see for v. It fails if v was transcoded.
 func (v value) bytes() (string, error) {
-	if v.foreign {
-		return "", errForeign
+	if v.transcoded {
+		return "", errTranscoded
 	}
 	return v.String(), nil
 }

@@ -25,37 +25,37 @@ type Frontend struct {
 
 // New returns a Frontend for a node of the cluster.
 func New(cluster Cluster) *Frontend {
-	d := &Frontend{cluster: cluster, clients: make(map[uint32]*client), last: rand.Uint32()}
-	cluster.Answer(killTopic, d.killed)
-	return d
+	f := &Frontend{cluster: cluster, clients: make(map[uint32]*client), last: rand.Uint32()}
+	cluster.Answer(killTopic, f.killLocal)
+	return f
 }
 
 // register assigns c a connection ID that is unique across the cluster: the node's seat in the top
 // byte, and a counter in the rest.
-func (d *Frontend) enter(c *client) {
-	seat := uint32(d.cluster.Seat()&0x7f) << 24
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for c.id&0xffffff == 0 || d.clients[c.id] != nil {
-		d.last++
-		c.id = seat | d.last&0xffffff
+func (f *Frontend) register(c *client) {
+	seat := uint32(f.cluster.Seat()&0x7f) << 24
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for c.id&0xffffff == 0 || f.clients[c.id] != nil {
+		f.last++
+		c.id = seat | f.last&0xffffff
 	}
-	d.clients[c.id] = c
+	f.clients[c.id] = c
 }
 
-func (d *Frontend) leave(c *client) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.clients, c.id)
+func (f *Frontend) unregister(c *client) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.clients, c.id)
 }
 
 // A client is one connection.
 type client struct {
-	door   *Frontend
-	svc    *service.Service
-	conn   *service.Conn
-	reader io.Reader
-	id     uint32
+	frontend *Frontend
+	svc      *service.Service
+	conn     *service.Conn
+	reader   io.Reader
+	id       uint32
 	scramble
 	interrupted atomic.Bool // set by KILL QUERY during the current request
 
@@ -81,7 +81,7 @@ type state struct {
 	results                 charset        // character_set_results
 	zone                    *time.Location // time_zone
 	started                 time.Time      // start of the current statement
-	until                   time.Time      // deadline of the current statement; zero if none
+	deadline                time.Time      // deadline of the current statement; zero if none
 	prepared                map[uint32]*prepared
 	lastPrepared            uint32
 	parameters              []value // parameters of the current statement
@@ -105,14 +105,14 @@ func (c *client) host() string {
 }
 
 // Serve serves one connection until it closes.
-func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
-	c := &client{door: d, svc: at, conn: conn, reader: conn}
+func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
+	c := &client{frontend: f, svc: svc, conn: conn, reader: conn}
 	conn.Interrupted = c.interrupted.Load
-	d.enter(c)
-	defer d.leave(c)
-	late := time.AfterFunc(loginTimeout, conn.Abort)
+	f.register(c)
+	defer f.unregister(c)
+	loginTimer := time.AfterFunc(loginTimeout, conn.Abort)
 	err := c.login()
-	if late.Stop(); err != nil {
+	if loginTimer.Stop(); err != nil {
 		return
 	}
 	// Close the connection before releasing its locks. Otherwise the client could still treat a
@@ -127,12 +127,12 @@ func (d *Frontend) Serve(at *service.Service, conn *service.Conn) {
 			return
 		}
 		c.interrupted.Store(false)
-		err = c.answer(b[0], b[1:])
+		err = c.dispatch(b[0], b[1:])
 		if errors.Is(err, apierr.ErrGone) {
 			return
 		}
 		if err != nil {
-			c.sendError(asFailure(err))
+			c.sendError(asSQLError(err))
 		}
 		if c.flush() != nil {
 			return
@@ -160,8 +160,8 @@ const (
 	comResetAll   = 0x1f
 )
 
-func (c *client) answer(command byte, b []byte) error {
-	f := &fields{b: b}
+func (c *client) dispatch(command byte, b []byte) error {
+	f := &decoder{b: b}
 	switch command {
 	case comQuery:
 		return c.query(string(b))
@@ -194,9 +194,9 @@ func (c *client) answer(command byte, b []byte) error {
 	case comStatistics:
 		c.packet([]byte("DoubleDutch, a lock server"))
 	case comFieldList, comSetOption:
-		c.sendEnd(0)
+		c.sendEOF(0)
 	default:
-		return fail(1047, "08S01", "Unknown command %d", command)
+		return newError(1047, "08S01", "Unknown command %d", command)
 	}
 	return nil
 }
@@ -226,9 +226,9 @@ func (c *client) query(s string) error {
 // run executes a statement. It passes a result set to send, and otherwise sends OK.
 func (c *client) run(st *statement, send func(r *result)) error {
 	c.started = time.Now()
-	c.until = c.lastMoment(st)
+	c.deadline = c.deadlineOf(st)
 	r, err := st.run(c)
-	c.conn.Observe(st.label, c.started, counted(err))
+	c.conn.Observe(st.label, c.started, metricError(err))
 	switch {
 	case err != nil:
 		return err
@@ -241,8 +241,8 @@ func (c *client) run(st *statement, send func(r *result)) error {
 }
 
 // metricError converts a MySQL error into the API error under which it is counted in the metrics.
-func counted(err error) error {
-	if f := (*failure)(nil); errors.As(err, &f) {
+func metricError(err error) error {
+	if f := (*sqlError)(nil); errors.As(err, &f) {
 		return apierr.New(apierr.CodeInvalidRequest, f.text)
 	}
 	return err

@@ -15,8 +15,8 @@ func clock(layout string, read func(c *client) time.Time) builtin {
 				if err != nil {
 					return v, err
 				}
-				if digits = v.whole(); digits < 0 || digits > 6 {
-					return v, fail(1426, "42000", "Too-big precision %d specified. Maximum is 6.", digits)
+				if digits = v.toInt(); digits < 0 || digits > 6 {
+					return v, newError(1426, "42000", "Too-big precision %d specified. Maximum is 6.", digits)
 				}
 			}
 			s := read(c).Format(layout + ".000000")
@@ -29,8 +29,8 @@ func clock(layout string, read func(c *client) time.Time) builtin {
 }
 
 // statementTime returns the statement's start time, because NOW() is constant within a statement.
-func begun(c *client) time.Time { return c.started.In(c.zone) }
+func statementTime(c *client) time.Time { return c.started.In(c.zone) }
 
-func begunUTC(c *client) time.Time { return c.started.UTC() }
+func statementTimeUTC(c *client) time.Time { return c.started.UTC() }
 
-func present(c *client) time.Time { return time.Now().In(c.zone) }
+func currentTime(c *client) time.Time { return time.Now().In(c.zone) }

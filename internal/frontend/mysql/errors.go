@@ -8,56 +8,56 @@ import (
 )
 
 // A sqlError is an error in MySQL's format. Drivers identify errors by number or by SQLSTATE.
-type failure struct {
+type sqlError struct {
 	number uint16
 	state  string
 	text   string
 }
 
-func (f *failure) Error() string { return f.text }
+func (f *sqlError) Error() string { return f.text }
 
-func fail(number uint16, state, format string, args ...any) *failure {
-	return &failure{number, state, fmt.Sprintf(format, args...)}
+func newError(number uint16, state, format string, args ...any) *sqlError {
+	return &sqlError{number, state, fmt.Sprintf(format, args...)}
 }
 
 var (
-	errInterrupted = fail(1317, "70100", "Query execution was interrupted")
-	errTooDeep     = fail(1436, "HY000", "The statement nests expressions more than %d levels deep.", maxDepth)
-	errTooMany     = fail(1436, "HY000", "The statement has more than %d operands.", maxOperands)
+	errInterrupted = newError(1317, "70100", "Query execution was interrupted")
+	errTooDeep     = newError(1436, "HY000", "The statement nests expressions more than %d levels deep.", maxDepth)
+	errTooMany     = newError(1436, "HY000", "The statement has more than %d operands.", maxOperands)
 )
 
 // unsupported returns the error for a feature that only a real database has.
-func unsupported(what string) *failure {
-	return fail(1235, "42000", "This is DoubleDutch, a lock server, not a database. It supports GET_LOCK and related functions, but not %s.", what)
+func unsupported(what string) *sqlError {
+	return newError(1235, "42000", "This is DoubleDutch, a lock server, not a database. It supports GET_LOCK and related functions, but not %s.", what)
 }
 
-func syntax(near string) *failure {
+func syntax(near string) *sqlError {
 	if near == "" {
-		return fail(1064, "42000", "You have an error in your SQL syntax: the statement ends too early.")
+		return newError(1064, "42000", "You have an error in your SQL syntax: the statement ends too early.")
 	}
-	return fail(1064, "42000", "You have an error in your SQL syntax near '%.80s'. This is DoubleDutch, a lock server, which supports only a small subset of SQL.", near)
+	return newError(1064, "42000", "You have an error in your SQL syntax near '%.80s'. This is DoubleDutch, a lock server, which supports only a small subset of SQL.", near)
 }
 
 // asSQLError converts a service error into a MySQL error.
-func asFailure(err error) *failure {
-	if f := (*failure)(nil); errors.As(err, &f) {
+func asSQLError(err error) *sqlError {
+	if f := (*sqlError)(nil); errors.As(err, &f) {
 		return f
 	}
 	r := apierr.From(err)
 	switch r.Code {
 	case apierr.CodeDeadlock:
-		return fail(3058, "HY000", "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition. %s", r.Detail)
+		return newError(3058, "HY000", "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition. %s", r.Detail)
 	case apierr.CodeInvalidName:
-		return fail(3057, "42000", "Incorrect user-level lock name: %s", r.Detail)
+		return newError(3057, "42000", "Incorrect user-level lock name: %s", r.Detail)
 	case apierr.CodeUnauthorized:
-		return fail(1045, "28000", "Access denied: %s", r.Detail)
+		return newError(1045, "28000", "Access denied: %s", r.Detail)
 	case apierr.CodeForbidden:
-		return fail(1227, "42000", "Access denied; %s", r.Detail)
+		return newError(1227, "42000", "Access denied; %s", r.Detail)
 	case apierr.CodeCancelled:
 		return errInterrupted
 	}
-	return fail(1105, "HY000", "%s", r.Detail)
+	return newError(1105, "HY000", "%s", r.Detail)
 }
 
 // quote quotes s for an error message, truncating it if necessary.
-func brief(s string) string { return fmt.Sprintf("'%.80s'", s) }
+func quote(s string) string { return fmt.Sprintf("'%.80s'", s) }

@@ -19,63 +19,63 @@ import (
 )
 
 // A fixture is a server with one logged-in MySQL client.
-type house struct {
-	t    *testing.T
-	node *node.Node
-	door *Frontend
-	wire net.Conn
+type fixture struct {
+	t        *testing.T
+	node     *node.Node
+	frontend *Frontend
+	conn     net.Conn
 
-	before func() // called before the server acquires a lock
+	beforeAcquire func() // called before the server acquires a lock
 }
 
 // newFixture logs a client in with the given user name and collation ID.
-func newHouse(t *testing.T, user string, collation byte) *house {
+func newFixture(t *testing.T, user string, collation byte) *fixture {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ours, theirs := net.Pipe()
-	h := &house{t: t, node: n, door: New(lonely{}), wire: theirs}
-	t.Cleanup(func() { _ = errors.Join(theirs.Close(), ours.Close(), n.Close()) })
-	go h.door.Serve(service.New(meddler{n, h}, func() {}), service.NewConn(ours))
+	serverEnd, clientEnd := net.Pipe()
+	h := &fixture{t: t, node: n, frontend: New(singleNode{}), conn: clientEnd}
+	t.Cleanup(func() { _ = errors.Join(clientEnd.Close(), serverEnd.Close(), n.Close()) })
+	go h.frontend.Serve(service.New(hookedNode{n, h}, func() {}), service.NewConn(serverEnd))
 	h.packet() // the greeting
 	login := binary.LittleEndian.AppendUint32(nil, canProtocol41|canSecure)
 	login = append(append(login, 0, 0, 0, 1, collation), make([]byte, 23)...)
 	h.send(1, append(append(login, user...), 0, 0))
-	if answer := h.packet(); answer[0] != 0 {
-		t.Fatalf("login: %q", answer)
+	if response := h.packet(); response[0] != 0 {
+		t.Fatalf("login: %q", response)
 	}
 	return h
 }
 
 // hookedNode is a node that calls the fixture's hook before each acquire.
-type meddler struct {
+type hookedNode struct {
 	*node.Node
-	house *house
+	fixture *fixture
 }
 
-func (m meddler) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
-	if m.house.before != nil {
-		m.house.before()
+func (m hookedNode) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
+	if m.fixture.beforeAcquire != nil {
+		m.fixture.beforeAcquire()
 	}
 	return m.Node.Acquire(ctx, a, p)
 }
 
-func (h *house) send(sequence byte, b []byte) {
+func (h *fixture) send(sequence byte, b []byte) {
 	h.t.Helper()
-	if _, err := h.wire.Write(append([]byte{byte(len(b)), byte(len(b) >> 8), byte(len(b) >> 16), sequence}, b...)); err != nil {
+	if _, err := h.conn.Write(append([]byte{byte(len(b)), byte(len(b) >> 8), byte(len(b) >> 16), sequence}, b...)); err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-func (h *house) packet() []byte {
+func (h *fixture) packet() []byte {
 	h.t.Helper()
 	head := make([]byte, 4)
-	_, err := io.ReadFull(h.wire, head)
+	_, err := io.ReadFull(h.conn, head)
 	b := make([]byte, int(head[0])|int(head[1])<<8|int(head[2])<<16)
 	if err == nil {
-		_, err = io.ReadFull(h.wire, b)
+		_, err = io.ReadFull(h.conn, b)
 	}
 	if err != nil {
 		h.t.Fatal(err)
@@ -84,7 +84,7 @@ func (h *house) packet() []byte {
 }
 
 // query runs a statement that selects one short value, and returns the value or the error.
-func (h *house) ask(statement string) string {
+func (h *fixture) query(statement string) string {
 	h.t.Helper()
 	h.send(0, append([]byte{comQuery}, statement...))
 	first := h.packet()
@@ -99,25 +99,25 @@ func (h *house) ask(statement string) string {
 	return string(row[1:])
 }
 
-func (h *house) expect(statement, want string) {
+func (h *fixture) expect(statement, want string) {
 	h.t.Helper()
-	if got := h.ask(statement); !strings.HasPrefix(got, want) {
+	if got := h.query(statement); !strings.HasPrefix(got, want) {
 		h.t.Errorf("%s: got %s, want %s", statement, got, want)
 	}
 }
 
 // Connections that never log in must not use up the server's connection limit.
-func TestSlowLogin(t *testing.T) {
+func TestLoginTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours, theirs := net.Pipe()
+		serverEnd, clientEnd := net.Pipe()
 		over := make(chan struct{})
 		go func() {
-			New(lonely{}).Serve(service.New(nil, func() {}), service.NewConn(ours))
+			New(singleNode{}).Serve(service.New(nil, func() {}), service.NewConn(serverEnd))
 			close(over)
 		}()
-		h := &house{t: t, wire: theirs}
+		h := &fixture{t: t, conn: clientEnd}
 		h.packet() // the greeting
-		if _, err := theirs.Write([]byte{32}); err != nil {
+		if _, err := clientEnd.Write([]byte{32}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(loginTimeout + time.Second) // virtual time
@@ -126,40 +126,40 @@ func TestSlowLogin(t *testing.T) {
 		default:
 			t.Error("the connection is still open after the login timeout")
 		}
-		_ = theirs.Close()
+		_ = clientEnd.Close()
 		<-over
 	})
 }
 
 // KILL QUERY interrupts a GET_LOCK even if it has not joined the queue yet.
-func TestKillOfAWaitThatBegins(t *testing.T) {
-	h := newHouse(t, "ann", utf8mb4)
+func TestKillQueryBeforeWaitIsQueued(t *testing.T) {
+	h := newFixture(t, "ann", utf8mb4)
 	held := &command.Acquire{Name: "a", Key: service.NewKey(), Ttl: int64(time.Minute)}
 	if out, err := h.node.Acquire(t.Context(), held, node.Policy{}); err != nil || out.Code != locktable.Granted {
 		t.Fatal(out, err)
 	}
-	id := h.ask("SELECT CONNECTION_ID()")
-	h.before = func() {
+	id := h.query("SELECT CONNECTION_ID()")
+	h.beforeAcquire = func() {
 		var n uint32
 		_, _ = fmt.Sscan(id, &n)
-		if !h.door.killed(binary.BigEndian.AppendUint32([]byte{1}, n)) {
+		if !h.frontend.killLocal(binary.BigEndian.AppendUint32([]byte{1}, n)) {
 			t.Error("KILL QUERY did not find the connection")
 		}
 	}
 	h.expect("SELECT GET_LOCK('a', 3)", "error 1317")
-	h.before = nil
+	h.beforeAcquire = nil
 	h.expect("SELECT GET_LOCK('b', 3)", "1")
 }
 
 // Some applications pass a huge timeout to wait forever.
-func TestLongestWait(t *testing.T) {
-	h := newHouse(t, "ann", utf8mb4)
+func TestHugeTimeoutIsAccepted(t *testing.T) {
+	h := newFixture(t, "ann", utf8mb4)
 	h.expect("SELECT GET_LOCK('a', 2147483647)", "1")
 }
 
 // LOCK_TOKEN must not return the fencing token of a lease that is known to be lost.
-func TestTokenOfALostHold(t *testing.T) {
-	h := newHouse(t, "ann", utf8mb4)
+func TestLockTokenIsNullAfterLeaseIsBroken(t *testing.T) {
+	h := newFixture(t, "ann", utf8mb4)
 	h.expect("SELECT GET_LOCK('a', 0)", "1")
 	b := &command.Break{Name: "a", UpToToken: 1 << 60, Reason: "test"}
 	if out, err := h.node.Propose(t.Context(), command.FromBreak(b)); err != nil || out.Code != locktable.Released {
@@ -171,7 +171,7 @@ func TestTokenOfALostHold(t *testing.T) {
 
 // The user name becomes the lock owner, so it is converted to UTF-8.
 func TestUserInLatin1(t *testing.T) {
-	h := newHouse(t, "J\xf6rg", latin1Swedish)
+	h := newFixture(t, "J\xf6rg", latin1Swedish)
 	h.expect("SELECT GET_LOCK('a', 0)", "1")
 	err := h.node.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) {
 		if l, _ := table.Lock("a", 1); len(l.Holders) != 1 || l.Holders[0].Owner != "Jörg" {
@@ -184,7 +184,7 @@ func TestUserInLatin1(t *testing.T) {
 }
 
 // Naive backtracking would take exponential time in the number of % wildcards.
-func TestLikeTakesNoTime(t *testing.T) {
+func TestLikeAvoidsExponentialBacktracking(t *testing.T) {
 	found := make(chan bool)
 	go func() { found <- like("character_set_connection", strings.Repeat("%", 60)+"z") }()
 	select {
@@ -205,30 +205,30 @@ func TestLikeTakesNoTime(t *testing.T) {
 }
 
 // A long chain of operators is evaluated recursively, so its length is limited.
-func TestLongExpression(t *testing.T) {
-	h := newHouse(t, "ann", utf8mb4)
+func TestOperandLimit(t *testing.T) {
+	h := newFixture(t, "ann", utf8mb4)
 	h.expect("SELECT "+strings.Repeat("1+", 20_000)+"1", "error 1436")
 	h.expect("SELECT "+strings.Repeat("1+", 5_000)+"1", "5001")
 }
 
-func TestUnfinishedStatement(t *testing.T) {
+func TestIncompleteStatementError(t *testing.T) {
 	for _, s := range []string{"SELECT", "SELECT 1 +", "SELECT GET_LOCK('a',"} {
-		if _, err := answerTo(s); err == nil || !strings.HasSuffix(err.Error(), "the statement ends too early.") {
+		if _, err := evaluate(s); err == nil || !strings.HasSuffix(err.Error(), "the statement ends too early.") {
 			t.Errorf("%s: %v", s, err)
 		}
 	}
 }
 
 // The total size of a connection's prepared statements is limited.
-func TestLargePreparedStatements(t *testing.T) {
-	h := newHouse(t, "ann", utf8mb4)
+func TestPreparedStatementSizeLimit(t *testing.T) {
+	h := newFixture(t, "ann", utf8mb4)
 	prepare := func() []byte {
 		h.send(0, append([]byte{comPrepare}, "SELECT 1 /*"+strings.Repeat("x", 1_000_000)+"*/"...))
-		answer := h.packet()
-		if answer[0] == 0 {
+		response := h.packet()
+		if response[0] == 0 {
 			_, _ = h.packet(), h.packet() // the column definition and EOF
 		}
-		return answer
+		return response
 	}
 	var first, last []byte
 	for n := 0; n < 20 && (last == nil || last[0] == 0); n++ {

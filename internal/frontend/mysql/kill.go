@@ -25,7 +25,7 @@ type Cluster interface {
 const killTopic = "mysql-kill"
 
 // killTimeout is how long KILL waits for the other nodes.
-const patience = 5 * time.Second
+const killTimeout = 5 * time.Second
 
 // kill parses KILL [CONNECTION | QUERY] id.
 func (p *parser) kill() (*statement, error) {
@@ -37,7 +37,7 @@ func (p *parser) kill() (*statement, error) {
 		if err != nil {
 			return nil, err
 		}
-		return nil, c.kill(v.whole(), query)
+		return nil, c.kill(v.toInt(), query)
 	}}, err
 }
 
@@ -47,7 +47,7 @@ func (c *client) kill(id int64, query bool) error {
 	if err := c.svc.Admit(c.conn.Caller()); err != nil {
 		return err
 	}
-	if id <= 0 || id >= stranger {
+	if id <= 0 || id >= otherProtocolID {
 		return unknownThread(id)
 	}
 	message := binary.BigEndian.AppendUint32([]byte{0}, uint32(id))
@@ -58,41 +58,41 @@ func (c *client) kill(id int64, query bool) error {
 	if c.svc.Require(c.conn.Caller(), acl.Break, "") != nil {
 		message = append(message, c.svc.IdentityOf(c.conn.Caller())...)
 	}
-	order := &service.AuditEvent{Action: service.ActionKill, Name: "connection " + strconv.FormatInt(id, 10), Owner: c.user}
-	err := c.svc.RunAudited(c.conn, "", order, func() error {
-		if c.door.killed(message) {
+	event := &service.AuditEvent{Action: service.ActionKill, Name: "connection " + strconv.FormatInt(id, 10), Owner: c.user}
+	err := c.svc.RunAudited(c.conn, "", event, func() error {
+		if c.frontend.killLocal(message) {
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(c.conn.Context(), patience)
+		ctx, cancel := context.WithTimeout(c.conn.Context(), killTimeout)
 		defer cancel()
-		if !c.door.cluster.Call(ctx, killTopic, message) {
-			return errNobody
+		if !c.frontend.cluster.Call(ctx, killTopic, message) {
+			return errNoConnection
 		}
 		return nil
 	})
-	if err == errNobody {
+	if err == errNoConnection {
 		return unknownThread(id)
 	}
 	return err
 }
 
 // errNoConnection is an API error, so that the audit log records that nothing was done.
-var errNobody error = apierr.New(apierr.CodeNotHeld, "There is no such connection.")
+var errNoConnection error = apierr.New(apierr.CodeNotHeld, "There is no such connection.")
 
-func unknownThread(id int64) error { return fail(1094, "HY000", "Unknown thread id: %d", id) }
+func unknownThread(id int64) error { return newError(1094, "HY000", "Unknown thread id: %d", id) }
 
 // killLocal executes a KILL message, and reports whether it found the connection on this node. The
 // message consists of a KILL QUERY flag (1 byte), the connection ID (4 bytes) and, unless the
 // sender may kill any connection, the identity that the connection must have.
-func (d *Frontend) killed(message []byte) bool {
+func (f *Frontend) killLocal(message []byte) bool {
 	if len(message) < 5 {
 		return false
 	}
-	d.mu.Lock()
-	c := d.clients[binary.BigEndian.Uint32(message[1:])]
-	d.mu.Unlock()
-	switch only := string(message[5:]); {
-	case c == nil || only != "" && only != c.svc.IdentityOf(c.conn.Caller()):
+	f.mu.Lock()
+	c := f.clients[binary.BigEndian.Uint32(message[1:])]
+	f.mu.Unlock()
+	switch identity := string(message[5:]); {
+	case c == nil || identity != "" && identity != c.svc.IdentityOf(c.conn.Caller()):
 		return false
 	case message[0] == 1:
 		c.interrupted.Store(true)

@@ -12,36 +12,36 @@ import (
 )
 
 // singleNode is a Cluster without other nodes.
-type lonely struct{}
+type singleNode struct{}
 
-func (lonely) Seat() int                                 { return 0 }
-func (lonely) Call(context.Context, string, []byte) bool { return false }
-func (lonely) Answer(string, func([]byte) bool)          {}
+func (singleNode) Seat() int                                 { return 0 }
+func (singleNode) Call(context.Context, string, []byte) bool { return false }
+func (singleNode) Answer(string, func([]byte) bool)          {}
 
 // auditRecorder is an audit log that records the outcome of each event.
-type witness struct{ ended []error }
+type auditRecorder struct{ ended []error }
 
-func (w *witness) Ready() error { return nil }
+func (w *auditRecorder) Ready() error { return nil }
 
-func (w *witness) Write(_ service.Client, _ *service.AuditEvent, err error) error {
+func (w *auditRecorder) Write(_ service.Client, _ *service.AuditEvent, err error) error {
 	w.ended = append(w.ended, err)
 	return nil
 }
 
 // The audit log must learn that nothing was done, so that it can rate limit such lines.
-func TestKillOfNobody(t *testing.T) {
+func TestKillUnknownConnectionIsAuditedAsFailure(t *testing.T) {
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = n.Close() }()
-	w := &witness{}
+	w := &auditRecorder{}
 	d := service.New(n, func() {})
 	d.SetAudit(w)
-	ours, theirs := net.Pipe()
-	defer func() { _ = errors.Join(ours.Close(), theirs.Close()) }()
-	c := &client{door: New(lonely{}), svc: d, conn: service.NewConn(ours)}
-	if f := asFailure(c.kill(7, false)); f.number != 1094 {
+	serverEnd, clientEnd := net.Pipe()
+	defer func() { _ = errors.Join(serverEnd.Close(), clientEnd.Close()) }()
+	c := &client{frontend: New(singleNode{}), svc: d, conn: service.NewConn(serverEnd)}
+	if f := asSQLError(c.kill(7, false)); f.number != 1094 {
 		t.Errorf("got %v, want error 1094", f)
 	}
 	if len(w.ended) != 1 || w.ended[0] == nil || apierr.Indeterminate(w.ended[0]) {

@@ -14,8 +14,8 @@ import (
 type token struct {
 	kind       tokenKind
 	text       string // a string without its quotes, or a word as written
-	kindOfText kind   // strings only: text, or octets for a binary literal
-	quoted     bool   // words only: a quoted identifier, which is never a keyword
+	stringKind kind   // strings only: text, or octets for a binary literal
+	quoted     bool   // textValue only: a quoted identifier, which is never a keyword
 	start, end int    // byte offsets in the statement
 }
 
@@ -40,7 +40,7 @@ func lex(s string, d dialect) ([]token, error) {
 		l.skip()
 		t, err := l.next()
 		if err == nil && l.disputed != "" {
-			err = unsupported("executable comments that MySQL and MariaDB treat differently, such as " + brief(l.disputed))
+			err = unsupported("executable comments that MySQL and MariaDB treat differently, such as " + quote(l.disputed))
 		}
 		if err != nil {
 			return nil, err
@@ -68,7 +68,7 @@ var versioned = regexp.MustCompile(`^/\*(M?)!([0-9]{5,6})?`)
 
 // timeLimitOnly matches the body of an executable comment that only sets a statement time limit.
 // MySQL and MariaDB use different variables for that, so applications send both.
-var limiting = regexp.MustCompile(`(?i)^[\s,]*(SET\s+)?((SESSION|LOCAL)\s+|@@SESSION\.)?max_(execution|statement)_time\s*:?=[\s0-9.]+,?\s*\*/`)
+var timeLimitOnly = regexp.MustCompile(`(?i)^[\s,]*(SET\s+)?((SESSION|LOCAL)\s+|@@SESSION\.)?max_(execution|statement)_time\s*:?=[\s0-9.]+,?\s*\*/`)
 
 // skip skips white space and comments. A versioned comment is executed if this server's version is
 // high enough. The comment is marked as disputed if MariaDB might treat it differently: MariaDB
@@ -82,20 +82,20 @@ func (l *lexer) skip() {
 		switch {
 		case comment != nil:
 			n, _ := strconv.Atoi(comment[2])
-			if (n >= 50700 || comment[1] != "") && !limiting.MatchString(rest[len(comment[0]):]) {
+			if (n >= 50700 || comment[1] != "") && !timeLimitOnly.MatchString(rest[len(comment[0]):]) {
 				l.disputed = rest
 			}
 			if n > versionNumber || comment[1] != "" {
-				l.pass(rest, "*/")
+				l.skipPast(rest, "*/")
 				continue
 			}
 			l.at, l.executed = l.at+len(comment[0]), true
 		case l.executed && strings.HasPrefix(rest, "*/"):
 			l.at, l.executed = l.at+2, false
 		case strings.HasPrefix(rest, "/*"):
-			l.pass(rest, "*/")
+			l.skipPast(rest, "*/")
 		case line:
-			l.pass(rest, "\n")
+			l.skipPast(rest, "\n")
 		default:
 			return
 		}
@@ -103,7 +103,7 @@ func (l *lexer) skip() {
 }
 
 // skipPast advances past the next occurrence of end, or to the end of the statement.
-func (l *lexer) pass(rest, end string) {
+func (l *lexer) skipPast(rest, end string) {
 	begin := len(end) // so that /*/ does not close itself
 	if i := strings.Index(rest[begin:], end); i >= 0 {
 		l.at += begin + i + len(end)
@@ -128,7 +128,7 @@ func (l *lexer) next() (token, error) {
 		t.kind, t.quoted = wordToken, true
 		t.text, err = l.quoted(c, true)
 	case c == '\'' || c == '"':
-		t.kind, t.kindOfText = stringToken, text
+		t.kind, t.stringKind = stringToken, text
 		t.text, err = l.quoted(c, false)
 	case strings.HasPrefix(rest, "@@"):
 		l.at += 2
@@ -145,10 +145,10 @@ func (l *lexer) next() (token, error) {
 		l.at++
 		t.kind = parameterToken
 	case c >= '0' && c <= '9' || c == '.' && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9':
-		t, err = l.number()
+		t, err = l.intValue()
 	case letter(rest):
 		t.kind, t.text = wordToken, l.word("")
-		err = l.introduced(&t)
+		err = l.prefixedString(&t)
 	default:
 		_, n := utf8.DecodeRuneInString(rest)
 		t.kind, t.text = symbolToken, rest[:n]
@@ -181,7 +181,7 @@ func (l *lexer) word(more string) string {
 
 // prefixedString turns the word t into a string token if it is the prefix of a string literal: a
 // character set introducer such as _utf8mb4, or N, X or B.
-func (l *lexer) introduced(t *token) (err error) {
+func (l *lexer) prefixedString(t *token) (err error) {
 	word, from := strings.ToLower(t.text), l.at
 	if word[0] == '_' {
 		l.skip()
@@ -195,7 +195,7 @@ func (l *lexer) introduced(t *token) (err error) {
 		l.at = from
 		return nil // two tokens, as in SELECT'a'
 	}
-	t.kind, t.kindOfText = stringToken, text
+	t.kind, t.stringKind = stringToken, text
 	if t.text, err = l.quoted(q[0], false); err != nil {
 		return err
 	}
@@ -205,19 +205,19 @@ func (l *lexer) introduced(t *token) (err error) {
 	case word == "x" || word == "b":
 		return t.digits(t.text, word)
 	case word == "_binary":
-		t.kindOfText = octets
+		t.stringKind = octets
 	case word != "n" && charsetOf(word[1:]) != utf8Charset && !isASCII(t.text):
 		return unsupported("non-ASCII characters after " + word)
 	}
 	if word[0] == '_' && l.dialect.client != utf8Charset && !isASCII(t.text) {
-		return errForeign
+		return errTranscoded
 	}
 	return nil
 }
 
 // digits decodes a hexadecimal (base "x") or bit (base "b") literal.
 func (t *token) digits(s, base string) error {
-	t.kind, t.kindOfText = stringToken, octets
+	t.kind, t.stringKind = stringToken, octets
 	if base == "b" {
 		n, ok := new(big.Int).SetString("0"+s, 2)
 		if !ok || len(s) > maxText {
@@ -234,7 +234,7 @@ func (t *token) digits(s, base string) error {
 	return nil
 }
 
-func (l *lexer) number() (token, error) {
+func (l *lexer) intValue() (token, error) {
 	t := token{kind: numberToken, start: l.at}
 	if rest := l.rest(); len(rest) > 2 && (rest[:2] == "0x" || rest[:2] == "0b") {
 		l.at += 2

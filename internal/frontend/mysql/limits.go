@@ -19,5 +19,5 @@ const (
 
 	maxStatementSeconds = 31_536_000           // highest statement time limit
 	loginTimeout        = 2 * time.Minute      // time allowed for logging in
-	longestWait         = 365 * 24 * time.Hour // a longer GET_LOCK timeout means forever
+	maxWait             = 365 * 24 * time.Hour // a longer GET_LOCK timeout means forever
 )

@@ -15,7 +15,7 @@ import (
 
 // otherProtocolID is the connection ID that IS_USED_LOCK returns for a holder that uses another
 // protocol. It is never assigned to a connection.
-const stranger = math.MaxUint32
+const otherProtocolID = math.MaxUint32
 
 // lockName validates v as a lock name and converts it to lower case, because MySQL's lock names are
 // case-insensitive. It rejects booleans: || means OR by default, so 'job-' || 'A' and 'job-' || 'B'
@@ -24,21 +24,21 @@ func lockName(v value) (string, error) {
 	s := v.String()
 	switch {
 	case v.kind == octets && !utf8.ValidString(s):
-		return "", fail(3057, "42000", "Incorrect user-level lock name: it is not valid UTF-8.")
+		return "", newError(3057, "42000", "Incorrect user-level lock name: it is not valid UTF-8.")
 	case v.kind == null:
-		return "", fail(3057, "42000", "Incorrect user-level lock name 'NULL'.")
-	case v.answer:
-		return "", fail(3057, "42000", "Incorrect user-level lock name: it is a boolean. Use CONCAT to join strings; || means OR unless sql_mode includes PIPES_AS_CONCAT.")
+		return "", newError(3057, "42000", "Incorrect user-level lock name 'NULL'.")
+	case v.boolean:
+		return "", newError(3057, "42000", "Incorrect user-level lock name: it is a boolean. Use CONCAT to join strings; || means OR unless sql_mode includes PIPES_AS_CONCAT.")
 	case s == "":
-		return "", fail(3057, "42000", "Incorrect user-level lock name ''.")
+		return "", newError(3057, "42000", "Incorrect user-level lock name ''.")
 	case utf8.RuneCountInString(s) > maxLockName:
-		return "", fail(3938, "42000", "User-level lock name '%.80s' should not exceed %d characters.", s, maxLockName)
+		return "", newError(3938, "42000", "User-level lock name '%.80s' should not exceed %d characters.", s, maxLockName)
 	}
 	return strings.ToLower(s), nil
 }
 
 // lockBuiltin returns a builtin whose only argument is a lock name.
-func onLock(k kind, f func(c *client, name string) (value, error)) builtin {
+func lockBuiltin(k kind, f func(c *client, name string) (value, error)) builtin {
 	return builtin{1, 1, k, func(a []expression) expression {
 		return expression{kind: k, eval: func(c *client) (value, error) {
 			v, err := a[0].eval(c)
@@ -58,7 +58,7 @@ func onLock(k kind, f func(c *client, name string) (value, error)) builtin {
 func getLock(a []expression) expression {
 	name, wait := a[0], condition(a[1])
 	return expression{kind: integer, eval: func(c *client) (value, error) {
-		v, err := c.all([]expression{name, wait})
+		v, err := c.evalAll([]expression{name, wait})
 		if err != nil {
 			return value{}, err
 		}
@@ -66,19 +66,19 @@ func getLock(a []expression) expression {
 		if err != nil {
 			return value{}, err
 		}
-		patience := timeout(v[1])
-		if patience > longestWait {
-			patience = -1 // the lock table would reject such a long timeout
+		limit := timeout(v[1])
+		if limit > maxWait {
+			limit = -1 // the lock table would reject such a long timeout
 		}
-		token, err := c.acquire(name, patience)
+		token, err := c.acquire(name, limit)
 		if isHeld(err) {
-			return number(0), nil
+			return intValue(0), nil
 		}
 		if err != nil {
 			return value{}, err
 		}
 		c.tokens[name] = append(c.tokens[name], token)
-		return number(1), nil
+		return intValue(1), nil
 	}}
 }
 
@@ -86,7 +86,7 @@ func getLock(a []expression) expression {
 // limit interrupt the wait.
 func (c *client) acquire(name string, wait time.Duration) (uint64, error) {
 	var token uint64
-	err := c.bounded(wait, func(wait time.Duration) (err error) {
+	err := c.withinDeadline(wait, func(wait time.Duration) (err error) {
 		token, err = c.session.Acquire(name, wait)
 		return err
 	}, isHeld)
@@ -120,20 +120,20 @@ func sleep(a []expression) expression {
 		}
 		ctx, end := c.conn.Wait()
 		defer end()
-		err = c.bounded(max(0, timeout(v)), func(wait time.Duration) error {
-			over := time.NewTimer(wait)
-			defer over.Stop()
+		err = c.withinDeadline(max(0, timeout(v)), func(wait time.Duration) error {
+			timer := time.NewTimer(wait)
+			defer timer.Stop()
 			select {
-			case <-over.C:
+			case <-timer.C:
 				return nil
 			case <-ctx.Done():
 				return apierr.ErrGone
 			}
 		}, func(err error) bool { return err == nil })
 		if errors.Is(err, errExecutionTime) || errors.Is(err, apierr.ErrGone) && c.interrupted.Load() {
-			return number(1), nil
+			return intValue(1), nil
 		}
-		return number(0), err
+		return intValue(0), err
 	}}
 }
 
@@ -148,23 +148,23 @@ func releaseLock(c *client, name string) (value, error) {
 		return value{}, err
 	}
 	if released {
-		return number(1), nil
+		return intValue(1), nil
 	}
 	holder, err := c.holder(name)
 	if holder.kind != null {
-		holder = number(0)
+		holder = intValue(0)
 	}
 	return holder, err
 }
 
 func releaseAllLocks(c *client) value {
 	clear(c.tokens)
-	return number(int64(c.session.ReleaseAll()))
+	return intValue(int64(c.session.ReleaseAll()))
 }
 
 func isFreeLock(c *client, name string) (value, error) {
 	holder, err := c.holder(name)
-	return truth(holder.kind == null), err
+	return boolValue(holder.kind == null), err
 }
 
 func isUsedLock(c *client, name string) (value, error) { return c.holder(name) }
@@ -173,7 +173,7 @@ func isUsedLock(c *client, name string) (value, error) { return c.holder(name) }
 // connection's lease, or NULL.
 func lockToken(c *client, name string) (value, error) {
 	if t := c.tokens[name]; len(t) > 0 {
-		return number(int64(t[len(t)-1])), nil
+		return intValue(int64(t[len(t)-1])), nil
 	}
 	return value{}, nil
 }
@@ -186,7 +186,7 @@ func (c *client) holder(name string) (value, error) {
 		if !ok || len(l.Holders) == 0 || l.Holders[0].Deadline <= now {
 			return
 		}
-		id = number(connectionIn(l.Holders[0].Metadata))
+		id = intValue(connectionIn(l.Holders[0].Metadata))
 	})
 	return id, err
 }
@@ -203,7 +203,7 @@ func connectionIn(metadata string) int64 {
 	digits, _, _ := strings.Cut(rest, " ")
 	id, err := strconv.ParseUint(digits, 10, 32)
 	if !ok || err != nil {
-		return stranger
+		return otherProtocolID
 	}
 	return int64(id)
 }

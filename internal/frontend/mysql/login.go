@@ -81,7 +81,7 @@ func (c *client) login() error {
 	if err != nil {
 		return err
 	}
-	f := &fields{b: response}
+	f := &decoder{b: response}
 	flags := f.uint32()
 	if flags&canTLS != 0 && len(response) == 32 {
 		if c.conn.TLS == nil {
@@ -91,16 +91,16 @@ func (c *client) login() error {
 		if response, err = c.readPacket(maxLoginPacket); err != nil {
 			return err
 		}
-		f = &fields{b: response}
+		f = &decoder{b: response}
 		flags = f.uint32()
 	}
 	c.certified = c.conn.Caller()
 	c.reader = bufio.NewReaderSize(c.conn, 1<<10)
 	f.take(4) // the client's maximum packet size
-	c.charset = charsetNumbered(int(f.byte()))
+	c.charset = charsetByCollationID(int(f.byte()))
 	f.take(23) // reserved
 	if flags&canProtocol41 == 0 || f.short {
-		return c.deny(fail(1043, "08S01", "Bad handshake: this server requires the MySQL 4.1 protocol or newer."))
+		return c.deny(newError(1043, "08S01", "Bad handshake: this server requires the MySQL 4.1 protocol or newer."))
 	}
 	c.user = f.terminated()
 	var proof []byte
@@ -120,11 +120,11 @@ func (c *client) login() error {
 	if f.short {
 		return c.deny(errMalformed)
 	}
-	return c.admit(plugin, proof, database)
+	return c.authenticate(plugin, proof, database)
 }
 
 // deny sends f to the client and returns errLogin.
-func (c *client) deny(f *failure) error {
+func (c *client) deny(f *sqlError) error {
 	c.sendError(f)
 	return errors.Join(errLogin, c.flush())
 }
@@ -133,31 +133,31 @@ func (c *client) deny(f *failure) error {
 // prove that it knows the API key or an access token, or present a TLS certificate and no password.
 // If the client uses another plugin than mysql_native_password and its proof is missing or wrong,
 // the server requests a new proof with caching_sha2_password.
-func (c *client) admit(plugin string, proof []byte, database string) error {
-	who, err := c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.proves(k, plugin, proof) })
+func (c *client) authenticate(plugin string, proof []byte, database string) error {
+	caller, err := c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.verifyProof(k, plugin, proof) })
 	if (plugin != nativePlugin || fips140.Enabled()) && (err != nil || len(proof) == 0) {
 		plugin = sha2Plugin
 		c.scramble = newScramble()
-		ask := append(append(append([]byte{0xfe}, plugin...), 0), c.scramble[:]...)
-		c.packet(append(ask, 0))
+		authSwitch := append(append(append([]byte{0xfe}, plugin...), 0), c.scramble[:]...)
+		c.packet(append(authSwitch, 0))
 		if err := c.flush(); err != nil {
 			return err
 		}
 		if proof, err = c.readPacket(maxLoginPacket); err != nil {
 			return err
 		}
-		who, err = c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.proves(k, plugin, proof) })
+		caller, err = c.svc.IdentifyBy(func(k *auth.KeyHashes) bool { return c.verifyProof(k, plugin, proof) })
 	}
 	// no password: use the certificate
 	if err != nil && len(proof) <= 1 && !c.svc.IsAnonymous(c.certified) {
-		who, err = c.certified, c.svc.Admit(c.certified)
+		caller, err = c.certified, c.svc.Admit(c.certified)
 	}
 	// for example, this node has not loaded the access tokens yet
 	if err != nil && apierr.From(err).Code != apierr.CodeUnauthorized {
-		return c.deny(asFailure(err))
+		return c.deny(asSQLError(err))
 	}
 	if err != nil {
-		return c.deny(fail(1045, "28000", "Access denied for user '%.80s': the password must be the server's API key or an access token.", c.user))
+		return c.deny(newError(1045, "28000", "Access denied for user '%.80s': the password must be the server's API key or an access token.", c.user))
 	}
 	// The user name becomes the owner of locks, so it must be valid UTF-8.
 	if user, err := c.charset.decode(c.user); err == nil {
@@ -166,9 +166,9 @@ func (c *client) admit(plugin string, proof []byte, database string) error {
 		c.user = strings.ToValidUTF8(c.user, "?")
 	}
 	if len(c.user) > maxUser {
-		return c.deny(fail(1470, "HY000", "The user name is longer than %d bytes.", maxUser))
+		return c.deny(newError(1470, "HY000", "The user name is longer than %d bytes.", maxUser))
 	}
-	c.conn.SetCaller(who)
+	c.conn.SetCaller(caller)
 	c.reset(database)
 	if plugin == sha2Plugin && len(proof) > 1 {
 		c.packet([]byte{1, 3}) // fast authentication succeeded
@@ -178,7 +178,7 @@ func (c *client) admit(plugin string, proof []byte, database string) error {
 }
 
 // verifyProof reports whether proof shows that the client knows the secret with the hashes k.
-func (c *client) proves(k *auth.KeyHashes, plugin string, proof []byte) bool {
+func (c *client) verifyProof(k *auth.KeyHashes, plugin string, proof []byte) bool {
 	switch {
 	case plugin == nativePlugin && len(proof) == sha1.Size && !fips140.Enabled():
 		// The proof is SHA1(key) XOR SHA1(scramble, SHA1(SHA1(key))).
@@ -199,18 +199,18 @@ func (c *client) proves(k *auth.KeyHashes, plugin string, proof []byte) bool {
 }
 
 // changeUser handles COM_CHANGE_USER, which authenticates again and releases all locks.
-func (c *client) changeUser(f *fields) error {
+func (c *client) changeUser(f *decoder) error {
 	c.user = f.terminated()
 	proof := f.take(uint64(f.byte()))
 	database := f.terminated()
 	if set := f.take(2); !f.short {
-		c.charset = charsetNumbered(int(set[0]) | int(set[1])<<8)
+		c.charset = charsetByCollationID(int(set[0]) | int(set[1])<<8)
 	}
 	plugin := nativePlugin
 	if !f.short && len(f.b) > 0 {
 		plugin = f.terminated()
 	}
-	if err := c.admit(plugin, proof, database); err != nil {
+	if err := c.authenticate(plugin, proof, database); err != nil {
 		return apierr.ErrGone
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 type dialect struct {
 	pipesConcat, ansiQuotes, plainBackslash bool // sql_mode
 	client                                  charset
-	cased                                   bool // a case-sensitive collation may be in effect
+	caseSensitive                           bool // a case-sensitive collation may be in effect
 }
 
 // modes lists the accepted sql_mode values. Those with a nil function have no effect here.
@@ -38,14 +38,14 @@ var numberedModes = map[int]string{
 // what the client expects.
 func (c *client) setMode(v value) (value, error) {
 	wanted := strings.ToUpper(v.String())
-	refused := fail(1231, "42000", "Variable 'sql_mode' can't be set to the value of '%.200s': this server implements %s, and ignores modes that only affect tables.", wanted,
-		strings.Join(followed(), ", "))
+	errMode := newError(1231, "42000", "Variable 'sql_mode' can't be set to the value of '%.200s': this server implements %s, and ignores modes that only affect tables.", wanted,
+		strings.Join(implementedModes(), ", "))
 	names := map[string]bool{}
 	if v.kind == integer || v.kind == unsigned {
 		for n := uint64(v.i); n != 0; n &= n - 1 {
 			name, ok := numberedModes[bits.TrailingZeros64(n)]
 			if !ok {
-				return v, refused
+				return v, errMode
 			}
 			names[name] = true
 		}
@@ -56,14 +56,14 @@ func (c *client) setMode(v value) (value, error) {
 			}
 		}
 	}
-	d := dialect{client: c.dialect.client, cased: c.dialect.cased}
+	d := dialect{client: c.dialect.client, caseSensitive: c.dialect.caseSensitive}
 	for name := range names {
-		follow, known := modes[name]
+		apply, known := modes[name]
 		if !known {
-			return v, refused
+			return v, errMode
 		}
-		if follow != nil {
-			follow(&d)
+		if apply != nil {
+			apply(&d)
 		}
 	}
 	if names["ANSI"] {
@@ -72,13 +72,13 @@ func (c *client) setMode(v value) (value, error) {
 		}
 	}
 	c.dialect = d
-	return words(strings.Join(slices.Sorted(maps.Keys(names)), ",")), nil
+	return textValue(strings.Join(slices.Sorted(maps.Keys(names)), ",")), nil
 }
 
 // implementedModes returns the sorted names of the modes that have an effect.
-func followed() (names []string) {
-	for name, follow := range modes {
-		if follow != nil {
+func implementedModes() (names []string) {
+	for name, apply := range modes {
+		if apply != nil {
 			names = append(names, name)
 		}
 	}
@@ -88,7 +88,7 @@ func followed() (names []string) {
 
 // errLossyCharset rejects a conversion that would replace characters with '?', which could turn
 // different lock names into the same one.
-var errNarrower = unsupported("a connection character set other than UTF-8 for a UTF-8 client")
+var errLossyCharset = unsupported("a connection character set other than UTF-8 for a UTF-8 client")
 
 // setCharset returns the setter for the named character_set_* variable.
 func setCharset(name string) func(c *client, v value) (value, error) {
@@ -99,41 +99,41 @@ func setCharset(name string) func(c *client, v value) (value, error) {
 		case v.kind == null && name == "character_set_results":
 			c.results = utf8Charset
 		case v.kind != text:
-			return v, fail(1115, "42000", "Unknown character set: '%.80s'", v.String())
+			return v, newError(1115, "42000", "Unknown character set: '%.80s'", v.String())
 		case name == "character_set_results":
 			c.results = set
 		case name == "character_set_client":
 			c.dialect.client = set
 		case set != utf8Charset && c.dialect.client == utf8Charset:
-			return v, errNarrower
+			return v, errLossyCharset
 		}
-		return words(strings.ToLower(v.String())), nil
+		return textValue(strings.ToLower(v.String())), nil
 	}
 }
 
 // setCollation sets collation_connection, directly or through SET NAMES … COLLATE.
 func setCollation(c *client, v value) (value, error) {
 	if charsetOf(v.String()) != utf8Charset && c.dialect.client == utf8Charset {
-		return v, errNarrower
+		return v, errLossyCharset
 	}
 	if !insensitive(v.String()) {
-		c.dialect.cased = true
+		c.dialect.caseSensitive = true
 	}
-	return words(strings.ToLower(v.String())), nil
+	return textValue(strings.ToLower(v.String())), nil
 }
 
 // insensitive reports whether a collation is case-insensitive.
 func insensitive(collation string) bool { return strings.HasSuffix(strings.ToLower(collation), "_ci") }
 
 // setMilliseconds and setSeconds validate a statement time limit. 0 means no limit.
-func setMilliseconds(c *client, v value) (value, error) { return v, c.setLongest(v, 1e-3) }
+func setMilliseconds(c *client, v value) (value, error) { return v, c.checkTimeLimit(v, 1e-3) }
 
-func setSeconds(c *client, v value) (value, error) { return v, c.setLongest(v, 1) }
+func setSeconds(c *client, v value) (value, error) { return v, c.checkTimeLimit(v, 1) }
 
-func (c *client) setLongest(v value, unit float64) error {
+func (c *client) checkTimeLimit(v value, unit float64) error {
 	s := v.real() * unit
 	if v.kind == null || v.kind == text || s < 0 || s > maxStatementSeconds {
-		return fail(1231, "42000", "A statement time limit must be a number that amounts to between 0 and %s seconds, not '%.80s'.", strconv.Itoa(maxStatementSeconds), v.String())
+		return newError(1231, "42000", "A statement time limit must be a number that amounts to between 0 and %s seconds, not '%.80s'.", strconv.Itoa(maxStatementSeconds), v.String())
 	}
 	return nil
 }

@@ -6,15 +6,15 @@ import (
 )
 
 // readPacket reads one packet of at most limit bytes.
-func (c *client) readPacket(most int) ([]byte, error) {
+func (c *client) readPacket(limit int) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(c.reader, head[:]); err != nil {
 		return nil, err
 	}
 	c.sequence = head[3] + 1
 	n := int(head[0]) | int(head[1])<<8 | int(head[2])<<16
-	if n > most {
-		c.sendError(fail(1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes (%d).", most))
+	if n > limit {
+		c.sendError(newError(1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes (%d).", limit))
 		return nil, c.flush()
 	}
 	b := make([]byte, n)
@@ -71,13 +71,13 @@ func (c *client) sendOK() {
 }
 
 // sendEOF ends a list of columns or rows. status is added to the session's status flags.
-func (c *client) sendEnd(status uint16) {
+func (c *client) sendEOF(status uint16) {
 	b := []byte{0xfe, 0, 0, 0, 0}
 	binary.LittleEndian.PutUint16(b[3:], c.status()|status)
 	c.packet(b)
 }
 
-func (c *client) sendError(f *failure) {
+func (c *client) sendError(f *sqlError) {
 	b := binary.LittleEndian.AppendUint16([]byte{0xff}, f.number)
 	b = append(append(append(b, '#'), f.state...), c.results.encode(f.text)...)
 	c.packet(b)
@@ -100,12 +100,12 @@ func appendString(b []byte, s string) []byte { return append(appendLength(b, uin
 
 // A decoder reads the fields of a packet. A read past the end returns zeros and sets short, and so
 // does every later read.
-type fields struct {
+type decoder struct {
 	b     []byte
 	short bool
 }
 
-func (f *fields) take(n uint64) []byte {
+func (f *decoder) take(n uint64) []byte {
 	if f.short || n > uint64(len(f.b)) {
 		f.short = true
 		return make([]byte, min(n, 8))
@@ -115,11 +115,11 @@ func (f *fields) take(n uint64) []byte {
 	return part
 }
 
-func (f *fields) byte() byte { return f.take(1)[0] }
+func (f *decoder) byte() byte { return f.take(1)[0] }
 
-func (f *fields) uint32() uint32 { return binary.LittleEndian.Uint32(f.take(4)) }
+func (f *decoder) uint32() uint32 { return binary.LittleEndian.Uint32(f.take(4)) }
 
-func (f *fields) length() uint64 {
+func (f *decoder) length() uint64 {
 	switch n := f.byte(); n {
 	case 0xfc:
 		return uint64(binary.LittleEndian.Uint16(f.take(2)))
@@ -134,7 +134,7 @@ func (f *fields) length() uint64 {
 }
 
 // terminated reads a NUL-terminated string, or the rest of the packet if there is no NUL.
-func (f *fields) terminated() string {
+func (f *decoder) terminated() string {
 	for i, b := range f.b {
 		if b == 0 {
 			s := string(f.b[:i])

@@ -9,11 +9,11 @@ import (
 type expression struct {
 	kind kind
 	eval func(c *client) (value, error)
-	look bool // a constant, parameter or variable, which is safe to evaluate twice
+	pure bool // a constant, parameter or variable, which is safe to evaluate twice
 }
 
 func constant(v value) expression {
-	return expression{kind: v.kind, eval: func(*client) (value, error) { return v, nil }, look: true}
+	return expression{kind: v.kind, eval: func(*client) (value, error) { return v, nil }, pure: true}
 }
 
 // A parser is a recursive descent parser that compiles tokens into expressions.
@@ -25,7 +25,7 @@ type parser struct {
 	depth      int
 	operands   int
 	parameters int
-	listed     int            // index of the select list item being parsed
+	listIndex  int            // index of the select list item being parsed
 	reads      map[string]int // for each user variable, the index of the last item that reads it
 }
 
@@ -68,13 +68,13 @@ func (p *parser) symbol(wanted ...string) string {
 
 func (p *parser) need(symbol string) error {
 	if p.symbol(symbol) == "" {
-		return p.wrong()
+		return p.unexpected()
 	}
 	return nil
 }
 
 // unexpected returns a syntax error at the next token.
-func (p *parser) wrong() error { return syntax(p.s[p.peek().start:]) }
+func (p *parser) unexpected() error { return syntax(p.s[p.peek().start:]) }
 
 func (p *parser) ended() bool {
 	for p.symbol(";") != "" {
@@ -113,17 +113,17 @@ func (p *parser) logic(part func() (expression, error), more func() bool, decide
 		left = expression{kind: integer, eval: func(c *client) (value, error) {
 			a, err := first.eval(c)
 			if err != nil || a.kind != null && a.isTrue() == decides {
-				return truth(decides), err
+				return boolValue(decides), err
 			}
 			b, err := right.eval(c)
 			switch {
 			case err != nil:
 			case b.kind != null && b.isTrue() == decides:
-				return truth(decides), nil
+				return boolValue(decides), nil
 			case a.kind == null || b.kind == null:
 				return value{}, nil
 			}
-			return truth(!decides), err
+			return boolValue(!decides), err
 		}}
 	}
 	return left, err
@@ -138,7 +138,7 @@ func (p *parser) not() (expression, error) {
 	if n == 0 || err != nil {
 		return e, err
 	}
-	return strict(integer, func(v []value) (value, error) { return truth(v[0].isTrue() == (n%2 == 0)), nil }, condition(e)), nil
+	return strict(integer, func(v []value) (value, error) { return boolValue(v[0].isTrue() == (n%2 == 0)), nil }, condition(e)), nil
 }
 
 var comparisons = map[string]func(order int) bool{
@@ -157,7 +157,7 @@ func (p *parser) comparison() (expression, error) {
 			holds := comparisons[op]
 			left = strict(integer, func(v []value) (value, error) {
 				order, err := p.compare(v[0], v[1], len(op) == 1 && op != "=" || op == "<=" || op == ">=")
-				return truth(holds(order)), err
+				return boolValue(holds(order)), err
 			}, first, right)
 			continue
 		}
@@ -166,10 +166,10 @@ func (p *parser) comparison() (expression, error) {
 			right, err = p.sum()
 			left = function(integer, func(v []value) (value, error) {
 				if v[0].kind == null || v[1].kind == null {
-					return truth(v[0].kind == v[1].kind), nil
+					return boolValue(v[0].kind == v[1].kind), nil
 				}
 				order, err := p.compare(v[0], v[1], false)
-				return truth(order == 0), err
+				return boolValue(order == 0), err
 			}, first, right)
 			continue
 		}
@@ -179,19 +179,19 @@ func (p *parser) comparison() (expression, error) {
 		not := p.word("NOT") != ""
 		what := p.word("NULL", "TRUE", "FALSE")
 		if what == "" {
-			return left, p.wrong()
+			return left, p.unexpected()
 		}
-		asked := first
+		operand := first
 		if what != "NULL" {
-			asked = condition(first)
+			operand = condition(first)
 		}
 		left = function(integer, func(v []value) (value, error) {
 			is := v[0].kind == null
 			if what != "NULL" {
 				is = !is && v[0].isTrue() == (what == "TRUE")
 			}
-			return truth(is != not), nil
-		}, asked)
+			return boolValue(is != not), nil
+		}, operand)
 	}
 	return left, err
 }
@@ -201,7 +201,7 @@ func (p *parser) sum() (expression, error) {
 }
 
 func (p *parser) product() (expression, error) {
-	return p.chain(p.joined, func() string {
+	return p.chain(p.concatenation, func() string {
 		if p.word("MOD") != "" {
 			return "%"
 		}
@@ -210,7 +210,7 @@ func (p *parser) product() (expression, error) {
 }
 
 // concatenation parses a chain of || if PIPES_AS_CONCAT is set.
-func (p *parser) joined() (expression, error) {
+func (p *parser) concatenation() (expression, error) {
 	left, err := p.unary()
 	for err == nil && p.dialect.pipesConcat && p.symbol("||") != "" {
 		var right expression
@@ -231,7 +231,7 @@ func (p *parser) chain(part func() (expression, error), operator func() string) 
 		var right expression
 		right, err = part()
 		k := null
-		if left.kind.isWhole() && right.kind.isWhole() {
+		if left.kind.isInteger() && right.kind.isInteger() {
 			k = max(left.kind, right.kind)
 		}
 		left = strict(k, func(v []value) (value, error) { return calculate(op, v[0], v[1]) }, left, right)
@@ -242,22 +242,22 @@ func (p *parser) chain(part func() (expression, error), operator func() string) 
 func (p *parser) unary() (expression, error) {
 	switch p.symbol("-", "+", "!") {
 	case "-":
-		e, err := p.deeper()
+		e, err := p.nestedUnary()
 		return strict(null, func(v []value) (value, error) { return negate(v[0]) }, e), err
 	case "+":
-		return p.deeper()
+		return p.nestedUnary()
 	case "!":
-		e, err := p.deeper()
-		return strict(integer, func(v []value) (value, error) { return truth(!v[0].isTrue()), nil }, condition(e)), err
+		e, err := p.nestedUnary()
+		return strict(integer, func(v []value) (value, error) { return boolValue(!v[0].isTrue()), nil }, condition(e)), err
 	}
 	if p.word("BINARY") != "" {
-		e, err := p.deeper()
+		e, err := p.nestedUnary()
 		return strict(octets, asBytes, e), err
 	}
 	e, err := p.primary()
 	for err == nil && p.word("COLLATE") != "" {
 		if t := p.next(); !insensitive(t.text) {
-			p.dialect.cased = true
+			p.dialect.caseSensitive = true
 		}
 	}
 	return e, err
@@ -276,13 +276,13 @@ func (p *parser) compare(a, b value, ordered bool) (int, error) {
 	if err != nil || a.kind < text || b.kind < text || a.s == b.s {
 		return order, err
 	}
-	if order == 0 && p.dialect.cased || ordered && a.kind == text && b.kind == text && !(alphanumeric(a.s) && alphanumeric(b.s)) {
+	if order == 0 && p.dialect.caseSensitive || ordered && a.kind == text && b.kind == text && !(alphanumeric(a.s) && alphanumeric(b.s)) {
 		return 0, unsupported("comparisons that depend on the collation")
 	}
 	return order, nil
 }
 
-func (p *parser) deeper() (expression, error) {
+func (p *parser) nestedUnary() (expression, error) {
 	if p.depth++; p.depth > maxDepth {
 		return expression{}, errTooDeep
 	}
@@ -296,7 +296,7 @@ func (p *parser) primary() (expression, error) {
 	}
 	switch t := p.next(); t.kind {
 	case endToken:
-		return expression{}, p.wrong()
+		return expression{}, p.unexpected()
 	case numberToken:
 		v, ok, err := parseNumber(t.text)
 		if !ok {
@@ -304,22 +304,22 @@ func (p *parser) primary() (expression, error) {
 		}
 		return constant(v), err
 	case stringToken:
-		v := value{kind: t.kindOfText, s: t.text}
+		v := value{kind: t.stringKind, s: t.text}
 		for next := p.peek(); v.kind == text && next.kind == stringToken && strings.IndexByte(`'"`, p.s[next.start]) >= 0; next = p.peek() {
 			v.s += p.next().text
 		}
-		v.foreign = p.dialect.client != utf8Charset && !isASCII(v.s) && v.kind == text
+		v.transcoded = p.dialect.client != utf8Charset && !isASCII(v.s) && v.kind == text
 		return constant(v), nil
 	case parameterToken:
 		i := p.parameters
 		if p.parameters++; p.parameters > maxParameters {
-			return expression{}, fail(1390, "HY000", "Prepared statement contains too many placeholders")
+			return expression{}, newError(1390, "HY000", "Prepared statement contains too many placeholders")
 		}
-		return expression{eval: func(c *client) (value, error) { return c.parameters[i], nil }, look: true}, nil
+		return expression{eval: func(c *client) (value, error) { return c.parameters[i], nil }, pure: true}, nil
 	case variableToken:
 		name := strings.ToLower(t.text)
-		p.reads[name] = p.listed
-		return expression{eval: func(c *client) (value, error) { return c.variables[name].kept(), nil }, look: true}, nil
+		p.reads[name] = p.listIndex
+		return expression{eval: func(c *client) (value, error) { return c.variables[name].fromVariable(), nil }, pure: true}, nil
 	case systemToken:
 		return systemVariable(t.text)
 	case wordToken:
@@ -327,7 +327,7 @@ func (p *parser) primary() (expression, error) {
 		case t.quoted:
 			return expression{}, noColumn(t.text)
 		case strings.EqualFold(t.text, "CASE"):
-			return p.choice()
+			return p.caseExpression()
 		case p.symbol("(") != "":
 			return p.call(t)
 		}
@@ -346,7 +346,7 @@ func (p *parser) primary() (expression, error) {
 		}
 	}
 	p.at = max(0, p.at-1)
-	return expression{}, p.wrong()
+	return expression{}, p.unexpected()
 }
 
 // name parses a word that is not followed by a parenthesis.
@@ -355,23 +355,23 @@ func (p *parser) name(t token) (expression, error) {
 	case "NULL":
 		return constant(value{}), nil
 	case "TRUE":
-		return constant(number(1)), nil
+		return constant(intValue(1)), nil
 	case "FALSE":
-		return constant(number(0)), nil
+		return constant(intValue(0)), nil
 	case "CURRENT_USER", "CURRENT_TIMESTAMP":
-		return p.make(strings.ToUpper(t.text), t, nil)
+		return p.compileCall(strings.ToUpper(t.text), t, nil)
 	}
 	return expression{}, noColumn(t.text)
 }
 
 // noColumn is the error for a column reference. Usually the application has mistaken this server
 // for its database, or a string lacks its quotes.
-func noColumn(name string) error { return unsupported("columns such as " + brief(name)) }
+func noColumn(name string) error { return unsupported("columns such as " + quote(name)) }
 
 // caseExpression parses the rest of CASE [subject] WHEN … THEN … [ELSE …] END. Only the selected
 // branch is evaluated.
-func (p *parser) choice() (expression, error) {
-	subject, otherwise := constant(number(1)), constant(value{})
+func (p *parser) caseExpression() (expression, error) {
+	subject, otherwise := constant(intValue(1)), constant(value{})
 	matches := func(_, when value) (bool, error) { return when.isTrue(), nil }
 	var err error
 	searched := strings.EqualFold(p.peek().text, "WHEN")
@@ -392,7 +392,7 @@ func (p *parser) choice() (expression, error) {
 		otherwise, err = p.expression()
 	}
 	if err == nil && p.word("END") == "" {
-		err = p.wrong()
+		err = p.unexpected()
 	}
 	if err != nil {
 		return subject, err
@@ -437,7 +437,7 @@ func (p *parser) branches(searched bool) (all []branch, err error) {
 			b.when = condition(b.when)
 		}
 		if p.word("THEN") == "" {
-			return nil, p.wrong()
+			return nil, p.unexpected()
 		}
 		if b.then, err = p.expression(); err != nil {
 			return nil, err
@@ -445,7 +445,7 @@ func (p *parser) branches(searched bool) (all []branch, err error) {
 		all = append(all, b)
 	}
 	if len(all) == 0 {
-		return nil, p.wrong()
+		return nil, p.unexpected()
 	}
 	return all, nil
 }
@@ -469,19 +469,19 @@ func (p *parser) call(t token) (expression, error) {
 			return p.cast(e)
 		}
 	}
-	return p.make(name, t, arguments)
+	return p.compileCall(name, t, arguments)
 }
 
 // function returns an expression that evaluates the arguments in order and passes them to f.
 func function(k kind, f func(v []value) (value, error), arguments ...expression) expression {
 	return expression{kind: k, eval: func(c *client) (value, error) {
-		v, err := c.all(arguments)
+		v, err := c.evalAll(arguments)
 		if err != nil {
 			return value{}, err
 		}
-		made, err := f(v)
-		made.foreign = made.kind == text && !isASCII(made.s) && slices.ContainsFunc(v, func(a value) bool { return a.foreign })
-		return made, err
+		out, err := f(v)
+		out.transcoded = out.kind == text && !isASCII(out.s) && slices.ContainsFunc(v, func(a value) bool { return a.transcoded })
+		return out, err
 	}}
 }
 
@@ -503,14 +503,14 @@ func condition(e expression) expression {
 	return expression{kind: e.kind, eval: func(c *client) (value, error) {
 		v, err := e.eval(c)
 		if err == nil {
-			err = v.numeric()
+			err = v.checkNumeric()
 		}
 		return v, err
 	}}
 }
 
 // evalAll evaluates the expressions in order.
-func (c *client) all(expressions []expression) ([]value, error) {
+func (c *client) evalAll(expressions []expression) ([]value, error) {
 	v := make([]value, len(expressions))
 	for i, e := range expressions {
 		var err error

@@ -8,15 +8,15 @@ import (
 )
 
 // evaluate runs a statement that needs no server, and returns its result as "name=value, …".
-func answerTo(s string) (string, error) {
+func evaluate(s string) (string, error) {
 	c := &client{user: "ann", state: state{
-		autocommit: true, variables: map[string]value{"a": number(7)}, system: map[string]value{}, tokens: map[string][]uint64{"job": {4, 5}}, zone: time.UTC,
+		autocommit: true, variables: map[string]value{"a": intValue(7)}, system: map[string]value{}, tokens: map[string][]uint64{"job": {4, 5}}, zone: time.UTC,
 	}}
-	return c.answerTo(s)
+	return c.evaluate(s)
 }
 
 // evaluate runs the statements in order and returns the result of the last one.
-func (c *client) answerTo(statements ...string) (string, error) {
+func (c *client) evaluate(statements ...string) (string, error) {
 	var r *result
 	for _, s := range statements {
 		st, err := parse(s, c.dialect)
@@ -34,11 +34,11 @@ func (c *client) answerTo(statements ...string) (string, error) {
 	var parts []string
 	for _, row := range r.rows {
 		for i, v := range row {
-			said := v.String()
+			printed := v.String()
 			if v.kind == null {
-				said = "NULL"
+				printed = "NULL"
 			}
-			parts = append(parts, r.columns[i].name+"="+said)
+			parts = append(parts, r.columns[i].name+"="+printed)
 		}
 	}
 	return strings.Join(parts, ", "), nil
@@ -80,13 +80,13 @@ func TestStatements(t *testing.T) {
 		`SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED`:                                                    `ok`,
 		`START TRANSACTION`: `ok`, `ROLLBACK`: `ok`, `USE app`: `ok`,
 	} {
-		if got, err := answerTo(s); err != nil || got != want {
+		if got, err := evaluate(s); err != nil || got != want {
 			t.Errorf("%s\n  %s, %v\n  want %s", s, got, err, want)
 		}
 	}
 }
 
-func TestRefusedStatements(t *testing.T) {
+func TestInvalidStatementsAreRejected(t *testing.T) {
 	for s, want := range map[string]uint16{
 		``: 1065, ` /* */ ;`: 1064, `SELECT`: 1064, `SELECT 1,`: 1064, `SELECT (1`: 1064, `SELECT 'open`: 1064, `SELECT 1; SELECT 2`: 1064, `42`: 1064,
 		`SELECT CASE 1 END`: 1064, `⮅`: 1064, `SELECT CASE WHEN 1 THEN 2`: 1064, `SELECT 1 INTO a`: 1064, `SELECT 1 INTO @a, @b`: 1222,
@@ -97,8 +97,8 @@ func TestRefusedStatements(t *testing.T) {
 		`SELECT GET_LOCK(NULL, 1)`: 3057, `SELECT GET_LOCK('', 1)`: 3057, `SELECT IS_FREE_LOCK('` + strings.Repeat("ü", 65) + `')`: 3938,
 		`SELECT ` + strings.Repeat("(", 1000) + `1`: 1436, `SELECT ` + strings.Repeat("-", 999) + `1`: 1436,
 	} {
-		got, err := answerTo(s)
-		if f := (*failure)(nil); !errors.As(err, &f) || f.number != want {
+		got, err := evaluate(s)
+		if f := (*sqlError)(nil); !errors.As(err, &f) || f.number != want {
 			t.Errorf("%.80s: %q, %v, want error %d", s, got, err, want)
 		}
 	}
@@ -116,7 +116,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		st, err := parse(s, dialect{pipesConcat: len(s)%2 == 0, ansiQuotes: len(s)%3 == 0, client: charset(len(s) % 3)})
-		if f := (*failure)(nil); err != nil && !errors.As(err, &f) {
+		if f := (*sqlError)(nil); err != nil && !errors.As(err, &f) {
 			t.Fatalf("%q: %v", s, err)
 		}
 		if err == nil && (st.run == nil || st.label == "") {

@@ -23,7 +23,7 @@ func (c *client) prepare(s string) error {
 		size += st.size
 	}
 	if len(c.prepared) >= maxPrepared || size > maxPreparedAll {
-		return fail(1461, "42000", "Can't keep more than %d prepared statements on one connection, or more than %d MiB of their text.",
+		return newError(1461, "42000", "Can't keep more than %d prepared statements on one connection, or more than %d MiB of their text.",
 			maxPrepared, maxPreparedAll>>20)
 	}
 	st, err := parse(s, c.dialect)
@@ -40,7 +40,7 @@ func (c *client) prepare(s string) error {
 		for range st.parameters {
 			c.sendColumn("?", text)
 		}
-		c.sendEnd(0)
+		c.sendEOF(0)
 	}
 	if len(st.columns) > 0 {
 		for _, col := range st.columns {
@@ -50,17 +50,17 @@ func (c *client) prepare(s string) error {
 			}
 			c.sendColumn(col.name, k)
 		}
-		c.sendEnd(0)
+		c.sendEOF(0)
 	}
 	return nil
 }
 
 // execute handles COM_STMT_EXECUTE.
 func (c *client) execute(b []byte) error {
-	f := &fields{b: b}
+	f := &decoder{b: b}
 	st := c.prepared[f.uint32()]
 	if st == nil {
-		return fail(1243, "HY000", "Unknown prepared statement handler given to EXECUTE")
+		return newError(1243, "HY000", "Unknown prepared statement handler given to EXECUTE")
 	}
 	wantsCursor := f.byte()&1 == 1
 	f.take(4) // the iteration count, which is always 1
@@ -79,23 +79,23 @@ func (c *client) execute(b []byte) error {
 }
 
 // fetch handles COM_STMT_FETCH. It sends up to limit rows from a cursor.
-func (c *client) fetch(id, most uint32) error {
+func (c *client) fetch(id, limit uint32) error {
 	st := c.prepared[id]
 	if st == nil || st.cursor == nil {
-		return fail(1421, "HY000", "The statement (%d) has no open cursor.", id)
+		return newError(1421, "HY000", "The statement (%d) has no open cursor.", id)
 	}
 	status, n := uint16(statusLastRow), len(st.left)
-	if uint64(most) <= uint64(n) {
-		status, n = statusCursor, int(most)
+	if uint64(limit) <= uint64(n) {
+		status, n = statusCursor, int(limit)
 	}
 	c.sendRows(st.cursor, st.left[:n], true)
 	st.left = st.left[n:]
-	c.sendEnd(status)
+	c.sendEOF(status)
 	return nil
 }
 
 // read decodes the parameter values of an execution.
-func (st *prepared) read(f *fields, from charset) ([]value, error) {
+func (st *prepared) read(f *decoder, from charset) ([]value, error) {
 	n := st.parameters
 	if n == 0 {
 		return nil, nil
@@ -123,10 +123,10 @@ func (st *prepared) read(f *fields, from charset) ([]value, error) {
 	return v, nil
 }
 
-var errMalformed = fail(1835, "HY000", "Malformed communication packet.")
+var errMalformed = newError(1835, "HY000", "Malformed communication packet.")
 
 // parameter decodes one value of protocol type typ. Strings are in the character set from.
-func (f *fields) parameter(typ byte, isUnsigned bool, from charset) (v value, err error) {
+func (f *decoder) parameter(typ byte, isUnsigned bool, from charset) (v value, err error) {
 	switch typ {
 	case typeNull:
 	case 1, 2, 3, 8, 9, 13: // integer types
@@ -135,31 +135,31 @@ func (f *fields) parameter(typ byte, isUnsigned bool, from charset) (v value, er
 		copy(wide[:], f.take(uint64(size)))
 		shift := 64 - 8*size
 		u := binary.LittleEndian.Uint64(wide[:])
-		v = number(int64(u<<shift) >> shift)
+		v = intValue(int64(u<<shift) >> shift)
 		if isUnsigned {
-			v = positive(u)
+			v = uintValue(u)
 		}
 	case 4:
 		single := math.Float32frombits(f.uint32())
-		v = floating(float64(single))
+		v = floatValue(float64(single))
 		// MySQL and MariaDB widen a FLOAT, which can add digits that the application never wrote.
 		if v.String() != strconv.FormatFloat(float64(single), 'f', -1, 32) {
 			return v, unsupported("inexact FLOAT parameters")
 		}
 	case 5:
-		v = floating(math.Float64frombits(binary.LittleEndian.Uint64(f.take(8))))
+		v = floatValue(math.Float64frombits(binary.LittleEndian.Uint64(f.take(8))))
 	case 0, typeNewDecimal:
 		s := string(f.take(f.length()))
 		digits, negative := strings.CutPrefix(s, "-")
 		var ok bool
 		if v, ok, err = parseNumber(digits); !ok {
-			return v, fail(1366, "HY000", "Incorrect decimal value: %s", brief(s))
+			return v, newError(1366, "HY000", "Incorrect decimal value: %s", quote(s))
 		}
 		if negative && err == nil {
 			v, err = negate(v)
 		}
 	case typeVarString, 15, 245, 254:
-		v, err = from.received(string(f.take(f.length())))
+		v, err = from.decodeValue(string(f.take(f.length())))
 	case 249, 250, 251, 252:
 		v = value{kind: octets, s: string(f.take(f.length()))}
 	default:

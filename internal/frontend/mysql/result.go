@@ -75,7 +75,7 @@ func (c *client) sendColumn(name string, k kind) {
 func (c *client) sendResult(r *result, binaryForm bool) {
 	c.sendColumns(r, 0)
 	c.sendRows(r, r.rows, binaryForm)
-	c.sendEnd(0)
+	c.sendEOF(0)
 }
 
 func (c *client) sendColumns(r *result, status uint16) {
@@ -83,7 +83,7 @@ func (c *client) sendColumns(r *result, status uint16) {
 	for i, col := range r.columns {
 		c.sendColumn(col.name, r.kindOf(i))
 	}
-	c.sendEnd(status)
+	c.sendEOF(status)
 }
 
 func (c *client) sendRows(r *result, rows [][]value, binaryForm bool) {

@@ -52,7 +52,7 @@ func (p *parser) set() (*statement, error) {
 		}
 	}
 	return &statement{run: func(c *client) (*result, error) {
-		v, err := c.all(values)
+		v, err := c.evalAll(values)
 		if err != nil {
 			return nil, err
 		}
@@ -82,18 +82,18 @@ func (p *parser) setting() ([]assignment, error) {
 	if !scoped {
 		scope, name = strings.ToLower(global), scope
 	}
-	users := t.kind == variableToken
-	if !users && (settable[name] == nil || t.kind != wordToken && t.kind != systemToken) {
+	userVariable := t.kind == variableToken
+	if !userVariable && (settable[name] == nil || t.kind != wordToken && t.kind != systemToken) {
 		return nil, p.skip(",")
 	}
-	if !users && (scope == "global" || scope == "persist") {
+	if !userVariable && (scope == "global" || scope == "persist") {
 		return nil, unsupported("SET " + strings.ToUpper(scope) + " " + name)
 	}
 	p.next()
 	if p.symbol("=", ":=") == "" {
-		return nil, p.wrong()
+		return nil, p.unexpected()
 	}
-	if users {
+	if userVariable {
 		name = strings.ToLower(t.text)
 		e, err := p.expression()
 		return []assignment{{e, func(c *client, v value) error { return c.setVariable(name, v) }}}, err
@@ -113,7 +113,7 @@ func (p *parser) settingValue(name string) (expression, error) {
 		case "NULL":
 			return constant(value{}), nil
 		}
-		return constant(words(t.text)), nil
+		return constant(textValue(t.text)), nil
 	}
 	return p.expression()
 }
@@ -141,11 +141,11 @@ func (p *parser) names(variables ...string) (all []assignment, err error) {
 		set = utf8Charset.String()
 	}
 	for _, name := range variables {
-		all = append(all, setSystem(name, constant(words(set))))
+		all = append(all, setSystem(name, constant(textValue(set))))
 	}
 	if p.word("COLLATE") != "" {
 		if collation := p.next().text; !strings.EqualFold(collation, "DEFAULT") {
-			all = append(all, setSystem("collation_connection", constant(words(collation))))
+			all = append(all, setSystem("collation_connection", constant(textValue(collation))))
 		}
 	}
 	return all, nil
@@ -164,7 +164,7 @@ func setZone(c *client, v value) (value, error) {
 	}
 	zone, err := time.LoadLocation(name)
 	if v.kind != text || name == "" || name == "Local" || err != nil {
-		return v, fail(1298, "HY000", "Unknown or incorrect time zone: '%.80s'", name)
+		return v, newError(1298, "HY000", "Unknown or incorrect time zone: '%.80s'", name)
 	}
 	c.zone = zone
 	return v, nil

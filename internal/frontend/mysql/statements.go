@@ -9,15 +9,15 @@ import (
 // A statement is a compiled SQL statement.
 type statement struct {
 	label      string   // the metrics label
-	reads      bool     // max_execution_time applies only to SELECT
-	longest    value    // milliseconds from a MAX_EXECUTION_TIME hint, or NULL
+	isSelect   bool     // max_execution_time applies only to SELECT
+	timeLimit  value    // milliseconds from a MAX_EXECUTION_TIME hint, or NULL
 	columns    []column // empty if there is no result set
 	parameters int
 	run        func(c *client) (*result, error)
 }
 
 // noop runs statements that have no effect on a lock server.
-func nothing(*client) (*result, error) { return nil, nil }
+func noop(*client) (*result, error) { return nil, nil }
 
 // parse compiles one statement in the dialect d. It has no side effects.
 func parse(s string, d dialect) (*statement, error) {
@@ -32,17 +32,17 @@ func parse(s string, d dialect) (*statement, error) {
 	p := &parser{s: s, tokens: tokens, dialect: d, reads: map[string]int{}}
 	first := p.peek()
 	if first.kind == endToken {
-		return nil, fail(1065, "42000", "Query was empty")
+		return nil, newError(1065, "42000", "Query was empty")
 	}
 	read := statements[strings.ToUpper(first.text)]
 	if first.kind != wordToken || read == nil {
 		if first.kind == wordToken {
 			return nil, unsupported(strings.ToUpper(first.text))
 		}
-		return nil, p.wrong()
+		return nil, p.unexpected()
 	}
 	p.next()
-	longest, err := p.hint(first)
+	timeLimit, err := p.hint(first)
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +51,9 @@ func parse(s string, d dialect) (*statement, error) {
 		return nil, err
 	}
 	if !p.ended() {
-		return nil, p.wrong()
+		return nil, p.unexpected()
 	}
-	st.parameters, st.longest, st.reads = p.parameters, longest, strings.EqualFold(first.text, "SELECT")
+	st.parameters, st.timeLimit, st.isSelect = p.parameters, timeLimit, strings.EqualFold(first.text, "SELECT")
 	if st.label == "" {
 		st.label = strings.ToLower(first.text)
 	}
@@ -73,7 +73,7 @@ var lockFunctions = map[string]bool{
 var statements map[string]func(p *parser) (*statement, error)
 
 func init() { // avoids an initialization cycle through the parser
-	skip := func(p *parser) (*statement, error) { return &statement{run: nothing}, p.skip() }
+	skip := func(p *parser) (*statement, error) { return &statement{run: noop}, p.skip() }
 	transaction := func(begins bool) func(p *parser) (*statement, error) {
 		return func(p *parser) (*statement, error) {
 			return &statement{run: func(c *client) (*result, error) {
@@ -83,7 +83,7 @@ func init() { // avoids an initialization cycle through the parser
 		}
 	}
 	statements = map[string]func(p *parser) (*statement, error){
-		"SELECT": (*parser).selection, "DO": (*parser).do, "SET": (*parser).set, "SHOW": (*parser).show, "KILL": (*parser).kill, "USE": (*parser).use,
+		"SELECT": (*parser).selectStatement, "DO": (*parser).do, "SET": (*parser).set, "SHOW": (*parser).show, "KILL": (*parser).kill, "USE": (*parser).use,
 		"BEGIN": transaction(true), "START": transaction(true), "COMMIT": transaction(false), "ROLLBACK": transaction(false),
 		"SAVEPOINT": skip, "RELEASE": skip,
 	}
@@ -120,17 +120,17 @@ func (p *parser) list() ([]expression, []column, error) {
 			return nil, nil, unsupported("tables")
 		}
 		from := p.at
-		p.listed = len(list)
+		p.listIndex = len(list)
 		e, err := p.expression()
 		if err != nil {
 			return nil, nil, err
 		}
 		name := p.columnName(p.tokens[from:p.at])
 		as := p.word("AS") != ""
-		if t := p.peek(); t.kind == stringToken || t.kind == wordToken && (as || !p.clause()) {
+		if t := p.peek(); t.kind == stringToken || t.kind == wordToken && (as || !p.atClause()) {
 			name = p.next().text
 		} else if as {
-			return nil, nil, p.wrong()
+			return nil, nil, p.unexpected()
 		}
 		list, columns = append(list, e), append(columns, column{name, e.kind})
 		if p.symbol(",") == "" {
@@ -156,13 +156,13 @@ func (p *parser) columnName(read []token) string {
 
 // atClause reports whether the next word starts a SELECT clause, as opposed to being a column
 // alias.
-func (p *parser) clause() bool {
+func (p *parser) atClause() bool {
 	at := p.at
 	defer func() { p.at = at }()
 	return p.word("FROM", "LIMIT", "WHERE", "INTO", "FOR", "LOCK", "UNION", "ORDER", "GROUP", "HAVING", "PROCEDURE") != ""
 }
 
-func (p *parser) selection() (*statement, error) {
+func (p *parser) selectStatement() (*statement, error) {
 	list, columns, err := p.list()
 	if err != nil {
 		return nil, err
@@ -191,14 +191,14 @@ func (p *parser) selection() (*statement, error) {
 		}
 	}
 	if len(into) > 0 {
-		return p.keep(list, into)
+		return p.selectInto(list, into)
 	}
 	return &statement{columns: columns, run: func(c *client) (*result, error) {
 		r := &result{columns: columns}
 		if !rows {
 			return r, nil
 		}
-		row, err := c.all(list)
+		row, err := c.evalAll(list)
 		r.rows = [][]value{row}
 		return r, err
 	}}, nil
@@ -223,9 +223,9 @@ func (p *parser) into() (names []string, err error) {
 
 // selectInto returns a statement that assigns the expressions to variables. As in MariaDB, each
 // variable is set before the next expression is evaluated.
-func (p *parser) keep(list []expression, names []string) (*statement, error) {
+func (p *parser) selectInto(list []expression, names []string) (*statement, error) {
 	if len(list) != len(names) {
-		return nil, fail(1222, "21000", "The used SELECT statements have a different number of columns")
+		return nil, newError(1222, "21000", "The used SELECT statements have a different number of columns")
 	}
 	for i, name := range names {
 		// MariaDB reads either the old or the new value, depending on the variable's type.
@@ -250,7 +250,7 @@ func (p *parser) keep(list []expression, names []string) (*statement, error) {
 func (p *parser) do() (*statement, error) {
 	list, _, err := p.list()
 	return &statement{run: func(c *client) (*result, error) {
-		_, err := c.all(list)
+		_, err := c.evalAll(list)
 		return nil, err
 	}}, err
 }
@@ -258,13 +258,13 @@ func (p *parser) do() (*statement, error) {
 // setVariable sets a user variable.
 func (c *client) setVariable(name string, v value) error {
 	if len(c.variables) >= maxVariables && c.variables[name].kind == null {
-		return fail(1105, "HY000", "A connection can have at most %d user variables.", maxVariables)
+		return newError(1105, "HY000", "A connection can have at most %d user variables.", maxVariables)
 	}
 	if len(v.s) > maxText {
-		return fail(1105, "HY000", "The value of a user variable can be at most %d bytes long.", maxText)
+		return newError(1105, "HY000", "The value of a user variable can be at most %d bytes long.", maxText)
 	}
-	if v.cancelled && strings.Contains(v.s, ".") {
-		return errVague
+	if v.viaZero && strings.Contains(v.s, ".") {
+		return errAmbiguous
 	}
 	c.variables[name] = v
 	return nil
@@ -282,7 +282,7 @@ func (p *parser) use() (*statement, error) {
 }
 
 // showColumns has the columns of each supported SHOW statement. Only SHOW VARIABLES returns rows.
-var lists = map[string][]string{
+var showColumns = map[string][]string{
 	"WARNINGS": {"Level", "Code", "Message"}, "ERRORS": {"Level", "Code", "Message"}, "DATABASES": {"Database"}, "SCHEMAS": {"Database"},
 	"TABLES": {"Tables"}, "STATUS": {"Variable_name", "Value"}, "COLLATION": {"Collation", "Charset", "Id", "Default", "Compiled", "Sortlen"},
 }
@@ -290,9 +290,9 @@ var lists = map[string][]string{
 func (p *parser) show() (*statement, error) {
 	p.word("SESSION", "GLOBAL", "LOCAL", "FULL")
 	what := strings.ToUpper(p.next().text)
-	names, ok := lists[what]
+	names, ok := showColumns[what]
 	if what == "VARIABLES" {
-		names, ok = lists["STATUS"], true
+		names, ok = showColumns["STATUS"], true
 	}
 	if !ok {
 		return nil, unsupported("SHOW " + what)
@@ -302,7 +302,7 @@ func (p *parser) show() (*statement, error) {
 		r.columns = append(r.columns, column{n, text})
 	}
 	if what == "VARIABLES" {
-		wanted := p.wanted()
+		wanted := p.variableFilter()
 		return &statement{columns: r.columns, run: func(c *client) (*result, error) {
 			return &result{columns: r.columns, rows: c.listVariables(wanted)}, nil
 		}}, p.skip()
@@ -312,7 +312,7 @@ func (p *parser) show() (*statement, error) {
 
 // variableFilter parses the LIKE or WHERE clause of SHOW VARIABLES. For WHERE, it selects the
 // variables whose names appear as strings.
-func (p *parser) wanted() func(name string) bool {
+func (p *parser) variableFilter() func(name string) bool {
 	if p.word("LIKE") != "" {
 		pattern := strings.ToLower(p.next().text)
 		return func(name string) bool { return len(pattern) <= maxLockName && like(name, pattern) }
@@ -333,7 +333,7 @@ func (p *parser) wanted() func(name string) bool {
 func (c *client) listVariables(wanted func(name string) bool) (rows [][]value) {
 	for _, name := range slices.Sorted(maps.Keys(systemVariables)) {
 		if wanted(name) {
-			rows = append(rows, []value{words(name), words(c.systemValue(name).String())})
+			rows = append(rows, []value{textValue(name), textValue(c.systemValue(name).String())})
 		}
 	}
 	return rows

@@ -9,33 +9,33 @@ import (
 // String functions.
 
 func errTooLong() error {
-	return fail(1301, "HY000", "Result of concat() was larger than max_allowed_packet (%d) - truncated", maxText)
+	return newError(1301, "HY000", "Result of concat() was larger than max_allowed_packet (%d) - truncated", maxText)
 }
 
 // concat implements CONCAT. The result is binary if any argument is.
 func concat(v []value) (value, error) {
-	made := value{kind: text}
+	out := value{kind: text}
 	for _, part := range v {
 		if part.kind == octets {
-			made.kind = octets
+			out.kind = octets
 		}
 	}
 	var b strings.Builder
 	for _, part := range v {
 		s := part.String()
-		if made.kind == octets {
+		if out.kind == octets {
 			var err error
 			if s, err = part.bytes(); err != nil {
-				return made, err
+				return out, err
 			}
 		}
 		if b.Len()+len(s) > maxText {
-			return made, errTooLong()
+			return out, errTooLong()
 		}
 		b.WriteString(s)
 	}
-	made.s = b.String()
-	return made, nil
+	out.s = b.String()
+	return out, nil
 }
 
 // concatWith implements CONCAT_WS: it joins the non-NULL arguments, using the first as the
@@ -63,22 +63,22 @@ func substring(v []value) (value, error) {
 	s, err := v[0].characters()
 	r := []rune(s)
 	n := int64(len(r))
-	from, length := v[1].whole(), n
+	from, length := v[1].toInt(), n
 	if len(v) > 2 {
-		length = v[2].whole()
+		length = v[2].toInt()
 	}
 	if from < 0 {
 		from += n + 1
 	}
 	if from < 1 || from > n || length < 1 {
-		return words(""), err
+		return textValue(""), err
 	}
-	return words(string(r[from-1 : from-1+min(length, n-from+1)])), err
+	return textValue(string(r[from-1 : from-1+min(length, n-from+1)])), err
 }
 
 // convertCase implements LOWER and UPPER. It rejects rare letters, whose case mappings differ
 // between MySQL versions.
-func inCase(change func(string) string) func(v []value) (value, error) {
+func convertCase(change func(string) string) func(v []value) (value, error) {
 	return func(v []value) (value, error) {
 		s := v[0].String()
 		rare := strings.ContainsFunc(s, func(r rune) bool {
@@ -88,13 +88,13 @@ func inCase(change func(string) string) func(v []value) (value, error) {
 		if rare || v[0].kind == octets {
 			return value{}, unsupported("UPPER and LOWER on binary strings, or on letters other than common Latin, Greek and Cyrillic ones")
 		}
-		return words(change(s)), nil
+		return textValue(change(s)), nil
 	}
 }
 
 // bytesBuiltin returns a builtin that operates on the bytes of its argument.
-func onBytes(k kind, f func(b []byte) value) builtin {
-	return plain(1, k, func(v []value) (value, error) {
+func bytesBuiltin(k kind, f func(b []byte) value) builtin {
+	return strictBuiltin(1, k, func(v []value) (value, error) {
 		s, err := v[0].bytes()
 		if err != nil {
 			return value{}, err
@@ -103,4 +103,4 @@ func onBytes(k kind, f func(b []byte) value) builtin {
 	})
 }
 
-func checksum(b []byte) value { return positive(uint64(crc32.ChecksumIEEE(b))) }
+func checksum(b []byte) value { return uintValue(uint64(crc32.ChecksumIEEE(b))) }

@@ -32,22 +32,22 @@ type value struct {
 	s    string // all other kinds; a decimal is stored as MySQL prints it
 	// transcoded means that s contains non-ASCII characters that were converted to UTF-8, so its
 	// bytes differ from those that the client sent.
-	foreign bool
+	transcoded bool
 	// boolean marks the 1 or 0 that a predicate such as a = b returns.
-	answer bool
+	boolean bool
 	// ambiguous means that MariaDB gives the value a different type, which can affect arithmetic.
-	vague bool
+	ambiguous bool
 	// viaZero marks a decimal with an intermediate result of 0. MariaDB keeps fewer of its digits
 	// when it is stored in a variable.
-	cancelled bool
+	viaZero bool
 }
 
-func number(i int64) value     { return value{kind: integer, i: i} }
-func positive(i uint64) value  { return value{kind: unsigned, i: int64(i)} }
-func floating(f float64) value { return value{kind: real, f: f} }
-func words(s string) value     { return value{kind: text, s: s} }
-func truth(b bool) value {
-	v := value{kind: integer, answer: true}
+func intValue(i int64) value     { return value{kind: integer, i: i} }
+func uintValue(i uint64) value   { return value{kind: unsigned, i: int64(i)} }
+func floatValue(f float64) value { return value{kind: real, f: f} }
+func textValue(s string) value   { return value{kind: text, s: s} }
+func boolValue(b bool) value {
+	v := value{kind: integer, boolean: true}
 	if b {
 		v.i = 1
 	}
@@ -83,7 +83,7 @@ func formatReal(f float64) string {
 	return digits + "e" + strconv.Itoa(exponent)
 }
 
-var numberAtBegin = regexp.MustCompile(`^[ \t\r\n]*([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?)`)
+var numericPrefix = regexp.MustCompile(`^[ \t\r\n]*([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?)`)
 
 // real converts the value to a float. As in MySQL, a string is converted by its numeric prefix.
 func (v value) real() float64 {
@@ -95,7 +95,7 @@ func (v value) real() float64 {
 	case real:
 		return v.f
 	}
-	if m := numberAtBegin.FindStringSubmatch(v.s); m != nil {
+	if m := numericPrefix.FindStringSubmatch(v.s); m != nil {
 		f, _ := strconv.ParseFloat(m[1], 64)
 		return max(-math.MaxFloat64, min(f, math.MaxFloat64))
 	}
@@ -105,30 +105,30 @@ func (v value) real() float64 {
 // fromVariable marks the values whose type changes when MariaDB reads them from a user variable. A
 // decimal gets 38 fractional digits in arithmetic, an unsigned value of 2^63 or more may turn
 // negative, and NULL is typed as a string, which affects the result of IF and COALESCE.
-func (v value) kept() value {
-	v.vague = v.vague || v.kind == decimal || v.kind == unsigned && v.i < 0 || v.kind == null
+func (v value) fromVariable() value {
+	v.ambiguous = v.ambiguous || v.kind == decimal || v.kind == unsigned && v.i < 0 || v.kind == null
 	return v
 }
 
 // signAmbiguous reports whether MariaDB might treat the value as negative.
-func (v value) unsure() bool { return v.vague && v.kind == unsigned && v.i < 0 }
+func (v value) signAmbiguous() bool { return v.ambiguous && v.kind == unsigned && v.i < 0 }
 
 // checkNumeric rejects values that MySQL and MariaDB convert to different numbers, or to a number
 // that differs from their printed form.
-func (v value) numeric() error {
+func (v value) checkNumeric() error {
 	if v.kind == octets || v.kind == date {
 		return unsupported("dates and binary strings as numbers")
 	}
-	if v.kind == text && v.vague && v.real() != math.Trunc(v.real()) {
-		return errVague
+	if v.kind == text && v.ambiguous && v.real() != math.Trunc(v.real()) {
+		return errAmbiguous
 	}
 	return nil
 }
 
-var errVague = fail(1235, "42000", "Arithmetic on this user variable or CAST(… AS CHAR) might give different digits in MariaDB. Give the value an explicit type, such as CAST(… AS DECIMAL(20, 2)), and keep it below 2^63.")
+var errAmbiguous = newError(1235, "42000", "Arithmetic on this user variable or CAST(… AS CHAR) might give different digits in MariaDB. Give the value an explicit type, such as CAST(… AS DECIMAL(20, 2)), and keep it below 2^63.")
 
 // toInt converts the value to an integer, for arguments such as lengths and positions.
-func (v value) whole() int64 {
+func (v value) toInt() int64 {
 	switch v.kind {
 	case integer:
 		return v.i
@@ -174,10 +174,10 @@ func (v value) exact() (n *big.Int, scale int, ok bool) {
 }
 
 // decimalValue returns n / 10^scale as a decimal.
-func exactly(n *big.Int, scale int) (value, error) {
+func decimalValue(n *big.Int, scale int) (value, error) {
 	digits := new(big.Int).Abs(n).String()
 	if len(digits) > maxDigits || scale > maxScale {
-		return value{}, fail(1690, "22003", "DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.", maxDigits, maxScale)
+		return value{}, newError(1690, "22003", "DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.", maxDigits, maxScale)
 	}
 	if missing := scale + 1 - len(digits); missing > 0 {
 		digits = strings.Repeat("0", missing) + digits
@@ -201,7 +201,7 @@ func parseNumber(s string) (v value, ok bool, err error) {
 	}
 	if strings.ContainsAny(s, "eE") {
 		f, err := strconv.ParseFloat(s, 64)
-		return floating(f), err == nil, nil
+		return floatValue(f), err == nil, nil
 	}
 	n, ok := new(big.Int).SetString(m[1]+m[2], 10)
 	if !ok {
@@ -209,10 +209,10 @@ func parseNumber(s string) (v value, ok bool, err error) {
 	}
 	switch {
 	case !strings.Contains(s, ".") && n.IsInt64():
-		return number(n.Int64()), true, nil
+		return intValue(n.Int64()), true, nil
 	case !strings.Contains(s, ".") && n.IsUint64():
-		return positive(n.Uint64()), true, nil
+		return uintValue(n.Uint64()), true, nil
 	}
-	v, err = exactly(n, len(m[2]))
+	v, err = decimalValue(n, len(m[2]))
 	return v, true, err
 }

@@ -11,20 +11,20 @@ const versionNumber = 80407
 
 // systemVariables has the defaults of the variables that drivers, frameworks and proxies read.
 var systemVariables = map[string]value{
-	"auto_increment_increment": number(1), "autocommit": number(1), "character_set_client": words("utf8mb4"),
-	"character_set_connection": words("utf8mb4"), "character_set_database": words("utf8mb4"), "character_set_results": words("utf8mb4"),
-	"character_set_server": words("utf8mb4"), "character_set_system": words("utf8mb3"), "collation_connection": words("utf8mb4_0900_ai_ci"),
-	"collation_database": words("utf8mb4_0900_ai_ci"), "collation_server": words("utf8mb4_0900_ai_ci"), "default_storage_engine": words("InnoDB"),
-	"foreign_key_checks": number(1), "have_openssl": words("YES"), "have_ssl": words("YES"), "hostname": words("doubledutch"), "init_connect": words(""),
-	"innodb_lock_wait_timeout": number(50), "innodb_read_only": number(0), "innodb_strict_mode": number(1), "interactive_timeout": number(28800), "license": words("Apache-2.0"),
-	"lock_wait_timeout": number(31536000), "lower_case_table_names": number(0), "max_allowed_packet": number(maxPacket),
-	"max_execution_time": number(0), "net_buffer_length": number(16384), "net_read_timeout": number(30), "net_write_timeout": number(60),
-	"performance_schema": number(0), "protocol_version": number(10), "query_cache_size": number(0), "query_cache_type": words("OFF"),
-	"read_only": number(0), "server_id": number(1), "sql_auto_is_null": number(0), "sql_mode": words("STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION"),
-	"sql_safe_updates": number(0), "super_read_only": number(0), "system_time_zone": words("UTC"), "time_zone": words("SYSTEM"),
-	"transaction_isolation": words("REPEATABLE-READ"), "transaction_read_only": number(0), "tx_isolation": words("REPEATABLE-READ"),
-	"tx_read_only": number(0), "unique_checks": number(1), "version": words(version), "version_comment": words("DoubleDutch, a lock server"),
-	"version_compile_machine": words("any"), "version_compile_os": words("any"), "wait_timeout": number(28800),
+	"auto_increment_increment": intValue(1), "autocommit": intValue(1), "character_set_client": textValue("utf8mb4"),
+	"character_set_connection": textValue("utf8mb4"), "character_set_database": textValue("utf8mb4"), "character_set_results": textValue("utf8mb4"),
+	"character_set_server": textValue("utf8mb4"), "character_set_system": textValue("utf8mb3"), "collation_connection": textValue("utf8mb4_0900_ai_ci"),
+	"collation_database": textValue("utf8mb4_0900_ai_ci"), "collation_server": textValue("utf8mb4_0900_ai_ci"), "default_storage_engine": textValue("InnoDB"),
+	"foreign_key_checks": intValue(1), "have_openssl": textValue("YES"), "have_ssl": textValue("YES"), "hostname": textValue("doubledutch"), "init_connect": textValue(""),
+	"innodb_lock_wait_timeout": intValue(50), "innodb_read_only": intValue(0), "innodb_strict_mode": intValue(1), "interactive_timeout": intValue(28800), "license": textValue("Apache-2.0"),
+	"lock_wait_timeout": intValue(31536000), "lower_case_table_names": intValue(0), "max_allowed_packet": intValue(maxPacket),
+	"max_execution_time": intValue(0), "net_buffer_length": intValue(16384), "net_read_timeout": intValue(30), "net_write_timeout": intValue(60),
+	"performance_schema": intValue(0), "protocol_version": intValue(10), "query_cache_size": intValue(0), "query_cache_type": textValue("OFF"),
+	"read_only": intValue(0), "server_id": intValue(1), "sql_auto_is_null": intValue(0), "sql_mode": textValue("STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION"),
+	"sql_safe_updates": intValue(0), "super_read_only": intValue(0), "system_time_zone": textValue("UTC"), "time_zone": textValue("SYSTEM"),
+	"transaction_isolation": textValue("REPEATABLE-READ"), "transaction_read_only": intValue(0), "tx_isolation": textValue("REPEATABLE-READ"),
+	"tx_read_only": intValue(0), "unique_checks": intValue(1), "version": textValue(version), "version_comment": textValue("DoubleDutch, a lock server"),
+	"version_compile_machine": textValue("any"), "version_compile_os": textValue("any"), "wait_timeout": intValue(28800),
 }
 
 // systemVariable compiles @@name or @@scope.name.
@@ -36,7 +36,7 @@ func systemVariable(name string) (expression, error) {
 	}
 	v, ok := systemVariables[name]
 	if !ok {
-		return expression{}, fail(1193, "HY000", "Unknown system variable '%.80s'", name)
+		return expression{}, newError(1193, "HY000", "Unknown system variable '%.80s'", name)
 	}
 	if settable[name] == nil || global {
 		return constant(v), nil
@@ -47,7 +47,7 @@ func systemVariable(name string) (expression, error) {
 // systemValue returns the connection's value of a system variable, or its default.
 func (c *client) systemValue(name string) value {
 	if name == "autocommit" {
-		return truth(c.autocommit)
+		return boolValue(c.autocommit)
 	}
 	if v, ok := c.system[name]; ok {
 		return v

@@ -14,7 +14,7 @@ func newClient() *client {
 
 // Numbers become part of lock names, so they must be formatted exactly as MariaDB does.
 // test/protocols compares many more cases with a real MariaDB.
-func TestDigits(t *testing.T) {
+func TestNumberFormattingMatchesMariaDB(t *testing.T) {
 	for s, want := range map[string]string{
 		`18446744073709551615`: `18446744073709551615`, `9223372036854775808`: `9223372036854775808`, `99999999999999999999`: `99999999999999999999`,
 		`1.50`: `1.50`, `1.5 * 2.0`: `3.00`, `1e15`: `1e15`, `1e14`: `100000000000000`, `2374747205744522.5e0`: `2374747205744522.5`, `0.1e0 + 0.2e0`: `0.30000000000000004`,
@@ -24,14 +24,14 @@ func TestDigits(t *testing.T) {
 		`-2.50 % 0.10`: `-0.00`, `'1e999' + 0`: `1.7976931348623157e308`, `CAST(5 AS CHAR) + 1`: `6`,
 		`'shard', CRC32('customer 7') % 16`: `shard5`, `-7 MOD 3`: `-1`, `MOD(7.5, 2)`: `1.5`, `COALESCE(7 % 0, 'none')`: `none`,
 	} {
-		if got, err := newClient().answerTo("SELECT CONCAT(" + s + ") AS x"); err != nil || got != "x="+want {
+		if got, err := newClient().evaluate("SELECT CONCAT(" + s + ") AS x"); err != nil || got != "x="+want {
 			t.Errorf("%s: got %s, %v, want %s", s, got, err, want)
 		}
 	}
 }
 
-func TestSettings(t *testing.T) {
-	for _, c := range []struct{ set, ask, want string }{
+func TestSessionSettingsAffectLaterStatements(t *testing.T) {
+	for _, c := range []struct{ set, query, want string }{
 		{`SET sql_mode='PIPES_AS_CONCAT'`, `SELECT 'job-' || 'A' AS x, 1 || 2 * 3 AS y`, `x=job-A, y=36`},
 		{`SET sql_mode=(SELECT CONCAT(@@sql_mode, ',PIPES_AS_CONCAT')), time_zone='+00:00', NAMES utf8mb4 COLLATE utf8mb4_unicode_ci`, `SELECT 'a' || 'b' AS x`, `x=ab`},
 		{`SET sql_mode=DEFAULT`, `SELECT 'a' || 1 AS x`, `x=1`},
@@ -48,17 +48,17 @@ func TestSettings(t *testing.T) {
 	} {
 		a := newClient()
 		a.started = time.Date(2026, 1, 1, 23, 30, 0, 250_000_000, time.UTC)
-		if got, err := a.answerTo(c.set, c.ask); err != nil || got != c.want {
-			t.Errorf("%s; %s\n  %s, %v\n  want %s", c.set, c.ask, got, err, c.want)
+		if got, err := a.evaluate(c.set, c.query); err != nil || got != c.want {
+			t.Errorf("%s; %s\n  %s, %v\n  want %s", c.set, c.query, got, err, c.want)
 		}
 	}
 }
 
 // These statements might give a different result in MySQL or MariaDB, so they must be rejected.
-func TestNothingIsGuessed(t *testing.T) {
+func TestAmbiguousStatementsAreRejected(t *testing.T) {
 	for _, c := range []struct {
-		set, ask string
-		want     uint16
+		set, query string
+		want       uint16
 	}{
 		{`SET sql_mode='HIGH_NOT_PRECEDENCE'`, ``, 1231},
 		{`SET sql_mode='ORACLE'`, ``, 1231},
@@ -108,28 +108,28 @@ func TestNothingIsGuessed(t *testing.T) {
 		{``, `SELECT id FROM jobs`, 1235},
 		{``, "SELECT `schema_migrations`.`version` FROM `schema_migrations`", 1235},
 	} {
-		statements := []string{c.set, c.ask}
+		statements := []string{c.set, c.query}
 		if c.set == "" {
 			statements = statements[1:]
-		} else if c.ask == "" {
+		} else if c.query == "" {
 			statements = statements[:1]
 		}
-		got, err := newClient().answerTo(statements...)
-		if f := (*failure)(nil); !errors.As(err, &f) || f.number != c.want {
+		got, err := newClient().evaluate(statements...)
+		if f := (*sqlError)(nil); !errors.As(err, &f) || f.number != c.want {
 			t.Errorf("%q: got %s, %v, want error %d", statements, got, err, c.want)
 		}
 	}
 }
 
 // A failed SET changes no variable. A failed SELECT … INTO keeps the assignments before the error.
-func TestRefusedSetting(t *testing.T) {
+func TestFailedAssignment(t *testing.T) {
 	c := newClient()
 	for _, s := range []string{`SET @a='new', time_zone='Nowhere/Atall'`, `SET time_zone='+02:00', @a=18446744073709551615 + 1`, `SELECT 'new', 18446744073709551615 + 1 INTO @b, @a`} {
-		if _, err := c.answerTo(s); err == nil {
+		if _, err := c.evaluate(s); err == nil {
 			t.Errorf("%s succeeded, want an error", s)
 		}
 	}
-	if got, err := c.answerTo(`SELECT @a AS a, @b AS b, @@time_zone AS zone`); got != "a=NULL, b=new, zone=SYSTEM" {
+	if got, err := c.evaluate(`SELECT @a AS a, @b AS b, @@time_zone AS zone`); got != "a=NULL, b=new, zone=SYSTEM" {
 		t.Error(got, err)
 	}
 }
@@ -159,7 +159,7 @@ func TestParameters(t *testing.T) {
 		{binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.5)), 4, false, utf8Charset, "0.5"},
 		{binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.1)), 4, false, utf8Charset, ""},
 	} {
-		v, err := (&fields{b: c.sent}).parameter(c.typ, c.unsigned, c.from)
+		v, err := (&decoder{b: c.sent}).parameter(c.typ, c.unsigned, c.from)
 		if (err != nil) != (c.want == "") || err == nil && v.String() != c.want {
 			t.Errorf("type %d, %q: got %s, %v, want %q", c.typ, c.sent, v, err, c.want)
 		}
@@ -168,8 +168,8 @@ func TestParameters(t *testing.T) {
 
 func TestTimeout(t *testing.T) {
 	for v, want := range map[value]time.Duration{
-		number(-1): -1, floating(-1): -1, words("-1"): -1, floating(-0.003): 0, floating(-1.2): 0, {kind: decimal, s: "-0.5"}: 0, {}: 0, floating(0.25): 250 * time.Millisecond,
-		floating(1e300): -1,
+		intValue(-1): -1, floatValue(-1): -1, textValue("-1"): -1, floatValue(-0.003): 0, floatValue(-1.2): 0, {kind: decimal, s: "-0.5"}: 0, {}: 0, floatValue(0.25): 250 * time.Millisecond,
+		floatValue(1e300): -1,
 	} {
 		if got := timeout(v); got != want {
 			t.Errorf("%s: got %v, want %v", v, got, want)
@@ -177,7 +177,7 @@ func TestTimeout(t *testing.T) {
 	}
 }
 
-func TestLastMoment(t *testing.T) {
+func TestStatementDeadline(t *testing.T) {
 	for _, c := range []struct {
 		statements []string
 		want       time.Duration
@@ -190,14 +190,14 @@ func TestLastMoment(t *testing.T) {
 	} {
 		a := newClient()
 		a.started = time.Unix(1, 0)
-		if _, err := a.answerTo(c.statements[0]); err != nil {
+		if _, err := a.evaluate(c.statements[0]); err != nil {
 			t.Fatal(err)
 		}
 		st, err := parse(c.statements[1], a.dialect)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at := a.lastMoment(st); at.IsZero() != (c.want == 0) || c.want > 0 && at.Sub(a.started) != c.want {
+		if at := a.deadlineOf(st); at.IsZero() != (c.want == 0) || c.want > 0 && at.Sub(a.started) != c.want {
 			t.Errorf("%q: got deadline %v, want %v after the start", c.statements, at, c.want)
 		}
 	}

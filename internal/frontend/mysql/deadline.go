@@ -12,8 +12,8 @@ import (
 // optimizer hint, which apply only to SELECT, or by MariaDB's max_statement_time.
 
 var (
-	errExecutionTime = fail(3024, "HY000", "Query execution was interrupted, maximum statement execution time exceeded")
-	errStatementTime = fail(1969, "70100", "Query execution was interrupted (max_statement_time exceeded)")
+	errExecutionTime = newError(3024, "HY000", "Query execution was interrupted, maximum statement execution time exceeded")
+	errStatementTime = newError(1969, "70100", "Query execution was interrupted (max_statement_time exceeded)")
 )
 
 var hinted = regexp.MustCompile(`(?is)^\s*/\*\+.*?\bMAX_EXECUTION_TIME\s*\(\s*([0-9]{1,10})\s*\).*?\*/`)
@@ -29,36 +29,36 @@ func (p *parser) hint(first token) (value, error) {
 }
 
 // deadlineOf returns the deadline of the statement that started at c.started, or the zero time.
-func (c *client) lastMoment(st *statement) time.Time {
-	longest := time.Duration(c.systemValue("max_statement_time").real() * float64(time.Second))
-	if st.reads {
-		v := st.longest
+func (c *client) deadlineOf(st *statement) time.Time {
+	timeLimit := time.Duration(c.systemValue("max_statement_time").real() * float64(time.Second))
+	if st.isSelect {
+		v := st.timeLimit
 		if v.kind == null {
 			v = c.systemValue("max_execution_time")
 		}
-		if d := time.Duration(v.real()) * time.Millisecond; d > 0 && (longest == 0 || d < longest) {
-			longest = d
+		if d := time.Duration(v.real()) * time.Millisecond; d > 0 && (timeLimit == 0 || d < timeLimit) {
+			timeLimit = d
 		}
 	}
-	if longest == 0 {
+	if timeLimit == 0 {
 		return time.Time{}
 	}
-	return c.started.Add(longest)
+	return c.started.Add(timeLimit)
 }
 
 // withinDeadline calls f with wait, where negative means forever, shortened to the statement's
 // deadline. If it was shortened and timedOut reports that f used up the time, withinDeadline
 // returns the error for the exceeded time limit.
-func (c *client) bounded(wait time.Duration, f func(wait time.Duration) error, over func(error) bool) error {
-	if c.until.IsZero() {
+func (c *client) withinDeadline(wait time.Duration, f func(wait time.Duration) error, timedOut func(error) bool) error {
+	if c.deadline.IsZero() {
 		return f(wait)
 	}
-	left := max(0, time.Until(c.until))
+	left := max(0, time.Until(c.deadline))
 	if wait >= 0 && wait <= left {
 		return f(wait)
 	}
 	err := f(left)
-	if !over(err) {
+	if !timedOut(err) {
 		return err
 	}
 	if c.systemValue("max_statement_time").isTrue() {
