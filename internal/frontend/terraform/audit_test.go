@@ -12,7 +12,7 @@ import (
 
 // A run that finds the lock held receives a public ID. Unlocking with that ID requires the break
 // permission and is audited.
-func TestAuditOfTerraform(t *testing.T) {
+func TestForceUnlockIsAudited(t *testing.T) {
 	a := servertest.StartAudited(t)
 	a.PutToken(servertest.NewToken("runs", "canary-token-of-runs", "lock:*"))
 	as := func(secret string) []string {
@@ -23,23 +23,23 @@ func TestAuditOfTerraform(t *testing.T) {
 	if held.Status != http.StatusConflict {
 		t.Fatalf("%d %s", held.Status, held.Body)
 	}
-	shown, err := json.Marshal(map[string]any{"ID": held.JSON(t)["ID"]})
+	public, err := json.Marshal(map[string]any{"ID": held.JSON(t)["ID"]})
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Want(403, "*", "UNLOCK", "/terraform/prod", string(shown), as("canary-token-of-runs")...)
+	a.Want(403, "*", "UNLOCK", "/terraform/prod", string(public), as("canary-token-of-runs")...)
 	line := audit.Line{
 		Action: "break", Name: "prod", Detail: "tokens up to " + up, Who: "token runs", Owner: "terraform force-unlock",
 		Reason: "forced open by the ID that Terraform shows", Protocol: "terraform", Outcome: "refused", Code: "forbidden",
 	}
 	a.WantLastLine(line)
-	a.Want(200, "", "UNLOCK", "/terraform/prod", string(shown), as(servertest.OpsSecret)...)
+	a.Want(200, "", "UNLOCK", "/terraform/prod", string(public), as(servertest.OpsSecret)...)
 	line.Who, line.Outcome, line.Code, line.Holds = "token ops", "done", "", 1
 	a.WantLastLine(line)
 }
 
 // Force-unlock requires the break permission, but not the lock permission.
-func TestForceUnlockNeedsTheRightToBreak(t *testing.T) {
+func TestForceUnlockRequiresBreakPermission(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.AddToken("admin", "admin")
 	srv.AddToken("help", "break:prod")

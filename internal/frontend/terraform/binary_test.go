@@ -34,7 +34,7 @@ resource "terraform_data" "work" {
 `
 
 // startStateStore starts an in-memory HTTP state store that requires a password and has no locking.
-func keepState(t *testing.T, password string) *httptest.Server {
+func startStateStore(t *testing.T, password string) *httptest.Server {
 	var mu sync.Mutex
 	var state []byte
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -59,7 +59,7 @@ func keepState(t *testing.T, password string) *httptest.Server {
 
 // A project is a Terraform working directory.
 type project struct {
-	*rig
+	*fixture
 	program, dir string
 	env          []string
 }
@@ -70,7 +70,7 @@ func openProject(t *testing.T, password string) *project {
 	if err != nil {
 		t.Skip("SKIP: terraform is not installed")
 	}
-	p := &project{rig: start(t, password), program: program, dir: t.TempDir()}
+	p := &project{fixture: start(t, password), program: program, dir: t.TempDir()}
 	for name, text := range map[string]string{"main.tf": configuration, "settings": ""} {
 		if err := os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -79,7 +79,7 @@ func openProject(t *testing.T, password string) *project {
 	p.env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + p.dir, "TF_CLI_CONFIG_FILE=" + filepath.Join(p.dir, "settings"), "TF_IN_AUTOMATION=1",
 		"CHECKPOINT_DISABLE=1", // disable Terraform's update check
-		"TF_HTTP_ADDRESS=" + keepState(t, password).URL, "TF_HTTP_USERNAME=ci", "TF_HTTP_PASSWORD=" + password,
+		"TF_HTTP_ADDRESS=" + startStateStore(t, password).URL, "TF_HTTP_USERNAME=ci", "TF_HTTP_PASSWORD=" + password,
 	}
 	if out, err := p.run("init", "-input=false"); err != nil {
 		t.Fatal(err, out)
@@ -88,7 +88,7 @@ func openProject(t *testing.T, password string) *project {
 }
 
 // useDocumentedEnv sets the two environment variables from the manual, pointing at the test server.
-func (p *project) asThePageSays() {
+func (p *project) useDocumentedEnv() {
 	p.t.Helper()
 	page, err := os.ReadFile("../../../docs/migrate/terraform.md")
 	if err != nil {
@@ -141,7 +141,7 @@ func (p *project) slowApply() *slowApply {
 	p.t.Cleanup(func() { _ = syscall.Kill(-a.Process.Pid, syscall.SIGKILL) })
 	// Wait until the run is working. A holder in the lock table is not enough, because the server
 	// rolls back a grant whose client dies before it gets the response.
-	p.until("the run to start working", func() bool {
+	p.waitFor("the run to start working", func() bool {
 		var err error
 		// fails until the run opens it
 		a.gate, err = os.OpenFile(gate, os.O_WRONLY|syscall.O_NONBLOCK, 0)
@@ -152,16 +152,16 @@ func (p *project) slowApply() *slowApply {
 }
 
 // finish unblocks the run and waits for it to exit.
-func (a *slowApply) goOn() error { return errors.Join(a.gate.Close(), a.Wait()) }
+func (a *slowApply) finish() error { return errors.Join(a.gate.Close(), a.Wait()) }
 
-var takenBy = regexp.MustCompile(`HTTP remote state already locked:\s+ID=([0-9a-f-]{36})`)
+var lockedID = regexp.MustCompile(`HTTP remote state already locked:\s+ID=([0-9a-f-]{36})`)
 
 // applyWhileLocked checks that terraform apply fails on a held lock, and returns the ID that it
 // prints.
-func (p *project) refusedFor() string {
+func (p *project) applyWhileLocked() string {
 	p.t.Helper()
 	out, err := p.apply()
-	id := takenBy.FindStringSubmatch(out)
+	id := lockedID.FindStringSubmatch(out)
 	if err == nil || id == nil {
 		p.t.Fatalf("apply on a held lock: got %v, %s, want a lock error", err, out)
 	}
@@ -171,23 +171,23 @@ func (p *project) refusedFor() string {
 	return id[1]
 }
 
-func TestTwoRunsAtOnce(t *testing.T) {
+func TestConcurrentRunsAreSerialized(t *testing.T) {
 	p := openProject(t, "open sesame")
-	p.asThePageSays()
+	p.useDocumentedEnv()
 	first := p.slowApply()
-	p.refusedFor()
-	patient := make(chan error, 1)
+	p.applyWhileLocked()
+	waiting := make(chan error, 1)
 	go func() {
 		out, err := p.apply("-lock-timeout=60s")
 		if err != nil {
 			err = errors.Join(err, errors.New(out))
 		}
-		patient <- err
+		waiting <- err
 	}()
-	if err := first.goOn(); err != nil {
+	if err := first.finish(); err != nil {
 		t.Errorf("the first run: %v, %s", err, first.out.String())
 	}
-	if err := <-patient; err != nil {
+	if err := <-waiting; err != nil {
 		t.Errorf("the run with -lock-timeout: %v", err)
 	}
 	if l := p.lock("prod"); l.NumHolders != 0 {
@@ -195,15 +195,15 @@ func TestTwoRunsAtOnce(t *testing.T) {
 	}
 }
 
-func TestKilledRun(t *testing.T) {
+func TestForceUnlockAfterKilledRun(t *testing.T) {
 	p := openProject(t, "")
-	p.asThePageSays()
+	p.useDocumentedEnv()
 	killed := p.slowApply()
 	if err := syscall.Kill(-killed.Process.Pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	_ = killed.Wait()
-	id := p.refusedFor()
+	id := p.applyWhileLocked()
 	if out, err := p.run("force-unlock", "-force", id); err == nil || !strings.Contains(out, "409") {
 		t.Errorf("force-unlock without ?force=true: %v, %s", err, out)
 	}
@@ -218,12 +218,12 @@ func TestKilledRun(t *testing.T) {
 
 // If the lease expires during a run, the run reports an error, because another run may have
 // overlapped it.
-func TestRunOutlivesItsLock(t *testing.T) {
+func TestRunFailsIfLeaseExpires(t *testing.T) {
 	p := openProject(t, "")
 	p.env = append(p.env, "TF_HTTP_LOCK_ADDRESS="+p.url+"prod?ttl=3s", "TF_HTTP_UNLOCK_ADDRESS="+p.url+"prod")
 	slow := p.slowApply()
-	p.until("the lease to expire", func() bool { return p.lock("prod").NumHolders == 0 })
-	if err := slow.goOn(); err == nil || !strings.Contains(slow.out.String(), "404") {
+	p.waitFor("the lease to expire", func() bool { return p.lock("prod").NumHolders == 0 })
+	if err := slow.finish(); err == nil || !strings.Contains(slow.out.String(), "404") {
 		t.Errorf("%v, %s", err, slow.out.String())
 	}
 }
@@ -232,7 +232,7 @@ func TestRunOutlivesItsLock(t *testing.T) {
 // takes precedence over the password.
 func TestWrongPassword(t *testing.T) {
 	p := openProject(t, "open sesame")
-	store := keepState(t, "another")
+	store := startStateStore(t, "another")
 	p.env = append(p.env, "TF_HTTP_ADDRESS="+store.URL, "TF_HTTP_PASSWORD=another", "TF_HTTP_LOCK_ADDRESS="+p.url+"prod", "TF_HTTP_UNLOCK_ADDRESS="+p.url+"prod?auth=open+sesame")
 	if out, err := p.apply(); err == nil || !strings.Contains(out, "requires auth") {
 		t.Errorf("with a wrong password: %v, %s", err, out)

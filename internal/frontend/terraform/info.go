@@ -17,7 +17,7 @@ import (
 )
 
 // lockInfo is Terraform's JSON description of a lock.
-type info struct {
+type lockInfo struct {
 	ID        string
 	Operation string `json:",omitzero"`
 	Info      string `json:",omitzero"`
@@ -28,8 +28,8 @@ type info struct {
 }
 
 // parse decodes a lockInfo. It returns false if the JSON is invalid or has no ID.
-func parse(body []byte) (*info, bool) {
-	var i info
+func parse(body []byte) (*lockInfo, bool) {
+	var i lockInfo
 	if err := json.Unmarshal(body, &i); err != nil || i.ID == "" {
 		return nil, false
 	}
@@ -50,7 +50,7 @@ const (
 
 // public returns the description that other clients see. A run's own ID proves ownership, so it is
 // replaced by a hash, which can only be used to force-unlock.
-func (i *info) shown(lock string) *info {
+func (i *lockInfo) public(lock string) *lockInfo {
 	s := *i
 	hash := sha256.Sum256([]byte("shown\x00" + lock + "\x00" + i.ID))
 	h := hex.EncodeToString(hash[:16])
@@ -59,16 +59,16 @@ func (i *info) shown(lock string) *info {
 }
 
 // owner returns the lease's owner: the user and the run. i must be the public description.
-func (i *info) owner() string {
-	run := protocol + cut(i.ID, shortID)
+func (i *lockInfo) owner() string {
+	run := protocol + truncate(i.ID, shortID)
 	if i.Who == "" {
 		return run
 	}
-	return cut(i.Who, maxWho) + ", " + run
+	return truncate(i.Who, maxWho) + ", " + run
 }
 
 // truncate returns at most n bytes of s, as valid UTF-8.
-func cut(s string, n int) string {
+func truncate(s string, n int) string {
 	if len(s) > n {
 		s = s[:n]
 	}
@@ -77,26 +77,26 @@ func cut(s string, n int) string {
 
 // metadata encodes i as the lease's metadata, for runs that find the lock held. i must be the
 // public description.
-func (i *info) metadata() string {
+func (i *lockInfo) metadata() string {
 	text, err := json.Marshal(i)
 	if err != nil || len(text) > maxMetadata {
-		text, _ = json.Marshal(&info{ID: cut(i.ID, maxWho), Created: i.Created})
+		text, _ = json.Marshal(&lockInfo{ID: truncate(i.ID, maxWho), Created: i.Created})
 	}
 	return protocol + string(text)
 }
 
 // holderOf describes the lock's holder, which may use another protocol.
-func holderOf(out *locktable.Outcome) *info {
+func holderOf(out *locktable.Outcome) *lockInfo {
 	h := out.Holder
-	if i, ok := described(h.Metadata); ok {
+	if i, ok := parseMetadata(h.Metadata); ok {
 		return i
 	}
 	who := locktable.Spoken(h.Owner)
-	return &info{ID: "(held by " + cmp.Or(who, "somebody") + ", not by Terraform)", Who: who}
+	return &lockInfo{ID: "(held by " + cmp.Or(who, "somebody") + ", not by Terraform)", Who: who}
 }
 
 // parseMetadata decodes the result of lockInfo.metadata.
-func described(metadata string) (*info, bool) {
+func parseMetadata(metadata string) (*lockInfo, bool) {
 	text, ok := strings.CutPrefix(metadata, protocol)
 	if !ok {
 		return nil, false
@@ -106,8 +106,8 @@ func described(metadata string) (*info, bool) {
 
 // formatError formats an error as a lockInfo, the only response body that Terraform reads. The ID
 // carries the holder or the error code, because Terraform may print nothing else.
-func fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
-	i := &info{ID: "(" + string(r.Code) + ")"}
+func formatError(b []byte, r *apierr.Error) (body []byte, contentType []string) {
+	i := &lockInfo{ID: "(" + string(r.Code) + ")"}
 	created := time.Now()
 	if r.Held != nil && r.Held.Holder != nil && r.Held.Holder.Holders > 0 {
 		i = holderOf(r.Held)
@@ -122,7 +122,7 @@ func fail(b []byte, r *apierr.Error) (body []byte, contentType []string) {
 	}
 	text, err := json.Marshal(i)
 	if err != nil { // the holder's description is not valid UTF-8
-		text, _ = json.Marshal(&info{ID: "(" + string(r.Code) + ")", Created: i.Created})
+		text, _ = json.Marshal(&lockInfo{ID: "(" + string(r.Code) + ")", Created: i.Created})
 	}
 	return append(b, text...), httpserver.JSONType
 }

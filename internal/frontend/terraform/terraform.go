@@ -21,26 +21,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-type door struct{ svc *service.Service }
+type handler struct{ svc *service.Service }
 
 var errOff = apierr.New(httpserver.CodeNotFound, "Terraform state locking is not enabled on this DoubleDutch server. Start the server with --terraform.")
 
 // Frontend returns the Terraform routes. If on is false, they respond with an error that says how
 // to enable them.
-func Frontend(d *service.Service, on bool) httpserver.Frontend {
-	t := &door{d}
-	lock, unlock := t.lock, t.unlock
+func Frontend(svc *service.Service, on bool) httpserver.Frontend {
+	h := &handler{svc}
+	lock, unlock := h.lock, h.unlock
 	if !on {
 		off := func(*httpserver.Call) error { return errOff }
 		lock, unlock = off, off
 	}
-	return httpserver.Frontend{FormatError: fail, TrailingNewline: true, Routes: []httpserver.Route{
+	return httpserver.Frontend{FormatError: formatError, TrailingNewline: true, Routes: []httpserver.Route{
 		{Method: http.MethodPost, AltMethod: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: acl.Lock, Handle: lock},
 		{Method: http.MethodDelete, AltMethod: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: httpserver.CheckedByHandler, Handle: unlock},
 	}}
 }
 
-func (t *door) lock(c *httpserver.Call) error {
+func (h *handler) lock(c *httpserver.Call) error {
 	body, err := c.Body()
 	if err != nil {
 		return err
@@ -49,23 +49,23 @@ func (t *door) lock(c *httpserver.Call) error {
 	if !ok {
 		return apierr.New(httpserver.CodeInvalidBody, "The body must be Terraform's lock info: a JSON object with an ID. This endpoint provides locking only and does not store state.")
 	}
-	shown := run.shown(c.Params[0])
-	a := &command.Acquire{Name: c.Params[0], Key: keyOf(c, run.ID), Owner: shown.owner(), Metadata: shown.metadata()}
-	if err := t.times(c, a); err != nil {
+	public := run.public(c.Params[0])
+	a := &command.Acquire{Name: c.Params[0], Key: keyOf(c, run.ID), Owner: public.owner(), Metadata: public.metadata()}
+	if err := h.parseDurations(c, a); err != nil {
 		return err
 	}
-	if err := t.svc.CheckAcquire(c, a); err != nil {
+	if err := h.svc.CheckAcquire(c, a); err != nil {
 		return err
 	}
-	out, err := t.svc.Acquire(c, a, service.Policy{})
+	out, err := h.svc.Acquire(c, a, service.Policy{})
 	if err != nil {
 		return err
 	}
 	if out.Code != locktable.Granted {
-		return t.svc.KeyError(c, a.GetKey(), &out)
+		return h.svc.KeyError(c, a.GetKey(), &out)
 	}
 	c.Buf = appendGrant(c.Buf[:0], run.ID, &out)
-	c.Deliver(t.svc, a, service.Policy{}, httpserver.JSONType)
+	c.Deliver(h.svc, a, service.Policy{}, httpserver.JSONType)
 	return nil
 }
 
@@ -82,12 +82,12 @@ func keyOf(c *httpserver.Call, id string) string {
 
 // parseDurations reads ttl and wait from the query. The default TTL is the server's maximum,
 // because a lease that expired during a run would let a second run start.
-func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
+func (h *handler) parseDurations(c *httpserver.Call, a *command.Acquire) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
 	}
-	longest, err := t.svc.MaxTTL(c)
+	longest, err := h.svc.MaxTTL(c)
 	if err != nil {
 		return err
 	}
@@ -103,52 +103,52 @@ func (t *door) times(c *httpserver.Call, a *command.Acquire) error {
 
 // duration parses a query parameter that is a duration such as 12h, or a number of seconds. names
 // are the parameter's name and its aliases.
-func duration(q url.Values, otherwise time.Duration, words ...string) (int64, error) {
-	if httpserver.FirstParam(q, words...) == nil {
-		return int64(otherwise), nil
+func duration(q url.Values, fallback time.Duration, names ...string) (int64, error) {
+	if httpserver.FirstParam(q, names...) == nil {
+		return int64(fallback), nil
 	}
-	text, err := httpserver.Param(q, words...)
+	text, err := httpserver.Param(q, names...)
 	if err != nil {
 		return 0, err
 	}
 	d, err := values.Duration(text)
 	if err != nil {
-		return 0, apierr.InvalidField(words[0], "The parameter "+words[0]+" must be a duration such as 90s, 12h or 2d, or a number of seconds.")
+		return 0, apierr.InvalidField(names[0], "The parameter "+names[0]+" must be a duration such as 90s, 12h or 2d, or a number of seconds.")
 	}
 	return int64(service.AtLeastMinTTL(d)), nil
 }
 
-func (t *door) unlock(c *httpserver.Call) error {
+func (h *handler) unlock(c *httpserver.Call) error {
 	body, err := c.Body()
 	if err != nil {
 		return err
 	}
 	if len(body) == 0 {
-		return t.force(c)
+		return h.force(c)
 	}
 	run, ok := parse(body)
 	if !ok {
 		return apierr.New(httpserver.CodeInvalidBody, "The body must be Terraform's lock info: a JSON object with an ID.")
 	}
-	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
+	if err := h.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
 	}
 	key := keyOf(c, run.ID)
-	out, err := t.svc.Do(c, command.FromRelease(&command.Release{Name: c.Params[0], Key: key}))
+	out, err := h.svc.Do(c, command.FromRelease(&command.Release{Name: c.Params[0], Key: key}))
 	if err != nil {
 		return err
 	}
 	switch out.Code {
 	case locktable.Released:
 	case locktable.NotHeld, locktable.KeySpent:
-		token, err := t.shownFor(c, run.ID)
+		token, err := h.tokenByPublicID(c, run.ID)
 		if err != nil {
 			return err
 		}
 		if token > 0 {
-			return t.breakUpTo(c, token, "forced open by the ID that Terraform shows")
+			return h.breakUpTo(c, token, "forced open by the ID that Terraform shows")
 		}
-		again, err := t.hasReleased(c, run)
+		again, err := h.hasReleased(c, run)
 		if err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ func (t *door) unlock(c *httpserver.Call) error {
 			return errNotHeld
 		}
 	default:
-		return t.svc.KeyError(c, key, &out)
+		return h.svc.KeyError(c, key, &out)
 	}
 	return c.Text("")
 }
@@ -164,12 +164,12 @@ func (t *door) unlock(c *httpserver.Call) error {
 var errNotHeld = apierr.New(apierr.CodeNotHeld, "This run does not hold the lock. If its lease expired or was force-unlocked, another run may have held the lock in the meantime.")
 
 // tokenByPublicID returns the fencing token of the lease with this public ID, or 0.
-func (t *door) shownFor(c *httpserver.Call, id string) (token uint64, err error) {
-	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) {
+func (h *handler) tokenByPublicID(c *httpserver.Call, id string) (token uint64, err error) {
+	err = h.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) {
 		l, _ := tb.Lock(c.Params[0], 1)
-		for _, h := range l.Holders {
-			if i, ok := described(h.Metadata); ok && i.ID == id && h.Deadline > now {
-				token = h.Token
+		for _, holder := range l.Holders {
+			if i, ok := parseMetadata(holder.Metadata); ok && i.ID == id && holder.Deadline > now {
+				token = holder.Token
 			}
 		}
 	})
@@ -178,22 +178,22 @@ func (t *door) shownFor(c *httpserver.Call, id string) (token uint64, err error)
 
 // hasReleased reports whether the run has already released the lock, in which case this request is
 // a retry after a lost response.
-func (t *door) hasReleased(c *httpserver.Call, run *info) (yes bool, err error) {
-	const newest = 100
-	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, _ locktable.Time) {
-		for _, past := range tb.History(c.Params[0], newest) {
-			if _, owner := locktable.SplitOwner(past.Owner); owner == run.shown(c.Params[0]).owner() {
-				yes = past.How == locktable.EventReleased
+func (h *handler) hasReleased(c *httpserver.Call, run *lockInfo) (released bool, err error) {
+	const historyDepth = 100
+	err = h.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, _ locktable.Time) {
+		for _, past := range tb.History(c.Params[0], historyDepth) {
+			if _, owner := locktable.SplitOwner(past.Owner); owner == run.public(c.Params[0]).owner() {
+				released = past.How == locktable.EventReleased
 				return
 			}
 		}
 	})
-	return yes, err
+	return released, err
 }
 
 // force handles an UNLOCK without an ID, which is what `terraform force-unlock` sends. It could
 // break the lease of a run that has acquired the lock in the meantime, so it requires ?force=true.
-func (t *door) force(c *httpserver.Call) error {
+func (h *handler) force(c *httpserver.Call) error {
 	q, err := c.Query()
 	if err != nil {
 		return err
@@ -201,24 +201,24 @@ func (t *door) force(c *httpserver.Call) error {
 	if force, err := httpserver.Param(q, "force"); err != nil || force != "true" {
 		return apierr.New(apierr.CodeRefused, "The UNLOCK request has no lock ID. To force-unlock the current holder, add ?force=true to the unlock address or run doubledutch break.")
 	}
-	if err := t.svc.CheckName(c, c.Params[0]); err != nil {
+	if err := h.svc.CheckName(c, c.Params[0]); err != nil {
 		return err
 	}
 	var newest uint64
-	err = t.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) { newest = tb.Newest(c.Params[0], now) })
+	err = h.svc.ReadLock(c, c.Params[0], func(tb *locktable.Table, now locktable.Time) { newest = tb.Newest(c.Params[0], now) })
 	if err != nil {
 		return err
 	}
 	if newest == 0 {
 		return c.Text("") // the lock is free
 	}
-	return t.breakUpTo(c, newest, "forced open by an UNLOCK without an ID")
+	return h.breakUpTo(c, newest, "forced open by an UNLOCK without an ID")
 }
 
 // breakUpTo breaks the leases whose fencing tokens are at most token, if the caller has permission.
-func (t *door) breakUpTo(c *httpserver.Call, token uint64, why string) error {
+func (h *handler) breakUpTo(c *httpserver.Call, token uint64, why string) error {
 	b := &command.Break{Name: c.Params[0], UpToToken: token, Owner: "terraform force-unlock", Reason: why}
-	out, err := t.svc.Do(c, command.FromBreak(b))
+	out, err := h.svc.Do(c, command.FromBreak(b))
 	if err != nil {
 		return err
 	}

@@ -17,16 +17,16 @@ import (
 )
 
 // testTimeout is a deadline that only a hung test reaches.
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // A fixture is a server with a single node.
-type rig struct {
+type fixture struct {
 	t    *testing.T
 	node *node.Node
 	url  string // the base URL of the Terraform routes
 }
 
-func start(t *testing.T, apiKey string) *rig {
+func start(t *testing.T, apiKey string) *fixture {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
@@ -42,7 +42,7 @@ func start(t *testing.T, apiKey string) *rig {
 	served := make(chan error, 1)
 	go func() { served <- s.Serve() }()
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		for _, err := range []error{s.Shutdown(ctx), <-served, n.Close()} {
 			if err != nil {
@@ -50,11 +50,11 @@ func start(t *testing.T, apiKey string) *rig {
 			}
 		}
 	})
-	return &rig{t: t, node: n, url: "http://" + s.Addr().String() + "/terraform/"}
+	return &fixture{t: t, node: n, url: "http://" + s.Addr().String() + "/terraform/"}
 }
 
 // lock returns the current state of the named lock.
-func (r *rig) lock(name string) (l locktable.LockInfo) {
+func (r *fixture) lock(name string) (l locktable.LockInfo) {
 	r.t.Helper()
 	if err := r.node.Read(r.t.Context(), func(t *locktable.Table, _ locktable.Time) { l, _ = t.Lock(name, 1) }); err != nil {
 		r.t.Fatal(err)
@@ -62,9 +62,9 @@ func (r *rig) lock(name string) (l locktable.LockInfo) {
 	return l
 }
 
-func (r *rig) until(what string, ok func() bool) {
+func (r *fixture) waitFor(what string, ok func() bool) {
 	r.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for !ok() {
 		select {
 		case <-time.After(time.Millisecond):
@@ -75,7 +75,7 @@ func (r *rig) until(what string, ok func() bool) {
 }
 
 // send sends a request and returns the response's status and JSON fields.
-func (r *rig) send(method, path, body string) (int, map[string]any) {
+func (r *fixture) send(method, path, body string) (int, map[string]any) {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.url+path, strings.NewReader(body))
 	if err != nil {
@@ -90,23 +90,23 @@ func (r *rig) send(method, path, body string) (int, map[string]any) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	members := map[string]any{}
+	fields := map[string]any{}
 	if len(text) > 0 {
-		if err := json.Unmarshal(text, &members); err != nil {
+		if err := json.Unmarshal(text, &fields); err != nil {
 			r.t.Errorf("%s %s: %v in %q", method, path, err, text)
 		}
 	}
-	return res.StatusCode, members
+	return res.StatusCode, fields
 }
 
 // want sends a request and checks its status.
-func (r *rig) want(status int, method, path, body string) map[string]any {
+func (r *fixture) want(status int, method, path, body string) map[string]any {
 	r.t.Helper()
-	got, members := r.send(method, path, body)
+	got, fields := r.send(method, path, body)
 	if got != status {
-		r.t.Errorf("%s %s %s: %d %v, want %d", method, path, body, got, members, status)
+		r.t.Errorf("%s %s %s: %d %v, want %d", method, path, body, got, fields, status)
 	}
-	return members
+	return fields
 }
 
 const (
@@ -117,28 +117,28 @@ const (
 var looksLikeID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // The public ID can force-unlock a run's lease, but does not reveal the run's own ID.
-func TestShownID(t *testing.T) {
+func TestPublicID(t *testing.T) {
 	r := start(t, "")
 	r.want(200, "LOCK", "prod", one)
 	held := r.want(409, "LOCK", "prod", two)
-	shown, err := json.Marshal(held) // a superset of what OpenTofu's force-unlock sends
+	public, err := json.Marshal(held) // a superset of what OpenTofu's force-unlock sends
 	if err != nil {
 		t.Fatal(err)
 	}
 	if metadata := r.lock("prod").Holders[0].Metadata; strings.Contains(metadata, "b88bf315") {
 		t.Errorf("the metadata reveals the run's ID: %s", metadata)
 	}
-	r.want(404, "UNLOCK", "other", string(shown))
-	r.want(200, "UNLOCK", "prod", string(shown))
-	if told := r.want(409, "UNLOCK", "prod", one); !strings.Contains(told["Info"].(string), "terraform force-unlock") {
-		t.Errorf("the force-unlocked run got %v, want a mention of force-unlock", told)
+	r.want(404, "UNLOCK", "other", string(public))
+	r.want(200, "UNLOCK", "prod", string(public))
+	if got := r.want(409, "UNLOCK", "prod", one); !strings.Contains(got["Info"].(string), "terraform force-unlock") {
+		t.Errorf("the force-unlocked run got %v, want a mention of force-unlock", got)
 	}
 	r.want(200, "LOCK", "prod", two)
-	r.want(404, "UNLOCK", "prod", string(shown)) // the ID does not match the next run
+	r.want(404, "UNLOCK", "prod", string(public)) // the ID does not match the next run
 }
 
 // Two runs contend for a lock, using Terraform's default methods and then the proxy-friendly ones.
-func TestRequests(t *testing.T) {
+func TestLockAndUnlock(t *testing.T) {
 	for _, methods := range [][2]string{{"LOCK", "UNLOCK"}, {"POST", "DELETE"}} {
 		r := start(t, "")
 		lock, unlock := methods[0], methods[1]
@@ -147,12 +147,12 @@ func TestRequests(t *testing.T) {
 			t.Errorf("a retry got %v, want %v", again, first)
 		}
 		held := r.want(409, lock, "prod", two)
-		shown, _ := held["ID"].(string)
-		if !looksLikeID.MatchString(shown) || strings.Contains(one, shown) || held["Who"] != "jane@ci-7" || held["Created"] != "2026-12-18T17:35:49.319858631Z" ||
+		public, _ := held["ID"].(string)
+		if !looksLikeID.MatchString(public) || strings.Contains(one, public) || held["Who"] != "jane@ci-7" || held["Created"] != "2026-12-18T17:35:49.319858631Z" ||
 			!strings.Contains(held["Info"].(string), ". The lease expires in ") {
 			t.Errorf("the second run got %v, want the first run's public description", held)
 		}
-		if l := r.lock("prod"); len(l.Holders) != 1 || l.Holders[0].Owner != "jane@ci-7, terraform "+shown[:8] || l.Holders[0].TTL != 366*24*time.Hour {
+		if l := r.lock("prod"); len(l.Holders) != 1 || l.Holders[0].Owner != "jane@ci-7, terraform "+public[:8] || l.Holders[0].TTL != 366*24*time.Hour {
 			t.Errorf("%+v", l)
 		}
 		r.want(404, unlock, "prod", two)
@@ -164,7 +164,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-func TestLifetimeAndWait(t *testing.T) {
+func TestTTLAndWait(t *testing.T) {
 	r := start(t, "")
 	r.want(200, "LOCK", "prod?ttl=12h", one)
 	if l := r.lock("prod"); l.Holders[0].TTL != 12*time.Hour {
@@ -176,19 +176,19 @@ func TestLifetimeAndWait(t *testing.T) {
 		status, _ := r.send("LOCK", "prod?wait=10m", two)
 		got <- status
 	}()
-	r.until("a waiter", func() bool { return r.lock("prod").NumWaiters == 1 })
+	r.waitFor("a waiter", func() bool { return r.lock("prod").NumWaiters == 1 })
 	r.want(200, "UNLOCK", "prod", one)
 	if status := <-got; status != 200 {
 		t.Errorf("the waiter got status %d, want 200", status)
 	}
 	// A run whose lease has expired gets an error when it unlocks.
 	r.want(200, "LOCK", "short?ttl=0.001", one)
-	r.until("the lease to expire", func() bool { return r.lock("short").NumHolders == 0 })
+	r.waitFor("the lease to expire", func() bool { return r.lock("short").NumHolders == 0 })
 	r.want(404, "UNLOCK", "short", one)
 }
 
 // `terraform force-unlock` does not say which lease it means, so it requires ?force=true.
-func TestForce(t *testing.T) {
+func TestUnlockWithoutIDRequiresForce(t *testing.T) {
 	r := start(t, "")
 	r.want(200, "LOCK", "prod", one)
 	r.want(409, "UNLOCK", "prod", "")
@@ -199,13 +199,13 @@ func TestForce(t *testing.T) {
 	r.want(200, "UNLOCK", "prod?force=true", "")
 	r.want(200, "UNLOCK", "prod?force=true", "") // the lock is already free
 	r.want(200, "LOCK", "prod", two)
-	if told := r.want(409, "UNLOCK", "prod", one); !strings.Contains(told["Info"].(string), "terraform force-unlock") {
-		t.Errorf("the first run got %v, want a mention of force-unlock", told)
+	if got := r.want(409, "UNLOCK", "prod", one); !strings.Contains(got["Info"].(string), "terraform force-unlock") {
+		t.Errorf("the first run got %v, want a mention of force-unlock", got)
 	}
 }
 
 // The ID names a holder that uses another protocol, because Terraform prints only the ID.
-func TestOthersHoldTheLock(t *testing.T) {
+func TestHolderFromAnotherProtocol(t *testing.T) {
 	r := start(t, "")
 	res, err := http.Post(strings.Replace(r.url, "/terraform/", "/v1/locks/prod?owner=nightly", 1), "", nil)
 	if err != nil || res.StatusCode != 200 {
