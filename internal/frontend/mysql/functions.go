@@ -14,7 +14,7 @@ import (
 
 // A builtin is a SQL function.
 type builtin struct {
-	minArgs, maxArgs int // intValue of arguments
+	minArgs, maxArgs int // number of arguments
 	kind             kind
 	// compile returns the expression for a call.
 	compile func(arguments []expression) expression

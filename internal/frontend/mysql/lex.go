@@ -15,7 +15,7 @@ type token struct {
 	kind       tokenKind
 	text       string // a string without its quotes, or a word as written
 	stringKind kind   // strings only: text, or octets for a binary literal
-	quoted     bool   // textValue only: a quoted identifier, which is never a keyword
+	quoted     bool   // words only: a quoted identifier, which is never a keyword
 	start, end int    // byte offsets in the statement
 }
 
