@@ -106,13 +106,16 @@ func (h *fixture) expect(statement, want string) {
 	}
 }
 
+// unusedBackend is a service.Backend that panics if any of its methods is called.
+type unusedBackend struct{ service.Backend }
+
 // Connections that never log in must not use up the server's connection limit.
 func TestLoginTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		serverEnd, clientEnd := net.Pipe()
 		over := make(chan struct{})
 		go func() {
-			New(singleNode{}).Serve(service.New(nil, func() {}), service.NewConn(serverEnd))
+			New(singleNode{}).Serve(service.New(unusedBackend{}, func() {}), service.NewConn(serverEnd))
 			close(over)
 		}()
 		h := &fixture{t: t, conn: clientEnd}
