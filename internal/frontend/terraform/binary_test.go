@@ -66,6 +66,9 @@ type project struct {
 
 func openProject(t *testing.T, password string) *project {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("runs the real Terraform")
+	}
 	program, err := exec.LookPath("terraform")
 	if err != nil {
 		t.Skip("SKIP: terraform is not installed")
