@@ -256,7 +256,7 @@ func TestMeetReachesOnlyUnjoinedNodes(t *testing.T) {
 	}
 	response, err := a.Meet(testContext(t), lone.Addr(), []byte("hello"))
 	if err != nil || string(response) != "hello" {
-		t.Fatalf("answer %q, error %v", response, err)
+		t.Fatalf("response %q, error %v", response, err)
 	}
 	if from := <-froms; from != ident("n1") {
 		t.Errorf("from %+v", from)

@@ -16,7 +16,7 @@ import (
 var errRejected = errors.New("node n1 has lost its disk; remove it and join it again")
 
 func TestHandshakeAcceptsAndRejects(t *testing.T) {
-	refuse := admitting(func(Identity, Kind) error { return errRejected })
+	reject := admitting(func(Identity, Kind) error { return errRejected })
 	wiped := func(r Identity, _ Kind) error {
 		if r.Name == "n1" && r.Instance != "n1-disk" {
 			return errRejected
@@ -42,9 +42,9 @@ func TestHandshakeAcceptsAndRejects(t *testing.T) {
 		{"the other has no cluster", nil, with(as(Identity{"", "n2", "i2"})), Raft, "n2 does not belong to a cluster yet"},
 		{"both have none", with(as(Identity{"", "n1", "i1"})), with(as(Identity{"", "n2", "i2"})), Raft, "to a cluster yet"},
 		{"unknown kind", nil, nil, Kind(9), "kind 9"},
-		{"refused by the acceptor", nil, with(refuse), Call, errRejected.Error()},
-		{"refused by the dialler", with(refuse), nil, Call, errRejected.Error()},
-		{"wiped dialler", with(as(Identity{"c1", "n1", "other"})), with(admitting(wiped)), Raft, errRejected.Error()},
+		{"rejected by the acceptor", nil, with(reject), Call, errRejected.Error()},
+		{"rejected by the dialer", with(reject), nil, Call, errRejected.Error()},
+		{"wiped dialer", with(as(Identity{"c1", "n1", "other"})), with(admitting(wiped)), Raft, errRejected.Error()},
 		{"not wiped", nil, with(admitting(wiped)), Raft, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -69,11 +69,11 @@ func checkRejection(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("refused: %v", err)
+		t.Errorf("got %v, want success", err)
 	case want != "" && (!errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want)):
-		t.Errorf("got %v, want a refusal with %q", err, want)
+		t.Errorf("got %v, want ErrRefused with %q", err, want)
 	case want != "" && errors.Is(err, ErrUnreachable):
-		t.Errorf("refused and unreachable at once: %v", err)
+		t.Errorf("the error is both ErrRefused and ErrUnreachable: %v", err)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestInvalidHandshakesAreDroppedAndCounted(t *testing.T) {
 		if n, _ := io.Copy(io.Discard, c); n != 0 {
 			t.Errorf("garbage %d got a response of %d bytes, want none", i, n)
 		}
-		eventually(t, "counted", func() bool { return b.Stats().Strangers == uint64(i+1) })
+		eventually(t, "counted", func() bool { return b.Stats().Unauthenticated == uint64(i+1) })
 	}
 	if n := strings.Count(log.String(), "unauthenticated connection"); n != 1 {
 		t.Errorf("%d lines logged, want 1 for all", n)
@@ -175,7 +175,7 @@ func TestHandshakeMessagesRoundTrip(t *testing.T) {
 	}
 	for _, v := range []verdict{{ok: true, version: 3, self: ident("n1")}, {version: 2, reason: "no, thanks"}} {
 		if got, err := readResponse(bytes.NewReader(appendResponse(nil, v))); err != nil || !reflect.DeepEqual(got, v) {
-			t.Errorf("answer %+v, %v", got, err)
+			t.Errorf("response %+v, %v", got, err)
 		}
 	}
 	got, err := readConfirm(bytes.NewReader(appendConfirm(nil, verdict{reason: "a\nb\x1b[31m" + strings.Repeat("ü", 2000)})))

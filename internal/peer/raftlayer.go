@@ -86,7 +86,7 @@ type rpcConn struct {
 	*conn
 	// No lock is needed, because one goroutine both reads and responds.
 	inRequest   bool // part of a request has been read
-	hasDeadline bool // c read deadline is set
+	hasDeadline bool // a read deadline is set
 }
 
 func (c *rpcConn) Read(b []byte) (int, error) {

@@ -8,16 +8,16 @@ import (
 
 // Stats are the transport's metrics. All fields except Open are counters.
 type Stats struct {
-	Open       int    // open connections, incoming and outgoing
-	Accepted   uint64 // incoming connections that completed the handshake
-	Refused    uint64 // incoming connections that either side rejected after the hello
-	Strangers  uint64 // incoming connections without a valid hello or certificate
-	Limited    uint64 // incoming connections that exceeded a limit
-	Dialled    uint64 // outgoing connections that completed the handshake
-	DialFailed uint64 // failed dials
-	Sent       uint64 // calls sent
-	Broken     uint64 // calls that were sent but got no response
-	Handled    uint64 // calls handled
+	Open            int    // open connections, incoming and outgoing
+	Accepted        uint64 // incoming connections that completed the handshake
+	Refused         uint64 // incoming connections that either side rejected after the hello
+	Unauthenticated uint64 // incoming connections without a valid hello or certificate
+	Limited         uint64 // incoming connections that exceeded a limit
+	Dialled         uint64 // outgoing connections that completed the handshake
+	DialFailed      uint64 // failed dials
+	Sent            uint64 // calls sent
+	Broken          uint64 // calls that were sent but got no response
+	Handled         uint64 // calls handled
 }
 
 type counters struct {
@@ -31,7 +31,7 @@ func (p *Peer) Stats() Stats {
 	p.mu.Unlock()
 	c := &p.stats
 	return Stats{
-		Open: open, Accepted: c.accepted.Load(), Refused: c.refused.Load(), Strangers: c.unauthenticated.Load(),
+		Open: open, Accepted: c.accepted.Load(), Refused: c.refused.Load(), Unauthenticated: c.unauthenticated.Load(),
 		Limited: c.limited.Load(), Dialled: c.dialled.Load(), DialFailed: c.dialFailed.Load(),
 		Sent: c.sent.Load(), Broken: c.broken.Load(), Handled: c.handled.Load(),
 	}

@@ -149,7 +149,7 @@ func TestStalledRaftRequestTimesOut(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := accepted.Write([]byte("answer")); err != nil {
+			if _, err := accepted.Write([]byte("result")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -207,7 +207,7 @@ func TestIncompleteHandshakeTimesOut(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if n := b.Stats().Strangers; n != 3 {
+		if n := b.Stats().Unauthenticated; n != 3 {
 			t.Errorf("counted %d unauthenticated connections, want 3", n)
 		}
 		_ = a.Close()
@@ -250,7 +250,7 @@ func TestDialBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, &memory{}, echo)
 		for range 10_000 {
-			if _, err := a.Call(context.Background(), "nobody", nil); !errors.Is(err, errNoListener) {
+			if _, err := a.Call(context.Background(), "no-listener", nil); !errors.Is(err, errNoListener) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
@@ -366,7 +366,7 @@ func TestHandshakesPerHostAreLimited(t *testing.T) {
 		}
 		time.Sleep(handshakeTimeout)
 		synctest.Wait()
-		if s := b.Stats(); s.Limited != 1 || s.Strangers != maxHandshakesPerHost || s.Open != 0 {
+		if s := b.Stats(); s.Limited != 1 || s.Unauthenticated != maxHandshakesPerHost || s.Open != 0 {
 			t.Errorf("%+v", s)
 		}
 		if mustCall(t, a, b.Addr(), "x") != "x" {

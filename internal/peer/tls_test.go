@@ -142,7 +142,7 @@ func TestClientCertificateIsRequired(t *testing.T) {
 		}
 		_ = c.Close()
 	}
-	eventually(t, "counted", func() bool { return b.Stats().Strangers == 2 })
+	eventually(t, "counted", func() bool { return b.Stats().Unauthenticated == 2 })
 }
 
 func TestListenRejectsInvalidTLSFiles(t *testing.T) {

@@ -91,7 +91,7 @@ func (g *clusterGauges) Collect(ch chan<- prometheus.Metric) {
 	count(g.conns, st.Channel.Dialled, "dialled")
 	count(g.conns, st.Channel.DialFailed, "dial_failed")
 	count(g.conns, st.Channel.Refused, "refused")
-	count(g.conns, st.Channel.Strangers, "stranger")
+	count(g.conns, st.Channel.Unauthenticated, "stranger")
 	count(g.conns, st.Channel.Limited, "limited")
 	count(g.calls, st.Channel.Sent, "sent")
 	count(g.calls, st.Channel.Broken, "broken")

@@ -76,10 +76,10 @@ func (s *memSink) Write(p []byte) (int, error) {
 			s.parts = append(s.parts, make([]byte, 0, snapshotChunk))
 			last++
 		}
-		room := min(len(p), snapshotChunk-len(s.parts[last]))
-		s.parts[last] = append(s.parts[last], p[:room]...)
-		s.meta.Size += int64(room)
-		p = p[room:]
+		size := min(len(p), snapshotChunk-len(s.parts[last]))
+		s.parts[last] = append(s.parts[last], p[:size]...)
+		s.meta.Size += int64(size)
+		p = p[size:]
 	}
 	return n, nil
 }

@@ -101,7 +101,7 @@ func (s *scan) checkIndex(index []byte) string {
 // The states of a batch.
 const (
 	batchGood       = iota
-	batchMismatch   // tidy up to the commit frame, but the checksum is wrong
+	batchMismatch   // complete up to the commit frame, but the checksum is wrong
 	batchIncomplete // ends in zeros
 	batchBroken     // has an invalid frame, or one that extends past the end of the file
 )
