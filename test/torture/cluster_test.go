@@ -18,21 +18,21 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// cluster is three nodes that come and go.
+// cluster is a cluster of three server processes.
 type cluster struct {
-	dir     string // of this run
+	dir     string // holds the certificates, logs and data of this run
 	program string
 	net     network
 	history *history
 	nodes   []*node
-	list    string // --cluster
+	list    string // the value of --cluster
 	http    *http.Client
 
-	mu         sync.Mutex // guards what follows
-	unexpected []string   // ends of processes that nobody has asked for
+	mu         sync.Mutex // guards unexpected
+	unexpected []string   // process exits that the test did not cause
 }
 
-// node is one of them. Whoever ends, starts or wipes it holds busy.
+// node is a member of the cluster. A fault that stops, starts or wipes it must hold busy.
 type node struct {
 	c     *cluster
 	index int
@@ -41,25 +41,25 @@ type node struct {
 	url   string
 	busy  sync.Mutex
 
-	mu      sync.Mutex // guards what follows, also in the process
+	mu      sync.Mutex // guards the fields below and process.expected
 	process *process
-	joins   string // --join; empty: --cluster
+	joins   string // the value of --join; if empty, the node uses --cluster
 }
 
-// process is one life of a node.
+// process is one incarnation of a node.
 type process struct {
 	*harness.Process
-	expected map[int]bool // exit codes with which it may end now; nil: it must not
+	expected map[int]bool // exit codes that are currently allowed; nil allows none
 }
 
 const (
 	nodeCount = 3
 	diskSize  = 96 << 20
-	// What only something that hangs takes so long for.
-	startWithin = 60 * time.Second
+	// startTimeout is so generous that only a hang exceeds it.
+	startTimeout = 60 * time.Second
 )
 
-// newCluster forms a cluster in the directory, over the network.
+// newCluster starts a cluster whose files are in dir, and waits until all nodes are ready.
 func newCluster(dir, program string, net network, h *history) (*cluster, error) {
 	c := &cluster{dir: dir, program: program, net: net, history: h, http: &http.Client{
 		Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true},
@@ -85,19 +85,19 @@ func newCluster(dir, program string, net network, h *history) (*cluster, error) 
 		}
 	}
 	for _, n := range c.nodes {
-		if err := n.awaitReady(startWithin); err != nil {
+		if err := n.awaitReady(startTimeout); err != nil {
 			return nil, err
 		}
 	}
 	return c, nil
 }
 
-// useSmallDisks puts each node's data on a file system of its own that can be filled, if that is possible here.
+// useSmallDisks mounts a small file system for each node's data, so that a fault can fill it.
 func useSmallDisks(dir string) (unmount func(), err error) {
 	var all []func() error
 	unmount = func() {
 		for _, f := range all {
-			_ = f() // detached if it is busy
+			_ = f() // it detaches a busy file system
 		}
 	}
 	for i := range nodeCount {
@@ -114,8 +114,8 @@ func useSmallDisks(dir string) (unmount func(), err error) {
 	return unmount, nil
 }
 
-func (c *cluster) doors() *doors {
-	d := &doors{urls: map[string]string{}}
+func (c *cluster) endpoints() *endpoints {
+	d := &endpoints{urls: map[string]string{}}
 	for _, n := range c.nodes {
 		d.names = append(d.names, n.name)
 		d.urls[n.name] = n.url
@@ -123,7 +123,8 @@ func (c *cluster) doors() *doors {
 	return d
 }
 
-// start starts the node's process, within what wraps it, and does not wait.
+// start starts the node's process, optionally under a wrapper command. It does not wait for the
+// node to become ready.
 func (n *node) start(wrap ...string) error {
 	log, err := os.OpenFile(filepath.Join(n.c.dir, n.name+".log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -164,23 +165,23 @@ func (n *node) argvLocked() []string {
 	return append(argv, "--cluster", n.c.list)
 }
 
-// watch waits for the end of the process and notes if nobody has wanted it.
+// watch waits for p to exit, and records the exit if it was not expected.
 func (n *node) watch(p *process) {
 	<-p.Ended()
 	code := p.Code()
 	n.mu.Lock()
 	ok := p.expected[code]
 	n.mu.Unlock()
-	n.c.history.note(n.name, fmt.Sprintf("ended with %d", code))
+	n.c.history.note(n.name, fmt.Sprintf("exited with code %d", code))
 	if ok {
 		return
 	}
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	n.c.unexpected = append(n.c.unexpected, fmt.Sprintf("%s ended with %d at %s; see its log", n.name, code, at(n.c.history.now())))
+	n.c.unexpected = append(n.c.unexpected, fmt.Sprintf("%s exited unexpectedly with code %d at %s; see its log", n.name, code, at(n.c.history.now())))
 }
 
-// expect says with which codes the process may end from now on.
+// expect sets the exit codes that the current process is allowed from now on.
 func (n *node) expect(codes ...int) *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -199,7 +200,8 @@ func (n *node) running() *process {
 
 const sigkilled = -int(syscall.SIGKILL)
 
-// kill ends the node as a power cut would, except that the kernel keeps what was written. Its process may have died before.
+// kill sends SIGKILL, which resembles a power failure except that the page cache survives. It
+// returns false if the process had already exited.
 func (n *node) kill(codes ...int) bool {
 	p := n.expect(append(codes, sigkilled)...)
 	n.c.history.note(n.name, "kill -9")
@@ -207,7 +209,7 @@ func (n *node) kill(codes ...int) bool {
 	return p.Code() == sigkilled
 }
 
-// stop ends the node in peace.
+// stop shuts the node down gracefully.
 func (n *node) stop(within time.Duration) error {
 	p := n.expect(0)
 	n.c.history.note(n.name, "SIGTERM")
@@ -216,12 +218,12 @@ func (n *node) stop(within time.Duration) error {
 	}
 	code, err := p.Exit(within)
 	if err == nil && code != 0 {
-		err = fmt.Errorf("%s ended with %d after SIGTERM", n.name, code)
+		err = fmt.Errorf("%s exited with code %d after SIGTERM, want 0", n.name, code)
 	}
 	return err
 }
 
-// get asks the node for something and reads the answer.
+// get sends a GET request to the node and decodes the JSON response.
 func (n *node) get(path string, into any) error { return n.call(http.MethodGet, path, "", into) }
 
 func (n *node) call(method, path, body string, into any) error {
@@ -241,7 +243,7 @@ func (n *node) call(method, path, body string, into any) error {
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
 		var p struct{ Code, Detail string }
-		_ = json.NewDecoder(resp.Body).Decode(&p) // not every answer has a body to decode
+		_ = json.NewDecoder(resp.Body).Decode(&p) // not every error has a JSON body
 		return fmt.Errorf("%s %s at %s: %d %s %s", method, path, n.name, resp.StatusCode, p.Code, p.Detail)
 	}
 	if into == nil {
@@ -250,7 +252,7 @@ func (n *node) call(method, path, body string, into any) error {
 	return json.NewDecoder(resp.Body).Decode(into)
 }
 
-// view is what a node says of its cluster.
+// view is a node's response to GET /v1/cluster.
 type view struct {
 	Name, Leader string
 	Members      []struct {
@@ -269,7 +271,7 @@ func (n *node) view(query string) (v view, err error) {
 	return v, err
 }
 
-// voter tells whether the node sees a member of that name that votes.
+// voter reports whether the view lists a voter with this name.
 func (v *view) voter(name string) bool {
 	for _, m := range v.Members {
 		if m.Name == name {
@@ -290,7 +292,7 @@ func (v *view) member(name string) bool {
 
 var errNotYet = errors.New("not yet")
 
-// eventually polls until f succeeds.
+// eventually polls until f succeeds or the time is up.
 func eventually(within time.Duration, f func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
@@ -312,7 +314,7 @@ func eventually(within time.Duration, f func() error) error {
 func (n *node) awaitReady(within time.Duration) error {
 	return eventually(within, func() error {
 		if p := n.running(); p.IsGone() {
-			return fmt.Errorf("%s has ended with %d", n.name, p.Code())
+			return fmt.Errorf("%s has exited with code %d", n.name, p.Code())
 		}
 		resp, err := n.c.http.Get(n.url + "/readyz")
 		if err != nil {
@@ -326,7 +328,7 @@ func (n *node) awaitReady(within time.Duration) error {
 	})
 }
 
-// leader returns who leads, as most who answer see it; nil if nobody does.
+// leader returns the node that most responding nodes name as the leader, or nil if none names one.
 func (c *cluster) leader() *node {
 	votes := map[string]int{}
 	for _, n := range c.nodes {
@@ -343,7 +345,7 @@ func (c *cluster) leader() *node {
 	return best
 }
 
-// end kills what runs.
+// end kills all running nodes.
 func (c *cluster) end() {
 	for _, n := range c.nodes {
 		if p := n.running(); p != nil && !p.IsGone() {

@@ -1,8 +1,16 @@
-// Package torture runs a cluster of three real processes, each in a network namespace of its own, lets clients work with it
-// through random nodes, breaks what can break (processes, disks, the network, the answers on their way), several things at a
-// time, and judges the history of what the clients saw. Commands under `doubledutch run` take part, and are harmed themselves; and the
-// client package has to hold what it has through restarts. There is no code here but tests. See docs/contribute/testing.md.
+// Package torture is a Jepsen-style test of a cluster of three real processes, each in its own
+// network namespace. It contains only tests; docs/contribute/testing.md explains how to run them.
 //
-// Nothing is assumed about how fast the machine is: what is judged is what the clients were told and when. A run that saw too
-// little (no election, no expiry, a fault without effect) fails as well.
+// A run has three parts:
+//
+//   - Workloads (workload_*_test.go) use the cluster through random nodes: plain HTTP clients,
+//     pipelining Redis clients, the Go client, and commands under `doubledutch run`.
+//   - Faults (fault_*_test.go) hit processes, disks, the network and individual requests, often
+//     several at once.
+//   - Checkers (check_*_test.go) verify the history of what the clients observed against the
+//     guarantees.
+//
+// No checker assumes anything about the speed of the machine: each uses only the responses and the
+// times at which requests were sent and responses received. A run also fails if it has exercised
+// too little, for example no election, no expiry, or a kind of fault that never had an effect.
 package torture

@@ -23,11 +23,12 @@ import (
 )
 
 var (
-	compareRounds = flag.Int("torture.compare", 0, "measure the loss of leaders and what a pair costs, in so many rounds, and print a table")
-	compareWith   = flag.String("torture.beside", "", "another doubledutch program that takes turns with this one")
+	compareRounds = flag.Int("torture.compare", 0, "number of rounds in which to measure failover time and CPU per cycle")
+	compareWith   = flag.String("torture.beside", "", "another doubledutch binary to measure in alternating rounds")
 )
 
-// TestCompare prints what clients notice when a leader is lost, and what the nodes' CPU costs. Nothing is judged.
+// TestCompare is a benchmark: it prints the pauses that clients see when the leader fails, and the
+// nodes' CPU time per operation. It asserts nothing about the figures.
 func TestCompare(t *testing.T) {
 	if *compareRounds == 0 {
 		t.Skip("SKIP: no -torture.compare")
@@ -38,7 +39,7 @@ func TestCompare(t *testing.T) {
 	}
 	all := []*contender{{name: "this version", program: this, figures: map[string][]float64{}}}
 	if *compareWith != "" {
-		all = append(all, &contender{name: "the other", program: *compareWith, figures: map[string][]float64{}})
+		all = append(all, &contender{name: "other binary", program: *compareWith, figures: map[string][]float64{}})
 	}
 	for round := range *compareRounds {
 		for _, c := range all {
@@ -48,25 +49,25 @@ func TestCompare(t *testing.T) {
 	fmt.Print(table(all))
 }
 
-// contender is a program and what was measured with it.
+// contender is a server binary and its measurements.
 type contender struct {
 	name, program string
-	figures       map[string][]float64 // by the row of the table
+	figures       map[string][]float64 // by table row
 }
 
 // The rows of the table.
 const (
-	rowKilled  = "kill -9 of the leader, to the next grant: median (most), ms"
-	rowStopped = "SIGTERM of the leader, to the next grant: median (most), ms"
-	rowStill   = "the leader stands still for 8 s: longest wait, ms"
-	rowShort   = "leaders replaced by 10 stalls of 350 ms"
-	rowLong    = "leaders replaced by 10 stalls of 600 ms"
-	rowOne     = "CPU of all nodes for a pair, one client of a follower, µs"
-	rowMany    = "the same, 64 clients of all nodes, µs"
-	rowHandOff = "CPU of all nodes for a hand-off among 32 clients, µs"
+	rowKilled  = "leader killed, time to the next grant: median (max), ms"
+	rowStopped = "leader shut down, time to the next grant: median (max), ms"
+	rowPaused  = "leader paused for 8 s: longest wait, ms"
+	rowShort   = "leader changes in 10 stalls of 350 ms"
+	rowLong    = "leader changes in 10 stalls of 600 ms"
+	rowOne     = "CPU of all nodes per acquire/release cycle, one client at a follower, µs"
+	rowMany    = "CPU of all nodes per acquire/release cycle, 64 clients across all nodes, µs"
+	rowHandOff = "CPU of all nodes per hand-off among 32 clients, µs"
 )
 
-var rows = []string{rowKilled, rowStopped, rowStill, rowShort, rowLong, rowOne, rowMany, rowHandOff}
+var rows = []string{rowKilled, rowStopped, rowPaused, rowShort, rowLong, rowOne, rowMany, rowHandOff}
 
 func (c *contender) note(row string, figure float64) { c.figures[row] = append(c.figures[row], figure) }
 
@@ -92,8 +93,8 @@ func table(all []*contender) string {
 	return b.String()
 }
 
-// plain is a cluster of three on loopback.
-type plain struct {
+// localCluster is a three-node cluster on loopback, without proxies or TLS.
+type localCluster struct {
 	t         *testing.T
 	dir       string
 	argv      [][]string
@@ -101,33 +102,33 @@ type plain struct {
 	urls      []string
 }
 
-// measure does one round with a cluster of its own.
+// measure runs one round on a new cluster. bench is the binary that generates the load.
 func (c *contender) measure(t *testing.T, bench string) {
-	p := newPlain(t, c.program)
+	p := newLocalCluster(t, c.program)
 	for _, f := range []struct {
 		row   string
 		times int
 		lose  func(leader int)
 	}{
 		{rowKilled, 5, func(leader int) { p.processes[leader].KillAll() }},
-		{rowStopped, 2, func(leader int) { _ = p.processes[leader].Signal(syscall.SIGTERM) }}, // its end is waited for
+		{rowStopped, 2, func(leader int) { _ = p.processes[leader].Signal(syscall.SIGTERM) }},
 	} {
 		for range f.times {
 			leader := p.leader()
 			c.note(f.row, p.longestPause(leader, 3*time.Second, func() { f.lose(leader) }))
-			if _, err := p.processes[leader].Exit(startWithin); err != nil {
+			if _, err := p.processes[leader].Exit(startTimeout); err != nil {
 				t.Fatal(err)
 			}
 			p.start(leader)
 		}
 	}
-	c.note(rowStill, p.longestPause(p.leader(), 9*time.Second, func() { p.stall(p.leader(), 8*time.Second) }))
+	c.note(rowPaused, p.longestPause(p.leader(), 9*time.Second, func() { p.stall(p.leader(), 8*time.Second) }))
 	for row, d := range map[string]time.Duration{rowShort: 350 * time.Millisecond, rowLong: 600 * time.Millisecond} {
 		before := leaderChanges(p.dir)
 		for range 10 {
 			leader := p.leader()
 			p.stall(leader, d)
-			time.Sleep(time.Second) // an election would be over
+			time.Sleep(time.Second) // enough for an election to finish
 		}
 		c.note(row, float64(leaderChanges(p.dir)-before))
 	}
@@ -137,8 +138,8 @@ func (c *contender) measure(t *testing.T, bench string) {
 	c.note(rowHandOff, p.cost(bench, "handoff", "-c", "32", "--server", strings.Join(p.urls, ",")))
 }
 
-func newPlain(t *testing.T, program string) *plain {
-	p := &plain{t: t, dir: t.TempDir(), processes: make([]*harness.Process, nodeCount)}
+func newLocalCluster(t *testing.T, program string) *localCluster {
+	p := &localCluster{t: t, dir: t.TempDir(), processes: make([]*harness.Process, nodeCount)}
 	at := harness.FreeAddresses(2 * nodeCount)
 	peers, addresses := at[:nodeCount], at[nodeCount:]
 	var members []string
@@ -169,7 +170,7 @@ func newPlain(t *testing.T, program string) *plain {
 	return p
 }
 
-func (p *plain) run(i int) {
+func (p *localCluster) run(i int) {
 	log, err := os.OpenFile(filepath.Join(p.dir, fmt.Sprintf("n%d.log", i+1)), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		p.t.Fatal(err)
@@ -180,22 +181,22 @@ func (p *plain) run(i int) {
 	}
 }
 
-func (p *plain) await(i int) {
-	err := eventually(startWithin, func() error { _, err := get(p.urls[i] + "/readyz"); return err })
+func (p *localCluster) await(i int) {
+	err := eventually(startTimeout, func() error { _, err := get(p.urls[i] + "/readyz"); return err })
 	if err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-func (p *plain) start(i int) {
+func (p *localCluster) start(i int) {
 	p.run(i)
 	p.await(i)
 }
 
-var plainClient = &http.Client{Timeout: 15 * time.Second}
+var localClient = &http.Client{Timeout: 15 * time.Second}
 
 func get(url string) (string, error) {
-	resp, err := plainClient.Get(url)
+	resp, err := localClient.Get(url)
 	if err != nil {
 		return "", err
 	}
@@ -207,9 +208,9 @@ func get(url string) (string, error) {
 	return string(b), err
 }
 
-// leader waits until all nodes name the same one.
-func (p *plain) leader() (leader int) {
-	err := eventually(startWithin, func() error {
+// leader waits until all nodes name the same leader, and returns its index.
+func (p *localCluster) leader() (leader int) {
+	err := eventually(startTimeout, func() error {
 		leader = -1
 		for _, url := range p.urls {
 			s, err := get(url + "/v1/cluster")
@@ -231,15 +232,15 @@ func (p *plain) leader() (leader int) {
 	return leader
 }
 
-func (p *plain) stall(i int, d time.Duration) {
+func (p *localCluster) stall(i int, d time.Duration) {
 	_ = p.processes[i].Signal(syscall.SIGSTOP)
-	time.Sleep(d) // how long the stall lasts
+	time.Sleep(d)
 	_ = p.processes[i].Signal(syscall.SIGCONT)
 }
 
-// longestPause is the longest time between two grants, in milliseconds, of a client of another node than the leader, for so long from when the leader
-// is lost.
-func (p *plain) longestPause(leader int, within time.Duration, lose func()) float64 {
+// longestPause calls lose to make the leader fail, and returns the longest time between two grants,
+// in milliseconds, that a client of a follower sees during the following period.
+func (p *localCluster) longestPause(leader int, within time.Duration, lose func()) float64 {
 	url := p.urls[(leader+1)%nodeCount]
 	longest, stop := make(chan time.Duration, 1), make(chan struct{})
 	go func() {
@@ -254,20 +255,21 @@ func (p *plain) longestPause(leader int, within time.Duration, lose func()) floa
 			lock := fmt.Sprintf("/pause-%d", i)
 			if key, err := get(url + "/getLock" + lock); err == nil {
 				most, last = max(most, time.Since(last)), time.Now()
-				_, _ = get(url + "/releaseLock" + lock + "/" + key) // it may be lost with the leader
+				_, _ = get(url + "/releaseLock" + lock + "/" + key) // may fail with the leader
 			}
 		}
 	}()
-	time.Sleep(200 * time.Millisecond) // some grants before
+	time.Sleep(200 * time.Millisecond) // let the client get some grants first
 	begin := time.Now()
 	lose()
-	time.Sleep(time.Until(begin.Add(within))) // and some after
+	time.Sleep(time.Until(begin.Add(within)))
 	close(stop)
 	return float64(<-longest) / float64(time.Millisecond)
 }
 
-// cost runs a workload of `doubledutch bench` and returns the CPU time of all nodes for an operation, in µs.
-func (p *plain) cost(bench string, args ...string) float64 {
+// cost runs a `doubledutch bench` workload and returns the CPU time of all nodes per operation, in
+// microseconds.
+func (p *localCluster) cost(bench string, args ...string) float64 {
 	args = append([]string{"bench"}, args...)
 	args = append(args, "--duration", "3s", "--json")
 	for _, r := range p.processes {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// What an op asks for.
+// The kinds of op.
 const (
 	acquire      = "acquire"
 	renew        = "renew"
@@ -24,86 +24,86 @@ const (
 	endSession   = "end"
 )
 
-// op is one request and what its client was told. Times are nanoseconds on the clock of the run.
+// op is one HTTP request and its response. Times are in nanoseconds since the start of the run.
 type op struct {
 	N       int     `json:"n"`
 	Client  string  `json:"client"`
 	Node    string  `json:"node"`
 	Kind    string  `json:"kind"`
 	Lock    string  `json:"lock,omitempty"`
-	Key     string  `json:"key,omitempty"`   // or the id of the session
-	Owner   string  `json:"owner,omitempty"` // what the key says of itself; one for each key
+	Key     string  `json:"key,omitempty"`   // the lock key
+	Owner   string  `json:"owner,omitempty"` // unique for each lock key
 	Session string  `json:"session,omitempty"`
-	Number  uint64  `json:"number,omitempty"` // its Idempotency-Key
-	TTL     float64 `json:"ttl,omitempty"`    // asked for
+	Number  uint64  `json:"number,omitempty"` // the Idempotency-Key header
+	TTL     float64 `json:"ttl,omitempty"`    // as requested
 	Wait    float64 `json:"wait,omitempty"`
-	// Replay: not the client has sent it but the meddler, who got the answer too.
+	// Replay marks a duplicate that the interceptor sent. The client did not see its response.
 	Replay bool `json:"replay,omitempty"`
 
 	Call   int64  `json:"call"`
 	Return int64  `json:"return"`
-	Status int    `json:"status,omitempty"` // 0: no answer
+	Status int    `json:"status,omitempty"` // 0 if there was no response
 	Code   string `json:"code,omitempty"`
 	Err    string `json:"err,omitempty"`
-	Unsent bool   `json:"unsent,omitempty"` // no connection was made
+	Unsent bool   `json:"unsent,omitempty"` // no connection was established
 
 	Token   uint64  `json:"token,omitempty"`
 	Expires float64 `json:"expires,omitempty"`
 	Waited  float64 `json:"waited,omitempty"`
-	// Of a read, and of the refusal of a try.
+	// Set by a read, and by the rejection of an acquire that did not wait.
 	Held        bool     `json:"held,omitempty"`
 	HolderOwner string   `json:"holder_owner,omitempty"`
 	HolderToken uint64   `json:"holder_token,omitempty"`
-	Queue       []string `json:"queue,omitempty"` // owners
+	Queue       []string `json:"queue,omitempty"` // the waiters' owners
 }
 
-// fate is what is certain about an op.
-type fate int
+// outcome is what a client can conclude about the effect of an op.
+type outcome int
 
 const (
-	unknown fate = iota // it may have been done, or may be done later
+	unknown outcome = iota // may have taken effect, or may do so later
 	done
-	undone // it was refused, and will never be done
+	failed // will never take effect
 )
 
-func (o *op) fate() fate {
+func (o *op) outcome() outcome {
 	switch {
 	case o.Unsent:
-		return undone
+		return failed
 	case o.Status == 200:
 		return done
 	case o.Status == 0, o.Status == 500, o.Code == "unknown":
 		return unknown
 	case o.Status == 503 && o.Kind == acquire && o.Wait != 0:
-		return unknown // its place is kept for a while
+		return unknown // its queue position is kept for a while
 	}
-	return undone
+	return failed
 }
 
-// refusedAs tells whether the answer was a refusal with that code.
-func (o *op) refusedAs(code string) bool { return o.Status >= 400 && o.Code == code }
+// rejectedWith reports whether the response was an error with this code.
+func (o *op) rejectedWith(code string) bool { return o.Status >= 400 && o.Code == code }
 
-// event is something that happened to the cluster.
+// event is a fault or another change in the cluster.
 type event struct {
 	At   int64  `json:"at"`
 	Node string `json:"node,omitempty"`
 	What string `json:"what"`
-	// Impairs says that Node may not be able to answer clients from now on (true), or can again (false).
+	// Impairs marks the start (true) or end (false) of a period in which Node may not respond.
 	Impairs *bool `json:"impairs,omitempty"`
 }
 
-// history is what happened. Safe for concurrent use.
+// history is the record of a run. It is safe for concurrent use.
 type history struct {
 	start time.Time
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	ops    []*op
 	events []event
 }
 
 func newHistory() *history { return &history{start: time.Now()} }
 
-// now is the time on the clock of the run.
+// now returns the nanoseconds since the start of the run.
 func (h *history) now() int64 { return int64(time.Since(h.start)) }
 
 func (h *history) add(o *op) {
@@ -113,7 +113,7 @@ func (h *history) add(o *op) {
 	h.ops = append(h.ops, o)
 }
 
-// soFar are the ops that have ended.
+// soFar returns the ops that have completed.
 func (h *history) soFar() []*op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,7 +122,8 @@ func (h *history) soFar() []*op {
 
 func (h *history) note(node, what string) { h.put(event{Node: node, What: what}) }
 
-// impaired notes that clients cannot count on answers of the node from now on, or can again.
+// impaired records the start or end of a period in which clients cannot expect responses from the
+// node.
 func (h *history) impaired(node, what string, yes bool) {
 	h.put(event{Node: node, What: what, Impairs: &yes})
 }
@@ -134,7 +135,7 @@ func (h *history) put(e event) {
 	h.events = append(h.events, e)
 }
 
-// save writes the history where load finds it.
+// save writes the history to dir, in the form that loadHistory reads.
 func (h *history) save(dir string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

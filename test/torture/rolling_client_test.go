@@ -11,43 +11,44 @@ import (
 	"time"
 )
 
-var rollingMinutes = flag.Float64("torture.rolling", 0, "for how many minutes nodes are restarted under clients; 12 s and two rounds at least")
+var rollingMinutes = flag.Float64("torture.rolling", 0, "minutes of rolling restarts under the Go client (at least 12 s and two rounds)")
 
-// The client package holds what it has through restarts of all nodes: no lease is lost, nothing overlaps, no write is refused.
-// What the machine or the cluster had no time for at all, as the probe sees it, is told and excused.
+// The Go client keeps its leases through restarts of all nodes: none is lost, none overlaps
+// another, and no write is rejected. Failures during an outage that the probe also saw are printed
+// and excused.
 func TestClientHoldsThroughRollingRestarts(t *testing.T) {
-	r := newRing(t)
-	u := startUsers(r)
+	r := newTestRun(t)
+	g := startGoClients(r)
 	begin := time.Now()
 	restarts, ofLeader := 0, 0
 	pace := rand.New(rand.NewPCG(r.seed, 1<<41))
 	least := max(longTTL, time.Duration(*rollingMinutes*float64(time.Minute)))
-	for round := 0; round < 2 || time.Since(begin) < least || (u.lacks() || ofLeader == 0) && time.Since(begin) < least+2*time.Minute; round++ {
-		for _, n := range r.order(round) {
+	for round := 0; round < 2 || time.Since(begin) < least || (g.needsMoreTime() || ofLeader == 0) && time.Since(begin) < least+2*time.Minute; round++ {
+		for _, n := range r.restartOrder(round) {
 			if r.c.leader() == n {
 				ofLeader++
 			}
 			r.restart(n)
 			restarts++
-			if round%2 == 1 { // as an operator does it; the others follow each other without a break
+			if round%2 == 1 { // pause as an operator would; even rounds have no pauses
 				time.Sleep(time.Duration(pace.IntN(800)) * time.Millisecond)
 			}
 		}
 	}
-	u.stop()
-	u.judge()
+	g.stop()
+	g.check()
 	if ofLeader == 0 {
-		t.Error("the run saw too little: no leader was restarted")
+		t.Error("insufficient coverage: no leader was restarted")
 	}
 	for _, w := range r.c.unexpected {
 		t.Error(w)
 	}
 	fmt.Printf("rolling restart of the nodes under the Go client: %d restarts, %d of them of the leader, in %v\n%s\n",
-		restarts, ofLeader, time.Since(begin).Round(100*time.Millisecond), u)
+		restarts, ofLeader, time.Since(begin).Round(100*time.Millisecond), g)
 }
 
-// order begins with the leader in every other round, and ends with it in the others.
-func (r *ring) order(round int) []*node {
+// restartOrder returns the nodes with the leader first in even rounds, and last in odd rounds.
+func (r *testRun) restartOrder(round int) []*node {
 	nodes := slices.Clone(r.c.nodes)
 	leader := r.c.leader()
 	slices.SortStableFunc(nodes, func(a, b *node) int {
@@ -62,16 +63,16 @@ func (r *ring) order(round int) []*node {
 	return nodes
 }
 
-// restart stops a node in peace, starts it again, and waits until it is ready.
-func (r *ring) restart(n *node) {
+// restart stops a node gracefully, starts it again, and waits until it is ready.
+func (r *testRun) restart(n *node) {
 	r.t.Helper()
-	if err := n.stop(startWithin); err != nil {
+	if err := n.stop(startTimeout); err != nil {
 		r.t.Fatal(err)
 	}
 	if err := n.start(); err != nil {
 		r.t.Fatal(err)
 	}
-	if err := n.awaitReady(startWithin); err != nil {
+	if err := n.awaitReady(startTimeout); err != nil {
 		r.t.Fatal(err)
 	}
 	r.history.note(n.name, "ready again")

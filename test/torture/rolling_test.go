@@ -8,37 +8,38 @@ import (
 	"time"
 )
 
-// TestRollingRestart restarts all nodes in peace, one after the other, under load: nothing is refused that a retry does not
-// cure, and nobody loses anything.
+// TestRollingRestart restarts all nodes gracefully, one at a time, under load. Every request must
+// succeed after retries, and no lease may be lost. With -torture.from, the first round is an
+// upgrade.
 func TestRollingRestart(t *testing.T) {
-	r := newRing(t)
+	r := newTestRun(t)
 	load := startLoad(r.clients, smallSize, r.seed)
-	time.Sleep(500 * time.Millisecond) // some ops in peace
+	time.Sleep(500 * time.Millisecond) // some requests before the first restart
 	for range 2 {
 		for _, n := range r.c.nodes {
 			r.history.impaired(n.name, "restarted", true)
-			if err := n.stop(startWithin); err != nil {
+			if err := n.stop(startTimeout); err != nil {
 				t.Fatal(err)
 			}
 			if err := n.start(); err != nil {
 				t.Fatal(err)
 			}
-			if err := n.awaitReady(startWithin); err != nil {
+			if err := n.awaitReady(startTimeout); err != nil {
 				t.Fatal(err)
 			}
-			r.history.impaired(n.name, "restarted, well again", false)
+			r.history.impaired(n.name, "restarted, recovered", false)
 		}
 	}
 	load.stop()
-	r.agree()
-	r.retire()
-	lin := r.judgeAll(load)
+	r.checkConvergence()
+	r.checkDisks()
+	lin := r.checkAll(load)
 	if n := load.gaveUp.Load(); n > 0 {
-		t.Errorf("%d requests were refused however often they were repeated", n)
+		t.Errorf("%d requests failed despite retries", n)
 	}
-	s := take(r.history, load)
+	s := measureCoverage(r.history, load)
 	if s.grants < 20 || s.queueGrants < 2 || s.renewals < 2 {
-		t.Errorf("the run saw too little")
+		t.Errorf("insufficient coverage: got %d grants, %d from the queue and %d renewals, want 20, 2 and 2", s.grants, s.queueGrants, s.renewals)
 	}
 	fmt.Printf("rolling restart: %s\n%s\n", s, lin)
 }

@@ -19,30 +19,30 @@ import (
 )
 
 var (
-	minutes  = flag.Float64("torture.minutes", 1.5, "how long faults happen")
-	seedFlag = flag.Uint64("torture.seed", 0, "which faults happen, and what clients do (0: random)")
+	minutes  = flag.Float64("torture.minutes", 1.5, "minutes of fault injection")
+	seedFlag = flag.Uint64("torture.seed", 0, "seed for the faults and the clients (0: random)")
 	loopback = flag.Bool("torture.loopback", false, "use proxies on loopback instead of network namespaces")
-	keepAll  = flag.Bool("torture.keep", false, "keep the directory of a run that found nothing, too")
-	// Each node is upgraded when it is started again.
-	upgradeFrom = flag.String("torture.from", "", "another doubledutch program, with which the nodes begin")
-	recheck     = flag.String("torture.recheck", "", "judge the history in this directory again")
+	keepAll  = flag.Bool("torture.keep", false, "keep the directory of a passing run")
+	// Each node is upgraded the first time that it restarts.
+	upgradeFrom = flag.String("torture.from", "", "older doubledutch binary to start the nodes with and upgrade from")
+	recheck     = flag.String("torture.recheck", "", "check the saved history in this directory")
 )
 
-// ring is one run: a cluster, its clients, and where all that it leaves behind is kept.
-type ring struct {
-	t       testing.TB
-	dir     string
-	seed    uint64
-	net     network
-	c       *cluster
-	history *history
-	clients *clients
-	disks   error // why there are no small disks
-	namesNS bool
+// testRun is one run of a test: a cluster, its clients, and the directory for their files.
+type testRun struct {
+	t             testing.TB
+	dir           string
+	seed          uint64
+	net           network
+	c             *cluster
+	history       *history
+	clients       *clients
+	disks         error // why small disks are unavailable, or nil
+	hasNamespaces bool
 }
 
-// newRing builds the program and forms a cluster.
-func newRing(t testing.TB) *ring {
+// newTestRun builds the server and starts a cluster.
+func newTestRun(t testing.TB) *testRun {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("SKIP: it takes minutes")
@@ -55,8 +55,8 @@ func newRing(t testing.TB) *ring {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &ring{t: t, dir: dir, seed: seed, history: newHistory()}
-	t.Cleanup(r.leave)
+	r := &testRun{t: t, dir: dir, seed: seed, history: newHistory()}
+	t.Cleanup(r.cleanUp)
 	program := filepath.Join(dir, "doubledutch")
 	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func newRing(t testing.TB) *ring {
 	r.net = r.network()
 	t.Cleanup(func() {
 		if err := r.net.close(); err != nil {
-			t.Errorf("taking the network down: %v", err)
+			t.Errorf("removing the network: %v", err)
 		}
 	})
 	unmount, err := useSmallDisks(dir)
@@ -80,22 +80,22 @@ func newRing(t testing.TB) *ring {
 	r.c, err = newCluster(dir, first, r.net, r.history)
 	if r.c != nil {
 		t.Cleanup(r.c.end)
-		r.c.program = program // of all that are started from now on
+		r.c.program = program // for all later starts
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.clients = newClients(r.c.doors(), r.history)
+	r.clients = newClients(r.c.endpoints(), r.history)
 	return r
 }
 
-// network makes the best network that can be had, and says so if it is not the real one.
-func (r *ring) network() network {
-	var why error = errors.New("as the flag -torture.loopback says")
+// network sets up network namespaces, or prints a notice and falls back to proxies.
+func (r *testRun) network() network {
+	var why error = errors.New("disabled by -torture.loopback")
 	if !*loopback {
 		n, err := newNamespaces(commandsAt + 1)
 		if err == nil {
-			r.namesNS = true
+			r.hasNamespaces = true
 			return n
 		}
 		why = err
@@ -108,8 +108,8 @@ func (r *ring) network() network {
 	return n
 }
 
-// saveData keeps the data directories of a failed run, which are in memory.
-func (r *ring) saveData() {
+// saveData copies the data directories of a failed run off their in-memory file systems.
+func (r *testRun) saveData() {
 	if r.t.Failed() && r.disks == nil {
 		for i := range nodeCount {
 			data := filepath.Join(r.dir, fmt.Sprintf("n%d", i+1), "data")
@@ -118,99 +118,100 @@ func (r *ring) saveData() {
 	}
 }
 
-// leave keeps what a failed run has left, and tells how to have it again.
-func (r *ring) leave() {
+// cleanUp removes the files of a passing run. After a failure it keeps them, and logs how to
+// reproduce the run.
+func (r *testRun) cleanUp() {
 	if !r.t.Failed() && !*keepAll {
 		_ = os.RemoveAll(r.dir)
 		return
 	}
 	if err := r.history.save(r.dir); err != nil {
-		r.t.Logf("the history is not kept: %v", err)
+		r.t.Logf("cannot save the history: %v", err)
 	}
 	r.t.Logf("seed %d; the history, the faults, the servers' logs and data are in %s", r.seed, r.dir)
-	r.t.Logf("judge it again: go test ./test/torture -run TestRecheck -v -torture.recheck %s", r.dir)
-	r.t.Logf("once more: go test ./test/torture -run '^%s$' -v -timeout 0 -torture.minutes %v -torture.rolling %v -torture.seed %d",
+	r.t.Logf("to check the history again: go test -tags torture ./test/torture -run TestRecheck -v -torture.recheck %s", r.dir)
+	r.t.Logf("to repeat the run: go test -tags torture ./test/torture -run '^%s$' -v -timeout 0 -torture.minutes %v -torture.rolling %v -torture.seed %d",
 		r.t.Name(), *minutes, *rollingMinutes, r.seed)
 }
 
-// TestTorture lets a cluster work while everything breaks.
+// TestTorture runs the workloads under all kinds of faults, and checks the history.
 func TestTorture(t *testing.T) {
 	if *recheck != "" {
-		t.Skip("SKIP: a stored history is judged instead")
+		t.Skip("SKIP: -torture.recheck checks a saved history instead")
 	}
-	r := newRing(t)
-	able := abilities(r.disks)
-	if !r.namesNS {
-		able[realNetwork] = "there are no network namespaces"
+	r := newTestRun(t)
+	missing := missingCapabilities(r.disks)
+	if !r.hasNamespaces {
+		missing[realNetwork] = "there are no network namespaces"
 	}
-	a := newArena(r.c, r.clients, r.seed, min(3, max(1, *minutes/4)), able)
+	inj := newInjector(r.c, r.clients, r.seed, min(3, max(1, *minutes/4)), missing)
 	load := startLoad(r.clients, fullSize, r.seed)
 	runs := startCommands(r)
-	time.Sleep(time.Second) // some ops in peace
+	time.Sleep(time.Second) // some requests before the first fault
 	total := time.Duration(*minutes * float64(time.Minute))
-	lacks := func() []string {
-		return slices.Concat(r.look(load, a).tooLittle(*minutes), a.lacked(), runs.lacked(*minutes))
+	shortfalls := func() []string {
+		return slices.Concat(r.coverage(load, inj).shortfalls(*minutes), inj.shortfalls(), runs.shortfalls(*minutes))
 	}
-	// A slow machine gets more time to see enough.
-	for end, late := time.Now().Add(total), time.Now().Add(8*total); time.Now().Before(end) || len(lacks()) > 0 && time.Now().Before(late); {
-		a.rage(min(max(time.Until(end), 20*time.Second), 45*time.Second))
-		r.recover()
+	// A slow machine gets more time to reach the minimum coverage.
+	for end, limit := time.Now().Add(total), time.Now().Add(8*total); time.Now().Before(end) || len(shortfalls()) > 0 && time.Now().Before(limit); {
+		inj.injectFor(min(max(time.Until(end), 20*time.Second), 45*time.Second))
+		r.checkRecovery()
 	}
-	time.Sleep(2 * time.Second) // some more ops in peace
+	time.Sleep(2 * time.Second) // some requests after the last fault
 	load.stop()
 	runs.stop()
-	a.late.Wait()
-	r.agree()
-	r.retire()
-	r.sentence(load, a)
-	runs.judge()
-	for _, w := range lacks() {
-		t.Errorf("the run saw too little: %s", w)
+	inj.recovering.Wait()
+	r.checkConvergence()
+	r.checkDisks()
+	r.checkAndReport(load, inj)
+	runs.check()
+	for _, w := range shortfalls() {
+		t.Errorf("insufficient coverage: %s", w)
 	}
 }
 
-// look counts what there was to see so far.
-func (r *ring) look(load *workload, a *arena) *seen {
-	s := take(r.history, load)
+// coverage counts what the run has exercised so far.
+func (r *testRun) coverage(load *workload, inj *injector) *coverage {
+	s := measureCoverage(r.history, load)
 	s.elections = leaderChanges(r.dir)
-	_, s.faults, s.kinds = a.report()
+	_, s.faults, s.kinds = inj.report()
 	return s
 }
 
-// recover expects that every node serves soon after the last fault (L2).
-func (r *ring) recover() {
-	r.history.note("", "calm")
+// checkRecovery (L2) checks that every node grants locks soon after the last fault.
+func (r *testRun) checkRecovery() {
+	r.history.note("", "all faults undone")
 	start := time.Now()
 	for _, n := range r.c.nodes {
-		if err := n.awaitReady(startWithin); err != nil {
+		if err := n.awaitReady(startTimeout); err != nil {
 			r.t.Errorf("L2: %v", err)
 			return
 		}
 		w := &worker{clients: r.clients, id: "recovery", rand: rand.New(rand.NewPCG(r.seed, uint64(n.index)))}
 		err := eventually(10*time.Second-min(time.Since(start), 9*time.Second), func() error {
-			h := w.newHold("recovery-"+n.name, time.Second, nil)
+			h := w.newLease("recovery-"+n.name, time.Second, nil)
 			o := w.op(acquire, h)
 			o.Node, o.Wait = n.name, 2
-			if w.do(r.t.Context(), o).fate() != done {
+			if w.do(r.t.Context(), o).outcome() != done {
 				return errors.New(o.String())
 			}
-			h.believe(o)
-			w.drop(h)
+			h.extend(o)
+			w.release(h)
 			return nil
 		})
 		if err != nil {
-			r.t.Errorf("L2: %s does not grant 10 s after the last fault: %v", n.name, err)
+			r.t.Errorf("L2: %s granted no lock within 10 s of the last fault: %v", n.name, err)
 		}
 	}
 	fmt.Printf("recovered on all nodes %.2fs after the last fault\n", time.Since(start).Seconds())
 }
 
-// agree expects that all nodes have the same state (S14) once nothing happens any more: when everything has expired.
-func (r *ring) agree() {
+// checkConvergence (S14) checks that all nodes have the same state once all leases have expired.
+func (r *testRun) checkConvergence() {
 	last := ""
 	err := eventually(40*time.Second, func() error {
 		var hashes []string
-		for range 2 { // twice the same: nothing is under way
+		for range 2 { // two equal rounds show that nothing is in flight
 			for _, n := range r.c.nodes {
 				v, err := n.view("?state_hash=true")
 				if err != nil {
@@ -232,15 +233,16 @@ func (r *ring) agree() {
 	}
 }
 
-// retire stops all nodes in peace and makes their tables again from their disks (S7, S14).
-func (r *ring) retire() {
-	v, err := r.rest()
+// checkDisks (S7, S14) stops all nodes gracefully, and checks that each node's data directory
+// yields the state that the cluster had.
+func (r *testRun) checkDisks() {
+	v, err := r.awaitIdle()
 	if err != nil {
 		r.t.Error(err)
 		return
 	}
 	for _, n := range r.c.nodes {
-		if err := n.stop(startWithin); err != nil {
+		if err := n.stop(startTimeout); err != nil {
 			r.t.Error(err)
 		}
 	}
@@ -251,18 +253,18 @@ func (r *ring) retire() {
 			continue
 		}
 		if got := fmt.Sprintf("%x", image.Hash()); got != v.State.SHA256 || image.Header().Index < v.State.Index {
-			r.t.Errorf("S7: from the disk of %s comes state %s at entry %d; the nodes had %s at %d",
+			r.t.Errorf("S7: the disk of %s yields state %s at entry %d, want %s at entry %d",
 				n.name, got, image.Header().Index, v.State.SHA256, v.State.Index)
 		}
 	}
 }
 
-// rest waits until nothing is written any more, and returns the state then. While anything can expire, the clock is written every
-// second.
-func (r *ring) rest() (v view, err error) {
+// awaitIdle waits until the Raft log stops growing, and returns the state at that point. While any
+// lease can expire, the leader appends a clock tick every second.
+func (r *testRun) awaitIdle() (v view, err error) {
 	index, since := uint64(0), time.Now()
 	err = eventually(time.Minute, func() error {
-		time.Sleep(500 * time.Millisecond) // a node that hashes its table does nothing else
+		time.Sleep(500 * time.Millisecond) // hashing the lock table blocks the node
 		if v, err = r.c.nodes[0].view("?state_hash=true"); err != nil {
 			return err
 		}
@@ -277,16 +279,16 @@ func (r *ring) rest() (v view, err error) {
 	return v, err
 }
 
-// judgeAll lets all judges speak.
-func (r *ring) judgeAll(load *workload) *linearity {
+// checkAll runs all checkers on the history and the server logs.
+func (r *testRun) checkAll(load *workload) *linearizability {
 	t := r.t
-	if err := r.history.save(r.dir); err != nil { // before anything can take too long
+	if err := r.history.save(r.dir); err != nil { // first, in case a checker hangs
 		t.Error(err)
 	}
-	for _, w := range append(judge(r.history), load.fence.wrong...) {
+	for _, w := range append(checkHistory(r.history), load.fence.wrong...) {
 		t.Error(w)
 	}
-	lin := judgeLinearity(r.history)
+	lin := checkLinearizability(r.history)
 	for _, w := range lin.wrong {
 		t.Error(w)
 	}
@@ -297,24 +299,24 @@ func (r *ring) judgeAll(load *workload) *linearity {
 		log, _ := os.ReadFile(filepath.Join(r.dir, n.name+".log"))
 		for _, bad := range []string{"panic: ", "fatal error: ", "DATA RACE", "a handler panicked", "failed inside the server"} {
 			if strings.Contains(string(log), bad) {
-				t.Errorf("the log of %s says %q", n.name, bad)
+				t.Errorf("the log of %s contains %q", n.name, bad)
 			}
 		}
 	}
 	return lin
 }
 
-// sentence lets all judges speak.
-func (r *ring) sentence(load *workload, a *arena) {
-	lin := r.judgeAll(load)
-	for _, err := range a.errs {
+// checkAndReport runs all checkers and prints the run's statistics.
+func (r *testRun) checkAndReport(load *workload, inj *injector) {
+	lin := r.checkAll(load)
+	for _, err := range inj.errs {
 		r.t.Error(err)
 	}
-	lines, _, _ := a.report()
-	fmt.Printf("seed %d\n%s\n%s\n%s\n", r.seed, strings.Join(lines, "\n"), r.look(load, a), lin)
+	lines, _, _ := inj.report()
+	fmt.Printf("seed %d\n%s\n%s\n%s\n", r.seed, strings.Join(lines, "\n"), r.coverage(load, inj), lin)
 }
 
-// TestRecheck judges a history that a run has left.
+// TestRecheck runs the checkers on the saved history of an earlier run.
 func TestRecheck(t *testing.T) {
 	if *recheck == "" {
 		t.Skip("SKIP: no -torture.recheck")
@@ -323,10 +325,10 @@ func TestRecheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, w := range judge(h) {
+	for _, w := range checkHistory(h) {
 		t.Error(w)
 	}
-	lin := judgeLinearity(h)
+	lin := checkLinearizability(h)
 	for _, w := range lin.wrong {
 		t.Error(w)
 	}

@@ -14,26 +14,29 @@ import (
 	"sync/atomic"
 )
 
-// network is how nodes reach each other and clients reach nodes. Nodes are numbered from 0; outside stands for all clients.
+// network connects the nodes to each other and to clients. Nodes are numbered from 0, and outside
+// stands for all clients.
 type network interface {
-	// wrap returns the command that runs a program on the node.
+	// wrap returns the command prefix that runs a program on the node's host.
 	wrap(node int) []string
-	// What the node listens on, and how others (peerAddr) and clients (clientAddr) reach it.
+	// These return the address on which the node listens, and the address at which other nodes or
+	// clients reach it.
 	peerAddr(node int) (listen, advertise string)
 	clientAddr(node int) (listen, dial string)
-	// started tells who serves at the node now.
+	// started reports the PID of the node's new process.
 	started(node, pid int)
-	// disturb begins a disturbance and returns what ends it and tells how many packets or pieces it has met.
+	// disturb starts a network fault. end stops it and returns the number of packets or reads that
+	// it affected.
 	disturb(d disturbance) (end func() (int64, error), err error)
 	close() error
 }
 
 const (
 	outside    = -1
-	commandsAt = nodeCount // a machine that is no node, from which commands are run; there is none on loopback
+	commandsAt = nodeCount // the host of `doubledutch run`; exists only with namespaces
 )
 
-// disturbance is what happens on some links, each in one direction.
+// disturbance is a network fault on a set of directed links.
 type disturbance struct {
 	links []link
 	kind  disturbanceKind
@@ -45,21 +48,22 @@ type disturbanceKind int
 
 const (
 	drop disturbanceKind = iota
-	lose                 // a fifth of all packets
-	slow                 // everything that the links' sources send
+	lose                 // drop a fifth of the packets
+	slow                 // delay everything that the links' sources send
 )
 
-// namespaces is a network of one network namespace for each node on a bridge; the clients are on this side of it.
+// namespaces is a network with one namespace per node, joined by a bridge. The clients stay in the
+// test's own namespace.
 type namespaces struct {
-	prefix string // of all names
-	subnet string // such as 10.77.3.
+	prefix string // of all interface and namespace names
+	subnet string // such as "10.77.3."
 	nodes  int
 	chains atomic.Int64
 
-	mu sync.Mutex // one change of a node's rules at a time
+	mu sync.Mutex // serialises changes to the packet filters
 }
 
-// run executes a command and puts what it printed into the error.
+// run executes a command and returns its output. The error includes the output.
 func run(argv ...string) (string, error) {
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {
@@ -68,7 +72,7 @@ func run(argv ...string) (string, error) {
 	return string(out), nil
 }
 
-// newNamespaces makes the network. It needs root, ip and iptables.
+// newNamespaces creates the network. It requires root, ip and iptables.
 func newNamespaces(nodes int) (*namespaces, error) {
 	for _, tool := range []string{"ip", "iptables"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -76,7 +80,7 @@ func newNamespaces(nodes int) (*namespaces, error) {
 		}
 	}
 	if os.Geteuid() != 0 {
-		return nil, errors.New("only root can make network namespaces")
+		return nil, errors.New("creating network namespaces requires root")
 	}
 	sweep()
 	pid := os.Getpid()
@@ -89,13 +93,14 @@ func newNamespaces(nodes int) (*namespaces, error) {
 
 var leftOver = regexp.MustCompile(`(?m)^dd(\d+)n\d+`)
 
-// sweep removes the namespaces of runs that were killed.
+// sweep removes the namespaces that killed runs have left behind.
 func sweep() {
 	list, _ := run("ip", "netns", "list")
 	for _, m := range leftOver.FindAllStringSubmatch(list, -1) {
 		if _, err := os.Stat("/proc/" + m[1]); err != nil {
 			_, _ = run("ip", "netns", "del", m[0])
-			_, _ = run("ip", "link", "del", "dd"+m[1]+"b") // once for all of them
+			// succeeds only for the first namespace of a run
+			_, _ = run("ip", "link", "del", "dd"+m[1]+"b")
 		}
 	}
 }
@@ -161,13 +166,14 @@ func (n *namespaces) source(node int) string {
 	return n.address(node)
 }
 
-// disturb puts rules into a chain of their own where packets arrive. What clients shall not get is dropped where it leaves.
+// disturb adds a packet filter chain in the receiving node's namespace. Packets to clients are
+// dropped in the sender's namespace instead.
 func (n *namespaces) disturb(d disturbance) (func() (int64, error), error) {
 	if d.kind == slow {
-		return n.squeeze(d.links[0].from)
+		return n.throttle(d.links[0].from)
 	}
 	chain := fmt.Sprintf("f%d", n.chains.Add(1))
-	var hooks [][]string // undone in the end
+	var hooks [][]string // the commands that remove the rules again
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	nodes := map[int]bool{}
@@ -196,7 +202,7 @@ func (n *namespaces) disturb(d disturbance) (func() (int64, error), error) {
 		errs = append(errs, err)
 		hooks = append(hooks, append([]string{strconv.Itoa(at), "-D"}, rule...))
 	}
-	end := func() (met int64, err error) {
+	end := func() (affected int64, err error) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		var errs []error
@@ -207,19 +213,19 @@ func (n *namespaces) disturb(d disturbance) (func() (int64, error), error) {
 		}
 		for at := range nodes {
 			out, err := ipt(at, "-nvxL", chain)
-			met += counted(out)
+			affected += counted(out)
 			_, err2 := ipt(at, "-F", chain)
 			_, err3 := ipt(at, "-X", chain)
 			errs = append(errs, err, err2, err3)
 		}
-		return met, errors.Join(errs...)
+		return affected, errors.Join(errs...)
 	}
 	return end, errors.Join(errs...)
 }
 
 var dropLine = regexp.MustCompile(`(?m)^ *(\d+) +\d+ +DROP`)
 
-// counted reads the packets of all DROP rules.
+// counted sums the packet counters of all DROP rules in an iptables listing.
 func counted(listing string) (sum int64) {
 	for _, m := range dropLine.FindAllStringSubmatch(listing, -1) {
 		v, _ := strconv.ParseInt(m[1], 10, 64)
@@ -230,19 +236,19 @@ func counted(listing string) (sum int64) {
 
 var overlimit = regexp.MustCompile(`overlimits (\d+)`)
 
-// squeeze lets the node send so little at a time that everything it says comes late.
-func (n *namespaces) squeeze(node int) (func() (int64, error), error) {
+// throttle limits the node's outgoing bandwidth so much that all its packets are delayed.
+func (n *namespaces) throttle(node int) (func() (int64, error), error) {
 	tc := func(args ...string) (string, error) {
 		return run(append(append(n.wrap(node), "tc"), args...)...)
 	}
 	_, err := tc("qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "300kbit", "burst", "4kb", "latency", "400ms")
 	return func() (int64, error) {
 		out, err := tc("-s", "qdisc", "show", "dev", "eth0")
-		met := int64(0)
+		affected := int64(0)
 		if m := overlimit.FindStringSubmatch(out); m != nil {
-			met, _ = strconv.ParseInt(m[1], 10, 64)
+			affected, _ = strconv.ParseInt(m[1], 10, 64)
 		}
 		_, err2 := tc("qdisc", "del", "dev", "eth0", "root")
-		return met, errors.Join(err, err2)
+		return affected, errors.Join(err, err2)
 	}, err
 }

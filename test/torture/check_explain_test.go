@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// explain tells where the longest order of steps that makes sense ends: what happened last in it, and what must have happened then
-// and cannot have.
+// explain describes why a history is not linearizable: it shows the last steps of the longest valid
+// order, and the first mandatory steps that could not follow it.
 func explain(all []porcupine.Operation) string {
 	_, info := porcupine.CheckOperationsVerbose(model, all, linearBudget)
 	var longest []porcupine.Operation
@@ -45,6 +45,6 @@ func explain(all []porcupine.Operation) string {
 
 func (k stepKind) String() string {
 	return [...]string{
-		"granted", "refused", "kept", "freed", "not mine", "settled", "seen held", "seen free", "maybe granted", "maybe freed", "taken back",
+		"granted", "denied", "renewed", "freed", "not mine", "settled", "seen held", "seen free", "maybe granted", "maybe freed", "revoked",
 	}[k]
 }

@@ -18,57 +18,59 @@ import (
 	"time"
 )
 
-// How long a client waits for an answer beyond the wait that it asked for. Without a quorum, the answer comes within 5 s.
+// responseTimeout is how long a client waits for a response beyond the wait that it requested. A
+// node without a quorum responds within 5 seconds.
 const (
-	answerWithin = 8 * time.Second
-	dialWithin   = time.Second
+	responseTimeout = 8 * time.Second
+	dialTimeout     = time.Second
 )
 
-// doors are the addresses at which clients find the nodes.
-type doors struct {
+// endpoints are the nodes' HTTP addresses as clients see them.
+type endpoints struct {
 	names []string
 	urls  map[string]string
 }
 
-func (d *doors) any(r *rand.Rand) string { return d.names[r.IntN(len(d.names))] }
+func (d *endpoints) any(r *rand.Rand) string { return d.names[r.IntN(len(d.names))] }
 
-// clients is what all clients of a run share.
+// clients holds the state that all HTTP clients of a run share.
 type clients struct {
-	doors   *doors
-	history *history
-	http    *http.Client
-	meddler *meddler
+	endpoints   *endpoints
+	history     *history
+	http        *http.Client
+	interceptor *interceptor
 }
 
-func newClients(d *doors, h *history) *clients {
-	c := &clients{doors: d, history: h, http: &http.Client{Transport: &http.Transport{
+func newClients(d *endpoints, h *history) *clients {
+	c := &clients{endpoints: d, history: h, http: &http.Client{Transport: &http.Transport{
 		MaxIdleConnsPerHost: 500, DisableCompression: true, IdleConnTimeout: 20 * time.Second,
-		DialContext: (&net.Dialer{Timeout: dialWithin}).DialContext,
+		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
 	}}}
-	c.meddler = &meddler{clients: c}
+	c.interceptor = &interceptor{clients: c}
 	return c
 }
 
-// do sends the op to its node, perhaps with the meddler in between, and puts it into the history with its answer.
+// do sends o to its node through the interceptor, and records it in the history with its response.
 func (c *clients) do(ctx context.Context, o *op) *op {
-	ctx, cancel := withPatience(ctx, answerWithin+time.Duration(max(o.Wait, 0)*float64(time.Second)))
+	ctx, cancel := withResponseTimeout(ctx, responseTimeout+time.Duration(max(o.Wait, 0)*float64(time.Second)))
 	defer cancel()
 	o.Call = c.history.now()
-	c.meddler.pass(ctx, o, func() { c.send(ctx, o) })
+	c.interceptor.pass(ctx, o, func() { c.send(ctx, o) })
 	o.Return = c.history.now()
 	c.history.add(o)
 	return o
 }
 
-// send makes the request and reads the answer into o.
+// send makes the request and stores the response in o.
 func (c *clients) send(ctx context.Context, o *op) {
 	method, path, body := o.request()
-	// Go's transport sends a request again by itself when an old connection breaks: a refused connection may be the second try.
+	// Go's transport retries by itself when a reused connection breaks. A refused connection may
+	// therefore be a second attempt, and does not prove that the request was never sent.
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	req, err := http.NewRequestWithContext(ctx, method, c.doors.urls[o.Node]+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, c.endpoints.urls[o.Node]+path, strings.NewReader(body))
 	if err != nil {
-		panic(err) // of what the harness itself wrote
+		panic(err) // the test built an invalid request
 	}
 	o.setHeaders(req.Header, body)
 	resp, err := c.http.Do(req)
@@ -83,17 +85,17 @@ func (c *clients) send(ctx context.Context, o *op) {
 		return
 	}
 	o.Status = resp.StatusCode
-	o.understand(b)
+	o.parseResponse(b)
 }
 
-// fail notes why there is no answer.
+// fail records why there is no response.
 func (o *op) fail(err error, connected bool) {
 	var dial *net.OpError
 	o.Err = err.Error()
 	o.Unsent = !connected && errors.As(err, &dial) && dial.Op == "dial"
 }
 
-// request is what goes over the wire.
+// request returns the HTTP request for o.
 func (o *op) request() (method, path, body string) {
 	lock, session := "/v1/locks/"+url.PathEscape(o.Lock), "/v1/sessions/"+o.Session
 	switch o.Kind {
@@ -136,20 +138,21 @@ func (o *op) setHeaders(h http.Header, body string) {
 		}
 	}
 	if o.Number != 0 {
-		h["idempotency-key"] = []string{strconv.FormatUint(o.Number, 10)} // in capitals, net/http would repeat the request by itself
+		// Lower case, because net/http retries requests that have the canonical header.
+		h["idempotency-key"] = []string{strconv.FormatUint(o.Number, 10)}
 	}
 }
 
 func encode(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // of what the harness itself wrote
+		panic(err) // the test built an invalid value
 	}
 	return string(b)
 }
 
-// understand reads the body of an answer.
-func (o *op) understand(body []byte) {
+// parseResponse copies the fields of a response body into o.
+func (o *op) parseResponse(body []byte) {
 	var a struct {
 		Code    string
 		Token   uint64

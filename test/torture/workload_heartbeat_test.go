@@ -17,17 +17,18 @@ import (
 	"time"
 )
 
-// The environment of a heart: the directory into which it beats, and the number of the run that it belongs to.
+// Environment variables that make the test binary act as a heartbeat command: the directory to
+// write to, and the number of the run.
 const (
-	heartsVariable = "TORTURE_HEARTS"
-	runVariable    = "TORTURE_RUN"
+	heartbeatDirEnv = "TORTURE_HEARTBEATS"
+	runIDEnv        = "TORTURE_RUN"
 )
 
-const beatEvery = 10 * time.Millisecond
+const heartbeatInterval = 10 * time.Millisecond
 
 func TestMain(m *testing.M) {
-	if dir := os.Getenv(heartsVariable); dir != "" {
-		if err := heart(dir, os.Args[1], os.Args[2]); err != nil {
+	if dir := os.Getenv(heartbeatDirEnv); dir != "" {
+		if err := heartbeat(dir, os.Args[1], os.Args[2]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(99)
 		}
@@ -36,15 +37,16 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// heart is the command under `doubledutch run`: it writes the time into a file again and again, for so many milliseconds, or until it is
-// killed. The command has a child in a session of its own, which does the same. Those of every second run ignore TERM.
-func heart(dir, role, milliseconds string) error {
-	run := os.Getenv(runVariable)
+// heartbeat is the command that runs under `doubledutch run`. It keeps appending the time to a file
+// for the given number of milliseconds, or until it is killed. It starts a child in a new session
+// that does the same. In every second run, both ignore SIGTERM.
+func heartbeat(dir, role, milliseconds string) error {
+	run := os.Getenv(runIDEnv)
 	n, err := strconv.Atoi(run)
 	if err != nil {
 		return err
 	}
-	life, err := strconv.Atoi(milliseconds)
+	duration, err := strconv.Atoi(milliseconds)
 	if err != nil {
 		return err
 	}
@@ -64,7 +66,7 @@ func heart(dir, role, milliseconds string) error {
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(time.Duration(life) * time.Millisecond); time.Now().Before(end); time.Sleep(beatEvery) {
+	for end := time.Now().Add(time.Duration(duration) * time.Millisecond); time.Now().Before(end); time.Sleep(heartbeatInterval) {
 		var beat [8]byte
 		binary.LittleEndian.PutUint64(beat[:], uint64(monotonic()))
 		if _, err := file.Write(beat[:]); err != nil {
@@ -74,8 +76,9 @@ func heart(dir, role, milliseconds string) error {
 	return nil
 }
 
-// readHearts reads what all hearts have written: their tenures, and how many beats there are.
-func readHearts(dir string) (tenures []tenure, beats int, err error) {
+// readHeartbeats returns the interval that each heartbeat file covers, and the total number of
+// heartbeats.
+func readHeartbeats(dir string) (intervals []interval, beats int, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, 0, err
@@ -88,20 +91,20 @@ func readHearts(dir string) (tenures []tenure, beats int, err error) {
 		parts := strings.Split(f.Name(), ".")
 		token, err := strconv.ParseUint(parts[1], 10, 64)
 		if err != nil || len(parts) != 4 || len(b)%8 != 0 {
-			return nil, 0, errors.Join(err, fmt.Errorf("%s is not what a heart writes", f.Name()))
+			return nil, 0, errors.Join(err, fmt.Errorf("%s is not a heartbeat file", f.Name()))
 		}
 		if len(b) == 0 {
-			continue // it was killed before its first beat
+			continue // killed before its first heartbeat
 		}
 		moment := func(at int) time.Duration { return time.Duration(binary.LittleEndian.Uint64(b[at:])) }
-		tenures = append(tenures, tenure{parts[0], token, "run " + parts[2], moment(0), moment(len(b) - 8)})
+		intervals = append(intervals, interval{parts[0], token, "run " + parts[2], moment(0), moment(len(b) - 8)})
 		beats += len(b) / 8
 	}
-	return tenures, beats, nil
+	return intervals, beats, nil
 }
 
-// descendants are the processes of runs whose hearts beat into the directory; only those of one run unless that is "". A process
-// that has ended and was not waited for has no environment, and is none.
+// descendants returns the processes that write heartbeats to dir, or only those of one run if run
+// is not empty. Zombies have no environment and are not included.
 func descendants(dir, run string) (pids []int) {
 	all, _ := os.ReadDir("/proc")
 	for _, process := range all {
@@ -111,10 +114,10 @@ func descendants(dir, run string) (pids []int) {
 		}
 		b, err := os.ReadFile(filepath.Join("/proc", process.Name(), "environ"))
 		env := "\x00" + string(b)
-		if err != nil || !strings.Contains(env, "\x00"+heartsVariable+"="+dir+"\x00") {
+		if err != nil || !strings.Contains(env, "\x00"+heartbeatDirEnv+"="+dir+"\x00") {
 			continue
 		}
-		if run == "" || strings.Contains(env, "\x00"+runVariable+"="+run+"\x00") {
+		if run == "" || strings.Contains(env, "\x00"+runIDEnv+"="+run+"\x00") {
 			pids = append(pids, pid)
 		}
 	}

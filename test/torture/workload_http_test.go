@@ -13,14 +13,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// size says how many clients work on how many locks. At most 8 clients share a lock and names change, so that the
-// linearizability checker has a chance.
+// size sets the numbers of clients and locks. To keep linearizability checking tractable, at most 8
+// clients share a lock, and lock names change periodically.
 type size struct {
-	locks, perLock  int // tried
-	queues, inQueue int // waited for
+	locks, perLock  int // locks that clients try without waiting
+	queues, inQueue int // locks that clients wait for
 	sessions        int
 	sessionLocks    int
-	// How long names of locks are used.
+	// epoch is how long a lock name stays in use.
 	epoch time.Duration
 }
 
@@ -29,18 +29,18 @@ var (
 	smallSize = size{locks: 5, perLock: 3, queues: 2, inQueue: 4, sessions: 3, sessionLocks: 3, epoch: 30 * time.Second}
 )
 
-// workload is what all clients do together.
+// workload is the set of clients that use the HTTP API directly.
 type workload struct {
 	*clients
 	size  size
 	fence fence
-	over  chan struct{} // closed: clients finish what they are at
+	over  chan struct{} // closed to make the clients finish
 	group sync.WaitGroup
-	// Requests of which nothing certain was learned, however often they were repeated.
+	// gaveUp counts the requests whose outcome stayed unknown despite retries.
 	gaveUp atomic.Int64
 }
 
-// startLoad sets the clients to work.
+// startLoad starts the clients.
 func startLoad(c *clients, s size, seed uint64) *workload {
 	l := &workload{clients: c, size: s, over: make(chan struct{}), fence: fence{highest: map[string]uint64{}}}
 	n := uint64(0)
@@ -54,14 +54,14 @@ func startLoad(c *clients, s size, seed uint64) *workload {
 		})
 	}
 	for i := range s.locks * s.perLock {
-		begin(fmt.Sprintf("r%d", i), func(w *worker) { w.register(l.name("r", i%s.locks)) })
+		begin(fmt.Sprintf("r%d", i), func(w *worker) { w.tryLock(l.name("r", i%s.locks)) })
 	}
 	for i := range s.queues * s.inQueue {
 		begin(fmt.Sprintf("q%d", i), func(w *worker) { w.queue(l.name("q", i%s.queues)) })
 	}
 	for i := range s.queues {
 		begin(fmt.Sprintf("look%d", i), func(w *worker) {
-			w.look(l.name("q", i))
+			w.readLock(l.name("q", i))
 			w.rest(100, 300)
 		})
 	}
@@ -71,11 +71,11 @@ func startLoad(c *clients, s size, seed uint64) *workload {
 	return l
 }
 
-// stop lets the clients finish and returns when they have.
+// stop lets the clients finish, and waits for them.
 func (l *workload) stop() {
 	close(l.over)
 	l.group.Wait()
-	l.meddler.pending.Wait()
+	l.interceptor.pending.Wait()
 }
 
 func (l *workload) isOver() bool {
@@ -87,22 +87,22 @@ func (l *workload) isOver() bool {
 	}
 }
 
-// name is the present name of a lock.
+// name returns the current name of a lock.
 func (l *workload) name(kind string, i int) string {
 	return fmt.Sprintf("%s%d-%d", kind, l.history.now()/int64(l.size.epoch), i)
 }
 
-// lifetime is 1 to 5 s, mostly 2.
-func (w *worker) lifetime() time.Duration {
+// randomTTL returns 1 to 5 seconds, most often 2.
+func (w *worker) randomTTL() time.Duration {
 	return []time.Duration{1, 2, 2, 2, 3, 5}[w.rand.IntN(6)] * time.Second
 }
 
-// register tries to get a lock, and does with it what clients do.
-func (w *worker) register(lock string) {
-	h := w.newHold(lock, w.lifetime(), nil)
-	if !w.take(h, 0) {
+// tryLock tries to acquire a lock without waiting, and uses it on success.
+func (w *worker) tryLock(lock string) {
+	h := w.newLease(lock, w.randomTTL(), nil)
+	if !w.acquire(h, 0) {
 		if w.rand.IntN(6) == 0 {
-			w.look(lock)
+			w.readLock(lock)
 		}
 		w.rest(50, 250)
 		return
@@ -111,10 +111,10 @@ func (w *worker) register(lock string) {
 	w.rest(20, 120)
 }
 
-// use does something with a hold and ends it, or not.
-func (w *worker) use(h *hold) {
-	if !w.valid(h, h.ttl/2) && !w.keep(h) {
-		w.drop(h)
+// use works under a lease in one of several ways, and usually releases it.
+func (w *worker) use(h *lease) {
+	if !w.valid(h, h.ttl/2) && !w.renew(h) {
+		w.release(h)
 		return
 	}
 	w.write(h)
@@ -122,89 +122,89 @@ func (w *worker) use(h *hold) {
 	case n < 60: // short work
 		w.rest(5, 80)
 		w.write(h)
-		w.drop(h)
-	case n < 75: // long work
-		w.stay(h)
-		w.drop(h)
-	case n < 82: // late for everything
+		w.release(h)
+	case n < 75: // long work, with renewals
+		w.holdAndRenew(h)
+		w.release(h)
+	case n < 82: // outlive the lease
 		w.sleepUntil(h.until + w.rand.Int64N(int64(time.Second)))
 		w.write(h)
-		w.keep(h)
-		w.drop(h)
-	case n < 88: // to the last moment
+		w.renew(h)
+		w.release(h)
+	case n < 88: // work until just before expiry
 		w.sleepUntil(h.until - int64(30*time.Millisecond))
 		w.write(h)
-		w.keep(h)
-		w.drop(h)
+		w.renew(h)
+		w.release(h)
 	case n < 96:
-		w.storm(h)
+		w.retryStorm(h)
 		w.write(h)
-		w.drop(h)
-	default: // dead
+		w.release(h)
+	default: // crash without releasing
 	}
 }
 
-// stay renews some times, looking at the lock in between.
-func (w *worker) stay(h *hold) {
+// holdAndRenew renews the lease a few times, and sometimes reads the lock in between.
+func (w *worker) holdAndRenew(h *lease) {
 	for range 1 + w.rand.IntN(3) {
 		w.sleepUntil(min(w.history.now()+int64(h.ttl/3), h.until))
 		w.write(h)
-		w.keep(h)
+		w.renew(h)
 		if w.rand.IntN(3) == 0 {
-			w.look(h.lock)
+			w.readLock(h.lock)
 		}
 		w.write(h)
 	}
 }
 
 func (w *worker) sleepUntil(when int64) {
-	time.Sleep(time.Duration(when - w.history.now())) // what is tested is time
+	time.Sleep(time.Duration(when - w.history.now()))
 }
 
-// look reads the lock.
-func (w *worker) look(lock string) {
-	w.do(context.Background(), &op{Client: w.id, Node: w.doors.any(w.rand), Kind: read, Lock: lock})
+// readLock reads the lock at a random node.
+func (w *worker) readLock(lock string) {
+	w.do(context.Background(), &op{Client: w.id, Node: w.endpoints.any(w.rand), Kind: read, Lock: lock})
 }
 
-// queue waits for a lock.
+// queue waits for a lock, and uses it on success.
 func (w *worker) queue(lock string) {
-	h := w.newHold(lock, 2*time.Second, nil)
+	h := w.newLease(lock, 2*time.Second, nil)
 	wait := time.Duration(1000+w.rand.IntN(5000)) * time.Millisecond
 	if w.rand.IntN(10) == 0 {
 		w.hangUp(h, wait)
 		return
 	}
-	if !w.take(h, wait) {
+	if !w.acquire(h, wait) {
 		return
 	}
-	if w.valid(h, h.ttl/2) || w.keep(h) {
+	if w.valid(h, h.ttl/2) || w.renew(h) {
 		w.write(h)
 		w.rest(5, 150)
 		w.write(h)
 	}
 	if w.rand.IntN(15) > 0 {
-		w.drop(h)
+		w.release(h)
 	}
 }
 
-// hangUp asks for the lock and leaves soon.
-func (w *worker) hangUp(h *hold, wait time.Duration) {
+// hangUp joins the lock's queue and soon disconnects.
+func (w *worker) hangUp(h *lease, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(20+w.rand.IntN(500))*time.Millisecond)
 	defer cancel()
 	o := w.op(acquire, h)
 	o.Wait = wait.Seconds()
-	if w.do(ctx, o).fate() == done {
+	if w.do(ctx, o).outcome() == done {
 		h.token = o.Token
-		h.believe(o)
-		w.drop(h)
+		h.extend(o)
+		w.release(h)
 	}
 }
 
-// inSession opens a session and takes locks in it with numbered requests.
+// inSession opens a session and acquires locks in it, using sequence numbers.
 func (w *worker) inSession() {
-	s := &session{id: harness.NewKey(), ttl: w.lifetime() + time.Second, used: map[string]bool{}}
-	o, ok := w.again(func() *op { return w.sessionOp(openSession, s) })
-	if !ok || o.fate() != done {
+	s := &session{id: harness.NewKey(), ttl: w.randomTTL() + time.Second, used: map[string]bool{}}
+	o, ok := w.retry(func() *op { return w.sessionOp(openSession, s) })
+	if !ok || o.outcome() != done {
 		return
 	}
 	s.until = o.Call + int64(o.Expires*1e9)
@@ -214,18 +214,18 @@ func (w *worker) inSession() {
 			break
 		}
 		if w.history.now() > s.until-int64(s.ttl/2) {
-			if o := w.do(context.Background(), w.sessionOp(renewSession, s)); o.fate() == done {
+			if o := w.do(context.Background(), w.sessionOp(renewSession, s)); o.outcome() == done {
 				s.until = max(s.until, o.Call+int64(o.Expires*1e9))
 			}
 		}
 	}
 	if w.rand.IntN(4) > 0 {
-		_, _ = w.again(func() *op { return w.sessionOp(endSession, s) })
+		_, _ = w.retry(func() *op { return w.sessionOp(endSession, s) })
 	}
 }
 
 func (w *worker) sessionOp(kind string, s *session) *op {
-	return &op{Client: w.id, Node: w.doors.any(w.rand), Kind: kind, Session: s.id, Owner: w.id, TTL: s.ttl.Seconds()}
+	return &op{Client: w.id, Node: w.endpoints.any(w.rand), Kind: kind, Session: s.id, Owner: w.id, TTL: s.ttl.Seconds()}
 }
 
 func (w *worker) oneInSession(s *session) {
@@ -234,18 +234,18 @@ func (w *worker) oneInSession(s *session) {
 		return
 	}
 	s.used[lock] = true
-	h := w.newHold(lock, s.ttl, s)
-	if !w.take(h, 0) {
+	h := w.newLease(lock, s.ttl, s)
+	if !w.acquire(h, 0) {
 		w.rest(30, 200)
 		return
 	}
 	w.write(h)
 	if w.rand.IntN(4) == 0 {
-		w.storm(h)
+		w.retryStorm(h)
 	}
 	w.rest(5, 200)
 	w.write(h)
 	if w.rand.IntN(4) > 0 {
-		w.drop(h)
+		w.release(h)
 	}
 }

@@ -11,22 +11,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// probe knows when the cluster, or this machine, was not able to do anything. It renews a hold at each node again and again, with
-// plain requests that have nothing to do with the client package. So it can be told whether a client lost something although there were servers
-// that could have renewed it.
+// probe detects periods in which the cluster or this machine made no progress. It keeps renewing a
+// lease at each node with plain HTTP requests. If the Go client loses a lease, the probe shows
+// whether any node could have renewed it.
 type probe struct {
 	over  chan struct{}
 	group sync.WaitGroup
 
-	mu     sync.Mutex // guards what follows
-	last   time.Time  // a renewal succeeded, at whichever node
-	gaps   []gap      // between two of them, if they are worth mentioning
+	mu     sync.Mutex // guards the fields below
+	last   time.Time  // the latest successful renewal at any node
+	gaps   []gap      // pauses between successful renewals that exceed minGap
 	served int
 }
 
 type gap struct{ from, to time.Time }
 
-const gapWorthMentioning = 20 * time.Millisecond
+const minGap = 20 * time.Millisecond
 
 func startProbe(c *cluster) *probe {
 	p := &probe{over: make(chan struct{}), last: time.Now()}
@@ -47,7 +47,7 @@ func (p *probe) watch(n *node) {
 				p.success()
 			}
 			if p.isOver(30 * time.Millisecond) {
-				_ = n.call("DELETE", lock+"?key="+key, "", nil) // or it expires
+				_ = n.call("DELETE", lock+"?key="+key, "", nil) // otherwise the lease expires
 				return
 			}
 		}
@@ -57,7 +57,7 @@ func (p *probe) watch(n *node) {
 	}
 }
 
-// isOver waits for the end for so long.
+// isOver waits at most wait for the probe to be stopped.
 func (p *probe) isOver(wait time.Duration) bool {
 	select {
 	case <-p.over:
@@ -71,14 +71,14 @@ func (p *probe) success() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if now.Sub(p.last) > gapWorthMentioning {
+	if now.Sub(p.last) > minGap {
 		p.gaps = append(p.gaps, gap{p.last, now})
 	}
 	p.last = now
 	p.served++
 }
 
-// longest is the longest time without a success that touches the last so many seconds.
+// longest returns the longest gap that overlaps the most recent period of length last.
 func (p *probe) longest(last time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,7 +97,7 @@ func (p *probe) stop() {
 	p.group.Wait()
 }
 
-func TestProbeTellsGaps(t *testing.T) {
+func TestProbeReportsLongestGap(t *testing.T) {
 	now := time.Now()
 	p := &probe{last: now, gaps: []gap{{now.Add(-60 * time.Second), now.Add(-40 * time.Second)}, {now.Add(-12 * time.Second), now.Add(-10 * time.Second)}}}
 	for last, want := range map[time.Duration]time.Duration{time.Second: 0, 11 * time.Second: 2 * time.Second, time.Minute: 20 * time.Second} {
