@@ -35,6 +35,7 @@ func checkHistory(h *history) []string {
 	checkHolders(h.ops, known, v)
 	checkTTLs(h.ops, v)
 	checkResponses(h, v)
+	checkRedis(h.redis, v)
 	return v.wrong
 }
 

@@ -151,6 +151,7 @@ func (n *node) start(wrap ...string) error {
 
 func (n *node) argvLocked() []string {
 	listen, _ := n.c.net.clientAddr(n.index)
+	redis, _ := n.c.net.redisAddr(n.index)
 	peer, advertise := n.c.net.peerAddr(n.index)
 	certs := filepath.Join(n.c.dir, "certs", n.name)
 	argv := []string{
@@ -158,6 +159,7 @@ func (n *node) argvLocked() []string {
 		"--cluster-listen", peer, "--cluster-cert", certs + ".pem", "--cluster-key", certs + "-key.pem",
 		"--cluster-ca", filepath.Join(n.c.dir, "certs", "ca.pem"), "--log-format", "json", "--quiet",
 		"--max-connections-per-ip", "5000", "--snapshot-size", "64KiB", "--shutdown-timeout", "20s",
+		"--redis-listen", redis,
 	}
 	if n.joins != "" {
 		return append(argv, "--join", n.joins, "--cluster-advertise", advertise)
@@ -255,6 +257,7 @@ func (n *node) call(method, path, body string, into any) error {
 // view is a node's response to GET /v1/cluster.
 type view struct {
 	Name, Leader string
+	Level        uint32 // the cluster version
 	Members      []struct {
 		Name     string
 		Voter    bool

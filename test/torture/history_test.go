@@ -99,6 +99,9 @@ type history struct {
 	mu     sync.Mutex // guards the fields below
 	ops    []*op
 	events []event
+	// redis has leases that their clients still update. Read it only after the workload has
+	// stopped.
+	redis []*redisLease
 }
 
 func newHistory() *history { return &history{start: time.Now()} }
@@ -111,6 +114,12 @@ func (h *history) add(o *op) {
 	defer h.mu.Unlock()
 	o.N = len(h.ops)
 	h.ops = append(h.ops, o)
+}
+
+func (h *history) addRedis(l *redisLease) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.redis = append(h.redis, l)
 }
 
 // soFar returns the ops that have completed.
@@ -139,7 +148,11 @@ func (h *history) put(e event) {
 func (h *history) save(dir string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return errors.Join(writeLines(dir+"/history.jsonl", h.ops), writeLines(dir+"/faults.jsonl", h.events))
+	return errors.Join(
+		writeLines(dir+"/history.jsonl", h.ops),
+		writeLines(dir+"/redis.jsonl", h.redis),
+		writeLines(dir+"/faults.jsonl", h.events),
+	)
 }
 
 func writeLines[T any](path string, lines []T) (err error) {
@@ -163,8 +176,12 @@ func loadHistory(dir string) (*history, error) {
 	if err != nil {
 		return nil, err
 	}
+	redis, err := readLines[*redisLease](dir + "/redis.jsonl")
+	if err != nil {
+		return nil, err
+	}
 	events, err := readLines[event](dir + "/faults.jsonl")
-	return &history{ops: ops, events: events}, err
+	return &history{ops: ops, redis: redis, events: events}, err
 }
 
 func readLines[T any](path string) ([]T, error) {

@@ -23,6 +23,7 @@ type network interface {
 	// clients reach it.
 	peerAddr(node int) (listen, advertise string)
 	clientAddr(node int) (listen, dial string)
+	redisAddr(node int) (listen, dial string)
 	// started reports the PID of the node's new process.
 	started(node, pid int)
 	// disturb starts a network fault. end stops it and returns the number of packets or reads that
@@ -155,6 +156,10 @@ func (n *namespaces) peerAddr(node int) (listen, advertise string) {
 
 func (n *namespaces) clientAddr(node int) (listen, dial string) {
 	return n.address(node) + ":7333", n.address(node) + ":7333"
+}
+
+func (n *namespaces) redisAddr(node int) (listen, dial string) {
+	return n.address(node) + ":6379", n.address(node) + ":6379"
 }
 
 func (*namespaces) started(int, int) {}

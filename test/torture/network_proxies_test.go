@@ -30,6 +30,14 @@ type proxies struct {
 	closed bool
 }
 
+// The ports of a node, in the order of proxies.ports.
+const (
+	peerPort = iota
+	httpPort
+	redisPort
+	portsPerNode
+)
+
 // proxy forwards connections to one port of a node.
 type proxy struct {
 	node    int
@@ -46,8 +54,8 @@ type activeDisturbance struct {
 
 func newLoopback(nodes int) (network, error) {
 	p := &proxies{pids: map[int]int{}, active: map[*activeDisturbance]bool{}, conns: map[net.Conn]bool{}}
-	for i, backend := range harness.FreeAddresses(nodes * 2) {
-		d, err := newProxy(i/2, i%2 == 1, backend)
+	for i, backend := range harness.FreeAddresses(nodes * portsPerNode) {
+		d, err := newProxy(i/portsPerNode, i%portsPerNode != peerPort, backend)
 		if err != nil {
 			return nil, errors.Join(err, p.close())
 		}
@@ -67,15 +75,14 @@ func newProxy(node int, clients bool, backend string) (*proxy, error) {
 
 func (*proxies) wrap(int) []string { return nil }
 
-func (p *proxies) peerAddr(node int) (listen, advertise string) {
-	d := p.ports[node*2]
+func (p *proxies) addr(node, port int) (backend, front string) {
+	d := p.ports[node*portsPerNode+port]
 	return d.backend, d.front.Addr().String()
 }
 
-func (p *proxies) clientAddr(node int) (listen, dial string) {
-	d := p.ports[node*2+1]
-	return d.backend, d.front.Addr().String()
-}
+func (p *proxies) peerAddr(node int) (listen, advertise string) { return p.addr(node, peerPort) }
+func (p *proxies) clientAddr(node int) (listen, dial string)    { return p.addr(node, httpPort) }
+func (p *proxies) redisAddr(node int) (listen, dial string)     { return p.addr(node, redisPort) }
 
 func (p *proxies) started(node, pid int) {
 	p.mu.Lock()

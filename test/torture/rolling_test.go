@@ -14,6 +14,7 @@ import (
 func TestRollingRestart(t *testing.T) {
 	r := newTestRun(t)
 	load := startLoad(r.clients, smallSize, r.seed)
+	redis := startRedis(r)
 	time.Sleep(500 * time.Millisecond) // some requests before the first restart
 	for range 2 {
 		for _, n := range r.c.nodes {
@@ -30,7 +31,17 @@ func TestRollingRestart(t *testing.T) {
 			r.history.impaired(n.name, "restarted, recovered", false)
 		}
 	}
+	err := eventually(2*time.Minute, func() error {
+		if missing := redis.shortfalls(0.5); len(missing) > 0 {
+			return fmt.Errorf("%q", missing)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Errorf("insufficient coverage: %v", err)
+	}
 	load.stop()
+	redis.stop()
 	r.checkConvergence()
 	r.checkDisks()
 	lin := r.checkAll(load)
@@ -41,5 +52,5 @@ func TestRollingRestart(t *testing.T) {
 	if s.grants < 20 || s.queueGrants < 2 || s.renewals < 2 {
 		t.Errorf("insufficient coverage: got %d grants, %d from the queue and %d renewals, want 20, 2 and 2", s.grants, s.queueGrants, s.renewals)
 	}
-	fmt.Printf("rolling restart: %s\n%s\n", s, lin)
+	fmt.Printf("rolling restart: %s\n%s\n%s\n", s, lin, redis)
 }

@@ -146,11 +146,13 @@ func TestTorture(t *testing.T) {
 	}
 	inj := newInjector(r.c, r.clients, r.seed, min(3, max(1, *minutes/4)), missing)
 	load := startLoad(r.clients, fullSize, r.seed)
+	redis := startRedis(r)
 	runs := startCommands(r)
 	time.Sleep(time.Second) // some requests before the first fault
 	total := time.Duration(*minutes * float64(time.Minute))
 	shortfalls := func() []string {
-		return slices.Concat(r.coverage(load, inj).shortfalls(*minutes), inj.shortfalls(), runs.shortfalls(*minutes))
+		return slices.Concat(r.coverage(load, inj).shortfalls(*minutes), inj.shortfalls(), runs.shortfalls(*minutes),
+			redis.shortfalls(*minutes))
 	}
 	// A slow machine gets more time to reach the minimum coverage.
 	for end, limit := time.Now().Add(total), time.Now().Add(8*total); time.Now().Before(end) || len(shortfalls()) > 0 && time.Now().Before(limit); {
@@ -159,11 +161,13 @@ func TestTorture(t *testing.T) {
 	}
 	time.Sleep(2 * time.Second) // some requests after the last fault
 	load.stop()
+	redis.stop()
 	runs.stop()
 	inj.recovering.Wait()
 	r.checkConvergence()
 	r.checkDisks()
 	r.checkAndReport(load, inj)
+	fmt.Println(redis)
 	runs.check()
 	for _, w := range shortfalls() {
 		t.Errorf("insufficient coverage: %s", w)
