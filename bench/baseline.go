@@ -23,9 +23,9 @@ import (
 // just then, for this work.
 func yardstick() *System {
 	return &System{
-		Name: "a bare Go server", Kept: "no", Settings: "a goroutine for each connection, a mutex and a map; HTTP, but no deadlines, no log, no tokens ([yardstick.go](../bench/yardstick.go))",
+		Name: "a bare Go server", Durable: "no", Settings: "a goroutine for each connection, a mutex and a map; HTTP, but no deadlines, no log, no tokens ([yardstick.go](../bench/yardstick.go))",
 		start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startYardstick(h)
+			s, err := startBaseline(h)
 			if err != nil {
 				return nil, err
 			}
@@ -37,9 +37,9 @@ func yardstick() *System {
 // yardstickRedis is the same for clients of Redis.
 func yardstickRedis() *System {
 	return &System{
-		Name: "a bare Go server as Redis", Kept: "no", Settings: "the same server in Redis' protocol; client as for Redis",
+		Name: "a bare Go server as Redis", Durable: "no", Settings: "the same server in Redis' protocol; client as for Redis",
 		start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startYardstick(h)
+			s, err := startBaseline(h)
 			if err != nil {
 				return nil, err
 			}
@@ -49,10 +49,10 @@ func yardstickRedis() *System {
 	}
 }
 
-// yardstickAt is set in the process that is the yardstick: the address that it serves.
-const yardstickAt = "DOUBLEDUTCH_BENCH_YARDSTICK"
+// baselineEnv makes this program act as the baseline server, at the address that it holds.
+const baselineEnv = "DOUBLEDUTCH_BENCH_YARDSTICK"
 
-func startYardstick(h *host) (*service, error) {
+func startBaseline(h *host) (*service, error) {
 	at, err := address()
 	if err != nil {
 		return nil, err
@@ -61,25 +61,25 @@ func startYardstick(h *host) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := h.start("", "env", yardstickAt+"="+at, self); err != nil {
+	if err := h.start("", "env", baselineEnv+"="+at, self); err != nil {
 		return nil, err
 	}
 	s := &service{version: runtime.Version(), at: "http://" + at, redis: []string{at}}
-	s.dial = func(ctx context.Context, _ int) (client, error) { return dialSeed(ctx, s.at) }
+	s.dial = func(ctx context.Context, _ int) (client, error) { return dialText(ctx, s.at) }
 	return s, nil
 }
 
-// becomeYardstick serves and does not return if this process is to be the yardstick.
-func becomeYardstick() {
-	at := os.Getenv(yardstickAt)
+// maybeServeBaseline runs the baseline server, and never returns, if baselineEnv is set.
+func maybeServeBaseline() {
+	at := os.Getenv(baselineEnv)
 	if at == "" {
 		return
 	}
-	fmt.Fprintln(os.Stderr, serveYardstick(at))
+	fmt.Fprintln(os.Stderr, serveBaseline(at))
 	os.Exit(1)
 }
 
-func serveYardstick(at string) error {
+func serveBaseline(at string) error {
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return err
@@ -94,10 +94,10 @@ func serveYardstick(at string) error {
 	}
 }
 
-// serve answers the requests of a connection until it ends, or something comes that no client here sends.
+// serve handles a connection until it closes.
 func (t *table) serve(nc net.Conn) {
 	defer func() { _ = nc.Close() }()
-	in, words, answer := bufio.NewReader(nc), [][]byte(nil), []byte(nil)
+	in, args, response := bufio.NewReader(nc), [][]byte(nil), []byte(nil)
 	for {
 		if _, err := in.Peek(1); err != nil {
 			return
@@ -105,26 +105,26 @@ func (t *table) serve(nc net.Conn) {
 		request, _ := in.Peek(in.Buffered())
 		n := 0
 		if request[0] == '*' {
-			if words, n = redisWords(request, words[:0]); n > 0 {
-				answer = t.redis(words, answer[:0])
+			if args, n = parseRESP(request, args[:0]); n > 0 {
+				response = t.redis(args, response[:0])
 			}
 		} else if end := bytes.Index(request, []byte("\r\n\r\n")); end >= 0 {
-			n, answer = end+4, t.http(request[:end], answer[:0])
+			n, response = end+4, t.http(request[:end], response[:0])
 		}
-		if n == 0 { // the rest is still to come
+		if n == 0 { // the request is incomplete
 			if _, err := in.Peek(len(request) + 1); err != nil {
 				return
 			}
 			continue
 		}
 		_, _ = in.Discard(n)
-		if _, err := nc.Write(answer); err != nil {
+		if _, err := nc.Write(response); err != nil {
 			return
 		}
 	}
 }
 
-// http answers GET /getLock/{name} and GET /releaseLock/{name}/{key}.
+// http handles GET /getLock/{name} and GET /releaseLock/{name}/{key}.
 func (t *table) http(request, out []byte) []byte {
 	_, path, _ := bytes.Cut(request, []byte("/"))
 	path, _, _ = bytes.Cut(path, []byte(" "))
@@ -141,8 +141,8 @@ func (t *table) http(request, out []byte) []byte {
 	return append(out, body...)
 }
 
-// redisWords reads a command of Redis' protocol, which takes the first n bytes of b; 0: it is not whole.
-func redisWords(b []byte, words [][]byte) (_ [][]byte, n int) {
+// parseRESP parses the command at the start of b. n is its size, or 0 if it is incomplete.
+func parseRESP(b []byte, args [][]byte) (_ [][]byte, n int) {
 	number := func() int {
 		end := bytes.IndexByte(b[n:], '\n')
 		if end < 1 {
@@ -154,30 +154,30 @@ func redisWords(b []byte, words [][]byte) (_ [][]byte, n int) {
 	}
 	count := number()
 	if count < 0 {
-		return words, 0
+		return args, 0
 	}
 	for range count {
 		size := number()
 		if size < 0 || n+size+2 > len(b) {
-			return words, 0
+			return args, 0
 		}
-		words = append(words, b[n:n+size])
+		args = append(args, b[n:n+size])
 		n += size + 2
 	}
-	return words, n
+	return args, n
 }
 
 // redis answers SET with NX, and the scripts of bsm/redislock, which it tells apart by the number of their arguments.
-func (t *table) redis(words [][]byte, out []byte) []byte {
+func (t *table) redis(args [][]byte, out []byte) []byte {
 	done := true
-	switch string(bytes.ToUpper(words[0])) {
+	switch string(bytes.ToUpper(args[0])) {
 	case "HELLO":
 		return append(out, "-ERR unknown command 'HELLO'\r\n"...)
 	case "SET":
-		done = t.try(string(words[1]), string(words[2]))
+		done = t.try(string(args[1]), string(args[2]))
 	case "EVALSHA", "EVAL":
-		name, key := string(words[3]), string(words[4])
-		switch len(words) {
+		name, key := string(args[3]), string(args[4])
+		switch len(args) {
 		case 5:
 			done = t.release(name, key)
 		case 6:
@@ -199,19 +199,19 @@ func (t *table) redis(words [][]byte, out []byte) []byte {
 	return append(out, "+OK\r\n"...)
 }
 
-// table holds the locks that are taken.
+// table holds the locks that are held.
 type table struct {
-	mu    sync.Mutex // guards locks and what is in them
+	mu    sync.Mutex // guards locks and their fields
 	locks map[string]*lock
 }
 
-// lock is one that somebody has.
+// lock is a held lock and its queue.
 type lock struct {
 	key     string
 	waiting []chan string
 }
 
-// try takes the lock under a key if it is free.
+// try acquires the lock with the given lock key if it is free.
 func (t *table) try(name, key string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -230,7 +230,7 @@ func (t *table) holds(name, key string) bool {
 	return l != nil && l.key == key
 }
 
-// take returns the key of the lock when it is its caller's turn.
+// take waits for the lock and returns its lock key.
 func (t *table) take(name string) string {
 	key := rand.Text() + "ABCDEF"
 	t.mu.Lock()
@@ -246,7 +246,7 @@ func (t *table) take(name string) string {
 	return <-turn
 }
 
-// release gives the lock to the next in the queue, or up.
+// release passes the lock to the next waiter, or frees it.
 func (t *table) release(name, key string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -264,13 +264,13 @@ func (t *table) release(name, key string) bool {
 	return true
 }
 
-// seedClient speaks the seed interface on one connection: to the yardstick, and to us where the two are compared.
-type seedClient struct {
+// textClient uses the text API (/getLock) over one connection.
+type textClient struct {
 	conn *loadgen.Conn
 	out  []byte
 }
 
-func dialSeed(ctx context.Context, at string) (client, error) {
+func dialText(ctx context.Context, at string) (client, error) {
 	e, err := loadgen.NewEndpoint(at, nil)
 	if err != nil {
 		return nil, err
@@ -279,10 +279,10 @@ func dialSeed(ctx context.Context, at string) (client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &seedClient{conn: c}, nil
+	return &textClient{conn: c}, nil
 }
 
-func (c *seedClient) get(parts ...string) (string, error) {
+func (c *textClient) get(parts ...string) (string, error) {
 	c.out = append(c.out[:0], "GET "...)
 	for _, p := range parts {
 		c.out = append(c.out, p...)
@@ -294,22 +294,22 @@ func (c *seedClient) get(parts ...string) (string, error) {
 	return string(a.Body), err
 }
 
-func (c *seedClient) lock(_ context.Context, name string) (held, error) {
+func (c *textClient) lock(_ context.Context, name string) (held, error) {
 	key, err := c.get("/getLock/", name, "?timeout=-1")
-	return &seedHeld{c, name, key}, err
+	return &textHeld{c, name, key}, err
 }
 
-func (c *seedClient) close() { c.conn.Close() }
+func (c *textClient) close() { c.conn.Close() }
 
-type seedHeld struct {
-	c         *seedClient
+type textHeld struct {
+	c         *textClient
 	name, key string
 }
 
-func (h *seedHeld) unlock(context.Context) error {
-	said, err := h.c.get("/releaseLock/", h.name, "/", h.key)
-	if err == nil && said != "released" {
-		err = errors.New("not released: " + said)
+func (h *textHeld) unlock(context.Context) error {
+	body, err := h.c.get("/releaseLock/", h.name, "/", h.key)
+	if err == nil && body != "released" {
+		err = errors.New("release failed: " + body)
 	}
 	return err
 }

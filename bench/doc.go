@@ -1,16 +1,17 @@
-// Command bench does the same lock work with DoubleDutch and with those whom people use for locks today, one after the other in
-// one run on one machine, and writes what it measured into docs/reference/performance.md and docs/plots.
+// Command bench runs the same lock workloads against DoubleDutch, Redis, etcd, PostgreSQL, MariaDB
+// and ZooKeeper, in one run on one machine. It writes the results to docs/reference/performance.md
+// and docs/plots.
 //
-// It is a module of its own, so that the clients of the others are no dependencies of the product. It starts and stops all
-// servers itself, from the distribution's packages or, etcd, from the Go module proxy, on free ports of the loopback
-// interface and in a directory that is removed in the end.
+// A run has two parts. The first (ratios.go) compares DoubleDutch with Redis through identical
+// minimal clients. The second (peers.go) uses each system through its usual client library. With
+// -scale, the command instead measures how one durable node behaves with up to a million locks.
+// With -beside, it compares the server's CPU time with that of another DoubleDutch binary.
 //
-// The clients share the machine with the servers, and some of them cost more than their server does: compare servers by their
-// CPU time. Each of the others is used through the client library that its users use; DoubleDutch through HTTP, by hand, through its
-// Go client, and through the client of Redis.
+// The command starts and stops all servers itself, on free loopback ports and in a temporary
+// directory. It builds DoubleDutch and etcd from source, and takes the others from the
+// distribution's packages. It is a separate module so that their client libraries do not become
+// dependencies of the server.
 //
-// Machines differ, and so does one machine from hour to hour. One of the servers is therefore a yardstick: the least that a lock server in Go can be.
-// The price of a lock beside Redis is measured with plain clients of our own, which are the same for all servers.
-//
-// With -scale it measures DoubleDutch alone, with much of everything: how a durable node grows from a thousand held locks to a million.
+// The clients share the machine with the servers, and some use more CPU than their server does.
+// Server CPU time is therefore the fairest figure for comparing servers.
 package main

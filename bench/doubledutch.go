@@ -16,21 +16,21 @@ import (
 
 func doubledutchVolatile() *System {
 	return &System{
-		Name: "DoubleDutch, volatile", Ours: true, Kept: "no", Settings: "`serve --volatile`",
+		Name: "DoubleDutch, volatile", Ours: true, Durable: "no", Settings: "`serve --volatile`",
 		start: func(ctx context.Context, h *host) (*service, error) { return startDoubledutch(ctx, h, 1, "--volatile") },
 	}
 }
 
 func doubledutchDurable() *System {
 	return &System{
-		Name: "DoubleDutch, one node", Ours: true, Kept: "yes", Settings: "`serve`; each answer after its sync",
+		Name: "DoubleDutch, one node", Ours: true, Durable: "yes", Settings: "`serve`; each answer after its sync",
 		start: func(ctx context.Context, h *host) (*service, error) { return startDoubledutch(ctx, h, 1) },
 	}
 }
 
 func doubledutchThree() *System {
 	return &System{
-		Name: "DoubleDutch, three nodes", Ours: true, Kept: "yes, on two of three", Settings: "three times `serve`; clients spread over the nodes",
+		Name: "DoubleDutch, three nodes", Ours: true, Durable: "yes, on two of three", Settings: "three times `serve`; clients spread over the nodes",
 		start: func(ctx context.Context, h *host) (*service, error) { return startDoubledutch(ctx, h, 3) },
 	}
 }
@@ -41,14 +41,14 @@ func startDoubledutch(ctx context.Context, h *host, nodes int, flags ...string) 
 	if err != nil {
 		return nil, err
 	}
-	doors, peers, redis := all[:nodes], all[nodes:2*nodes], all[2*nodes:]
+	clientAddrs, peers, redis := all[:nodes], all[nodes:2*nodes], all[2*nodes:]
 	var members []string
 	for i, peer := range peers {
 		members = append(members, fmt.Sprintf("n%d=%s", i, peer))
 	}
 	var endpoints []*loadgen.Endpoint
-	for i, door := range doors {
-		args := append([]string{program, "serve", "--listen", door, "--redis-listen", redis[i], "--log-level", "error", "--quiet"}, flags...)
+	for i, clientAddr := range clientAddrs {
+		args := append([]string{program, "serve", "--listen", clientAddr, "--redis-listen", redis[i], "--log-level", "error", "--quiet"}, flags...)
 		if len(flags) == 0 {
 			args = append(args, "--data-dir", filepath.Join(h.dir, fmt.Sprint("data", i)))
 		}
@@ -58,7 +58,7 @@ func startDoubledutch(ctx context.Context, h *host, nodes int, flags ...string) 
 		if err := h.start("", args...); err != nil {
 			return nil, err
 		}
-		e, err := loadgen.NewEndpoint("http://"+door, nil)
+		e, err := loadgen.NewEndpoint("http://"+clientAddr, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -77,13 +77,13 @@ func startDoubledutch(ctx context.Context, h *host, nodes int, flags ...string) 
 	}})
 }
 
-// doubledutchClient speaks HTTP on one connection.
+// doubledutchClient uses the HTTP API over one connection.
 type doubledutchClient struct {
 	conn *loadgen.Conn
 	out  []byte
 }
 
-// ttl is the lifetime of locks that expire on their own.
+// ttl is the TTL of all leases and sessions.
 const ttl = 30 * time.Second
 
 func (c *doubledutchClient) lock(_ context.Context, name string) (held, error) {
@@ -93,14 +93,14 @@ func (c *doubledutchClient) lock(_ context.Context, name string) (held, error) {
 	if err != nil {
 		return nil, err
 	}
-	var grant struct{ Token int64 } // every client of the others reads its answers, too
+	var grant struct{ Token int64 } // Parse the response, as the other systems' clients do.
 	if err := json.Unmarshal(a.Body, &grant); err != nil || a.Status != 200 || grant.Token == 0 {
-		return nil, fmt.Errorf("no grant: %d %s", a.Status, a.Body)
+		return nil, fmt.Errorf("acquire failed: %d %s", a.Status, a.Body)
 	}
 	return h, nil
 }
 
-func (c *doubledutchClient) post(path, body string) (loadgen.Answer, error) {
+func (c *doubledutchClient) post(path, body string) (loadgen.Response, error) {
 	c.out = append(append(append(c.out[:0], "POST "...), path...), " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: "...)
 	c.out = append(append(strconv.AppendInt(c.out, int64(len(body)), 10), "\r\n\r\n"...), body...)
 	return c.conn.Do(c.out, true)
@@ -119,7 +119,7 @@ func (h *doubledutchHeld) unlock(context.Context) error {
 	c.out = append(append(c.out, h.key...), "\r\n\r\n"...)
 	a, err := c.conn.Do(c.out, true)
 	if err == nil && a.Status != 200 {
-		err = fmt.Errorf("not released: %d %s", a.Status, a.Body)
+		err = fmt.Errorf("release failed: %d %s", a.Status, a.Body)
 	}
 	return err
 }
@@ -127,7 +127,7 @@ func (h *doubledutchHeld) unlock(context.Context) error {
 func (h *doubledutchHeld) renew(context.Context) error {
 	a, err := h.c.post("/v1/locks/"+h.name+"/renew", `{"key":"`+h.key+`"}`)
 	if err == nil && a.Status != 200 {
-		err = fmt.Errorf("not renewed: %d %s", a.Status, a.Body)
+		err = fmt.Errorf("renewal failed: %d %s", a.Status, a.Body)
 	}
 	return err
 }

@@ -6,11 +6,11 @@ import (
 	ddclient "github.com/doubledutch-lock/doubledutch/client"
 )
 
-// The same server as above through the Go client, which is how most will use it: what a client does beyond sending a request and
-// reading the answer is in it, as it is in those of the others.
-func doubledutchClientOne() *System {
+// doubledutchGoClient is one durable node, used through the Go client. Like the figures of the
+// other systems, its figures include the overhead of a full client library.
+func doubledutchGoClient() *System {
 	return &System{
-		Name: "DoubleDutch, Go client", Ours: true, Kept: "yes", Settings: "one node, by the package `client`",
+		Name: "DoubleDutch, Go client", Ours: true, Durable: "yes", Settings: "one node, by the package `client`",
 		start: func(ctx context.Context, h *host) (*service, error) {
 			s, err := startDoubledutch(ctx, h, 1)
 			if err != nil {
@@ -40,7 +40,7 @@ func (c *goClient) lock(ctx context.Context, name string) (held, error) {
 
 func (c *goClient) close() { _ = c.client.Close() }
 
-// goLease renews itself.
+// goLease is renewed by the client.
 type goLease struct{ *ddclient.Lease }
 
 func (l goLease) unlock(ctx context.Context) error { return l.Unlock(ctx) }

@@ -15,14 +15,14 @@ import (
 
 func etcdOne() *System {
 	return &System{
-		Name: "etcd, one node", Kept: "yes", Settings: "defaults; clientv3 with concurrency.Mutex, a session for each client",
+		Name: "etcd, one node", Durable: "yes", Settings: "defaults; clientv3 with concurrency.Mutex, a session for each client",
 		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 1) },
 	}
 }
 
 func etcdThree() *System {
 	return &System{
-		Name: "etcd, three nodes", Kept: "yes, on two of three", Settings: "defaults; client as above, clients spread over the nodes",
+		Name: "etcd, three nodes", Durable: "yes, on two of three", Settings: "defaults; client as above, clients spread over the nodes",
 		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 3) },
 	}
 }
@@ -32,22 +32,22 @@ func startEtcd(ctx context.Context, h *host, nodes int) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	doors, peers := all[:nodes], all[nodes:]
+	clientAddrs, peers := all[:nodes], all[nodes:]
 	var members []string
 	for i, peer := range peers {
 		members = append(members, fmt.Sprintf("n%d=http://%s", i, peer))
 	}
 	program := filepath.Join(h.shared, "etcd")
 	for i := range nodes {
-		door, peer := "http://"+doors[i], "http://"+peers[i]
+		clientAddr, peer := "http://"+clientAddrs[i], "http://"+peers[i]
 		err := h.start("", program, "--name", fmt.Sprint("n", i), "--data-dir", filepath.Join(h.dir, fmt.Sprint("data", i)),
-			"--listen-client-urls", door, "--advertise-client-urls", door, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+			"--listen-client-urls", clientAddr, "--advertise-client-urls", clientAddr, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--initial-cluster", strings.Join(members, ","), "--log-level", "error")
 		if err != nil {
 			return nil, err
 		}
 	}
-	s, err := h.await(ctx, &service{dial: func(ctx context.Context, id int) (client, error) { return dialEtcd(ctx, doors[id%nodes]) }})
+	s, err := h.await(ctx, &service{dial: func(ctx context.Context, id int) (client, error) { return dialEtcd(ctx, clientAddrs[id%nodes]) }})
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +57,8 @@ func startEtcd(ctx context.Context, h *host, nodes int) (*service, error) {
 	return s, err
 }
 
-func dialEtcd(ctx context.Context, door string) (client, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{door}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+func dialEtcd(ctx context.Context, clientAddr string) (client, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{clientAddr}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
 	}

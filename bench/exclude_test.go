@@ -13,12 +13,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	becomeYardstick()
+	maybeServeBaseline()
 	os.Exit(m.Run())
 }
 
-// TestLocksExclude shows that what is measured are locks: in the way in which each system is used here, nobody has one while
-// somebody else has it. A system that is not installed is skipped.
+// TestLocksExclude checks that each system provides mutual exclusion in the way in which the
+// benchmark uses it. Systems that are not installed are skipped.
 func TestLocksExclude(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds etcd and starts every system: make bench-test")
@@ -51,29 +51,30 @@ func TestLocksExclude(t *testing.T) {
 				t.Fatal(err)
 			}
 			if service.version == "" || h.memory() <= 0 {
-				t.Errorf("version %q, %d bytes of memory", service.version, h.memory())
+				t.Errorf("got version %q and %d bytes of memory, want both to be known", service.version, h.memory())
 			}
 			b := &bench{host: h, service: service}
-			clients, hangUp, err := b.dial(ctx, 6)
+			clients, closeAll, err := b.dial(ctx, 6)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer hangUp()
+			defer closeAll()
 			before := h.cpu()
 			if err := exclude(ctx, clients, 15); err != nil {
 				t.Error(err)
 			}
 			if h.cpu() < before {
-				t.Error("the servers' CPU time went back")
+				t.Error("the servers' CPU time decreased")
 			}
 		})
 	}
 	t.Logf("%d of %d systems were skipped", skipped, len(systems()))
 }
 
-// exclude lets every client have the lock so many times, and says when two of them had it at once.
+// exclude makes every client acquire one lock the given number of times, and returns an error if
+// two clients ever hold it together.
 func exclude(ctx context.Context, clients []client, times int) error {
-	var inside, intruders, turns atomic.Int64
+	var inside, overlaps, turns atomic.Int64
 	errs := make([]error, len(clients))
 	var wg sync.WaitGroup
 	for i, c := range clients {
@@ -85,10 +86,10 @@ func exclude(ctx context.Context, clients []client, times int) error {
 					return
 				}
 				if inside.Add(1) > 1 {
-					intruders.Add(1)
+					overlaps.Add(1)
 				}
 				turns.Add(1)
-				time.Sleep(time.Millisecond) // so that somebody who can come in does
+				time.Sleep(time.Millisecond) // give a second holder time to show up
 				inside.Add(-1)
 				if errs[i] = lock.unlock(ctx); errs[i] != nil {
 					return
@@ -97,42 +98,43 @@ func exclude(ctx context.Context, clients []client, times int) error {
 		})
 	}
 	wg.Wait()
-	if n := intruders.Load(); n > 0 {
-		errs = append(errs, fmt.Errorf("%d times somebody came in while another one had the lock", n))
+	if n := overlaps.Load(); n > 0 {
+		errs = append(errs, fmt.Errorf("two clients held the lock together %d times", n))
 	}
 	if want := int64(len(clients) * times); errors.Join(errs...) == nil && turns.Load() != want {
-		errs = append(errs, fmt.Errorf("%d turns of %d", turns.Load(), want))
+		errs = append(errs, fmt.Errorf("got %d grants, want %d", turns.Load(), want))
 	}
 	return errors.Join(errs...)
 }
 
-// open is a lock that excludes nobody; real is one of this process.
-type open struct{}
+// noLock excludes no one, and mutexLock is a correct in-process lock.
+type noLock struct{}
 
-func (open) lock(context.Context, string) (held, error) { return open{}, nil }
-func (open) unlock(context.Context) error               { return nil }
-func (open) close()                                     {}
+func (noLock) lock(context.Context, string) (held, error) { return noLock{}, nil }
+func (noLock) unlock(context.Context) error               { return nil }
+func (noLock) close()                                     {}
 
-type real struct{ sync.Mutex }
+type mutexLock struct{ sync.Mutex }
 
-func (r *real) lock(context.Context, string) (held, error) {
+func (r *mutexLock) lock(context.Context, string) (held, error) {
 	r.Lock()
 	return r, nil
 }
 
-func (r *real) unlock(context.Context) error {
+func (r *mutexLock) unlock(context.Context) error {
 	r.Unlock()
 	return nil
 }
 
-func (*real) close() {}
+func (*mutexLock) close() {}
 
-// TestExclude shows that the test above can fail, and that it does not when all is well.
-func TestExclude(t *testing.T) {
-	if err := exclude(t.Context(), []client{open{}, open{}, open{}, open{}}, 20); err == nil {
-		t.Error("nobody was seen inside an open lock")
+// TestExcludeDetectsOverlaps checks that exclude fails for a broken lock and passes for a correct
+// one.
+func TestExcludeDetectsOverlaps(t *testing.T) {
+	if err := exclude(t.Context(), []client{noLock{}, noLock{}, noLock{}, noLock{}}, 20); err == nil {
+		t.Error("got no error for a lock that excludes no one")
 	}
-	r := &real{}
+	r := &mutexLock{}
 	if err := exclude(t.Context(), []client{r, r, r}, 20); err != nil {
 		t.Error(err)
 	}

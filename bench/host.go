@@ -17,11 +17,11 @@ import (
 	"time"
 )
 
-// host is where the servers of one system run: their processes and their directory.
+// host owns the server processes and the directory of one system.
 type host struct {
-	dir    string         // of this system, removed by stop
-	shared string         // for what is built once for all
-	end    syscall.Signal // what ends the servers in order
+	dir    string         // removed by stop
+	shared string         // holds the binaries that all systems share
+	end    syscall.Signal // the signal for a graceful shutdown
 	procs  []*exec.Cmd
 	logs   []*os.File
 }
@@ -34,7 +34,8 @@ func newHost(shared string) (*host, error) {
 	return &host{dir: dir, shared: shared, end: syscall.SIGTERM}, os.Chmod(dir, 0o755)
 }
 
-// start starts a server. account is the user whom it runs as if this program is root, and that user exists; empty: the same.
+// start starts a server. If this program runs as root and the user named account exists, the server
+// runs as that user.
 func (h *host) start(account string, args ...string) error {
 	path, err := find(args[0])
 	if err != nil {
@@ -55,7 +56,7 @@ func (h *host) start(account string, args ...string) error {
 	return nil
 }
 
-// prepare runs a program to its end, and returns what it printed.
+// prepare runs a command to completion and returns its output.
 func (h *host) prepare(ctx context.Context, account string, args ...string) (string, error) {
 	path, err := find(args[0])
 	if err != nil {
@@ -72,7 +73,7 @@ func (h *host) prepare(ctx context.Context, account string, args ...string) (str
 	return strings.TrimSpace(string(out)), nil
 }
 
-// folder makes a directory that belongs to the account.
+// folder creates a directory that account owns.
 func (h *host) folder(account, name string) (string, error) {
 	path := filepath.Join(h.dir, name)
 	if err := os.Mkdir(path, 0o700); err != nil {
@@ -84,7 +85,8 @@ func (h *host) folder(account, name string) (string, error) {
 	return path, nil
 }
 
-// credential is that of an account, for those servers that refuse to run as root.
+// credential returns the credentials of account, for servers that refuse to run as root. It returns
+// nil if the user is not to be changed.
 func credential(account string) *syscall.Credential {
 	if account == "" || os.Getuid() != 0 {
 		return nil
@@ -101,10 +103,10 @@ func credential(account string) *syscall.Credential {
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 }
 
-// grace is how long a server has to stop: what it would still save is thrown away.
+// grace is how long a server may take to shut down before it is killed.
 const grace = 3 * time.Second
 
-// stop ends the servers and removes what they wrote.
+// stop stops the servers and removes their files.
 func (h *host) stop() {
 	var wg sync.WaitGroup
 	for i, cmd := range h.procs {
@@ -120,7 +122,7 @@ func (h *host) stop() {
 	_ = os.RemoveAll(h.dir)
 }
 
-// tail is the end of what the servers have printed, for when something went wrong.
+// tail returns the end of the servers' output, for error messages.
 func (h *host) tail() string {
 	var all strings.Builder
 	for _, log := range h.logs {
@@ -130,7 +132,7 @@ func (h *host) tail() string {
 	return all.String()
 }
 
-// address is a free one on the loopback interface.
+// address returns a free loopback address.
 func address() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -139,7 +141,7 @@ func address() (string, error) {
 	return l.Addr().String(), l.Close()
 }
 
-// addresses are n of them, which no two have in common.
+// addresses returns n distinct free loopback addresses.
 func addresses(n int) ([]string, error) {
 	var all []string
 	var open []io.Closer
@@ -158,18 +160,18 @@ func addresses(n int) ([]string, error) {
 	return all, nil
 }
 
-// port is that of an address.
+// port returns the port of an address.
 func port(address string) string {
 	_, p, _ := net.SplitHostPort(address)
 	return p
 }
 
-// patience is how long a server may take until it can be used.
-const patience = 90 * time.Second
+// startTimeout is how long a server may take to become usable.
+const startTimeout = 90 * time.Second
 
-// await tries until a client can take and give back a lock, and returns the service.
+// await waits until a client can acquire and release a lock, and returns s.
 func (h *host) await(ctx context.Context, s *service) (*service, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		err := try(ctx, s)
@@ -179,7 +181,7 @@ func (h *host) await(ctx context.Context, s *service) (*service, error) {
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("it does not come up: %w\n%s", err, h.tail())
+			return nil, fmt.Errorf("the server did not become ready: %w\n%s", err, h.tail())
 		}
 	}
 }

@@ -35,7 +35,7 @@ type options struct {
 }
 
 func main() {
-	becomeYardstick()
+	maybeServeBaseline()
 	o := options{clients: []int{1, 16, 64, 256}, waiters: 100, handoff: 32, locks: 50_000}
 	flag.IntVar(&o.rounds, "rounds", 3, "how often every system has its turn; what is told is the median")
 	flag.DurationVar(&o.time, "time", 1500*time.Millisecond, "how long each measurement lasts")
@@ -225,7 +225,7 @@ func measureAll(ctx context.Context, o *options, chosen []*System, shared string
 }
 
 // noteFailure keeps what went wrong for the page; the other systems go on.
-func (s *outcome) noteFailure(err error) {
+func (s *systemResult) noteFailure(err error) {
 	if err != nil {
 		s.Failures = append(s.Failures, err.Error())
 		fmt.Fprintln(os.Stderr, "       failed:", err)
@@ -233,7 +233,7 @@ func (s *outcome) noteFailure(err error) {
 }
 
 // turn starts a system, measures it and stops it.
-func (s *outcome) turn(ctx context.Context, o *options, shared string, work func(context.Context, *bench) error) error {
+func (s *systemResult) turn(ctx context.Context, o *options, shared string, work func(context.Context, *bench) error) error {
 	// When a client fails that has the lock, the others would wait for ever.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute+20*o.time)
 	defer cancel()
@@ -251,7 +251,7 @@ func (s *outcome) turn(ctx context.Context, o *options, shared string, work func
 }
 
 // space measures what held locks and waiters cost. What the servers grow by would say less after other work.
-func (s *outcome) space(ctx context.Context, o *options, b *bench) (err error) {
+func (s *systemResult) space(ctx context.Context, o *options, b *bench) (err error) {
 	if s.Wait, err = b.wait(ctx, o.waiters); err != nil {
 		return fmt.Errorf("wait: %w", err)
 	}
@@ -262,13 +262,13 @@ func (s *outcome) space(ctx context.Context, o *options, b *bench) (err error) {
 }
 
 // speed measures pairs and hand-offs.
-func (s *outcome) speed(ctx context.Context, o *options, b *bench) error {
+func (s *systemResult) speed(ctx context.Context, o *options, b *bench) error {
 	for _, n := range o.clients {
-		p, err := b.pairs(ctx, n)
+		p, err := b.cycles(ctx, n)
 		if err != nil {
 			return fmt.Errorf("pairs with %d clients: %w", n, err)
 		}
-		s.Pairs = append(s.Pairs, *p)
+		s.Cycles = append(s.Cycles, *p)
 	}
 	t, err := b.handoff(ctx, o.handoff)
 	if err != nil {

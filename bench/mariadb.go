@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 
-	_ "github.com/go-sql-driver/mysql" // registers itself
+	_ "github.com/go-sql-driver/mysql" // registers the driver
 )
 
 func mariadb() *System {
 	return &System{
-		Name: "MariaDB, GET_LOCK", Kept: "no", Settings: "`max_connections=500`; go-sql-driver/mysql with interpolateParams, a connection for each client",
+		Name: "MariaDB, GET_LOCK", Durable: "no", Settings: "`max_connections=500`; go-sql-driver/mysql with interpolateParams, a connection for each client",
 		programs: []string{"mariadbd", "mariadb-install-db"}, packages: []string{"mariadb-server"}, start: startMariadb,
 	}
 }
@@ -65,7 +65,7 @@ type mariadbClient struct {
 
 func (c *mariadbClient) lock(ctx context.Context, name string) (held, error) {
 	h := &mariadbHeld{c.conn, name}
-	return h, h.ask(ctx, "select get_lock(?, 3600)")
+	return h, h.call(ctx, "select get_lock(?, 3600)")
 }
 
 func (c *mariadbClient) close() {
@@ -78,10 +78,10 @@ type mariadbHeld struct {
 	name string
 }
 
-func (h *mariadbHeld) unlock(ctx context.Context) error { return h.ask(ctx, "select release_lock(?)") }
+func (h *mariadbHeld) unlock(ctx context.Context) error { return h.call(ctx, "select release_lock(?)") }
 
-// ask calls a function that answers with 1 when all is well.
-func (h *mariadbHeld) ask(ctx context.Context, query string) error {
+// call runs a query that returns 1 on success.
+func (h *mariadbHeld) call(ctx context.Context, query string) error {
 	var done sql.NullInt64
 	if err := h.conn.QueryRowContext(ctx, query, h.name).Scan(&done); err != nil {
 		return err

@@ -12,17 +12,17 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// pairsRun is one measurement of pairs: acquire and release of a lock that nobody else wants.
-type pairsRun struct {
+// cycleRun is one measurement of acquire/release cycles on uncontended locks.
+type cycleRun struct {
 	Clients   int     `json:"clients"`
 	PerSecond float64 `json:"per_second"`
-	ServerCPU float64 `json:"server_cpu_us"` // for a pair
-	ClientCPU float64 `json:"client_cpu_us"` // for a pair
+	ServerCPU float64 `json:"server_cpu_us"` // per cycle
+	ClientCPU float64 `json:"client_cpu_us"` // per cycle
 	P50       float64 `json:"acquire_p50_ms"`
 	P99       float64 `json:"acquire_p99_ms"`
 }
 
-// handoffRun is one measurement of a lock that goes round among many who wait for it.
+// handoffRun is one measurement of a lock that passes among many waiters.
 type handoffRun struct {
 	PerSecond float64 `json:"per_second"`
 	ServerCPU float64 `json:"server_cpu_us"`
@@ -32,7 +32,7 @@ type handoffRun struct {
 	Least     int64   `json:"least_served"`
 }
 
-// bench is a system that runs, and how long each measurement lasts.
+// bench is a running system, with the duration of its measurements.
 type bench struct {
 	host    *host
 	service *service
@@ -40,19 +40,19 @@ type bench struct {
 	time    time.Duration
 }
 
-// dialing is how many clients connect at a time.
-const dialing = 16
+// maxDials is the number of clients that connect concurrently.
+const maxDials = 16
 
-// dial makes n clients.
-func (b *bench) dial(ctx context.Context, n int) (clients []client, hangUp func(), err error) {
-	hangUp = func() {
+// dial creates n clients.
+func (b *bench) dial(ctx context.Context, n int) (clients []client, closeAll func(), err error) {
+	closeAll = func() {
 		var wg sync.WaitGroup
 		for _, c := range clients {
 			wg.Go(c.close)
 		}
 		wg.Wait()
 	}
-	all, errs, free := make([]client, n), make([]error, n), make(chan struct{}, dialing)
+	all, errs, free := make([]client, n), make([]error, n), make(chan struct{}, maxDials)
 	var wg sync.WaitGroup
 	for i := range n {
 		free <- struct{}{}
@@ -68,13 +68,13 @@ func (b *bench) dial(ctx context.Context, n int) (clients []client, hangUp func(
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		hangUp()
-		return nil, nil, fmt.Errorf("clients: %w", err)
+		closeAll()
+		return nil, nil, fmt.Errorf("connecting the clients: %w", err)
 	}
-	return clients, hangUp, nil
+	return clients, closeAll, nil
 }
 
-// window says what counts: nothing before the warm-up has passed, and nothing after the end.
+// window is the measured period, which follows the warm-up.
 type window struct {
 	open, over atomic.Bool
 	took       time.Duration
@@ -82,7 +82,7 @@ type window struct {
 	clientCPU  time.Duration
 }
 
-// watch opens and closes the window.
+// watch waits for the warm-up, opens the window, and closes it when the time is up.
 func (b *bench) watch(ctx context.Context, w *window) {
 	pause(ctx, b.warmUp)
 	server, own, begun := b.host.cpu(), ownCPU(), time.Now()
@@ -100,7 +100,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// record is what one client has counted.
+// record holds one client's results.
 type record struct {
 	times *hdrhistogram.Histogram
 	n     int64
@@ -120,7 +120,7 @@ func (r *record) add(d time.Duration) {
 	_ = r.times.RecordValue(min(int64(d), int64(time.Hour)))
 }
 
-// sum adds up what all have counted.
+// sum merges the records, and returns the highest and lowest count of any client.
 func sum(all []record) (total record, most, least int64) {
 	total.times = hdrhistogram.New(100, int64(time.Hour), 3)
 	least = all[0].n
@@ -135,41 +135,41 @@ func sum(all []record) (total record, most, least int64) {
 
 func milliseconds(ns int64) float64 { return float64(ns) / 1e6 }
 
-// per is a time for each of n, in microseconds.
+// per returns d divided by n, in microseconds.
 func per(d time.Duration, n int64) float64 {
 	return float64(d.Nanoseconds()) / 1e3 / float64(max(n, 1))
 }
 
-// names is how many different locks each client uses: ZooKeeper keeps a node for each for good.
-const names = 100
+// namesPerClient is small because ZooKeeper keeps a node for every lock name forever.
+const namesPerClient = 100
 
-// pairs lets n clients take and give back locks that nobody else wants.
-func (b *bench) pairs(ctx context.Context, n int) (*pairsRun, error) {
-	clients, hangUp, err := b.dial(ctx, n)
+// cycles runs acquire/release cycles with n clients on uncontended locks.
+func (b *bench) cycles(ctx context.Context, n int) (*cycleRun, error) {
+	clients, closeAll, err := b.dial(ctx, n)
 	if err != nil {
 		return nil, err
 	}
-	defer hangUp()
+	defer closeAll()
 	var w window
 	records := newRecords(n)
 	var wg sync.WaitGroup
 	for i, c := range clients {
-		wg.Go(func() { records[i].err = pairsOf(ctx, c, i, &w, &records[i]) })
+		wg.Go(func() { records[i].err = runCycles(ctx, c, i, &w, &records[i]) })
 	}
 	b.watch(ctx, &w)
 	wg.Wait()
 	total, _, _ := sum(records)
-	return &pairsRun{
+	return &cycleRun{
 		Clients: n, PerSecond: float64(total.n) / w.took.Seconds(),
 		ServerCPU: per(w.serverCPU, total.n), ClientCPU: per(w.clientCPU, total.n),
 		P50: milliseconds(total.times.ValueAtQuantile(50)), P99: milliseconds(total.times.ValueAtQuantile(99)),
 	}, total.err
 }
 
-func pairsOf(ctx context.Context, c client, id int, w *window, r *record) error {
+func runCycles(ctx context.Context, c client, id int, w *window, r *record) error {
 	for n := 0; !w.over.Load(); n++ {
 		begun := time.Now()
-		lock, err := c.lock(ctx, fmt.Sprintf("pair-%d-%d", id, n%names))
+		lock, err := c.lock(ctx, fmt.Sprintf("pair-%d-%d", id, n%namesPerClient))
 		if err != nil {
 			return fmt.Errorf("lock: %w", err)
 		}
@@ -184,14 +184,15 @@ func pairsOf(ctx context.Context, c client, id int, w *window, r *record) error 
 	return nil
 }
 
-// handoff lets one lock go round among n clients. A hand-off is the time from when the holder begins to release it to when
-// another one knows that it has it. Where the same one gets it again, it counts as served, but nothing was handed off.
+// handoff passes one lock around among n clients. A hand-off lasts from the start of a release
+// until another client has the lock. If the same client acquires it again, that counts as a grant
+// but not as a hand-off.
 func (b *bench) handoff(ctx context.Context, n int) (*handoffRun, error) {
-	clients, hangUp, err := b.dial(ctx, n)
+	clients, closeAll, err := b.dial(ctx, n)
 	if err != nil {
 		return nil, err
 	}
-	defer hangUp()
+	defer closeAll()
 	var (
 		w       window
 		wg      sync.WaitGroup
@@ -215,14 +216,14 @@ func (b *bench) handoff(ctx context.Context, n int) (*handoffRun, error) {
 	}, total.err
 }
 
-// turns says who had the lock last, and when it was released. It is written by who has the lock.
+// turns tracks the latest holder of the contended lock. Only the holder writes to it.
 type turns struct {
 	start    time.Time
-	released atomic.Int64 // nanoseconds since start
-	holder   atomic.Int64 // 0: nobody
+	released atomic.Int64 // when it started to release, in nanoseconds since start
+	holder   atomic.Int64 // 0 before the first grant
 }
 
-// take waits for the lock, notes how long it was on its way, and passes it on.
+// take waits for the lock, records the time of the hand-off, and releases the lock.
 func (t *turns) take(ctx context.Context, c client, name string, id int64, w *window, r *record) error {
 	lock, err := c.lock(ctx, name)
 	if err != nil {
@@ -241,7 +242,7 @@ func (t *turns) take(ctx context.Context, c client, name string, id int64, w *wi
 	return nil
 }
 
-// median is the middle one of the values, or the lower one of the two in the middle.
+// median returns the median, or the lower of the two middle values. It returns 0 for no values.
 func median(values []float64) float64 {
 	if len(values) == 0 {
 		return 0

@@ -8,39 +8,41 @@ import (
 	"time"
 )
 
-// holdRun is what many held locks cost.
+// holdRun is the cost of many held locks.
 type holdRun struct {
 	Locks     int     `json:"locks"`
 	PerSecond float64 `json:"taken_per_second"`
-	Bytes     float64 `json:"bytes"`        // of the servers' memory, for a lock
-	Renewals  float64 `json:"renewals"`     // a second; 0: the client library does that, for each lock or for all of its session
-	RenewCPU  float64 `json:"renew_cpu_us"` // of the servers, for a renewal
+	Bytes     float64 `json:"bytes"` // server memory per lock
+	// per second; 0 if locks are tied to a session or connection
+	Renewals float64 `json:"renewals"`
+	RenewCPU float64 `json:"renew_cpu_us"` // server CPU per renewal
 }
 
-// waitRun is what many cost who wait for one lock.
+// waitRun is the cost of many waiters for one lock.
 type waitRun struct {
 	Waiters  int     `json:"waiters"`
-	Bytes    float64 `json:"bytes"`     // of the servers' memory, for a waiter with its connection
-	CPU      float64 `json:"cpu_share"` // of a core, while everybody waits
+	Bytes    float64 `json:"bytes"`     // server memory per waiter, including its connection
+	CPU      float64 `json:"cpu_share"` // as a fraction of a core, while all wait
 	DrainSec float64 `json:"drain_seconds"`
 }
 
 const (
-	holders   = 16
-	takeLimit = 6 * time.Second
+	holders      = 16
+	acquireLimit = 6 * time.Second
 )
 
-// hold lets a few clients take many locks, and renew them if that is how they stay alive. It leaves them to the end of the servers.
+// hold makes a few clients acquire many locks, and renew them if the system needs that. It does not
+// release the locks.
 func (b *bench) hold(ctx context.Context, locks int) (*holdRun, error) {
-	clients, hangUp, err := b.dial(ctx, holders)
+	clients, closeAll, err := b.dial(ctx, holders)
 	if err != nil {
 		return nil, err
 	}
-	defer hangUp()
+	defer closeAll()
 	before := b.host.memory()
 	taken := make([][]held, holders)
 	took, err := each(clients, func(i int, c client) error {
-		for n, end := 0, time.Now().Add(takeLimit); n < locks/holders && time.Now().Before(end); n++ {
+		for n, end := 0, time.Now().Add(acquireLimit); n < locks/holders && time.Now().Before(end); n++ {
 			l, err := c.lock(ctx, holdName(i, n))
 			if err != nil {
 				return err
@@ -66,7 +68,7 @@ func (b *bench) hold(ctx context.Context, locks int) (*holdRun, error) {
 	return r, nil
 }
 
-// renewAll renews the locks for the time of a measurement, as fast as it goes.
+// renewAll renews the locks as fast as possible for the duration of a measurement.
 func (b *bench) renewAll(ctx context.Context, clients []client, taken [][]held, r *holdRun) error {
 	var renewals atomic.Int64
 	before := b.host.cpu()
@@ -84,7 +86,7 @@ func (b *bench) renewAll(ctx context.Context, clients []client, taken [][]held, 
 	return err
 }
 
-// each lets every client work, and returns how long all of them took.
+// each runs work for all clients concurrently, and returns the elapsed time.
 func each(clients []client, work func(i int, c client) error) (time.Duration, error) {
 	begun := time.Now()
 	records := make([]record, len(clients))
@@ -98,7 +100,8 @@ func each(clients []client, work func(i int, c client) error) (time.Duration, er
 	return time.Since(begun), total.err
 }
 
-// wait lets n clients wait for a lock that stays held for the time of a measurement, and then lets it go round once.
+// wait keeps n clients waiting for a held lock for the duration of a measurement, and then passes
+// the lock to each in turn.
 func (b *bench) wait(ctx context.Context, n int) (*waitRun, error) {
 	holder, err := b.service.dial(ctx, 0)
 	if err != nil {
@@ -110,11 +113,11 @@ func (b *bench) wait(ctx context.Context, n int) (*waitRun, error) {
 		return nil, err
 	}
 	before := b.host.memory()
-	clients, hangUp, err := b.dial(ctx, n)
+	clients, closeAll, err := b.dial(ctx, n)
 	if err != nil {
 		return nil, err
 	}
-	defer hangUp()
+	defer closeAll()
 	var wg sync.WaitGroup
 	t, records := &turns{start: time.Now()}, newRecords(n)
 	for i, c := range clients {
@@ -122,7 +125,7 @@ func (b *bench) wait(ctx context.Context, n int) (*waitRun, error) {
 			records[i].err = t.take(ctx, c, "wait", int64(i)+1, &window{}, &records[i])
 		})
 	}
-	pause(ctx, time.Second) // none of the systems tells all of those who wait, so this must be enough for them to arrive
+	pause(ctx, time.Second) // Not every system reports its waiters, so allow them time to arrive.
 	cpu, begun := b.host.cpu(), time.Now()
 	pause(ctx, b.time)
 	r := &waitRun{Waiters: n, CPU: (b.host.cpu() - cpu).Seconds() / time.Since(begun).Seconds()}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// marks are the lines of docs/reference/performance.md between which the results of a program stand.
+// marks are the two lines that enclose a generated section of the performance page.
 type marks struct{ begin, end string }
 
 var peerMarks = marks{
@@ -43,7 +43,7 @@ func rewritePage(root string, m marks, text string) error {
 	return os.WriteFile(page, []byte(new), 0o644)
 }
 
-// replaceBetween puts text between the marks.
+// replaceBetween replaces the text between the marks.
 func (m marks) replaceBetween(page, text string) (string, error) {
 	before, rest, ok1 := strings.Cut(page, m.begin)
 	_, after, ok2 := strings.Cut(rest, m.end)
@@ -62,7 +62,7 @@ func (r *results) text() string {
 	p("median of %d rounds of %g s, in which the systems took turns. The clients run on the same cores; CPU is that of all processes of a", r.Rounds, r.Seconds)
 	p("system, without its clients. All figures: [peers.json](../plots/peers.json).\n")
 	r.plainTable(p)
-	r.pairsTable(p)
+	r.cyclesTable(p)
 	r.handoffTable(p)
 	r.holdTable(p)
 	r.settingsTable(p)
@@ -72,14 +72,14 @@ func (r *results) text() string {
 
 type printer func(format string, args ...any)
 
-// clientCounts are the numbers of clients that were measured, in order.
+// clientCounts returns the numbers of clients that were measured, in order.
 func (r *results) clientCounts() (counts []int) {
 	for _, s := range r.Systems {
-		if len(s.Pairs) == 0 {
+		if len(s.Cycles) == 0 {
 			continue
 		}
 		seen := map[int]bool{}
-		for _, run := range s.Pairs {
+		for _, run := range s.Cycles {
 			if !seen[run.Clients] {
 				seen[run.Clients] = true
 				counts = append(counts, run.Clients)
@@ -90,10 +90,10 @@ func (r *results) clientCounts() (counts []int) {
 	return nil
 }
 
-// compared is the number of clients at which CPU and latency are told.
+// compared is the number of clients for which the tables show CPU time and latency.
 const compared = 64
 
-func (r *results) pairsTable(p printer) {
+func (r *results) cyclesTable(p printer) {
 	counts := r.clientCounts()
 	var names []string
 	for _, n := range counts {
@@ -105,14 +105,14 @@ func (r *results) pairsTable(p printer) {
 	for _, s := range r.Systems {
 		var rates []string
 		for _, n := range counts {
-			rates = append(rates, rate(s.pairs(n)))
+			rates = append(rates, rate(s.cycles(n)))
 		}
-		at := s.pairs(compared)
+		at := s.cycles(compared)
 		if at == nil {
-			p("| %s | %s | %s | - | - |", s.title(), s.Kept, strings.Join(rates, " / "))
+			p("| %s | %s | %s | - | - |", s.title(), s.Durable, strings.Join(rates, " / "))
 			continue
 		}
-		p("| %s | %s | %s | %s | %s / %s |", s.title(), s.Kept, strings.Join(rates, " / "), digits(at.ServerCPU), digits(at.P50), digits(at.P99))
+		p("| %s | %s | %s | %s | %s / %s |", s.title(), s.Durable, strings.Join(rates, " / "), digits(at.ServerCPU), digits(at.P50), digits(at.P99))
 	}
 	p("\n![pairs per second by the number of clients](../plots/pairs.svg)\n")
 	p("![server CPU of a pair](../plots/cpu.svg)\n")
@@ -139,7 +139,7 @@ func (r *results) handoffTable(p printer) {
 }
 
 func (r *results) holdTable(p printer) {
-	p("**Holding** locks, taken by %d clients (for at most %s), and **waiting**: %d clients, each with a connection, for one lock:\n", holders, takeLimit, r.Waiters)
+	p("**Holding** locks, taken by %d clients (for at most %s), and **waiting**: %d clients, each with a connection, for one lock:\n", holders, acquireLimit, r.Waiters)
 	p("| system | bytes for each lock | renewals/s (server CPU, µs) | KiB for each waiting client | server CPU while all wait, %% of a core |")
 	p("|---|---|---|---|---|")
 	for _, s := range r.Systems {
@@ -177,22 +177,22 @@ func (r *results) failureList(p printer) {
 	}
 }
 
-// title is the name as a table has it: ours are easy to find.
-func (s *outcome) title() string {
+// title returns the system's name for a table, in bold for DoubleDutch.
+func (s *systemResult) title() string {
 	if s.Ours {
 		return "**" + s.Name + "**"
 	}
 	return s.Name
 }
 
-func rate(p *pairsRun) string {
+func rate(p *cycleRun) string {
 	if p == nil {
 		return "-"
 	}
 	return thousands(p.PerSecond)
 }
 
-// positive is a number that is nothing when a server gave memory back while it was measured.
+// positive formats a memory figure, or returns a dash if the server shrank during the measurement.
 func positive(n float64) string {
 	if n <= 0 {
 		return "-"
@@ -207,7 +207,7 @@ func orDash(s string) string {
 	return s
 }
 
-// thousands is a whole number with commas.
+// thousands formats a rounded number with thousands separators.
 func thousands(n float64) string {
 	text := strconv.FormatFloat(n, 'f', 0, 64)
 	for at := len(text) - 3; at > 0 && text[at-1] != '-'; at -= 3 {
@@ -216,7 +216,7 @@ func thousands(n float64) string {
 	return text
 }
 
-// digits is a number with the digits that matter.
+// digits formats a number with about three significant digits.
 func digits(n float64) string {
 	switch {
 	case n >= 100 || n <= -100:

@@ -14,10 +14,10 @@ import (
 func sample() *results {
 	r := &results{Date: "2026-01-02", Machine: machine{CPU: "x", Cores: 2, SyncUS: 150}, Rounds: 2, Seconds: 1, Handoff: 32, Waiters: 100}
 	for i, s := range systems() {
-		o := &outcome{System: s, Version: "1." + s.Name}
+		o := &systemResult{System: s, Version: "1." + s.Name}
 		for round := range 3 {
 			for _, n := range []int{1, 64} {
-				o.Pairs = append(o.Pairs, pairsRun{Clients: n, PerSecond: float64(1000*n + 100*i + round), ServerCPU: float64(20 + i), P50: 1, P99: 2})
+				o.Cycles = append(o.Cycles, cycleRun{Clients: n, PerSecond: float64(1000*n + 100*i + round), ServerCPU: float64(20 + i), P50: 1, P99: 2})
 			}
 			o.Handoffs = append(o.Handoffs, handoffRun{PerSecond: 1234, P50: 0.05, P99: 0.2, Most: 3, Least: int64(i % 2)})
 		}
@@ -27,19 +27,19 @@ func sample() *results {
 		r.Systems = append(r.Systems, o)
 	}
 	r.Systems[13].Failures = []string{"it broke\nwith a log"}
-	r.Systems = append(r.Systems, &outcome{System: &System{Name: "Nothing"}})
+	r.Systems = append(r.Systems, &systemResult{System: &System{Name: "Nothing"}})
 	r.PlainSyncs = []float64{100, 200, 300}
 	for i, s := range plainSystems() {
-		o := &outcome{System: s, Handoffs: []handoffRun{{P50: 0.5}}}
+		o := &systemResult{System: s, Handoffs: []handoffRun{{P50: 0.5}}}
 		for _, n := range []int{1, 64} {
-			o.Pairs = append(o.Pairs, pairsRun{Clients: n, PerSecond: 2000, ServerCPU: float64(10 * (i + 1))})
+			o.Cycles = append(o.Cycles, cycleRun{Clients: n, PerSecond: 2000, ServerCPU: float64(10 * (i + 1))})
 		}
 		r.Plain = append(r.Plain, o)
 	}
 	return r
 }
 
-func TestPage(t *testing.T) {
+func TestPageShowsMeasurements(t *testing.T) {
 	text := sample().text()
 	for _, want := range []string{
 		"| **DoubleDutch, volatile** | no | 1,001 / 64,001 | 20.0 | 1.00 / 2.00 |",
@@ -61,20 +61,20 @@ func TestPage(t *testing.T) {
 	}
 }
 
-func TestPageHasItsPlace(t *testing.T) {
+func TestPageHasMarks(t *testing.T) {
 	page, err := os.ReadFile("../docs/reference/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	once, err := peerMarks.replaceBetween(string(page), "new text")
 	if err != nil || strings.Count(once, "new text") != 1 {
-		t.Fatalf("%v in %s", err, once)
+		t.Fatalf("got error %v and page:\n%s", err, once)
 	}
 	if twice, err := peerMarks.replaceBetween(once, "newer text"); err != nil || strings.Contains(twice, "new text") || len(twice) != len(once)+2 {
-		t.Errorf("%v in %s", err, twice)
+		t.Errorf("got error %v and page:\n%s", err, twice)
 	}
 	if _, err := peerMarks.replaceBetween("no marks", "x"); err == nil {
-		t.Error("a page without marks was written")
+		t.Error("got no error for a page without marks")
 	}
 }
 
@@ -82,7 +82,7 @@ func TestPlotsAreSVG(t *testing.T) {
 	plots := sample().plots()
 	plots["empty.svg"] = (&results{}).plots()["pairs.svg"]
 	if len(plots) != 4 {
-		t.Errorf("%d plots", len(plots))
+		t.Errorf("got %d plots, want 4", len(plots))
 	}
 	for name, svg := range plots {
 		texts := 0
@@ -104,25 +104,25 @@ func TestPlotsAreSVG(t *testing.T) {
 	}
 }
 
-func TestNumbers(t *testing.T) {
+func TestNumberFormatsAndScales(t *testing.T) {
 	if m := median([]float64{3, 1, 2}); m != 2 {
-		t.Errorf("median %g", m)
+		t.Errorf("got the wrong median %g", m)
 	}
 	if m := median([]float64{4, 1}); m != 1 {
-		t.Errorf("median %g", m)
+		t.Errorf("got the wrong median %g", m)
 	}
 	for n, want := range map[float64]string{0.123: "0.12", 12.34: "12.3", 1234.5: "1,234", -1234: "-1,234", 999.7: "1,000"} {
 		if got := digits(n); got != want {
-			t.Errorf("%g is %s", n, got)
+			t.Errorf("digits(%g) = %s, want %s", n, got, want)
 		}
 	}
 	s := newLogScale([]float64{0, 3, 250}, 0, 300)
 	if s.low != 1 || s.high != 1000 || s.at(1) != 0 || math.Abs(s.at(10)-100) > 1e-9 || s.at(5000) != 300 || len(s.ticks()) != 4 {
-		t.Errorf("%+v", s)
+		t.Errorf("got scale %+v, want 1 to 1000", s)
 	}
 	moved := apart([]float64{50, 10, 12, 30}, 15)
 	if moved[1] != 10 || moved[2] != 25 || moved[3] != 40 || moved[0] != 55 {
-		t.Errorf("%v", moved)
+		t.Errorf("got positions %v, want [55 10 25 40]", moved)
 	}
 }
 
@@ -143,8 +143,8 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// The page can be written anew from the figures.
-func TestRender(t *testing.T) {
+// -render rewrites the page and the plots from the saved results.
+func TestRenderRewritesPageAndPlots(t *testing.T) {
 	dir := t.TempDir()
 	if err := errors.Join(os.MkdirAll(dir+"/docs/plots", 0o755), os.MkdirAll(dir+"/docs/reference", 0o755)); err != nil {
 		t.Fatal(err)
@@ -163,7 +163,7 @@ func TestRender(t *testing.T) {
 	}
 	page, err := os.ReadFile(dir + "/docs/reference/performance.md")
 	if err != nil || !strings.Contains(string(page), strings.TrimSpace(sample().text())) || !strings.HasPrefix(string(page), "a\n") || !strings.HasSuffix(string(page), "\nz\n") {
-		t.Errorf("%v in %s", err, page)
+		t.Errorf("got error %v and page:\n%s", err, page)
 	}
 	for name, svg := range sample().plots() {
 		if got, err := os.ReadFile(dir + "/docs/plots/" + name); err != nil || string(got) != svg {

@@ -46,7 +46,7 @@ func plainSystems() []*System {
 	ours := func(flags ...string) func(context.Context, *host) (*service, error) {
 		return func(ctx context.Context, h *host) (*service, error) { return startDoubledutch(ctx, h, 1, flags...) }
 	}
-	bare := func(_ context.Context, h *host) (*service, error) { return startYardstick(h) }
+	bare := func(_ context.Context, h *host) (*service, error) { return startBaseline(h) }
 	redis := func(flags ...string) func(context.Context, *host) (*service, error) {
 		return func(ctx context.Context, h *host) (*service, error) { return startRedis(ctx, h, flags...) }
 	}
@@ -55,7 +55,7 @@ func plainSystems() []*System {
 		plain("volatile, as Redis", true, ours("--volatile")), plain("volatile", false, ours("--volatile")),
 		plain(plainRedisSynced, true, redis("--appendonly", "yes", "--appendfsync", "always")),
 		plain("durable, as Redis", true, ours()), plain("durable", false, ours()),
-		{Name: plainGo, start: doubledutchClientOne().start},
+		{Name: plainGo, start: doubledutchGoClient().start},
 	}
 }
 
@@ -70,7 +70,7 @@ func plain(name string, asRedis bool, start func(context.Context, *host) (*servi
 			if asRedis {
 				return dialWords(ctx, s.redis[0])
 			}
-			return dialSeed(ctx, s.at)
+			return dialText(ctx, s.at)
 		}
 		return h.await(ctx, s)
 	}}
@@ -83,7 +83,7 @@ func measurePlain(ctx context.Context, o *options, r *results, shared string) er
 		if !wanted(s, o.only) {
 			continue
 		}
-		r.Plain = append(r.Plain, &outcome{System: s})
+		r.Plain = append(r.Plain, &systemResult{System: s})
 	}
 	few := *o
 	few.clients = []int{1, compared}
@@ -101,7 +101,7 @@ func measurePlain(ctx context.Context, o *options, r *results, shared string) er
 }
 
 // plain returns what was measured of a plain system; nil: nothing.
-func (r *results) plain(name string) *outcome {
+func (r *results) plain(name string) *systemResult {
 	for _, s := range r.Plain {
 		if s.Name == name {
 			return s
@@ -131,23 +131,23 @@ func (r *results) plainTable(p printer) {
 	if durable == nil || sync == 0 {
 		return
 	}
-	if one, h := durable.pairs(1), durable.handoff(); one != nil && one.PerSecond > 0 && h != nil {
+	if one, h := durable.cycles(1), durable.handoff(); one != nil && one.PerSecond > 0 && h != nil {
 		p("One client of a durable server: a pair takes %s times as long as two bare appends with their syncs. A hand-off takes (p50) %s times as long as one.\n",
 			withTarget(1e6/one.PerSecond/(2*sync), pairTarget), withTarget(h.P50*1000/sync, handoffTarget))
 	}
-	if byGo := r.plain(plainGo); byGo != nil && byGo.pairs(compared) != nil && durable.pairs(compared) != nil {
+	if byGo := r.plain(plainGo); byGo != nil && byGo.cycles(compared) != nil && durable.cycles(compared) != nil {
 		p("%d users of the Go client do %s times as many pairs a second as plain HTTP, with the clients on the same two cores as the server.\n", compared,
-			withTarget(byGo.pairs(compared).PerSecond/durable.pairs(compared).PerSecond, goTarget))
+			withTarget(byGo.cycles(compared).PerSecond/durable.cycles(compared).PerSecond, goTarget))
 	}
 }
 
 // multiple is how much more CPU one server takes than the other; 0: that is not known.
 func (r *results) multiple(c comparison, clients int) float64 {
 	a, b := r.plain(c.server), r.plain(c.beside)
-	if a == nil || b == nil || a.pairs(clients) == nil || b.pairs(clients) == nil || b.pairs(clients).ServerCPU == 0 {
+	if a == nil || b == nil || a.cycles(clients) == nil || b.cycles(clients) == nil || b.cycles(clients).ServerCPU == 0 {
 		return 0
 	}
-	return a.pairs(clients).ServerCPU / b.pairs(clients).ServerCPU
+	return a.cycles(clients).ServerCPU / b.cycles(clients).ServerCPU
 }
 
 func withTarget(n, target float64) string {
@@ -184,9 +184,9 @@ func dialWords(ctx context.Context, at string) (client, error) {
 }
 
 // do returns the answer to a command: a text, a number, or "" for none.
-func (c *wordsClient) do(words ...string) (string, error) {
-	c.out = append(strconv.AppendInt(append(c.out[:0], '*'), int64(len(words)), 10), "\r\n"...)
-	for _, w := range words {
+func (c *wordsClient) do(args ...string) (string, error) {
+	c.out = append(strconv.AppendInt(append(c.out[:0], '*'), int64(len(args)), 10), "\r\n"...)
+	for _, w := range args {
 		c.out = append(strconv.AppendInt(append(c.out, '$'), int64(len(w)), 10), "\r\n"...)
 		c.out = append(append(c.out, w...), "\r\n"...)
 	}
@@ -212,11 +212,11 @@ func (c *wordsClient) do(words ...string) (string, error) {
 func (c *wordsClient) lock(_ context.Context, name string) (held, error) {
 	h := &wordsHeld{c, name, rand.Text()}
 	for {
-		said, err := c.do("SET", name, h.key, "NX", "PX", "30000")
-		if err != nil || said != "" {
+		body, err := c.do("SET", name, h.key, "NX", "PX", "30000")
+		if err != nil || body != "" {
 			return h, err
 		}
-		time.Sleep(askAgain)
+		time.Sleep(pollInterval)
 	}
 }
 
@@ -228,9 +228,9 @@ type wordsHeld struct {
 }
 
 func (h *wordsHeld) unlock(context.Context) error {
-	said, err := h.c.do("EVALSHA", h.c.release, "1", h.name, h.key)
-	if err == nil && said != "1" {
-		err = fmt.Errorf("not released: %q", said)
+	body, err := h.c.do("EVALSHA", h.c.release, "1", h.name, h.key)
+	if err == nil && body != "1" {
+		err = fmt.Errorf("not released: %q", body)
 	}
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The plots are SVG by hand: bars and lines with their names beside them, which is all that is needed here.
+// The plots are simple bar and line charts, written directly as SVG.
 
 const (
 	plotWidth  = 820
@@ -17,16 +17,16 @@ const (
 	faint      = "#d0d7de"
 )
 
-// bar is one bar of a chart: from the beginning to value, with a mark further on, if there is one.
+// bar is one bar of a chart, with an optional whisker that extends to mark.
 type bar struct {
 	name  string
 	ours  bool
 	value float64
-	mark  float64 // 0: none
+	mark  float64 // 0 for no whisker
 	text  string
 }
 
-// canvas collects the elements of a picture.
+// canvas collects the elements of an SVG image.
 type canvas struct {
 	strings.Builder
 	height float64
@@ -53,7 +53,7 @@ func (c *canvas) line(x1, y1, x2, y2 float64, color string) {
 
 func (c *canvas) done() string { return c.String() + "</svg>\n" }
 
-// logScale maps values from low to high on from to to, by their logarithms. Both ends are powers of ten.
+// logScale maps the values low to high logarithmically onto the coordinates from to to.
 type logScale struct{ low, high, from, to float64 }
 
 func newLogScale(values []float64, from, to float64) logScale {
@@ -78,7 +78,7 @@ func (s logScale) at(v float64) float64 {
 	return s.from + (s.to-s.from)*math.Log10(v/s.low)/math.Log10(s.high/s.low)
 }
 
-// ticks are the powers of ten.
+// ticks returns the powers of ten on the scale.
 func (s logScale) ticks() (ticks []float64) {
 	for v := s.low; v <= s.high*1.001; v *= 10 {
 		ticks = append(ticks, v)
@@ -86,7 +86,7 @@ func (s logScale) ticks() (ticks []float64) {
 	return ticks
 }
 
-// bars draws a chart of bars with a logarithmic scale.
+// bars draws a bar chart with a logarithmic scale.
 func bars(title string, all []bar) string {
 	c := newCanvas(float64(70+barHeight*len(all)), title)
 	var values []float64
@@ -124,7 +124,7 @@ type curve struct {
 	x, y []float64
 }
 
-// lines draws a chart of lines, both scales logarithmic, with the names at their right ends.
+// lines draws a log-log line chart, with each label at the right end of its line.
 func lines(title, below string, all []curve) string {
 	const top, bottom, right = 40.0, 440.0, plotWidth - labelWidth - 20.0
 	c := newCanvas(490, title)
@@ -154,7 +154,7 @@ func lines(title, below string, all []curve) string {
 	return c.done()
 }
 
-// curves draws the lines, and their names far enough from each other to be read.
+// curves draws the lines, and spaces their labels so that they do not overlap.
 func (c *canvas) curves(all []curve, horizontal, vertical logScale) {
 	var ends []float64
 	for i, l := range all {
@@ -175,7 +175,7 @@ func (c *canvas) curves(all []curve, horizontal, vertical logScale) {
 	}
 }
 
-// apart moves positions down until no two are nearer than gap, in their order.
+// apart increases positions, keeping their order, until all are at least gap apart.
 func apart(positions []float64, gap float64) []float64 {
 	order := make([]int, len(positions))
 	for i := range order {
@@ -191,7 +191,7 @@ func apart(positions []float64, gap float64) []float64 {
 	return moved
 }
 
-// color tells ours from the others, and one from the next.
+// color returns the colour of series i: warm for DoubleDutch, and cool for other systems.
 func color(ours bool, i int) string {
 	if ours {
 		return []string{"#cf222e", "#953800", "#e16f24", "#bf3989"}[i%4]
@@ -199,7 +199,7 @@ func color(ours bool, i int) string {
 	return []string{"#0969da", "#1a7f37", "#57606a", "#8250df", "#0a7f8c", "#7d4e00", "#4d2d00"}[i%7]
 }
 
-// short is a number for an axis.
+// short formats a number for an axis.
 func short(v float64) string {
 	switch {
 	case v >= 1e6:

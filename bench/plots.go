@@ -10,21 +10,21 @@ func sortBy(order []int, key func(i int) float64) {
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(key(a), key(b)) })
 }
 
-// plots are the pictures, by their file names.
+// plots returns the SVG images by file name.
 func (r *results) plots() map[string]string {
 	var rates []curve
 	var cpu, handoffs []bar
 	for _, s := range r.Systems {
 		l := curve{name: s.Name, ours: s.Ours}
 		for _, n := range r.clientCounts() {
-			if p := s.pairs(n); p != nil && p.PerSecond > 0 {
+			if p := s.cycles(n); p != nil && p.PerSecond > 0 {
 				l.x, l.y = append(l.x, float64(n)), append(l.y, p.PerSecond)
 			}
 		}
 		if len(l.x) > 0 {
 			rates = append(rates, l)
 		}
-		if p := s.pairs(compared); p != nil {
+		if p := s.cycles(compared); p != nil {
 			cpu = append(cpu, bar{name: s.Name, ours: s.Ours, value: p.ServerCPU, text: digits(p.ServerCPU) + " µs"})
 		}
 		if h := s.handoff(); h != nil {

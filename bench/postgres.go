@@ -11,14 +11,14 @@ import (
 
 func postgres() *System {
 	return &System{
-		Name: "PostgreSQL, advisory locks", Kept: "no", Settings: "`max_connections=500`, `max_locks_per_transaction=256`; pgx, pg_advisory_lock of the name's hash, a connection for each client",
+		Name: "PostgreSQL, advisory locks", Durable: "no", Settings: "`max_connections=500`, `max_locks_per_transaction=256`; pgx, pg_advisory_lock of the name's hash, a connection for each client",
 		programs: []string{"postgres", "initdb"}, packages: []string{"postgresql"}, start: startPostgres,
 	}
 }
 
 func startPostgres(ctx context.Context, h *host) (*service, error) {
 	const account = "postgres"
-	h.end = syscall.SIGINT // SIGTERM would wait for its clients
+	h.end = syscall.SIGINT // after SIGTERM it would wait for its clients
 	dir, err := h.folder(account, "data")
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (h *postgresHeld) unlock(ctx context.Context) error {
 		return err
 	}
 	if !released {
-		return errors.New("it was not held")
+		return errors.New("release failed: the lock was not held")
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 func redisVolatile() *System {
 	return &System{
-		Name: "Redis, no persistence", Kept: "no", Settings: "`--save '' --appendonly no`; go-redis with bsm/redislock, which asks again each 10 ms",
+		Name: "Redis, no persistence", Durable: "no", Settings: "`--save '' --appendonly no`; go-redis with bsm/redislock, which asks again each 10 ms",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) { return startRedis(ctx, h, "--appendonly", "no") },
 	}
@@ -18,7 +18,7 @@ func redisVolatile() *System {
 
 func redisDurable() *System {
 	return &System{
-		Name: "Redis, appendfsync always", Kept: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; client as above",
+		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; client as above",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) {
 			return startRedis(ctx, h, "--appendonly", "yes", "--appendfsync", "always")
@@ -46,10 +46,11 @@ func startRedis(ctx context.Context, h *host, flags ...string) (*service, error)
 	return s, err
 }
 
-// doubledutchRedis is our server for those who keep their client of Redis: nothing but the address differs.
-func doubledutchRedis(name, kept string, nodes int, flags ...string) *System {
+// doubledutchRedis is DoubleDutch used through the same client as Redis, with only the address
+// changed.
+func doubledutchRedis(name, durable string, nodes int, flags ...string) *System {
 	return &System{
-		Name: "DoubleDutch as Redis, " + name, Ours: true, Kept: kept, Settings: "as above, through `--redis-listen`; client as for Redis",
+		Name: "DoubleDutch as Redis, " + name, Ours: true, Durable: durable, Settings: "as above, through `--redis-listen`; client as for Redis",
 		start: func(ctx context.Context, h *host) (*service, error) {
 			s, err := startDoubledutch(ctx, h, nodes, flags...)
 			if err != nil {
@@ -61,7 +62,7 @@ func doubledutchRedis(name, kept string, nodes int, flags ...string) *System {
 	}
 }
 
-// dialRedis returns what makes clients, spread over these addresses.
+// dialRedis returns a dial function that spreads its clients over the addresses.
 func dialRedis(at ...string) func(context.Context, int) (client, error) {
 	return func(_ context.Context, id int) (client, error) {
 		r := redis.NewClient(&redis.Options{Addr: at[id%len(at)], PoolSize: 1, ReadTimeout: time.Minute})
@@ -74,13 +75,14 @@ type redisClient struct {
 	locker *redislock.Client
 }
 
-// askAgain is the time between two tries of who finds a lock held: Redis has no queue.
-const askAgain = 10 * time.Millisecond
+// pollInterval is the time between attempts to acquire a held lock. Redis has no wait queue.
+const pollInterval = 10 * time.Millisecond
 
 func (c *redisClient) lock(ctx context.Context, name string) (held, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // without a deadline it would stop asking after the ttl
+	// Without a deadline, redislock would stop retrying after the TTL.
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	l, err := c.locker.Obtain(ctx, name, ttl, &redislock.Options{RetryStrategy: redislock.LinearBackoff(askAgain)})
+	l, err := c.locker.Obtain(ctx, name, ttl, &redislock.Options{RetryStrategy: redislock.LinearBackoff(pollInterval)})
 	if err != nil {
 		return nil, err
 	}

@@ -9,36 +9,36 @@ import (
 	"time"
 )
 
-// results are all figures of a run.
+// results holds all figures of a run.
 type results struct {
-	Date    string     `json:"date"`
-	Machine machine    `json:"machine"`
-	Rounds  int        `json:"rounds"`
-	Seconds float64    `json:"seconds"` // of each measurement
-	Handoff int        `json:"handoff_clients"`
-	Waiters int        `json:"waiters"`
-	Systems []*outcome `json:"systems"`
+	Date    string          `json:"date"`
+	Machine machine         `json:"machine"`
+	Rounds  int             `json:"rounds"`
+	Seconds float64         `json:"seconds"` // of each measurement
+	Handoff int             `json:"handoff_clients"`
+	Waiters int             `json:"waiters"`
+	Systems []*systemResult `json:"systems"`
 	// The servers that plain clients compare (plain.go), when that was, and how long the disk took before each turn, in microseconds.
-	Plain      []*outcome `json:"plain,omitempty"`
-	PlainDate  string     `json:"plain_date,omitempty"`
-	PlainSyncs []float64  `json:"plain_syncs_us,omitempty"`
+	Plain      []*systemResult `json:"plain,omitempty"`
+	PlainDate  string          `json:"plain_date,omitempty"`
+	PlainSyncs []float64       `json:"plain_syncs_us,omitempty"`
 }
 
-// machine is what it was measured on.
+// machine describes the machine that ran the benchmark.
 type machine struct {
 	CPU    string  `json:"cpu"`
 	Cores  int     `json:"cores"`
 	Kernel string  `json:"kernel"`
 	Go     string  `json:"go"`
-	Load   float64 `json:"load"`    // before the run
-	SyncUS float64 `json:"sync_us"` // of 4 KiB that are appended
+	Load   float64 `json:"load"`    // load average before the run
+	SyncUS float64 `json:"sync_us"` // see syncTime
 }
 
-// outcome is what came out of one system.
-type outcome struct {
+// systemResult holds the measurements of one system.
+type systemResult struct {
 	*System
 	Version  string       `json:"version"`
-	Pairs    []pairsRun   `json:"pairs"`
+	Cycles   []cycleRun   `json:"pairs"`
 	Handoffs []handoffRun `json:"handoffs"`
 	Hold     *holdRun     `json:"hold,omitempty"`
 	Wait     *waitRun     `json:"wait,omitempty"`
@@ -51,7 +51,7 @@ func newResults(o *options, chosen []*System, dir string) *results {
 		Handoff: o.handoff, Waiters: o.waiters,
 	}
 	for _, s := range chosen {
-		r.Systems = append(r.Systems, &outcome{System: s})
+		r.Systems = append(r.Systems, &systemResult{System: s})
 	}
 	return r
 }
@@ -72,8 +72,8 @@ func thisMachine(dir string) machine {
 	return m
 }
 
-// syncTime is the median time of appending 4 KiB and syncing, the floor of everything that is kept on disk, in
-// microseconds.
+// syncTime returns the median time to append and sync 4 KiB, in microseconds. It is the lower bound
+// on the latency of a durable write.
 func syncTime(dir string) float64 {
 	f, err := os.Create(filepath.Join(dir, "sync"))
 	if err != nil {
@@ -95,10 +95,10 @@ func syncTime(dir string) float64 {
 	return median(times)
 }
 
-// pairs are the medians of a system for a number of clients; nil if it was not measured.
-func (s *outcome) pairs(clients int) *pairsRun {
+// cycles returns the medians for this number of clients, or nil if there are no measurements.
+func (s *systemResult) cycles(clients int) *cycleRun {
 	var rate, server, own, p50, p99 []float64
-	for _, p := range s.Pairs {
+	for _, p := range s.Cycles {
 		if p.Clients == clients {
 			rate, server, own = append(rate, p.PerSecond), append(server, p.ServerCPU), append(own, p.ClientCPU)
 			p50, p99 = append(p50, p.P50), append(p99, p.P99)
@@ -107,11 +107,12 @@ func (s *outcome) pairs(clients int) *pairsRun {
 	if len(rate) == 0 {
 		return nil
 	}
-	return &pairsRun{Clients: clients, PerSecond: median(rate), ServerCPU: median(server), ClientCPU: median(own), P50: median(p50), P99: median(p99)}
+	return &cycleRun{Clients: clients, PerSecond: median(rate), ServerCPU: median(server), ClientCPU: median(own), P50: median(p50), P99: median(p99)}
 }
 
-// handoff are the medians of a system; the served are those of all rounds.
-func (s *outcome) handoff() *handoffRun {
+// handoff returns the medians, with the grants per client summed over all rounds, or nil if there
+// are no measurements.
+func (s *systemResult) handoff() *handoffRun {
 	if len(s.Handoffs) == 0 {
 		return nil
 	}

@@ -9,28 +9,28 @@ import (
 	"time"
 )
 
-// scaleResults are the figures of how the server bears much of everything.
+// scaleResults holds the figures of the scale benchmark.
 type scaleResults struct {
 	Date    string       `json:"date"`
 	Machine machine      `json:"machine"`
 	Version string       `json:"version"`
 	Table   []tablePoint `json:"table"` // the lock table alone
-	Held    []heldPoint  `json:"held"`  // a durable server with so many locks
+	Held    []heldPoint  `json:"held"`  // a durable server with many held locks
 	Waiting []waitRun    `json:"waiting"`
-	// Shared sessions, and names that came and went.
+	// Shared sessions, and lock names that were used once.
 	Sessions []sessionPoint `json:"sessions"`
 	Names    []namesPoint   `json:"names"`
 }
 
-// The sizes between which growth would show.
+// The sizes at which each load is measured.
 var (
 	heldSizes    = []int{1_000, 10_000, 100_000, 1_000_000}
 	waitSizes    = []int{10, 100, 1_000, 10_000}
 	sessionSizes = []int{1_000, 10_000, 100_000}
-	nameSizes    = []int{200_000, 600_000, 1_000_000} // one after the other, on one server
+	nameSizes    = []int{200_000, 600_000, 1_000_000} // cumulative, on one server
 )
 
-// scale measures all of it and writes it into the page.
+// scale runs the scale benchmark and updates the performance page.
 func scale(ctx context.Context, o *options) error {
 	figures := filepath.Join(o.out, "docs", "plots", "scale.json")
 	var r scaleResults
@@ -73,7 +73,7 @@ func (r *scaleResults) measure(ctx context.Context, o *options, shared string) (
 	}
 	for _, n := range upTo(heldSizes, o.most) {
 		say("%d held locks", n)
-		err := onServer(ctx, o, shared, func(s *scaled) error {
+		err := onServer(ctx, o, shared, func(s *scaleServer) error {
 			p, err := s.held(ctx, n)
 			r.Held, r.Version = append(r.Held, p), s.service.version
 			return err
@@ -84,7 +84,7 @@ func (r *scaleResults) measure(ctx context.Context, o *options, shared string) (
 	}
 	for _, n := range upTo(waitSizes, o.most) {
 		say("%d waiters", n)
-		err := onServer(ctx, o, shared, func(s *scaled) error {
+		err := onServer(ctx, o, shared, func(s *scaleServer) error {
 			w, err := s.wait(ctx, n)
 			if err == nil {
 				r.Waiting = append(r.Waiting, *w)
@@ -97,7 +97,7 @@ func (r *scaleResults) measure(ctx context.Context, o *options, shared string) (
 	}
 	for _, n := range upTo(sessionSizes, o.most) {
 		say("%d sessions", n)
-		err := onServer(ctx, o, shared, func(s *scaled) error {
+		err := onServer(ctx, o, shared, func(s *scaleServer) error {
 			p, err := s.sessions(n)
 			r.Sessions = append(r.Sessions, p)
 			return err
@@ -107,13 +107,13 @@ func (r *scaleResults) measure(ctx context.Context, o *options, shared string) (
 		}
 	}
 	say("names that come and go")
-	return onServer(ctx, o, shared, func(s *scaled) error {
+	return onServer(ctx, o, shared, func(s *scaleServer) error {
 		r.Names, err = s.names(upTo(nameSizes, o.most))
 		return err
 	})
 }
 
-// upTo leaves out the sizes beyond most, but for the first.
+// upTo returns the sizes that do not exceed most, but at least the first.
 func upTo(sizes []int, most int) []int {
 	for i, n := range sizes {
 		if i > 0 && n > most {
@@ -123,8 +123,8 @@ func upTo(sizes []int, most int) []int {
 	return sizes
 }
 
-// onServer starts a durable server for some work, and stops it.
-func onServer(ctx context.Context, o *options, shared string, work func(*scaled) error) error {
+// onServer runs work against a new durable server.
+func onServer(ctx context.Context, o *options, shared string, work func(*scaleServer) error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -132,7 +132,7 @@ func onServer(ctx context.Context, o *options, shared string, work func(*scaled)
 	if err != nil {
 		return err
 	}
-	s := &scaled{bench: bench{host: h, warmUp: o.time / 5, time: o.time}}
+	s := &scaleServer{bench: bench{host: h, warmUp: o.time / 5, time: o.time}}
 	defer func() { s.host.stop() }()
 	if err := s.start(ctx); err != nil {
 		return err
@@ -140,6 +140,6 @@ func onServer(ctx context.Context, o *options, shared string, work func(*scaled)
 	if err := s.dialAll(ctx); err != nil {
 		return err
 	}
-	defer s.hangUp()
+	defer s.closeAll()
 	return work(s)
 }

@@ -31,14 +31,14 @@ func (r *scaleResults) text() string {
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	p("Measured on %s with version %s: %d cores (%s), Linux %s, %s; load before the run %.1f. 4 KiB appended and synced took %.0f µs. One run, one", r.Date,
 		orDash(r.Version), r.Machine.Cores, r.Machine.CPU, r.Machine.Kernel, r.Machine.Go, r.Machine.Load, r.Machine.SyncUS)
-	p("durable node, %d connections, the clients on the same cores. All figures, also of waiting clients, sessions and names that come and go: [scale.json](../plots/scale.json).\n", busy)
-	r.tableTable(p)
+	p("durable node, %d connections, the clients on the same cores. All figures, also of waiting clients, sessions and names that come and go: [scale.json](../plots/scale.json).\n", scaleConns)
+	r.lockTableTable(p)
 	r.heldTable(p)
 	r.snapshotTable(p)
 	return b.String()
 }
 
-// ops are the kinds of work of the lock table, in the order in which they were measured.
+// ops returns the lock table operations in the order in which they were measured.
 func (r *scaleResults) ops() (ops []string) {
 	seen := map[string]bool{}
 	for _, t := range r.Table {
@@ -50,7 +50,7 @@ func (r *scaleResults) ops() (ops []string) {
 	return ops
 }
 
-func (r *scaleResults) tableTable(p printer) {
+func (r *scaleResults) lockTableTable(p printer) {
 	p("**The lock table alone**: ns for one operation, by the number of locks that are held:\n")
 	header, rule := "| operation |", "|---|"
 	for _, n := range heldSizes {
@@ -83,25 +83,25 @@ func (r *scaleResults) heldTable(p printer) {
 		if h.SnapshotBytes > 0 {
 			snapshot = thousands(float64(h.SnapshotBytes)) + " bytes"
 		}
-		p("| %s | %s | %s | %s | %s | %.2f / %.2f | %s |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Pair, digits(h.Bytes), h.Restart, h.Recover, snapshot)
+		p("| %s | %s | %s | %s | %s | %.2f / %.2f | %s |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Cycle, digits(h.Bytes), h.Restart, h.Recover, snapshot)
 	}
 	p("\n![server CPU of a request by the number of locks held](../plots/scale-held.svg)\n")
 }
 
 func (r *scaleResults) snapshotTable(p printer) {
-	p("**Snapshots**: the longest pair of one client while the server writes a snapshot, and in the same time without one. %d others renew locks meanwhile.\n", busy)
+	p("**Snapshots**: the longest pair of one client while the server writes a snapshot, and in the same time without one. %d others renew locks meanwhile.\n", scaleConns)
 	p("| locks | snapshots | one takes, s | longest pair: median (most), ms | without a snapshot |")
 	p("|---|---|---|---|---|")
 	for _, h := range r.Held {
 		if x := h.Snapshotting; x != nil {
-			p("| %s | %d | %s | %s | %s |", thousands(float64(h.Locks)), len(x.With), digits(x.Seconds), medianAndMost(x.With), medianAndMost(x.Without))
+			p("| %s | %d | %s | %s | %s |", thousands(float64(h.Locks)), len(x.With), digits(x.Seconds), medianAndMax(x.With), medianAndMax(x.Without))
 		}
 	}
 	p("")
 }
 
-// medianAndMost is a dash for no figures.
-func medianAndMost(all []float64) string {
+// medianAndMax formats the median and maximum, or a dash if there are no values.
+func medianAndMax(all []float64) string {
 	if len(all) == 0 {
 		return "-"
 	}
@@ -111,7 +111,7 @@ func medianAndMost(all []float64) string {
 
 func (c cost) String() string { return thousands(c.PerSecond) + " (" + digits(c.ServerCPU) + ")" }
 
-// plots are the pictures, by their file names.
+// plots returns the SVG images by file name.
 func (r *scaleResults) plots() map[string]string {
 	var table []curve
 	for _, op := range r.ops() {
@@ -123,17 +123,17 @@ func (r *scaleResults) plots() map[string]string {
 		}
 		table = append(table, c)
 	}
-	take, renew, pair := curve{name: "acquire"}, curve{name: "renewal"}, curve{name: "pair of other names"}
+	take, renew, cycle := curve{name: "acquire"}, curve{name: "renewal"}, curve{name: "pair of other names"}
 	for _, h := range r.Held {
 		for _, c := range []struct {
 			*curve
 			cpu float64
-		}{{&take, h.Take.ServerCPU}, {&renew, h.Renew.ServerCPU}, {&pair, h.Pair.ServerCPU}} {
+		}{{&take, h.Take.ServerCPU}, {&renew, h.Renew.ServerCPU}, {&cycle, h.Cycle.ServerCPU}} {
 			c.x, c.y = append(c.x, float64(h.Locks)), append(c.y, c.cpu)
 		}
 	}
 	return map[string]string{
 		"scale-table.svg": lines("The lock table alone: ns for an operation", "locks held", table),
-		"scale-held.svg":  lines("Server CPU for a request, µs", "locks held", []curve{take, renew, pair}),
+		"scale-held.svg":  lines("Server CPU for a request, µs", "locks held", []curve{take, renew, cycle}),
 	}
 }

@@ -17,11 +17,11 @@ func scaleSample() *scaleResults {
 	r := &scaleResults{Date: "2026-01-02", Version: "v1", Waiting: []waitRun{{Waiters: 10_000, Bytes: 26_000, CPU: .04, DrainSec: 4.5}}}
 	for i, n := range heldSizes {
 		r.Table = append(r.Table, tablePoint{"renew", n, 1000}, tablePoint{"hand-off", n, 2000 + float64(i)})
-		r.Held = append(r.Held, heldPoint{Locks: n, Take: c, Renew: c, Pair: c, Bytes: 900, Restart: 1.5, Recover: 2.5, Snapshots: i, SnapshotBytes: int64(i) * 77_000_000})
+		r.Held = append(r.Held, heldPoint{Locks: n, Take: c, Renew: c, Cycle: c, Bytes: 900, Restart: 1.5, Recover: 2.5, Snapshots: i, SnapshotBytes: int64(i) * 77_000_000})
 	}
 	r.Held[3].Snapshotting = &snapshotStalls{Seconds: 2, With: []float64{30, 10, 20}, Without: []float64{4, 16}}
 	r.Sessions = []sessionPoint{{Sessions: 1000, Open: c, Renew: c, Bytes: 400}}
-	r.Names = []namesPoint{{Names: 1000, Pair: c, Memory: 50 << 20, Disk: 100 << 20}}
+	r.Names = []namesPoint{{Names: 1000, Cycle: c, Memory: 50 << 20, Disk: 100 << 20}}
 	return r
 }
 
@@ -51,7 +51,7 @@ func TestScalePageAndPlots(t *testing.T) {
 	}
 }
 
-// The page has a place for the figures, and can be written anew from them.
+// The real page has the marks, and -render fills them from the saved results.
 func TestScaleRender(t *testing.T) {
 	dir := t.TempDir()
 	page, err := os.ReadFile("../docs/reference/performance.md")
@@ -75,38 +75,39 @@ func TestScaleRender(t *testing.T) {
 	}
 	got, err := os.ReadFile(dir + "/docs/reference/performance.md")
 	if err != nil || !strings.Contains(string(got), strings.TrimSpace(scaleSample().text())) {
-		t.Errorf("%v in %s", err, got)
+		t.Errorf("got error %v and page:\n%s", err, got)
 	}
 }
 
 func TestTableLinesAreRead(t *testing.T) {
 	m := tableLine.FindStringSubmatch("x\nBenchmarkScale/begin_a_snapshot/held=1000000-2   352182   2776.5 ns/op\n")
 	if len(m) != 4 || m[1] != "begin_a_snapshot" || m[2] != "1000000" || m[3] != "2776.5" {
-		t.Errorf("read %q", m)
+		t.Errorf("got fields %q, want the operation, size and time", m)
 	}
 }
 
 func TestSizesUpTo(t *testing.T) {
 	if got := upTo(heldSizes, 100_000); len(got) != 3 {
-		t.Errorf("%v", got)
+		t.Errorf("got sizes %v, want three", got)
 	}
 	if got := upTo(heldSizes, 1); len(got) != 1 {
-		t.Errorf("%v: something has to be measured", got)
+		t.Errorf("got sizes %v, want the first", got)
 	}
 }
 
-// Each snapshot's longest pair, with what comes right after it, and those of as long times that meet none.
-func TestLongestPairs(t *testing.T) {
+// Each snapshot, with its tail, yields its longest cycle. So does each equally long period without
+// a snapshot.
+func TestLongestCyclesDuringAndBetweenSnapshots(t *testing.T) {
 	at := func(d time.Duration) time.Time { return time.Unix(1000, 0).Add(d) }
 	between := func(from, to time.Duration) span { return span{at(from), at(to)} }
-	pairs := []span{
+	cycles := []span{
 		between(0, 3*time.Millisecond), between(time.Second, time.Second+7*time.Millisecond),
 		between(2*time.Second, 2*time.Second+20*time.Millisecond), between(2*time.Second+950*time.Millisecond, 2*time.Second+990*time.Millisecond),
 		between(4*time.Second, 4*time.Second+5*time.Millisecond),
 	}
-	got := longestPairs(pairs, []span{between(2*time.Second, 2900*time.Millisecond)}, between(0, 6*time.Second))
+	got := longestCycles(cycles, []span{between(2*time.Second, 2900*time.Millisecond)}, between(0, 6*time.Second))
 	want := &snapshotStalls{Seconds: .9, With: []float64{40}, Without: []float64{3, 7, 0, 5, 0}}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, want %+v", got, want)
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

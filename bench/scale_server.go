@@ -15,20 +15,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
-// scaled is a durable server of ours, and the connections that keep it busy.
-type scaled struct {
+// scaleServer is a durable DoubleDutch server, with the connections that put it under load.
+type scaleServer struct {
 	bench
 	endpoint *loadgen.Endpoint
 	address  string
 	conns    []*doubledutchClient
-	flags    []string // of the next start, beside the usual ones
+	flags    []string // additional flags for the next start
 }
 
-// busy is how many connections work at a time.
-const busy = 64
+// scaleConns is the number of concurrent connections.
+const scaleConns = 64
 
-// start starts the server on the directory of its host, which may hold what an earlier one has left.
-func (s *scaled) start(ctx context.Context) error {
+// start starts the server, on the data of the previous start if there was one.
+func (s *scaleServer) start(ctx context.Context) error {
 	program := filepath.Join(s.host.shared, "doubledutch")
 	if s.address == "" {
 		a, err := address()
@@ -55,9 +55,9 @@ func (s *scaled) start(ctx context.Context) error {
 	return s.awaitUp(ctx)
 }
 
-// awaitUp returns when a lock can be had, soon enough to time it.
-func (s *scaled) awaitUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// awaitUp waits until the server grants a lock. It polls often enough to time a restart.
+func (s *scaleServer) awaitUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		err := try(ctx, s.service)
@@ -67,14 +67,14 @@ func (s *scaled) awaitUp(ctx context.Context) error {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("it does not come up: %w\n%s", err, s.host.tail())
+			return fmt.Errorf("the server did not become ready: %w\n%s", err, s.host.tail())
 		}
 	}
 }
 
-func (s *scaled) data() string { return filepath.Join(s.host.dir, "data") }
+func (s *scaleServer) data() string { return filepath.Join(s.host.dir, "data") }
 
-func (s *scaled) dialOne(ctx context.Context) (*doubledutchClient, error) {
+func (s *scaleServer) dialOne(ctx context.Context) (*doubledutchClient, error) {
 	c, err := s.endpoint.Dial(ctx, time.Minute)
 	if err != nil {
 		return nil, err
@@ -82,9 +82,9 @@ func (s *scaled) dialOne(ctx context.Context) (*doubledutchClient, error) {
 	return &doubledutchClient{conn: c}, nil
 }
 
-func (s *scaled) dialAll(ctx context.Context) error {
+func (s *scaleServer) dialAll(ctx context.Context) error {
 	s.conns = nil
-	for range busy {
+	for range scaleConns {
 		c, err := s.dialOne(ctx)
 		if err != nil {
 			return err
@@ -94,14 +94,14 @@ func (s *scaled) dialAll(ctx context.Context) error {
 	return nil
 }
 
-func (s *scaled) hangUp() {
+func (s *scaleServer) closeAll() {
 	for _, c := range s.conns {
 		c.close()
 	}
 }
 
-// end ends the server with a signal and waits until it is gone.
-func (s *scaled) end(signal syscall.Signal) error {
+// end sends the server a signal and waits for it to exit.
+func (s *scaleServer) end(signal syscall.Signal) error {
 	cmd := s.host.procs[len(s.host.procs)-1]
 	if err := cmd.Process.Signal(signal); err != nil {
 		return err
@@ -116,14 +116,14 @@ func (s *scaled) end(signal syscall.Signal) error {
 	return errors.Join(err, log.Close())
 }
 
-// cost is what something took, for one of many.
+// cost is the throughput of an operation and the server CPU time for each.
 type cost struct {
 	PerSecond float64 `json:"per_second"`
 	ServerCPU float64 `json:"server_cpu_us"`
 }
 
-// all does numbers 0 to n-1, each once, by all connections.
-func (s *scaled) all(n int, do func(c *doubledutchClient, i int) error) (cost, error) {
+// all calls do once for each number below n, using all connections.
+func (s *scaleServer) all(n int, do func(c *doubledutchClient, i int) error) (cost, error) {
 	var next atomic.Int64
 	return s.together(func(c *doubledutchClient, done *atomic.Int64) error {
 		for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
@@ -136,14 +136,14 @@ func (s *scaled) all(n int, do func(c *doubledutchClient, i int) error) (cost, e
 	})
 }
 
-// forTime does as many as it can in the time of a measurement, spread over the numbers 0 to n-1.
-func (s *scaled) forTime(n int, do func(c *doubledutchClient, i int) error) (cost, error) {
+// forTime calls do with numbers below n, as often as possible for the duration of a measurement.
+func (s *scaleServer) forTime(n int, do func(c *doubledutchClient, i int) error) (cost, error) {
 	return s.during(s.time, n, do)
 }
 
-// during is forTime for another time.
-func (s *scaled) during(d time.Duration, n int, do func(c *doubledutchClient, i int) error) (cost, error) {
-	const stride = 7919 // a prime, so that neighbours do not follow each other
+// during is like forTime, for the duration d.
+func (s *scaleServer) during(d time.Duration, n int, do func(c *doubledutchClient, i int) error) (cost, error) {
+	const stride = 7919 // a prime, to avoid sequential access
 	var next atomic.Int64
 	end := time.Now().Add(d)
 	return s.together(func(c *doubledutchClient, done *atomic.Int64) error {
@@ -157,7 +157,7 @@ func (s *scaled) during(d time.Duration, n int, do func(c *doubledutchClient, i 
 	})
 }
 
-func (s *scaled) together(work func(c *doubledutchClient, done *atomic.Int64) error) (cost, error) {
+func (s *scaleServer) together(work func(c *doubledutchClient, done *atomic.Int64) error) (cost, error) {
 	var done atomic.Int64
 	errs := make([]error, len(s.conns))
 	cpu, begun := s.host.cpu(), time.Now()
@@ -170,20 +170,20 @@ func (s *scaled) together(work func(c *doubledutchClient, done *atomic.Int64) er
 	return cost{PerSecond: float64(done.Load()) / took.Seconds(), ServerCPU: per(s.host.cpu()-cpu, done.Load())}, errors.Join(errs...)
 }
 
-// The lifetime of what is held is so long that nothing expires.
+// longTTL is long enough that nothing expires during the benchmark.
 const longTTL = `"ttl":86400`
 
 func scaleName(i int) string { return fmt.Sprintf("scale-%08d", i) }
 func scaleKey(i int) string  { return fmt.Sprintf("%032d", i) }
 
-func want200(a loadgen.Answer, err error) error {
+func want200(a loadgen.Response, err error) error {
 	if err == nil && a.Status != 200 {
-		err = fmt.Errorf("answered %d %s", a.Status, a.Body)
+		err = fmt.Errorf("got HTTP %d: %s", a.Status, a.Body)
 	}
 	return err
 }
 
-func takeOne(c *doubledutchClient, i int) error {
+func acquireOne(c *doubledutchClient, i int) error {
 	return want200(c.post("/v1/locks/"+scaleName(i), `{"key":"`+scaleKey(i)+`",`+longTTL+`}`))
 }
 
@@ -191,8 +191,8 @@ func renewOne(c *doubledutchClient, i int) error {
 	return want200(c.post("/v1/locks/"+scaleName(i)+"/renew", `{"key":"`+scaleKey(i)+`"}`))
 }
 
-// pairOne takes a free lock and gives it back.
-func pairOne(c *doubledutchClient, name string) error {
+// cycleOne acquires and releases a free lock.
+func cycleOne(c *doubledutchClient, name string) error {
 	h, err := c.lock(context.Background(), name)
 	if err != nil {
 		return err
@@ -200,11 +200,11 @@ func pairOne(c *doubledutchClient, name string) error {
 	return h.unlock(context.Background())
 }
 
-// size is the bytes of the files below dir.
+// size returns the total size of the files below dir, in bytes.
 func size(dir string) (sum int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil // a file that went in between is no part of it
+			return nil // the file was deleted meanwhile
 		}
 		if info, err := d.Info(); err == nil {
 			sum += info.Size()

@@ -10,78 +10,80 @@ import (
 	"time"
 )
 
-// stalls are the answers to the client beside, in milliseconds.
+// stalls is the latency of the probe's acquire/release cycles, in milliseconds.
 type stalls struct {
 	P50 float64 `json:"p50_ms"`
 	P99 float64 `json:"p99_ms"`
 	Max float64 `json:"max_ms"`
 }
 
-// span is from when to when something went on.
+// span is a period of time.
 type span struct{ from, to time.Time }
 
 func (s span) took() time.Duration { return s.to.Sub(s.from) }
 
-func (s span) meets(o span) bool { return s.from.Before(o.to) && o.from.Before(s.to) }
+func (s span) overlaps(o span) bool { return s.from.Before(o.to) && o.from.Before(s.to) }
 
-// beside has one client take and release a lock of its own while work runs.
-func (s *scaled) beside(ctx context.Context, work func() error) (stalls, error) {
-	pairs, err := s.pairsBeside(ctx, work)
-	slices.SortFunc(pairs, func(a, b span) int { return cmp.Compare(a.took(), b.took()) })
+// probe measures the latency of one more client, which acquires and releases its own lock while
+// work runs.
+func (s *scaleServer) probe(ctx context.Context, work func() error) (stalls, error) {
+	cycles, err := s.probeCycles(ctx, work)
+	slices.SortFunc(cycles, func(a, b span) int { return cmp.Compare(a.took(), b.took()) })
 	at := func(q float64) float64 {
-		if len(pairs) == 0 {
+		if len(cycles) == 0 {
 			return 0
 		}
-		return ms(pairs[min(int(q*float64(len(pairs))), len(pairs)-1)].took())
+		return ms(cycles[min(int(q*float64(len(cycles))), len(cycles)-1)].took())
 	}
 	return stalls{at(.5), at(.99), at(1)}, err
 }
 
-// pairsBeside returns the pairs of the client beside work.
-func (s *scaled) pairsBeside(ctx context.Context, work func() error) (pairs []span, err error) {
+// probeCycles returns the periods of the probe's cycles while work runs.
+func (s *scaleServer) probeCycles(ctx context.Context, work func() error) (cycles []span, err error) {
 	c, err := s.dialOne(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer c.close()
 	var over atomic.Bool
-	var fault error
+	var probeErr error
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for !over.Load() && fault == nil {
+		for !over.Load() && probeErr == nil {
 			begun := time.Now()
-			fault = pairOne(c, "beside")
-			pairs = append(pairs, span{begun, time.Now()})
+			probeErr = cycleOne(c, "probe")
+			cycles = append(cycles, span{begun, time.Now()})
 		}
 	})
 	err = work()
 	over.Store(true)
 	wg.Wait()
-	return pairs, errors.Join(err, fault)
+	return cycles, errors.Join(err, probeErr)
 }
 
 func ms(d time.Duration) float64 { return float64(d) / 1e6 }
 
-// What a snapshot does to the others shows from so many locks on, when the log brings one each ten seconds or so.
+// The effect of snapshots is measured from stallsFrom locks upwards, for stallsTime. stallsLog is
+// the log size that triggers a snapshot, chosen so that one occurs every few seconds.
 const (
 	stallsFrom = 100_000
 	stallsLog  = "12MiB"
 	stallsTime = 45 * time.Second
 )
 
-// snapshotStalls is the longest pair of the client beside, in milliseconds, of each of some snapshots, and of each of some
-// times between them that took as long.
+// snapshotStalls holds the probe's longest cycle during each snapshot, and during each equally long
+// period between snapshots, in milliseconds.
 type snapshotStalls struct {
-	Seconds float64   `json:"seconds"` // that a snapshot took
+	Seconds float64   `json:"seconds"` // mean duration of a snapshot
 	With    []float64 `json:"with_ms"`
 	Without []float64 `json:"without_ms"`
 }
 
-func (s *scaled) besideSnapshots(ctx context.Context, n int) (*snapshotStalls, error) {
+func (s *scaleServer) probeSnapshots(ctx context.Context, n int) (*snapshotStalls, error) {
 	s.awaitQuiet(ctx)
 	seen := s.snapshotTimes()
 	begun := time.Now()
-	pairs, err := s.pairsBeside(ctx, func() error {
+	cycles, err := s.probeCycles(ctx, func() error {
 		_, err := s.during(stallsTime, n, renewOne)
 		return err
 	})
@@ -89,46 +91,47 @@ func (s *scaled) besideSnapshots(ctx context.Context, n int) (*snapshotStalls, e
 	if err != nil || len(snapshots) == 0 {
 		return nil, err
 	}
-	return longestPairs(pairs, snapshots, span{begun, time.Now()}), nil
+	return longestCycles(cycles, snapshots, span{begun, time.Now()}), nil
 }
 
-// After a snapshot the log is cut. That belongs to it.
+// stallsTail extends a snapshot to include the log truncation that follows it.
 const stallsTail = 100 * time.Millisecond
 
-// longestPairs compares the time in all with its part in which snapshots were written.
-func longestPairs(pairs, snapshots []span, all span) *snapshotStalls {
+// longestCycles compares the snapshots with the rest of the period all.
+func longestCycles(cycles, snapshots []span, all span) *snapshotStalls {
 	r := &snapshotStalls{}
 	var sum time.Duration
 	for i := range snapshots {
 		snapshots[i].to = snapshots[i].to.Add(stallsTail)
 		sum += snapshots[i].took()
-		r.With = append(r.With, longest(pairs, snapshots[i]))
+		r.With = append(r.With, longest(cycles, snapshots[i]))
 	}
 	length := sum / time.Duration(len(snapshots))
 	r.Seconds = (length - stallsTail).Seconds()
 	for w := (span{all.from, all.from.Add(length)}); !w.to.After(all.to); {
-		if i := slices.IndexFunc(snapshots, w.meets); i >= 0 {
+		if i := slices.IndexFunc(snapshots, w.overlaps); i >= 0 {
 			w = span{snapshots[i].to, snapshots[i].to.Add(length)}
 			continue
 		}
-		r.Without = append(r.Without, longest(pairs, w))
+		r.Without = append(r.Without, longest(cycles, w))
 		w = span{w.to, w.to.Add(length)}
 	}
 	return r
 }
 
-// longest returns the longest of the pairs that meet w, in milliseconds.
-func longest(pairs []span, w span) (most float64) {
-	for _, p := range pairs {
-		if p.meets(w) {
+// longest returns the duration of the longest cycle that overlaps w, in milliseconds.
+func longest(cycles []span, w span) (most float64) {
+	for _, p := range cycles {
+		if p.overlaps(w) {
 			most = max(most, ms(p.took()))
 		}
 	}
 	return most
 }
 
-// snapshotTimes notes when snapshots are written until the function that it returns is called, which returns those that ended.
-func (s *scaled) snapshotTimes() func() []span {
+// snapshotTimes starts recording when snapshots are written. The returned function stops it and
+// returns the completed snapshots.
+func (s *scaleServer) snapshotTimes() func() []span {
 	var spans []span
 	over, ended := make(chan struct{}), make(chan struct{})
 	go func() {

@@ -14,33 +14,33 @@ import (
 	"time"
 )
 
-// heldPoint is what a server does that holds so many locks.
+// heldPoint holds the measurements for one number of held locks.
 type heldPoint struct {
-	Locks int     `json:"locks"`
-	Take  cost    `json:"take"`
-	Renew cost    `json:"renew"`
-	Pair  cost    `json:"pair"`  // of other names
-	Bytes float64 `json:"bytes"` // of memory, for a lock, with all that the runtime keeps in reserve
-	// How long the server takes until it grants again, after SIGTERM and after kill -9.
+	Locks int  `json:"locks"`
+	Take  cost `json:"take"`
+	Renew cost `json:"renew"`
+	Cycle cost `json:"pair"` // on other locks
+	// process memory per lock, including the garbage collector's headroom
+	Bytes float64 `json:"bytes"`
+	// The time from a start until the first grant, after SIGTERM and after SIGKILL.
 	Restart   float64 `json:"restart_seconds"`
 	Recover   float64 `json:"recover_seconds"`
-	Snapshots int     `json:"snapshots"` // written while the locks were taken
-	// Bytes of the newest snapshot, 0: none was due.
+	Snapshots int     `json:"snapshots"` // written while the locks were acquired
+	// SnapshotBytes is the size of the newest snapshot, or 0 if none was written.
 	SnapshotBytes int64 `json:"snapshot_bytes"`
-	// The answers to one client that takes and releases other locks all the time: while the locks are taken and snapshots are written, and
-	// while as many others renew.
+	// The probe's latency while the locks are acquired, and while they are renewed.
 	Taking   stalls `json:"while_taking"`
 	Renewing stalls `json:"while_renewing"`
-	// The longest of those answers beside snapshots and without; nil: not measured.
+	// Snapshotting is nil if it was not measured.
 	Snapshotting *snapshotStalls `json:"beside_snapshots,omitempty"`
 }
 
-func (s *scaled) held(ctx context.Context, n int) (p heldPoint, err error) {
+func (s *scaleServer) held(ctx context.Context, n int) (p heldPoint, err error) {
 	p.Locks = n
 	before := s.host.memory()
 	seen := s.watchSnapshots()
-	p.Taking, err = s.beside(ctx, func() (err error) {
-		p.Take, err = s.all(n, takeOne)
+	p.Taking, err = s.probe(ctx, func() (err error) {
+		p.Take, err = s.all(n, acquireOne)
 		return err
 	})
 	p.Snapshots, p.SnapshotBytes = seen()
@@ -48,7 +48,7 @@ func (s *scaled) held(ctx context.Context, n int) (p heldPoint, err error) {
 		return p, err
 	}
 	s.awaitQuiet(ctx)
-	p.Renewing, err = s.beside(ctx, func() (err error) {
+	p.Renewing, err = s.probe(ctx, func() (err error) {
 		p.Renew, err = s.forTime(n, renewOne)
 		return err
 	})
@@ -56,40 +56,42 @@ func (s *scaled) held(ctx context.Context, n int) (p heldPoint, err error) {
 		return p, err
 	}
 	p.Bytes = float64(s.host.memory()-before) / float64(n)
-	p.Pair, err = s.forTime(1<<20, func(c *doubledutchClient, i int) error { return pairOne(c, fmt.Sprintf("other-%d", i)) })
+	p.Cycle, err = s.forTime(1<<20, func(c *doubledutchClient, i int) error { return cycleOne(c, fmt.Sprintf("other-%d", i)) })
 	if err != nil {
 		return p, err
 	}
-	if p.Restart, err = s.again(ctx, syscall.SIGTERM); err != nil {
+	if p.Restart, err = s.restart(ctx, syscall.SIGTERM); err != nil {
 		return p, err
 	}
 	if n >= stallsFrom {
 		s.flags = []string{"--snapshot-size", stallsLog}
 	}
-	if p.Recover, err = s.again(ctx, syscall.SIGKILL); err != nil || n < stallsFrom {
+	if p.Recover, err = s.restart(ctx, syscall.SIGKILL); err != nil || n < stallsFrom {
 		return p, err
 	}
-	p.Snapshotting, err = s.besideSnapshots(ctx, n)
+	p.Snapshotting, err = s.probeSnapshots(ctx, n)
 	return p, err
 }
 
-// awaitQuiet returns when no snapshot is being written: what one costs would fall on the few requests of a short measurement.
-func (s *scaled) awaitQuiet(ctx context.Context) {
-	pause(ctx, 1500*time.Millisecond) // one that is due begins within a second
+// awaitQuiet waits until no snapshot is being written, because its cost would distort a short
+// measurement.
+func (s *scaleServer) awaitQuiet(ctx context.Context) {
+	pause(ctx, 1500*time.Millisecond) // a snapshot that is due starts within a second
 	for s.snapshotting() && ctx.Err() == nil {
 		pause(ctx, 50*time.Millisecond)
 	}
 }
 
-// snapshotting tells whether a snapshot is being written.
-func (s *scaled) snapshotting() bool {
+// snapshotting reports whether a snapshot is being written.
+func (s *scaleServer) snapshotting() bool {
 	dirs, _ := filepath.Glob(filepath.Join(s.data(), "snapshots", "*-*.tmp"))
 	return len(dirs) > 0
 }
 
-// again ends the server, starts it on the same directory, and returns how long the start took until a lock could be had.
-func (s *scaled) again(ctx context.Context, signal syscall.Signal) (seconds float64, err error) {
-	s.hangUp()
+// restart stops the server with a signal, starts it on the same data, and returns the time from the
+// start until the first grant.
+func (s *scaleServer) restart(ctx context.Context, signal syscall.Signal) (seconds float64, err error) {
+	s.closeAll()
 	if err := s.end(signal); err != nil {
 		return 0, err
 	}
@@ -101,9 +103,9 @@ func (s *scaled) again(ctx context.Context, signal syscall.Signal) (seconds floa
 	return seconds, s.dialAll(ctx)
 }
 
-// watchSnapshots looks which snapshots come until the function that it returns is called, which tells how many were seen and the size of
-// the newest one.
-func (s *scaled) watchSnapshots() func() (int, int64) {
+// watchSnapshots starts counting snapshots. The returned function stops it, and returns their
+// number and the size of the newest.
+func (s *scaleServer) watchSnapshots() func() (int, int64) {
 	seen := map[string]bool{}
 	var newest int64
 	look := func() {
@@ -135,7 +137,7 @@ func (s *scaled) watchSnapshots() func() (int, int64) {
 	}
 }
 
-// sessionPoint is what a server does that knows so many shared sessions.
+// sessionPoint holds the measurements for one number of shared sessions.
 type sessionPoint struct {
 	Sessions int     `json:"sessions"`
 	Open     cost    `json:"open"`
@@ -143,7 +145,7 @@ type sessionPoint struct {
 	Bytes    float64 `json:"bytes"`
 }
 
-func (s *scaled) sessions(n int) (p sessionPoint, err error) {
+func (s *scaleServer) sessions(n int) (p sessionPoint, err error) {
 	p.Sessions = n
 	before := s.host.memory()
 	p.Open, err = s.all(n, func(c *doubledutchClient, i int) error {
@@ -159,29 +161,30 @@ func (s *scaled) sessions(n int) (p sessionPoint, err error) {
 	return p, err
 }
 
-// namesPoint is what is left after so many names have come and gone.
+// namesPoint is the server's footprint after this many lock names have been used once each.
 type namesPoint struct {
 	Names  int   `json:"names"`
-	Pair   cost  `json:"pair"`
-	Memory int64 `json:"memory"` // of the whole server, in bytes
+	Cycle  cost  `json:"pair"`
+	Memory int64 `json:"memory"` // of the whole process, in bytes
 	Disk   int64 `json:"disk"`
 }
 
-// names lets locks come and go, each name once, and looks after so many of them in all.
-func (s *scaled) names(counts []int) (points []namesPoint, err error) {
+// names acquires and releases a new lock name in each cycle, and samples the server after each of
+// the cumulative counts.
+func (s *scaleServer) names(counts []int) (points []namesPoint, err error) {
 	before := 0
 	for _, n := range counts {
-		pair, err := s.all(n-before, func(c *doubledutchClient, i int) error { return pairOne(c, fmt.Sprintf("name-%d", before+i)) })
+		cycle, err := s.all(n-before, func(c *doubledutchClient, i int) error { return cycleOne(c, fmt.Sprintf("name-%d", before+i)) })
 		if err != nil {
 			return nil, err
 		}
-		points = append(points, namesPoint{Names: n, Pair: pair, Memory: s.host.memory(), Disk: size(s.data())})
+		points = append(points, namesPoint{Names: n, Cycle: cycle, Memory: s.host.memory(), Disk: size(s.data())})
 		before = n
 	}
 	return points, nil
 }
 
-// tablePoint is one figure of the lock table alone.
+// tablePoint is one benchmark result of the lock table alone.
 type tablePoint struct {
 	What string  `json:"what"`
 	Held int     `json:"held"`
@@ -190,7 +193,7 @@ type tablePoint struct {
 
 var tableLine = regexp.MustCompile(`(?m)^BenchmarkScale/([^/]+)/held=(\d+)(?:-\d+)?\s+\d+\s+([\d.]+) ns/op`)
 
-// measureTable runs the benchmarks of the lock table.
+// measureTable runs the lock table's Go benchmarks.
 func measureTable(ctx context.Context, root string) (points []tablePoint, err error) {
 	cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "^BenchmarkScale$", "-benchtime", "0.5s", "./internal/locktable")
 	cmd.Dir, cmd.Stderr = root, os.Stderr
@@ -204,7 +207,7 @@ func measureTable(ctx context.Context, root string) (points []tablePoint, err er
 		points = append(points, tablePoint{What: strings.ReplaceAll(m[1], "_", " "), Held: held, NS: ns})
 	}
 	if len(points) == 0 {
-		return nil, fmt.Errorf("no figures in %s", out)
+		return nil, fmt.Errorf("found no benchmark results in %s", out)
 	}
 	return points, nil
 }

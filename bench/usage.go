@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// tick is the unit of CPU times in /proc.
+// tick is the unit of CPU time in /proc.
 const tick = 10 * time.Millisecond
 
-// stat is what the kernel says of a process; see proc(5).
+// stat holds fields of /proc/PID/stat; see proc(5).
 type stat struct {
 	pid, parent int
-	cpu         time.Duration // also that of its children that have ended
+	cpu         time.Duration // including children that have exited
 }
 
 func readStat(path string) (stat, bool) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return stat{}, false // it has just ended
+		return stat{}, false // the process has just exited
 	}
 	pid, _, _ := strings.Cut(string(text), " ")
 	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
@@ -39,8 +39,8 @@ func readStat(path string) (stat, bool) {
 	return s, true
 }
 
-// schedStat is the CPU time of a process's first thread, to the nanosecond. Where each connection has a process of its own, the
-// ticks that none of them has filled would add up.
+// schedStat returns the CPU time of a process's main thread, in nanoseconds. With one process per
+// connection, the errors from rounding each to whole ticks would add up.
 func schedStat(process string) (time.Duration, bool) {
 	text, err := os.ReadFile(process + "/schedstat")
 	if err != nil {
@@ -51,10 +51,10 @@ func schedStat(process string) (time.Duration, bool) {
 	return time.Duration(ns), err == nil
 }
 
-// family are the processes of the system and all that they have started.
-func (h *host) family() []stat {
+// processTree returns the system's processes and all their descendants.
+func (h *host) processTree() []stat {
 	children := map[int][]stat{}
-	var family []stat
+	var processTree []stat
 	mine := map[int]bool{}
 	for _, cmd := range h.procs {
 		mine[cmd.Process.Pid] = true
@@ -64,27 +64,27 @@ func (h *host) family() []stat {
 		if s, ok := readStat(path); ok {
 			children[s.parent] = append(children[s.parent], s)
 			if mine[s.pid] {
-				family = append(family, s)
+				processTree = append(processTree, s)
 			}
 		}
 	}
-	for i := 0; i < len(family); i++ {
-		family = append(family, children[family[i].pid]...)
+	for i := 0; i < len(processTree); i++ {
+		processTree = append(processTree, children[processTree[i].pid]...)
 	}
-	return family
+	return processTree
 }
 
-// cpu is the time that the servers have used so far.
+// cpu returns the servers' total CPU time so far.
 func (h *host) cpu() (sum time.Duration) {
-	for _, s := range h.family() {
+	for _, s := range h.processTree() {
 		sum += s.cpu
 	}
 	return sum
 }
 
-// memory is that of the servers in bytes; what processes share counts once.
+// memory returns the servers' proportional set size in bytes, which counts shared pages once.
 func (h *host) memory() (sum int64) {
-	for _, s := range h.family() {
+	for _, s := range h.processTree() {
 		sum += proportional(s.pid)
 	}
 	return sum
@@ -101,7 +101,7 @@ func proportional(pid int) int64 {
 	return 0
 }
 
-// ownCPU is what this program, that is the clients, has used so far.
+// ownCPU returns the CPU time of this process, which runs the clients.
 func ownCPU() time.Duration {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r)

@@ -16,7 +16,7 @@ const zookeeperJar = "/usr/share/java/zookeeper.jar"
 
 func zookeeper() *System {
 	return &System{
-		Name: "ZooKeeper, one node", Kept: "yes", Settings: "defaults, `-Xmx1g`; go-zookeeper/zk with zk.Lock, a session for each client",
+		Name: "ZooKeeper, one node", Durable: "yes", Settings: "defaults, `-Xmx1g`; go-zookeeper/zk with zk.Lock, a session for each client",
 		programs: []string{"java", "/usr/share/zookeeper/bin/zkServer.sh"}, packages: []string{"zookeeper"}, start: startZookeeper,
 	}
 }
@@ -43,7 +43,7 @@ func startZookeeper(ctx context.Context, h *host) (*service, error) {
 	return s, err
 }
 
-// zookeeperVersion asks the server, which answers "Zookeeper version: 3.8.0-…, built on …" and more.
+// zookeeperVersion parses the response to "srvr", which starts with "Zookeeper version: 3.8.0-…,".
 func zookeeperVersion(at string) (string, error) {
 	conn, err := net.DialTimeout("tcp", at, 5*time.Second)
 	if err != nil {
@@ -53,19 +53,19 @@ func zookeeperVersion(at string) (string, error) {
 	if _, err := conn.Write([]byte("srvr")); err != nil {
 		return "", err
 	}
-	answer := make([]byte, 200)
-	n, err := conn.Read(answer)
-	first, _, _ := strings.Cut(strings.TrimPrefix(string(answer[:n]), "Zookeeper version: "), ",")
+	response := make([]byte, 200)
+	n, err := conn.Read(response)
+	first, _, _ := strings.Cut(strings.TrimPrefix(string(response[:n]), "Zookeeper version: "), ",")
 	number, _, _ := strings.Cut(first, "-")
 	return number, err
 }
 
-type quiet struct{}
+type nopLogger struct{}
 
-func (quiet) Printf(string, ...any) {}
+func (nopLogger) Printf(string, ...any) {}
 
 func dialZookeeper(ctx context.Context, at string) (client, error) {
-	c, events, err := zk.Connect([]string{at}, ttl, zk.WithLogger(quiet{}))
+	c, events, err := zk.Connect([]string{at}, ttl, zk.WithLogger(nopLogger{}))
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func dialZookeeper(ctx context.Context, at string) (client, error) {
 type zookeeperClient struct{ conn *zk.Conn }
 
 func (c *zookeeperClient) lock(ctx context.Context, name string) (held, error) {
-	defer context.AfterFunc(ctx, c.conn.Close)() // nothing else ends its waiting
+	defer context.AfterFunc(ctx, c.conn.Close)() // the only way to interrupt Lock
 	l := zk.NewLock(c.conn, "/locks/"+name, zk.WorldACL(zk.PermAll))
 	if err := l.Lock(); err != nil {
 		return nil, err

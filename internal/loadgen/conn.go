@@ -12,19 +12,20 @@ import (
 	"time"
 )
 
-// readBuffer holds the header and body of an ordinary answer, in bytes; a greater one takes more reads.
+// readBuffer is the size of a connection's read buffer, in bytes. An ordinary response fits in it.
 const readBuffer = 2048
 
-// Endpoint is one address of the server.
+// Endpoint is the address of one server.
 type Endpoint struct {
-	URL  string // as it was given
+	URL  string // as the user gave it
 	addr string // host:port
-	host string // for the header
-	path string // before every path; empty, or begins with a slash and does not end with one
+	host string // the Host header
+	path string // prefix of all paths; empty, or with a leading and no trailing slash
 	tls  *tls.Config
 }
 
-// NewEndpoint reads a base URL such as http://127.0.0.1:7333. trust is for https; nil trusts the system's certificates.
+// NewEndpoint parses a base URL such as http://127.0.0.1:7333. trust configures https; if it is
+// nil, the system's root certificates are used.
 func NewEndpoint(base string, trust *tls.Config) (*Endpoint, error) {
 	u, err := url.Parse(base)
 	if err != nil {
@@ -42,7 +43,7 @@ func NewEndpoint(base string, trust *tls.Config) (*Endpoint, error) {
 		}
 		e.tls.ServerName, e.tls.NextProtos = u.Hostname(), []string{"http/1.1"}
 	default:
-		return nil, fmt.Errorf("%q is neither http nor https", base)
+		return nil, fmt.Errorf("server address %q must start with http:// or https://", base)
 	}
 	if u.Port() == "" {
 		e.addr = net.JoinHostPort(u.Hostname(), port)
@@ -50,18 +51,18 @@ func NewEndpoint(base string, trust *tls.Config) (*Endpoint, error) {
 	return e, nil
 }
 
-// Conn is one keep-alive connection. It belongs to one goroutine, but for abort.
+// Conn is a keep-alive HTTP/1.1 connection. It is not safe for concurrent use.
 type Conn struct {
-	conn    net.Conn
-	in      *bufio.Reader
-	body    []byte // of the last answer; used again
-	timeout time.Duration
-	limit   time.Time // the deadline that is set; zero: none
-	forget  func() bool
+	conn         net.Conn
+	in           *bufio.Reader
+	body         []byte // reused for every response
+	timeout      time.Duration
+	limit        time.Time // the current read deadline, or zero
+	stopWatching func() bool
 }
 
-// Dial connects. timeout bounds the connecting and then every answer that Receive waits for, the latter to within a half of it.
-// The end of ctx makes everything on the connection fail.
+// Dial connects to the endpoint. timeout limits the dial and every later Receive; a Receive may
+// take up to 1.5 times as long. When ctx is done, all operations on the connection fail.
 func (e *Endpoint) Dial(ctx context.Context, timeout time.Duration) (*Conn, error) {
 	d := net.Dialer{Timeout: timeout}
 	conn, err := d.DialContext(ctx, "tcp", e.addr)
@@ -79,44 +80,45 @@ func (e *Endpoint) Dial(ctx context.Context, timeout time.Duration) (*Conn, erro
 		conn = secure
 	}
 	c := &Conn{conn: conn, in: bufio.NewReaderSize(conn, readBuffer), timeout: timeout}
-	c.forget = context.AfterFunc(ctx, c.abort)
+	c.stopWatching = context.AfterFunc(ctx, c.abort)
 	return c, nil
 }
 
-// abort makes whatever is under way on the connection, and comes later, fail. It may be called from any goroutine.
+// abort makes all current and future operations fail. Any goroutine may call it.
 func (c *Conn) abort() { _ = c.conn.Close() }
 
 // Close closes the connection.
 func (c *Conn) Close() {
-	c.forget()
+	c.stopWatching()
 	_ = c.conn.Close()
 }
 
-// Send writes a request.
+// Send writes a complete request.
 func (c *Conn) Send(request []byte) error {
 	_, err := c.conn.Write(request)
 	return err
 }
 
-// Receive reads the answer to the oldest request that was sent. After an error the connection is of no use. The answer may
-// take until the time-out of the connection, or, if forever is set, as long as it likes.
-func (c *Conn) Receive(forever bool) (Answer, error) {
-	if err := c.patience(forever); err != nil {
-		return Answer{}, err
+// Receive reads the response to the oldest outstanding request. If forever is set, the connection's
+// timeout does not apply. After an error, the connection is unusable.
+func (c *Conn) Receive(forever bool) (Response, error) {
+	if err := c.setDeadline(forever); err != nil {
+		return Response{}, err
 	}
 	return c.read()
 }
 
-// Do is Send and Receive.
-func (c *Conn) Do(request []byte, forever bool) (Answer, error) {
+// Do sends a request and returns its response.
+func (c *Conn) Do(request []byte, forever bool) (Response, error) {
 	if err := c.Send(request); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	return c.Receive(forever)
 }
 
-// patience sets the deadline, but not more often than it must: that is a good part of what a request costs.
-func (c *Conn) patience(forever bool) error {
+// setDeadline sets the read deadline. That is a large part of the cost of a request, so the
+// deadline is set with some slack and moved only when the slack is used up.
+func (c *Conn) setDeadline(forever bool) error {
 	if forever {
 		if c.limit.IsZero() {
 			return nil
@@ -131,7 +133,7 @@ func (c *Conn) patience(forever bool) error {
 	return nil
 }
 
-// failure is the code under which a report counts err.
+// failure returns the name under which a report counts err.
 func failure(err error) string {
 	var op *net.OpError
 	var n net.Error

@@ -1,7 +1,9 @@
-// Package loadgen puts a server, or a cluster, under load and measures what it does. It sees the server as its users do:
-// through HTTP/1.1 on keep-alive connections.
+// Package loadgen is the load generator behind "doubledutch bench". It uses a server or cluster as
+// clients do, over HTTP/1.1 keep-alive connections, and reports throughput, latency and resource
+// usage.
 //
-// The generator shares a machine with what it measures more often than not, so it is made to be cheap: one goroutine for each
-// connection, requests that are written into a buffer by hand, and a reader that looks at no more of an answer than it has to.
-// net/http's client would cost more than the server does (BenchmarkClient).
+// The generator often shares a machine with the server, so it is built to be cheap. It has one
+// goroutine per connection, writes requests directly into a buffer, and parses no more of a
+// response than necessary. The net/http client would use more CPU than the server does (see
+// BenchmarkClient in test/bench).
 package loadgen

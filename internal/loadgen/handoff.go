@@ -5,20 +5,22 @@ import (
 	"time"
 )
 
-// asLongAsItTakes is the wait of who stays in the queue while the connection lasts.
-const asLongAsItTakes = "-1"
+// waitForever is the wait parameter that keeps a request queued for as long as its connection
+// lasts.
+const waitForever = "-1"
 
-// handoff lets one lock go round among all connections: each waits for it, releases it at once and waits again. A hand-off
-// counts from when its holder began to release to when the next one had the answer.
+// handoff passes one lock around among all connections: each waits for it, releases it immediately,
+// and waits again. A hand-off lasts from the start of a release until the next holder has its
+// response.
 func (r *run) handoff(ctx context.Context) {
 	p := &phase{
 		name: Handoff, warmUp: r.plan.WarmUp, duration: r.plan.Duration,
 		rec: newRecorder(r.plan.Connections, "handoff", "release"),
 	}
-	r.do(ctx, p, r.crew(), func(ctx context.Context, w *worker) {
+	r.do(ctx, p, r.loadWorkers(), func(ctx context.Context, w *worker) {
 		for ctx.Err() == nil {
 			c := claim{key: w.newKey()}
-			if code := w.acquire(c, asLongAsItTakes); code != "" {
+			if code := w.acquire(c, waitForever); code != "" {
 				w.failed(ctx, p.rec, code)
 				continue
 			}
@@ -27,7 +29,7 @@ func (r *run) handoff(ctx context.Context) {
 	})
 }
 
-// passOn is what happens between a grant and the next one: the time of the hand-off is taken, and the lock released.
+// passOn releases a lock that was just granted, and records the time of the hand-off.
 func (w *worker) passOn(ctx context.Context, rec *recorder, c claim) {
 	granted := w.run.now()
 	before := time.Duration(w.run.released.Swap(int64(granted)))
@@ -36,7 +38,7 @@ func (w *worker) passOn(ctx context.Context, rec *recorder, c claim) {
 		return
 	}
 	w.pause = 0
-	if before == 0 { // nobody had it before
+	if before == 0 { // the first grant has no previous holder
 		rec.outside.Add(1)
 		return
 	}

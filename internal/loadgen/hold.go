@@ -5,39 +5,41 @@ import (
 	"time"
 )
 
-// maxFailures in a row end the taking or the releasing of a worker: it would go on like that.
+// maxFailures is the number of consecutive failures after which a worker stops acquiring or
+// releasing its locks.
 const maxFailures = 5
 
-// held is one lock that a worker holds.
+// held is a lease that a worker holds.
 type held struct {
 	claim
-	due time.Duration // when it is to be renewed, since the start of the run
+	due time.Duration // the next renewal, relative to the start of the run
 }
 
-// hold takes many locks, renews each in time, and releases them.
+// hold acquires many locks, renews them for the duration of the plan, and releases them.
 func (r *run) hold(ctx context.Context) {
-	queues := make([][]held, r.plan.Connections) // of each worker, in the order in which they are to be renewed
+	// Each worker's leases, in order of their next renewal.
+	queues := make([][]held, r.plan.Connections)
 	take := &phase{name: "take", rec: newRecorder(r.plan.Connections, "acquire")}
-	r.do(ctx, take, r.crew(), func(ctx context.Context, w *worker) { queues[w.id] = w.take(ctx, take.rec) })
+	r.do(ctx, take, r.loadWorkers(), func(ctx context.Context, w *worker) { queues[w.id] = w.acquireAll(ctx, take.rec) })
 
 	r.spread(queues)
 	renew := &phase{name: "renew", duration: r.plan.Duration, rec: newRecorder(r.plan.Connections, "renew")}
 	if ctx.Err() == nil {
-		r.do(ctx, renew, r.crew(), func(ctx context.Context, w *worker) { queues[w.id] = w.keep(ctx, renew.rec, queues[w.id]) })
+		r.do(ctx, renew, r.loadWorkers(), func(ctx context.Context, w *worker) { queues[w.id] = w.keepRenewing(ctx, renew.rec, queues[w.id]) })
 	}
 	release := &phase{name: "release", rec: newRecorder(r.plan.Connections, "release")}
-	r.do(context.WithoutCancel(ctx), release, r.crew(), func(ctx context.Context, w *worker) {
+	r.do(context.WithoutCancel(ctx), release, r.loadWorkers(), func(ctx context.Context, w *worker) {
 		w.releaseAll(ctx, release.rec, queues[w.id])
 	})
 }
 
-// take acquires the worker's share. What it has is renewed in the meantime.
-func (w *worker) take(ctx context.Context, rec *recorder) []held {
+// acquireAll acquires the worker's share of the locks, renewing those that become due meanwhile.
+func (w *worker) acquireAll(ctx context.Context, rec *recorder) []held {
 	var queue []held
-	often, failures := w.run.plan.TTL/3, 0
+	interval, failures := w.run.plan.TTL/3, 0
 	for name := w.id; name < w.run.plan.Locks && failures < maxFailures && ctx.Err() == nil; name += w.run.plan.Connections {
 		for len(queue) > 0 && queue[0].due <= w.run.now() {
-			queue = w.renewFirst(ctx, rec, queue, nil, often)
+			queue = w.renewFirst(ctx, rec, queue, nil, interval)
 		}
 		start := w.run.now()
 		c := claim{name: uint64(name), key: w.newKey()}
@@ -49,12 +51,12 @@ func (w *worker) take(ctx context.Context, rec *recorder) []held {
 		end := w.run.now()
 		failures, w.pause = 0, 0
 		rec.operation(w.id, end-start)
-		queue = append(queue, held{c, start + often})
+		queue = append(queue, held{c, start + interval})
 	}
 	return queue
 }
 
-// spread lets the renewals begin now and come evenly, not in the bursts in which the locks were taken.
+// spread reschedules the renewals evenly from now on, because the locks were acquired in bursts.
 func (r *run) spread(queues [][]held) {
 	now, interval := r.now(), r.plan.interval()
 	for id, queue := range queues {
@@ -65,8 +67,8 @@ func (r *run) spread(queues [][]held) {
 	}
 }
 
-// keep renews each lock when it is due.
-func (w *worker) keep(ctx context.Context, rec *recorder, queue []held) []held {
+// keepRenewing renews each lease when it is due, until ctx is done.
+func (w *worker) keepRenewing(ctx context.Context, rec *recorder, queue []held) []held {
 	for len(queue) > 0 {
 		start, ok := await(ctx, w.run.start.Add(queue[0].due))
 		if !ok {
@@ -80,8 +82,9 @@ func (w *worker) keep(ctx context.Context, rec *recorder, queue []held) []held {
 	return queue
 }
 
-// renewFirst renews the first lock, which is due again after every, and puts it at the end; it counts as an operation from begun on, unless that is nil. A
-// lock that is lost is left out; one that could not be asked for is tried again in its turn.
+// renewFirst renews the first lease and moves it to the end of the queue, due again after every.
+// Unless begun is nil, it records an operation that started then. A lost lease is dropped; after
+// any other failure, the lease is retried at its next turn.
 func (w *worker) renewFirst(ctx context.Context, rec *recorder, queue []held, begun *time.Time, every time.Duration) []held {
 	first := queue[0]
 	queue = queue[1:]
@@ -102,7 +105,7 @@ func (w *worker) renewFirst(ctx context.Context, rec *recorder, queue []held, be
 	return append(queue, first)
 }
 
-// releaseAll releases what is held, until too many releases have failed.
+// releaseAll releases the leases. It gives up after maxFailures consecutive failures.
 func (w *worker) releaseAll(ctx context.Context, rec *recorder, queue []held) {
 	failures := 0
 	for i, h := range queue {
@@ -116,7 +119,7 @@ func (w *worker) releaseAll(ctx context.Context, rec *recorder, queue []held) {
 		w.failed(ctx, rec, code)
 		if failures++; failures == maxFailures {
 			for _, rest := range queue[i+1:] {
-				w.doubt(rest.claim)
+				w.releaseLater(rest.claim)
 			}
 			return
 		}

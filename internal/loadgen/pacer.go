@@ -5,34 +5,40 @@ import (
 	"time"
 )
 
-// beat says when the operations of one worker begin: at fixed times, or each when the one before has ended.
-type beat struct {
-	every time.Duration // 0: as fast as it goes
+// pacer schedules one worker's operations, either at a fixed rate (open loop) or back to back
+// (closed loop).
+type pacer struct {
+	every time.Duration // 0 for a closed loop
 	due   time.Time
 }
 
-// newBeat begins now, with the workers of a crew one after the other. perSecond is that of one worker.
-func newBeat(perSecond float64, worker, crew int) *beat {
+// newPacer returns a pacer that starts now, with the workers' schedules evenly staggered. perSecond
+// is the rate of one worker.
+func newPacer(perSecond float64, worker, workers int) *pacer {
 	if perSecond <= 0 {
-		return &beat{}
+		return &pacer{}
 	}
 	every := time.Duration(float64(time.Second) / perSecond)
-	return &beat{every: every, due: time.Now().Add(every * time.Duration(worker) / time.Duration(crew))}
+	return &pacer{every: every, due: time.Now().Add(every * time.Duration(worker) / time.Duration(workers))}
 }
 
-// next waits for the next operation and returns from when on it counts, or false when ctx has ended. Who comes too late
-// counts from when it should have begun, so that a stall of the server is felt by all that should have come during it
-// (otherwise only one would). Who was in time counts from when it woke: that is the fault of this machine's timers.
-func (b *beat) next(ctx context.Context) (time.Time, bool) {
-	if b.every == 0 {
+// next waits until the next operation is due, and returns the time from which to measure its
+// latency. It returns false if ctx is done.
+//
+// To avoid coordinated omission, a late operation is measured from its scheduled start, so a server
+// stall shows in every operation that it delayed. A punctual one is measured from the actual
+// wake-up, so that this machine's timer jitter is not blamed on the server.
+func (p *pacer) next(ctx context.Context) (time.Time, bool) {
+	if p.every == 0 {
 		return time.Now(), ctx.Err() == nil
 	}
-	due := b.due
-	b.due = due.Add(b.every)
+	due := p.due
+	p.due = due.Add(p.every)
 	return await(ctx, due)
 }
 
-// await waits until due and returns the time, or due if that has passed already; false when ctx has ended.
+// await waits until due and returns the current time, or returns due if it has already passed. It
+// returns false if ctx is done.
 func await(ctx context.Context, due time.Time) (time.Time, bool) {
 	ahead := time.Until(due)
 	if ahead <= 0 {

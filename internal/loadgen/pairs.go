@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// pairs acquires and releases locks that are free: each connection has names of its own.
+// pairs runs acquire/release cycles on uncontended locks: each connection has its own lock names.
 func (r *run) pairs(ctx context.Context) {
 	p := &phase{
 		name: Pairs, warmUp: r.plan.WarmUp, duration: r.plan.Duration,
 		rec: newRecorder(r.plan.Connections, "pair", "acquire", "release"),
 	}
-	r.do(ctx, p, r.crew(), func(ctx context.Context, w *worker) { w.pairs(ctx, p.rec) })
+	r.do(ctx, p, r.loadWorkers(), func(ctx context.Context, w *worker) { w.pairs(ctx, p.rec) })
 }
 
 func (w *worker) pairs(ctx context.Context, rec *recorder) {
-	crew := uint64(w.run.plan.Connections)
-	names := uint64(w.run.plan.Names) / crew
-	beat := newBeat(w.run.plan.Rate/float64(crew), w.id, len(w.run.crew()))
+	workers := uint64(w.run.plan.Connections)
+	names := uint64(w.run.plan.Names) / workers
+	pace := newPacer(w.run.plan.Rate/float64(workers), w.id, len(w.run.loadWorkers()))
 	for n := uint64(0); ; n++ {
-		start, ok := beat.next(ctx)
+		start, ok := pace.next(ctx)
 		if !ok {
 			return
 		}
-		c := claim{name: uint64(w.id) + n%names*crew, key: w.newKey()}
+		c := claim{name: uint64(w.id) + n%names*workers, key: w.newKey()}
 		if code := w.acquire(c, ""); code != "" {
 			w.failed(ctx, rec, code)
 			continue

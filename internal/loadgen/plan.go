@@ -9,42 +9,47 @@ import (
 
 // The workloads.
 const (
-	Pairs   = "pairs"   // acquire and release free names
-	Handoff = "handoff" // one lock that goes round among all connections
-	Hold    = "hold"    // many held locks that are renewed
-	Wait    = "wait"    // many connections that wait for one lock
+	Pairs   = "pairs"   // acquire and release uncontended locks
+	Handoff = "handoff" // pass one lock around among all connections
+	Hold    = "hold"    // hold and renew many locks
+	Wait    = "wait"    // keep many connections waiting for one lock
 )
 
-// The interfaces through which a server can be used. Seed knows Pairs and Handoff only, and neither owner nor metadata.
+// The APIs that the load can use. Seed is the text API (/getLock). It supports only Pairs and
+// Handoff, without owner or metadata.
 const (
 	V1   = "v1"
 	Seed = "seed"
 )
 
-// Plan says what to do.
+// Plan describes the load to generate.
 type Plan struct {
 	Workload  string
 	Interface string
-	Endpoints []*Endpoint // connections are spread over them evenly, and move on to the next one when theirs fails
+	// Endpoints share the connections evenly. A connection that fails moves to the next endpoint.
+	Endpoints []*Endpoint
 	APIKey    string
-	// Connections is how many there are at once: what works in parallel. Handoff and Wait take one more to prepare and look.
+	// Connections is the number of concurrent clients. Wait opens one more, which holds the lock.
 	Connections int
-	WarmUp      time.Duration // not counted; Pairs and Handoff
-	Duration    time.Duration // of what is measured
-	Timeout     time.Duration // of an answer, beyond the wait for a lock
+	WarmUp      time.Duration // excluded from the results; Pairs and Handoff only
+	Duration    time.Duration // of the measurement
+	Timeout     time.Duration // for a response; does not apply while waiting for a lock
 	TTL         time.Duration
-	Prefix      string // of the names; each run adds something of its own
-	Names       int    // Pairs: how many names there are, at least one for each connection
-	Slots       int    // Pairs: how many slots each lock has, of which a pair takes one; 0: it is no semaphore
-	Locks       int    // Hold: how many are held, at least one for each connection
-	// Rate, if positive, is how many operations a second are begun, in all, whether earlier ones have ended or not; a
-	// connection that is behind catches up, and each operation counts from when it should have begun. Pairs and Hold.
+	Prefix      string // of all lock names; each run appends a random part
+	Names       int    // Pairs: the number of lock names, at least one per connection
+	// Pairs: the size of each semaphore, of which a cycle takes one permit; 0 for a mutex
+	Slots int
+	Locks int // Hold: the number of locks, at least one per connection
+	// Rate, if positive, is the total number of operations to start per second, regardless of
+	// whether earlier ones have finished. A connection that falls behind catches up, and latency is
+	// measured from the scheduled start. Pairs and Hold only.
 	Rate     float64
-	Owner    int // bytes of it
-	Metadata int // bytes of it
+	Owner    int // size of the owner, in bytes
+	Metadata int // size of the metadata, in bytes
 }
 
-// The bounds of a plan, beyond which a server would refuse it or the figures would say nothing.
+// The limits of a plan. Beyond them, the server would reject the requests or the results would be
+// meaningless.
 const (
 	maxConnections = 1_000_000
 	maxNames       = 1 << 32
@@ -54,31 +59,35 @@ const (
 	minTTL         = time.Second
 )
 
-// Check says in a sentence what is wrong with the plan, if anything is.
+// Check returns an error that describes the first invalid setting, if any.
 func (p *Plan) Check() error {
 	switch {
 	case p.Workload != Pairs && p.Workload != Handoff && p.Workload != Hold && p.Workload != Wait:
-		return fmt.Errorf("there is no workload %q", p.Workload)
+		return fmt.Errorf("unknown workload %q: use pairs, handoff, hold or wait", p.Workload)
 	case p.Interface != V1 && p.Interface != Seed:
-		return fmt.Errorf("there is no interface %q", p.Interface)
+		return fmt.Errorf("unknown interface %q: use v1 or seed", p.Interface)
 	case p.Interface == Seed && p.Workload != Pairs && p.Workload != Handoff:
-		return fmt.Errorf("the seed interface cannot do %q: it neither renews nor looks", p.Workload)
+		return fmt.Errorf("the text API (--interface seed) cannot renew or list locks, so it cannot run %q: use --interface v1", p.Workload)
 	case p.Interface == Seed && p.Owner+p.Metadata > 0:
-		return errors.New("the seed interface has neither owner nor metadata")
-	case p.Slots < 0 || p.Slots > 0 && (p.Interface == Seed || p.Workload != Pairs):
-		return errors.New("slots are a number of 1 or more, for pairs by v1")
+		return errors.New("the text API (--interface seed) supports neither owner nor metadata: use --interface v1")
+	case p.Slots < 0:
+		return fmt.Errorf("--slots is %d, but must be positive", p.Slots)
+	case p.Slots > 0 && (p.Interface == Seed || p.Workload != Pairs):
+		return errors.New("--slots requires the workload pairs and --interface v1")
 	case len(p.Endpoints) == 0:
-		return errors.New("there is no server")
+		return errors.New("no server address was given")
 	case p.Connections < 1 || p.Connections > maxConnections:
-		return fmt.Errorf("the number of connections must be from 1 to %d", maxConnections)
+		return fmt.Errorf("the number of connections is %d, but must be from 1 to %d", p.Connections, maxConnections)
 	case p.Duration <= 0 || p.Timeout <= 0 || p.WarmUp < 0:
-		return errors.New("the duration and the time-out must be greater than 0")
+		return fmt.Errorf("the duration (%s) and timeout (%s) must be positive, and the warm-up (%s) must not be negative", p.Duration, p.Timeout, p.WarmUp)
 	case p.TTL < minTTL:
-		return fmt.Errorf("the ttl must be at least %s", minTTL)
-	case p.Owner < 0 || p.Owner > maxOwner || p.Metadata < 0 || p.Metadata > maxMetadata:
-		return fmt.Errorf("an owner has at most %d bytes, and metadata %d", maxOwner, maxMetadata)
+		return fmt.Errorf("the TTL is %s, but must be at least %s", p.TTL, minTTL)
+	case p.Owner < 0 || p.Owner > maxOwner:
+		return fmt.Errorf("the owner size is %d, but must be from 0 to %d bytes", p.Owner, maxOwner)
+	case p.Metadata < 0 || p.Metadata > maxMetadata:
+		return fmt.Errorf("the metadata size is %d, but must be from 0 to %d bytes", p.Metadata, maxMetadata)
 	case len(p.Prefix) > maxPrefix:
-		return fmt.Errorf("the prefix has at most %d bytes", maxPrefix)
+		return fmt.Errorf("the prefix has %d bytes, but the limit is %d", len(p.Prefix), maxPrefix)
 	}
 	return p.checkNumbers()
 }
@@ -86,20 +95,20 @@ func (p *Plan) Check() error {
 func (p *Plan) checkNumbers() error {
 	switch {
 	case p.Workload == Pairs && (p.Names < p.Connections || p.Names > maxNames):
-		return fmt.Errorf("each of the %d connections needs a name of its own, and %d is the most", p.Connections, maxNames)
+		return fmt.Errorf("--names is %d, but must be from %d to %d: each connection needs a name of its own", p.Names, p.Connections, maxNames)
 	case p.Workload == Hold && (p.Locks < p.Connections || p.Locks > maxNames):
-		return fmt.Errorf("each of the %d connections needs a lock of its own to hold, and %d is the most", p.Connections, maxNames)
+		return fmt.Errorf("--locks is %d, but must be from %d to %d: each connection needs a lock of its own", p.Locks, p.Connections, maxNames)
 	case p.Workload == Hold && p.interval() > p.TTL*2/3:
-		return fmt.Errorf("at this rate a lock would be renewed each %s, which is too seldom for a ttl of %s", p.interval().Round(time.Millisecond), p.TTL)
+		return fmt.Errorf("each lock would be renewed every %s, which is too seldom for a TTL of %s: raise --rate or --ttl", p.interval().Round(time.Millisecond), p.TTL)
 	case p.Rate < 0:
-		return errors.New("the rate must be greater than 0")
+		return fmt.Errorf("the rate is %g, but must be positive", p.Rate)
 	case p.Rate > 0 && p.Workload != Pairs && p.Workload != Hold:
-		return fmt.Errorf("%q has no rate: it goes as fast as the server hands the lock on", p.Workload)
+		return fmt.Errorf("the workload %q does not take a rate: it runs as fast as the server passes the lock on", p.Workload)
 	}
 	return nil
 }
 
-// interval is the time from one renewal of a lock to the next.
+// interval returns the time between two renewals of a lease.
 func (p *Plan) interval() time.Duration {
 	if p.Rate > 0 {
 		return time.Duration(float64(p.Locks) / p.Rate * float64(time.Second))
@@ -107,7 +116,7 @@ func (p *Plan) interval() time.Duration {
 	return p.TTL / 3
 }
 
-// randomText returns n letters and digits that nobody can guess.
+// randomText returns n cryptographically random letters and digits.
 func randomText(n int) string {
 	text := ""
 	for len(text) < n {

@@ -8,34 +8,35 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// What a histogram can tell apart: from a tenth of a microsecond to an hour, to one part in a thousand.
+// Histograms cover 100 ns to one hour, with three significant digits.
 const (
 	finest    = 100 // ns
 	longest   = int64(time.Hour)
 	digits    = 3
-	maxShards = 8 // a histogram is some 200 KiB; sharing one costs nothing that can be measured
+	maxShards = 8 // A histogram takes about 200 KiB, and sharing one has no measurable cost.
 )
 
-// recorder counts what happens during a phase. Workers record all the time; what does not fall between begin and end is
-// only counted as outside. A worker uses the shard of its own number.
+// recorder collects the results of a phase. Workers record all the time, but operations outside the
+// period between begin and end are only counted. A worker's ID selects its shard.
 type recorder struct {
 	series  []string
 	shards  []shard
-	served  []int64 // operations of each worker; guarded by the mutex of its shard
+	served  []int64 // operations per worker; guarded by the mutex of the worker's shard
 	outside atomic.Int64
 }
 
 type shard struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	counts bool
 	ops    int64
 	times  []*hdrhistogram.Histogram
 	errors map[string]int64
-	_      [64]byte // one shard for each line of the processor's cache
+	_      [64]byte // padding against false sharing
 }
 
-// newRecorder makes one for so many workers; a worker with a number beyond that is not compared with the others. The first
-// series, if there is any, is that of the operations.
+// newRecorder returns a recorder with one latency histogram per series. The first series, if any,
+// times the whole operation. Workers with an ID of workers or more are excluded from the fairness
+// figures.
 func newRecorder(workers int, series ...string) *recorder {
 	r := &recorder{series: series, shards: make([]shard, min(workers, maxShards)), served: make([]int64, workers)}
 	for i := range r.shards {
@@ -50,7 +51,7 @@ func newRecorder(workers int, series ...string) *recorder {
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(finest, longest, digits) }
 
-// begin and end are the bounds of what counts.
+// begin and end delimit the measured period.
 func (r *recorder) begin() { r.count(true) }
 func (r *recorder) end()   { r.count(false) }
 
@@ -62,7 +63,8 @@ func (r *recorder) count(on bool) {
 	}
 }
 
-// operation records one that succeeded, with what it took in each of the series; a negative time is left out.
+// operation records a successful operation, with its latency in each series. A negative latency is
+// skipped.
 func (r *recorder) operation(worker int, took ...time.Duration) {
 	s := &r.shards[worker%len(r.shards)]
 	s.mu.Lock()
@@ -77,12 +79,13 @@ func (r *recorder) operation(worker int, took ...time.Duration) {
 	}
 	for i, d := range took {
 		if d >= 0 {
-			_ = s.times[i].RecordValue(min(max(int64(d), finest), longest)) // cannot fail within the bounds
+			// cannot fail within the bounds
+			_ = s.times[i].RecordValue(min(max(int64(d), finest), longest))
 		}
 	}
 }
 
-// failed records an operation that came to nothing.
+// failed records a failed operation.
 func (r *recorder) failed(worker int, code string) {
 	s := &r.shards[worker%len(r.shards)]
 	s.mu.Lock()
@@ -92,7 +95,7 @@ func (r *recorder) failed(worker int, code string) {
 	}
 }
 
-// sum is what was counted so far.
+// sum returns the results so far.
 func (r *recorder) sum() (ops int64, times []*hdrhistogram.Histogram, errors map[string]int64) {
 	errors = map[string]int64{}
 	for range r.series {
@@ -113,7 +116,8 @@ func (r *recorder) sum() (ops int64, times []*hdrhistogram.Histogram, errors map
 	return ops, times, errors
 }
 
-// total is how much has happened so far, counted or not.
+// total returns the number of operations and errors so far, including operations outside the
+// measured period.
 func (r *recorder) total() int64 {
 	n := r.outside.Load()
 	for i := range r.shards {
@@ -128,7 +132,7 @@ func (r *recorder) total() int64 {
 	return n
 }
 
-// extremes are the operations of the workers that were served most and least.
+// extremes returns the highest and lowest number of operations that any worker has completed.
 func (r *recorder) extremes() (most, least int64) {
 	for i := range r.served {
 		s := &r.shards[i%len(r.shards)]

@@ -4,7 +4,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Report is what a run has measured. Its form in JSON is described in docs/operate/benchmarking.md; times are seconds, sizes bytes.
+// Report holds the results of a run. Times are in seconds and sizes in bytes. Its JSON form is
+// documented in docs/operate/benchmarking.md.
 type Report struct {
 	Workload    string   `json:"workload"`
 	Interface   string   `json:"interface"`
@@ -12,22 +13,23 @@ type Report struct {
 	Server      Server   `json:"server"`
 	Connections int      `json:"connections"`
 	Settings    Settings `json:"settings"`
-	// Interrupted says that the run was ended early.
+	// Interrupted reports that the run was stopped early.
 	Interrupted bool `json:"interrupted"`
-	// Phases are in the order in which they came. Pairs and Handoff have one.
+	// Phases are in chronological order. Pairs and Handoff have one phase.
 	Phases []Phase `json:"phases"`
-	// Left is how many holds and places may still be there, since they could not be given back. They expire.
+	// Left is the number of leases and queue positions that could not be released. They will
+	// expire.
 	Left int `json:"left"`
 }
 
-// Server is what the server said of itself.
+// Server is the server's description of itself.
 type Server struct {
 	Version  string `json:"version"`
 	Nodes    int    `json:"nodes"`
 	Volatile bool   `json:"volatile"`
 }
 
-// Settings are those parts of the plan by which the figures are made.
+// Settings are the parts of the plan that affect the results.
 type Settings struct {
 	WarmUp   float64 `json:"warm_up"`
 	Duration float64 `json:"duration"`
@@ -39,28 +41,29 @@ type Settings struct {
 	Metadata int     `json:"metadata_size"`
 }
 
-// Phase is a part of a run.
+// Phase holds the results of one part of a run.
 type Phase struct {
 	Name       string  `json:"name"`
 	Seconds    float64 `json:"seconds"`
 	Operations int64   `json:"operations"`
 	PerSecond  float64 `json:"per_second"`
-	// Outside are operations before or after the phase's time: those of the warm-up, and those that were under way at its end.
+	// Outside counts the operations that finished during the warm-up or after the end of the phase.
 	Outside int64            `json:"outside"`
 	Latency []Latency        `json:"latency"`
 	Errors  map[string]int64 `json:"errors"`
-	// The operations of the connections that were served most and least.
+	// The highest and lowest number of operations that any connection completed.
 	MostServed  int64 `json:"most_served"`
 	LeastServed int64 `json:"least_served"`
-	// ClientCPU is what this process used; 0 where that is not known.
+	// ClientCPU is the CPU time of this process, or 0 if the platform does not report it.
 	ClientCPU float64 `json:"client_cpu"`
-	// ServerCPU and the resident memory of the servers at both ends of the phase are nil unless their processes are known.
+	// The servers' CPU time, and their resident memory at the start and end of the phase. They are
+	// nil unless Options.PIDs is set.
 	ServerCPU          *float64 `json:"server_cpu,omitempty"`
 	ServerMemoryBefore *int64   `json:"server_memory_before,omitempty"`
 	ServerMemory       *int64   `json:"server_memory,omitempty"`
 }
 
-// Latency is how long something took.
+// Latency summarises the latency distribution of one kind of operation.
 type Latency struct {
 	Of    string  `json:"of"`
 	Count int64   `json:"count"`
@@ -82,10 +85,10 @@ func newLatency(of string, h *hdrhistogram.Histogram) Latency {
 	}
 }
 
-// seconds of nanoseconds.
+// seconds converts nanoseconds to seconds.
 func seconds(ns int64) float64 { return float64(ns) / 1e9 }
 
-// newReport tells what is known before the run.
+// newReport returns a report with the fields that are known before the run.
 func newReport(p *Plan, s Server) *Report {
 	r := &Report{Workload: p.Workload, Interface: p.Interface, Server: s, Connections: p.Connections, Settings: Settings{
 		WarmUp: p.WarmUp.Seconds(), Duration: p.Duration.Seconds(), TTL: p.TTL.Seconds(), Rate: p.Rate,

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// keyLength is that of a key.
+// keyLength is the length of a lock key.
 const keyLength = 32
 
-// keys makes the keys of a run: a part that nobody can guess, the same for all, and a number. A key that is a number can
-// be made again, and a million of them need no memory.
+// keys generates the lock keys of a run, each a common random prefix followed by a number. A lock
+// key can be rebuilt from its number, so a million leases need no stored strings.
 type keys struct{ prefix string }
 
-// keyDigits is the length of the number in a key, of 4 bits each.
+// keyDigits is the number of hexadecimal digits in a lock key's number.
 const keyDigits = 15
 
 func newKeys() keys { return keys{randomText(keyLength - keyDigits)} }
 
-// appendKey appends the n-th key. Only the lower 60 bits of n count.
+// appendKey appends the lock key with number n. Only the low 60 bits of n are used.
 func (k keys) appendKey(b []byte, n uint64) []byte {
 	const digits = "0123456789abcdef"
 	b = append(b, k.prefix...)
@@ -29,21 +29,22 @@ func (k keys) appendKey(b []byte, n uint64) []byte {
 	return b
 }
 
-// dialect writes the requests of one interface to one endpoint. It can be used by many goroutines at once.
-type dialect struct {
+// codec builds the requests of one API for one endpoint, and interprets the responses. It is safe
+// for concurrent use.
+type codec struct {
 	seed    bool
-	name    string // what all names begin with, as a path has it
-	query   string // and as a query has it
-	before  string // the path of an acquire up to the name
-	headers string // behind the first line
+	name    string // the prefix of all lock names, escaped for a path
+	query   string // the same, escaped for a query
+	before  string // the path of an acquire, up to the lock name
+	headers string // the end of the request line, and the common headers
 	keys    keys
-	tail    string // of the body of an acquire, behind the wait
+	tail    string // the end of an acquire's body
 	ttl     string
 }
 
-// newDialect prepares what is the same in all requests of a run. name is what the names begin with.
-func newDialect(p *Plan, e *Endpoint, name string, k keys) *dialect {
-	d := &dialect{seed: p.Interface == Seed, name: url.PathEscape(name), query: url.QueryEscape(name), keys: k, ttl: decimal(p.TTL)}
+// newCodec precomputes the parts that all requests share. name is the prefix of the lock names.
+func newCodec(p *Plan, e *Endpoint, name string, k keys) *codec {
+	d := &codec{seed: p.Interface == Seed, name: url.PathEscape(name), query: url.QueryEscape(name), keys: k, ttl: decimal(p.TTL)}
 	d.before, d.headers = e.path+"/v1/locks/", " HTTP/1.1\r\nHost: "+e.host+"\r\n"
 	if d.seed {
 		d.before = e.path + "/getLock/"
@@ -64,15 +65,16 @@ func newDialect(p *Plan, e *Endpoint, name string, k keys) *dialect {
 	return d
 }
 
-// decimal is a duration in seconds.
+// decimal formats a duration in seconds.
 func decimal(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
-func (d *dialect) appendName(b []byte, n uint64) []byte {
+func (d *codec) appendName(b []byte, n uint64) []byte {
 	return strconv.AppendUint(append(b, d.name...), n, 10)
 }
 
-// acquire appends the acquire of the n-th name by a key. wait is in seconds; empty: only try.
-func (d *dialect) acquire(b []byte, name, key uint64, wait string) []byte {
+// acquire appends an acquire request. name and key are the numbers of the lock and the lock key.
+// wait is in seconds, or empty for no wait.
+func (d *codec) acquire(b []byte, name, key uint64, wait string) []byte {
 	if d.seed {
 		return d.seedAcquire(b, name, wait)
 	}
@@ -91,7 +93,7 @@ func (d *dialect) acquire(b []byte, name, key uint64, wait string) []byte {
 	return append(b, d.tail...)
 }
 
-func (d *dialect) seedAcquire(b []byte, name uint64, wait string) []byte {
+func (d *codec) seedAcquire(b []byte, name uint64, wait string) []byte {
 	b = append(append(b, "GET "...), d.before...)
 	b = append(d.appendName(b, name), '/')
 	b = append(b, d.ttl...)
@@ -101,17 +103,17 @@ func (d *dialect) seedAcquire(b []byte, name uint64, wait string) []byte {
 	return append(append(b, d.headers...), "\r\n"...)
 }
 
-// renew appends the renewal of what the key holds.
-func (d *dialect) renew(b []byte, name, key uint64) []byte {
+// renew appends a renewal request.
+func (d *codec) renew(b []byte, name, key uint64) []byte {
 	b = append(append(b, "POST "...), d.before...)
 	b = append(append(d.appendName(b, name), "/renew"...), d.headers...)
 	b = appendLength(b, len(`{"key":""}`)+keyLength)
 	return append(d.keys.appendKey(append(b, `{"key":"`...), key), `"}`...)
 }
 
-// release appends the release of what the key holds, or waits for. given is the key in text, for the seed interface, where
-// the server makes it.
-func (d *dialect) release(b []byte, name, key uint64, given []byte) []byte {
+// release appends a request that releases a lease or cancels a wait. The text API generates lock
+// keys on the server, so it uses given instead of key.
+func (d *codec) release(b []byte, name, key uint64, given []byte) []byte {
 	if d.seed {
 		b = append(append(b, "GET "...), strings.TrimSuffix(d.before, "getLock/")...)
 		b = append(d.appendName(append(b, "releaseLock/"...), name), '/')
@@ -122,38 +124,39 @@ func (d *dialect) release(b []byte, name, key uint64, given []byte) []byte {
 	return append(d.keys.appendKey(b, key), "\r\n\r\n"...)
 }
 
-// list appends the request that tells how long the queue of the first lock is whose name begins like those of the run.
-func (d *dialect) list(b []byte) []byte {
+// list appends a request that lists the first lock of this run, with its queue length.
+func (d *codec) list(b []byte) []byte {
 	b = append(append(b, "GET "...), strings.TrimSuffix(d.before, "/")...)
 	b = append(append(b, "?limit=1&prefix="...), d.query...)
 	return append(append(b, d.headers...), "\r\n"...)
 }
 
-// appendLength ends the header of a request with a body.
+// appendLength appends the last headers of a request with a JSON body of n bytes.
 func appendLength(b []byte, n int) []byte {
 	b = append(b, "Content-Type: application/json\r\nContent-Length: "...)
 	return append(strconv.AppendInt(b, int64(n), 10), "\r\n\r\n"...)
 }
 
-// granted tells whether the answer to an acquire is a grant, and if not, why. For the seed interface it returns the key.
-func (d *dialect) granted(a *Answer) (key []byte, code string) {
+// granted returns an error code unless the response to an acquire is a grant. For the text API, it
+// also returns the lock key.
+func (d *codec) granted(resp *Response) (key []byte, code string) {
 	switch {
-	case a.Status != 200:
-		return nil, a.code()
-	case d.seed && len(a.Body) != keyLength:
+	case resp.Status != 200:
+		return nil, resp.code()
+	case d.seed && len(resp.Body) != keyLength:
 		return nil, "held"
 	case d.seed:
-		return a.Body, ""
+		return resp.Body, ""
 	}
 	return nil, ""
 }
 
-// done tells whether the answer to a release or a renewal says that it was done, and if not, why.
-func (d *dialect) done(a *Answer) (code string) {
+// done returns an error code unless the response to a release or renewal reports success.
+func (d *codec) done(resp *Response) (code string) {
 	switch {
-	case a.Status != 200:
-		return a.code()
-	case d.seed && string(a.Body) != "released":
+	case resp.Status != 200:
+		return resp.code()
+	case d.seed && string(resp.Body) != "released":
 		return "not_held"
 	}
 	return ""

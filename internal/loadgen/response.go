@@ -8,54 +8,55 @@ import (
 	"strconv"
 )
 
-// Answer is what came back.
-type Answer struct {
+// Response is an HTTP response.
+type Response struct {
 	Status int
-	Body   []byte // good until the next answer on the connection
-	last   bool   // the server closes the connection behind it
+	Body   []byte // valid until the connection reads its next response
+	last   bool   // the server closes the connection after this response
 }
 
-// maxBody bounds an answer, in bytes.
+// maxBody is the size limit of a response body, in bytes.
 const maxBody = 16 << 20
 
-var errMalformed = errors.New("that is no HTTP answer that this client understands")
+var errMalformed = errors.New("malformed HTTP response")
 
-// read reads one answer.
-func (c *Conn) read() (Answer, error) {
+// read reads the next final response.
+func (c *Conn) read() (Response, error) {
 	for {
-		a, err := c.readOne()
-		if err != nil || a.Status >= 200 { // else it announces another one
-			return a, err
+		resp, err := c.readOne()
+		if err != nil || resp.Status >= 200 { // skip informational responses
+			return resp, err
 		}
 	}
 }
 
-func (c *Conn) readOne() (Answer, error) {
-	var a Answer
+func (c *Conn) readOne() (Response, error) {
+	var resp Response
 	var err error
 	line, err := c.line()
 	if err != nil {
-		return a, err
+		return resp, err
 	}
-	if a.Status, err = statusOf(line); err != nil {
-		return a, err
+	if resp.Status, err = statusOf(line); err != nil {
+		return resp, err
 	}
 	length, chunked := -1, false
 	for {
 		if line, err = c.line(); err != nil {
-			return a, err
+			return resp, err
 		}
 		if len(line) == 0 {
 			break
 		}
-		switch line[0] | 0x20 { // most lines are none of those that matter
+		// Switch on the lower-case first letter, to skip most headers cheaply.
+		switch line[0] | 0x20 {
 		case 'c':
 			if v, ok := header(line, "content-length"); ok {
 				if length, err = strconv.Atoi(string(v)); err != nil || length < 0 || length > maxBody {
-					return a, fmt.Errorf("%w: a length of %q", errMalformed, v)
+					return resp, fmt.Errorf("%w: invalid Content-Length %q", errMalformed, v)
 				}
 			} else if v, ok := header(line, "connection"); ok {
-				a.last = bytes.EqualFold(v, []byte("close"))
+				resp.last = bytes.EqualFold(v, []byte("close"))
 			}
 		case 't':
 			if v, ok := header(line, "transfer-encoding"); ok {
@@ -63,16 +64,16 @@ func (c *Conn) readOne() (Answer, error) {
 			}
 		}
 	}
-	a.Body, err = c.readBody(a.Status, length, chunked)
-	return a, err
+	resp.Body, err = c.readBody(resp.Status, length, chunked)
+	return resp, err
 }
 
-// line returns the next line without its end. It is good until the next read.
+// line returns the next line without its terminator. It is valid until the next read.
 func (c *Conn) line() ([]byte, error) {
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
 		if len(line) == readBuffer {
-			return nil, fmt.Errorf("%w: a line is too long", errMalformed)
+			return nil, fmt.Errorf("%w: a line exceeds %d bytes", errMalformed, readBuffer)
 		}
 		return nil, err
 	}
@@ -80,22 +81,22 @@ func (c *Conn) line() ([]byte, error) {
 	return bytes.TrimSuffix(line, []byte("\r")), nil
 }
 
-// statusOf reads a status line, such as "HTTP/1.1 200 OK".
+// statusOf parses a status line such as "HTTP/1.1 200 OK".
 func statusOf(line []byte) (int, error) {
 	if len(line) < 12 || string(line[:7]) != "HTTP/1." || line[8] != ' ' {
-		return 0, fmt.Errorf("%w: it begins with %q", errMalformed, line)
+		return 0, fmt.Errorf("%w: invalid status line %q", errMalformed, line)
 	}
 	status := 0
 	for _, d := range line[9:12] {
 		if d < '0' || d > '9' {
-			return 0, fmt.Errorf("%w: it begins with %q", errMalformed, line)
+			return 0, fmt.Errorf("%w: invalid status line %q", errMalformed, line)
 		}
 		status = 10*status + int(d-'0')
 	}
 	return status, nil
 }
 
-// header returns the value if the line is that header. name is in small letters.
+// header returns the value of line if it is the named header. name must be lower case.
 func header(line []byte, name string) ([]byte, bool) {
 	if len(line) <= len(name) || line[len(name)] != ':' || !bytes.EqualFold(line[:len(name)], []byte(name)) {
 		return nil, false
@@ -112,13 +113,13 @@ func (c *Conn) readBody(status, length int, chunked bool) ([]byte, error) {
 		err := c.readChunks()
 		return c.body, err
 	case length < 0:
-		return nil, fmt.Errorf("%w: it does not tell its length", errMalformed)
+		return nil, fmt.Errorf("%w: no Content-Length", errMalformed)
 	}
 	err := c.append(length)
 	return c.body, err
 }
 
-// append reads n more bytes of the body.
+// append reads n more bytes into the body.
 func (c *Conn) append(n int) error {
 	at := len(c.body)
 	if cap(c.body) < at+n {
@@ -131,7 +132,7 @@ func (c *Conn) append(n int) error {
 	return err
 }
 
-// readChunks reads a body in pieces, as proxies send it, each with its length before it.
+// readChunks reads a body with chunked transfer encoding, which proxies may use.
 func (c *Conn) readChunks() error {
 	for {
 		line, err := c.line()
@@ -141,7 +142,7 @@ func (c *Conn) readChunks() error {
 		size, _, _ := bytes.Cut(line, []byte(";"))
 		n, err := strconv.ParseUint(string(bytes.TrimSpace(size)), 16, 32)
 		if err != nil || int(n)+len(c.body) > maxBody {
-			return fmt.Errorf("%w: a chunk of %q bytes", errMalformed, size)
+			return fmt.Errorf("%w: invalid chunk size %q", errMalformed, size)
 		}
 		if n == 0 {
 			break
@@ -154,20 +155,21 @@ func (c *Conn) readChunks() error {
 		}
 	}
 	for {
-		if line, err := c.line(); err != nil || len(line) == 0 { // what may follow the chunks
+		if line, err := c.line(); err != nil || len(line) == 0 { // skip the trailers
 			return err
 		}
 	}
 }
 
-// code is under which name an answer that is no success is counted: that of its problem document, or its status.
-func (a *Answer) code() string {
-	const member = `"code":"`
-	if at := bytes.Index(a.Body, []byte(member)); at >= 0 {
-		rest := a.Body[at+len(member):]
+// code returns the name under which an error response is counted: the code of its problem document,
+// or else its HTTP status.
+func (resp *Response) code() string {
+	const field = `"code":"`
+	if at := bytes.Index(resp.Body, []byte(field)); at >= 0 {
+		rest := resp.Body[at+len(field):]
 		if end := bytes.IndexByte(rest, '"'); end > 0 {
 			return string(rest[:end])
 		}
 	}
-	return "http_" + strconv.Itoa(a.Status)
+	return "http_" + strconv.Itoa(resp.Status)
 }

@@ -7,31 +7,32 @@ import (
 	"time"
 )
 
-// Options are what has nothing to do with the load itself.
+// Options are the settings that do not affect the load.
 type Options struct {
-	// Server is what the server said of itself; it is only passed on to the report.
+	// Server is copied into the report.
 	Server Server
-	// PIDs are the processes of the servers, if they are on this machine and their CPU time is wanted.
+	// PIDs are local server processes whose CPU time and memory are to be reported.
 	PIDs []int
-	// Watch, if set, is called each second, by one goroutine at a time.
+	// Watch, if not nil, is called once per second, never concurrently.
 	Watch func(Moment)
 }
 
-// Moment is how a phase stands.
+// Moment is a progress report of a phase.
 type Moment struct {
 	Phase      string
 	WarmingUp  bool
-	Elapsed    time.Duration // since the phase began
-	Planned    time.Duration // 0: until all is done
-	Operations int64         // so far, without those of the warm-up
-	Recent     float64       // operations per second since the moment before
+	Elapsed    time.Duration // since the start of the phase
+	Planned    time.Duration // 0 if the phase lasts until its work is done
+	Operations int64         // so far, excluding the warm-up
+	Recent     float64       // operations per second since the previous report
 	Latency    Latency       // of the operations so far
 	Errors     int64         // so far
 }
 
-// Run carries out the plan and returns what it measured. When ctx ends, it ends early and in order, with the figures so
-// far: what is held is released, who waits leaves the queue. That can take as long as the server takes. Errors are mistakes
-// in the plan or the options; what goes wrong between the connections and the server is counted in the report.
+// Run executes the plan and returns the results. If ctx is cancelled, Run releases its leases,
+// cancels its waits, and returns the results so far; that takes as long as the server needs. An
+// error means that the plan or options are invalid. Failed requests are counted in the report
+// instead.
 func Run(ctx context.Context, plan Plan, o Options) (*Report, error) {
 	if err := plan.Check(); err != nil {
 		return nil, err
@@ -40,7 +41,7 @@ func Run(ctx context.Context, plan Plan, o Options) (*Report, error) {
 		return nil, err
 	}
 	r := newRun(&plan, o)
-	defer r.cut()
+	defer r.disconnect()
 	switch plan.Workload {
 	case Pairs:
 		r.pairs(ctx)
@@ -52,84 +53,86 @@ func Run(ctx context.Context, plan Plan, o Options) (*Report, error) {
 		r.wait(ctx)
 	}
 	r.report.Interrupted = ctx.Err() != nil
-	r.report.Left = r.settleAll()
+	r.report.Left = r.cleanUp()
 	return r.report, nil
 }
 
-// run is one run of a plan.
+// run is the state of one execution of a plan.
 type run struct {
-	plan    *Plan
-	options Options
-	report  *Report
-	workers []*worker
-	start   time.Time
-	life    atomic.Pointer[life] // of all connections
-	// released is when the lock was released that goes round, in nanoseconds since start; 0: not yet.
+	plan      *Plan
+	options   Options
+	report    *Report
+	workers   []*worker
+	start     time.Time
+	connScope atomic.Pointer[connScope] // closes all connections when cancelled
+	// released is when the contended lock was last released, in nanoseconds since start, or 0.
 	released atomic.Int64
 }
 
 func newRun(p *Plan, o Options) *run {
 	r := &run{plan: p, options: o, report: newReport(p, o.Server), start: time.Now()}
-	r.revive()
+	r.allowConnections()
 	name, k := p.Prefix+"-"+randomText(8)+"-", newKeys()
-	var dialects []*dialect
+	var codecs []*codec
 	for _, e := range p.Endpoints {
-		dialects = append(dialects, newDialect(p, e, name, k))
+		codecs = append(codecs, newCodec(p, e, name, k))
 	}
-	for i := range p.Connections + 1 { // the last one prepares and looks
-		r.workers = append(r.workers, &worker{run: r, id: i, at: i % len(dialects), dialects: dialects})
+	for i := range p.Connections + 1 { // the extra worker holds the lock in Wait
+		r.workers = append(r.workers, &worker{run: r, id: i, at: i % len(codecs), codecs: codecs})
 	}
 	return r
 }
 
-// life is what connections live in.
-type life struct {
+// connScope is the context in which connections are dialled.
+type connScope struct {
 	context.Context
 	end context.CancelFunc
 }
 
-// cut breaks all connections that there are, and those that are made before revive.
-func (r *run) cut() { r.life.Load().end() }
+// disconnect closes all connections, and makes new ones fail until allowConnections is called.
+func (r *run) disconnect() { r.connScope.Load().end() }
 
-func (r *run) revive() {
+func (r *run) allowConnections() {
 	ctx, end := context.WithCancel(context.Background())
-	r.life.Store(&life{ctx, end})
+	r.connScope.Store(&connScope{ctx, end})
 }
 
-// crew are the workers that make the load.
-func (r *run) crew() []*worker { return r.workers[:r.plan.Connections] }
+// loadWorkers returns the workers that generate the load.
+func (r *run) loadWorkers() []*worker { return r.workers[:r.plan.Connections] }
 
-// now is the time since the start.
+// now returns the time since the start of the run.
 func (r *run) now() time.Duration { return time.Since(r.start) }
 
-// phase is a part of a run, while it happens.
+// phase is the state of a running phase.
 type phase struct {
 	name     string
 	warmUp   time.Duration
-	duration time.Duration // 0: until everybody has done their work
+	duration time.Duration // 0 means until all workers are done
 	rec      *recorder
-	begun    time.Time // when it began to count
-	before   usage     // then
+	begun    time.Time // the start of the measured period
+	before   usage     // resource usage at that time
 }
 
-// begin counts from now on.
+// begin starts the measured period.
 func (r *run) begin(p *phase) {
-	p.before, _ = measureUsage(r.options.PIDs) // it could be measured before, and if not any more, end says so
+	// Run has checked the PIDs. If a process has exited since, measure omits its usage.
+	p.before, _ = measureUsage(r.options.PIDs)
 	p.rec.begin()
 	p.begun = time.Now()
 }
 
-// do lets the crew work and measures it. Work has to end soon after the end of its context. Who does not return then is cut
-// off, and so is everybody when nothing happens any more in a phase without a duration.
-func (r *run) do(ctx context.Context, p *phase, crew []*worker, work func(context.Context, *worker)) {
+// do runs work on each of the workers and measures the phase. work must return soon after its
+// context is done; otherwise all connections are closed. A phase without a duration also ends if it
+// stops making progress.
+func (r *run) do(ctx context.Context, p *phase, workers []*worker, work func(context.Context, *worker)) {
 	inner, stop := context.WithCancel(ctx)
 	defer stop()
 	if p.warmUp == 0 {
-		r.begin(p) // before anybody works: everything counts
+		r.begin(p) // before any work, so that all of it is counted
 	}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
-	for _, w := range crew {
+	for _, w := range workers {
 		wg.Go(func() { work(inner, w) })
 	}
 	go func() {
@@ -141,14 +144,14 @@ func (r *run) do(ctx context.Context, p *phase, crew []*worker, work func(contex
 	select {
 	case <-done:
 	case <-time.After(r.plan.Timeout):
-		r.cut()
+		r.disconnect()
 		<-done
-		r.revive()
+		r.allowConnections()
 	}
 	r.report.Phases[len(r.report.Phases)-1].Outside = p.rec.outside.Load()
 }
 
-// measure counts what is done between the warm-up and the end of the phase, and adds it to the report.
+// measure waits for the warm-up and the measured period, and adds the phase to the report.
 func (r *run) measure(ctx context.Context, p *phase, done <-chan struct{}) {
 	w := newWatch(r, p)
 	if p.warmUp > 0 {
@@ -162,7 +165,7 @@ func (r *run) measure(ctx context.Context, p *phase, done <-chan struct{}) {
 	r.report.Phases = append(r.report.Phases, p.result(took, after, len(r.options.PIDs) > 0 && err == nil))
 }
 
-// result makes the phase's part of the report.
+// result returns the phase's part of the report.
 func (p *phase) result(took time.Duration, after usage, servers bool) Phase {
 	ops, times, errors := p.rec.sum()
 	result := Phase{
@@ -180,7 +183,7 @@ func (p *phase) result(took time.Duration, after usage, servers bool) Phase {
 	return result
 }
 
-// sleep waits for d, or returns false when ctx has ended.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

@@ -24,13 +24,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
 
-// house is a real server in this process.
-type house struct {
+// testServer is a real server in this process.
+type testServer struct {
 	t   *testing.T
 	url string
 }
 
-func open(t *testing.T) *house {
+func startServer(t *testing.T) *testServer {
 	t.Helper()
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	n, err := node.Open(t.Context(), node.Config{Logger: log})
@@ -53,11 +53,11 @@ func open(t *testing.T) *house {
 			t.Error(err)
 		}
 	})
-	return &house{t, "http://" + s.Addr().String()}
+	return &testServer{t, "http://" + s.Addr().String()}
 }
 
-// get fetches a page as JSON.
-func (h *house) get(method, path string, into any) {
+// get sends a request and decodes the JSON response.
+func (h *testServer) get(method, path string, into any) {
 	h.t.Helper()
 	req, err := http.NewRequestWithContext(h.t.Context(), method, h.url+path, nil)
 	if err != nil {
@@ -74,21 +74,21 @@ func (h *house) get(method, path string, into any) {
 	}
 }
 
-// grants is how many grants there ever were, which the next token tells.
-func (h *house) grants() int64 {
+// grants returns the number of grants so far, which the next fencing token reveals.
+func (h *testServer) grants() int64 {
 	h.t.Helper()
 	var grant struct{ Token int64 }
 	h.get(http.MethodPost, fmt.Sprintf("/v1/locks/probe-%d", time.Now().UnixNano()), &grant)
 	return grant.Token - 1
 }
 
-// empty complains about every lock but the probes.
-func (h *house) empty() {
+// checkEmpty checks that the run has left no locks behind.
+func (h *testServer) checkEmpty() {
 	h.t.Helper()
 	var list struct{ Locks []struct{ Name string } }
 	h.get(http.MethodGet, "/v1/locks?prefix=t%20e-", &list)
 	if len(list.Locks) > 0 {
-		h.t.Errorf("locks are left: %v", list.Locks)
+		h.t.Errorf("got locks %v after the run, want none", list.Locks)
 	}
 }
 
@@ -117,17 +117,17 @@ func run(t *testing.T, p loadgen.Plan, o loadgen.Options) *loadgen.Report {
 	return r
 }
 
-// busy runs a plan until something was done in the time that is measured, on however slow a machine, and calls again before it
-// tries with more time.
-func busy(t *testing.T, p loadgen.Plan, o loadgen.Options, again func()) *loadgen.Report {
+// runUntilBusy repeats a plan with a growing duration until an operation falls into the measured
+// period, however slow the machine is. It calls again before each retry.
+func runUntilBusy(t *testing.T, p loadgen.Plan, o loadgen.Options, again func()) *loadgen.Report {
 	t.Helper()
 	return runUntil(t, p, o, func(r *loadgen.Report) bool {
-		consistent(t, r)
+		checkConsistent(t, r)
 		return r.Phases[0].Operations > 0
 	}, again)
 }
 
-// runUntil is busy for something else than operations.
+// runUntil is like runUntilBusy, but repeats until happened returns true.
 func runUntil(t *testing.T, p loadgen.Plan, o loadgen.Options, happened func(*loadgen.Report) bool, again func()) *loadgen.Report {
 	t.Helper()
 	for {
@@ -136,33 +136,34 @@ func runUntil(t *testing.T, p loadgen.Plan, o loadgen.Options, happened func(*lo
 			return r
 		}
 		if p.Duration *= 2; p.Duration > time.Minute {
-			t.Fatalf("it never happens: %+v", r)
+			t.Fatalf("the condition was not met within a minute: %+v", r)
 		}
 		again()
 	}
 }
 
-// consistent checks what holds for every phase: each operation is in the histogram once.
-func consistent(t *testing.T, r *loadgen.Report) {
+// checkConsistent checks the invariants of every phase, such as that each operation is in each
+// histogram once.
+func checkConsistent(t *testing.T, r *loadgen.Report) {
 	t.Helper()
 	for _, p := range r.Phases {
 		for _, l := range p.Latency {
 			if l.Count != p.Operations {
-				t.Errorf("%s: %d operations, and %d times of %s", p.Name, p.Operations, l.Count, l.Of)
+				t.Errorf("%s: got %d operations but %d latencies of %s", p.Name, p.Operations, l.Count, l.Of)
 			}
 			if l.P50 > l.P90 || l.P90 > l.P99 || l.P99 > l.P999 || l.P999 > l.Max || l.Count > 0 && l.P50 <= 0 {
-				t.Errorf("%s: times of %s: %+v", p.Name, l.Of, l)
+				t.Errorf("%s: the percentiles of %s are out of order: %+v", p.Name, l.Of, l)
 			}
 		}
 		if p.Seconds <= 0 || p.PerSecond != float64(p.Operations)/p.Seconds || len(p.Errors) > 0 {
-			t.Errorf("%+v", p)
+			t.Errorf("got errors or an inconsistent rate: %+v", p)
 		}
 		if n := int64(r.Connections); p.LeastServed*n > p.Operations || p.MostServed > 0 && p.MostServed*n < p.Operations {
-			t.Errorf("%s: %d operations, %d and %d at most and least", p.Name, p.Operations, p.MostServed, p.LeastServed)
+			t.Errorf("%s: %d operations do not fit the per-connection extremes %d and %d", p.Name, p.Operations, p.MostServed, p.LeastServed)
 		}
 	}
 	if r.Interrupted || r.Left != 0 {
-		t.Errorf("interrupted: %v, left: %d", r.Interrupted, r.Left)
+		t.Errorf("got interrupted %v and %d left, want false and 0", r.Interrupted, r.Left)
 	}
 }
 
@@ -174,73 +175,73 @@ func phases(r *loadgen.Report) string {
 	return strings.Join(names, " ")
 }
 
-// The server has granted what the report says, and nothing is left.
-func TestPairsAndHandoff(t *testing.T) {
+// The server has granted as many locks as the report says, and none remains held.
+func TestPairsAndHandoffMatchServerGrants(t *testing.T) {
 	t.Parallel()
 	for _, workload := range []string{loadgen.Pairs, loadgen.Handoff} {
-		for _, face := range []string{loadgen.V1, loadgen.Seed} {
-			t.Run(workload+" "+face, func(t *testing.T) {
+		for _, api := range []string{loadgen.V1, loadgen.Seed} {
+			t.Run(workload+" "+api, func(t *testing.T) {
 				t.Parallel()
-				h := open(t)
+				h := startServer(t)
 				p := plan(t, workload, h.url, h.url+"/")
-				p.Interface, p.WarmUp = face, 50*time.Millisecond
+				p.Interface, p.WarmUp = api, 50*time.Millisecond
 				before := h.grants()
-				r := busy(t, p, loadgen.Options{PIDs: []int{os.Getpid()}}, func() { before = h.grants() })
+				r := runUntilBusy(t, p, loadgen.Options{PIDs: []int{os.Getpid()}}, func() { before = h.grants() })
 				if phases(r) != workload {
-					t.Fatalf("phases %q", phases(r))
+					t.Fatalf("got phases %q, want %q", phases(r), workload)
 				}
 				got := r.Phases[0]
 				if granted := h.grants() - before - 1; got.Operations+got.Outside != granted {
 					t.Errorf("%d operations and %d outside, but %d grants", got.Operations, got.Outside, granted)
 				}
 				if got.ServerMemory == nil || *got.ServerMemory == 0 || got.ServerCPU == nil {
-					t.Errorf("nothing is known of the server's process: %+v", got)
+					t.Errorf("got no server CPU time or memory: %+v", got)
 				}
-				h.empty()
+				h.checkEmpty()
 			})
 		}
 	}
 }
 
-func TestHold(t *testing.T) {
+func TestHoldAcquiresRenewsAndReleases(t *testing.T) {
 	t.Parallel()
-	h := open(t)
+	h := startServer(t)
 	p := plan(t, loadgen.Hold, h.url)
 	p.Rate, p.Owner, p.Metadata, p.Duration = 500, 256, 4096, time.Second
 	r := run(t, p, loadgen.Options{})
-	consistent(t, r)
+	checkConsistent(t, r)
 	if phases(r) != "take renew release" || r.Phases[0].Operations != 50 || r.Phases[1].Operations == 0 || r.Phases[2].Operations != 50 {
-		t.Errorf("%+v", r.Phases)
+		t.Errorf("got unexpected phases or operation counts: %+v", r.Phases)
 	}
 	if got := h.grants(); got != 50 {
-		t.Errorf("%d grants", got)
+		t.Errorf("got %d grants, want 50", got)
 	}
-	h.empty()
+	h.checkEmpty()
 }
 
-func TestWait(t *testing.T) {
+func TestWaitServesEveryWaiter(t *testing.T) {
 	t.Parallel()
-	h := open(t)
+	h := startServer(t)
 	p := plan(t, loadgen.Wait, h.url)
-	p.Connections = 70 // more than connect at a time
+	p.Connections = 70 // more than maxDials
 	r := run(t, p, loadgen.Options{})
-	consistent(t, r)
+	checkConsistent(t, r)
 	if phases(r) != "park stay drain" || r.Phases[0].Operations != 70 || r.Phases[2].Operations != 70 {
-		t.Errorf("%+v", r.Phases)
+		t.Errorf("got unexpected phases or operation counts: %+v", r.Phases)
 	}
 	if got := h.grants(); got != 71 {
-		t.Errorf("%d grants", got)
+		t.Errorf("got %d grants, want 71", got)
 	}
-	h.empty()
+	h.checkEmpty()
 }
 
-// Whenever a run is interrupted, it says so, and gives back what it has.
-func TestInterrupted(t *testing.T) {
+// An interrupted run says so in its report, and releases its locks.
+func TestInterruptedRunReleasesItsLocks(t *testing.T) {
 	t.Parallel()
 	for _, workload := range []string{loadgen.Pairs, loadgen.Handoff, loadgen.Hold, loadgen.Wait} {
 		t.Run(workload, func(t *testing.T) {
 			t.Parallel()
-			h := open(t)
+			h := startServer(t)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			p := plan(t, workload, h.url)
@@ -250,14 +251,14 @@ func TestInterrupted(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !r.Interrupted || len(r.Phases) == 0 || r.Left != 0 {
-				t.Errorf("%+v", r)
+				t.Errorf("got %+v, want an interrupted run with nothing left", r)
 			}
-			h.empty()
+			h.checkEmpty()
 		})
 	}
 }
 
-// A broken server is counted, not believed.
+// Errors from a faulty server are counted under their codes, and never as operations.
 func TestFailuresAreCounted(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -268,8 +269,8 @@ func TestFailuresAreCounted(t *testing.T) {
 			w.WriteHeader(http.StatusTooManyRequests)
 			_, _ = io.WriteString(w, `{"code":"too_many_locks","x":1}`)
 		}},
-		{"no problem", "http_502", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }},
-		{"hangs up", "connection_lost", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
+		{"no problem document", "http_502", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }},
+		{"disconnects", "connection_lost", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -277,25 +278,25 @@ func TestFailuresAreCounted(t *testing.T) {
 			defer s.Close()
 			for _, workload := range []string{loadgen.Pairs, loadgen.Handoff, loadgen.Hold, loadgen.Wait} {
 				p := plan(t, workload, s.URL)
-				p.Duration = time.Second // on a slow machine, too, somebody fails in that
+				p.Duration = time.Second // long enough for a failure on a slow machine
 				r := run(t, p, loadgen.Options{})
 				var failures int64
 				for _, p := range r.Phases {
 					if p.Operations != 0 || len(p.Errors) > 1 || len(p.Errors) == 1 && p.Errors[tt.code] == 0 {
-						t.Errorf("%s: %+v", workload, p)
+						t.Errorf("%s: got %+v, want only errors with code %s", workload, p, tt.code)
 					}
 					failures += p.Errors[tt.code]
 				}
 				if failures == 0 {
-					t.Errorf("%s: nothing was counted: %+v", workload, r)
+					t.Errorf("%s: got no errors: %+v", workload, r)
 				}
 			}
 		})
 	}
 }
 
-// A silent server is waited for until the time-out, and then cut off.
-func TestSilence(t *testing.T) {
+// Connections to a server that never responds are closed after the timeout.
+func TestUnresponsiveServerTimesOut(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
@@ -305,14 +306,14 @@ func TestSilence(t *testing.T) {
 	p.Timeout = 200 * time.Millisecond
 	r := run(t, p, loadgen.Options{})
 	if r.Phases[0].Operations != 0 || r.Left == 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want no operations and some unreleased claims", r)
 	}
 }
 
-// The connections of an endpoint that fails move on to the next one.
-func TestNextEndpoint(t *testing.T) {
+// The connections of a failing endpoint move to the next one.
+func TestConnectionsFailOverToNextEndpoint(t *testing.T) {
 	t.Parallel()
-	h := open(t)
+	h := startServer(t)
 	var refused atomic.Int64
 	bad := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		refused.Add(1)
@@ -321,15 +322,15 @@ func TestNextEndpoint(t *testing.T) {
 	defer bad.Close()
 	r := run(t, plan(t, loadgen.Hold, bad.URL, h.url), loadgen.Options{})
 	if refused.Load() == 0 || r.Phases[2].Operations < 40 || r.Left != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want most locks acquired and released at the second endpoint", r)
 	}
-	h.empty()
+	h.checkEmpty()
 }
 
-// A lock that the server has lost is an error, and is not renewed again.
-func TestLostHold(t *testing.T) {
+// A lost lease counts as one error, and is not renewed again.
+func TestLostLeaseIsCountedOnce(t *testing.T) {
 	t.Parallel()
-	h := open(t)
+	h := startServer(t)
 	p := plan(t, loadgen.Hold, h.url)
 	p.Rate, p.Locks, p.Duration = 100, 4, time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
@@ -347,17 +348,17 @@ func TestLostHold(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.Phases[1].Errors["broken"]+r.Phases[1].Errors["not_held"] != 1 {
-		t.Errorf("%+v", r.Phases[1])
+		t.Errorf("got %+v, want exactly one lost lease", r.Phases[1])
 	}
-	h.empty()
+	h.checkEmpty()
 }
 
-// breakOne ends a hold of the run by order.
-func (h *house) breakOne() {
+// breakOne force-releases one of the run's locks.
+func (h *testServer) breakOne() {
 	var list struct{ Locks []struct{ Name string } }
 	h.get(http.MethodGet, "/v1/locks?prefix=t%20e-", &list)
 	if len(list.Locks) == 0 {
-		h.t.Error("nothing is held")
+		h.t.Error("got no held locks, want one to break")
 		return
 	}
 	path := "/v1/locks/" + strings.ReplaceAll(list.Locks[0].Name, " ", "%20") + "/holders?reason=test"
@@ -365,7 +366,7 @@ func (h *house) breakOne() {
 	h.get(http.MethodDelete, path, &answer)
 }
 
-func TestNonsense(t *testing.T) {
+func TestInvalidPlansAreRejected(t *testing.T) {
 	for name, change := range map[string]func(*loadgen.Plan){
 		"no workload":         func(p *loadgen.Plan) { p.Workload = "dance" },
 		"no interface":        func(p *loadgen.Plan) { p.Interface = "v0" },
@@ -387,23 +388,23 @@ func TestNonsense(t *testing.T) {
 		p := plan(t, loadgen.Pairs, "http://127.0.0.1:1")
 		change(&p)
 		if _, err := loadgen.Run(t.Context(), p, loadgen.Options{}); err == nil {
-			t.Errorf("%s: it ran", name)
+			t.Errorf("%s: got no error", name)
 		}
 	}
 	if _, err := loadgen.Run(t.Context(), plan(t, loadgen.Pairs, "http://127.0.0.1:1"), loadgen.Options{PIDs: []int{1 << 30}}); err == nil {
-		t.Error("it saw a process that is not there")
+		t.Error("got no error for a nonexistent process")
 	}
 	for _, url := range []string{"ftp://x", "http://a b"} {
 		if _, err := loadgen.NewEndpoint(url, nil); err == nil {
-			t.Errorf("%q is an endpoint", url)
+			t.Errorf("NewEndpoint(%q) returned no error", url)
 		}
 	}
 }
 
-// Through TLS, with a certificate that is trusted by name, and not without.
-func TestTLS(t *testing.T) {
+// TLS works with a trusted certificate, and fails with an untrusted one.
+func TestTLSRequiresTrustedCertificate(t *testing.T) {
 	t.Parallel()
-	h := open(t)
+	h := startServer(t)
 	real, err := url.Parse(h.url)
 	if err != nil {
 		t.Fatal(err)
@@ -418,12 +419,12 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Endpoints = append(p.Endpoints, e)
-	busy(t, p, loadgen.Options{}, func() {})
-	h.empty()
+	runUntilBusy(t, p, loadgen.Options{}, func() {})
+	h.checkEmpty()
 
-	stranger := plan(t, loadgen.Pairs, proxy.URL)
+	untrusting := plan(t, loadgen.Pairs, proxy.URL)
 	lost := func(r *loadgen.Report) bool { return r.Phases[0].Errors["connection_lost"] > 0 }
-	if r := runUntil(t, stranger, loadgen.Options{}, lost, func() {}); r.Phases[0].Operations != 0 {
-		t.Errorf("%+v", r.Phases[0])
+	if r := runUntil(t, untrusting, loadgen.Options{}, lost, func() {}); r.Phases[0].Operations != 0 {
+		t.Errorf("got %+v with an untrusted certificate, want no operations", r.Phases[0])
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// usage is what processes have used so far.
+// usage is the cumulative resource usage of the generator and the servers.
 type usage struct {
 	client time.Duration // CPU time of this process
 	server time.Duration // CPU time of the servers
-	memory int64         // resident bytes of the servers
+	memory int64         // resident memory of the servers, in bytes
 }
 
-// tick is the unit of CPU times in /proc, which is the same on all kinds of Linux.
+// tick is the unit of CPU time in /proc. It is the same on all Linux architectures that we support.
 const tick = 10 * time.Millisecond
 
-// measureUsage looks at this process and at the servers.
+// measureUsage returns the usage of this process and of the given server processes.
 func measureUsage(servers []int) (usage, error) {
 	u := usage{client: ownCPU()}
 	for _, pid := range servers {
@@ -33,17 +33,17 @@ func measureUsage(servers []int) (usage, error) {
 	return u, nil
 }
 
-// processUsage reads what the kernel says of a process; see proc(5).
+// processUsage reads a process's CPU time and resident memory; see proc(5).
 func processUsage(pid int) (cpu time.Duration, memory int64, err error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
-		return 0, 0, fmt.Errorf("cannot see the process %d: %w", pid, err)
+		return 0, 0, fmt.Errorf("cannot read the usage of process %d: %w", pid, err)
 	}
-	// Behind the name, which is in parentheses and may hold anything.
+	// Skip the command name, which is in parentheses and may contain any character.
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	const user, system, pages = 11, 12, 21
 	if len(fields) <= pages {
-		return 0, 0, fmt.Errorf("cannot read the figures of the process %d", pid)
+		return 0, 0, fmt.Errorf("cannot parse /proc/%d/stat", pid)
 	}
 	var n [3]int64
 	for i, at := range []int{user, system, pages} {

@@ -4,5 +4,5 @@ package loadgen
 
 import "time"
 
-// ownCPU is not known here.
+// ownCPU returns 0, because this platform has no getrusage.
 func ownCPU() time.Duration { return 0 }

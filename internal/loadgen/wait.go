@@ -9,26 +9,27 @@ import (
 	"time"
 )
 
-// lookEvery is the time between two looks at a queue that fills.
-const lookEvery = 50 * time.Millisecond
+// queuePollInterval is how often the queue length is read while the queue fills.
+const queuePollInterval = 50 * time.Millisecond
 
-// dialing bounds how many waiters connect at a time: more would overflow what the system queues for a listener.
-const dialing = 64
+// maxDials limits the concurrent dials. More would overflow the server's listen backlog.
+const maxDials = 64
 
-// parking is the workload Wait while it runs.
-type parking struct {
+// waitRun is the state of the Wait workload.
+type waitRun struct {
 	run     *run
 	holder  *worker
 	hold    claim
-	rec     atomic.Pointer[recorder] // of the present phase
+	rec     atomic.Pointer[recorder] // of the current phase
 	dialing chan struct{}
 	waiting sync.WaitGroup
-	here    atomic.Int64 // how many wait
+	waiters atomic.Int64 // workers that are waiting
 }
 
-// wait lets every connection wait for one lock: it fills the queue, leaves it standing, and lets the lock go round once.
+// wait queues all connections for one lock, keeps them waiting, and then passes the lock to each in
+// turn.
 func (r *run) wait(ctx context.Context) {
-	p := &parking{run: r, holder: r.workers[r.plan.Connections], dialing: make(chan struct{}, dialing)}
+	p := &waitRun{run: r, holder: r.workers[r.plan.Connections], dialing: make(chan struct{}, maxDials)}
 	p.hold = claim{key: p.holder.newKey()}
 	park := &phase{name: "park", rec: newRecorder(r.plan.Connections)}
 	p.rec.Store(park.rec)
@@ -44,25 +45,25 @@ func (r *run) wait(ctx context.Context) {
 	r.do(context.WithoutCancel(ctx), drain, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.drain(ctx, drain.rec) })
 }
 
-// park takes the lock, sends everybody into its queue, and returns when they all stand there.
-func (p *parking) park(ctx context.Context) {
+// park acquires the lock, starts all waiters, and returns once they are all in the queue.
+func (p *waitRun) park(ctx context.Context) {
 	rec := p.rec.Load()
 	if code := p.holder.acquire(p.hold, ""); code != "" {
 		p.holder.failed(ctx, rec, code)
 		return
 	}
-	for _, w := range p.run.crew() {
+	for _, w := range p.run.loadWorkers() {
 		if ctx.Err() != nil {
 			return
 		}
 		p.dialing <- struct{}{}
-		p.here.Add(1)
+		p.waiters.Add(1)
 		p.waiting.Go(func() { p.waiter(ctx, w) })
 	}
-	for due := p.run.now(); sleep(ctx, lookEvery); {
-		if n, ok := p.queue(); ok && n >= p.here.Load() {
+	for due := p.run.now(); sleep(ctx, queuePollInterval); {
+		if n, ok := p.queue(); ok && n >= p.waiters.Load() {
 			for range n {
-				rec.operation(p.holder.id) // when each of them arrived is not known
+				rec.operation(p.holder.id) // their arrival times are unknown
 			}
 			return
 		}
@@ -70,16 +71,16 @@ func (p *parking) park(ctx context.Context) {
 	}
 }
 
-// waiter stands in the queue until the lock comes by, and passes it on.
-func (p *parking) waiter(ctx context.Context, w *worker) {
-	defer p.here.Add(-1)
+// waiter waits for the lock and then passes it on.
+func (p *waitRun) waiter(ctx context.Context, w *worker) {
+	defer p.waiters.Add(-1)
 	c := claim{key: w.newKey()}
 	d, err := w.ready()
 	if err == nil {
-		w.out = d.acquire(w.out[:0], c.name, c.key, asLongAsItTakes)
+		w.out = d.acquire(w.out[:0], c.name, c.key, waitForever)
 		if err = w.conn.Send(w.out); err != nil {
-			w.doubt(c)
-			err = w.broke(err)
+			w.releaseLater(c)
+			err = w.failOver(err)
 		}
 	}
 	<-p.dialing
@@ -87,31 +88,31 @@ func (p *parking) waiter(ctx context.Context, w *worker) {
 		p.rec.Load().failed(w.id, failure(err))
 		return
 	}
-	a, err := w.receive(true)
-	if code := w.granted(d, c, &a, err); code != "" {
+	resp, err := w.receive(true)
+	if code := w.granted(d, c, &resp, err); code != "" {
 		p.rec.Load().failed(w.id, code)
 		return
 	}
 	w.passOn(ctx, p.rec.Load(), c)
 }
 
-// queue asks how long the queue is.
-func (p *parking) queue() (int64, bool) {
+// queue returns the length of the lock's queue.
+func (p *waitRun) queue() (int64, bool) {
 	d, err := p.holder.ready()
 	if err != nil {
 		return 0, false
 	}
 	p.holder.out = d.list(p.holder.out[:0])
-	a, err := p.holder.exchange(false)
+	resp, err := p.holder.exchange(false)
 	if err != nil {
 		return 0, false
 	}
-	const member = `"queue_length":`
-	at := bytes.Index(a.Body, []byte(member))
+	const field = `"queue_length":`
+	at := bytes.Index(resp.Body, []byte(field))
 	if at < 0 {
 		return 0, false
 	}
-	rest := a.Body[at+len(member):]
+	rest := resp.Body[at+len(field):]
 	if end := bytes.IndexAny(rest, ",}"); end >= 0 {
 		rest = rest[:end]
 	}
@@ -119,8 +120,9 @@ func (p *parking) queue() (int64, bool) {
 	return n, err == nil
 }
 
-// renew renews the lock when a third of its lifetime has passed since due, and returns when that was.
-func (p *parking) renew(ctx context.Context, rec *recorder, last time.Duration) time.Duration {
+// renew renews the lease if a third of its TTL has passed since last, and returns the time of the
+// latest renewal.
+func (p *waitRun) renew(ctx context.Context, rec *recorder, last time.Duration) time.Duration {
 	now := p.run.now()
 	if now-last < p.run.plan.TTL/3 {
 		return last
@@ -131,8 +133,8 @@ func (p *parking) renew(ctx context.Context, rec *recorder, last time.Duration) 
 	return now
 }
 
-// stay keeps the lock while everybody waits.
-func (p *parking) stay(ctx context.Context, rec *recorder) {
+// stay keeps renewing the lease while the other connections wait.
+func (p *waitRun) stay(ctx context.Context, rec *recorder) {
 	for {
 		start := p.run.now()
 		if code := p.holder.renew(p.hold); code != "" {
@@ -146,8 +148,8 @@ func (p *parking) stay(ctx context.Context, rec *recorder) {
 	}
 }
 
-// drain releases the lock and returns when everybody has had it.
-func (p *parking) drain(ctx context.Context, rec *recorder) {
+// drain releases the lock, and returns once every waiter has held it.
+func (p *waitRun) drain(ctx context.Context, rec *recorder) {
 	p.run.released.Store(int64(p.run.now()))
 	if code := p.holder.release(p.hold); code != "" {
 		p.holder.failed(ctx, rec, code)

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// watch looks at a phase each second.
+// watch samples a phase once per second, to report progress and to detect a stall.
 type watch struct {
 	run   *run
 	phase *phase
 	begun time.Time
-	last  time.Time // when it looked
-	ops   int64     // what it saw then
-	moved time.Time // when it last saw that something had happened
-	seen  int64     // operations and errors, counted or not
+	last  time.Time // the previous sample
+	ops   int64     // operations at the previous sample
+	moved time.Time // the latest sample that showed progress
+	seen  int64     // recorder.total at that sample
 }
 
 func newWatch(r *run, p *phase) *watch {
@@ -21,7 +21,8 @@ func newWatch(r *run, p *phase) *watch {
 	return &watch{run: r, phase: p, begun: now, last: now, moved: now}
 }
 
-// until returns after d (0: never), when all is done, when ctx ends, or, without d, when nothing happens any more.
+// until returns after d, when done is closed, or when ctx is done. If d is 0, there is no time
+// limit, but it also returns if the phase stalls.
 func (w *watch) until(ctx context.Context, done <-chan struct{}, d time.Duration, warmingUp bool) {
 	w.begun = time.Now()
 	tick := time.NewTicker(time.Second)
@@ -39,15 +40,15 @@ func (w *watch) until(ctx context.Context, done <-chan struct{}, d time.Duration
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			if w.look(now, d, warmingUp); d == 0 && now.Sub(w.moved) > w.run.plan.TTL+w.run.plan.Timeout {
+			if w.sample(now, d, warmingUp); d == 0 && now.Sub(w.moved) > w.run.plan.TTL+w.run.plan.Timeout {
 				return
 			}
 		}
 	}
 }
 
-// look tells who watches how the phase stands.
-func (w *watch) look(now time.Time, d time.Duration, warmingUp bool) {
+// sample notes any progress and calls Options.Watch.
+func (w *watch) sample(now time.Time, d time.Duration, warmingUp bool) {
 	total := w.phase.rec.total()
 	if total != w.seen {
 		w.seen, w.moved = total, now

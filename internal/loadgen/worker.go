@@ -5,111 +5,112 @@ import (
 	"time"
 )
 
-// worker is one connection and who uses it. It belongs to one goroutine at a time.
+// worker is one client with its connection. Only one goroutine uses it at a time.
 type worker struct {
-	run      *run
-	id       int
-	at       int // the endpoint
-	dialects []*dialect
-	conn     *Conn // nil: not connected
-	used     time.Time
-	out      []byte
-	keys     uint64 // so many were made
-	given    [keyLength]byte
-	unsure   []claim // what may be held though nobody wants it
-	pause    time.Duration
+	run        *run
+	id         int
+	at         int // index of the current endpoint
+	codecs     []*codec
+	conn       *Conn // nil while disconnected
+	used       time.Time
+	out        []byte
+	keys       uint64 // the number of lock keys generated
+	given      [keyLength]byte
+	unreleased []claim // may still be held or queued, and must be released
+	pause      time.Duration
 }
 
-// claim is a key of a lock: a hold or a place.
+// claim identifies a lease or a waiter by the numbers of its lock and lock key.
 type claim struct{ name, key uint64 }
 
-// After a failure a worker rests, longer each time, so that a server in trouble is not met by a storm.
+// After a failure, a worker backs off exponentially so as not to overwhelm a struggling server.
 const (
 	firstPause = 5 * time.Millisecond
 	longPause  = 250 * time.Millisecond
 )
 
-// idle is how long a connection may be unused before a new one is opened: servers close theirs after a minute or so.
+// idle is the time after which an unused connection is replaced. Servers close idle connections
+// after about a minute.
 const idle = 30 * time.Second
 
-// newKey returns the number of a key that nobody has used.
+// newKey returns the number of an unused lock key.
 func (w *worker) newKey() uint64 {
 	w.keys++
 	return uint64(w.id)<<40 | w.keys
 }
 
-// ready connects if need be, and returns what writes requests to that endpoint.
-func (w *worker) ready() (*dialect, error) {
+// ready connects if necessary, and returns the codec of the current endpoint.
+func (w *worker) ready() (*codec, error) {
 	if w.conn != nil && time.Since(w.used) > idle {
-		w.hangUp()
+		w.closeConn()
 	}
 	if w.conn == nil {
-		conn, err := w.run.plan.Endpoints[w.at].Dial(w.run.life.Load(), w.run.plan.Timeout)
+		conn, err := w.run.plan.Endpoints[w.at].Dial(w.run.connScope.Load(), w.run.plan.Timeout)
 		if err != nil {
-			w.at = (w.at + 1) % len(w.dialects)
+			w.at = (w.at + 1) % len(w.codecs)
 			return nil, err
 		}
 		w.conn, w.used = conn, time.Now()
 	}
-	return w.dialects[w.at], nil
+	return w.codecs[w.at], nil
 }
 
-func (w *worker) hangUp() {
+func (w *worker) closeConn() {
 	if w.conn != nil {
 		w.conn.Close()
 		w.conn = nil
 	}
 }
 
-// exchange sends what is in w.out and returns the answer.
-func (w *worker) exchange(forever bool) (Answer, error) {
+// exchange sends the request in w.out and returns the response.
+func (w *worker) exchange(forever bool) (Response, error) {
 	err := w.conn.Send(w.out)
 	if err != nil {
-		return Answer{}, w.broke(err)
+		return Response{}, w.failOver(err)
 	}
 	return w.receive(forever)
 }
 
-func (w *worker) receive(forever bool) (Answer, error) {
-	a, err := w.conn.Receive(forever)
+func (w *worker) receive(forever bool) (Response, error) {
+	resp, err := w.conn.Receive(forever)
 	if err != nil {
-		return a, w.broke(err)
+		return resp, w.failOver(err)
 	}
 	w.used = time.Now()
-	if a.last {
-		w.hangUp()
+	if resp.last {
+		w.closeConn()
 	}
-	return a, nil
+	return resp, nil
 }
 
-// broke gives the connection up; the next one goes to the next endpoint.
-func (w *worker) broke(err error) error {
-	w.hangUp()
-	w.at = (w.at + 1) % len(w.dialects)
+// failOver closes the connection and selects the next endpoint. It returns err.
+func (w *worker) failOver(err error) error {
+	w.closeConn()
+	w.at = (w.at + 1) % len(w.codecs)
 	return err
 }
 
-// acquire asks for a lock. It returns why not, or "".
+// acquire acquires a lock. It returns an error code, or "" on success.
 func (w *worker) acquire(c claim, wait string) string {
 	d, err := w.ready()
 	if err != nil {
 		return failure(err)
 	}
 	w.out = d.acquire(w.out[:0], c.name, c.key, wait)
-	a, err := w.exchange(wait != "")
-	return w.granted(d, c, &a, err)
+	resp, err := w.exchange(wait != "")
+	return w.granted(d, c, &resp, err)
 }
 
-// granted looks at the answer to an acquire.
-func (w *worker) granted(d *dialect, c claim, a *Answer, err error) string {
+// granted interprets the result of an acquire request.
+func (w *worker) granted(d *codec, c claim, resp *Response, err error) string {
 	if err != nil {
-		w.doubt(c)
+		w.releaseLater(c)
 		return failure(err)
 	}
-	given, code := d.granted(a)
+	given, code := d.granted(resp)
 	if code != "" {
-		if a.Status >= 500 {
-			w.doubt(c)
+		if resp.Status >= 500 {
+			w.releaseLater(c)
 		}
 		return code
 	}
@@ -117,78 +118,81 @@ func (w *worker) granted(d *dialect, c claim, a *Answer, err error) string {
 	return ""
 }
 
-// release gives up what the key holds or waits for. It returns why not, or "".
+// release releases a lease or cancels a wait. It returns an error code, or "" on success.
 func (w *worker) release(c claim) string {
 	d, err := w.ready()
 	if err != nil {
-		w.doubt(c)
+		w.releaseLater(c)
 		return failure(err)
 	}
 	w.out = d.release(w.out[:0], c.name, c.key, w.given[:])
-	a, err := w.exchange(false)
+	resp, err := w.exchange(false)
 	if err != nil {
-		w.doubt(c)
+		w.releaseLater(c)
 		return failure(err)
 	}
-	code := d.done(&a)
-	if a.Status >= 429 {
-		w.doubt(c)
+	code := d.done(&resp)
+	if resp.Status >= 429 {
+		w.releaseLater(c)
 	}
 	return code
 }
 
-// renew starts the lifetime of a hold anew. It returns why not, or "".
+// renew renews a lease. It returns an error code, or "" on success.
 func (w *worker) renew(c claim) string {
 	d, err := w.ready()
 	if err != nil {
 		return failure(err)
 	}
 	w.out = d.renew(w.out[:0], c.name, c.key)
-	a, err := w.exchange(false)
+	resp, err := w.exchange(false)
 	if err != nil {
 		return failure(err)
 	}
-	return d.done(&a)
+	return d.done(&resp)
 }
 
-// doubt remembers what is to be given up as soon as the server can be reached. Through the seed interface nobody knows the
-// key: there the server takes back what it could not deliver.
-func (w *worker) doubt(c claim) {
+// releaseLater remembers a claim whose outcome is unknown, to release it once the server is
+// reachable. With the text API the lock key is unknown, but the server revokes a grant that it
+// could not deliver.
+func (w *worker) releaseLater(c claim) {
 	if w.run.plan.Interface == V1 {
-		w.unsure = append(w.unsure, c)
+		w.unreleased = append(w.unreleased, c)
 	}
 }
 
-// settle gives up what is in doubt, as far as the server can be reached.
-func (w *worker) settle() {
-	for len(w.unsure) > 0 {
-		c := w.unsure[len(w.unsure)-1]
-		w.unsure = w.unsure[:len(w.unsure)-1]
-		if before := len(w.unsure); w.release(c) != "" && len(w.unsure) > before {
-			return // in doubt again
+// releasePending releases the remembered claims, and stops at the first one whose outcome is
+// unknown again.
+func (w *worker) releasePending() {
+	for len(w.unreleased) > 0 {
+		c := w.unreleased[len(w.unreleased)-1]
+		w.unreleased = w.unreleased[:len(w.unreleased)-1]
+		if before := len(w.unreleased); w.release(c) != "" && len(w.unreleased) > before {
+			return // release has put it back
 		}
 	}
 }
 
-// failed counts a failure and rests.
+// failed counts a failure and backs off.
 func (w *worker) failed(ctx context.Context, rec *recorder, code string) {
 	rec.failed(w.id, code)
 	w.pause = min(max(2*w.pause, firstPause), longPause)
 	if sleep(ctx, w.pause) {
-		w.settle()
+		w.releasePending()
 	}
 }
 
-// settleAll gives up, once more, what is in doubt, and returns how much still is. It closes all connections.
-func (r *run) settleAll() (left int) {
-	limit := time.AfterFunc(r.plan.Timeout, r.cut)
+// cleanUp makes a last attempt to release the remembered claims, and closes all connections. It
+// returns the number of claims that remain.
+func (r *run) cleanUp() (left int) {
+	limit := time.AfterFunc(r.plan.Timeout, r.disconnect)
 	defer limit.Stop()
 	for _, w := range r.workers {
 		for range r.plan.Endpoints {
-			w.settle()
+			w.releasePending()
 		}
-		w.hangUp()
-		left += len(w.unsure)
+		w.closeConn()
+		left += len(w.unreleased)
 	}
 	return left
 }

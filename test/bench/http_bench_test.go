@@ -18,9 +18,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
-// BenchmarkHTTPPairs takes and releases free names through the seed interface over keep-alive connections. `baseline` is
-// net/http on a bare map in a process of its own, the least that any Go server of this kind can cost; `three` is a cluster of
-// three processes, each with a third of the clients.
+// BenchmarkHTTPPairs runs acquire/release cycles on uncontended locks through the text API, over
+// keep-alive connections. "baseline" is a separate process with only net/http and a map. "three" is
+// a cluster of three processes, each with a third of the clients.
 func BenchmarkHTTPPairs(b *testing.B) {
 	for _, conns := range []int{1, 16, 64, 256} {
 		for _, kind := range []string{"baseline", "volatile", "durable", "three"} {
@@ -62,7 +62,8 @@ func benchmarkPairs(b *testing.B, s *server, conns int) {
 	b.ReportMetric(float64(all[len(all)*99/100].Microseconds()), "p99-µs")
 }
 
-// BenchmarkHandoff passes one lock around 32 waiters: from the release to the answer that the next one gets.
+// BenchmarkHandoff passes one lock around among 32 waiters, and measures the time from a release
+// until the next holder has its response.
 func BenchmarkHandoff(b *testing.B) {
 	for _, kind := range []string{"volatile", "durable", "three"} {
 		b.Run(kind, func(b *testing.B) { benchmarkHandoff(b, startServer(b, kind), 32) })
@@ -72,7 +73,7 @@ func BenchmarkHandoff(b *testing.B) {
 func benchmarkHandoff(b *testing.B, s *server, workers int) {
 	var (
 		left     atomic.Int64
-		released atomic.Int64 // when, in nanoseconds since start
+		released atomic.Int64 // the latest release, in nanoseconds since start
 		start    = time.Now()
 		wg       sync.WaitGroup
 		mu       sync.Mutex // guards gaps
@@ -109,8 +110,8 @@ func benchmarkHandoff(b *testing.B, s *server, workers int) {
 	}
 }
 
-// BenchmarkFsync is the floor of every durable figure: 4 KiB appended and synced, in the directory where the servers of
-// this run keep their data.
+// BenchmarkFsync appends and syncs 4 KiB on the file system that the servers use. It is the lower
+// bound on the latency of a durable server.
 func BenchmarkFsync(b *testing.B) {
 	f, err := os.Create(b.TempDir() + "/log")
 	if err != nil {
@@ -128,8 +129,8 @@ func BenchmarkFsync(b *testing.B) {
 	}
 }
 
-// BenchmarkClient is what a request costs the client: the load generator's own, and net/http's. The server is the baseline, in
-// a process of its own.
+// BenchmarkClient compares the CPU time per request of the load generator's HTTP client with that
+// of net/http. The server is the baseline process.
 func BenchmarkClient(b *testing.B) {
 	for _, conns := range []int{1, 64} {
 		b.Run(fmt.Sprintf("own/conns=%d", conns), func(b *testing.B) {
@@ -192,7 +193,7 @@ func ownCPU(b *testing.B) time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// client is a connection of the load generator.
+// client is a load generator connection.
 type client struct {
 	*loadgen.Conn
 	out []byte
@@ -217,15 +218,15 @@ func (c *client) pair(tb testing.TB, id int) {
 	name := "bench-" + strconv.Itoa(id) + "-" + strconv.Itoa(c.n)
 	key := c.get(tb, "GET /getLock/"+name+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	if len(key) != 32 {
-		tb.Errorf("no key: %q", key)
+		tb.Errorf("got %q, want a lock key", key)
 	}
 	out := c.get(tb, "GET /releaseLock/"+name+"/"+string(key)+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	if string(out) != "released" {
-		tb.Errorf("not released: %q", out)
+		tb.Errorf("got %q, want released", out)
 	}
 }
 
-// get sends a request and returns the body of the answer, which is good until the next one.
+// get sends a request and returns the response body, which is valid until the next request.
 func (c *client) get(tb testing.TB, request string) []byte {
 	c.out = append(c.out[:0], request...)
 	a, err := c.Do(c.out, true)

@@ -18,7 +18,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// server is what is under load: a process, or three that are a cluster.
+// server is the system under test: one process, or a cluster of three.
 type server struct {
 	procs []*process
 }
@@ -29,14 +29,15 @@ type process struct {
 }
 
 const (
-	baseOf = "DOUBLEDUTCH_BENCH_BASELINE" // set in the process that is the baseline: the address it serves
-	given  = "DOUBLEDUTCH_BENCH_BINARY"   // measure this program, an older build perhaps, instead of building one
+	// makes the test binary serve the baseline at this address
+	baselineEnv = "DOUBLEDUTCH_BENCH_BASELINE"
+	binaryEnv   = "DOUBLEDUTCH_BENCH_BINARY" // a binary to measure instead of building one
 )
 
 var binary string
 
 func TestMain(m *testing.M) {
-	if addr := os.Getenv(baseOf); addr != "" {
+	if addr := os.Getenv(baselineEnv); addr != "" {
 		fmt.Fprintln(os.Stderr, serveBaseline(addr))
 		os.Exit(1)
 	}
@@ -50,14 +51,14 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if binary = os.Getenv(given); binary == "" {
+	if binary = os.Getenv(binaryEnv); binary == "" {
 		binary = filepath.Join(dir, "doubledutch")
 	}
 	return m.Run()
 }
 
 var build = sync.OnceValue(func() error {
-	if os.Getenv(given) != "" {
+	if os.Getenv(binaryEnv) != "" {
 		return nil
 	}
 	out, err := exec.Command("go", "build", "-o", binary, "../../cmd/doubledutch").CombinedOutput()
@@ -77,7 +78,7 @@ func startServer(b *testing.B, kind string) *server {
 	case "baseline":
 		addr := harness.FreeAddresses(1)[0]
 		cmd := exec.Command(os.Args[0])
-		cmd.Env = append(os.Environ(), baseOf+"="+addr)
+		cmd.Env = append(os.Environ(), baselineEnv+"="+addr)
 		s.start(b, addr, cmd)
 	case "volatile":
 		s.serve(b, "--volatile")
@@ -123,30 +124,30 @@ func (s *server) start(b *testing.B, addr string, cmd *exec.Cmd) {
 	s.procs = append(s.procs, &process{cmd: cmd, addr: addr})
 }
 
-// dial connects the i-th client: to one process after the other.
+// dial connects client i. Clients are spread over the processes in turn.
 func (s *server) dial(tb testing.TB, i int) *client {
 	tb.Helper()
 	return dial(tb, s.procs[i%len(s.procs)].addr)
 }
 
-// await returns when the process serves locks.
+// await waits until the process serves locks.
 func (p *process) await(b *testing.B) {
 	b.Helper()
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		res, err := http.Get("http://" + p.addr + "/getLock/warm-up/0.001?timeout=1")
 		if err == nil {
 			_ = res.Body.Close()
-			if res.StatusCode < http.StatusInternalServerError { // the baseline has no such path
+			if res.StatusCode < http.StatusInternalServerError { // the baseline responds with 404
 				return
 			}
 		}
 		if time.Now().After(deadline) {
-			b.Fatal("the server does not come up: ", err)
+			b.Fatal("the server did not become ready: ", err)
 		}
 	}
 }
 
-// cpu returns the CPU time that all processes have used so far, from the kernel's accounting (in ticks of 10 ms).
+// cpu returns the total CPU time of the processes, with the kernel's resolution of 10 ms.
 func (s *server) cpu(b *testing.B) time.Duration {
 	b.Helper()
 	ticks := 0
@@ -163,7 +164,7 @@ func (s *server) cpu(b *testing.B) time.Duration {
 	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
-// serveBaseline answers the two seed requests from a map, with net/http and nothing else.
+// serveBaseline serves /getLock and /releaseLock from a map, with plain net/http.
 func serveBaseline(addr string) error {
 	var mu sync.Mutex // guards held
 	held := make(map[string]string)

@@ -113,7 +113,7 @@ func TestBenchRejectsInvalidSettings(t *testing.T) {
 		{[]string{"wait", "--ttl", "1ms"}, exitcode.Usage, "at least 1s"},
 		{[]string{"handoff", "--interface", "seed", "--owner-size", "3"}, exitcode.Usage, "neither owner nor metadata"},
 		{[]string{"pairs", "--ca-cert", "/nowhere/ca"}, exitcode.Usage, "--ca-cert: open /nowhere/ca"},
-		{[]string{"pairs", "--server", a.url, "--server-pid", "999999999"}, exitcode.Usage, "cannot see the process 999999999"},
+		{[]string{"pairs", "--server", a.url, "--server-pid", "999999999"}, exitcode.Usage, "cannot read the usage of process 999999999"},
 		{[]string{"wait", "--rate", "3"}, exitcode.Usage, "--rate"},
 	} {
 		doubledutch(t, append([]string{"bench"}, tt.args...)...).check(tt.code, tt.want)
