@@ -1,5 +1,5 @@
-// Package cli is the doubledutch command line. It assembles the commands of its subpackages into one
-// grammar, and adds what they share: the configuration file, shell completion, manual pages and
+// Package cli is the doubledutch command line. It assembles the commands of its subpackages into
+// one grammar, and adds what they share: the configuration file, shell completion, manual pages and
 // hints for usage errors.
 //
 // Commands are structs that the kong parser fills from their field tags. A flag takes its value

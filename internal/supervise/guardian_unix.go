@@ -271,7 +271,7 @@ func (g *guard) mayLeave() bool {
 func (g *guard) stopped(by syscall.Signal) {
 	g.scan = stoppedProcs{}
 	if g.config.Group == 0 || g.stage != running {
-		return // no job control: whoever stopped it has to continue it
+		return // no job control: the sender of the signal has to continue it
 	}
 	had := g.term.foreground() == g.leader
 	if by == unix.SIGTTIN || by == unix.SIGTTOU {

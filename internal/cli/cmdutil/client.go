@@ -75,7 +75,8 @@ func (f *ServerFlags) Open() (*Client, error) {
 	return &Client{c}, err
 }
 
-// TLSConfig returns the TLS configuration for --ca-cert and --tls-client-cert, or nil if neither is given.
+// TLSConfig returns the TLS configuration for --ca-cert and --tls-client-cert, or nil if neither is
+// given.
 func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.CACert != "" {

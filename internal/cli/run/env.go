@@ -25,7 +25,8 @@ func (j *job) environment() []string {
 		"OUTER_KEY_FILES": strings.Join(locks.OuterKeyFiles(), string(os.PathListSeparator)),
 	}
 	if os.Getenv("DOUBLEDUTCH_SERVER") == "" {
-		// Tells clients that the credentials in the environment are not restricted to these servers.
+		// Tells clients that the credentials in the environment are not restricted to these
+		// servers.
 		set["SERVER_FROM_RUN"] = "1"
 	}
 	if j.lock != nil {
@@ -66,8 +67,8 @@ func (j *job) permits() (all, byLock string) {
 	return strings.Join(lists, ","), strings.Join(lines, "\n")
 }
 
-// files returns the files that the command gets. Lock keys are passed in files, because environments
-// tend to end up in logs.
+// files returns the files that the command gets. Lock keys are passed in files, because
+// environments tend to end up in logs.
 func (j *job) files() []supervise.File {
 	var files []supervise.File
 	if j.lock != nil {
