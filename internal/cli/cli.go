@@ -22,7 +22,7 @@ func Main(version string) {
 	if code, is := supervise.Guardian(); is {
 		os.Exit(code) // this process was the guardian of a "run" command
 	}
-	// may re-execute the binary, so it must precede any input
+	// May re-execute the binary, so it must precede any input.
 	serve.RaiseTimerSlack(startsServer, os.Args[1:])
 	os.Exit(execute(os.Args[1:], &cmdutil.Console{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 }

@@ -63,7 +63,7 @@ func TestExclusiveFlagsAcrossSources(t *testing.T) {
 		t.Errorf("volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
 	}
 	t.Setenv("DOUBLEDUTCH_VOLATILE", "true")
-	// as in the image, which always sets a data directory
+	// As in the image, which always sets a data directory.
 	if g, err = parse(t, "serve"); err != nil || !g.Serve.Volatile || g.Serve.DataDir != "" {
 		t.Errorf("both in the environment: volatile %v in %q, %v", g.Serve.Volatile, g.Serve.DataDir, err)
 	}

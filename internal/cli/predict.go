@@ -47,7 +47,7 @@ func predictNames(what string) complete.PredictFunc {
 		}
 		var names []string
 		for _, found := range append(page.Locks, page.Tasks...) {
-			// omit names that would need quoting
+			// Omit names that would need quoting.
 			if cmdutil.ShellQuote(strings.ReplaceAll(found.Name, ":", "")) == strings.ReplaceAll(found.Name, ":", "") {
 				names = append(names, found.Name)
 			}

@@ -126,7 +126,7 @@ cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > second; cut -d ' ' -f 1 /proc/uptime > upt
 			t.Fatal(err)
 		}
 	}
-	// uptime is truncated to hundredths
+	// Uptime is truncated to hundredths.
 	if second <= first || second <= uptime || second > uptime+3600.01 {
 		t.Errorf("got the deadlines %f and %f at uptime %f", first, second, uptime)
 	}

@@ -75,7 +75,7 @@ type guard struct {
 
 // runGuardian runs the command, and returns when none of its processes is left.
 func runGuardian(w controlSocket, argv []string) (*Outcome, error) {
-	// otherwise ps shows "exe" on Linux
+	// Otherwise ps shows "exe" on Linux.
 	_ = os.WriteFile("/proc/self/comm", []byte("dd-guardian"), 0)
 	// The parent-death signal fires when the thread that started the command exits, so that thread
 	// must live as long as the process.
@@ -253,7 +253,7 @@ func (g *guard) reap() {
 			g.stopped(status.StopSignal())
 		default:
 			g.ended, g.status = true, status
-			// the wrapper now forwards Ctrl-C to leftover processes
+			// The wrapper now forwards Ctrl-C to leftover processes.
 			had := g.term.setForeground(g.leader, g.config.Group)
 			g.out.Interrupted = status.Signaled() && status.Signal() == unix.SIGINT
 			g.out.Alone = had && g.out.Interrupted

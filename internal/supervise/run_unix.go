@@ -235,7 +235,7 @@ func (w *wrapper) takeOver() {
 		}
 	}
 	_ = w.process.Kill()
-	// the alarm repeats until the guardian is gone, which a stalled disk can delay
+	// The alarm repeats until the guardian is gone, which a stalled disk can delay.
 	time.Sleep(sweepPause)
 }
 
@@ -285,7 +285,7 @@ func (w *wrapper) stop() {
 func (w *wrapper) finish() (Outcome, error) {
 	<-w.ended
 	w.term.setForeground(w.leader, w.group)
-	// the guardian has seen all processes exit, but may not know that takeOver killed them
+	// The guardian has seen all processes exit, but may not know that takeOver killed them.
 	if w.out != nil {
 		w.out.Lost = w.out.Lost || w.tookOver && w.out.Code == 128+int(unix.SIGKILL)
 		return *w.out, nil

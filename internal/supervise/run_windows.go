@@ -112,7 +112,7 @@ func (g *guard) loop(s *Signals) (code int) {
 			g.onLeaseLost()
 		case sig := <-s.c:
 			g.sendTerm()
-			// the console is closing or the system is shutting down, so only seconds remain
+			// The console is closing or the system is shutting down, so only seconds remain.
 			if sig == syscall.SIGTERM {
 				g.forceKillAt = now().add(g.config.Grace)
 				g.stage = max(g.stage, terminating)

@@ -41,7 +41,7 @@ func (w controlSocket) send(message any) error {
 	b = append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...)
 	n, err := unix.SendmsgN(int(w), b, nil, nil, unix.MSG_DONTWAIT)
 	if err == nil && n < len(b) {
-		// the stream is corrupt; the guardian terminates the command at EOF
+		// The stream is corrupt; the guardian terminates the command at EOF.
 		_ = unix.Shutdown(int(w), unix.SHUT_RDWR)
 		return io.ErrShortWrite
 	}

@@ -191,7 +191,7 @@ func TestCtrlZWithoutJobControl(t *testing.T) {
 			t.Parallel()
 			s := onTerminal(t, wrapperFor(t, script), argv...)
 			s.shows("<up>", 1)
-			// the second time, the command certainly has the terminal
+			// The second time, the command certainly has the terminal.
 			for _, text := range []string{"one", "two"} {
 				s.typed("\x1a")
 				s.typed(text + "\n")

@@ -144,7 +144,7 @@ func TestBackupUnderLoad(t *testing.T) {
 		t.Errorf("got fencing token %d, want one above %d", got, newest.Load())
 	}
 	n.client("release", "db", testKey("a")).check(exitcode.OK, "released")
-	// the first waiter has been granted the lock
+	// The first waiter has been granted the lock.
 	second := n.acquire("db", testKey("b"), `,"wait":1,"ttl":3600`)
 	n.client("release", "db", testKey("b")).check(exitcode.OK, "released")
 	if third := n.acquire("db", testKey("c"), `,"wait":1,"ttl":3600`); third <= second {

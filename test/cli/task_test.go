@@ -186,7 +186,7 @@ func TestWatch(t *testing.T) {
 		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	}
 	n := 0
-	// watch does not report when it is subscribed, so keep generating events
+	// watch does not report when it is subscribed, so keep generating events.
 	waitFor(t, func() bool {
 		n++
 		s.rest("POST", "/v1/locks/db"+strconv.Itoa(n), `{"owner":"me"}`)

@@ -57,7 +57,7 @@ func TestRunFlagsAndExitCodes(t *testing.T) {
 	})
 	t.Run("unreachable", func(t *testing.T) {
 		runScript(t, closedAddress[0], "--timeout=0.2 x", "echo started").ends(124, "reach")
-		// fails over to the second address
+		// Fails over to the second address.
 		runScript(t, closedAddress[0]+",http://"+address, "x", "echo started").ends(0, "started")
 	})
 	t.Run("refused", func(t *testing.T) {

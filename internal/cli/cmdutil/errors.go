@@ -13,6 +13,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
+// ErrSilent carries an exit code without printing a message.
+var ErrSilent = errors.New("no message")
+
 // ErrInterrupted is returned by a command that a signal has stopped.
 var ErrInterrupted = exitcode.With(exitcode.Interrupted, errors.New("interrupted"))
 
@@ -25,9 +28,9 @@ type rewordedError struct {
 // Reword replaces the message of err.
 func Reword(err error, text string) error { return &rewordedError{text, err} }
 
-func (w *rewordedError) Error() string { return w.text }
+func (e *rewordedError) Error() string { return e.text }
 
-func (w *rewordedError) Unwrap() error { return w.error }
+func (e *rewordedError) Unwrap() error { return e.error }
 
 // Explain gives an error of the Go client a message for users and an exit code. "run" overrides the
 // exit code.
@@ -82,7 +85,7 @@ func Message(err error) string {
 	if _, why, is := strings.Cut(text, dd.ErrRefused.Error()+": "); is {
 		return why
 	}
-	// the rest of the message is specific enough
+	// For a task, the rest of the message is specific enough.
 	return strings.Replace(text, dd.ErrHeld.Error()+": the task", "the task", 1)
 }
 
@@ -153,30 +156,30 @@ func problemText(p *dd.Problem) string {
 
 // heldText explains why a lock is not available.
 func heldText(p *dd.Problem) string {
-	who := fmt.Sprintf("the lock is blocked by a lock delay for another %s", FormatSeconds(p.BlockedFor.Seconds()))
+	text := fmt.Sprintf("the lock is blocked by a lock delay for another %s", FormatSeconds(p.BlockedFor.Seconds()))
 	if p.Holder != nil {
-		who = "the lock is held"
+		text = "the lock is held"
 		if p.Name != "" {
-			who = fmt.Sprintf("%q is held", p.Name)
+			text = fmt.Sprintf("%q is held", p.Name)
 		}
 		if by := (&Caller{Owner: p.Holder.Owner, Identity: p.Holder.Identity}).Label(); by != "" {
-			who += " by " + by
+			text += " by " + by
 		}
 		if p.HolderCount > 1 {
-			who += fmt.Sprintf(" and %d more", p.HolderCount-1)
+			text += fmt.Sprintf(" and %d more", p.HolderCount-1)
 		}
 		if p.Holder.Metadata != "" {
-			who += fmt.Sprintf(" (%s)", p.Holder.Metadata)
+			text += fmt.Sprintf(" (%s)", p.Holder.Metadata)
 		}
-		who += "; the lease expires in " + FormatSeconds(p.Holder.ExpiresIn.Seconds()) + " unless renewed"
+		text += "; the lease expires in " + FormatSeconds(p.Holder.ExpiresIn.Seconds()) + " unless renewed"
 	}
 	if p.QueueLength > 0 {
-		who += fmt.Sprintf("; waiting: %d", p.QueueLength)
+		text += fmt.Sprintf("; waiting: %d", p.QueueLength)
 	}
 	if p.ExpectedWait > 0 {
-		who += "; expected wait: " + FormatSeconds(p.ExpectedWait.Seconds())
+		text += "; expected wait: " + FormatSeconds(p.ExpectedWait.Seconds())
 	}
-	return who
+	return text
 }
 
 // deadlockText describes a deadlock cycle.

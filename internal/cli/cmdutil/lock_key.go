@@ -67,7 +67,7 @@ func ReadLockKey(name string, in io.Reader) (string, error) {
 		defer func() { _ = f.Close() }()
 		in = f
 	}
-	// do not wait for EOF: the key may be typed
+	// Do not wait for EOF: the key may be typed.
 	line, err := bufio.NewReader(io.LimitReader(in, 4096)).ReadBytes('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", err

@@ -26,11 +26,11 @@ type Caller struct {
 }
 
 // Label returns text such as "ann (ci-web)".
-func (w *Caller) Label() string {
-	if w.Owner == "" || w.Identity == "" {
-		return w.Owner + w.Identity
+func (c *Caller) Label() string {
+	if c.Owner == "" || c.Identity == "" {
+		return c.Owner + c.Identity
 	}
-	return w.Owner + " (" + w.Identity + ")"
+	return c.Owner + " (" + c.Identity + ")"
 }
 
 // FormatTime formats t in the local time zone, to the second.

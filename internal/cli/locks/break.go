@@ -100,7 +100,7 @@ func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) 
 	}
 	response := make(chan string, 1)
 	go func() {
-		// a read error means no
+		// A read error means no.
 		line, _ := bufio.NewReader(io.LimitReader(in, 4096)).ReadString('\n')
 		response <- line
 	}()

@@ -73,7 +73,7 @@ func unreachableStatus(err error) WaitStatus {
 	if exitcode.Of(err) != exitcode.Unavailable {
 		return WaitStatus{}
 	}
-	return WaitStatus{text: err.Error() + " (still trying)", fingerprint: "trouble", unreachable: true}
+	return WaitStatus{text: err.Error() + " (still trying)", fingerprint: "unreachable", unreachable: true}
 }
 
 // TaskStatus describes a task that another client is running.

@@ -54,7 +54,7 @@ func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 		}
 		claim, done, err := server.Claim(ctx, string(t.Name), append(t.options(), dd.Key(key), dd.Answer(&response))...)
 		err = ended(err)
-		// this call has skipped the run, so its response is out of date
+		// This call has skipped the run, so its response is out of date.
 		if done != nil && done.LeftOut && done.Ended.IsZero() {
 			response, err = server.Do(ctx, cmdutil.Request{Path: t.Name.Path("tasks")})
 		}

@@ -28,7 +28,7 @@ Examples:
 func (v *VerifyCmd) Run(c *cmdutil.Console) error {
 	return v.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		got, valid, err := v.verify(ctx, server, string(v.Name))
-		// the name may be a list rather than one lock with a comma in its name
+		// The name may be a list rather than one lock with a comma in its name.
 		if err == nil && !valid {
 			for _, name := range v.Name.Split() {
 				if got, valid, err = v.verify(ctx, server, name); !valid {

@@ -39,7 +39,7 @@ func SplitCommand(args []string, app *kong.Application) (ours, command []string)
 	switch {
 	case shell: // -c provides the whole command
 		return likeFlock(ours, given), nil
-	// with --once the lock name is optional, so the first word would be ambiguous
+	// With --once the lock name is optional, so the first word would be ambiguous.
 	case task || begin == len(ours):
 		return ours, nil
 	}

@@ -73,8 +73,6 @@ func (j *job) files() []supervise.File {
 	var files []supervise.File
 	if j.lock != nil {
 		files = append(files, supervise.File{Variable: "DOUBLEDUTCH_KEY_FILE", Name: "key", Content: j.lock.Key() + "\n"})
-	}
-	if len(j.rateLimits) > 0 {
 		files = append(files, supervise.File{Variable: usageVariable, Name: "usage", Collect: true})
 	}
 	if j.claim != nil {
@@ -88,6 +86,7 @@ const usageVariable = "DOUBLEDUTCH_USAGE_FILE"
 
 // reportUsage adds the content of the usage file to the release.
 func (j *job) reportUsage(file []byte) {
+	j.usageReported = len(file) > 0
 	if len(file) > supervise.MaxCollected {
 		j.print(fmt.Sprintf("usage was not reported: $%s is larger than %d bytes", usageVariable, supervise.MaxCollected))
 	} else if err := locks.ReportUsage(j.lock, file); err != nil {

@@ -26,7 +26,8 @@ type job struct {
 	lock           *dd.Lease  // nil without a lock
 	rateLimits     []string   // the locks of the lease that are rate limits
 	claim          *taskClaim // nil without a task
-	commandStarted bool       // also true if that is uncertain
+	usageReported  bool
+	commandStarted bool // also true if that is uncertain
 }
 
 // print prints a message on standard error.
@@ -140,7 +141,7 @@ func (j *job) release() {
 	switch {
 	case err == nil:
 		j.verbose(fmt.Sprintf("released %q after %s", locks.JoinNames(j.lock), cmdutil.FormatSeconds(time.Since(j.start).Seconds())))
-	case errors.Is(err, dd.ErrRefused) && len(j.rateLimits) > 0:
+	case errors.Is(err, dd.ErrRefused) && j.usageReported:
 		j.print("usage was not reported: " + cmdutil.Message(err))
 	case !errors.Is(err, dd.ErrLost) && timeout != lostReleaseTimeout:
 		j.print(fmt.Sprintf("cannot release the lock, so it stays held for up to %s: %s", cmdutil.FormatSeconds(j.cmd.TTL.Seconds()), cmdutil.TrimProgramName(err)))

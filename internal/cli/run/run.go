@@ -167,11 +167,11 @@ func (r *Cmd) Run(c *cmdutil.Console) error {
 		return exitcode.With(exitcode.Usage, err)
 	}
 	err = (&job{cmd: r, console: c, server: server, start: time.Now()}).run(signals)
-	// after a loss, the server is probably unreachable, and Close would block
+	// After a loss, the server is probably unreachable, and Close would block.
 	if exitcode.Of(err) != exitcode.RunLost {
 		_ = server.Close()
 	}
-	// other errors still have to be printed
+	// Other errors still have to be printed.
 	if err == nil || errors.Is(err, cmdutil.ErrSilent) || errors.Is(err, cmdutil.ErrInterrupted) {
 		signals.ReraiseInterrupt()
 	}

@@ -26,7 +26,7 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	hangups := catchHangups()
 	cmdutil.SecureProcess(log) // before the first file is created
 	wanted := s.MaxConnections
-	fewer := s.fitConnections(log)
+	lowered := s.fitConnections(log)
 	key, err := s.LoadAPIKey()
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
@@ -65,12 +65,12 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	if err := s.announce(ctx, c, log, srv, nd, key); err != nil {
 		log.Warn("cannot print the start-up banner", "error", err)
 	}
-	if fewer > 0 && fewer < wanted/2 {
+	if lowered > 0 && lowered < wanted/2 {
 		level := slog.LevelInfo
-		if fewer < fewConnections {
+		if lowered < fewConnections {
 			level = slog.LevelWarn
 		}
-		log.Log(ctx, level, "lowered --max-connections to fit the limit on open files", "max_connections", fewer)
+		log.Log(ctx, level, "lowered --max-connections to fit the limit on open files", "max_connections", lowered)
 	}
 	go feedWatchdog(func() { _ = nd.Status() })
 
@@ -147,8 +147,8 @@ func (s *Cmd) open(ctx context.Context, log *slog.Logger, nd *node.Node, srv *se
 
 // portPrefix returns the prefix of the --listen flag that an error from Listen refers to.
 func portPrefix(err error) string {
-	if srv, _, _ := strings.Cut(err.Error(), ":"); srv == "redis" || srv == "mysql" {
-		return srv + "-"
+	if protocol, _, _ := strings.Cut(err.Error(), ":"); protocol == "redis" || protocol == "mysql" {
+		return protocol + "-"
 	}
 	return ""
 }
@@ -229,7 +229,7 @@ func (s *Cmd) wait(ctx context.Context, served <-chan error) error {
 // cannot back up.
 func (s *Cmd) shutDown(log *slog.Logger, srv *server.Server, nd *node.Node) error {
 	_ = notifyManager("STOPPING=1")
-	// the last quarter is for the node
+	// The last quarter of the timeout is for the node.
 	ctx, cancel := context.WithTimeout(context.Background(), s.ShutdownTimeout.Value()*3/4)
 	defer cancel()
 	if err := srv.Shutdown(ctx); err != nil {
