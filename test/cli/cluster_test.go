@@ -158,7 +158,7 @@ func TestClusterOfThree(t *testing.T) {
 	}
 	nodes[2].client("release", "db", key).check(exitcode.OK, "released")
 	nodes[1].client("cluster", "transfer").check(exitcode.OK, "transferred")
-	// Although the cluster is idle.
+	// This must succeed even though the cluster is idle.
 	nodes[1].client("cluster", "wait", "--within", "30s").check(exitcode.OK, "all members are up to date")
 	if code := nodes[0].stop(syscall.SIGTERM); code != exitcode.OK {
 		t.Errorf("unexpected exit code %d after SIGTERM", code)
