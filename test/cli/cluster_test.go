@@ -174,7 +174,7 @@ func TestClusterAdd(t *testing.T) {
 	at := harness.FreeAddresses(3)
 	first := startServer(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", at[0]))
 	first.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1")
-	first.client("cluster", "add", "n2", at[1]).check(exitcode.Failure, "No node answers at "+at[1])
+	first.client("cluster", "add", "n2", at[1]).check(exitcode.Failure, "responds at "+at[1])
 	var second *server
 	var wg sync.WaitGroup
 	p := doubledutch(t, "--volatile", "--name", "n2", "--cluster-listen", at[1], "--join", "wait")

@@ -16,6 +16,7 @@ func TestLimitSetKeepsWhatItDoesNotMention(t *testing.T) {
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("limit", "set", "api", "03", "--per", "1h").check(exitcode.OK, `"api" has 3 permits per 1h, 0 taken`)
 	s.client("acquire", "api", "--take", "3").check(exitcode.OK, "")
+	s.client("acquire", "api").check(exitcode.Held, "is rate limited")
 	s.client("limit", "set", "api", "010").check(exitcode.OK, "10 permits per 1h, 3 taken")
 	s.client("limit", "set", "api", "--per", "2h").check(exitcode.OK, "10 permits per 2h, 3 taken")
 	s.client("limit", "set", "api").check(exitcode.Usage, "nothing to set")
@@ -48,8 +49,9 @@ func TestLimitZeroPausesALock(t *testing.T) {
 	s.client("limit", "set", "lab", "0").check(exitcode.OK, "paused")
 	s.client("renew", "lab", key).check(exitcode.OK, "renewed")
 	s.client("ls").check(exitcode.OK, "1 of 0")
+	s.client("acquire", "lab").check(exitcode.Held, "is paused")
 	s.client("release", "lab", key).check(exitcode.OK, "released")
-	s.client("acquire", "lab").check(exitcode.Held, "limit")
+
 	s.client("show", "lab").check(exitcode.OK, "lab: paused (limit 0)")
 }
 
@@ -67,7 +69,7 @@ func TestLimitReset(t *testing.T) {
 		t.Errorf("limit ls lists the rate limits of clients without --all:\n%s", got.out)
 	}
 	s.client("limit", "ls", "--all").check(exitcode.OK, "mail/2  1 per 30d     1      0        client")
-	s.client("limit", "reset", "--prefix", "mail/").check(exitcode.OK, "reset the usage of 2 rate limits")
+	s.client("limit", "reset", "--prefix", "mail/").check(exitcode.OK, "reset 2 locks")
 	s.client("limit", "ls", "--all", "mail/", "--json").check(exitcode.OK, `"limits": []`)
 }
 
@@ -103,8 +105,8 @@ func TestWeightAndUsagePerLock(t *testing.T) {
 	run(`echo many > "$DOUBLEDUTCH_USAGE_FILE"`).check(exitcode.OK, `usage was not reported: $DOUBLEDUTCH_USAGE_FILE: line 1: "many"`)
 	taken("6 2800")
 
-	s.client("run", "mutex", "--", "sh", "-c", `echo 5 > "$DOUBLEDUTCH_USAGE_FILE"`).check(exitcode.OK, "usage was not reported")
-	s.client("show", "mutex").check(exitcode.OK, "mutex: free")
+	s.client("run", "gpu", "--slots", "2", "--", "sh", "-c", `echo 5 > "$DOUBLEDUTCH_USAGE_FILE"`).check(exitcode.OK, "usage was not reported")
+	s.client("show", "gpu").check(exitcode.OK, "gpu: free")
 
 	// Usage still counts after the lease has ended.
 	key := acquire("--ttl", "100ms")

@@ -96,12 +96,12 @@ func TestOIDCAndClientCertificates(t *testing.T) {
 	other := issuer.Sign(t, map[string]any{"repository": "acme/other"})
 
 	r.client("acquire", "web/first").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+job).check(exitcode.OK, "token 1")
-	r.client("acquire", "app/deploy").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+job).check(exitcode.Failure, "lacks the right")
+	r.client("acquire", "app/deploy").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+job).check(exitcode.Failure, "lacks the permission")
 	r.client("acquire", "web/deploy").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+other).check(exitcode.Failure, `its claim repository is "acme/other"`)
 	if got := r.overRedis(plain, "AUTH "+job, "SET web/redis x NX PX 30000", "SET app/redis x NX PX 30000"); !strings.HasPrefix(got, "+OK|+OK|-") {
 		t.Errorf("Redis with the token: %s", got)
 	}
-	if got := r.overRedis(plain, "AUTH ci "+other); !strings.HasPrefix(got, `-WRONGPASS This token is refused: its claim repository is "acme/other"`) {
+	if got := r.overRedis(plain, "AUTH ci "+other); !strings.HasPrefix(got, `-WRONGPASS The OIDC token was rejected: its claim repository is "acme/other"`) {
 		t.Errorf("Redis with another token: %s", got)
 	}
 

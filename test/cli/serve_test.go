@@ -457,7 +457,7 @@ func TestLimitsReachTheTable(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile", "--max-ttl", "1m", "--max-locks", "1"))
 	r.client("acquire", "a", "--ttl", "2m").check(exitcode.Failure, "")
 	r.client("acquire", "a", "--ttl", "1m").check(exitcode.OK, "token 1")
-	r.client("acquire", "b", "--ttl", "1m").check(exitcode.Unavailable, "as many locks as it may")
+	r.client("acquire", "b", "--ttl", "1m").check(exitcode.Unavailable, "allows 1")
 }
 
 func TestServerName(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 func TestTaskCommands(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
-	s.client("task", "show", "job").check(exitcode.Failure, "There is no record of this task")
+	s.client("task", "show", "job").check(exitcode.Failure, "no record of this task")
 	r := s.client("task", "claim", "job", "--max-attempts", "2", "--owner", "one", "--ttl", "1m").check(exitcode.OK, `claimed "job": fencing token `)
 	key := strings.TrimSpace(r.out)
 	if len(key) != 32 {
@@ -28,7 +28,7 @@ func TestTaskCommands(t *testing.T) {
 	}
 	s.client("task", "renew", "job", "-", "--progress", "half").withStdin(key).check(exitcode.OK, `renewed "job": expires in `)
 	s.client("task", "show", "job").check(exitcode.OK, "half")
-	s.client("task", "complete", "job", testKey("x")).check(exitcode.NotHeld, "This key does not have the claim")
+	s.client("task", "complete", "job", testKey("x")).check(exitcode.NotHeld, "does not hold the claim")
 	s.client("task", "fail", "job", key, "--error", "disk").check(exitcode.OK, `failed "job": it is open now`)
 	key = strings.TrimSpace(s.client("task", "claim", "job", "--max-attempts", "2").check(exitcode.OK, "attempt 2").out)
 	s.client("task", "complete", "job", key, "--result", "all of it").check(exitcode.OK, `completed "job"`)

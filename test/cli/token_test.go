@@ -31,7 +31,7 @@ func TestTokenChangesSurviveARestart(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	s := startServer(t, doubledutch(t, "--data-dir", dir))
-	s.client("token", "create", "web", "--allow", "lock:web/*").check(exitcode.Failure, "needs the right admin")
+	s.client("token", "create", "web", "--allow", "lock:web/*").check(exitcode.Failure, "needs the admin permission")
 	ann := s.client("token", "create", "ann", "--allow", "admin").check(exitcode.OK, `created "ann": admin`).printed()
 	if !strings.HasPrefix(ann, "ddt_") {
 		t.Fatalf("the last line is %q", ann)
@@ -46,11 +46,11 @@ func TestTokenChangesSurviveARestart(t *testing.T) {
 	for range 2 {
 		s.client("ls").as("").check(exitcode.Failure, "pass it with --api-key-file")
 		for _, secret := range []string{revoked, replaced} {
-			s.client("ls").as(secret).check(exitcode.Failure, "neither the server's API key nor a token that it knows.\n")
+			s.client("ls").as(secret).check(exitcode.Failure, "neither the server's API key nor an access token")
 		}
 		s.client("ls").as(fresh).check(exitcode.OK, "bob (good)")
 		s.client("token", "show").as(good).check(exitcode.OK, "lock:web/* look:*")
-		s.client("acquire", "db").as(good).check(exitcode.Failure, `lacks the right lock:db; "doubledutch token show" lists your permissions`)
+		s.client("acquire", "db").as(good).check(exitcode.Failure, `lacks the permission lock:db; "doubledutch token show" lists your permissions`)
 		if code := s.stop(syscall.SIGTERM); code != exitcode.OK {
 			t.Fatalf("unexpected exit code %d", code)
 		}
@@ -64,6 +64,8 @@ tokens:
     rights: [lock:web/*, "look:*"]
     expires: 90d
     max_locks: 100
+    max_sessions: 7
+    max_tasks: 8
   - name: ci-app
     rights: lock:app/*
     issuer: https://issuer.example
@@ -87,6 +89,8 @@ func TestTokenApply(t *testing.T) {
 	}
 	ann := done.Tokens[0].Secret
 	list := s.client("token", "ls", "--json").as(ann).check(exitcode.OK, "ci-app").out
+	s.client("token", "show", "ci-web").as(ann).check(exitcode.OK, "MAX SESSIONS  7\nMAX TASKS     8\n")
+	s.client("token", "end-sessions", "ci-web").as(ann).check(exitcode.OK, `ended 0 sessions of "ci-web"`)
 	for name, text := range map[string]string{
 		"the same":                tokenFile,
 		"Windows":                 "\ufeff" + strings.ReplaceAll(tokenFile, "\n", "\r\n"),
@@ -110,7 +114,7 @@ func TestTokenApply(t *testing.T) {
 		!strings.HasPrefix(lines[2], "replaced ci-app ddt_") || lines[3] != "revoked ann" {
 		t.Errorf("got the output %q", lines)
 	}
-	s.client("ls").as(ann).check(exitcode.Failure, "neither the server's API key nor a token")
+	s.client("ls").as(ann).check(exitcode.Failure, "neither the server's API key nor an access token")
 	s.client("token", "ls").as(strings.Fields(lines[0])[2]).check(exitcode.OK, "ci-app")
 }
 
@@ -170,7 +174,7 @@ func TestInvalidTokenFiles(t *testing.T) {
 		"tokens: [a":                 "line 2: ",
 		"tokens:\n- rights: [admin]": "number 1 has no name",
 		"tokens:\n- name: a":         `"a" has no permissions`,
-		"tokens:\n- name: a\n  rights: [write:x]":                                              `"a": "write" is no right`,
+		"tokens:\n- name: a\n  rights: [write:x]":                                              `"a": unknown permission "write"`,
 		"tokens:\n- name: a\n  rights:\n  - lock: web/*":                                       "without a space after the colon",
 		"tokens:\n- name: a\n  rihgts: [admin]":                                                "field rihgts not found",
 		"tokens:\n- name: a\n  rights: [admin]\n  name: b":                                     `"name"`,
@@ -180,7 +184,7 @@ func TestInvalidTokenFiles(t *testing.T) {
 		"tokens:\n- name: a\n  rights: [admin]\n  secret: x":                                   "field secret not found",
 		"tokens:\n- name: “a”\n  rights: [admin]":                                              "typographic quotes",
 		"tokens:\n- name: a\n  rights: [“admin”]":                                              "typographic quotes",
-		"tokens:\n- name: a b\n  rights: [admin]":                                              `"a b": the name of a token has no blank`,
+		"tokens:\n- name: a b\n  rights: [admin]":                                              `"a b": the name of an access token`,
 		"tokens:\n- name: a\n  rights: [admin]\n  issuer: x":                                   "an OIDC issuer requires 1 to 100 claims",
 		"tokens:\n- name: a\n  rights: [admin]\n  claims: {x: y}":                              "has an audience or claims, but no issuer",
 		"tokens:\n- name: a\n  rights: [admin]\n  issuer: \"http://a.test\"\n  claims: {x: y}": "with https://",
@@ -218,7 +222,7 @@ func TestTokenBodies(t *testing.T) {
 		}
 	}
 	for args, want := range map[string]string{
-		"create a": "at least one permission", "change a": "nothing to change", "create a --allow look": "needs names", "create a --allow x:y": "is no right",
+		"create a": "at least one permission", "change a": "nothing to change", "create a --allow look": "needs a name", "create a --allow x:y": "unknown permission",
 		"create a --allow admin --expires soon": "is not a valid expiry", "create a --allow admin --expires 0": "is not a valid expiry",
 		"create a --allow admin --claim x": "is not a claim", "create a --allow admin --max-locks=-1": "--max-locks", "create .. --allow admin": "is not a valid name",
 	} {

@@ -11,13 +11,14 @@ import (
 
 // TokenCmd groups the commands for access tokens.
 type TokenCmd struct {
-	Create tokenCreateCmd `cmd:"" help:"Create an access token and print its secret."`
-	Ls     tokenLsCmd     `cmd:"" help:"List access tokens."`
-	Show   tokenShowCmd   `cmd:"" help:"Show an access token, by default your own."`
-	Change tokenChangeCmd `cmd:"" help:"Update the permissions, expiry or quotas of an access token."`
-	Rotate tokenRotateCmd `cmd:"" help:"Replace the secret of an access token and print the new one."`
-	Revoke tokenRevokeCmd `cmd:"" help:"Revoke an access token."`
-	Apply  tokenApplyCmd  `cmd:"" help:"Create and update access tokens to match a file."`
+	Create      tokenCreateCmd      `cmd:"" help:"Create an access token and print its secret."`
+	Ls          tokenLsCmd          `cmd:"" help:"List access tokens."`
+	Show        tokenShowCmd        `cmd:"" help:"Show an access token, by default your own."`
+	Change      tokenChangeCmd      `cmd:"" help:"Update the permissions, expiry or quotas of an access token."`
+	Rotate      tokenRotateCmd      `cmd:"" help:"Replace the secret of an access token and print the new one."`
+	Revoke      tokenRevokeCmd      `cmd:"" help:"Revoke an access token."`
+	EndSessions tokenEndSessionsCmd `cmd:"" help:"End all sessions of an access token, and their leases."`
+	Apply       tokenApplyCmd       `cmd:"" help:"Create and update access tokens to match a file."`
 }
 
 // tokenSpec holds the settings of an access token, both as flags and as fields of a token file.
@@ -28,9 +29,18 @@ type tokenSpec struct {
 	Audience    string       `env:"DOUBLEDUTCH_TOKEN_AUDIENCE" placeholder:"TEXT" yaml:"audience" help:"Audience that the OIDC tokens must have."`
 	Claims      claims       `name:"claim" env:"DOUBLEDUTCH_TOKEN_CLAIM" placeholder:"NAME=VALUE" yaml:"claims" help:"JWT claim that the OIDC tokens must have. The value may end with *. Can be repeated; if a claim has several values, one must match."`
 	Certificate string       `env:"DOUBLEDUTCH_TOKEN_CERTIFICATE" placeholder:"NAME" yaml:"certificate" help:"Authenticate with client certificates for this DNS name, URI, email address or common name instead of a secret."`
-	MaxLocks    *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_LOCKS" placeholder:"N" yaml:"max_locks" help:"Quota of locks and tasks that its clients may hold or wait for, in total; 0 is unlimited."`
+	MaxLocks    *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_LOCKS" placeholder:"N" yaml:"max_locks" help:"Quota of locks and tasks that its clients may hold or wait for, including their idle rate limits; 0 is unlimited."`
 	MaxWaiting  *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_WAITING" placeholder:"N" yaml:"max_waiting" help:"Quota of queue positions that its clients may have, in total; 0 is unlimited."`
 	MaxRequests *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_REQUESTS" placeholder:"N" yaml:"max_requests" help:"Requests per second that each node accepts from its clients; 0 is unlimited."`
+	MaxSessions *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_SESSIONS" placeholder:"N" yaml:"max_sessions" help:"Quota of open sessions; 0 is unlimited."`
+	MaxTasks    *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_TASKS" placeholder:"N" yaml:"max_tasks" help:"Quota of task records, including finished ones; 0 is unlimited."`
+}
+
+// quotas returns the quotas by their field names. Those that were not given are nil.
+func (t *tokenSpec) quotas() map[string]*quota {
+	return map[string]*quota{
+		"max_locks": t.MaxLocks, "max_waiting": t.MaxWaiting, "max_requests": t.MaxRequests, "max_sessions": t.MaxSessions, "max_tasks": t.MaxTasks,
+	}
 }
 
 // body returns a request body with only the settings that were given.
@@ -50,7 +60,7 @@ func (t *tokenSpec) body() map[string]any {
 	if len(t.Claims) > 0 {
 		b["claims"] = t.Claims
 	}
-	for name, n := range map[string]*quota{"max_locks": t.MaxLocks, "max_waiting": t.MaxWaiting, "max_requests": t.MaxRequests} {
+	for name, n := range t.quotas() {
 		if n != nil {
 			b[name] = *n
 		}
@@ -182,4 +192,24 @@ Example:
 
 func (t *tokenRevokeCmd) Run(c *cmdutil.Console) error {
 	return change(&t.ClientFlags, c, cmdutil.Request{Method: "DELETE", Path: t.Name.Path("tokens")}, fmt.Sprintf("revoked %q", t.Name))
+}
+
+type tokenEndSessionsCmd struct {
+	Name cmdutil.Name `arg:"" help:"Name of the access token, which may already be revoked."`
+	cmdutil.ClientFlags
+}
+
+func (*tokenEndSessionsCmd) Help() string {
+	return `The clients are not stopped, and learn of it only at their next renewal.
+
+Example:
+
+    doubledutch token end-sessions ci-web`
+}
+
+func (t *tokenEndSessionsCmd) Run(c *cmdutil.Console) error {
+	var response struct{ Ended int }
+	return t.Report(c, cmdutil.Request{Method: "DELETE", Path: t.Name.Path("tokens") + "/sessions"}, &response, func() string {
+		return fmt.Sprintf("ended %s of %q", cmdutil.Plural(response.Ended, "session"), t.Name)
+	})
 }

@@ -221,9 +221,9 @@ func (t *fileToken) compare(a *tokenResponse, path string) *step {
 		}}
 	}
 	body := map[string]any{}
-	differs := func(member string, differ bool, value any) {
+	differs := func(field string, differ bool, value any) {
 		if differ {
-			body[member] = value
+			body[field] = value
 		}
 	}
 	var allowed []string
@@ -240,16 +240,9 @@ func (t *fileToken) compare(a *tokenResponse, path string) *step {
 	differs("audience", t.Audience != a.Audience, t.Audience)
 	differs("certificate", t.Certificate != a.Certificate, t.Certificate)
 	differs("claims", !maps.EqualFunc(t.Claims, a.Claims, func(x stringList, y []string) bool { return slices.Equal(sorted(x), sorted(y)) }), t.Claims)
-	for _, limit := range []struct {
-		name string
-		want *quota
-		is   uint32
-	}{{"max_locks", t.MaxLocks, a.MaxLocks}, {"max_waiting", t.MaxWaiting, a.MaxWaiting}, {"max_requests", t.MaxRequests, a.MaxRequests}} {
-		want := quota(0)
-		if limit.want != nil {
-			want = *limit.want
-		}
-		differs(limit.name, uint32(want) != limit.is, want)
+	for name, given := range t.quotas() {
+		want := *cmp.Or(given, new(quota))
+		differs(name, uint32(want) != a.quotas()[name], want)
 	}
 	if len(body) == 0 {
 		return nil

@@ -88,11 +88,11 @@ func parseTokens(text string) ([]fileToken, error) {
 		}
 		seen[t.Name] = true
 		for _, text := range t.Allow {
-			var right permission
-			if err := right.UnmarshalText([]byte(text)); err != nil {
+			var p permission
+			if err := p.UnmarshalText([]byte(text)); err != nil {
 				return nil, fmt.Errorf("access token %q: %w", t.Name, err)
 			}
-			t.Rights = append(t.Rights, right)
+			t.Rights = append(t.Rights, p)
 		}
 		if err := locktable.CheckAccessToken(t.accessToken()); err != nil {
 			return nil, fmt.Errorf("access token %q: %w", t.Name, err)

@@ -24,9 +24,18 @@ type tokenResponse struct {
 	MaxLocks    uint32              `json:"max_locks"`
 	MaxWaiting  uint32              `json:"max_waiting"`
 	MaxRequests uint32              `json:"max_requests"`
+	MaxSessions uint32              `json:"max_sessions"`
+	MaxTasks    uint32              `json:"max_tasks"`
 	Created     time.Time           `json:"created"`
 	By          string              `json:"by"`
 	Secret      string              `json:"secret"`
+}
+
+// quotas returns the quotas by their field names.
+func (a *tokenResponse) quotas() map[string]uint32 {
+	return map[string]uint32{
+		"max_locks": a.MaxLocks, "max_waiting": a.MaxWaiting, "max_requests": a.MaxRequests, "max_sessions": a.MaxSessions, "max_tasks": a.MaxTasks,
+	}
 }
 
 // expires describes when the token expires.
@@ -111,12 +120,10 @@ func (a *tokenResponse) print(c *cmdutil.Console) error {
 		}
 		rows = append(rows, [2]string{"CREATED", cmdutil.FormatTime(a.Created)}, [2]string{"BY", a.By})
 	}
-	for _, limit := range []struct {
-		name string
-		n    uint32
-	}{{"MAX LOCKS", a.MaxLocks}, {"MAX WAITING", a.MaxWaiting}, {"MAX REQUESTS", a.MaxRequests}} {
-		if limit.n > 0 {
-			rows = append(rows, [2]string{limit.name, fmt.Sprint(limit.n)})
+	quotas := a.quotas()
+	for _, name := range slices.Sorted(maps.Keys(quotas)) {
+		if quotas[name] > 0 {
+			rows = append(rows, [2]string{strings.ToUpper(strings.ReplaceAll(name, "_", " ")), fmt.Sprint(quotas[name])})
 		}
 	}
 	for _, row := range rows {

@@ -3,6 +3,7 @@ package cmdutil
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -142,6 +143,10 @@ func addFlagHints(text string) string {
 func problemText(p *dd.Problem) string {
 	text := cmp.Or(p.Detail, p.Title, p.Code)
 	switch {
+	case limitReached(p): // the holders are not the cause, and their release would not help
+		if p.ExpectedWait > 0 {
+			text += " Expected wait: " + FormatSeconds(p.ExpectedWait.Seconds()) + "."
+		}
 	case p.Holder != nil || p.BlockedFor > 0:
 		return heldText(p)
 	case len(p.Cycle) > 0:
@@ -152,6 +157,15 @@ func problemText(p *dd.Problem) string {
 		return addFlagHints(text)
 	}
 	return text
+}
+
+// limitReached reports whether p rejects an acquire because of a rate limit or a limit of 0.
+func limitReached(p *dd.Problem) bool {
+	var lock struct {
+		Slots *int
+		Per   float64
+	}
+	return p.Code == "held" && json.Unmarshal(p.Document, &lock) == nil && (lock.Per > 0 || lock.Slots != nil && *lock.Slots == 0)
 }
 
 // heldText explains why a lock is not available.

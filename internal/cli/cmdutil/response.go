@@ -41,6 +41,7 @@ var requiredFields = map[string]string{
 	"GET /v1/tokens/{name}":             "rights",
 	"POST /v1/tokens/{name}":            "rights",
 	"DELETE /v1/tokens/{name}":          "revoked",
+	"DELETE /v1/tokens/{name}/sessions": "ended",
 	"POST /v1/tokens/{name}/change":     "rights",
 	"POST /v1/tokens/{name}/rotate":     "rights",
 }

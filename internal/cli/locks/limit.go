@@ -102,8 +102,9 @@ func (l *limitSetCmd) replace(ctx context.Context, server *cmdutil.Client, body 
 }
 
 type limitResetCmd struct {
-	Name   cmdutil.Name `arg:"" predictor:"lock" help:"Name of the rate limit."`
-	Prefix bool         `env:"-" help:"Reset every rate limit whose name starts with <name>."`
+	Name      cmdutil.Name `arg:"" predictor:"lock" help:"Name of the rate limit."`
+	Prefix    bool         `env:"-" help:"Reset every rate limit whose name starts with <name>."`
+	LockDelay bool         `name:"end-lock-delay" env:"-" help:"Also end a lock delay that is in effect."`
 	cmdutil.ClientFlags
 }
 
@@ -119,40 +120,19 @@ Examples:
 }
 
 func (l *limitResetCmd) Run(c *cmdutil.Console) error {
-	reset := func(name cmdutil.Name) cmdutil.Request {
-		return cmdutil.Request{Method: "POST", Path: name.Path("limits") + "/reset"}
+	query := url.Values{}
+	if l.Prefix {
+		query.Set("prefix", "true")
 	}
-	if !l.Prefix {
-		return l.Report(c, reset(l.Name), &struct{}{}, func() string { return fmt.Sprintf("reset the usage of %q", l.Name) })
+	if l.LockDelay {
+		query.Set("lock_delay", "true")
 	}
-	return l.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		count := 0
-		query := url.Values{"prefix": {string(l.Name)}, "all": {"true"}}
-		err := eachPage(ctx, server, "limits", query, 0, func(items []json.RawMessage) error {
-			for _, item := range items {
-				var limit limitResponse
-				if err := cmdutil.Decode(item, &limit); err != nil {
-					return err
-				}
-				if limit.Per == 0 {
-					continue
-				}
-				_, err := server.Do(ctx, reset(cmdutil.Name(limit.Name)))
-				if p := (*dd.Problem)(nil); errors.As(err, &p) && p.Code == "not_found" {
-					continue // its window has ended since it was listed
-				} else if err != nil {
-					return fmt.Errorf("stopped at %q after %s: %w", limit.Name, cmdutil.Plural(count, "reset"), err)
-				}
-				count++
-			}
-			return nil
-		})
-		if err != nil {
-			return err
+	var reset struct{ Count int }
+	return l.Report(c, cmdutil.Request{Method: "POST", Path: l.Name.Path("limits") + "/reset?" + query.Encode()}, &reset, func() string {
+		if l.Prefix {
+			return "reset " + cmdutil.Plural(reset.Count, "lock")
 		}
-		return l.Print(c, fmt.Appendf(nil, `{"count": %d}`, count), &struct{}{}, c.PrintLine(func() string {
-			return "reset the usage of " + cmdutil.Plural(count, "rate limit")
-		}))
+		return fmt.Sprintf("reset the usage of %q", l.Name)
 	})
 }
 

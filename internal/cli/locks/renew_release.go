@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -150,6 +151,14 @@ func (r *ReleaseCmd) release(ctx context.Context, server *cmdutil.Client, key st
 			r.Used.byName[name] = n
 		}
 	}
+	// The server ignores a report for a semaphore. That is an error, but must not keep the lock held.
+	var ignored error
+	for _, name := range r.Used.names() {
+		if l, err := getLock(ctx, server, name, ""); err == nil && l.hasPermits() && l.Per == 0 {
+			ignored = fmt.Errorf("released %q, but ignored --used: %q is a semaphore, not a rate limit", r.Name, name)
+		}
+	}
 	request.Path = releaseWithUsage(&r.Used)
-	return server.Do(ctx, request)
+	got, err := server.Do(ctx, request)
+	return got, cmp.Or(err, ignored)
 }
