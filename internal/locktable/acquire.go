@@ -45,6 +45,9 @@ func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 	if o := t.prepareRequest(&r, key, a, numLocks(a)); o != nil {
 		return *o
 	}
+	if r.Session != nil && r.Session.NumWaiting() > 0 {
+		r.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
+	}
 	if len(a.GetSet()) > 0 {
 		return t.enterSet(&r, a)
 	}
@@ -77,7 +80,7 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 	case held != nil && held.Mode() != w.Mode:
 		return *t.reject(ModeMismatch, w.Name, "this session holds lock %q in %s mode and cannot also acquire it in %s mode",
 			w.Name, held.Mode(), w.Mode)
-	case held == nil && !w.Free():
+	case held == nil && !t.grants.Free(w, r):
 		return t.queue(ws, r, a)
 	}
 	if o := cmp.Or(t.checkLockSpace(ws, 0, false), t.checkTableSpace(r, 1, lockText(w)), t.checkQuota(r, ws, false)); o != nil {
@@ -98,8 +101,9 @@ func (t *Table) queue(ws []grant.LockRequest, r *grant.Request, a *command.Acqui
 	if o := cmp.Or(t.checkLockSpace(ws, 0, true), t.checkQuota(r, ws, true), t.checkTableSpace(r, 1, lockText(w))); o != nil {
 		return *o
 	}
-	if t.level >= 2 && deadlock.Possible(r.Session, w.Lock) {
-		if cycle := cycle(grant.Draft(w, r.Session, a.GetOwner())); cycle != nil {
+	overtakes := r.HeadStart > 0 && t.overtakes(t.grants.Draft(w, r), r)
+	if t.level >= 2 && !overtakes && deadlock.Possible(r.Session, w.Lock) {
+		if cycle := cycle(t.grants.Draft(w, r)); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
@@ -110,7 +114,8 @@ func (t *Table) queue(ws []grant.LockRequest, r *grant.Request, a *command.Acqui
 func (t *Table) queued(c *grant.Claim) Outcome {
 	t.track(c)
 	for m := range c.Members() {
-		t.emitClaim(m, EventQueued).Waited = t.Now().Sub(m.Since())
+		e := t.emitClaim(m, EventQueued)
+		e.Waited, e.HeadStart = t.Now().Sub(m.Since()), c.Options().HeadStart
 	}
 	// At the end of a queue the exact position is known, even beyond CountedPositions.
 	return t.waitingOutcome(c, worstNeeded(c, func(m *grant.Claim) int {

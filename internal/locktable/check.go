@@ -115,6 +115,8 @@ func checkPolling(s *command.Settings, a *command.Acquire) error {
 	switch {
 	case a.GetAsked() == 0:
 		return nil
+	case a.GetHeadStart() != 0:
+		return errors.New("a polling client cannot have a head start")
 	case !alone || a.GetWait() <= 0 || a.GetWait() > int64(MaxAskingWait):
 		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " + seconds(MaxAskingWait) + " seconds")
 	}

@@ -119,11 +119,15 @@ func (d *dense) command() *command.Command {
 		a.Session = sessionID(d.rng.Intn(7))
 	}
 	a.Owner = pick(d.rng, []string{"", "ann", "bob", "cat"})
+	if d.rng.Intn(3) == 0 {
+		a.HeadStart = int64(d.rng.Intn(4))
+	}
 	one := func(name string) *command.SetMember {
 		m := &command.SetMember{Name: name}
 		switch {
 		case name >= "g":
 			m.Slots = uint32(name[0] - 'f')
+			m.Take = uint32(d.rng.Intn(int(m.GetSlots()) + 1))
 		case d.rng.Intn(3) == 0:
 			m.Mode = Shared
 		}
@@ -132,7 +136,7 @@ func (d *dense) command() *command.Command {
 	locks := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i"}
 	if d.rng.Intn(6) > 0 {
 		m := one(pick(d.rng, locks))
-		a.Name, a.Mode, a.Slots = m.GetName(), m.GetMode(), m.GetSlots()
+		a.Name, a.Mode, a.Slots, a.Take = m.GetName(), m.GetMode(), m.GetSlots(), m.GetTake()
 		return command.FromAcquire(a)
 	}
 	for _, i := range d.rng.Perm(len(locks))[:1+d.rng.Intn(4)] {

@@ -28,7 +28,7 @@ func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, enough int) Ou
 		})
 	}
 	w := ws[max(0, slices.IndexFunc(ws, func(w grant.LockRequest) bool {
-		return !w.Free() || w.Lock != nil && r.Session != nil && enough == 0 && claimOn(r.Session, w.Lock) != nil
+		return !t.grants.Free(w, r) || w.Lock != nil && r.Session != nil && enough == 0 && claimOn(r.Session, w.Lock) != nil
 	}))]
 	o := t.held(w)
 	if t.level >= 5 {
@@ -64,6 +64,7 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 // waitingOutcome returns the outcome for the waiter c.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedForWaiter(c, position)}
+	o.HeadStart = c.Options().HeadStart
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o
 }

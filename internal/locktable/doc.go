@@ -85,6 +85,18 @@
 // and wants one permit of one lock, or else to the end. Such a waiter can cause a deadlock for as
 // long as it exists.
 //
+// # Priority
+//
+// An Acquire with a head start is queued as if it had arrived that much earlier. It is granted at
+// once if that makes it the head of its queues and it fits beside the holders. No waiter is
+// overtaken by a request that arrives more than its head start later, so nothing starves. Holders
+// and lock delays are unaffected, and waiters from before level 5 cannot be overtaken. A retry keeps
+// its position, whatever head start it names. Tasks and polling clients have no head start.
+//
+// The head start is ignored if the session already waits for a lock. It is dropped if the request
+// would overtake a waiter and then never be granted, or if the search for such a deadlock gives up.
+// The request is then handled normally, so a head start never causes a rejection.
+//
 // # Semaphores, rate limits and limits
 //
 // All holders and waiters of a lock must agree on slots and per (otherwise ModeMismatch). A

@@ -3,7 +3,6 @@ package locktable
 import (
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/deadlock"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
@@ -152,15 +151,17 @@ func cycle(c *grant.Claim) *Chain {
 	return chain
 }
 
-// cycleOfSet returns the cycle that queueing the set or pool of a would close, or nil. own is an
-// existing claim of s on one of its locks. A set then waits for itself; a pool may have enough
+// cycleOfSet returns the cycle that queueing a set or pool would close, or nil. own is an existing
+// claim of the session on one of the locks. A set then waits for itself; a pool may have enough
 // other locks.
-func cycleOfSet(s *grant.Session, ws []grant.LockRequest, own *grant.Claim, a *command.Acquire) *Chain {
+func (t *Table) cycleOfSet(r *grant.Request, ws []grant.LockRequest, enough int, own *grant.Claim) *Chain {
 	switch {
-	case own != nil && a.GetEnough() == 0:
-		return &Chain{Waits: []Wait{waitFor(grant.Draft(grant.LockRequest{Lock: own.Lock()}, s, a.GetOwner()), own)}}
-	case own != nil || deadlock.Possible(s, nil):
-		return cycle(grant.DraftSet(ws, int(a.GetEnough()), s, a.GetOwner()))
+	case own != nil && enough == 0:
+		return &Chain{Waits: []Wait{waitFor(t.grants.Draft(grant.LockRequest{Lock: own.Lock()}, r), own)}}
+	case r.HeadStart > 0 && t.overtakes(t.grants.DraftSet(ws, enough, r), r):
+		return nil
+	case own != nil || deadlock.Possible(r.Session, nil):
+		return cycle(t.grants.DraftSet(ws, enough, r))
 	}
 	return nil
 }

@@ -225,6 +225,9 @@ func (g *generator) acquire() *command.Command {
 			a.Mode, a.Take = Exclusive, 0
 		}
 	}
+	if !g.plain && g.c.Intn(4) == 0 && (a.GetAsked() == 0 || g.c.Intn(20) == 0) {
+		a.HeadStart = pick(g.c, []int64{1, 1e9, 2e9, 5e9, 1e12, g.duration(4, 10)})
+	}
 	if c := g.claim(6); c != nil {
 		g.like(a, c)
 	}

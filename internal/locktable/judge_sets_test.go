@@ -3,6 +3,7 @@ package locktable
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -17,26 +18,36 @@ type jKey struct {
 	lock string
 }
 
-// queued puts a key at the end of the queue, or behind the last place of its session in the same mode.
-func (j *judge) queued(e Event) {
+// queued inserts a new waiter into its queue, and returns its rank.
+func (j *judge) queued(e Event) (rank Time) {
 	q, at := j.queues[e.Lock], len(j.queues[e.Lock])
+	if rank = j.now - Time(e.HeadStart); j.level < 5 {
+		rank = math.MinInt64
+	}
+	if i := slices.IndexFunc(q, func(k Key) bool { return j.place[jKey{k, e.Lock}].rank > rank }); i >= 0 {
+		at = i
+	}
 	session := j.sessionOf[e.Key]
 	for i, k := range q {
 		p := j.place[jKey{k, e.Lock}]
+		if e.Waited > 0 && p.since > j.now-3*Time(e.Waited) && p.set == 0 && p.weight < 2 {
+			at, rank = i, p.rank
+			break
+		}
 		if j.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0 && p.enough == 0 {
-			at = i + 1
-		}
-	}
-	if e.Waited > 0 {
-		later := func(k Key) bool {
-			p := j.place[jKey{k, e.Lock}]
-			return p.since > j.now-3*Time(e.Waited) && p.set == 0 && p.weight < 2
-		}
-		if i := slices.IndexFunc(q, later); i >= 0 {
-			at = i
+			at, rank = i+1, p.rank
 		}
 	}
 	j.queues[e.Lock] = slices.Insert(slices.Clone(q), at, e.Key)
+	return rank
+}
+
+// mayOvertake reports whether the key of e has a head start that puts it before all waiters.
+func (j *judge) mayOvertake(e Event, cmds []*command.Command) bool {
+	head := j.place[jKey{j.queues[e.Lock][0], e.Lock}]
+	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
+		return c.GetAcquire().GetKey() == e.Key.Reveal() && j.now-Time(c.GetAcquire().GetHeadStart()) < head.rank
+	})
 }
 
 // holdOf returns one of the holds of a key, or nil.

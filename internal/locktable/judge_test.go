@@ -61,7 +61,8 @@ type jPlace struct {
 	take      uint32 // of what those have who hold it at a time
 	weight    uint32
 	since     Time
-	enough    int // of a pool
+	enough    int  // of a pool
+	rank      Time // arrival minus head start, or that of a neighbour
 }
 
 type jSession struct{ deadline Time }
@@ -181,11 +182,11 @@ func (j *judge) event(e Event, cmds []*command.Command) error {
 	}
 	switch e.Kind {
 	case EventQueued:
-		j.queued(e)
+		rank := j.queued(e)
 		j.owners[e.Key] = e.Owner
 		j.place[jKey{e.Key, e.Lock}] = &jPlace{
 			lock: e.Lock, waitUntil: Never, session: j.sessionOf[e.Key], mode: e.Mode, slots: e.Slots, set: e.Set, take: atATime(e.Permits).Take, weight: e.Permits.Take,
-			since: j.now - Time(e.Waited), enough: j.enough[e.Key],
+			since: j.now - Time(e.Waited+e.HeadStart), rank: rank, enough: j.enough[e.Key],
 		}
 		return nil
 	case EventGranted:
@@ -243,7 +244,7 @@ func (j *judge) granted(e Event, cmds []*command.Command) error {
 		return fmt.Errorf("S8: granted from position %d", at+1)
 	case at >= 0 && !j.alive(me):
 		return fmt.Errorf("S11: granted to a dead session")
-	case at < 0 && len(q) > 0 && !reentrant:
+	case at < 0 && len(q) > 0 && !reentrant && !j.mayOvertake(e, cmds):
 		return fmt.Errorf("S8: barged past %d waiters", len(q))
 	case at < 0 && !acquiredBy(cmds, e.Key):
 		return fmt.Errorf("S9: granted to a key that neither waited nor asked")

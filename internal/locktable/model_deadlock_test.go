@@ -80,13 +80,7 @@ func (m *model) deadlock(session string, wants []*mClaim) *Chain {
 	if session == "" {
 		return nil
 	}
-	asked := m.copied()
-	for _, c := range wants {
-		asked.standInLine(c)
-		asked.claims = append(asked.claims, c)
-	}
-	end := asked.copied()
-	end.playOn()
+	end := m.reducedWith(wants)
 	if !end.waits(session) {
 		return nil
 	}
@@ -227,4 +221,16 @@ func (m *model) checkProgress() error {
 		}
 	}
 	return nil
+}
+
+// reducedWith returns what would be left for ever if these claims joined their queues.
+func (m *model) reducedWith(wants []*mClaim) *model {
+	asked := m.copied()
+	for _, c := range wants {
+		asked.standInLine(c)
+		asked.claims = append(asked.claims, c)
+	}
+	end := asked.copied()
+	end.playOn()
+	return end
 }

@@ -30,7 +30,7 @@ func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	}
 	var free []*command.SetMember
 	for _, x := range a.GetSet() {
-		if m.atOnce(x) {
+		if m.atOnce(x.GetName(), x) {
 			free = append(free, x)
 		}
 	}
@@ -62,7 +62,7 @@ func (m *model) soonest(a *command.Acquire) string {
 		return cmp.Compare(m.expectedForNewcomer(x.GetName(), mTake(x.GetTake())), m.expectedForNewcomer(y.GetName(), mTake(y.GetTake())))
 	})
 	for _, x := range set {
-		if !m.atOnce(x) {
+		if !m.atOnce(x.GetName(), x) {
 			return x.GetName()
 		}
 	}

@@ -134,9 +134,10 @@ func (m *model) setText(c *mClaim) int {
 	return n
 }
 
-// atOnce tells whether a plain acquire of that kind would be granted now.
-func (m *model) atOnce(x *command.SetMember) bool {
-	return len(m.waiters(x.GetName())) == 0 && m.eligible(x.GetName(), x.GetMode(), x.GetSlots(), x.GetTake())
+// atOnce reports whether the newcomer would be granted the lock now.
+func (m *model) atOnce(lock string, w mWanted) bool {
+	return !slices.ContainsFunc(m.waiters(lock), func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }) &&
+		m.eligible(lock, w.GetMode(), w.GetSlots(), w.GetTake())
 }
 
 // ofSession returns the first hold, or else the first place, of the session on a lock.
@@ -160,7 +161,7 @@ func (m *model) forEachBlocker(a *command.Acquire) string {
 		return m.soonest(a)
 	}
 	for _, x := range mSorted(a.GetSet()) {
-		if !m.atOnce(x) || m.ofSession(a.GetSession(), x.GetName()) != nil {
+		if !m.atOnce(x.GetName(), x) || m.ofSession(a.GetSession(), x.GetName()) != nil {
 			return x.GetName()
 		}
 	}
@@ -177,8 +178,13 @@ func (m *model) takeOf(a *command.Acquire, lock string) uint32 {
 	return mTake(a.GetTake())
 }
 
+// refusedAsHeld returns the outcome Held for a retry.
 func (m *model) refusedAsHeld(a *command.Acquire) Outcome {
-	a = m.limited(a) // a request number that comes again has not been looked at
+	m.arrive(a.GetSession(), 0)
+	return m.heldOutcome(m.limited(a))
+}
+
+func (m *model) heldOutcome(a *command.Acquire) Outcome {
 	lock := m.forEachBlocker(a)
 	o := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, m.takeOf(a, lock))}
 	if a.GetSet() != nil && m.level >= 5 {
@@ -220,7 +226,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 		return o
 	}
 	if !free && a.GetWait() == 0 {
-		return m.refusedAsHeld(a)
+		return m.heldOutcome(a)
 	}
 	if free {
 		set = now
@@ -241,7 +247,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 		m.graphs = append(m.graphs, nil)
 		return Outcome{Code: Deadlock, Cycle: &Chain{Waits: []Wait{w}}}
 	}
-	if !free {
+	if !free && !m.overtakes(group) {
 		if cycle := m.deadlock(session, group); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
@@ -377,30 +383,25 @@ func (m *model) head(lock string) *mClaim {
 	return nil
 }
 
-// standInLine gives c a place behind all others, or behind the last one of its session in the same mode, or, if its client has asked before, before
-// the first that came later and is alone.
+// standInLine inserts c into its queue: before a later waiter if its client has been polling, behind
+// its session's last waiter in the same mode, or else by rank.
 func (m *model) standInLine(c *mClaim) {
 	all := m.waiters(c.lock)
+	at := len(all)
+	if i := slices.IndexFunc(all, func(x *mClaim) bool { return c.rank.before(x.rank) }); i >= 0 {
+		at = i
+	}
 	for i, x := range all {
-		if c.queued < m.now && x.queued > m.now-3*(m.now-c.queued) && x.group == nil && x.take == 1 {
-			c.pos = x.pos
-			for _, later := range all[i:] {
-				later.pos++
-			}
-			return
+		if c.queued < m.now && x.queued-Time(x.headStart) > m.now-3*(m.now-c.queued) && x.group == nil && x.take == 1 {
+			at, c.rank = i, x.rank
+			break
+		}
+		if m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil && x.enough == 0 {
+			at, c.rank = i+1, x.rank
 		}
 	}
-	for i := len(all) - 1; i >= 0; i-- {
-		if x := all[i]; m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil && x.enough == 0 {
-			for _, later := range all[i+1:] {
-				later.pos++
-			}
-			c.pos = x.pos + 1
-			return
-		}
-	}
-	if len(all) > 0 {
-		c.pos = all[len(all)-1].pos + 1
+	for i, x := range slices.Insert(all, at, c) {
+		x.pos = i
 	}
 }
 

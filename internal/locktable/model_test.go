@@ -30,6 +30,7 @@ type model struct {
 	limits []mLimit
 	mRates
 	receipts []mReceipt
+	newcomer mClaim          // session, rank and head start of the acquire being decided
 	loose    map[string]bool // sessions that got a lock of a pool while they waited for something else
 }
 
@@ -55,6 +56,8 @@ type mClaim struct {
 	waitUntil, grace Time // waiter
 	requestID        uint64
 	pos              int                // waiter: orders the queue
+	rank             mRank              // of a waiter
+	headStart        time.Duration      // of a waiter
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
 	enough           int                // of a place for a pool: how many of them it waits for; 0: all
 	asked            *command.ClaimTask // of a claim on a task

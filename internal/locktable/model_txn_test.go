@@ -143,12 +143,13 @@ func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
 		return m.claim(secret) != nil || m.session(secret) != nil || m.isSpent(secret)
 	}
 	a, session := m.limited(txnAcquire(x, l)), l.GetAcquire().GetSession()
+	m.arrive("", 0)
 	switch {
 	case used(a.GetKey()), startsLease(l) && session != "" && used(session):
 		return &Outcome{Code: KeyInUse}
 	case m.checkFit(name, a) != nil:
 		return m.checkFit(name, a)
-	case len(holders) == 0 && (len(m.waiters(name)) > 0 || !m.eligible(name, Exclusive, a.GetSlots(), 0)):
+	case len(holders) == 0 && !m.atOnce(name, a):
 		return new(m.refusedAsHeld(a))
 	case len(holders) == 0:
 	case holders[0].mode != Exclusive:
@@ -255,6 +256,7 @@ func (m *model) acquireInTxn(x *command.Txn, l *command.TxnLock) {
 		return
 	}
 	old, a := m.holders(l.GetName())[0], m.limited(a)
+	m.arrive("", 0)
 	c := m.newClaim(a, l.GetName(), a)
 	m.fix(c)
 	c.seq = m.nextSeq()

@@ -48,6 +48,7 @@ func (m *model) okAcquire(a *command.Acquire) bool {
 	case !m.okLocks(a), !okKey(a.GetKey()), shared && !okKey(a.GetSession()), a.GetKey() == a.GetSession():
 	case shared && a.GetTtl() != 0, !shared && !m.okTTL(a.GetTtl(), false), !shared && a.GetRequest() != 0:
 	case a.GetWait() > m.settings.GetMaxWait(), a.GetAsked() != 0 && !m.okAsked(a):
+	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), a.GetHeadStart() > 0 && a.GetAsked() != 0:
 	case a.GetLockDelay() < 0, a.GetLockDelay() > m.settings.GetMaxLockDelay():
 	case !m.okText(a.GetOwner(), a.GetMetadata()):
 	default:
@@ -228,7 +229,7 @@ func (m *model) granted(c *mClaim) Outcome {
 }
 
 func (m *model) waiting(c *mClaim) Outcome {
-	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectPlace(c)}
+	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectPlace(c), HeadStart: c.headStart}
 	o.Mode, o.Slots = c.shown()
 	return o
 }
@@ -277,13 +278,14 @@ func (m *model) textWith(lock string) uint64 {
 // enter answers an acquire with a fresh key.
 func (m *model) enter(a *command.Acquire) Outcome {
 	a = m.limited(a)
+	m.arrive(a.GetSession(), time.Duration(a.GetHeadStart()))
 	if a.GetSet() != nil {
 		return m.enterSet(a)
 	}
 	lock := a.GetName()
 	holders, waiters := m.holders(lock), m.waiters(lock)
 	own := m.ownHold(a.GetSession(), lock)
-	free := own != nil || len(waiters) == 0 && m.eligible(lock, a.GetMode(), a.GetSlots(), a.GetTake())
+	free := own != nil || m.atOnce(lock, a)
 	session := a.GetSession()
 	switch {
 	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):
@@ -305,12 +307,12 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	case m.textWith(lock)+uint64(len(a.GetOwner())+len(a.GetMetadata())+mPermitText(a.GetTake())) > m.settings.GetMaxTextBytes():
 		return Outcome{Code: TooMuchText}
 	}
-	if !free && m.level >= 2 {
-		if cycle := m.deadlock(session, []*mClaim{m.newClaim(a, lock, a)}); cycle != nil {
+	c := m.newClaim(a, lock, a)
+	if !free && m.level >= 2 && !m.overtakes([]*mClaim{c}) {
+		if cycle := m.deadlock(session, []*mClaim{c}); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
-	c := m.newClaim(a, lock, a)
 	m.fix(c)
 	c.seq = m.nextSeq()
 	m.standInLine(c)
@@ -327,7 +329,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 func (m *model) newClaim(a *command.Acquire, lock string, w mWanted) *mClaim {
 	c := &mClaim{
 		key: a.GetKey(), session: a.GetSession(), lock: lock, mode: w.GetMode(), slots: w.GetSlots(), take: mTake(w.GetTake()), owner: a.GetOwner(),
-		per:  time.Duration(w.GetPer()),
+		per: time.Duration(w.GetPer()), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
 		meta: a.GetMetadata(), queued: max(0, m.now-Time(a.GetAsked())), ttl: time.Duration(a.GetTtl()), delay: time.Duration(a.GetLockDelay()),
 	}
 	if s := m.session(c.session); s != nil {

@@ -22,7 +22,9 @@ func (m *model) event(kind EventKind, c *mClaim) *Event {
 		e.Waited = c.waited
 		e.TTL, e.Deadline = m.lifetime(c)
 	case EventQueued, EventCancelled, EventTimedOut, EventWithdrawn:
-		e.Waited = m.now.Sub(c.queued)
+		if e.Waited = m.now.Sub(c.queued); kind == EventQueued {
+			e.HeadStart = c.headStart
+		}
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
 		e.HeldFor = m.now.Sub(c.since)
 		e.By, e.Reason = m.order.by, m.order.reason

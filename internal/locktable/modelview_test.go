@@ -25,7 +25,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	for i, c := range ws {
 		l.Waiters = append(l.Waiters, WaiterInfo{
 			Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,
-			Options: Options{LockDelay: c.delay}, Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
+			Options: Options{LockDelay: c.delay, HeadStart: c.headStart}, Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
 		})
 	}
 	l.Holders = l.Holders[:min(limit, len(l.Holders))]

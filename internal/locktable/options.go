@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -16,19 +17,23 @@ type Options = grant.Options
 // optionsMessage is a *command.Acquire or a *command.Claim.
 type optionsMessage interface {
 	GetLockDelay() int64
+	GetHeadStart() int64
 }
 
 // optionsOf reads the options from a command or a snapshot record.
 func optionsOf(m optionsMessage) Options {
-	return Options{LockDelay: time.Duration(m.GetLockDelay())}
+	return Options{LockDelay: time.Duration(m.GetLockDelay()), HeadStart: time.Duration(m.GetHeadStart())}
 }
 
 // putOptions writes o to a snapshot record.
 func putOptions(r *command.Claim, o Options) {
-	r.LockDelay = int64(o.LockDelay)
+	r.LockDelay, r.HeadStart = int64(o.LockDelay), int64(o.HeadStart)
 }
 
 // checkOptions validates the options of an acquire.
 func checkOptions(s *command.Settings, o Options) error {
-	return checkDuration("the lock delay", o.LockDelay, 0, s.GetMaxLockDelay())
+	return cmp.Or(
+		checkDuration("the lock delay", o.LockDelay, 0, s.GetMaxLockDelay()),
+		checkDuration("the head start", o.HeadStart, 0, int64(MaxHeadStart)),
+	)
 }

@@ -165,13 +165,6 @@ func checkTake(slots, take uint32) error {
 	return nil
 }
 
-// raiseLevel raises the cluster version to at least v.
-func (t *Table) raiseLevel(v uint32) {
-	if t.level = max(t.level, v); t.level >= 4 {
-		t.grants.EnableNumbering()
-	}
-}
-
 // lockSpec describes one requested lock. It is a *command.Acquire or a *command.SetMember.
 type lockSpec interface {
 	GetName() string

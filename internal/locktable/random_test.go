@@ -98,7 +98,7 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	if err := sameEvents(events, mevents); err != nil {
 		return err
 	}
-	if err := w.m.checkCycles(outs); err != nil {
+	if err := cmp.Or(w.m.checkCycles(outs), w.m.checkQueues()); err != nil {
 		return err
 	}
 	if w.steps%4 == 0 && w.m.level >= 2 && !w.late {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // How scripts show outcomes, events and locks.
@@ -58,7 +59,7 @@ func showOutcome(o Outcome) string {
 		}
 		return fmt.Sprintf("granted token=%d until=%s%s%s\n", o.Token, secs(int64(o.Deadline)), waited(int64(o.Waited)), got)
 	case Waiting:
-		return fmt.Sprintf("waiting position=%d%s%s\n", o.Position, kind(o.Mode, o.Slots), expected(o.Expected))
+		return fmt.Sprintf("waiting position=%d%s%s\n", o.Position, kind(o.Mode, o.Slots)+headStart(o.HeadStart), expected(o.Expected))
 	case Held:
 		return showHolder(o.Holder, o.Now) + expected(o.Expected) + "\n"
 	case Renewed:
@@ -288,4 +289,11 @@ func permitsTold(p Permits) string {
 		s += "+" + strings.TrimPrefix(permits(Permits{Numbers: n}), " permits=")
 	}
 	return " permits=" + s[1:]
+}
+
+func headStart(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return " head-start=" + secs(int64(d))
 }

@@ -141,7 +141,7 @@ func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
 		return *o
 	}
 	own := firstOwnClaim(r.Session, ws)
-	if free := t.freeOf(a, ws); free != nil && (own == nil || enough > 0) {
+	if free := t.freeOf(a, ws, r); free != nil && (own == nil || enough > 0) {
 		return t.grantSet(free, r, enough == 1)
 	}
 	if a.GetWait() == 0 {
@@ -150,7 +150,7 @@ func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
 	if o := cmp.Or(t.checkLockSpace(ws, cmp.Or(enough, len(ws)), true), t.checkTableSpace(r, len(ws), setText(ws)), t.checkQuota(r, ws, true)); o != nil {
 		return *o
 	}
-	if cycle := cycleOfSet(r.Session, ws, own, a); cycle != nil {
+	if cycle := t.cycleOfSet(r, ws, enough, own); cycle != nil {
 		return Outcome{Code: Deadlock, Cycle: cycle}
 	}
 	return t.queued(t.grants.QueueSet(ws, enough, r, t.waitDeadlines(a.GetWait())))
@@ -174,12 +174,12 @@ func (t *Table) grantSet(ws []grant.LockRequest, r *grant.Request, single bool) 
 
 // freeOf returns the locks among ws that a gets at once, in name order, or nil if too few are free.
 // A pool gets the first free ones in the order in which it names them.
-func (t *Table) freeOf(a *command.Acquire, ws []grant.LockRequest) []grant.LockRequest {
+func (t *Table) freeOf(a *command.Acquire, ws []grant.LockRequest, r *grant.Request) []grant.LockRequest {
 	byName := func(a, b grant.LockRequest) int { return strings.Compare(a.Name, b.Name) }
 	needed := cmp.Or(int(a.GetEnough()), len(ws))
 	free := make([]grant.LockRequest, 0, needed)
 	for _, m := range a.GetSet() {
-		if i, ok := slices.BinarySearchFunc(ws, grant.LockRequest{Name: m.GetName()}, byName); ok && ws[i].Free() {
+		if i, ok := slices.BinarySearchFunc(ws, grant.LockRequest{Name: m.GetName()}, byName); ok && t.grants.Free(ws[i], r) {
 			if free = append(free, ws[i]); len(free) == needed {
 				slices.SortFunc(free, byName)
 				return free

@@ -420,6 +420,9 @@ func (t *Table) claimRecord(c *grant.Claim) *command.Claim {
 		}
 		return r
 	}
+	if rank := c.Rank(); rank != (grant.Rank{}) {
+		r.Rank = &command.Rank{Time: int64(rank.Time), Seq: rank.Seq}
+	}
 	r.Deadline, r.WaitUntil = int64(c.Deadline()), int64(c.WaitUntil())
 	if c.WaitUntil() == Never {
 		r.WaitUntil = waitForever

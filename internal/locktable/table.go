@@ -173,6 +173,16 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 	panic("locktable: unknown command")
 }
 
+// raiseLevel raises the cluster version to at least v.
+func (t *Table) raiseLevel(v uint32) {
+	if t.level = max(t.level, v); t.level >= 4 {
+		t.grants.EnableNumbering()
+	}
+	if t.level >= 5 {
+		t.grants.EnableRanks()
+	}
+}
+
 func (t *Table) configure(c *command.Configure) Outcome {
 	if err := CheckSettings(c.GetSettings()); err != nil {
 		return invalid(err)

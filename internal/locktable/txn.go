@@ -213,7 +213,7 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 	u.quota = append(u.quota, w)
 	u.text += len(a.GetOwner()) + len(a.GetMetadata())
 	switch lock := w.Lock; {
-	case holder == nil && !w.Free():
+	case holder == nil && !t.grants.Free(w, &grant.Request{}):
 		return t.held(w), true
 	case holder == nil:
 		if lock == nil {

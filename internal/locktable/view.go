@@ -31,8 +31,7 @@ type WaiterInfo struct {
 	WaitUntil       Time // Never if it waits as long as its client polls
 	Set             int  // the number of locks in its set, or 0
 	Enough          int  // for a pool, how many of them it needs
-	// HeadStart is the head start that applies.
-	HeadStart time.Duration
+
 	// BlockedBy is what blocks the waiter on another lock, or nil.
 	BlockedBy *Blocker
 	// Expected is the estimated remaining wait; 0 if unknown.
@@ -84,8 +83,7 @@ type KeyInfo struct {
 	Members *Members
 	// Tree is true if Lock is a subtree lock.
 	Tree bool
-	// HeadStart and BlockedBy describe a waiter, as in WaiterInfo.
-	HeadStart time.Duration
+	// BlockedBy is what blocks a waiter on another lock, or nil.
 	BlockedBy *Blocker
 	// Task is true if Lock is the name of a task.
 	Task bool

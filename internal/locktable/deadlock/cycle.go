@@ -20,7 +20,7 @@ func (r *reduction) cycle(me *process) []Step {
 		}
 		seen := make(map[lockAndMode]bool)
 		var steps []Step
-		p.places(func(c *grant.Claim) {
+		p.waiters(func(c *grant.Claim) {
 			if p.granted[c] || steps != nil || c.Lock().Slots() == 0 && c.Enough() == 0 && seen[lockAndMode{c.Lock(), c.Mode()}] {
 				return // granted together with an earlier waiter
 			}
@@ -30,7 +30,7 @@ func (r *reduction) cycle(me *process) []Step {
 			r.forEachBlocker(c, func(b *grant.Claim) bool {
 				q, step := r.owner(b), Step{Waiter: c, By: b}
 				if q == me {
-					steps = p.way(step)
+					steps = p.pathTo(step)
 					return false
 				}
 				if !q.found {
@@ -53,8 +53,8 @@ type lockAndMode struct {
 	mode grant.Mode
 }
 
-// way returns the path from the requester to p, extended by last.
-func (p *process) way(last Step) []Step {
+// pathTo returns the path from the requester to p, extended by last.
+func (p *process) pathTo(last Step) []Step {
 	out := []Step{last}
 	for ; p.from != nil; p = p.from {
 		out = append(out, p.step)

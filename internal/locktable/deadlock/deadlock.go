@@ -44,27 +44,39 @@ func Possible(s *grant.Session, l *grant.Lock) bool {
 	return false
 }
 
-// Cycle returns the cycle that queueing the draft claim c would close, or nil.
+// Cycle returns the cycle that queueing the draft claim c at the end of its queues would close, or
+// nil. c must belong to a shared session.
 func Cycle(c *grant.Claim) []Step {
+	r := reduceWith(c)
+	if r.requester.ended || r.over() {
+		return nil
+	}
+	return r.cycle(r.requester)
+}
+
+// Completes reports whether the draft claim c is certain to be granted eventually.
+func Completes(c *grant.Claim) bool { return reduceWith(c).requester.ended }
+
+// reduceWith reduces the graph with the draft c added, until its process ends or nothing changes.
+func reduceWith(c *grant.Claim) *reduction {
 	r := &reduction{
-		asker: c.Session(), locks: make(map[*grant.Lock]*lockState), sessions: make(map[*grant.Session]*process),
+		draft: c, locks: make(map[*grant.Lock]*lockState), sessions: make(map[*grant.Session]*process),
 		private: make(map[*grant.Claim]*process), gone: make(map[*grant.Session]bool),
 	}
-	me := r.ofSession(c.Session())
-	me.draft = c
-	me.waitsFor += numLocks(c)
+	me := r.owner(c)
+	if r.requester = me; c.Session() != nil {
+		me.draft = c
+		me.waitsFor += numLocks(c)
+	}
 	r.include(me)
 	if r.over() {
-		return nil
+		return r
 	}
 	for m := range c.Members() {
 		r.locks[m.Lock()].draft = m
 	}
 	r.reduce(func() bool { return me.ended })
-	if me.ended || r.over() {
-		return nil
-	}
-	return r.cycle(me)
+	return r
 }
 
 // numLocks returns the number of locks that c claims.

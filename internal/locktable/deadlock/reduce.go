@@ -5,10 +5,11 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // reduction is the state of one graph reduction. Its maps are never iterated, so it is
 // deterministic.
 type reduction struct {
-	asker    *grant.Session
-	locks    map[*grant.Lock]*lockState
-	sessions map[*grant.Session]*process
-	private  map[*grant.Claim]*process // by primary claim
+	draft     *grant.Claim // the new claim
+	requester *process     // its process
+	locks     map[*grant.Lock]*lockState
+	sessions  map[*grant.Session]*process
+	private   map[*grant.Claim]*process // by primary claim
 	// ended when their only waiter was granted, without becoming processes
 	gone    map[*grant.Session]bool
 	pending []*lockState // locks whose queues must be examined
@@ -118,8 +119,8 @@ func (r *reduction) owner(c *grant.Claim) *process {
 	return r.ofPrivate(c.Primary())
 }
 
-// places calls f for each waiter of p, oldest first.
-func (p *process) places(f func(*grant.Claim)) {
+// waiters calls f for each waiter of p, oldest first.
+func (p *process) waiters(f func(*grant.Claim)) {
 	switch {
 	case p.private != nil:
 		for c := range p.private.Members() {
@@ -148,7 +149,7 @@ func (r *reduction) include(p *process) {
 	if p.session != nil {
 		r.visits += p.session.Len()
 	}
-	p.places(func(c *grant.Claim) {
+	p.waiters(func(c *grant.Claim) {
 		if r.over() {
 			return
 		}
@@ -182,7 +183,7 @@ func (r *reduction) includeLock(l *grant.Lock) *lockState {
 
 // holder returns the process of the lease h, or nil if it waits for nothing or has ended.
 func (r *reduction) holder(h *grant.Claim) *process {
-	if h.Session() == nil || h.Session().NumWaiting() == 0 && h.Session() != r.asker {
+	if h.Session() == nil || h.Session().NumWaiting() == 0 && h.Session() != r.draft.Session() {
 		return nil
 	}
 	if r.gone[h.Session()] {
@@ -219,16 +220,18 @@ func (r *reduction) grantWaiters(l *lockState) {
 // as it is granted.
 func (l *lockState) skipPlain() {
 	if l.lock.Waiters().Linked() == 0 && (l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
-		l.head = nil
+		if l.head = nil; l.draft != nil {
+			l.head = l.draft.Next()
+		}
 	}
 }
 
 // first returns the first waiter that has not been granted.
 func (l *lockState) first() *grant.Claim {
-	if l.head != nil {
-		return l.head
+	if l.draft != nil && l.head == l.draft.Next() {
+		return l.draft
 	}
-	return l.draft
+	return l.head
 }
 
 func (l *lockState) pass(c *grant.Claim) {
@@ -291,14 +294,14 @@ func (l *lockState) compatible(c *grant.Claim) bool {
 
 // grant grants c on all its locks. A process that has nothing more to wait for ends.
 func (r *reduction) grant(l *lockState, c *grant.Claim) {
-	if c.SetSize() == 0 && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.asker && r.sessions[c.Session()] == nil {
+	if c.SetSize() == 0 && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.draft.Session() && r.sessions[c.Session()] == nil {
 		if c.Session().Len() > 1 {
 			r.gone[c.Session()] = true
 		}
 		l.pass(c)
 		return
 	}
-	if c.SetSize() == 0 && c.Session() == nil {
+	if c.SetSize() == 0 && c.Session() == nil && c != r.draft {
 		l.pass(c) // it involves no other lock and ends at once
 		return
 	}
@@ -345,12 +348,12 @@ func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
 	if p.session == nil || l.lock.Slots() > 0 || c.Enough() > 0 {
 		return
 	}
-	places := p.session.WaitersOn(l.lock)
+	waiters := p.session.WaitersOn(l.lock)
 	r.visits += min(p.session.Len(), l.lock.Waiters().Len())
 	if p.draft != nil && p.draft.Lock() == l.lock {
-		places = append(places, p.draft)
+		waiters = append(waiters, p.draft)
 	}
-	for _, w := range places {
+	for _, w := range waiters {
 		if w.Mode() == c.Mode() && w.SetSize() == 0 && !p.granted[w] {
 			r.take(p, l, w)
 		}
@@ -368,7 +371,7 @@ func (r *reduction) end(p *process) {
 		}
 	}
 	switch {
-	case p == r.sessions[r.asker]: // the check is complete
+	case p == r.requester: // the check is complete
 	case p.private != nil:
 		for c := range p.private.Members() {
 			release(c)

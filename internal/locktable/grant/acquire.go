@@ -15,25 +15,29 @@ type LockRequest struct {
 	Lock  *Lock  // nil if the table does not know the lock
 }
 
-// Free reports whether the lock can be granted at once: the request fits beside the holders, and
-// the queue is empty. The queue of a manual lock is ignored.
-func (w LockRequest) Free() bool {
+// Free reports whether w can be granted to r at once: it fits beside the holders, and no waiter
+// ranks before it. The queue of a manual lock is ignored.
+func (t *Table) Free(w LockRequest, r *Request) bool {
 	l := w.Lock
-	return l == nil || (l.waiters.n == 0 || l.manual) && l.Grantable(w.Mode, w.Take)
+	if l == nil {
+		return true
+	}
+	first := l.waiters.head
+	return l.Grantable(w.Mode, w.Take) && (first == nil || l.manual || t.arrivalRank(r.HeadStart).Before(first.Rank()))
+}
+
+func (t *Table) mustBeFree(w LockRequest, r *Request) {
+	if !t.Free(w, r) {
+		panic("grant: the lock is not free")
+	}
 }
 
 // Grant grants a free lock to a new key.
 func (t *Table) Grant(w LockRequest, r *Request) *Claim {
-	mustBeFree(w)
+	t.mustBeFree(w, r)
 	c := t.newClaim(t.prepare(w), w.Mode, w.Take, r)
 	t.hold(c, t.nextToken())
 	return c
-}
-
-func mustBeFree(w LockRequest) {
-	if !w.Free() {
-		panic("grant: the lock is not free")
-	}
 }
 
 // Reenter adds a reentrant lease for a session that already holds the lock. The lease has the same
@@ -59,13 +63,20 @@ func (t *Table) Queue(w LockRequest, r *Request, p WaitDeadlines, together bool)
 	return c
 }
 
+// joinQueue inserts c into its queue. A waiter that is not placed by its own rank takes that of its
+// neighbour, so that the queue stays sorted.
 func (t *Table) joinQueue(c *Claim, together bool) {
-	q := &c.lock.waiters
-	if other := c.lastOfSession(); other != nil && together {
-		q.insert(c, other.next)
-	} else {
-		q.insert(c, t.pollerPosition(c))
+	x, next := c.ensureExtra(), t.pollerPosition(c)
+	switch other := c.lastOfSession(); {
+	case other != nil && together:
+		x.rank, next = other.Rank(), other.next
+	case next != nil:
+		x.rank = next.Rank()
+	case t.ranked && !c.lock.manual:
+		x.rank = Rank{t.now.Add(-c.Options().HeadStart), c.seq}
+		next = t.firstAfter(c.lock, x.rank)
 	}
+	c.lock.waiters.insert(c, next)
 	t.countWaiter(c)
 }
 
@@ -87,7 +98,7 @@ func (t *Table) pollerPosition(c *Claim) *Claim {
 	}
 	w, since := c.lock.waiters.head, t.now-pollingWeight*(t.now-c.since)
 	for range maxOvertaken {
-		if w == nil || w.since > since && w.set() == nil && w.Take() == 1 {
+		if w == nil || w.since.Add(-w.extra.HeadStart) > since && w.set() == nil && w.Take() == 1 {
 			return w
 		}
 		w = w.next
@@ -141,7 +152,7 @@ func (t *Table) Poll(c *Claim, grace Time) {
 // GrantSet grants a set of free locks, sorted by name, to a new key with one fencing token.
 func (t *Table) GrantSet(ws []LockRequest, r *Request) *Claim {
 	for _, w := range ws {
-		mustBeFree(w)
+		t.mustBeFree(w, r)
 	}
 	c := t.newSet(ws, r)
 	token := t.nextToken()
@@ -214,30 +225,6 @@ func (t *Table) newLock(w LockRequest) *Lock {
 	}
 	t.nameBytes += uint64(len(l.name))
 	return l
-}
-
-// Draft returns a hypothetical waiter for deadlock detection. It is not in the table or in any
-// queue. The lock must be known.
-func Draft(w LockRequest, s *Session, owner string) *Claim {
-	c := &Claim{lock: w.Lock, session: s, mode: w.Mode, extra: &extra{Attrs: Attrs{Owner: owner}}}
-	c.setTake(w.Take, "", 0)
-	return c
-}
-
-// DraftSet is Draft for a set of locks. Locks that the table does not know are left out, since they are in nobody's way. There is at least
-// one other.
-func DraftSet(ws []LockRequest, enough int, s *Session, owner string) *Claim {
-	set := &set{enough: enough}
-	for _, w := range ws {
-		if w.Lock != nil {
-			c := Draft(w, s, owner)
-			c.extra.set = set
-			set.members = append(set.members, c)
-		} else if enough > 0 {
-			set.enough--
-		}
-	}
-	return set.members[0]
 }
 
 // deleteLock removes l, which has no state left, from the table.

@@ -193,6 +193,10 @@ func (c *checker) waiter(l *Lock, w *Claim) {
 		c.must(h == nil || h.mode != w.mode, "a waiter waits for its own session")
 	}
 	c.must(!l.manual || w.next == nil || w.next.seq > w.seq, "the queue is out of order")
+	c.must(w.next == nil || !w.next.Rank().Before(w.Rank()), "the queue is not sorted by rank")
+	c.must(w.Rank() == Rank{} || c.t.ranked && !l.manual && w.Rank().Seq > 0 && w.Rank().Seq <= c.t.lastSeq && w.Rank().Time <= c.t.now,
+		"a waiter has an invalid rank")
+	c.must(w.Rank() == w.Primary().Rank(), "a set has different ranks")
 	c.timerIf(w.Primary() == w, w)
 }
 

@@ -37,6 +37,7 @@ type extra struct {
 	set      *set          // nil for a single lock
 	permits  *permitState  // nil for one unnumbered permit
 	number   uint64        // see Table.Position
+	rank     Rank          // of a waiter
 	sameHash *Claim        // see keyIndex
 	// Links in the session's list of claims.
 	sessionPrev, sessionNext *Claim
@@ -46,6 +47,8 @@ type extra struct {
 type Options struct {
 	// LockDelay is how long the lock stays blocked if the lease expires or is broken.
 	LockDelay time.Duration
+	// HeadStart queues the request as if it had arrived this much earlier. It is 0 for a lease.
+	HeadStart time.Duration
 }
 
 // Attrs is data that the caller attaches to a claim or session. This package does not interpret it.

@@ -15,6 +15,9 @@ func (t *Table) hold(c *Claim, token uint64) {
 		c.ensureExtra().waited = waited
 	}
 	c.token, c.since, c.reentered = token, t.now, token < t.lastToken
+	if c.extra != nil {
+		c.extra.HeadStart = 0
+	}
 	if l.slots > 0 {
 		t.takePermits(c)
 	}

@@ -64,6 +64,7 @@ type ClaimState struct {
 	Token, Seq      uint64 // Token is 0 for a waiter
 	Since, Deadline Time
 	Until           Time          // when a waiter times out
+	Rank            Rank          // of a waiter
 	Waited          time.Duration // how long a lease was queued
 	InSet           bool
 	Enough          int     // see Claim.Enough
@@ -79,7 +80,7 @@ func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 		requestID: r.RequestID, mode: m,
 	}
 	if r.Attrs != (Attrs{}) || r.Options != (Options{}) || s.Waited != 0 || s.Token == 0 || s.InSet {
-		c.extra = &extra{Attrs: r.Attrs, Options: r.Options, until: s.Until, waited: s.Waited}
+		c.extra = &extra{Attrs: r.Attrs, Options: r.Options, until: s.Until, rank: s.Rank, waited: s.Waited}
 	}
 	c.setTake(s.Take, s.Numbers, s.From)
 	if s.InSet {
@@ -94,10 +95,10 @@ func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 }
 
 // Member adds another claim to the set whose primary is c.
-func (l *Loader) Member(c *Claim, x *Lock, m Mode, take uint32, n Numbers, from Time, more any) *Claim {
+func (l *Loader) Member(c *Claim, x *Lock, m Mode, take uint32, n Numbers, from Time, userData any) *Claim {
 	other := c.sibling(x, m, take)
 	other.setTake(take, n, from)
-	other.extra.UserData = more
+	other.extra.UserData, other.extra.rank = userData, c.Rank()
 	c.set().members = append(c.set().members, other)
 	l.add(other)
 	return other

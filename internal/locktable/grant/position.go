@@ -7,7 +7,10 @@ import "slices"
 // position is the distance from the head's number, corrected by the gaps.
 
 // gaps lists, in ascending order, the numbers at which waiters were removed or inserted.
-type gaps struct{ removed, inserted []uint64 }
+type gaps struct {
+	removed, inserted []uint64
+	latest            *Claim // the waiter inserted last, or nil; only speeds up firstAfter
+}
 
 // firstNumber is the number of a waiter in an empty queue. It leaves room for insertions at the
 // head.
@@ -45,12 +48,16 @@ func (t *Table) assignNumber(c *Claim) {
 		x.number = c.prev.extra.number + 1
 	default:
 		x.number = c.prev.extra.number
-		t.shift(c.lock, func(g *gaps) { g.inserted, g.removed = change(g.inserted, g.removed, x.number) })
+		t.shift(c.lock, func(g *gaps) {
+			g.inserted, g.removed = change(g.inserted, g.removed, x.number)
+			g.latest = c
+		})
 	}
 }
 
-// retireNumber records that the waiter with number n has left the queue of l.
-func (t *Table) retireNumber(l *Lock, n uint64) {
+// retireNumber records that c has left its queue.
+func (t *Table) retireNumber(c *Claim) {
+	l, n := c.lock, c.extra.number
 	q := &l.waiters
 	if q.head == nil {
 		delete(t.gaps, l)
@@ -61,6 +68,9 @@ func (t *Table) retireNumber(l *Lock, n uint64) {
 		t.shift(l, func(g *gaps) { g.removed, g.inserted = change(g.removed, g.inserted, n) })
 	}
 	if g := t.gaps[l]; g != nil {
+		if g.latest == c {
+			g.latest = nil
+		}
 		g.removed, g.inserted = inRange(g.removed, first, last), inRange(g.inserted, first, last)
 		if len(g.removed)+len(g.inserted) == 0 {
 			delete(t.gaps, l)

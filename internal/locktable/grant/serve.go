@@ -181,7 +181,7 @@ func (t *Table) withdraw(m *Claim) {
 // leaveQueue removes c from its queue.
 func (t *Table) leaveQueue(c *Claim) {
 	c.lock.waiters.remove(c)
-	t.retireNumber(c.lock, c.extra.number)
+	t.retireNumber(c)
 	t.counts(c.lock).Waiters--
 	if c.session != nil && !c.lock.manual {
 		c.session.removeWaiter(c)

@@ -15,6 +15,7 @@ type Table struct {
 	sessions  btree.Map[string, *Session]
 	observer  Observer
 	numbered  bool // semaphore permits get numbers
+	ranked    bool // waiters get ranks
 
 	// Derived state.
 	keys          keyIndex
