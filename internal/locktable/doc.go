@@ -252,7 +252,7 @@
 //
 // The rejections of ClaimTask are checked in this order: Invalid, the sequence number, a known key,
 // NotClaimable for the key that finished, KeySpent, KeyInUse, NoSession or SessionPrivate,
-// TooManyKeys, SlotPassed, TooManyTasks, NotClaimable, TooManyWaiters, TooManyKeys (of the table),
+// TooManyKeys, SlotPassed, TooManyTasks, Outdated, NotClaimable, TooManyWaiters, TooManyKeys (of the table),
 // TooMuchText.
 //
 // # Schedules
@@ -266,6 +266,19 @@
 // AtLeast, the larger of the values in this claim and the previous one, forbids a new run for that
 // long after the last run was done or failed (NotClaimable, with ClaimableAt), and keeps the record
 // that long. It does not delay further attempts of an open run.
+//
+// # Revisions
+//
+// A claim may name a revision instead of a schedule. The task remembers the revision of the newest run
+// that has started, even if that run fails or its claim is revoked, until the record is deleted. A
+// lower revision is Outdated. An equal one, or none, is a claim on the current run. A higher one starts
+// a new run with all its attempts, or waits if an attempt is running, which is never interrupted. A
+// retry with another revision is KeyInUse.
+//
+// When a run ends, waiters with a higher revision stay queued. Whenever the task is not running, the
+// first live waiter with the highest such revision starts its run, without a retry delay. Only then are
+// the waiters with lower revisions dismissed (EventTaskOutdated), without spending their keys, so if the
+// newest waiter gives up earlier, the next newest runs. Waiters without a revision keep waiting.
 //
 // # Limits and quotas
 //

@@ -53,7 +53,18 @@ func (g *generator) claimTask() *command.Command {
 	if g.c.Intn(4) == 0 {
 		a.AtLeast = pick(g.c, []int64{1e9, 3e9, 5e9})
 	}
+	if a.GetName() == "u" && g.c.Intn(4) > 0 || g.c.Intn(12) == 0 {
+		if x := g.m.task(a.GetName()); x != nil {
+			a.Revision = max(x.revision, 1) - 1
+		}
+		if a.Revision += uint64(g.c.Intn(5)); g.c.Intn(20) > 0 {
+			a.SlotStart, a.SlotEnd, a.AtLeast = 0, 0, 0
+		}
+	}
 	if c := g.claim(6); c != nil && g.m.onTask(c) {
+		if g.c.Intn(8) > 0 {
+			a.Revision = c.asked.GetRevision()
+		}
 		a.Name, a.Key, a.Session, a.Ttl = g.m.taskOf(c).name, c.key, c.session, int64(c.ttl)
 		if a.GetSession() == "" {
 			a.Request = 0

@@ -12,6 +12,7 @@ func (c *checker) task(x *task) {
 	c.must(x.slotStart == 0 && x.slotEnd == 0 || x.slotStart >= 0 && x.slotStart < x.slotEnd, "task %q has an invalid slot", x.name())
 	c.must(x.since >= 0 && x.since <= c.t.Now() && x.ended >= 0 && x.ended <= c.t.Now(), "task %q has times in the future", x.name())
 	c.must(x.lastRun >= noRun && x.lastRun <= c.t.Now(), "task %q ran in the future", x.name())
+	c.must(x.terms.revision <= x.revision && (x.revision == 0 || c.t.level >= 5 && x.revision <= MaxRevision), "task %q has an invalid revision", x.name())
 	c.taskTimer(x)
 	h := x.lock.Holders().First()
 	c.must((x.status == TaskRunning) == (h != nil), "task %q: status %d, which does not match its claimant", x.name(), x.status)
@@ -44,6 +45,10 @@ func (c *checker) taskTimer(x *task) {
 func (c *checker) taskWaiters(x *task) {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
 		c.must(termsOf(w) != nil && termsOf(w).sane(), "task %q: a waiter without terms", x.name())
+		if terms := termsOf(w); terms != nil && terms.revision > 0 {
+			c.must(terms.revision == x.revision || terms.revision > x.revision && x.status == TaskRunning,
+				"task %q: a waiter is outdated, or should have started its run", x.name())
+		}
 		c.must(w.Mode() == 0 && w.Options() == (Options{}), "task %q: a waiter has a mode or lock delay", x.name())
 	}
 	n := x.lock.Waiters().Len()

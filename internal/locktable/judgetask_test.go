@@ -20,7 +20,7 @@ type jTasks struct {
 	tasks  map[string]*jTask
 	claims map[Key]*command.ClaimTask // what the keys asked for
 
-	claimed, answered, finished, lost, unknown int
+	claimed, answered, finished, lost, unknown, outdated int
 }
 
 // jTask is what the history says about a task.
@@ -38,6 +38,7 @@ type jTask struct {
 	lastRun    Time
 	forgotten  bool
 	completion int
+	revision   uint64
 }
 
 func (j *judge) task(name string) *jTask {
@@ -87,7 +88,7 @@ func (j *judge) taskEvent(e Event, cmds []*command.Command) error {
 		if err := j.taskClaimed(x, e, cmds); err != nil {
 			return err
 		}
-	case EventTaskAnswered, EventTaskCancelled:
+	case EventTaskAnswered, EventTaskCancelled, EventTaskOutdated:
 		if err := j.leftTask(x, e, cmds); err != nil {
 			return err
 		}
@@ -151,6 +152,10 @@ func (j *judge) taskClaimed(x *jTask, e Event, cmds []*command.Command) error {
 		return fmt.Errorf("S9: claimed by a key that neither waited nor asked")
 	}
 	newRun := x.forgotten || e.Task.SlotEnd != 0 && (!x.scheduled || e.Task.SlotStart > x.slotStart)
+	if r := a.GetRevision(); e.Task.Revision < x.revision || r > 0 && r != e.Task.Revision {
+		return fmt.Errorf("revision %d was claimed as %d after %d", r, e.Task.Revision, x.revision)
+	}
+	newRun = newRun || e.Task.Revision > x.revision
 	if err := j.mayBegin(x, a, newRun); err != nil {
 		return err
 	}
@@ -164,6 +169,7 @@ func (j *judge) taskClaimed(x *jTask, e Event, cmds []*command.Command) error {
 		*x = jTask{}
 	}
 	x.attempts++
+	x.revision = e.Task.Revision
 	if e.Task.Attempts != x.attempts || e.Task.Status != TaskRunning || e.Task.MaxAttempts != a.GetMaxAttempts() {
 		return fmt.Errorf("S12: attempt %d, the history says %d", e.Task.Attempts, x.attempts)
 	}
@@ -232,7 +238,12 @@ func (j *judge) leftTask(x *jTask, e Event, cmds []*command.Command) error {
 		return a.GetKey() == e.Key.Reveal() && a.GetName() == e.Lock && a.GetWait() == 0
 	})
 	over := !x.forgotten && x.status >= TaskDone
-	if e.Kind == EventTaskAnswered {
+	if a := j.claims[e.Key]; e.Kind == EventTaskOutdated {
+		j.outdated++
+		if a.GetMaxAttempts() != ambiguous && (a.GetRevision() == 0 || a.GetRevision() >= x.revision) {
+			return fmt.Errorf("revision %d is outdated, but the highest one claimed is %d", a.GetRevision(), x.revision)
+		}
+	} else if e.Kind == EventTaskAnswered {
 		j.answered++
 		if p.waitUntil > j.now && !gaveUp && !over {
 			return fmt.Errorf("S9: answered early")
@@ -341,7 +352,7 @@ func (j *judge) taskForgotten(x *jTask, e Event, cmds []*command.Command) error 
 	}
 	keep := x.terms.GetKeep()
 	byTime := x.ran && x.status >= TaskDone && keep >= 0 && x.lastRun.Add(time.Duration(max(keep, x.terms.GetAtLeast()))) <= j.now
-	takenBack := x.status == TaskOpen && x.attempts == 0
+	takenBack := x.status == TaskOpen && x.attempts == 0 && x.revision == 0
 	if x.forgotten || !byOrder && !byTime && !takenBack {
 		return fmt.Errorf("S12: forgotten too early (status %d)", x.status)
 	}

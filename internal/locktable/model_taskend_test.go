@@ -55,12 +55,22 @@ func (m *model) lookTask(x *mTask) {
 	if x == nil || x.status == TaskRunning {
 		return
 	}
-	if x.status != TaskOpen {
-		for _, c := range m.waitersFor(x) {
+	var newest *mClaim
+	for _, c := range m.waitersFor(x) {
+		switch r, s := c.asked.GetRevision(), m.session(c.session); {
+		case r <= x.revision && x.status != TaskOpen:
 			m.drop(c)
 			m.taskEvent(EventTaskAnswered, c)
+		case r > x.revision && (s == nil || s.deadline > m.now) && (newest == nil || r > newest.asked.GetRevision()):
+			newest = c
 		}
-		if x.at <= m.now {
+	}
+	if newest != nil {
+		m.beginAttempt(x, newest)
+		return
+	}
+	if x.status != TaskOpen {
+		if x.at <= m.now && len(m.waitersFor(x)) == 0 {
 			m.forgetTask(x)
 		}
 		return
@@ -75,7 +85,7 @@ func (m *model) lookTask(x *mTask) {
 			return
 		}
 	}
-	if x.attempts == 0 && !x.ran && len(m.waitersFor(x)) == 0 {
+	if x.attempts == 0 && !x.ran && x.revision == 0 && len(m.waitersFor(x)) == 0 {
 		m.forgetTask(x)
 	}
 }
@@ -245,7 +255,7 @@ func (m *model) taskEvent(kind EventKind, c *mClaim) {
 	case EventTaskClaimed:
 		e.TTL, e.Deadline = m.lifetime(c)
 		e.Waited = c.waited
-	case EventTaskAnswered, EventTaskCancelled:
+	case EventTaskAnswered, EventTaskCancelled, EventTaskOutdated:
 		e.Waited = m.now.Sub(c.queued)
 	case EventTaskDone, EventTaskFailed, EventTaskLost, EventTaskTakenBack, EventTaskForgotten:
 		e.HeldFor = m.now.Sub(c.since)
@@ -265,7 +275,7 @@ func (m *model) taskInfo(x *mTask) *TaskInfo {
 	i := &TaskInfo{
 		Name: x.name, Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.GetMaxAttempts(), Token: x.token,
 		AtMostOnce: x.terms.GetAtMostOnce(), Owner: x.owner, Metadata: x.meta, Text: x.text, Progress: x.progress, Since: x.since,
-		Ended: x.ended, SlotStart: x.slotStart, SlotEnd: x.slotEnd, Waiters: len(m.waitersFor(x)),
+		Ended: x.ended, SlotStart: x.slotStart, SlotEnd: x.slotEnd, Waiters: len(m.waitersFor(x)), Revision: x.revision,
 	}
 	if c := m.claimant(x); c != nil {
 		i.Owner, i.Metadata = m.effectiveOwner(c), c.meta

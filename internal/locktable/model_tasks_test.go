@@ -31,6 +31,7 @@ type mTask struct {
 	finisherFailed     bool
 	ran                bool
 	lastRun            Time
+	revision           uint64
 }
 
 func (m *model) onTask(c *mClaim) bool { return strings.HasPrefix(c.lock, mTaskMark) }
@@ -87,6 +88,7 @@ func (m *model) okClaim(a *command.ClaimTask) bool {
 	long := int64(100 * 366 * 24 * time.Hour)
 	switch {
 	case !m.okAcquire(like), a.GetKeep() > long:
+	case a.GetRevision() >= 1<<53, a.GetRevision() > 0 && (a.GetSlotEnd() != 0 || a.GetAtLeast() != 0):
 	case a.GetRetryDelay() < 0, a.GetRetryDelay() > long, a.GetAtLeast() < 0, a.GetAtLeast() > long:
 	case a.GetSlotStart() < 0, a.GetSlotEnd() < 0, a.GetSlotStart() >= a.GetSlotEnd() && a.GetSlotEnd()+a.GetSlotStart() != 0:
 	default:
@@ -134,6 +136,8 @@ func (m *model) claimTask(a *command.ClaimTask) Outcome {
 		return o
 	case r.code == NotClaimable || (r.code == KeySpent || r.code == Broken) && x != nil && x.finisher == a.GetKey():
 		return Outcome{Code: NotClaimable, Task: m.tellTask(a.GetName())}
+	case r.code == Outdated:
+		return Outcome{Code: Outdated, Task: m.tellTask(a.GetName())}
 	case r.code == KeySpent || r.code == Broken:
 		return m.unlessBroken(a.GetKey(), r.code)
 	case r.code != Granted && r.code != Waiting:
@@ -149,7 +153,7 @@ func (m *model) claimTask(a *command.ClaimTask) Outcome {
 func (m *model) claimKey(a *command.ClaimTask) Outcome {
 	c, x := m.claim(a.GetKey()), m.task(a.GetName())
 	switch {
-	case c != nil && (c.lock != mTaskMark+a.GetName() || c.session != a.GetSession()):
+	case c != nil && (c.lock != mTaskMark+a.GetName() || c.session != a.GetSession() || c.asked.GetRevision() != a.GetRevision()):
 		return Outcome{Code: KeyInUse}
 	case c != nil && c.held:
 		if c.requestID != a.GetRequestId() { // else nobody has been told yet
@@ -189,6 +193,9 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 	if x == nil && len(m.tasks) >= m.mostTasks() {
 		return Outcome{Code: TooManyTasks}
 	}
+	if x != nil && a.GetRevision() > 0 && a.GetRevision() < x.revision {
+		return Outcome{Code: Outdated, Task: m.tellTask(x.name)}
+	}
 	newRun := x != nil && x.status != TaskRunning && scheduled && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
 	if newRun && x.ran {
 		if again := x.lastRun.Add(time.Duration(max(a.GetAtLeast(), x.terms.GetAtLeast()))); again > m.now {
@@ -197,7 +204,7 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 			return o
 		}
 	}
-	free := x == nil || newRun || x.status == TaskOpen && x.at <= m.now && m.entitled(x, a)
+	free := x == nil || newRun || x.status != TaskRunning && a.GetRevision() > x.revision || x.status == TaskOpen && x.at <= m.now && m.entitled(x, a)
 	text := m.textWith("") + uint64(len(a.GetOwner())+len(a.GetMetadata()))
 	if x == nil {
 		text += uint64(len(a.GetName()) + 32)
@@ -252,6 +259,9 @@ func (m *model) claimed(c *mClaim) Outcome {
 }
 
 func (m *model) beginAttempt(x *mTask, c *mClaim) {
+	if r := c.asked.GetRevision(); r > x.revision {
+		x.revision, x.attempts, x.text = r, 0, ""
+	}
 	m.token++
 	m.grants++
 	c.held, c.token, c.nth, c.since, c.waited = true, m.token, m.grants, m.now, m.now.Sub(c.queued)
@@ -263,6 +273,12 @@ func (m *model) beginAttempt(x *mTask, c *mClaim) {
 	x.attempts++
 	m.until(x, 0)
 	m.taskEvent(EventTaskClaimed, c)
+	for _, w := range m.waitersFor(x) {
+		if r := w.asked.GetRevision(); r > 0 && r < x.revision {
+			m.drop(w)
+			m.taskEvent(EventTaskOutdated, w)
+		}
+	}
 }
 
 // until sets when something happens to x by itself.

@@ -431,6 +431,28 @@ func TestRandom(t *testing.T) {
 	}
 }
 
+// TestRandomRevisions is like TestRandom with mostly task commands, so that waiters become outdated.
+func TestRandomRevisions(t *testing.T) {
+	t.Parallel()
+	runs, outdated := 60, 0
+	if testing.Short() {
+		runs = 8
+	}
+	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {
+		w := newWorld(rand.New(rand.NewSource(seed)), false)
+		w.g.tasks = 80
+		for range 1000 {
+			if err := w.step(); err != nil {
+				t.Fatalf("LOCKTABLE_SEED=%d: %v", seed, err)
+			}
+		}
+		outdated += w.j.outdated
+	}
+	if outdated < runs/2 {
+		t.Errorf("only %d waiters became outdated", outdated)
+	}
+}
+
 func (j *judge) add(o *judge) {
 	j.grants += o.grants
 	j.reentrant += o.reentrant

@@ -199,6 +199,17 @@ func completeLog(seed int64) []*command.Entry {
 	if command.Version > 1 {
 		put(0, []*command.Command{command.FromRaise(&command.Raise{Version: command.Version})})
 	}
+	for _, line := range strings.Split(level5Script, "\n") {
+		var cmds []*command.Command
+		for part := range strings.SplitSeq(line, ";") {
+			c, err := parseCommand(strings.Fields(part))
+			if err != nil {
+				panic(err)
+			}
+			cmds = append(cmds, c)
+		}
+		put(0, cmds)
+	}
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)
@@ -221,6 +232,16 @@ func completeLog(seed int64) []*command.Entry {
 	}
 	return entries
 }
+
+// level5Script has cases of level 5 that random commands rarely produce. It leaves no claims behind.
+const level5Script = `task claim r1 rev ttl=1 revision=2; task claim r2 rev ttl=1 revision=1
+task claim r2 rev ttl=1 wait=1 revision=3; task claim r3 rev ttl=1 wait=1 revision=4; task finish r1 rev; task finish r3 rev
+txn x x.acquire=t1 x.metadata=m; txn x x.token=99 x.release=1; conditional x metadata=m
+limit p 4; limit q 4; acquire p1 set=p:4of4,q:4of4 ttl=1; acquire p2 set=p:3of4,q:3of4 enough=1 ttl=1 wait=1
+limit p 2; limit q pause; release p1; limit q keep keep; limit q 2; limit p; limit q
+acquire f1 d/f ttl=1; acquire d1 set=d/:tree,e ttl=1 wait=1; acquire f2 d/g ttl=1 wait=1; acquire f3 d/h ttl=1 head-start=1
+release f1; release f3; release d1; release f2
+acquire u1 u ttl=1 slots=9 per=5 take=3; release u1 usage=u:7; reset u* delay`
 
 // ties are what chance does not bring: a wait that ends together with the grace, and deadlines of the same moment.
 func ties() []logEntry {
@@ -263,7 +284,7 @@ var lastOf = map[uint32]struct {
 	2: {NoSuccessor, EventTaskForgotten},
 	3: {AccessChanged, EventTaskForgotten},
 	4: {TooFewSlots, EventLimitRemoved},
-	5: {TooFewSlots, EventReset},
+	5: {Outdated, EventTaskOutdated},
 }
 
 func newCoverage(version uint32) coverage {
@@ -325,7 +346,7 @@ func TestReleasedLogsLackNothing(t *testing.T) {
 
 // TestNextLogLacksNothing: a log of the present version that `make golden` would write has every kind of command, outcome and event.
 func TestNextLogLacksNothing(t *testing.T) {
-	for seed := int64(1); seed <= 50; seed++ {
+	for seed := int64(1); seed <= 5; seed++ {
 		if completeLog(seed) != nil {
 			return
 		}

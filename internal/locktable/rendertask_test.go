@@ -16,7 +16,7 @@ import (
 func init() {
 	maps.Copy(codeWords, map[Code]string{
 		NotClaimable: "not claimable", NotClaimant: "not claimant", Finished: "finished", NoTask: "no task",
-		TaskChanged: "task changed", TooManyTasks: "too many tasks", SlotPassed: "slot passed",
+		TaskChanged: "task changed", TooManyTasks: "too many tasks", SlotPassed: "slot passed", Outdated: "outdated",
 	})
 }
 
@@ -27,7 +27,7 @@ func (p *options) taskCommand(verb string, word func(int) string) *command.Comma
 			Key: pad(word(0)), Name: word(1), Session: pad(p.take("session")), Ttl: p.seconds("ttl"), Wait: p.seconds("wait"),
 			Keep: p.seconds("keep"), MaxAttempts: uint32(p.number("attempts")), RetryDelay: p.seconds("retry"),
 			AtMostOnce: p.number("at-most-once") > 0, AtLeast: p.seconds("at-least"), SlotStart: p.seconds("from"),
-			SlotEnd: p.seconds("to"), Owner: p.take("owner"), Metadata: p.take("metadata"), RequestId: p.number("via"),
+			SlotEnd: p.seconds("to"), Owner: p.take("owner"), Metadata: p.take("metadata"), RequestId: p.number("via"), Revision: p.number("revision"),
 			Request: p.number("request"),
 		})
 	case "task finish", "task fail":
@@ -67,6 +67,9 @@ func showTask(x TaskInfo) string {
 	fmt.Fprintf(&b, " %s token=%d attempts=%d", statusWords[x.Status], x.Token, x.Attempts)
 	if x.MaxAttempts > 0 {
 		fmt.Fprintf(&b, "/%d", x.MaxAttempts)
+	}
+	if x.Revision > 0 {
+		fmt.Fprintf(&b, " revision=%d", x.Revision)
 	}
 	if x.AtMostOnce {
 		b.WriteString(" at-most-once")
@@ -108,6 +111,7 @@ var taskEventWords = map[EventKind]string{
 	EventTaskClaimed: "claimed", EventTaskQueued: "task-queued", EventTaskAnswered: "answered", EventTaskCancelled: "task-cancelled",
 	EventTaskProgress: "progress", EventTaskDone: "done", EventTaskFailed: "failed", EventTaskLost: "lost",
 	EventTaskTakenBack: "taken-back", EventTaskSettled: "settled", EventTaskForgotten: "forgotten", EventSuperseded: "superseded",
+	EventTaskOutdated: "outdated",
 }
 
 func showTaskEvent(e Event) string {
@@ -127,7 +131,7 @@ func showTaskEvent(e Event) string {
 		return fmt.Sprintf("%s via=%d\n", s, e.RequestID)
 	case EventTaskProgress:
 		return s + " progress=" + e.Task.Progress + "\n"
-	case EventTaskForgotten:
+	case EventTaskForgotten, EventTaskOutdated:
 		return s + "\n"
 	}
 	return s + ":" + showTask(*e.Task) + "\n"

@@ -17,6 +17,8 @@ type task struct {
 	attempts uint32
 	terms    taskTerms // of the newest attempt
 	token    uint64    // the fencing token of the newest attempt
+	// revision is the highest revision that has started.
+	revision uint64
 	// The period of the newest scheduled run in wall-clock time; 0 without a schedule.
 	slotStart, slotEnd int64
 	text, progress     string
@@ -28,9 +30,10 @@ type task struct {
 	at  Time
 	seq uint64 // the timer's sequence number; 0 if it is not armed
 	grant.HeapIndex
-	// passedOver means that the task is claimable, but by none of its waiters. A departing waiter
-	// does not change that, so the queue need not be searched again.
-	passedOver bool
+	// These flags keep serveTask from searching the queue again each time a waiter leaves. passedOver
+	// means that the current status has been applied to all waiters. mayHaveNewer means that a waiter
+	// may have a higher revision than the task.
+	passedOver, mayHaveNewer bool
 	// The key that last finished an attempt (zero if none), and its verdict.
 	finisher       Key
 	finisherFailed bool
@@ -43,6 +46,7 @@ type taskTerms struct {
 	keep, retryDelay, atLeast time.Duration
 	maxAttempts               uint32
 	atMostOnce                bool
+	revision                  uint64
 }
 
 const noRun Time = -1
@@ -216,7 +220,7 @@ func (t *Table) setOpen(x *task, delay time.Duration) {
 }
 
 func (t *Table) setOver(x *task, status TaskStatus) {
-	x.status, x.at = status, Never
+	x.status, x.at, x.passedOver = status, Never, false
 	if status != TaskUnknown {
 		x.lastRun = t.Now()
 		if x.terms.keep >= 0 {
@@ -229,8 +233,11 @@ func (t *Table) setOver(x *task, status TaskStatus) {
 // leftTask emits the event for a waiter that has left.
 func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 	kind := EventTaskCancelled
-	if h == grant.TimedOut {
+	switch h {
+	case grant.TimedOut:
 		kind = EventTaskAnswered
+	case grant.Outdated:
+		kind = EventTaskOutdated
 	}
 	t.emitClaim(c, kind).Waited = t.Now().Sub(c.Since())
 }
@@ -239,34 +246,37 @@ func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 // eligible one. It may walk the whole queue, but only once per attempt or retry delay.
 func (t *Table) serveTask(l *grant.Lock) {
 	x := t.taskOf(l)
-	switch {
-	case x == nil || x.status == TaskRunning:
-	case x.over():
-		for w := l.Waiters().First(); w != nil; w = l.Waiters().First() {
-			t.grants.RemoveManual(w, grant.TimedOut, false)
-		}
-		if x.at <= t.Now() {
-			t.forgetTask(x)
-		}
-	case x.at > t.Now():
-	default:
-		var w *grant.Claim
-		if !x.passedOver {
-			w = x.firstEligible(t.Now())
-		}
-		if x.passedOver = w == nil; w != nil {
+	if x == nil || x.status == TaskRunning {
+		return
+	}
+	if x.over() && !x.passedOver {
+		t.dismiss(x, grant.TimedOut, func(revision uint64) bool { return revision <= x.revision })
+		x.passedOver = true
+	}
+	if t.startNewestRevision(x) || x.at > t.Now() {
+		return
+	}
+	if !x.passedOver {
+		if w := x.firstEligible(t.Now()); w != nil {
 			t.grants.GrantManual(w)
-		} else if x.attempts == 0 && x.lastRun == noRun && !l.InUse() {
-			t.forgetTask(x) // its only attempt was revoked
+			return
 		}
+		x.passedOver = true
+	}
+	neverRan := x.attempts == 0 && x.lastRun == noRun && x.revision == 0 // its only claim was revoked
+	if !l.InUse() && (x.over() || neverRan) {
+		t.forgetTask(x)
 	}
 }
+
+// alive reports whether the session of the waiter w has not expired by now.
+func alive(w *grant.Claim, now Time) bool { return w.Session() == nil || w.Session().Deadline() > now }
 
 // firstEligible returns the first waiter whose session is alive and whose terms permit another
 // attempt.
 func (x *task) firstEligible(now Time) *grant.Claim {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
-		if (w.Session() == nil || w.Session().Deadline() > now) && x.allow(termsOf(w)) {
+		if alive(w, now) && x.allow(termsOf(w)) {
 			return w
 		}
 	}
@@ -288,7 +298,7 @@ func (t *Table) forgetTask(x *task) {
 		t.tasks.Delete(x.name())
 		return
 	}
-	*x = task{lock: x.lock, status: TaskOpen, at: t.Now(), lastRun: noRun}
+	*x = task{lock: x.lock, status: TaskOpen, at: t.Now(), lastRun: noRun, mayHaveNewer: true}
 	t.text += x.textBytes()
 }
 
@@ -306,7 +316,7 @@ func (t *Table) emitForgotten(x *task) {
 // withTask adds the task's state to the outcomes that report it.
 func (t *Table) withTask(o Outcome, name string) Outcome {
 	switch o.Code {
-	case NotClaimable, NotClaimant, Finished, Renewed, TaskChanged:
+	case NotClaimable, Outdated, NotClaimant, Finished, Renewed, TaskChanged:
 		if o.Task == nil {
 			o.Task = t.describeTask(name)
 		}
@@ -335,6 +345,7 @@ func (t *Table) taskInfo(x *task) *TaskInfo {
 		Name: x.name(), Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
 		AtMostOnce: x.terms.atMostOnce, Owner: x.owner, Metadata: x.metadata, Text: x.text, Progress: x.progress,
 		Since: x.since, Ended: x.ended, SlotStart: x.slotStart, SlotEnd: x.slotEnd, Waiters: x.lock.Waiters().Len(),
+		Revision: x.revision,
 	}
 	switch {
 	case x.status == TaskRunning:
@@ -388,6 +399,6 @@ func termsOf(c *grant.Claim) *taskTerms {
 func newTerms(a *command.ClaimTask) taskTerms {
 	return taskTerms{
 		keep: max(time.Duration(a.GetKeep()), -1), retryDelay: time.Duration(a.GetRetryDelay()), atLeast: time.Duration(a.GetAtLeast()),
-		maxAttempts: a.GetMaxAttempts(), atMostOnce: a.GetAtMostOnce(),
+		maxAttempts: a.GetMaxAttempts(), atMostOnce: a.GetAtMostOnce(), revision: a.GetRevision(),
 	}
 }

@@ -25,7 +25,7 @@ func (t *Table) claimTask(a *command.ClaimTask) Outcome {
 func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	x := t.taskNamed(a.GetName())
 	if c := t.grants.Find(key); c != nil {
-		if x == nil || x.lock != c.Lock() || sharedID(c) != a.GetSession() {
+		if x == nil || x.lock != c.Lock() || sharedID(c) != a.GetSession() || x.revisionOf(c) != a.GetRevision() {
 			return *t.keyInUse()
 		}
 		return t.retry(c, a, func() Outcome { return Outcome{Code: NotClaimable} })
@@ -50,6 +50,8 @@ func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcom
 	switch {
 	case x == nil && t.tasks.Len() >= MaxTasks(t.settings):
 		return *t.reject(TooManyTasks, "", "the server has %d task records, and allows %d; delete some that have ended", t.tasks.Len(), MaxTasks(t.settings))
+	case x != nil && a.GetRevision() > 0 && a.GetRevision() < x.revision:
+		return Outcome{Code: Outdated}
 	case x != nil && !t.claimable(x, a):
 		return t.waitForTask(r, x, a)
 	}
@@ -60,23 +62,33 @@ func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcom
 		x = t.newTask(a.GetName())
 	}
 	t.beforeChange(x.lock)
-	if x.startsNewRun(a) {
-		x.slotStart, x.slotEnd, x.attempts = a.GetSlotStart(), a.GetSlotEnd(), 0
-		t.rewrite(x, func() { x.text = "" })
+	newRevision := a.GetRevision() > x.revision
+	if x.startsNewSlot(a) {
+		x.slotStart, x.slotEnd = a.GetSlotStart(), a.GetSlotEnd()
+		t.startRun(x, 0)
+	} else if newRevision {
+		t.startRun(x, a.GetRevision())
 	}
 	x.terms = newTerms(a)
-	return t.grantedOutcome(t.track(t.grants.Grant(grant.LockRequest{Lock: x.lock}, r)))
+	c := t.track(t.grants.Grant(grant.LockRequest{Lock: x.lock}, r))
+	if newRevision {
+		t.dismissOutdated(x)
+	}
+	return t.grantedOutcome(c)
 }
 
-// startsNewRun reports whether a requests a new run of x, by naming a later slot.
-func (x *task) startsNewRun(a *command.ClaimTask) bool {
+// startsNewSlot reports whether a requests a new run of x, by naming a later slot.
+func (x *task) startsNewSlot(a *command.ClaimTask) bool {
 	return x.status != TaskRunning && a.GetSlotEnd() != 0 && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
 }
 
 // claimable reports whether a can claim x now.
 func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
-	if x.startsNewRun(a) {
+	if x.startsNewSlot(a) {
 		return x.earliestNextRun(time.Duration(a.GetAtLeast())) <= t.Now()
+	}
+	if a.GetRevision() > x.revision {
+		return x.status != TaskRunning
 	}
 	terms := newTerms(a)
 	return x.status == TaskOpen && x.at <= t.Now() && x.allow(&terms)
@@ -85,7 +97,7 @@ func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
 // waitForTask queues a claim, or rejects it if it does not wait or has nothing to wait for.
 func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Outcome {
 	switch {
-	case x.startsNewRun(a):
+	case x.startsNewSlot(a):
 		o := Outcome{Code: NotClaimable, Task: t.taskInfo(x)}
 		o.Task.ClaimableAt = x.earliestNextRun(time.Duration(a.GetAtLeast()))
 		return o
@@ -98,6 +110,7 @@ func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Out
 	}
 	terms := newTerms(a)
 	r.Attrs.UserData = &terms
+	x.mayHaveNewer = x.mayHaveNewer || terms.revision > x.revision
 	c := t.track(t.grants.Queue(grant.LockRequest{Lock: x.lock}, r, t.waitDeadlines(a.GetWait()), false))
 	t.emitClaim(c, EventTaskQueued)
 	return t.waitingOutcome(c, x.lock.Waiters().Len())

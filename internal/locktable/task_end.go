@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 	"strings"
@@ -61,7 +62,7 @@ func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
 	if start, end := a.GetSlotStart(), a.GetSlotEnd(); (start != 0 || end != 0) && (start < 0 || start >= end) {
 		return errors.New("the scheduled run must start at 0 or later and end after its start")
 	}
-	return checkOwner(s, a.GetOwner(), a.GetMetadata())
+	return cmp.Or(checkRevision(a), checkOwner(s, a.GetOwner(), a.GetMetadata()))
 }
 
 // claimantOf returns the claim on x if key holds it, and otherwise nil.

@@ -48,7 +48,7 @@ func (t *Table) taskRecord(x *task) *command.TaskRecord {
 		AtMostOnce: x.terms.atMostOnce, Keep: int64(x.terms.keep), RetryDelay: int64(x.terms.retryDelay),
 		AtLeast: int64(x.terms.atLeast), SlotStart: x.slotStart, SlotEnd: x.slotEnd, Text: x.text, Progress: x.progress,
 		Owner: x.owner, Metadata: x.metadata, Since: int64(x.since), Ended: int64(x.ended), TimerAt: int64(x.at), TimerSeq: x.seq,
-		FinisherFailed: x.finisherFailed, LastRun: int64(x.lastRun),
+		FinisherFailed: x.finisherFailed, LastRun: int64(x.lastRun), Revision: x.revision, ClaimRevision: x.terms.revision,
 	}
 	if x.at == Never {
 		r.TimerAt = waitForever
@@ -70,14 +70,14 @@ func (t *Table) taskRecord(x *task) *command.TaskRecord {
 func (m *taskTerms) record() *command.TaskTerms {
 	return &command.TaskTerms{
 		Keep: int64(m.keep), MaxAttempts: m.maxAttempts, RetryDelay: int64(m.retryDelay), AtMostOnce: m.atMostOnce,
-		AtLeast: int64(m.atLeast),
+		AtLeast: int64(m.atLeast), Revision: m.revision,
 	}
 }
 
 func restoreTerms(r *command.TaskTerms) *taskTerms {
 	return &taskTerms{
 		keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
-		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(),
+		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(),
 	}
 }
 
@@ -98,8 +98,9 @@ func (r *restorer) restoreTask(x *command.TaskRecord) error {
 		seq: x.GetTimerSeq(), finisher: k, finisherFailed: x.GetFinisherFailed(), lastRun: Time(x.GetLastRun()),
 		terms: taskTerms{
 			keep: time.Duration(x.GetKeep()), retryDelay: time.Duration(x.GetRetryDelay()), atLeast: time.Duration(x.GetAtLeast()),
-			maxAttempts: x.GetMaxAttempts(), atMostOnce: x.GetAtMostOnce(),
+			maxAttempts: x.GetMaxAttempts(), atMostOnce: x.GetAtMostOnce(), revision: x.GetClaimRevision(),
 		},
+		revision: x.GetRevision(), mayHaveNewer: true,
 	}
 	if x.GetTimerAt() == waitForever {
 		s.at = Never

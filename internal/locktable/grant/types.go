@@ -107,6 +107,8 @@ const (
 	Withdrawn
 	// Evicted means that a limit became too low for a waiter.
 	Evicted
+	// Outdated means that the caller dismissed a waiter for a manual lock in favour of a newer one.
+	Outdated
 )
 
 // Lost reports whether the holder may be unaware that it lost the lease, so that its lock delay
