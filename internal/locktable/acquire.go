@@ -80,7 +80,7 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 	case held != nil && held.Mode() != w.Mode:
 		return *t.reject(ModeMismatch, w.Name, "this session holds lock %q in %s mode and cannot also acquire it in %s mode",
 			w.Name, held.Mode(), w.Mode)
-	case held == nil && !t.grants.Free(w, r):
+	case held == nil && !t.grants.Free(w, r) && !t.grants.MayPass(w, r):
 		return t.queue(ws, r, a)
 	}
 	if o := cmp.Or(t.checkLockSpace(ws, 0, false), t.checkTableSpace(r, 1, lockText(w)), t.checkQuota(r, ws, false)); o != nil {
@@ -96,14 +96,14 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 func (t *Table) queue(ws []grant.LockRequest, r *grant.Request, a *command.Acquire) Outcome {
 	w := ws[0]
 	if a.GetWait() == 0 {
-		return t.held(w)
+		return t.held(w, r)
 	}
 	if o := cmp.Or(t.checkLockSpace(ws, 0, true), t.checkQuota(r, ws, true), t.checkTableSpace(r, 1, lockText(w))); o != nil {
 		return *o
 	}
 	overtakes := r.HeadStart > 0 && t.overtakes(t.grants.Draft(w, r), r)
-	if t.level >= 2 && !overtakes && deadlock.Possible(r.Session, w.Lock) {
-		if cycle := cycle(t.grants.Draft(w, r)); cycle != nil {
+	if t.level >= 2 && !overtakes && deadlock.Possible(t.grants, r.Session, w.Lock) {
+		if cycle := t.cycle(t.grants.Draft(w, r)); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}

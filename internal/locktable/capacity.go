@@ -14,7 +14,7 @@ import (
 const MaxFanOut = 80_000
 
 // checkLocksFit checks that each lock can ever be granted as requested, and that the table has space
-// for those that are new.
+// for those that are new. It indexes the new trees among ws.
 func (t *Table) checkLocksFit(ws []grant.LockRequest) *Outcome {
 	unknown := 0
 	for _, w := range ws {
@@ -25,7 +25,10 @@ func (t *Table) checkLocksFit(ws []grant.LockRequest) *Outcome {
 			unknown++
 		}
 	}
-	return t.checkNewLocks(unknown)
+	if o := t.checkNewLocks(unknown); o != nil {
+		return o
+	}
+	return t.indexTrees(ws)
 }
 
 // checkNewLocks checks that n more locks fit in the table.
@@ -64,6 +67,8 @@ func (t *Table) checkLockSpace(ws []grant.LockRequest, setSize int, waiting bool
 		switch {
 		case waiting && waiters >= maxWaiters:
 			return t.reject(TooManyWaiters, w.Name, "%q has %d waiters, and the limit is %d", w.Name, waiters, maxWaiters)
+		case waiting && w.Tree && waiters >= MaxTreeWaiters:
+			return t.reject(TooManyWaiters, w.Name, "subtree lock %q has %d waiters, and the limit is %d", w.Name, waiters, MaxTreeWaiters)
 		case !waiting && holders >= maxHolders:
 			return t.reject(TooManyHolders, w.Name, "lock %q has %d holders, and the limit is %d", w.Name, holders, maxHolders)
 		case t.level < 5:

@@ -115,8 +115,8 @@ func checkPolling(s *command.Settings, a *command.Acquire) error {
 	switch {
 	case a.GetAsked() == 0:
 		return nil
-	case a.GetHeadStart() != 0:
-		return errors.New("a polling client cannot have a head start")
+	case a.GetHeadStart() != 0 || a.GetTree():
+		return errors.New("a polling client cannot have a head start or lock a subtree")
 	case !alone || a.GetWait() <= 0 || a.GetWait() > int64(MaxAskingWait):
 		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " + seconds(MaxAskingWait) + " seconds")
 	}
@@ -166,6 +166,9 @@ func checkLocks(s *command.Settings, a *command.Acquire) error {
 }
 
 func checkKind(s *command.Settings, w lockSpec) error {
+	if err := checkTree(w); err != nil {
+		return err
+	}
 	mode, slots, most := w.GetMode(), w.GetSlots(), s.GetMaxSlots()
 	if w.GetPer() != 0 {
 		most = MaxRate

@@ -46,7 +46,8 @@ func (t *Table) conditional(c *command.Conditional) Outcome {
 	if v := t.Version(c.GetName(), t.Now()); v.Holders == 0 && !v.Blocked {
 		return Outcome{Code: NotHeld}
 	}
-	return Outcome{Code: Held, Holder: t.held(grant.LockRequest{Name: c.GetName(), Take: 1, Lock: l}).Holder}
+	o := t.held(grant.LockRequest{Name: c.GetName(), Take: 1, Lock: l}, &grant.Request{})
+	return Outcome{Code: Held, Holder: o.Holder, BlockedBy: o.BlockedBy}
 }
 
 // findMatch returns the first holder of l that c identifies, or nil. l may be nil.

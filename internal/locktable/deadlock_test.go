@@ -3,6 +3,7 @@ package locktable
 import (
 	"fmt"
 	"math/rand"
+	"strings"
 	"testing"
 	"time"
 
@@ -102,9 +103,10 @@ func TestTooMuchToSee(t *testing.T) {
 
 // dense draws commands of sessions that hold and wait all the time, over more locks than the general generator.
 type dense struct {
-	rng *rand.Rand
-	w   *world
-	key int
+	rng   *rand.Rand
+	w     *world
+	key   int
+	trees bool
 }
 
 func (d *dense) command() *command.Command {
@@ -124,7 +126,9 @@ func (d *dense) command() *command.Command {
 	}
 	one := func(name string) *command.SetMember {
 		m := &command.SetMember{Name: name}
-		switch {
+		switch m.Tree = strings.HasSuffix(name, "/"); {
+		case name == "a/s":
+			m.Slots, m.Take = 2, uint32(d.rng.Intn(3))
 		case name >= "g":
 			m.Slots = uint32(name[0] - 'f')
 			m.Take = uint32(d.rng.Intn(int(m.GetSlots()) + 1))
@@ -134,6 +138,9 @@ func (d *dense) command() *command.Command {
 		return m
 	}
 	locks := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i"}
+	if d.trees {
+		locks = append([]string{"a/", "b", "c"}, treeLocks[2:]...)
+	}
 	if d.rng.Intn(6) > 0 {
 		m := one(pick(d.rng, locks))
 		a.Name, a.Mode, a.Slots, a.Take = m.GetName(), m.GetMode(), m.GetSlots(), m.GetTake()
@@ -145,7 +152,9 @@ func (d *dense) command() *command.Command {
 	if n := len(a.GetSet()); n > 1 && d.rng.Intn(2) == 0 && (a.GetSession() == "" || d.rng.Intn(3) == 0) {
 		a.Enough = uint32(1 + d.rng.Intn(n-1))
 		for _, m := range a.GetSet() {
-			m.Mode = Exclusive
+			if m.Mode = Exclusive; m.GetTree() {
+				m.Name, m.Tree = m.GetName()+"p", false
+			}
 		}
 	}
 	return command.FromAcquire(a)
@@ -155,15 +164,18 @@ func (d *dense) command() *command.Command {
 // a shortest cycle, and nobody is ever left for ever.
 func TestRandomDeadlocks(t *testing.T) {
 	t.Parallel()
-	runs := 150
+	runs := 300
 	if testing.Short() {
-		runs = 10
+		runs = 14
 	}
 	seed, lengths, waits := testSeed(t), map[int]int{}, 0
 	for run := range runs {
 		s := testSettings()
 		w := &world{t: newTable(s), m: newModel(s), j: newJudge(s)}
-		d := &dense{rng: rand.New(rand.NewSource(seed + int64(run))), w: w}
+		d := &dense{rng: rand.New(rand.NewSource(seed + int64(run))), w: w, trees: run%2 == 1}
+		if d.trees {
+			w.j = nil
+		}
 		for i := range 7 {
 			open := command.FromOpenSession(&command.OpenSession{Id: sessionID(i), Ttl: int64(time.Hour), Owner: fmt.Sprintf("o%d", i)})
 			if err := w.apply(0, []*command.Command{open}); err != nil {

@@ -11,8 +11,8 @@ import (
 // This file builds the descriptions of locks and waiters in outcomes.
 
 // held returns the outcome Held for w. The lock may be free by now.
-func (t *Table) held(w grant.LockRequest) Outcome {
-	o := Outcome{Code: Held, Holder: &Holder{}}
+func (t *Table) held(w grant.LockRequest, r *grant.Request) Outcome {
+	o := Outcome{Code: Held, Holder: &Holder{}, BlockedBy: optionalBlocker(t.grants.BlockerFor(w, r))}
 	if w.Lock != nil {
 		o.Holder, o.Expected = t.describeLock(w.Lock), t.expected(w.Name, w.Take)
 	}
@@ -30,7 +30,7 @@ func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, enough int) Ou
 	w := ws[max(0, slices.IndexFunc(ws, func(w grant.LockRequest) bool {
 		return !t.grants.Free(w, r) || w.Lock != nil && r.Session != nil && enough == 0 && claimOn(r.Session, w.Lock) != nil
 	}))]
-	o := t.held(w)
+	o := t.held(w, r)
 	if t.level >= 5 {
 		o.Locks = w.Name
 	}
@@ -39,10 +39,15 @@ func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, enough int) Ou
 
 // heldNow returns the outcome Held for a retry, describing the lock as it is now.
 func (t *Table) heldNow(a *command.Acquire) Outcome {
-	if len(a.GetSet()) == 0 {
-		return t.held(t.lockRequest(a))
+	r, ws := &grant.Request{Session: t.grants.Session(a.GetSession())}, t.lockRequests(a)
+	if len(ws) == 0 {
+		ws = append(ws, t.lockRequest(a))
 	}
-	return t.heldSet(&grant.Request{Session: t.grants.Session(a.GetSession())}, t.lockRequests(a), int(a.GetEnough()))
+	_ = t.indexTrees(ws) // a tree that has become too large is described without its blocker
+	if len(a.GetSet()) == 0 {
+		return t.held(ws[0], r)
+	}
+	return t.heldSet(r, ws, int(a.GetEnough()))
 }
 
 // describeLock describes l to a rejected client.
@@ -64,7 +69,7 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 // waitingOutcome returns the outcome for the waiter c.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedForWaiter(c, position)}
-	o.HeadStart = c.Options().HeadStart
+	o.HeadStart, o.BlockedBy = c.Options().HeadStart, t.blockerOfWaiter(c)
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o
 }

@@ -150,6 +150,29 @@
 // A pool skips locks whose limit is too low for it, on arrival or when the limit is lowered, and
 // fails only if too few remain.
 //
+// # Subtree locks
+//
+// A lock or a member of a set may be a tree: a read-write lock whose name ends in a slash, and which
+// covers every longer name that starts with it. Being a tree is part of a lock's kind, and is fixed
+// while the lock is in use or delayed. Two locks are related if one is a tree that covers the other.
+// Claims on related locks conflict unless both are shared or both belong to one shared session.
+// Permits count as exclusive while they are held. Tasks are never covered.
+//
+// A grant also requires that no related lock has a conflicting lease, a conflicting waiter of lower
+// rank, or a lock delay. So a tree waits for the holders below it, later requests wait behind it, and a
+// waiter for one file does not delay its siblings. When such an obstacle ends, the pending queues are
+// served first, and then the waiters that have become eligible, in rank order.
+//
+// A session that waits for no lock is granted a single lock ahead of all waiters if no lease or delay
+// is in the way, and it either holds a covering tree (exclusively, or shared for a shared request), or
+// has a lease below a covering tree that conflicts with the first waiter for that tree. This applies
+// only on arrival.
+//
+// Each claim has its own key and fencing token, and releasing a tree leaves the leases below it. Ask and
+// Break act on the exact name. A set cannot contain related locks, and a pool or a polling client cannot
+// request a tree. A tree cannot have a limit, and neither it nor a lock below it can be handed over.
+// MaxTreeWaiters, MaxLocksBelow and MaxWaitersBelow bound the work of one command.
+//
 // # Deadlocks
 //
 // A session can proceed if it waits for nothing. Let every such session end, grant what becomes
@@ -157,7 +180,7 @@
 // session would be left, and would wait for itself through other sessions that are left. A waiter
 // waits for the conflicting holders (of a semaphore: if too few permits are free), and for earlier
 // waiters that conflict with it or belong to a set. A waiter that is granted together with an
-// earlier one adds no edges. Outcome.Cycle is a shortest cycle.
+// earlier one adds no edges. On or below a tree, a waiter also waits for all earlier waiters and for its blockers on related locks. Outcome.Cycle is a shortest cycle.
 //
 // A session represents one thread of work: with two waiters it waits for both, and waiting for a
 // lock in both modes is a deadlock. Waits for tasks, lock delays, paused limits, timeouts and TTLs

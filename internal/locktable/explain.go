@@ -94,7 +94,7 @@ func (t *Table) Explain(name string, limit int) Explanation {
 			seen[who.Session()] = true
 		}
 		var step Wait
-		step, who = blockedBy(blockedMember(w))
+		step, who = t.blockedBy(t.blockedMember(w))
 		e.Waits = append(e.Waits, step)
 	}
 	return e
@@ -110,9 +110,9 @@ func oldestWaiter(s *grant.Session) *grant.Claim {
 }
 
 // blockedMember returns the first claim in the set of w that cannot be granted now, or w.
-func blockedMember(w *grant.Claim) *grant.Claim {
+func (t *Table) blockedMember(w *grant.Claim) *grant.Claim {
 	for m := range w.Members() {
-		if l := m.Lock(); w.SetSize() > 0 && (l.Waiters().First() != m || !l.Grantable(m.Mode(), m.Take())) {
+		if l := m.Lock(); w.SetSize() > 0 && (l.Waiters().First() != m || !l.Grantable(m.Mode(), m.Take()) || t.grants.BlockerOf(m).Lock != nil) {
 			return m
 		}
 	}
@@ -122,25 +122,32 @@ func blockedMember(w *grant.Claim) *grant.Claim {
 // blockedBy returns the claim that blocks the waiter w: the first holder or, if w is compatible
 // with the holders, the head of the queue. by is nil if w waits only for a lock delay, a paused
 // limit or a rate limit.
-func blockedBy(w *grant.Claim) (step Wait, by *grant.Claim) {
+func (t *Table) blockedBy(w *grant.Claim) (step Wait, by *grant.Claim) {
 	l := w.Lock()
 	by = l.Holders().First()
 	if l.Per() > 0 || l.Compatible(w.Mode(), w.Take()) {
 		if by = l.Waiters().First(); by == w {
-			return Wait{Owner: ownerName(w), Lock: l.Name()}, nil
+			by = t.grants.BlockerOf(w).Claim
 		}
+	}
+	if by == nil {
+		return Wait{Owner: ownerName(w), Lock: l.Name()}, nil
 	}
 	return waitFor(w, by), by
 }
 
 // waitFor returns the edge from w to the claim that blocks it.
 func waitFor(w, by *grant.Claim) Wait {
-	return Wait{Owner: ownerName(w), Lock: w.Lock().Name(), HeldBy: ownerName(by), Token: by.Token(), Queued: by.Waiting()}
+	edge := Wait{Owner: ownerName(w), Lock: w.Lock().Name(), HeldBy: ownerName(by), Token: by.Token(), Queued: by.Waiting()}
+	if by.Lock() != w.Lock() {
+		edge.Via = by.Lock().Name()
+	}
+	return edge
 }
 
 // cycle returns the cycle that queueing the draft c would close, or nil.
-func cycle(c *grant.Claim) *Chain {
-	steps := deadlock.Cycle(c)
+func (t *Table) cycle(c *grant.Claim) *Chain {
+	steps := deadlock.Cycle(t.grants, c)
 	if steps == nil {
 		return nil
 	}
@@ -160,8 +167,8 @@ func (t *Table) cycleOfSet(r *grant.Request, ws []grant.LockRequest, enough int,
 		return &Chain{Waits: []Wait{waitFor(t.grants.Draft(grant.LockRequest{Lock: own.Lock()}, r), own)}}
 	case r.HeadStart > 0 && t.overtakes(t.grants.DraftSet(ws, enough, r), r):
 		return nil
-	case own != nil || deadlock.Possible(r.Session, nil):
-		return cycle(t.grants.DraftSet(ws, enough, r))
+	case own != nil || deadlock.Possible(t.grants, r.Session, nil):
+		return t.cycle(t.grants.DraftSet(ws, enough, r))
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ type generator struct {
 	log     []*command.Command // all commands so far, for re-delivery
 	request uint64
 	limits  bool // set and removed
+	trees   bool // the locks are treeLocks
 	plain   bool // nothing of version 2, for a table of level 1
 	tasks   int  // how many of a hundred commands are about tasks
 }
@@ -60,6 +61,13 @@ func smallSettings() *command.Settings {
 }
 
 func pick[T any](c chooser, all []T) T { return all[c.Intn(len(all))] }
+
+func (g *generator) locks() []string {
+	if g.trees {
+		return treeLocks
+	}
+	return testLocks
+}
 
 // now draws the reading of the next entry's clock.
 func (g *generator) now() Time {
@@ -228,6 +236,9 @@ func (g *generator) acquire() *command.Command {
 	if !g.plain && g.c.Intn(4) == 0 && (a.GetAsked() == 0 || g.c.Intn(20) == 0) {
 		a.HeadStart = pick(g.c, []int64{1, 1e9, 2e9, 5e9, 1e12, g.duration(4, 10)})
 	}
+	if g.trees {
+		g.intoTrees(a)
+	}
 	if c := g.claim(6); c != nil {
 		g.like(a, c)
 	}
@@ -287,12 +298,12 @@ func (g *generator) claim(n int) *mClaim {
 // like makes a the same request as c, mostly.
 func (g *generator) like(a *command.Acquire, c *mClaim) {
 	a.Key, a.Session, a.Mode, a.Slots, a.Ttl, a.Set = c.key, c.session, c.mode, c.slots, int64(c.ttl), nil
-	a.Take, a.Per, a.Enough = c.takes(), int64(c.per), uint32(c.enough)
+	a.Take, a.Per, a.Enough, a.Tree = c.takes(), int64(c.per), uint32(c.enough), c.tree && c.group == nil
 	a.Name = strings.TrimPrefix(c.lock, mTaskMark)
 	if c.group != nil {
 		a.Name, a.Mode, a.Slots, a.Take, a.Per = "", 0, 0, 0, 0
 		for _, x := range c.group {
-			a.Set = append(a.Set, &command.SetMember{Name: x.lock, Mode: x.mode, Slots: x.slots, Take: x.takes(), Per: int64(x.per)})
+			a.Set = append(a.Set, &command.SetMember{Name: x.lock, Mode: x.mode, Slots: x.slots, Take: x.takes(), Per: int64(x.per), Tree: x.tree})
 		}
 		if g.c.Intn(2) == 0 {
 			slices.Reverse(a.Set)
@@ -405,6 +416,9 @@ func (g *generator) configure() *command.Command {
 // limitCommand sets the limit of a lock, mostly of the semaphore, or removes it.
 func (g *generator) limitCommand() *command.Command {
 	name := pick(g.c, []string{"a", "b", "b", "c", "c", "c", "c", "."})
+	if g.trees {
+		name = pick(g.c, []string{"a/", "a/b/c", "a/s", "a/s"})
+	}
 	p := &command.PutLimit{Name: name, Slots: uint32(g.c.Intn(5)), Per: pick(g.c, []int64{0, 0, 2e9, 3e9, 8e9})}
 	switch g.c.Intn(12) {
 	case 0, 1, 2, 3:

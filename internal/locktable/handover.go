@@ -36,7 +36,7 @@ func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 			break
 		}
 	}
-	if why := cannotHandOver(c, w, to); why != "" {
+	if why := t.cannotHandOver(c, w, to); why != "" {
 		return *t.reject(NoSuccessor, l.Name(), "cannot hand over %q: %s", l.Name(), why)
 	}
 	t.cause = &cause{by: strings.Clone(to)}
@@ -47,10 +47,12 @@ func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 
 // cannotHandOver explains why the lease c cannot pass to w, the first waiter with the owner to, or
 // returns "". w may be nil.
-func cannotHandOver(c, w *grant.Claim, to string) string {
+func (t *Table) cannotHandOver(c, w *grant.Claim, to string) string {
 	switch l := c.Lock(); {
 	case c.SetSize() > 0:
 		return "the key holds it as part of a multi-lock"
+	case t.grants.Related(l):
+		return "it is a subtree lock or lies below one"
 	case l.Per() > 0:
 		return "it is a rate limit"
 	case l.Paused():

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
@@ -71,7 +72,8 @@ func (c *checker) lock(l *grant.Lock) {
 		c.claim(w)
 	}
 	c.addUsageOf(chargedTo(l), quotaUsage{idle: 1})
-	c.mustOf(c.t.level >= 5 || !l.Paused() && l.Sponsor() == "", "its state is newer than the level")
+	c.mustOf(c.t.level >= 5 || !l.Paused() && l.Sponsor() == "" && !l.Tree(), "its state is newer than the level")
+	c.mustOf(!l.Tree() || checkTree(&command.SetMember{Name: l.Name(), Tree: true}) == nil, "a tree has an invalid name")
 	if l.Limited() {
 		c.limits++
 		x, _ := c.t.limited.Get(l.Name())

@@ -44,7 +44,7 @@ func (t *Table) putLimit(p *command.PutLimit) Outcome {
 		if o := cmp.Or(t.checkNewLocks(1), t.checkTextSpace(len(w.Name))); o != nil {
 			return *o
 		}
-	} else if l.InUse() && (l.Slots() == 0 || (l.Per() > 0) != (w.Per > 0)) {
+	} else if l.Tree() || l.InUse() && (l.Slots() == 0 || (l.Per() > 0) != (w.Per > 0)) {
 		return *t.reject(ModeMismatch, w.Name, "lock %q is in use as %s and cannot become %s until it is idle",
 			w.Name, kindOfLock(l), kindOfRequest(w))
 	}
@@ -139,9 +139,9 @@ func (t *Table) resetLock(r *command.ResetLock) Outcome {
 func (t *Table) checkFit(w grant.LockRequest) *Outcome {
 	l := w.Lock
 	switch {
-	case l != nil && l.Fixed() && !l.Fits(w), w.Slots > 0 && w.Mode == grant.Shared:
+	case l != nil && (l.Fixed() && !l.Fits(w) || l.Tree() != w.Tree), w.Slots > 0 && w.Mode == grant.Shared:
 		o := t.reject(ModeMismatch, w.Name, "lock %q is in use as %s, but you requested %s", w.Name, kindOfLock(l), kindOfRequest(w))
-		if t.level >= 4 {
+		if t.level >= 4 && l.Fixed() {
 			o.Slots, o.Permits.Per = l.Slots(), l.Per()
 		}
 		return o
@@ -164,12 +164,14 @@ func exceedsLimit(w grant.LockRequest) bool {
 
 // kindOfLock names the kind of l for an error message.
 func kindOfLock(l *grant.Lock) string {
-	return kindOfRequest(grant.LockRequest{Slots: l.Slots(), Per: l.Per()})
+	return kindOfRequest(grant.LockRequest{Slots: l.Slots(), Per: l.Per(), Tree: l.Tree()})
 }
 
 // kindOfRequest names the kind of lock that w requests for an error message.
 func kindOfRequest(w grant.LockRequest) string {
 	switch {
+	case w.Tree:
+		return "a subtree lock"
 	case w.Mode == grant.Shared:
 		return "a shared lock"
 	case w.Per > 0:
@@ -177,7 +179,7 @@ func kindOfRequest(w grant.LockRequest) string {
 	case w.Slots > 0:
 		return fmt.Sprintf("a semaphore with %d slots", w.Slots)
 	}
-	return "a lock without slots"
+	return "an ordinary lock"
 }
 
 // Limits lists up to limit locks that have an operator's limit and whose names start with prefix and

@@ -95,6 +95,9 @@ func (m *model) deadlock(session string, wants []*mClaim) *Chain {
 		}
 		for _, b := range end.against(c) {
 			w := Wait{Owner: end.effectiveOwner(c), Lock: c.lock, HeldBy: end.effectiveOwner(b), Queued: !held[[2]string{b.key, b.lock}]}
+			if b.lock != c.lock {
+				w.Via = b.lock
+			}
 			if !w.Queued {
 				w.Token = b.token
 			}
@@ -136,11 +139,11 @@ func (m *model) against(c *mClaim) []*mClaim {
 		if w == c {
 			break
 		}
-		if conflict(w) || w.group != nil {
+		if conflict(w) || w.group != nil || mRelated(m.allTrees, c.lock) {
 			out = append(out, w)
 		}
 	}
-	return out
+	return append(out, m.blockers(c)...)
 }
 
 // mGraph is who waits for whom, and who asked.
@@ -231,6 +234,7 @@ func (m *model) reducedWith(wants []*mClaim) *model {
 		asked.claims = append(asked.claims, c)
 	}
 	end := asked.copied()
+	end.allTrees = append(m.trees(), asked.trees()...)
 	end.playOn()
 	return end
 }

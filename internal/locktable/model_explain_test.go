@@ -25,7 +25,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 		}
 		been = append(been, who.session)
 		for _, x := range w.all() {
-			if m.waiters(x.lock)[0] != x || !m.eligible(x.lock, x.mode, x.slots, x.take) {
+			if m.waiters(x.lock)[0] != x || !m.eligible(x.lock, x.mode, x.slots, x.take) || m.blockers(x) != nil {
 				w = x
 				break
 			}
@@ -34,12 +34,15 @@ func (m *model) Explain(lock string, limit int) Explanation {
 		hs, head := m.holders(w.lock), m.waiters(w.lock)[0]
 		conflict := len(hs) > 0 && w.slots > 0 && w.per == 0 && m.taken(w.lock)+uint64(w.take) > uint64(w.slots) ||
 			w.slots == 0 && slices.ContainsFunc(hs, func(h *mClaim) bool { return w.mode == Exclusive || h.mode == Exclusive })
-		switch {
+		switch related := m.blockers(w); {
 		case conflict:
 			who = hs[0]
 		case head != w:
 			who = head
 			step.Queued = true
+		case related != nil && related[0].key != "":
+			who = related[0]
+			step.Queued, step.Via = !who.held, who.lock
 		default:
 			e.Waits = append(e.Waits, step)
 			return e

@@ -56,7 +56,7 @@ func (m *model) putLimit(p *command.PutLimit) *Outcome {
 	users := append(m.holders(l.lock), m.waiters(l.lock)...)
 	fresh := !m.known(l.lock)
 	switch {
-	case len(users) > 0 && (users[0].slots == 0 || (users[0].per > 0) != (l.per > 0)):
+	case m.isTree(l.lock), len(users) > 0 && (users[0].slots == 0 || (users[0].per > 0) != (l.per > 0)):
 		return &Outcome{Code: ModeMismatch}
 	case fresh && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
 		return &Outcome{Code: TooManyLocks}
@@ -177,7 +177,7 @@ func (m *model) checkFit(lock string, w mWanted) *Outcome {
 	slots, per, fixed := m.kind(lock)
 	o := Outcome{}
 	switch {
-	case fixed && (slots != w.GetSlots() || per != time.Duration(w.GetPer())), w.GetSlots() > 0 && w.GetMode() == Shared:
+	case m.known(lock) && m.isTree(lock) != w.GetTree(), fixed && (slots != w.GetSlots() || per != time.Duration(w.GetPer())), w.GetSlots() > 0 && w.GetMode() == Shared:
 		o = m.mismatch(lock)
 	case w.GetSlots() == 0 && w.GetTake() > 1:
 		o = mInvalid

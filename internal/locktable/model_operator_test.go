@@ -148,7 +148,7 @@ func (m *model) handOver(h *command.HandOver) Outcome {
 		return m.notHeld(h.GetKey())
 	}
 	i := slices.IndexFunc(m.waiters(c.lock), func(w *mClaim) bool { return m.effectiveOwner(w) == h.GetTo() })
-	if i < 0 || len(m.holders(c.lock)) > 1 || m.block(c.lock) != nil || m.rate(c.lock) != nil || m.paused(c.lock) {
+	if i < 0 || len(m.holders(c.lock)) > 1 || m.block(c.lock) != nil || m.rate(c.lock) != nil || m.paused(c.lock) || mRelated(m.trees(), c.lock) {
 		return Outcome{Code: NoSuccessor}
 	}
 	w := m.waiters(c.lock)[i]

@@ -89,6 +89,7 @@ type mWanted interface {
 	GetSlots() uint32
 	GetTake() uint32
 	GetPer() int64
+	GetTree() bool
 }
 
 func (m *model) okKind(w mWanted) bool {
@@ -118,12 +119,12 @@ func (m *model) sameSlots(c *mClaim, slots uint32) bool {
 
 // members returns Outcome.Members for c.
 func (c *mClaim) members() *Members {
-	if !slices.ContainsFunc(c.group, func(x *mClaim) bool { return x.slots > 0 }) {
+	if !slices.ContainsFunc(c.group, func(x *mClaim) bool { return x.slots > 0 || x.tree }) {
 		return nil
 	}
 	out := &Members{}
 	for _, x := range c.group {
-		out.Locks = append(out.Locks, Member{Name: x.lock, Slots: x.slots, Per: x.per})
+		out.Locks = append(out.Locks, Member{Name: x.lock, Slots: x.slots, Per: x.per, Tree: x.tree})
 	}
 	return out
 }

@@ -47,7 +47,7 @@ func (m *model) gotOfPool(c *mClaim, a *command.Acquire) bool {
 	}
 	for _, x := range c.all() {
 		if !slices.ContainsFunc(a.GetSet(), func(s *command.SetMember) bool {
-			return s.GetName() == x.lock && s.GetMode() == x.mode && m.sameSlots(x, s.GetSlots()) && mTake(s.GetTake()) == x.take
+			return s.GetName() == x.lock && s.GetMode() == x.mode && s.GetTree() == x.tree && m.sameSlots(x, s.GetSlots()) && mTake(s.GetTake()) == x.take
 		}) {
 			return false
 		}

@@ -37,6 +37,9 @@ func (m *model) waitsForLock(session string) bool {
 func (m *model) overtakes(wants []*mClaim) bool {
 	passes, independent := false, wants[0].session == "" && wants[0].group == nil
 	for _, c := range wants {
+		if c.headStart > 0 && (c.tree || mRelated(m.trees(), c.lock)) {
+			passes, independent = true, false
+		}
 		for _, w := range m.waiters(c.lock) {
 			passes = passes || c.rank.before(w.rank)
 			independent = independent && w.session == "" && w.group == nil && w.take == 1

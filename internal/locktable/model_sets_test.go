@@ -70,19 +70,23 @@ func mSorted(set []*command.SetMember) []*command.SetMember {
 // okLocks checks what an acquire says about its lock or locks.
 func (m *model) okLocks(a *command.Acquire) bool {
 	if a.GetSet() == nil {
-		return m.okName(a.GetName()) && m.okKind(a) && a.GetEnough() == 0
+		return m.okName(a.GetName()) && m.okKind(a) && mValidTree(a.GetName(), a) && a.GetEnough() == 0
 	}
 	most := int(m.settings.GetMaxSet())
 	if most == 0 {
 		most = 64
 	}
-	if a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0 || len(a.GetSet()) > most ||
+	if a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0 || a.GetTree() || len(a.GetSet()) > most ||
 		int(a.GetEnough()) >= len(a.GetSet()) {
 		return false
 	}
 	var names []string
 	for _, x := range a.GetSet() {
 		if !m.okName(x.GetName()) || !m.okKind(x) || slices.Contains(names, x.GetName()) || a.GetEnough() > 0 && x.GetMode() == Shared {
+			return false
+		}
+		covered := slices.ContainsFunc(a.GetSet(), func(y *command.SetMember) bool { return y.GetTree() && mCovers(y.GetName(), x.GetName()) })
+		if covered || !mValidTree(x.GetName(), x) || a.GetEnough() > 0 && x.GetTree() {
 			return false
 		}
 		names = append(names, x.GetName())
@@ -102,7 +106,7 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 		return false
 	}
 	if c.group == nil {
-		return c.lock == a.GetName() && c.mode == a.GetMode() && m.sameSlots(c, a.GetSlots()) && c.take == mTake(a.GetTake())
+		return c.lock == a.GetName() && c.mode == a.GetMode() && c.tree == a.GetTree() && m.sameSlots(c, a.GetSlots()) && c.take == mTake(a.GetTake())
 	}
 	set := mSorted(a.GetSet())
 	if c.enough > 0 && m.level >= 5 { // it may have skipped some locks
@@ -112,7 +116,7 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 		return false
 	}
 	for i, x := range c.group {
-		if x.lock != set[i].GetName() || x.mode != set[i].GetMode() || !m.sameSlots(x, set[i].GetSlots()) || x.take != mTake(set[i].GetTake()) {
+		if x.lock != set[i].GetName() || x.mode != set[i].GetMode() || x.tree != set[i].GetTree() || !m.sameSlots(x, set[i].GetSlots()) || x.take != mTake(set[i].GetTake()) {
 			return false
 		}
 	}
@@ -137,7 +141,7 @@ func (m *model) setText(c *mClaim) int {
 // atOnce reports whether the newcomer would be granted the lock now.
 func (m *model) atOnce(lock string, w mWanted) bool {
 	return !slices.ContainsFunc(m.waiters(lock), func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }) &&
-		m.eligible(lock, w.GetMode(), w.GetSlots(), w.GetTake())
+		m.eligible(lock, w.GetMode(), w.GetSlots(), w.GetTake()) && m.blockers(m.asNewcomer(lock, w)) == nil
 }
 
 // ofSession returns the first hold, or else the first place, of the session on a lock.
@@ -168,14 +172,14 @@ func (m *model) forEachBlocker(a *command.Acquire) string {
 	return mSorted(a.GetSet())[0].GetName()
 }
 
-// takeOf is how many permits of the lock a wants.
-func (m *model) takeOf(a *command.Acquire, lock string) uint32 {
+// specOf returns what a requests of one of its locks.
+func specOf(a *command.Acquire, lock string) mWanted {
 	for _, x := range a.GetSet() {
 		if x.GetName() == lock {
-			return mTake(x.GetTake())
+			return x
 		}
 	}
-	return mTake(a.GetTake())
+	return a
 }
 
 // refusedAsHeld returns the outcome Held for a retry.
@@ -186,7 +190,8 @@ func (m *model) refusedAsHeld(a *command.Acquire) Outcome {
 
 func (m *model) heldOutcome(a *command.Acquire) Outcome {
 	lock := m.forEachBlocker(a)
-	o := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, m.takeOf(a, lock))}
+	o := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(specOf(a, lock).GetTake()))}
+	o.BlockedBy = m.blockedBy(m.asNewcomer(lock, specOf(a, lock)))
 	if a.GetSet() != nil && m.level >= 5 {
 		o.Locks = lock
 	}
@@ -333,18 +338,26 @@ func (m *model) grantSet(c *mClaim) {
 	}
 }
 
-// look grants to the heads of the queues of these locks, and then of those that sets have made way on.
+// look serves the queues of these locks and those that their grants affect, and then the waiters that
+// a related lock no longer blocks.
 func (m *model) look(locks ...string) {
 	var list []string
-	put := func(l string) {
-		if !slices.Contains(list, l) {
-			list = append(list, l)
+	put := func(locks ...string) {
+		for _, l := range locks {
+			if !slices.Contains(list, l) {
+				list = append(list, l)
+			}
 		}
 	}
-	for _, l := range locks {
-		put(l)
-	}
-	for len(list) > 0 {
+	for put(locks...); ; {
+		if len(list) == 0 {
+			c := m.firstUnblocked()
+			if c == nil {
+				return
+			}
+			put(c.locks()...)
+			m.grantWaiter(c)
+		}
 		l := list[0]
 		list = list[1:]
 		if name, ok := strings.CutPrefix(l, mTaskMark); ok {
@@ -352,24 +365,22 @@ func (m *model) look(locks ...string) {
 			continue
 		}
 		for c := m.head(l); c != nil && m.canHave(c); c = m.head(l) {
-			if c.group == nil {
-				m.grantWithTwins(c)
-				continue
-			}
-			for _, other := range c.locks() {
-				if other != l {
-					put(other)
-				}
-			}
-			if c.enough > 0 && m.endless {
-				m.drop(c) // whichever locks it gets
-				continue
-			}
-			if c.enough > 0 {
-				c = m.settle(c)
-			}
-			m.grantSet(c)
+			put(slices.DeleteFunc(c.locks(), func(other string) bool { return other == l })...)
+			m.grantWaiter(c)
 		}
+	}
+}
+
+func (m *model) grantWaiter(c *mClaim) {
+	switch {
+	case c.group == nil:
+		m.grantWithTwins(c)
+	case c.enough == 0:
+		m.grantSet(c)
+	case m.endless:
+		m.drop(c) // whichever locks it gets
+	default:
+		m.grantSet(m.settle(c))
 	}
 }
 
@@ -417,5 +428,5 @@ func (m *model) canHave(c *mClaim) bool {
 }
 
 func (m *model) canHaveOne(x *mClaim) bool {
-	return m.head(x.lock) == x && m.eligible(x.lock, x.mode, x.slots, x.take)
+	return m.head(x.lock) == x && m.eligible(x.lock, x.mode, x.slots, x.take) && m.blockers(x) == nil
 }

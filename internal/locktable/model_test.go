@@ -30,6 +30,7 @@ type model struct {
 	limits []mLimit
 	mRates
 	receipts []mReceipt
+	allTrees []string        // of a reduced copy: the trees before the reduction
 	newcomer mClaim          // session, rank and head start of the acquire being decided
 	loose    map[string]bool // sessions that got a lock of a pool while they waited for something else
 }
@@ -55,7 +56,8 @@ type mClaim struct {
 	deadline         Time // private hold
 	waitUntil, grace Time // waiter
 	requestID        uint64
-	pos              int                // waiter: orders the queue
+	pos              int // waiter: orders the queue
+	tree             bool
 	rank             mRank              // of a waiter
 	headStart        time.Duration      // of a waiter
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
@@ -82,6 +84,7 @@ type mReply struct {
 }
 
 type mBlock struct {
+	tree  bool
 	lock  string
 	until Time
 	seq   uint64
@@ -367,7 +370,7 @@ func (m *model) endWait(c *mClaim) {
 func (m *model) timedOut(c *mClaim) {
 	for _, x := range c.all() {
 		e := m.event(EventTimedOut, x)
-		e.Holder, e.Expected = m.holder(x.lock), m.expectedForNewcomer(x.lock, x.take)
+		e.Holder, e.Expected, e.BlockedBy = m.holder(x.lock), m.expectedForNewcomer(x.lock, x.take), m.blockedBy(x)
 	}
 }
 

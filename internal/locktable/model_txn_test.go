@@ -41,7 +41,7 @@ func (m *model) conditional(c *command.Conditional) Outcome {
 	if v := m.version(c.GetName()); v.Holders == 0 && !v.Blocked {
 		return Outcome{Code: NotHeld}
 	}
-	return Outcome{Code: Held, Holder: m.holder(c.GetName())}
+	return Outcome{Code: Held, Holder: m.holder(c.GetName()), BlockedBy: m.blockerOfName(c.GetName())}
 }
 
 func (m *model) version(name string) (v LockVersion) {
@@ -50,7 +50,7 @@ func (m *model) version(name string) (v LockVersion) {
 	}
 	holders := m.holders(name)
 	if v.Holders = uint32(len(holders)); v.Holders == 0 {
-		v.Blocked = m.block(name) != nil
+		v.Blocked = m.block(name) != nil || m.blockerOfName(name) != nil
 		return v
 	}
 	v.Token = holders[0].token
@@ -155,7 +155,7 @@ func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
 	case holders[0].mode != Exclusive:
 		return &Outcome{Code: ModeMismatch}
 	case startsLease(l):
-		if holders[0].group != nil || a.GetPer() > 0 || m.block(name) != nil || m.paused(name) {
+		if holders[0].group != nil || a.GetPer() > 0 || m.block(name) != nil || m.paused(name) || mRelated(m.trees(), name) {
 			return &Outcome{Code: ModeMismatch}
 		}
 	case holders[0].session != session || a.GetSlots() > 0:

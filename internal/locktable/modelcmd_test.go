@@ -48,7 +48,7 @@ func (m *model) okAcquire(a *command.Acquire) bool {
 	case !m.okLocks(a), !okKey(a.GetKey()), shared && !okKey(a.GetSession()), a.GetKey() == a.GetSession():
 	case shared && a.GetTtl() != 0, !shared && !m.okTTL(a.GetTtl(), false), !shared && a.GetRequest() != 0:
 	case a.GetWait() > m.settings.GetMaxWait(), a.GetAsked() != 0 && !m.okAsked(a):
-	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), a.GetHeadStart() > 0 && a.GetAsked() != 0:
+	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), (a.GetHeadStart() > 0 || a.GetTree()) && a.GetAsked() != 0:
 	case a.GetLockDelay() < 0, a.GetLockDelay() > m.settings.GetMaxLockDelay():
 	case !m.okText(a.GetOwner(), a.GetMetadata()):
 	default:
@@ -229,7 +229,7 @@ func (m *model) granted(c *mClaim) Outcome {
 }
 
 func (m *model) waiting(c *mClaim) Outcome {
-	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectPlace(c), HeadStart: c.headStart}
+	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectPlace(c), HeadStart: c.headStart, BlockedBy: m.blockedBy(c.all()...)}
 	o.Mode, o.Slots = c.shown()
 	return o
 }
@@ -285,7 +285,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	lock := a.GetName()
 	holders, waiters := m.holders(lock), m.waiters(lock)
 	own := m.ownHold(a.GetSession(), lock)
-	free := own != nil || m.atOnce(lock, a)
+	free := own != nil || m.atOnce(lock, a) || m.mayPass(a)
 	session := a.GetSession()
 	switch {
 	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):
@@ -297,7 +297,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	case !m.known(lock) && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
 		return Outcome{Code: TooManyLocks}
 	case !free && a.GetWait() == 0:
-		return Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(a.GetTake()))}
+		return m.heldOutcome(a)
 	case !free && len(waiters) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
 	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()), m.crowded(lock):
@@ -329,7 +329,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 func (m *model) newClaim(a *command.Acquire, lock string, w mWanted) *mClaim {
 	c := &mClaim{
 		key: a.GetKey(), session: a.GetSession(), lock: lock, mode: w.GetMode(), slots: w.GetSlots(), take: mTake(w.GetTake()), owner: a.GetOwner(),
-		per: time.Duration(w.GetPer()), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
+		per: time.Duration(w.GetPer()), tree: w.GetTree(), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
 		meta: a.GetMetadata(), queued: max(0, m.now-Time(a.GetAsked())), ttl: time.Duration(a.GetTtl()), delay: time.Duration(a.GetLockDelay()),
 	}
 	if s := m.session(c.session); s != nil {

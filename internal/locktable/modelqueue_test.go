@@ -14,7 +14,7 @@ func (m *model) drop(c *mClaim) {
 func (m *model) event(kind EventKind, c *mClaim) *Event {
 	key, _ := ParseKey(c.key)
 	e := Event{
-		Kind: kind, Lock: c.lock, Key: key, Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Owner: m.ownerTold(c), Metadata: c.meta,
+		Kind: kind, Tree: c.tree, Lock: c.lock, Key: key, Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Owner: m.ownerTold(c), Metadata: c.meta,
 		RequestID: c.requestID, Set: len(c.group),
 	}
 	switch kind {
@@ -75,9 +75,10 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 			m.tell(EventCancelled, c)
 		}
 		touched = append(touched, c.locks()...)
-		for _, l := range c.locks() {
+		for _, x := range c.all() {
 			if c.held && (kind == EventExpired || kind == EventBroken) && c.delay > 0 {
-				m.blockUntil(l, m.now.Add(c.delay))
+				m.blockUntil(x.lock, m.now.Add(c.delay))
+				m.block(x.lock).tree = x.tree
 			}
 		}
 	}

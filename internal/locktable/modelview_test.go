@@ -15,6 +15,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 		l.BlockedUntil = b.until
 	}
 	l.Slots, l.Per, _ = m.kind(name)
+	l.Tree, l.BlockedBy = m.isTree(name), m.blockerOfName(name)
 	for _, c := range hs {
 		h := HolderInfo{Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Slots: c.slots, Token: c.token, Since: c.since, Set: len(c.group), Permits: c.permitsOf()}
 		h.LockDelay = c.delay
@@ -25,7 +26,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	for i, c := range ws {
 		l.Waiters = append(l.Waiters, WaiterInfo{
 			Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,
-			Options: Options{LockDelay: c.delay, HeadStart: c.headStart}, Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
+			Options: Options{LockDelay: c.delay, HeadStart: c.headStart}, BlockedBy: m.blockedBy(c), Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
 		})
 	}
 	l.Holders = l.Holders[:min(limit, len(l.Holders))]

@@ -86,6 +86,7 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	switch {
 	case h == grant.TimedOut:
 		e.Holder, e.Expected = t.describeLock(l), t.expectedWait(l, l.Waiters().Len()+1, c.Take())
+		e.BlockedBy = optionalBlocker(t.grants.BlockerOf(c))
 	case (h == grant.Evicted || h == grant.Withdrawn) && t.level >= 5 && l.Limited() && !l.Paused() && c.Take() > l.Slots():
 		e.Reason = fmt.Sprintf("the limit of lock %q was set to %d slots, fewer than the %d that the request needs", l.Name(), l.Slots(), c.Take())
 	}
@@ -146,7 +147,7 @@ func (t *Table) emitClaim(c *grant.Claim, kind EventKind) *Event {
 		t.events = slices.Grow(t.events, len(t.events)) // append would grow a large burst in small steps
 	}
 	t.events = append(t.events, Event{
-		Kind: kind, Lock: l.Name(), Key: c.Key(), RequestID: c.Primary().RequestID(), Mode: Mode(c.Mode()), Slots: l.Slots(),
+		Kind: kind, Tree: l.Tree(), Lock: l.Name(), Key: c.Key(), RequestID: c.Primary().RequestID(), Mode: Mode(c.Mode()), Slots: l.Slots(),
 		Permits: permitsOf(c), Token: c.Token(), Owner: t.displayOwner(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.taskFor(c),
 	})
 	return &t.events[len(t.events)-1]

@@ -172,13 +172,14 @@ type lockSpec interface {
 	GetSlots() uint32
 	GetTake() uint32
 	GetPer() int64
+	GetTree() bool
 }
 
 // lockRequest resolves w. An operator's limit overrides its slots and per.
 func (t *Table) lockRequest(w lockSpec) grant.LockRequest {
 	out := grant.LockRequest{
 		Name: w.GetName(), Slots: w.GetSlots(), Per: time.Duration(w.GetPer()), Mode: grant.Mode(w.GetMode()), Take: taking(w.GetTake()),
-		Lock: t.grants.Lock(w.GetName()),
+		Tree: w.GetTree(), Lock: t.grants.Lock(w.GetName()),
 	}
 	if out.Lock != nil && out.Lock.Limited() {
 		out.Slots, out.Per = out.Lock.Slots(), out.Lock.Per()
@@ -190,14 +191,15 @@ func (t *Table) lockRequest(w lockSpec) grant.LockRequest {
 // of a semaphore since the original request.
 func (t *Table) is(c *grant.Claim, w lockSpec) bool {
 	l := c.Lock()
-	return l.Name() == w.GetName() && (l.Slots() == w.GetSlots() || t.level >= 4 && l.Slots() > 0) && Mode(c.Mode()) == w.GetMode() && c.Take() == taking(w.GetTake())
+	return l.Name() == w.GetName() && l.Tree() == w.GetTree() && Mode(c.Mode()) == w.GetMode() && c.Take() == taking(w.GetTake()) &&
+		(l.Slots() == w.GetSlots() || t.level >= 4 && l.Slots() > 0)
 }
 
 // membersOf describes the locks of the set of c. It returns nil if they are all ordinary locks.
 func membersOf(c *grant.Claim) *Members {
 	special := false
 	for m := range c.Members() {
-		special = special || m.Lock().Slots() > 0
+		special = special || m.Lock().Slots() > 0 || m.Lock().Tree()
 	}
 	if !special || c.SetSize() == 0 {
 		return nil
@@ -205,7 +207,7 @@ func membersOf(c *grant.Claim) *Members {
 	locks := make([]Member, 0, c.SetSize())
 	for m := range c.Members() {
 		l := m.Lock()
-		locks = append(locks, Member{Name: l.Name(), Slots: l.Slots(), Per: l.Per()})
+		locks = append(locks, Member{Name: l.Name(), Slots: l.Slots(), Per: l.Per(), Tree: l.Tree()})
 	}
 	return &Members{Locks: locks}
 }

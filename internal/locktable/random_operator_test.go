@@ -12,7 +12,7 @@ func sameAsk(a, b *AskInfo) bool { return a == b || a != nil && b != nil && *a =
 
 // sameOperatorViews compares past holds, expected waits, chains and the calendar.
 func (w *world) sameOperatorViews() error {
-	for _, name := range testLocks {
+	for _, name := range w.locks() {
 		if a, b := w.t.History(name, 3), w.m.History(name, 3); !slices.Equal(a, b) {
 			return fmt.Errorf("past holds of %q: %+v, the model says %+v", name, a, b)
 		}

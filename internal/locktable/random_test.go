@@ -72,7 +72,7 @@ func (w *world) plain() {
 
 // raise goes to level 2. From level 1 there may be sessions that wait for each other for ever.
 func (w *world) raise() error {
-	w.g.plain, w.late, w.j.late = false, true, true
+	w.g.plain, w.late = false, true
 	return w.apply(w.g.now(), []*command.Command{command.FromRaise(&command.Raise{Version: command.Version})})
 }
 
@@ -89,7 +89,7 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	w.steps++
 	outs, events := w.t.Apply(now, cmds)
 	if slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetPutLimit() != nil }) {
-		w.late, w.j.late = true, true // with fewer permits, sessions may come to wait for each other
+		w.late = true // with fewer permits, sessions may come to wait for each other
 	}
 	mouts, mevents := w.m.Apply(now, cmds)
 	if err := sameOutcomes(outs, mouts); err != nil {
@@ -98,10 +98,12 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	if err := sameEvents(events, mevents); err != nil {
 		return err
 	}
-	if err := cmp.Or(w.m.checkCycles(outs), w.m.checkQueues()); err != nil {
+	if err := cmp.Or(w.m.checkCycles(outs), w.m.checkQueues(), w.m.checkTrees()); err != nil {
 		return err
 	}
-	if w.steps%4 == 0 && w.m.level >= 2 && !w.late {
+	polls := slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetAcquire().GetAsked() > 0 })
+	w.late = w.late || polls && w.j == nil // a poller that passes a tree can cause a deadlock
+	if (w.steps%4 == 0 || w.j == nil) && w.m.level >= 2 && !w.late {
 		if err := w.m.checkProgress(); err != nil {
 			return err
 		}
@@ -109,14 +111,8 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	if err := w.t.CheckInvariants(); err != nil {
 		return err
 	}
-	if err := w.j.entry(now, cmds, outs, events); err != nil {
+	if err := w.checkHistory(now, cmds, outs, events); err != nil {
 		return err
-	}
-	reads := func(c *command.Command) bool { return c.GetCalendar() != nil }
-	if len(events) > 0 || w.steps%8 == 0 || slices.ContainsFunc(cmds, reads) {
-		if err := w.j.memory(w.t); err != nil {
-			return err
-		}
 	}
 	at, ok := w.t.NextDeadline()
 	if mat, mok := w.m.NextDeadline(); at != mat && mok || ok != mok {
@@ -127,6 +123,30 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 		w.hash = append(w.hash, w.t.Hash())
 	}
 	return w.sometimes()
+}
+
+// checkHistory passes an entry to the judge. Runs with subtree locks have none.
+func (w *world) checkHistory(now Time, cmds []*command.Command, outs []Outcome, events []Event) error {
+	if w.j == nil {
+		return nil
+	}
+	w.j.late = w.late
+	if err := w.j.entry(now, cmds, outs, events); err != nil {
+		return err
+	}
+	reads := func(c *command.Command) bool { return c.GetCalendar() != nil }
+	if len(events) > 0 || w.steps%8 == 0 || slices.ContainsFunc(cmds, reads) {
+		return w.j.memory(w.t)
+	}
+	return nil
+}
+
+// locks returns the names of the locks whose views are compared.
+func (w *world) locks() []string {
+	if w.j == nil {
+		return treeLocks
+	}
+	return testLocks
 }
 
 // sometimes does what is too costly for every step.
@@ -199,7 +219,10 @@ func (w *world) sameViews() error {
 	if a, b := w.t.Stats(), w.m.Stats(); a != b {
 		return fmt.Errorf("stats %+v, the model says %+v", a, b)
 	}
-	for _, name := range testLocks {
+	for _, name := range w.locks() {
+		if a, b := w.t.BlockedBy(name), w.m.blockerOfName(name); !reflect.DeepEqual(a, b) {
+			return fmt.Errorf("%q is blocked by %+v, the model says %+v", name, a, b)
+		}
 		a, aok := w.t.Lock(name, 3)
 		b, bok := w.m.Lock(name, 3)
 		if aok != bok || !sameLock(a, b) {
@@ -271,7 +294,8 @@ func (w *world) sameListing() error {
 func sameLock(a, b LockInfo) bool {
 	kindless := a.NumHolders+a.NumWaiters == 0 && !a.Limited && a.Taken == 0 // what slots it shows does not matter
 	return a.Name == b.Name && (a.Slots == b.Slots || kindless) && a.Taken == b.Taken && (a.Per == b.Per || kindless) && a.Limited == b.Limited && a.Paused == b.Paused && a.BlockedUntil == b.BlockedUntil && slices.Equal(a.Holders, b.Holders) &&
-		slices.Equal(a.Waiters, b.Waiters) && a.NumHolders == b.NumHolders && a.NumWaiters == b.NumWaiters &&
+		(len(a.Waiters)+len(b.Waiters) == 0 || reflect.DeepEqual(a.Waiters, b.Waiters)) && a.Tree == b.Tree &&
+		reflect.DeepEqual(a.BlockedBy, b.BlockedBy) && a.NumHolders == b.NumHolders && a.NumWaiters == b.NumWaiters &&
 		sameAsk(a.Ask, b.Ask) && a.Expected == b.Expected
 }
 
@@ -285,6 +309,10 @@ func sameOutcomes(a, b []Outcome) error {
 		if err := sameTask(x.Task, y.Task); err != nil {
 			return fmt.Errorf("outcome %d %s%w", i, showOutcome(x), err)
 		}
+		if !reflect.DeepEqual(x.BlockedBy, y.BlockedBy) {
+			return fmt.Errorf("outcome %d: blocked by %+v, the model says %+v", i, x.BlockedBy, y.BlockedBy)
+		}
+		x.BlockedBy, y.BlockedBy = nil, nil
 		if !reflect.DeepEqual(x.Members, y.Members) {
 			return fmt.Errorf("outcome %d: got members %+v, the model says %+v", i, x.Members, y.Members)
 		}
@@ -323,6 +351,9 @@ func sameEvents(a, b []Event) error {
 		}
 		x.Task, y.Task = nil, nil
 		x.Holder, y.Holder = nil, nil
+		if reflect.DeepEqual(x.BlockedBy, y.BlockedBy) {
+			x.BlockedBy, y.BlockedBy = nil, nil
+		}
 		if y.Reason == mEvicted && x.Reason != "" {
 			x.Reason = mEvicted
 		}

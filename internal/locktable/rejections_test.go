@@ -26,7 +26,9 @@ func run(tb testing.TB, table *Table, script string) (o Outcome, events []Event)
 
 func TestRejectionsNameTheirCause(t *testing.T) {
 	for _, c := range []struct{ script, lock, detail string }{
-		{"acquire a db ttl=1; acquire b set=a,db:3 ttl=1", "db", `lock "db" is in use as a lock without slots, but you requested a semaphore with 3 slots`},
+		{"acquire a db ttl=1; acquire b set=a,db:3 ttl=1", "db", `lock "db" is in use as an ordinary lock, but you requested a semaphore with 3 slots`},
+		{"acquire a t/ ttl=1; acquire b t/ tree=1 ttl=1", "t/", "is in use as an ordinary lock, but you requested a subtree lock"},
+		{"acquire a t/ tree=1 ttl=1; hand-over a t/ to=bob", "t/", "it is a subtree lock or lies below one"},
 		{"limit db 2 per=60; acquire a db shared ttl=1", "db", "is in use as a rate limit of 2 slots per 60 seconds, but you requested a shared lock"},
 		{"session open s ttl=1; acquire a db session=s; acquire b db shared session=s", "db", "in exclusive mode and cannot also acquire it in shared mode"},
 		{"acquire a db ttl=1; limit db 3", "db", "cannot become a semaphore with 3 slots"},

@@ -45,13 +45,23 @@ func newReplayer() *replayer {
 func (r *replayer) apply(e *command.Entry) string {
 	outs, events := r.table.Apply(Time(e.GetTime()), e.GetCommands())
 	for i := range outs {
-		tellOutcome(r.answers, &outs[i])
+		if tellOutcome(r.answers, &outs[i]); r.table.level >= 5 {
+			o := &outs[i]
+			_, _ = fmt.Fprintln(r.answers, o.Locks, o.Permits.Numbers.List(), o.HeadStart, o.BlockedBy, o.Members, revisionIn(o.Task))
+		}
 	}
 	for i := range events {
 		tellEvent(r.answers, &events[i])
 	}
 	state := r.table.Hash()
 	return fmt.Sprintf("%x %x", state[:8], r.answers.Sum(nil)[:8])
+}
+
+func revisionIn(x *TaskInfo) uint64 {
+	if x == nil {
+		return 0
+	}
+	return x.Revision
 }
 
 // tellOutcome writes the fields that version 1 had; those of later versions are told where they have a value.
@@ -155,7 +165,7 @@ func readEntries(t *testing.T, data []byte) []*command.Entry {
 func writeReleased(t *testing.T) {
 	var entries []*command.Entry
 	for seed := int64(1); entries == nil; seed++ {
-		entries = completeLog(seed)
+		entries, _ = completeLog(seed)
 	}
 	var log, hashes bytes.Buffer
 	var snapshot []byte
@@ -182,13 +192,12 @@ func writeReleased(t *testing.T) {
 }
 
 // completeLog returns a log that has everything, or nil if that would take too long.
-func completeLog(seed int64) []*command.Entry {
+func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	seen := newCoverage(command.Version)
 	m := newModel(DefaultSettings())
 	m.level = 1
 	g := &generator{c: rand.New(rand.NewSource(seed)), m: m, tasks: 30, limits: true}
 	r := newReplayer()
-	var entries []*command.Entry
 	put := func(now Time, cmds []*command.Command) {
 		e := command.NewEntry(1, int64(now), cmds)
 		m.Apply(now, cmds)
@@ -202,7 +211,7 @@ func completeLog(seed int64) []*command.Entry {
 	for _, line := range strings.Split(level5Script, "\n") {
 		var cmds []*command.Command
 		for part := range strings.SplitSeq(line, ";") {
-			c, err := parseCommand(strings.Fields(part))
+			c, err := parseCommand(strings.Fields(strings.ReplaceAll(part, "$LAST", fmt.Sprint(r.table.Stats().LastToken))))
 			if err != nil {
 				panic(err)
 			}
@@ -215,25 +224,22 @@ func completeLog(seed int64) []*command.Entry {
 		put(e.now, e.cmds)
 	}
 	put(1, append(accessCommands(), quotaCommands()...))
-	// A conflict and a missed release, which change nothing. Effective transactions follow at the end.
-	put(1, []*command.Command{
-		command.FromTxn(&command.Txn{Locks: []*command.TxnLock{{Name: "z", Token: 1, Holders: 1}}}),
-		command.FromConditional(&command.Conditional{Name: "z"}),
-	})
 	for len(entries) < leastReleased || len(seen.missing()) > 0 {
 		if len(entries) == mostReleased {
-			return nil
+			return nil, seen.missing()
 		}
-		put(g.now(), writable(g.entry()))
+		g.trees = len(entries)/500%3 == 2
+		cmds := g.entry()
+		if len(entries)%16 == 0 {
+			cmds = []*command.Command{g.txn(), g.conditional()}
+		}
+		put(g.now(), writable(cmds))
 	}
-	for range 100 {
-		put(g.now(), writable(g.entry()))
-		put(m.now, writable([]*command.Command{g.txn(), g.conditional()}))
-	}
-	return entries
+	return entries, nil
 }
 
 // level5Script has cases of level 5 that random commands rarely produce. It leaves no claims behind.
+// Each line is an entry, and $LAST is the newest fencing token.
 const level5Script = `task claim r1 rev ttl=1 revision=2; task claim r2 rev ttl=1 revision=1
 task claim r2 rev ttl=1 wait=1 revision=3; task claim r3 rev ttl=1 wait=1 revision=4; task finish r1 rev; task finish r3 rev
 txn x x.acquire=t1 x.metadata=m; txn x x.token=99 x.release=1; conditional x metadata=m
@@ -241,7 +247,12 @@ limit p 4; limit q 4; acquire p1 set=p:4of4,q:4of4 ttl=1; acquire p2 set=p:3of4,
 limit p 2; limit q pause; release p1; limit q keep keep; limit q 2; limit p; limit q
 acquire f1 d/f ttl=1; acquire d1 set=d/:tree,e ttl=1 wait=1; acquire f2 d/g ttl=1 wait=1; acquire f3 d/h ttl=1 head-start=1
 release f1; release f3; release d1; release f2
-acquire u1 u ttl=1 slots=9 per=5 take=3; release u1 usage=u:7; reset u* delay`
+acquire u1 u ttl=1 slots=9 per=5 take=3; release u1 usage=u:7; reset u* delay
+task claim v1 v ttl=1 attempts=1 keep=1; task fail v1 v
+task settle v done token=$LAST; task forget v
+configure max-waiters=1 max-holders=1 max-keys=1 max-replies=1; session open s9 ttl=1
+acquire h1 h shared session=s9 request=2; acquire h2 h shared ttl=1; acquire h3 i session=s9 request=3; release h1 session=s9 request=1
+acquire h4 h ttl=1 wait=1 owner=bob; acquire h5 h ttl=1 wait=1; hand-over h1 h to=bob; release h4; session end s9`
 
 // ties are what chance does not bring: a wait that ends together with the grace, and deadlines of the same moment.
 func ties() []logEntry {
@@ -284,7 +295,13 @@ var lastOf = map[uint32]struct {
 	2: {NoSuccessor, EventTaskForgotten},
 	3: {AccessChanged, EventTaskForgotten},
 	4: {TooFewSlots, EventLimitRemoved},
-	5: {Outdated, EventTaskOutdated},
+	5: {Conflict, EventTaskOutdated},
+}
+
+// level5Fields are the fields that level 5 added to existing commands.
+var level5Fields = []string{
+	"acquire.head_start", "acquire.tree", "claim_task.revision", "release.usage",
+	"put_limit.pause", "put_limit.keep_slots", "put_limit.keep_per",
 }
 
 func newCoverage(version uint32) coverage {
@@ -295,6 +312,11 @@ func newCoverage(version uint32) coverage {
 		cmd.Set(f, cmd.NewField(f))
 		if f.Name() != "raise" && command.Current.Of(cmd.Interface().(*command.Command)) <= version {
 			c[string(f.Name())] = true
+		}
+	}
+	for _, field := range level5Fields {
+		if version >= 5 {
+			c[field] = true
 		}
 	}
 	for code := Invalid; code <= lastOf[version].code; code++ {
@@ -311,7 +333,11 @@ func newCoverage(version uint32) coverage {
 func (c coverage) note(e *command.Entry, outs []Outcome, events []Event) {
 	for _, cmd := range e.GetCommands() {
 		m := cmd.ProtoReflect()
-		delete(c, string(m.WhichOneof(m.Descriptor().Oneofs().ByName("op")).Name()))
+		op := m.WhichOneof(m.Descriptor().Oneofs().ByName("op"))
+		delete(c, string(op.Name()))
+		for field := range m.Get(op).Message().Range {
+			delete(c, fmt.Sprint(op.Name(), ".", field.Name()))
+		}
 	}
 	for i := range outs {
 		delete(c, fmt.Sprint("code ", outs[i].Code))
@@ -347,9 +373,11 @@ func TestReleasedLogsLackNothing(t *testing.T) {
 // TestNextLogLacksNothing: a log of the present version that `make golden` would write has every kind of command, outcome and event.
 func TestNextLogLacksNothing(t *testing.T) {
 	for seed := int64(1); seed <= 5; seed++ {
-		if completeLog(seed) != nil {
+		_, missing := completeLog(seed)
+		if missing == nil {
 			return
 		}
+		t.Logf("seed %d lacks %q", seed, missing)
 	}
-	t.Error("no log is complete within the most that it may have")
+	t.Errorf("no log of up to %d entries is complete", mostReleased)
 }

@@ -48,6 +48,14 @@ var codeWords = map[Code]string{
 }
 
 func showOutcome(o Outcome) string {
+	if b := o.BlockedBy; b != nil {
+		o.BlockedBy = nil
+		by := map[bool]string{true: "waiter", false: "holder"}[b.Queued]
+		if !b.Queued && b.Token == 0 {
+			by = "delay"
+		}
+		return fmt.Sprintf("%s blocked-by=%s:%s\n", strings.TrimSuffix(showOutcome(o), "\n"), b.Name, by)
+	}
 	switch o.Code {
 	case Granted:
 		if o.Task != nil {
@@ -113,6 +121,9 @@ func showChain(c *Chain) string {
 		by := fmt.Sprintf("held by %s (token %d)", w.HeldBy, w.Token)
 		if w.Queued {
 			by = "behind " + w.HeldBy
+		}
+		if w.Via != "" {
+			by += " via " + w.Via
 		}
 		steps = append(steps, fmt.Sprintf("%s waits for %s %s", w.Owner, w.Lock, by))
 	}

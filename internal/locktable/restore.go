@@ -175,7 +175,7 @@ func (r *restorer) restoreLock(x *command.LockRecord) error {
 		return bad("a lock delay is incomplete")
 	}
 	l := r.grants.Lock(x.GetName(), grant.LockState{
-		Slots: x.GetSlots(), Limited: x.GetLimited(), Paused: x.GetPaused(), Sponsor: x.GetSponsor(),
+		Slots: x.GetSlots(), Limited: x.GetLimited(), Paused: x.GetPaused(), Sponsor: x.GetSponsor(), Tree: x.GetTree(),
 		BlockedUntil: Time(x.GetBlockedUntil()), BlockedSeq: x.GetBlockedSeq(),
 	})
 	if l.Limited() {

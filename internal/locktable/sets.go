@@ -93,14 +93,14 @@ func numLocks(a *command.Acquire) int { return max(1, len(a.GetSet())) }
 // checkSet validates the locks of a multi-lock acquire.
 func checkSet(s *command.Settings, a *command.Acquire) error {
 	switch {
-	case a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0:
+	case a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0 || a.GetTree():
 		return errors.New("a multi-lock request takes name, mode, slots, per, take and tree for each lock, not for the whole request")
 	case len(a.GetSet()) > MaxSet(s):
 		return fmt.Errorf("a request names at most %d locks, and this one names %d", MaxSet(s), len(a.GetSet()))
 	case a.GetEnough() > 0 && int(a.GetEnough()) >= len(a.GetSet()):
 		return fmt.Errorf("a pool must name more locks than it acquires, but this one acquires %d of %d", a.GetEnough(), len(a.GetSet()))
 	}
-	last := ""
+	last, lastIsTree := "", false
 	for _, m := range ByName(a.GetSet()) {
 		if err := CheckName(s, m.GetName()); err != nil {
 			return err
@@ -114,7 +114,13 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 		if a.GetEnough() > 0 && m.GetMode() != Exclusive {
 			return errors.New("the locks of a pool cannot be acquired in shared mode")
 		}
-		last = m.GetName()
+		if a.GetEnough() > 0 && m.GetTree() {
+			return errors.New("a pool cannot contain subtree locks")
+		}
+		if lastIsTree && Covers(last, m.GetName()) {
+			return fmt.Errorf("subtree lock %q already covers %q; name only one of them", last, m.GetName())
+		}
+		last, lastIsTree = m.GetName(), m.GetTree()
 	}
 	return nil
 }

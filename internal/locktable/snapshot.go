@@ -360,7 +360,7 @@ type lockImage struct {
 func (t *Table) lockImage(l *grant.Lock) lockImage {
 	c := l.Holders().First()
 	if l.Holders().Len() != 1 || l.Waiters().Len() > 0 || l.BlockedUntil() != 0 || l.Limited() || l.Per() > 0 ||
-		l.Sponsor() != "" || !c.Plain() || t.asks[l] != nil {
+		l.Sponsor() != "" || l.Tree() || !c.Plain() || t.asks[l] != nil {
 		return lockImage{record: t.lockRecord(l)}
 	}
 	return lockImage{plain: command.PlainLock{
@@ -373,7 +373,7 @@ func (t *Table) lockImage(l *grant.Lock) lockImage {
 func (t *Table) lockRecord(l *grant.Lock) *command.LockRecord {
 	r := &command.LockRecord{
 		Name: l.Name(), Slots: l.Slots(), BlockedUntil: int64(l.BlockedUntil()), BlockedSeq: l.BlockedSeq(),
-		Limited: l.Limited(), Paused: l.Paused(), Sponsor: l.Sponsor(),
+		Limited: l.Limited(), Paused: l.Paused(), Sponsor: l.Sponsor(), Tree: l.Tree(),
 	}
 	if per, uses, seq := l.Rate(); per > 0 {
 		r.Rate = &command.Rate{Per: int64(per), Seq: seq}

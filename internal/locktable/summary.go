@@ -8,6 +8,9 @@ type LockSummary struct {
 	Holders      int
 	Waiters      int
 	BlockedUntil Time // the end of the lock delay, or 0
+	// BlockedBy is what blocks a lock without holders because of a subtree lock. Its Name is empty
+	// if there is nothing.
+	BlockedBy Blocker
 	// The remaining fields describe the first holder.
 	Key             Key
 	Session         string // the ID of its shared session, or empty
@@ -18,9 +21,14 @@ type LockSummary struct {
 	Deadline        Time
 }
 
-// Summary returns the state of a lock, which is zero for an unknown lock. It does not allocate.
+// Summary returns the state of a lock, which need not be known. It does not allocate.
 func (t *Table) Summary(name string) (g LockSummary) {
 	l := t.grants.Lock(name)
+	if l == nil || l.Holders().Len() == 0 {
+		if b := t.blockerOfNewcomer(name, l); b.Lock != nil {
+			g.BlockedBy = describeBlocker(b)
+		}
+	}
 	if l == nil {
 		return g
 	}

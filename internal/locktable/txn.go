@@ -38,7 +38,7 @@ const (
 type LockVersion struct {
 	Token     uint64 // the fencing token of the first holder, or 0
 	Holders   uint32
-	Blocked   bool   // the lock has no holder, but a lock delay
+	Blocked   bool   // the lock has no holder, but a lock delay or a subtree lock blocks it
 	Deadline  Time   // when the first holder's lease expires
 	LastEnded uint64 // the fencing token of the newest lease in the lock's history, or 0
 }
@@ -51,7 +51,7 @@ func (t *Table) Version(name string, now Time) (v LockVersion) {
 	}
 	switch s := t.Summary(name); {
 	case s.Holders == 0:
-		v.Blocked = s.BlockedUntil > now
+		v.Blocked = s.BlockedUntil > now || s.BlockedBy.Queued || s.BlockedBy.Deadline > now
 	case s.Deadline > now:
 		v.Token, v.Holders, v.Deadline = s.Token, uint32(s.Holders), s.Deadline
 	}
@@ -214,7 +214,7 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 	u.text += len(a.GetOwner()) + len(a.GetMetadata())
 	switch lock := w.Lock; {
 	case holder == nil && !t.grants.Free(w, &grant.Request{}):
-		return t.held(w), true
+		return t.held(w, &grant.Request{}), true
 	case holder == nil:
 		if lock == nil {
 			u.locks++
@@ -226,7 +226,7 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 	case Mode(holder.Mode()) != Exclusive:
 		return Outcome{Code: ModeMismatch}, true
 	case startsLease(l): // a replacement
-		if holder.SetSize() > 0 || lock.Per() > 0 || lock.BlockedUntil() != 0 || lock.Paused() {
+		if holder.SetSize() > 0 || lock.Per() > 0 || lock.BlockedUntil() != 0 || lock.Paused() || t.grants.Related(lock) {
 			return Outcome{Code: ModeMismatch}, true
 		}
 		u.claims--

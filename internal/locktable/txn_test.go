@@ -64,8 +64,8 @@ func (p *options) txnLock(name string) *command.TxnLock {
 func (g *generator) txn() *command.Command {
 	oneIn := func(n int) bool { return g.c.Intn(n) == 0 }
 	x := &command.Txn{Owner: pick(g.c, []string{"", "", "o"})}
-	for _, name := range testLocks {
-		if oneIn(2) {
+	for _, name := range g.locks() {
+		if oneIn(2) || g.trees && !oneIn(3) {
 			continue
 		}
 		l := g.m.version(name).Condition(name, oneIn(3), oneIn(3))
@@ -99,7 +99,7 @@ func (g *generator) txn() *command.Command {
 
 // conditional draws a Conditional that usually names the metadata of a holder.
 func (g *generator) conditional() *command.Command {
-	c := &command.Conditional{Name: pick(g.c, testLocks), Metadata: g.text(), Ttl: g.sometimes(g.duration(9, 30))}
+	c := &command.Conditional{Name: pick(g.c, g.locks()), Metadata: g.text(), Ttl: g.sometimes(g.duration(9, 30))}
 	if holders := g.m.holders(c.Name); len(holders) > 0 && g.c.Intn(4) > 0 {
 		c.Metadata = pick(g.c, holders).meta
 	}

@@ -190,7 +190,7 @@ func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 	i := LockInfo{
 		Name: l.Name(), Slots: l.Slots(), Per: l.Per(), Taken: l.Taken(), Limited: l.Limited(), Paused: l.Paused(),
 		ChargedTo: chargedTo(l), BlockedUntil: l.BlockedUntil(), NumHolders: l.Holders().Len(), NumWaiters: l.Waiters().Len(),
-		Ask: t.askOf(l), Expected: t.expected(l.Name(), 1),
+		Tree: l.Tree(), BlockedBy: optionalBlocker(t.blockerOfNewcomer(l.Name(), l)), Ask: t.askOf(l), Expected: t.expected(l.Name(), 1),
 	}
 	for c := l.Holders().First(); c != nil && len(i.Holders) < limit; c = c.Next() {
 		i.Holders = append(i.Holders, t.holderInfo(c))
@@ -215,7 +215,7 @@ func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 func (t *Table) waiterInfo(c *grant.Claim, position int) WaiterInfo {
 	return WaiterInfo{
 		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Position: position, Since: c.Since(), WaitUntil: c.WaitUntil(),
-		Set: c.SetSize(), Enough: c.Enough(), Permits: permitsOf(c), Options: c.Options(),
+		Set: c.SetSize(), Enough: c.Enough(), Permits: permitsOf(c), Options: c.Options(), BlockedBy: optionalBlocker(t.grants.BlockerOf(c)),
 	}
 }
 
@@ -234,11 +234,11 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	if c.SetSize() > 0 {
 		i.Names, i.Enough = lockNames(c), c.Enough()
 	}
-	i.RequestID, i.Task = c.RequestID(), c.Lock().Manual()
+	i.RequestID, i.Task, i.Tree = c.RequestID(), c.Lock().Manual(), c.Lock().Tree()
 	i.TTL, i.Deadline = c.Lease()
 	if c.Waiting() {
 		i.Deadline, i.Position = c.WaitUntil(), t.position(c)
-		i.Expected = t.expectedForWaiter(c, i.Position)
+		i.Expected, i.BlockedBy = t.expectedForWaiter(c, i.Position), t.blockerOfWaiter(c)
 	} else {
 		i.Ask = t.askOfHold(c)
 	}

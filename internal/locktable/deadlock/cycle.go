@@ -27,7 +27,7 @@ func (r *reduction) cycle(me *process) []Step {
 			if c.Enough() == 0 {
 				seen[lockAndMode{c.Lock(), c.Mode()}] = true
 			}
-			r.forEachBlocker(c, func(b *grant.Claim) bool {
+			follow := func(b *grant.Claim) bool {
 				q, step := r.owner(b), Step{Waiter: c, By: b}
 				if q == me {
 					steps = p.pathTo(step)
@@ -38,7 +38,10 @@ func (r *reduction) cycle(me *process) []Step {
 					queue = append(queue, q)
 				}
 				return true
-			})
+			}
+			if r.forEachBlocker(c, follow); steps == nil {
+				r.forEachTreeBlocker(c, follow)
+			}
 		})
 		if steps != nil {
 			return steps
@@ -111,7 +114,7 @@ func (r *reduction) blocksInQueue(l *lockState, b, c *grant.Claim, waiting bool)
 	if p := r.existing(b); p != nil && p.granted[b] {
 		return !p.ended && b.Enough() == 0 && conflicts(b, c) && !l.compatible(c)
 	}
-	return waiting && (conflicts(b, c) || b.SetSize() > 0)
+	return waiting && (conflicts(b, c) || b.SetSize() > 0 || l.related)
 }
 
 // existing returns the process of c, or nil if the reduction has not created it.

@@ -29,7 +29,7 @@ type Step struct {
 // Possible is a cheap test of whether session s could close a cycle by waiting at the end of the
 // queue of l. That requires another client to wait for a lock that s holds or waits for. s is nil
 // for a private session, and l is nil for a set.
-func Possible(s *grant.Session, l *grant.Lock) bool {
+func Possible(t *grant.Table, s *grant.Session, l *grant.Lock) bool {
 	if s == nil || s.Len() == 0 {
 		return false
 	}
@@ -37,7 +37,7 @@ func Possible(s *grant.Session, l *grant.Lock) bool {
 		return true
 	}
 	for c := s.First(); c != nil; c = c.NextInSession() {
-		if c.Lock().Waiters().Len() > 0 || c.Lock() == l {
+		if c.Lock().Waiters().Len() > 0 || c.Lock() == l || t.Related(c.Lock()) {
 			return true
 		}
 	}
@@ -46,8 +46,8 @@ func Possible(s *grant.Session, l *grant.Lock) bool {
 
 // Cycle returns the cycle that queueing the draft claim c at the end of its queues would close, or
 // nil. c must belong to a shared session.
-func Cycle(c *grant.Claim) []Step {
-	r := reduceWith(c)
+func Cycle(t *grant.Table, c *grant.Claim) []Step {
+	r := reduceWith(t, c)
 	if r.requester.ended || r.over() {
 		return nil
 	}
@@ -55,12 +55,15 @@ func Cycle(c *grant.Claim) []Step {
 }
 
 // Completes reports whether the draft claim c is certain to be granted eventually.
-func Completes(c *grant.Claim) bool { return reduceWith(c).requester.ended }
+func Completes(t *grant.Table, c *grant.Claim) bool {
+	r := reduceWith(t, c)
+	return r.requester.ended && !r.over()
+}
 
 // reduceWith reduces the graph with the draft c added, until its process ends or nothing changes.
-func reduceWith(c *grant.Claim) *reduction {
+func reduceWith(t *grant.Table, c *grant.Claim) *reduction {
 	r := &reduction{
-		draft: c, locks: make(map[*grant.Lock]*lockState), sessions: make(map[*grant.Session]*process),
+		table: t, draft: c, locks: make(map[*grant.Lock]*lockState), sessions: make(map[*grant.Session]*process),
 		private: make(map[*grant.Claim]*process), gone: make(map[*grant.Session]bool),
 	}
 	me := r.owner(c)

@@ -5,16 +5,18 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // reduction is the state of one graph reduction. Its maps are never iterated, so it is
 // deterministic.
 type reduction struct {
+	table     *grant.Table
 	draft     *grant.Claim // the new claim
 	requester *process     // its process
 	locks     map[*grant.Lock]*lockState
 	sessions  map[*grant.Session]*process
 	private   map[*grant.Claim]*process // by primary claim
 	// ended when their only waiter was granted, without becoming processes
-	gone    map[*grant.Session]bool
-	pending []*lockState // locks whose queues must be examined
-	holders []*process   // processes that must be included
-	visits  int
+	gone     map[*grant.Session]bool
+	pending  []*lockState                    // locks whose queues must be examined
+	holders  []*process                      // processes that must be included
+	blockers map[*grant.Claim][]*grant.Claim // see treeBlockers
+	visits   int
 }
 
 // over reports whether the reduction has exceeded MaxVisits and may be incomplete.
@@ -30,6 +32,7 @@ type process struct {
 	ended    bool
 	included bool // the locks that it waits for have been included
 	granted  map[*grant.Claim]bool
+	blocks   []*lockState // locks whose first waiter it blocks through a tree
 
 	// State of the cycle search.
 	found bool
@@ -47,6 +50,7 @@ type lockState struct {
 	mode    grant.Mode // mode of the remaining holders
 	wanted  int        // waiters that belong to included processes
 	pending bool
+	related bool // it is a tree, or covered by one
 
 	// searched is the progress of the cycle search, separately for exclusive and shared waiters.
 	searched [2]search
@@ -165,7 +169,7 @@ func (r *reduction) includeLock(l *grant.Lock) *lockState {
 	if x != nil {
 		return x
 	}
-	x = &lockState{lock: l, head: l.Waiters().First()}
+	x = &lockState{lock: l, head: l.Waiters().First(), related: r.related(l)}
 	r.locks[l] = x
 	if h := l.Holders().First(); h != nil {
 		x.mode = h.Mode()
@@ -219,7 +223,7 @@ func (r *reduction) grantWaiters(l *lockState) {
 // skipPlain skips a queue that consists of private single-lock claims, each of which ends as soon
 // as it is granted.
 func (l *lockState) skipPlain() {
-	if l.lock.Waiters().Linked() == 0 && (l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
+	if !l.related && l.lock.Waiters().Linked() == 0 && (l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
 		if l.head = nil; l.draft != nil {
 			l.head = l.draft.Next()
 		}
@@ -255,7 +259,7 @@ func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
 		return false
 	}
 	if c.SetSize() == 0 {
-		return true
+		return r.unblocked(l, c)
 	}
 	spare := 0
 	if c.Enough() > 0 {
@@ -271,7 +275,7 @@ func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
 		for f := x.first(); f != m && f != nil && r.passed(f); f = x.first() {
 			x.pass(f)
 		}
-		if x.first() != m || !x.compatible(m) {
+		if x.first() != m || !x.compatible(m) || !r.unblocked(x, m) {
 			if spare--; spare < 0 {
 				return false
 			}
@@ -294,14 +298,15 @@ func (l *lockState) compatible(c *grant.Claim) bool {
 
 // grant grants c on all its locks. A process that has nothing more to wait for ends.
 func (r *reduction) grant(l *lockState, c *grant.Claim) {
-	if c.SetSize() == 0 && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.draft.Session() && r.sessions[c.Session()] == nil {
+	independent := c.SetSize() == 0 && !l.related // its grant matters to no other lock
+	if independent && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.draft.Session() && r.sessions[c.Session()] == nil {
 		if c.Session().Len() > 1 {
 			r.gone[c.Session()] = true
 		}
 		l.pass(c)
 		return
 	}
-	if c.SetSize() == 0 && c.Session() == nil && c != r.draft {
+	if independent && c.Session() == nil && c != r.draft {
 		l.pass(c) // it involves no other lock and ends at once
 		return
 	}
@@ -324,6 +329,10 @@ func (r *reduction) grant(l *lockState, c *grant.Claim) {
 	if p.waitsFor == 0 {
 		r.end(p)
 	}
+	for _, x := range p.blocks {
+		r.markPending(x)
+	}
+	p.blocks = nil
 }
 
 // take makes c a holder of l. A pool is assumed to hold none of its locks, because which ones it

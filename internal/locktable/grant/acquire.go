@@ -13,28 +13,30 @@ type LockRequest struct {
 	Mode  Mode
 	Take  uint32 // the number of semaphore permits
 	Lock  *Lock  // nil if the table does not know the lock
+	Tree  bool   // see Table.IndexTrees
+
+	below *subtree // the index for a new tree
 }
 
-// Free reports whether w can be granted to r at once: it fits beside the holders, and no waiter
-// ranks before it. The queue of a manual lock is ignored.
+// Free reports whether w can be granted to r at once: it fits beside the holders, no waiter ranks
+// before it, and no related lock blocks it. The queue of a manual lock is ignored.
 func (t *Table) Free(w LockRequest, r *Request) bool {
-	l := w.Lock
-	if l == nil {
-		return true
+	if l := w.Lock; l != nil {
+		if fits := l.Grantable(w.Mode, w.Take); !fits || l.manual {
+			return fits
+		}
+		if first := l.waiters.head; first != nil && first.Rank().Before(t.arrivalRank(r.HeadStart)) {
+			return false
+		}
 	}
-	first := l.waiters.head
-	return l.Grantable(w.Mode, w.Take) && (first == nil || l.manual || t.arrivalRank(r.HeadStart).Before(first.Rank()))
+	return !t.blocked(t.probeFor(w, r))
 }
 
-func (t *Table) mustBeFree(w LockRequest, r *Request) {
-	if !t.Free(w, r) {
+// Grant grants a lock to a new key. The lock must be free, or MayPass must allow it.
+func (t *Table) Grant(w LockRequest, r *Request) *Claim {
+	if !t.Free(w, r) && !t.MayPass(w, r) {
 		panic("grant: the lock is not free")
 	}
-}
-
-// Grant grants a free lock to a new key.
-func (t *Table) Grant(w LockRequest, r *Request) *Claim {
-	t.mustBeFree(w, r)
 	c := t.newClaim(t.prepare(w), w.Mode, w.Take, r)
 	t.hold(c, t.nextToken())
 	return c
@@ -108,6 +110,9 @@ func (t *Table) pollerPosition(c *Claim) *Claim {
 
 func (t *Table) countWaiter(c *Claim) {
 	t.assignNumber(c)
+	for index := range t.indexesAbove(c.lock) {
+		index.waiting[c.mode].Set(rankedWaiterOf(c))
+	}
 	t.counts(c.lock).Waiters++
 	if s := c.session; s != nil && !c.lock.manual {
 		if s.waiting++; s.waiting == 1 {
@@ -152,7 +157,9 @@ func (t *Table) Poll(c *Claim, grace Time) {
 // GrantSet grants a set of free locks, sorted by name, to a new key with one fencing token.
 func (t *Table) GrantSet(ws []LockRequest, r *Request) *Claim {
 	for _, w := range ws {
-		t.mustBeFree(w, r)
+		if !t.Free(w, r) {
+			panic("grant: a lock of the set is not free")
+		}
 	}
 	c := t.newSet(ws, r)
 	token := t.nextToken()
@@ -200,7 +207,7 @@ func (t *Table) prepare(w LockRequest) *Lock {
 	switch {
 	case l == nil:
 		l = t.newLock(w)
-	case l.Fixed():
+	case l.Fixed() || l.Tree() != w.Tree:
 		if !l.Fits(w) {
 			panic("grant: the lock is of another kind")
 		}
@@ -216,7 +223,9 @@ func (t *Table) prepare(w LockRequest) *Lock {
 }
 
 // Fits reports whether l is the kind of lock that w requests.
-func (l *Lock) Fits(w LockRequest) bool { return l.slots == w.Slots && l.Per() == w.Per }
+func (l *Lock) Fits(w LockRequest) bool {
+	return l.slots == w.Slots && l.Per() == w.Per && l.Tree() == w.Tree
+}
 
 func (t *Table) newLock(w LockRequest) *Lock {
 	l := &Lock{name: strings.Clone(w.Name)}
@@ -224,6 +233,9 @@ func (t *Table) newLock(w LockRequest) *Lock {
 		panic("grant: the lock already exists")
 	}
 	t.nameBytes += uint64(len(l.name))
+	if w.Tree {
+		t.addTree(l, w.below)
+	}
 	return l
 }
 
@@ -233,5 +245,8 @@ func (t *Table) deleteLock(l *Lock) {
 	t.nameBytes -= uint64(len(l.name))
 	if l.rate() != nil {
 		t.rates.Delete(l.name)
+	}
+	if l.Tree() {
+		delete(t.trees, l.name)
 	}
 }

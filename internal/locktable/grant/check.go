@@ -53,7 +53,7 @@ type checker struct {
 	counts                [2]Counts // ordinary locks, manual locks
 	inSets, members, keys int
 	inSessions, timers    int
-	uses, rates           int
+	uses, rates, trees    int
 	nameBytes             uint64
 	errs                  []error
 }
@@ -69,8 +69,13 @@ func (c *checker) must(ok bool, what string) {
 func (c *checker) lock(l *Lock) {
 	c.nameBytes += uint64(len(l.name))
 	c.must(l.retained() && (!l.limited || l.slots > 0), "it is retained without state, or has a limit without permits")
+	if l.Tree() {
+		c.trees++
+		c.must(c.t.trees[l.name] == l && l.subtree().same(c.t.indexBelow(l.name)), "its subtree index is wrong")
+		c.must(l.slots == 0 && l.rate() == nil, "a tree has permits")
+	}
 	c.must(l.limited || !l.paused, "it is paused without a limit")
-	c.must(!l.pending && len(c.t.pending) == 0, "it is still pending")
+	c.must(!l.pending && len(c.t.pending)+c.t.woken.Len() == 0, "it is still pending")
 	if d := l.activeDelay(); d != nil {
 		c.must(d.until > c.t.now, "its lock delay is overdue")
 		c.timer(d)
@@ -120,6 +125,7 @@ func (c *checker) list(l *Lock, q *List, check func(*Lock, *Claim)) (n int) {
 
 func (c *checker) holder(l *Lock, h *Claim) {
 	c.must(!h.Waiting() && h.token <= c.t.lastToken, "a holder has a fencing token that was never issued")
+	c.must(c.t.conflictingLease(h) == nil, "a lease conflicts with one on a related lock")
 	c.must(h.since <= c.t.now, "a lease starts in the future")
 	_, deadline := h.Lease()
 	c.must(deadline > c.t.now, "a lease is overdue")
@@ -294,6 +300,7 @@ func (c *checker) indexes() {
 		c.must(c.seqs[i] != c.seqs[i-1], "a sequence number is not unique")
 	}
 	c.must(len(c.inSession) == c.inSessions, "a claim is missing from its session")
+	c.must(c.trees == len(c.t.trees), "a deleted tree is still indexed")
 	c.must(c.keys == c.t.keys.n, "its key count is wrong")
 	c.must(c.inSets == c.members, "a claim is missing from its set")
 	c.must(c.timers == c.t.timers.items.n, "a timer has no owner")

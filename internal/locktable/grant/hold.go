@@ -10,6 +10,9 @@ func (t *Table) hold(c *Claim, token uint64) {
 	if !l.mayHold(c, token) {
 		panic(fmt.Sprintf("grant: lock %q would get a second holder with token %d beside %d with token %d", l.name, token, l.holders.n, l.holders.head.token))
 	}
+	if other := t.conflictingLease(c); other != nil {
+		panic(fmt.Sprintf("grant: lock %q would be held while the related lock %q is", l.name, other.lock.name))
+	}
 	primary := c.Primary() == c
 	if waited := t.now.Sub(c.since); waited > 0 && primary {
 		c.ensureExtra().waited = waited
@@ -65,6 +68,9 @@ func (t *Table) countHolder(l *Lock) {
 	counts := t.counts(l)
 	if counts.Holders++; l.holders.n == 1 {
 		counts.Held++
+		for index := range t.indexesAbove(l) {
+			index.held[l.holders.head.mode].Set(l.name, l)
+		}
 	}
 }
 
@@ -98,6 +104,7 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 	t.observer.Changing(l)
 	if c.Waiting() {
 		t.leaveQueue(c)
+		t.wakeRelated(l, c.mode, c.Rank())
 		t.observer.Left(c, h)
 		return
 	}
@@ -114,10 +121,14 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 	counts := t.counts(l)
 	if counts.Holders--; l.holders.n == 0 {
 		counts.Held--
+		for index := range t.indexesAbove(l) {
+			index.held[c.mode].Delete(l.name)
+		}
 	}
 	if h.Lost() {
 		t.startDelay(l, c.Options().LockDelay)
 	}
+	t.wakeRelated(l, c.mode, Rank{})
 	t.observer.Ended(c, h, spent)
 }
 

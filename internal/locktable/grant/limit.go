@@ -11,7 +11,7 @@ func (t *Table) SetLimit(w LockRequest, paused, shrinkPools bool) *Lock {
 	switch {
 	case l == nil:
 		l = t.newLock(w)
-	case l.InUse() && (l.slots == 0 || (l.Per() > 0) != (w.Per > 0)):
+	case l.Tree(), l.InUse() && (l.slots == 0 || (l.Per() > 0) != (w.Per > 0)):
 		panic("grant: the lock is in use as another kind of lock")
 	default:
 		t.observer.Changing(l)

@@ -11,6 +11,7 @@ type Loader struct {
 	t *Table
 	// claims collects each session's claims, which Done links in sequence order.
 	claims map[*Session][]*Claim
+	trees  []*Lock // indexed by Done
 }
 
 // Load returns a Loader for t, which must be empty.
@@ -37,11 +38,11 @@ func (l *Loader) Rate(x *Lock, per time.Duration, uses []Use, seq uint64) {
 
 // LockState is the stored state of a lock, apart from its claims and window.
 type LockState struct {
-	Slots           uint32
-	Limited, Paused bool
-	BlockedUntil    Time // 0 without a lock delay
-	BlockedSeq      uint64
-	Sponsor         string
+	Slots                 uint32
+	Limited, Paused, Tree bool
+	BlockedUntil          Time // 0 without a lock delay
+	BlockedSeq            uint64
+	Sponsor               string
 }
 
 // Lock adds a lock. Locks must be added in name order.
@@ -49,6 +50,9 @@ func (l *Loader) Lock(name string, s LockState) *Lock {
 	x := &Lock{name: name, slots: s.Slots, limited: s.Limited, paused: s.Paused}
 	l.t.locks.Load(name, x)
 	l.t.nameBytes += uint64(len(name))
+	if s.Tree {
+		l.trees = append(l.trees, x)
+	}
 	if s.Sponsor != "" {
 		x.ensureExtra().sponsor = s.Sponsor
 	}
@@ -130,6 +134,9 @@ func (l *Loader) add(c *Claim) {
 
 // Done builds the derived state. It must be called after everything has been added.
 func (l *Loader) Done() {
+	for _, x := range l.trees {
+		l.t.addTree(x, l.t.indexBelow(x.name))
+	}
 	for s, cs := range l.claims {
 		slices.SortStableFunc(cs, func(a, b *Claim) int { return cmp.Compare(a.seq, b.seq) })
 		s.oldest = nil

@@ -22,8 +22,9 @@ type Lock struct {
 type lockExtra struct {
 	delay   *lockDelay // nil without a lock delay
 	permits permits
-	rate    *rate  // nil unless the lock is a rate limit
-	sponsor string // see Lock.Sponsor
+	rate    *rate    // nil unless the lock is a rate limit
+	sponsor string   // see Lock.Sponsor
+	below   *subtree // nil unless the lock is a tree
 }
 
 // permits tracks the semaphore permits that are in use.
@@ -176,6 +177,9 @@ func (t *Table) startDelay(l *Lock, d time.Duration) {
 	if l.activeDelay() == nil {
 		l.ensureExtra().delay = &lockDelay{lock: l, until: until, seq: t.NextSeq()}
 		t.timers.arm(l.extra.delay, t.now)
+		for index := range t.indexesAbove(l) {
+			index.delayed.Set(l.name, l)
+		}
 	}
 	l.extra.delay.until = max(l.extra.delay.until, until)
 }
@@ -188,7 +192,11 @@ func (t *Table) endDelay(d *lockDelay) {
 	if l.extra.delay = nil; l.rate() == nil {
 		l.extra.sponsor = ""
 	}
+	for index := range t.indexesAbove(l) {
+		index.delayed.Delete(l.name)
+	}
 	t.markPending(l)
+	t.wakeRelated(l, Exclusive, Rank{})
 }
 
 // List is an intrusive doubly linked list of claims. The head's prev is the tail, which saves a

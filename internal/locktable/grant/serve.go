@@ -12,7 +12,7 @@ func (t *Table) serve(c *Claim) {
 	} else {
 		t.markAllPending(c)
 	}
-	if len(t.pending) > 0 {
+	if len(t.pending) > 0 || t.woken.Len() > 0 {
 		t.ServePending()
 	}
 }
@@ -37,10 +37,10 @@ func (t *Table) markPending(l *Lock) {
 	}
 }
 
-// ServePending examines the queues of all pending locks. A grant can mark further locks, but only
+// ServePending examines the queues of all pending locks, and then the woken waiters. A grant can mark further locks, but only
 // by removing a waiter, so the loop terminates.
 func (t *Table) ServePending() {
-	for i := 0; i < len(t.pending); i++ {
+	for i := 0; i < len(t.pending) || t.grantWoken(); i++ {
 		l := t.pending[i]
 		l.pending = false
 		t.grantWaiters(l)
@@ -71,7 +71,7 @@ func (t *Table) grantWaiters(l *Lock) {
 // anything.
 func (t *Table) firstAlive(l *Lock) *Claim {
 	w := l.waiters.head
-	for w != nil && w.session != nil && w.session.deadline <= t.now {
+	for w != nil && !w.alive(t.now) {
 		w = w.next
 	}
 	return w
@@ -79,17 +79,24 @@ func (t *Table) firstAlive(l *Lock) *Claim {
 
 // eligible reports whether w, the head of a queue, can be granted. A set must be eligible on all
 // its locks, and a pool on enough of them.
-func (t *Table) eligible(w *Claim) bool {
+func (t *Table) eligible(w *Claim) bool { return t.eligibleIf(w, t.isFirstAlive) }
+
+func (t *Table) isFirstAlive(m *Claim) bool { return t.firstAlive(m.lock) == m }
+
+func (c *Claim) alive(now Time) bool { return c.session == nil || c.session.deadline > now }
+
+// eligibleIf is like eligible, with isHead deciding whether a member of a set is the head of its queue.
+func (t *Table) eligibleIf(w *Claim, isHead func(*Claim) bool) bool {
 	s := w.set()
 	if s == nil {
-		return w.lock.Grantable(w.mode, w.Take())
+		return t.canHold(w)
 	}
 	spare := 0
 	if s.enough > 0 {
 		spare = len(s.members) - s.enough
 	}
 	for _, m := range s.members {
-		if !t.memberEligible(m) {
+		if !isHead(m) || !t.canHold(m) {
 			if spare--; spare < 0 {
 				return false
 			}
@@ -98,9 +105,10 @@ func (t *Table) eligible(w *Claim) bool {
 	return true
 }
 
-// memberEligible reports whether m is the head of its queue and can hold its lock.
-func (t *Table) memberEligible(m *Claim) bool {
-	return m.lock.Grantable(m.mode, m.Take()) && t.firstAlive(m.lock) == m
+// canHold reports whether the waiter w fits beside the holders of its lock, and no related lock
+// blocks it.
+func (t *Table) canHold(w *Claim) bool {
+	return w.lock.Grantable(w.mode, w.Take()) && t.BlockerOf(w).Lock == nil
 }
 
 // grantWaiter grants w, and the other waiters of its session for the same lock and mode. The other
@@ -145,7 +153,7 @@ func (t *Table) choose(s *set) []*Claim {
 	}
 	got := make([]*Claim, 0, s.enough)
 	for _, m := range s.members {
-		if len(got) < s.enough && t.memberEligible(m) {
+		if len(got) < s.enough && t.isFirstAlive(m) && t.canHold(m) {
 			got = append(got, m)
 		}
 	}
@@ -175,6 +183,7 @@ func (t *Table) grantSameSession(w *Claim) {
 // withdraw removes m, a waiter of a pool, from the queue of a lock that the pool will not get.
 func (t *Table) withdraw(m *Claim) {
 	t.leaveQueue(m)
+	t.wakeRelated(m.lock, m.mode, m.Rank())
 	t.observer.Left(m, Withdrawn)
 }
 
@@ -182,6 +191,9 @@ func (t *Table) withdraw(m *Claim) {
 func (t *Table) leaveQueue(c *Claim) {
 	c.lock.waiters.remove(c)
 	t.retireNumber(c)
+	for index := range t.indexesAbove(c.lock) {
+		index.waiting[c.mode].Delete(rankedWaiterOf(c))
+	}
 	t.counts(c.lock).Waiters--
 	if c.session != nil && !c.lock.manual {
 		c.session.removeWaiter(c)

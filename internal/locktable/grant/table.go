@@ -19,6 +19,7 @@ type Table struct {
 
 	// Derived state.
 	keys          keyIndex
+	trees         map[string]*Lock         // the subtree locks
 	rates         btree.Map[string, *Lock] // the locks that have a window
 	timers        timers
 	plain, manual Counts
@@ -26,11 +27,14 @@ type Table struct {
 	uses          int             // buckets in all rate-limit windows
 	gaps          map[*Lock]*gaps // only for queues that have gaps
 
-	pending []*Lock // locks whose queues must be examined
+	pending []*Lock                     // locks whose queues must be examined
+	woken   *btree.BTreeG[rankedWaiter] // waiters that a related lock may no longer block
 }
 
 // New returns an empty table.
-func New(o Observer) *Table { return &Table{observer: o} }
+func New(o Observer) *Table {
+	return &Table{observer: o, trees: map[string]*Lock{}, woken: newWaiterIndex()}
+}
 
 // MaxNumbered is the largest number of permits for which a lease gets permit numbers.
 const MaxNumbered = 1000

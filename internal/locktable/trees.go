@@ -1,0 +1,89 @@
+package locktable
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// Limits of subtree locks, which bound the work of one command.
+const (
+	// MaxTreeDepth is the maximum number of slashes in the name of a subtree lock.
+	MaxTreeDepth = grant.MaxTreeDepth
+	// MaxTreeWaiters is the maximum number of waiters for one subtree lock.
+	MaxTreeWaiters = 1000
+	// MaxLocksBelow and MaxWaitersBelow limit what the new subtree locks of one request may cover.
+	MaxLocksBelow   = 1 << 15
+	MaxWaitersBelow = 1 << 16
+)
+
+// Covers reports whether a subtree lock with the name tree covers the lock name.
+func Covers(tree, name string) bool { return grant.Covers(tree, name) }
+
+// checkTree validates a request for a subtree lock, if w is one.
+func checkTree(w lockSpec) error {
+	if !w.GetTree() {
+		return nil
+	}
+	switch name := w.GetName(); {
+	case !strings.HasSuffix(name, "/"):
+		return fmt.Errorf("the name of a subtree lock must end with a slash, as in %q", name+"/")
+	case strings.Count(name, "/") > MaxTreeDepth:
+		return fmt.Errorf("the name of a subtree lock may have %d slashes, and this one has %d", MaxTreeDepth, strings.Count(name, "/"))
+	case w.GetSlots() != 0 || w.GetTake() > 1 || w.GetPer() != 0:
+		return errors.New("a subtree lock is a read-write lock and cannot have slots, take or per")
+	}
+	return nil
+}
+
+// indexTrees prepares the requests among ws that would create a subtree lock.
+func (t *Table) indexTrees(ws []grant.LockRequest) *Outcome {
+	if t.grants.IndexTrees(ws, MaxLocksBelow, MaxWaitersBelow) {
+		return nil
+	}
+	return t.reject(TooManyLocks, "", "the requested subtree covers more than %d locks or %d waiters; lock a smaller subtree",
+		MaxLocksBelow, MaxWaitersBelow)
+}
+
+// describeBlocker converts b, which must not be zero.
+func describeBlocker(b grant.Blocker) Blocker {
+	c := b.Claim
+	if c == nil {
+		return Blocker{Name: b.Lock.Name(), Deadline: b.Lock.BlockedUntil()}
+	}
+	d := Blocker{Name: b.Lock.Name(), Owner: ownerName(c), Token: c.Token(), Queued: c.Waiting()}
+	if !d.Queued {
+		_, d.Deadline = c.Lease()
+	}
+	return d
+}
+
+// optionalBlocker converts b, or returns nil if it is zero.
+func optionalBlocker(b grant.Blocker) *Blocker {
+	if b.Lock == nil {
+		return nil
+	}
+	return new(describeBlocker(b))
+}
+
+// blockerOfWaiter returns the blocker of the first blocked lock of the waiter c, or nil.
+func (t *Table) blockerOfWaiter(c *grant.Claim) *Blocker {
+	for m := range c.Members() {
+		if b := t.grants.BlockerOf(m); b.Lock != nil {
+			return optionalBlocker(b)
+		}
+	}
+	return nil
+}
+
+// BlockedBy returns what would block a new exclusive request for a lock because of a subtree lock,
+// or nil. The lock itself need not be known.
+func (t *Table) BlockedBy(name string) *Blocker {
+	return optionalBlocker(t.blockerOfNewcomer(name, t.grants.Lock(name)))
+}
+
+func (t *Table) blockerOfNewcomer(name string, l *grant.Lock) grant.Blocker {
+	return t.grants.BlockerFor(grant.LockRequest{Name: name, Lock: l}, &grant.Request{})
+}

@@ -1,0 +1,93 @@
+package locktable
+
+import (
+	"fmt"
+	"math/rand"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// treeLocks has names that are related, and names that only look as if they were.
+var treeLocks = []string{"a", "a-b", "a/", "a//b", "a/b", "a/b/", "a/b/c", "a/s", "ab/c"}
+
+// intoTrees moves the locks of a random acquire to treeLocks, and makes most names that end in a
+// slash trees.
+func (g *generator) intoTrees(a *command.Acquire) {
+	rename := func(name string, semaphore bool) (string, bool) {
+		switch {
+		case semaphore:
+			return map[string]string{"b": "a/b/c", "c": "a/s"}[name], false
+		case g.c.Intn(5) < 2:
+			return pick(g.c, []string{"a/", "a/", "a/b/"}), a.GetEnough() == 0 && g.c.Intn(20) > 0
+		}
+		return pick(g.c, []string{"a", "a-b", "a//b", "a/b", "a/b", "a/b/c", "ab/c"}), g.c.Intn(100) == 0
+	}
+	if a.GetSet() == nil {
+		a.Name, a.Tree = rename(a.GetName(), a.GetSlots() > 0)
+	}
+	for _, m := range a.GetSet() {
+		m.Name, m.Tree = rename(m.GetName(), m.GetSlots() > 0)
+	}
+}
+
+// TestRandomTrees compares the table with the model on subtree locks, mixed with sets, pools, limits,
+// head starts, lock delays, polling and transactions. The table is restored from a snapshot regularly.
+func TestRandomTrees(t *testing.T) {
+	t.Parallel()
+	runs := 150
+	if testing.Short() {
+		runs = 15
+	}
+	blocked := 0
+	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {
+		w := newWorld(rand.New(rand.NewSource(seed)), false)
+		w.g.trees, w.g.limits, w.g.tasks, w.j = true, seed%2 == 0, 0, nil
+		for w.steps < 600 {
+			s := smallSettings()
+			s.MaxLocks, s.MaxClaims, s.MaxTextBytes, s.MaxSessions = 9, 24, 1000, 5
+			err := w.step()
+			if w.steps%20 == 1 && err == nil {
+				err = w.apply(w.m.now, []*command.Command{command.FromConfigure(&command.Configure{Settings: s}), w.g.txn(), w.g.conditional()})
+			}
+			if err != nil {
+				t.Fatalf("LOCKTABLE_SEED=%d: %v", seed, err)
+			}
+			for _, o := range w.t.outcomes {
+				if o.BlockedBy != nil {
+					blocked++
+				}
+			}
+		}
+	}
+	if blocked < 10*runs {
+		t.Errorf("only %d requests were blocked through a tree", blocked)
+	}
+}
+
+func TestTreeLimits(t *testing.T) {
+	table := hold(t, 0)
+	for i := range MaxLocksBelow {
+		table.Apply(0, []*command.Command{acquireCommand(fmt.Sprintf("t/%d/x", i), benchKey(i), 0)})
+	}
+	if o, _ := run(t, table, "acquire a t/ tree=1 ttl=1"); o.Code != Held || o.BlockedBy.Name != "t/0/x" {
+		t.Errorf("at the limit: got %+v, want Held by t/0/x", o)
+	}
+	if o, _ := run(t, table, "acquire more t/more ttl=1; acquire a t/ tree=1 ttl=1"); o.Code != TooManyLocks {
+		t.Errorf("above the limit: got %+v, want TooManyLocks", o)
+	}
+	for i := range MaxTreeWaiters + 1 {
+		o, _ := run(t, table, fmt.Sprintf("acquire w%d t/1/ tree=1 ttl=1 wait=1", i))
+		if got, want := o.Code == TooManyWaiters, i == MaxTreeWaiters; got != want {
+			t.Fatalf("waiter %d: got %+v", i, o)
+		}
+	}
+	deep := strings.Repeat("d/", MaxTreeDepth)
+	if o, _ := run(t, table, "acquire b "+deep+" tree=1 ttl=1; acquire c "+deep+"x/y ttl=1"); o.Code != Held {
+		t.Errorf("below the deepest tree: got %+v, want Held", o)
+	}
+	if o, _ := run(t, table, "acquire c "+deep+"x/ tree=1 ttl=1"); o.Code != Invalid {
+		t.Errorf("too deep: got %+v, want Invalid", o)
+	}
+}
