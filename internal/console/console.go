@@ -1,5 +1,6 @@
-// Package console is the page that browsers get: which locks are held, who waits, why, and what to do about it. It is plain HTML, CSS and
-// JavaScript modules that need no build step. The page asks the server it came from, through the public interface, and nobody else.
+// Package console embeds the web console, which shows held locks, their queues and diagnostics. It
+// is plain HTML, CSS and JavaScript modules with no build step. The console uses only the public
+// HTTP API of the server that served it, and contacts no other host.
 package console
 
 import (
@@ -10,17 +11,18 @@ import (
 //go:embed assets/*.html assets/*.css assets/*.js assets/*.svg
 var assets embed.FS
 
-// Policy is the content security policy that every file must be served with: code and styles come from this server's files alone.
+// Policy is the Content-Security-Policy header that every file must be served with. It allows
+// scripts and styles only from this server.
 const Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
-// Page is the name of the page itself. It refers to the other files as console/NAME.
+// Page is the name of the entry point, which loads the other files as console/NAME.
 const Page = "index.html"
 
-// File is one file of the page. Its fields must not be changed.
+// File is an embedded asset. Callers must not modify it.
 type File struct {
 	Body []byte
-	Type string // for the header Content-Type
+	Type string // the Content-Type
 }
 
 var types = map[string]string{
@@ -32,7 +34,7 @@ var files = load()
 func load() map[string]*File {
 	entries, err := assets.ReadDir("assets")
 	if err != nil {
-		panic(err) // the files are part of the program
+		panic(err) // cannot happen: the files are embedded
 	}
 	found := make(map[string]*File, len(entries))
 	for _, e := range entries {
@@ -45,5 +47,5 @@ func load() map[string]*File {
 	return found
 }
 
-// Find returns the file of that name, or nil.
+// Find returns the asset with the given name, or nil if there is none.
 func Find(name string) *File { return files[name] }

@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// TestConsole runs the tests in the browser, each as a test of its own.
+// TestConsole runs the browser tests and reports each one as a subtest.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	prereq.Tool(t, "node")
@@ -29,7 +29,7 @@ func TestConsole(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
 	defer cancel()
 	cmd := external.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
-		"fresh.test.js", "incident.test.js", "views.test.js")
+		"refresh.test.js", "incident.test.js", "views.test.js")
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "CHROMIUM="+chromium)
 	external.Run(t, cmd, 12)
 }

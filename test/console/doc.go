@@ -1,3 +1,3 @@
-// Package console tests the page for browsers in Chromium, against the program of this repository. The tests themselves are the
-// JavaScript files here; screenshots.js makes the pictures of the manual.
+// Package console tests the web console in Chromium against a freshly built server. The tests are
+// the JavaScript files in this directory. screenshots.js generates the manual's screenshots.
 package console

@@ -1,4 +1,4 @@
-// Lints the page (internal/console/assets) and these tests. Run it in the root of the repository.
+// Lints the console (internal/console/assets) and these tests. Run it from the repository root.
 import js from "@eslint/js";
 import globals from "globals";
 

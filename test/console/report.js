@@ -1,4 +1,4 @@
-// Prints a line of JSON for each test, for the Go test that runs these.
+// A node:test reporter that prints one JSON line per test, which console_test.go parses.
 export default async function* report(source) {
 	for await (const { type, data } of source) {
 		if (type === "test:stderr") process.stderr.write(data.message);

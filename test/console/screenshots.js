@@ -1,18 +1,18 @@
-// Makes the pictures for the README and the manual: node screenshots.js DIRECTORY
+// Generates the screenshots for the README and the manual: node screenshots.js DIRECTORY
 import { join } from "node:path";
-import { closeBrowser, open, serve } from "./house.js";
-import { stage } from "./incident.js";
+import { closeBrowser, open, serve } from "./harness.js";
+import { stageIncident } from "./incident.js";
 
 const [, , directory = "../../docs/pictures"] = process.argv;
-const ends = [];
-// What a test does at its end is done here at the end of the script.
-const script = /** @type {import("node:test").TestContext} */ ({ after: (end) => ends.push(end) });
+const cleanups = [];
+// A stand-in for a test context. Its cleanup functions run at the end of the script.
+const script = /** @type {import("node:test").TestContext} */ ({ after: (cleanup) => cleanups.push(cleanup) });
 
 const server = await serve(script);
-await stage(server);
+await stageIncident(server);
 
 /** @param {string} name @param {string} view @param {string} ready @param {object} options */
-async function shoot(name, view, ready, options) {
+async function screenshot(name, view, ready, options) {
 	const page = await open(script, server.url + "/#/" + view, options);
 	await page.getByText(ready).first().waitFor();
 	await page.screenshot({ path: join(directory, name + ".png"), animations: "disabled" });
@@ -20,9 +20,9 @@ async function shoot(name, view, ready, options) {
 }
 
 const wide = { viewport: { width: 1200, height: 800 } };
-await shoot("console-light", "", "Held longer than usual", { ...wide, colorScheme: "light" });
-await shoot("console-dark", "lock/nightly-report", "Held longer than usual", { ...wide, colorScheme: "dark" });
-await shoot("console-narrow", "", "Held longer than usual", { viewport: { width: 390, height: 800 }, colorScheme: "light" });
-for (const end of ends) await end();
+await screenshot("console-light", "", "Held longer than usual", { ...wide, colorScheme: "light" });
+await screenshot("console-dark", "lock/nightly-report", "Held longer than usual", { ...wide, colorScheme: "dark" });
+await screenshot("console-narrow", "", "Held longer than usual", { viewport: { width: 390, height: 800 }, colorScheme: "light" });
+for (const cleanup of cleanups) await cleanup();
 await closeBrowser();
 process.exit();

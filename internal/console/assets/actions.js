@@ -1,5 +1,5 @@
-// What an operator can do about a hold. Each dialog first shows who is affected.
-import { pathOf, request } from "./api.js";
+// Operator actions on a held lock. Each dialog shows who is affected before it sends the request.
+import { resourcePath, request } from "./api.js";
 import { h, replace, visible } from "./dom.js";
 import { count, duration, owner } from "./format.js";
 
@@ -42,58 +42,58 @@ function field(name, label, more = {}) {
   return h("label", {}, label, h("input", { name, required: true, autocomplete: "off", maxlength: 200, ...more }));
 }
 
-const yourName = () => field("owner", "Your name, for the holder and the log", { value: sessionStorage.getItem("doubledutch.name") ?? "somebody at the console" });
+const nameField = () => field("owner", "Your name (shown to the holder and recorded in the audit log)", { value: sessionStorage.getItem("doubledutch.name") ?? "console user" });
 
-/** A reason that is true as it stands, for whoever has only a mouse or a thumb at hand. @param {Lock} l */
-function reasonFor(l) {
+/** Prefills the reason, so that the dialog needs no typing. @param {Lock} l */
+function defaultReason(l) {
   const held = `held for ${duration(Math.max(0, ...l.holders.map((x) => x.held_for)))}`;
-  return l.queue_length > 0 ? `${held} while ${count(l.queue_length, "client waits", "clients wait")}` : held;
+  return l.queue_length > 0 ? `${held} with ${count(l.queue_length, "waiter")}` : held;
 }
 
 /** @param {Record<string, string>} values */
-function remember(values) { sessionStorage.setItem("doubledutch.name", values["owner"] ?? ""); }
+function rememberName(values) { sessionStorage.setItem("doubledutch.name", values["owner"] ?? ""); }
 
 /** @param {Lock} l */
-function holdersOf(l) {
-  return l.holders.map((x) => `${visible(owner(x))} has had the lock for ${duration(x.held_for)}` + (x.set ? `, together with ${x.set - 1} more` : "") + ".");
+function describeHolders(l) {
+  return l.holders.map((x) => `${visible(owner(x))} has held the lock for ${duration(x.held_for)}` + (x.set ? `, together with ${count(x.set - 1, "other lock")}` : "") + ".");
 }
 
 /** @param {Lock} l */
-function nextOf(l) {
+function describeQueue(l) {
   const next = l.queue[0];
-  return next ? `${visible(owner(next))} gets it next; ${count(l.queue_length, "client waits", "clients wait")}.` : "Nobody waits for it.";
+  return next ? `${visible(owner(next))} is next in the queue (${count(l.queue_length, "waiter")}).` : "The queue is empty.";
 }
 
 /** @param {Lock} l @param {() => void} done */
-export function askHolders(l, done) {
+export function askToRelease(l, done) {
   open({
-    title: `Ask the holder of ${visible(l.name)} to make way`,
-    affected: [...holdersOf(l), "The holder sees your request when it renews. Nothing else happens."],
-    fields: [yourName(), field("reason", "Reason", { value: reasonFor(l) }), field("minutes", "Minutes to finish", { type: "number", min: 1, max: 1440, value: 5 })],
-    button: "Ask",
+    title: `Ask the holder of ${visible(l.name)} to release it`,
+    affected: [...describeHolders(l), "The holder sees the request at its next renewal. It keeps the lock until it releases it."],
+    fields: [nameField(), field("reason", "Reason", { value: defaultReason(l) }), field("minutes", "Requested deadline, in minutes", { type: "number", min: 1, max: 1440, value: 5 })],
+    button: "Send request",
     send: async (v) => {
-      remember(v);
-      await request(pathOf("locks", l.name) + "/ask", { method: "POST", body: { owner: v["owner"], reason: v["reason"], within: Number(v["minutes"]) * 60 } });
-      return "The server asks the holder.";
+      rememberName(v);
+      await request(resourcePath("locks", l.name) + "/ask", { method: "POST", body: { owner: v["owner"], reason: v["reason"], within: Number(v["minutes"]) * 60 } });
+      return "Release requested.";
     },
   }, done);
 }
 
 /** @param {Lock} l @param {() => void} done */
-export function breakHolds(l, done) {
+export function forceRelease(l, done) {
   const newest = Math.max(...l.holders.map((x) => x.token));
   open({
-    title: `Break the hold of ${visible(l.name)}`,
-    affected: [...holdersOf(l), nextOf(l), "This does not stop the holder. Stop its process first, unless your data refuses old fencing tokens."],
-    fields: [yourName(), field("reason", "Reason", { value: reasonFor(l) })],
-    button: "Break",
+    title: `Force-release ${visible(l.name)}`,
+    affected: [...describeHolders(l), describeQueue(l), "This does not stop the holder's process. Stop it first, unless your storage rejects stale fencing tokens."],
+    fields: [nameField(), field("reason", "Reason", { value: defaultReason(l) })],
+    button: "Force-release",
     danger: true,
     send: async (v) => {
-      remember(v);
-      // The token keeps the request from hitting a later holder.
+      rememberName(v);
+      // The fencing token prevents the request from revoking a lease that was granted later.
       const query = new URLSearchParams({ owner: v["owner"] ?? "", reason: v["reason"] ?? "", token: String(newest) });
-      const { broken } = await request(pathOf("locks", l.name) + "/holders?" + query.toString(), { method: "DELETE" });
-      return `The server ended ${count(broken, "hold")}.`;
+      const { broken } = await request(resourcePath("locks", l.name) + "/holders?" + query.toString(), { method: "DELETE" });
+      return `Revoked ${count(broken, "lease")}.`;
     },
   }, done);
 }
@@ -102,18 +102,18 @@ export function breakHolds(l, done) {
 export function handOver(l, done) {
   const names = [...new Set(l.queue.map((w) => w.owner).filter((o) => o))];
   open({
-    title: `Hand ${visible(l.name)} over`,
-    affected: [...holdersOf(l), names.length > 0 ? "The client that you choose gets the lock at once, before all others in the queue."
-      : "No waiting client has a name, so nobody can be chosen."],
+    title: `Hand over ${visible(l.name)}`,
+    affected: [...describeHolders(l), names.length > 0 ? "The waiter that you choose acquires the lock immediately, ahead of the rest of the queue."
+      : "The lock cannot be handed over, because no waiter has an owner name."],
     fields: names.length === 0 ? [] : [
-      h("label", {}, "To", h("select", { name: "to" }, names.map((n) => h("option", { value: n }, visible(n ?? ""))))),
-      field("key", "Key of the hold. Only its holder can hand it over.", { type: "password", maxlength: 64 }),
+      h("label", {}, "New holder", h("select", { name: "to" }, names.map((n) => h("option", { value: n }, visible(n ?? ""))))),
+      field("key", "The current holder's lock key", { type: "password", maxlength: 64 }),
     ],
     button: "Hand over",
     send: async (v) => {
       if (!v["to"]) return "Nothing was changed.";
-      await request(pathOf("locks", l.name) + "/handover", { method: "POST", body: { key: v["key"]?.trim(), to: v["to"] } });
-      return `${visible(v["to"])} has the lock now.`;
+      await request(resourcePath("locks", l.name) + "/handover", { method: "POST", body: { key: v["key"]?.trim(), to: v["to"] } });
+      return `${visible(v["to"])} now holds the lock.`;
     },
   }, done);
 }

@@ -1,7 +1,7 @@
-// Talks to the server that the page came from, and to nobody else.
+// HTTP client for the server that served the console.
 
-/** What the server refused, in its own words. */
-export class Refusal extends Error {
+/** An error response. The message is the server's "detail" field. */
+export class ApiError extends Error {
   /** @param {number} status @param {string} code @param {string} detail */
   constructor(status, code, detail) {
     super(detail);
@@ -10,18 +10,22 @@ export class Refusal extends Error {
   }
 }
 
-const keptKey = "doubledutch.api-key";
+const storageKey = "doubledutch.api-key";
 
-/** Asks the user for the API key; main.js says how. wrong is what the server says of the last one. @type {{ask: (wrong: string) => Promise<string>}} */
-export const keys = { ask: () => Promise.reject(new Error("nobody can be asked")) };
+/**
+ * Prompts the user for a credential; main.js installs the dialog. The argument is the reason why
+ * the previous credential was rejected, or "" the first time.
+ * @type {{prompt: (error: string) => Promise<string>}}
+ */
+export const credentials = { prompt: () => Promise.reject(new Error("the sign-in dialog is not installed")) };
 
-/** @type {Promise<string> | null} One question at a time. */
-let asking = null;
+/** @type {Promise<string> | null} Shared by concurrent requests, so only one dialog opens. */
+let pendingPrompt = null;
 
-/** @param {string} wrong */
-async function askForKey(wrong) {
-  asking ??= keys.ask(wrong).finally(() => { asking = null; });
-  sessionStorage.setItem(keptKey, await asking);
+/** @param {string} error */
+async function promptForKey(error) {
+  pendingPrompt ??= credentials.prompt(error).finally(() => { pendingPrompt = null; });
+  sessionStorage.setItem(storageKey, await pendingPrompt);
 }
 
 /** @param {string | null} key @returns {Record<string, string>} */
@@ -30,44 +34,44 @@ function authorization(key) {
 }
 
 /**
- * Sends one request, and asks for the API key if the server wants one.
+ * Sends a request. On a 401 response, it prompts for a credential and retries.
  * @param {string} path relative to the page
  * @param {RequestInit} init
  * @returns {Promise<Response>}
  */
 async function send(path, init) {
   for (;;) {
-    const key = sessionStorage.getItem(keptKey);
-    const answer = await fetch(path, { ...init, cache: "no-store", headers: { ...authorization(key), ...init.headers } });
-    if (answer.status !== 401) return answer;
-    if (sessionStorage.getItem(keptKey) === key) await askForKey(key === null ? "" : (await refusal(answer)).message);
+    const key = sessionStorage.getItem(storageKey);
+    const response = await fetch(path, { ...init, cache: "no-store", headers: { ...authorization(key), ...init.headers } });
+    if (response.status !== 401) return response;
+    if (sessionStorage.getItem(storageKey) === key) await promptForKey(key === null ? "" : (await toApiError(response)).message);
   }
 }
 
 /**
- * Returns the JSON that the server answers with, or throws a Refusal.
+ * Sends a request and returns the parsed JSON response, or throws an ApiError.
  * @param {string} path
  * @param {{method?: string, body?: object, signal?: AbortSignal}} [options]
  * @returns {Promise<any>}
  */
 export async function request(path, { method = "GET", body, signal } = {}) {
-  const answer = await send(path, {
+  const response = await send(path, {
     method, signal: signal ?? null,
     ...(body && { body: JSON.stringify(body), headers: { "Content-Type": "application/json" } }),
   });
-  if (answer.ok) return JSON.parse(await answer.text());
-  throw await refusal(answer);
+  if (response.ok) return JSON.parse(await response.text());
+  throw await toApiError(response);
 }
 
-/** @param {Response} answer */
-async function refusal(answer) {
-  let problem = { code: "", detail: "The server answered " + answer.status + "." };
-  try { problem = { ...problem, ...JSON.parse(await answer.text()) }; } catch { /* a proxy answered: its page says nothing to a person here */ }
-  return new Refusal(answer.status, problem.code, problem.detail);
+/** @param {Response} response */
+async function toApiError(response) {
+  let problem = { code: "", detail: "The server responded with HTTP status " + response.status + "." };
+  try { problem = { ...problem, ...JSON.parse(await response.text()) }; } catch { /* not JSON, probably a proxy's error page */ }
+  return new ApiError(response.status, problem.code, problem.detail);
 }
 
 /**
- * Reads what the cluster agrees on or, while it has no leader, what this node has.
+ * Performs a linearizable read, and falls back to a stale read while the cluster has no leader.
  * @param {string} path
  * @param {AbortSignal} signal
  */
@@ -75,37 +79,39 @@ export async function read(path, signal) {
   try {
     return await request(path, { signal });
   } catch (e) {
-    if (!(e instanceof Refusal) || e.status !== 503) throw e;
+    if (!(e instanceof ApiError) || e.status !== 503) throw e;
     return request(path + (path.includes("?") ? "&" : "?") + "consistency=stale", { signal });
   }
 }
 
 /**
- * The path of a lock or task. Browsers fold the names "." and ".." away, however they are written.
+ * Returns the API path of a lock or task. Browsers normalize the path segments "." and ".." away,
+ * even when they are percent-encoded, so those names cannot be requested.
  * @param {"locks" | "tasks"} what
  * @param {string} name
  */
-export function pathOf(what, name) {
-  if (name === "." || name === "..") throw new Refusal(0, "", `Browsers cannot ask for the name "${name}". Use the command line: doubledutch show -- ${name}`);
+export function resourcePath(what, name) {
+  if (name === "." || name === "..") throw new ApiError(0, "", `Browsers cannot request the name "${name}". Use the command line: doubledutch show -- ${name}`);
   return "v1/" + what + "/" + encodeURIComponent(name);
 }
 
 /**
- * Calls heard for each event of a stream until signal ends it. It returns when the stream ends, and throws when there is none.
+ * Calls onEvent when a server-sent event stream opens and for each event, until the stream ends or
+ * signal is aborted. It throws if the stream cannot be opened.
  * @param {string} path
  * @param {AbortSignal} signal
- * @param {(kind: string) => void} heard
+ * @param {(kind: string) => void} onEvent
  */
-export async function follow(path, signal, heard) {
-  const answer = await send(path, { signal });
-  if (!answer.ok || !answer.body) throw new Refusal(answer.status, "", "The server does not send events now.");
-  heard("begin");
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+export async function streamEvents(path, signal, onEvent) {
+  const response = await send(path, { signal });
+  if (!response.ok || !response.body) throw new ApiError(response.status, "", "The event stream is unavailable.");
+  onEvent("open");
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ""; ;) {
     const { done, value } = await reader.read();
     if (done) return;
     const lines = (rest + value).split("\n");
     rest = lines.pop() ?? "";
-    for (const line of lines) if (line.startsWith("event: ")) heard(line.slice("event: ".length));
+    for (const line of lines) if (line.startsWith("event: ")) onEvent(line.slice("event: ".length));
   }
 }

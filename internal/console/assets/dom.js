@@ -1,9 +1,10 @@
-// Builds the page. Everything that users have written reaches it as text, never as markup.
+// DOM helpers. User-supplied strings are always inserted as text, never parsed as markup.
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 
 /**
- * Returns a new element. A property that begins with "on" is a listener; the others are attributes, left out if null or false.
+ * Creates an element. Properties that start with "on" are event listeners. The others are
+ * attributes, and are omitted if they are null, undefined or false.
  * @template {keyof HTMLElementTagNameMap} T
  * @param {T} tag
  * @param {Record<string, any>} [properties]
@@ -17,7 +18,7 @@ export function h(tag, properties = {}, ...children) {
 }
 
 /**
- * h for SVG.
+ * Like h, but creates an SVG element.
  * @param {string} tag
  * @param {Record<string, any>} [properties]
  * @param {...(Child | Child[])} children
@@ -35,23 +36,24 @@ function set(element, properties, children) {
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
     else if (value !== null && value !== undefined && value !== false) element.setAttribute(name, value === true ? "" : String(value));
   }
-  element.append(...children.flat().filter(shown).map((c) => (c instanceof Node ? c : String(c))));
+  element.append(...children.flat().filter(isRendered).map((c) => (c instanceof Node ? c : String(c))));
 }
 
 /** @param {Child} child @returns {child is Node | string | number} */
-function shown(child) {
+function isRendered(child) {
   return child !== null && child !== undefined && child !== false;
 }
 
 /**
- * Puts new children in place of the old ones. What had the focus gets it again, if it is there still: a keyboard user keeps the place.
+ * Replaces the children of parent. Keyboard focus moves to the new element that has the same
+ * data-key as the focused one, so that a refresh does not disrupt keyboard navigation.
  * @param {Element} parent
  * @param {...Child} children
  */
 export function replace(parent, ...children) {
   const active = document.activeElement;
   const focused = active && parent.contains(active) ? active.getAttribute("data-key") : null;
-  parent.replaceChildren(...children.filter(shown).map((c) => (c instanceof Node ? c : String(c))));
+  parent.replaceChildren(...children.filter(isRendered).map((c) => (c instanceof Node ? c : String(c))));
   if (focused === null) return;
   for (const element of parent.querySelectorAll("[data-key]")) {
     if (element instanceof HTMLElement && element.dataset.key === focused) element.focus({ preventScroll: true });
@@ -59,7 +61,7 @@ export function replace(parent, ...children) {
 }
 
 /**
- * A table that becomes a list of cards on narrow screens.
+ * Creates a table that becomes a list of cards on narrow screens.
  * @param {string} caption for screen readers
  * @param {string[]} columns
  * @param {Child[][]} rows
@@ -72,16 +74,17 @@ export function table(caption, columns, rows) {
 }
 
 /**
- * A link to a lock.
+ * Creates a link to a lock's page.
  * @param {string} name
- * @param {string} [key] tells links to one lock apart
+ * @param {string} [key] distinguishes several links to the same lock
  */
 export function lockLink(name, key = "") {
   return h("a", { href: "#/lock/" + encodeURIComponent(name), "data-key": key + name, class: "wrap" }, visible(name));
 }
 
 /**
- * Makes characters visible that change how a text reads: controls, directions, and a blank at either end.
+ * Escapes characters that are invisible or change how text is displayed: control characters,
+ * bidirectional marks, and a leading or trailing space.
  * @param {string} text
  */
 export function visible(text) {

@@ -1,8 +1,8 @@
-// Times and numbers for people.
+// Formats durations, times, counts and client names for display.
 import { h, visible } from "./dom.js";
 
 /**
- * A number of seconds in two units at most: 12.3s, 4m10s, 2h05m, 3d4h.
+ * Formats seconds with at most two units: 2.3s, 4m10s, 2h05m, 3d4h.
  * @param {number} seconds
  */
 export function duration(seconds) {
@@ -15,7 +15,7 @@ export function duration(seconds) {
 }
 
 /**
- * A duration that goes on by itself: up, or down to nothing.
+ * Creates a duration that tick updates: it counts up, or down to zero.
  * @param {number} seconds
  * @param {1 | -1} [direction]
  */
@@ -24,7 +24,7 @@ export function ticking(seconds, direction = 1) {
   return h("span", { "data-zero": zero, "data-direction": direction }, duration(seconds));
 }
 
-/** Shows the present value of all ticking durations. */
+/** Updates all ticking durations. */
 export function tick() {
   for (const element of document.querySelectorAll("[data-zero]")) {
     if (element instanceof HTMLElement) {
@@ -34,10 +34,10 @@ export function tick() {
 }
 
 /**
- * A moment in the zone of the browser, with its date unless that is today.
+ * Formats a time in the browser's time zone. The date is omitted if it is today.
  * @param {string | Date} when
  */
-export function moment(when) {
+export function timestamp(when) {
   const t = new Date(when);
   const today = t.toDateString() === new Date().toDateString();
   const text = today ? t.toLocaleTimeString() : t.toLocaleString();
@@ -45,20 +45,20 @@ export function moment(when) {
 }
 
 /**
- * As the client calls itself, and as the server knows it: ann (ci-web).
+ * Formats a client's self-reported owner name and its authenticated identity: ann (ci-web).
  * @param {{owner?: string | undefined, identity?: string | undefined}} who
  */
 export function owner(who) {
   if (who.owner && who.identity) return `${who.owner} (${who.identity})`;
-  return who.owner || who.identity || "a client without a name";
+  return who.owner || who.identity || "an unnamed client";
 }
 
 /**
- * owner as a cell of a table, where a long name breaks and leaves the words of the other columns whole.
+ * Formats the owner for a table cell. A long name wraps instead of squeezing the other columns.
  * @param {{owner?: string | undefined, identity?: string | undefined}} client
- * @param {string} [more] text behind it
+ * @param {string} [suffix]
  */
-export function who(client, more = "") { return h("span", { class: "wrap" }, visible(owner(client)) + more); }
+export function ownerCell(client, suffix = "") { return h("span", { class: "wrap" }, visible(owner(client)) + suffix); }
 
 /** @param {number} n @param {string} one @param {string} [many] */
 export function count(n, one, many = one + "s") {
@@ -66,18 +66,18 @@ export function count(n, one, many = one + "s") {
 }
 
 /**
- * How a client uses a lock, or wants to: its mode, or which slots, or how many.
+ * Describes what a client holds or requests: the lock mode or, for a semaphore, the permits.
  * @param {{mode: string, take?: number | undefined, permits?: number[] | undefined}} client
  * @param {{slots?: number | undefined}} lock
  */
-export function kind({ mode, take = 1, permits = [] }, lock) {
+export function formatMode({ mode, take = 1, permits = [] }, lock) {
   if (!lock.slots) return mode;
   const few = permits.length > 0 && permits.length <= 8;
-  return few ? (take === 1 ? "slot " : "slots ") + permits.join(", ") : count(take, "slot");
+  return few ? (take === 1 ? "permit " : "permits ") + permits.join(", ") : count(take, "permit");
 }
 
 /** @param {import("./types.js").Lock} lock */
-export function slots({ slots = 0, taken = 0, per, limited }) {
-  const rate = per === undefined ? "" : `; each comes back after ${duration(per)}`;
-  return `${taken.toLocaleString()} of ${count(slots, "slot")} taken${rate}${limited ? " (limit)" : ""}`;
+export function permitUsage({ slots = 0, taken = 0, per, limited }) {
+  const rate = per === undefined ? "" : ` in a window of ${duration(per)}`;
+  return `${taken.toLocaleString()} of ${count(slots, "permit")} in use${rate}${limited ? " (configured limit)" : ""}`;
 }

@@ -1,11 +1,11 @@
-// One lock: who has it, who waits, what the holder itself waits for, and who had it before.
-import { pathOf, read } from "./api.js";
-import { breakHolds, askHolders, handOver } from "./actions.js";
+// The lock view: holders, queue, the locks that the holder is waiting for, and history.
+import { resourcePath, read } from "./api.js";
+import { forceRelease, askToRelease, handOver } from "./actions.js";
 import { h, lockLink, replace, table, visible } from "./dom.js";
-import { count, kind, moment, owner, slots, ticking, who } from "./format.js";
-import { keepFresh } from "./fresh.js";
+import { count, duration, formatMode, timestamp, owner, permitUsage, ticking, ownerCell } from "./format.js";
+import { autoRefresh } from "./refresh.js";
 import { findingList } from "./locks.js";
-import { historyOf } from "./timeline.js";
+import { historySection } from "./timeline.js";
 
 /** @typedef {import("./types.js").Lock} Lock */
 
@@ -14,42 +14,41 @@ export function lockView(root, name, signal) {
   const state = h("section"), attention = h("section"), holders = h("section"), chain = h("section"), queue = h("section"), past = h("section");
   /** @type {Lock | null} */
   let lock = null;
-  const now = () => look();
-  const act = (/** @type {(lock: Lock, done: () => void) => void} */ action) => () => { if (lock) action(lock, now); };
+  const act = (/** @type {(lock: Lock, done: () => void) => void} */ action) => () => { if (lock) action(lock, refresh); };
   const actions = h("div", { class: "row" },
-    h("button", { onclick: act(askHolders) }, "Ask to make way…"),
+    h("button", { onclick: act(askToRelease) }, "Ask to release…"),
     h("button", { onclick: act(handOver) }, "Hand over…"),
-    h("button", { class: "danger", onclick: act(breakHolds) }, "Break…"));
+    h("button", { class: "danger", onclick: act(forceRelease) }, "Force-release…"));
   root.append(h("h1", {}, visible(name)), state, attention, holders, actions, chain, queue, past);
-  const history = historyOf(past, name, signal);
+  const history = historySection(past, name, signal);
   let path = "";
-  try { path = pathOf("locks", name); } catch (e) {
+  try { path = resourcePath("locks", name); } catch (e) {
     replace(state, h("p", { class: "card" }, e instanceof Error ? e.message : ""));
     actions.hidden = true;
     return;
   }
-  const look = keepFresh(signal, path + "/events", async (signal) => {
+  const refresh = autoRefresh(signal, path + "/events", async (signal) => {
     const l = /** @type {Lock} */ (await read(path, signal));
     lock = l;
     actions.hidden = !l.held;
     replace(state, h("p", {},
-      h("strong", { class: l.held ? "" : "good" }, l.held ? "Held" : l.blocked_for ? "Blocked after a lost lease" : "Free"),
-      l.held && ` by ${count(l.holder_count, "client")}`, `, ${count(l.queue_length, "client waits", "clients wait")}`, l.slots && `, ${slots(l)}`, ".",
-      l.expected_wait !== undefined && !overdue(l) && [" A client that joins the queue now may wait ", duration1(l.expected_wait), "."].join(""),
-      l.age !== undefined && ` This node has no leader; what you see may be ${Math.ceil(l.age)} s old.`));
+      h("strong", { class: l.held ? "" : "good" }, l.held ? "Held" : l.blocked_for ? "In lock delay after a lost lease" : "Free"),
+      l.held && ` by ${count(l.holder_count, "client")}`, `, ${count(l.queue_length, "waiter")}`, l.slots && `, ${permitUsage(l)}`, ".",
+      l.expected_wait !== undefined && !overdue(l) && ` Estimated wait for a new waiter: ${duration(l.expected_wait)}.`,
+      l.age !== undefined && ` This node has no leader, so this data may be ${Math.ceil(l.age)} s old.`));
     replace(attention, l.attention && findingList(l.attention, false));
-    replace(holders, l.held && holderTable(l), l.asked && h("p", { class: "warn wrap" }, `${visible(owner(l.asked))} asked the holder to make way: ${visible(l.asked.reason)}`));
-    replace(chain, l.waits_for && waitPicture(l));
+    replace(holders, l.held && holderTable(l), l.asked && h("p", { class: "warn wrap" }, `${visible(owner(l.asked))} asked the holder to release the lock: ${visible(l.asked.reason)}`));
+    replace(chain, l.waits_for && waitChain(l));
     replace(queue, l.queue_length > 0 && h("h2", {}, "Queue"), l.queue_length > 0 && queueTable(l));
     await history(signal);
   });
 }
 
-/** While a hold lasts longer than usual, what was usual says nothing about the wait. @param {Lock} l */
+/**
+ * Reports whether the lease has lasted unusually long, which makes wait estimates meaningless.
+ * @param {Lock} l
+ */
 const overdue = (l) => l.attention?.some((f) => f.kind === "long_hold") ?? false;
-
-/** @param {number} seconds */
-function duration1(seconds) { return ticking(seconds).textContent ?? ""; }
 
 /** @param {string | undefined} metadata @param {string | number | undefined} set */
 function notes(metadata, set) {
@@ -59,32 +58,32 @@ function notes(metadata, set) {
 
 /** @param {Lock} l */
 function holderTable(l) {
-  return table("Holders", ["Holder", "Mode", "Since", "Held for", "Expires in", "Token", "Notes"], l.holders.map((x) => [
-    who(x), kind(x, l), moment(x.since), ticking(x.held_for), ticking(x.expires_in, -1), x.token,
+  return table("Holders", ["Holder", "Mode", "Since", "Held for", "Expires in", "Fencing token", "Notes"], l.holders.map((x) => [
+    ownerCell(x), formatMode(x, l), timestamp(x.since), ticking(x.held_for), ticking(x.expires_in, -1), x.token,
     notes(x.metadata, x.set && `part of a set of ${x.set} locks`),
   ]));
 }
 
 /** @param {Lock} l */
 function queueTable(l) {
-  return h("div", {}, table("Queue", ["Place", "Client", "Mode", "Waits since", "Expected wait", "Gives up in", "Notes"], l.queue.map((w) => [
-    w.position, who(w), kind(w, l), moment(w.since), w.expected_wait === undefined || overdue(l) ? "unknown" : "~" + duration1(w.expected_wait),
+  return h("div", {}, table("Queue", ["Position", "Client", "Mode", "Waiting since", "Estimated wait", "Times out in", "Notes"], l.queue.map((w) => [
+    w.position, ownerCell(w), formatMode(w, l), timestamp(w.since), w.expected_wait === undefined || overdue(l) ? "unknown" : "~" + duration(w.expected_wait),
     w.gives_up_in === undefined ? "never" : ticking(w.gives_up_in, -1),
-    notes(w.metadata, w.set && (w.count ? `wants ${w.count} of ${w.set} locks` : `wants ${w.set} locks at once`)),
+    notes(w.metadata, w.set && (w.count ? `requests ${w.count} of ${w.set} locks` : `requests ${w.set} locks at once`)),
   ])), l.queue.length < l.queue_length && h("p", { class: "dim" }, `and ${(l.queue_length - l.queue.length).toLocaleString()} more`));
 }
 
 /**
- * Who waits for whom: clients as round boxes, locks as square ones.
+ * Draws the wait-for chain, with clients as rounded boxes and locks as square ones.
  * @param {Lock} l
  */
-function waitPicture(l) {
+function waitChain(l) {
   const waits = l.waits_for ?? [], first = waits[0]?.owner ?? "";
   const box = (/** @type {string} */ name, again = false) => h("li", { class: "who" + (again ? " again" : "") }, visible(owner({ owner: name })));
-  return h("div", {}, h("h2", {}, "The holder itself waits"),
+  return h("div", {}, h("h2", {}, "The holder is waiting for another lock"),
     h("ul", { class: "chain" }, box(first), waits.flatMap((w, i) => [
-      h("li", { class: "dim" }, "waits for"), h("li", { class: "what" }, w.waits_for ? lockLink(w.waits_for, "chain" + i) : "a lock that you may not see"),
+      h("li", { class: "dim" }, "waits for"), h("li", { class: "what" }, w.waits_for ? lockLink(w.waits_for, "chain" + i) : "a lock that you have no permission to read"),
       h("li", { class: "dim" }, w.queued ? "behind" : "held by"), box(w.held_by, l.waits_in_circle && i === waits.length - 1),
     ])),
-    l.waits_in_circle && h("p", { class: "bad" }, "They wait for each other. None of them goes on until one gives up, or you break its hold."));
+    l.waits_in_circle && h("p", { class: "bad" }, "These clients are deadlocked. None can proceed until one of them stops waiting or you force-release its lock."));
 }

@@ -1,9 +1,9 @@
-// Shows the view that the address names.
-import { keys } from "./api.js";
+// Entry point: routes the URL fragment to a view, and installs the sign-in dialog.
+import { credentials } from "./api.js";
 import { clusterView } from "./cluster.js";
 import { h, replace, visible } from "./dom.js";
 import { tick } from "./format.js";
-import { notice } from "./fresh.js";
+import { notice } from "./refresh.js";
 import { lockView } from "./lock.js";
 import { electionsView, locksView } from "./locks.js";
 import { taskView, tasksView } from "./tasks.js";
@@ -11,11 +11,11 @@ import { taskView, tasksView } from "./tasks.js";
 /** @type {Record<string, import("./types.js").View>} */
 const views = { "": locksView, lock: lockView, elections: electionsView, tasks: tasksView, task: taskView, cluster: clusterView };
 
-let end = new AbortController();
+let currentView = new AbortController();
 
 function show() {
-  end.abort();
-  end = new AbortController();
+  currentView.abort();
+  currentView = new AbortController();
   const [, path = "", parameter = ""] = /^#?\/?([^/]*)\/?(.*)$/s.exec(location.hash) ?? [];
   const content = /** @type {HTMLElement} */ (document.getElementById("content"));
   let name = "";
@@ -28,25 +28,25 @@ function show() {
   notice("");
   replace(content);
   document.title = (name || { "": "Locks", elections: "Elections", tasks: "Tasks", cluster: "Cluster" }[path] || "Locks") + " · DoubleDutch";
-  void (views[path] ?? locksView)(content, name, end.signal);
+  void (views[path] ?? locksView)(content, name, currentView.signal);
 }
 
-// The key stays in this tab only, and goes with it.
-keys.ask = (wrong) => new Promise((resolve) => {
+// The credential is kept in sessionStorage, so it is discarded when the tab is closed.
+credentials.prompt = (error) => new Promise((resolve) => {
   const field = h("input", { type: "password", name: "key", required: true, autocomplete: "off", autofocus: true });
-  const message = h("p", { role: "status" }, wrong || "This server wants a key. This tab keeps it until you close it.");
+  const message = h("p", { role: "status" }, error || "Enter an API key or access token. It is stored only until you close this tab.");
   const submit = (/** @type {Event} */ e) => {
-    const key = field.value.trim(), odd = /[^!-~]/u.exec(key);
-    if (!odd) return resolve(key);
+    const key = field.value.trim(), invalid = /[^!-~]/u.exec(key);
+    if (!invalid) return resolve(key);
     e.preventDefault();
-    replace(message, `Character ${odd.index + 1} of this key is "${visible(odd[0])}", which no API key can have. Copy the key again, or type it.`);
+    replace(message, `Character ${invalid.index + 1} is "${visible(invalid[0])}", which cannot occur in an API key or access token. Copy it again, or type it.`);
   };
-  const dialog = h("dialog", { "aria-labelledby": "ask-key" },
+  const dialog = h("dialog", { "aria-labelledby": "sign-in" },
     h("form", { method: "dialog", onsubmit: submit },
-      h("h2", { id: "ask-key" }, "API key"),
+      h("h2", { id: "sign-in" }, "Sign in"),
       message,
-      h("label", {}, "Key", field),
-      h("button", { class: "primary" }, "Open")));
+      h("label", {}, "API key or access token", field),
+      h("button", { class: "primary" }, "Sign in")));
   dialog.addEventListener("cancel", (e) => { e.preventDefault(); });
   dialog.addEventListener("close", () => { dialog.remove(); });
   document.body.append(dialog);

@@ -1,8 +1,8 @@
-// Tasks and their schedules: what runs, what came of it, when the next run can begin.
-import { pathOf, request } from "./api.js";
+// The task views: status, attempts, results and the next scheduled run.
+import { resourcePath, request } from "./api.js";
 import { h, replace, table, visible } from "./dom.js";
-import { moment, owner, ticking, who } from "./format.js";
-import { keepFresh } from "./fresh.js";
+import { timestamp, owner, ticking, ownerCell } from "./format.js";
+import { autoRefresh } from "./refresh.js";
 
 /** @typedef {import("./types.js").Task} Task */
 
@@ -11,7 +11,7 @@ const colors = /** @type {Record<string, string>} */ ({ done: "good", failed: "b
 /** @param {Task} t */
 function status(t) {
   const stuck = t.status === "open" && (t.claimable_in ?? 0) === 0 && t.attempt > 0;
-  return h("span", { class: "tag " + (stuck ? "warn" : colors[t.status] ?? "") }, stuck ? "open: nobody takes it" : t.status === "unknown" ? "unknown: settle it" : t.status);
+  return h("span", { class: "tag " + (stuck ? "warn" : colors[t.status] ?? "") }, stuck ? "open: awaiting retry" : t.status === "unknown" ? "unknown: needs to be settled" : t.status);
 }
 
 /** @param {Task} t */
@@ -31,16 +31,16 @@ export function tasksView(root, _parameter, signal) {
   root.append(h("h1", {}, "Tasks and schedules"), list, buttons);
   /** @type {string[]} */
   let pages = [""];
-  const look = keepFresh(signal, "v1/events?of=tasks", async (signal) => {
+  const refresh = autoRefresh(signal, "v1/events?of=tasks", async (signal) => {
     const cursor = pages.at(-1);
     const { tasks, cursor: more } = /** @type {{tasks: Task[], cursor?: string}} */ (
       await request("v1/tasks?limit=50" + (cursor ? "&cursor=" + encodeURIComponent(cursor) : ""), { signal }));
     replace(list, tasks.length === 0 ? h("p", { class: "card" }, "There are no tasks.")
-      : table("Tasks", ["Task", "Status", "Attempt", "By", "Began", "Ended", "Next run"], tasks.map((t) => [
-        link(t), status(t), t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt, t.since ? who(t) : "–", t.since ? moment(t.since) : "–", t.ended ? moment(t.ended) : "–", next(t)])));
+      : table("Tasks", ["Task", "Status", "Attempt", "Owner", "Started", "Ended", "Next run"], tasks.map((t) => [
+        link(t), status(t), t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt, t.since ? ownerCell(t) : "–", t.since ? timestamp(t.since) : "–", t.ended ? timestamp(t.ended) : "–", next(t)])));
     replace(buttons,
-      pages.length > 1 && h("button", { "data-key": "back", onclick: () => { pages = pages.slice(0, -1); look(); } }, "Back"),
-      more && h("button", { "data-key": "more", onclick: () => { pages = [...pages, more]; look(); } }, "Next page"));
+      pages.length > 1 && h("button", { "data-key": "back", onclick: () => { pages = pages.slice(0, -1); refresh(); } }, "Back"),
+      more && h("button", { "data-key": "more", onclick: () => { pages = [...pages, more]; refresh(); } }, "Next page"));
   });
 }
 
@@ -48,15 +48,15 @@ export function tasksView(root, _parameter, signal) {
 export function taskView(root, name, signal) {
   const facts = h("div");
   root.append(h("h1", {}, visible(name)), facts);
-  keepFresh(signal, "", async (signal) => {
-    const t = /** @type {Task} */ (await request(pathOf("tasks", name), { signal }));
+  autoRefresh(signal, "", async (signal) => {
+    const t = /** @type {Task} */ (await request(resourcePath("tasks", name), { signal }));
     /** @type {[string, import("./dom.js").Child][]} */
     const rows = [
       ["Status", status(t)], ["Attempt", t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt],
-      ["By", t.since && visible(owner(t))], ["Began", t.since && moment(t.since)], ["Ended", t.ended && moment(t.ended)],
-      ["Claim ends in", t.expires_in !== undefined && ticking(t.expires_in, -1)], ["Progress", t.progress && visible(t.progress)],
+      ["Owner", t.since && visible(owner(t))], ["Started", t.since && timestamp(t.since)], ["Ended", t.ended && timestamp(t.ended)],
+      ["Task claim expires in", t.expires_in !== undefined && ticking(t.expires_in, -1)], ["Progress", t.progress && visible(t.progress)],
       ["Result", t.result && visible(t.result)], ["Error", t.error && visible(t.error)],
-      ["Slot", t.slot && h("span", {}, moment(t.slot.start), " to ", moment(t.slot.end))], ["Next run", next(t)], ["Waiting clients", t.queue_length],
+      ["Scheduled run", t.slot && h("span", {}, timestamp(t.slot.start), " to ", timestamp(t.slot.end))], ["Next run", next(t)], ["Waiters", t.queue_length],
     ];
     replace(facts, h("dl", { class: "facts card" }, rows.filter(([, value]) => value !== undefined && value !== false && value !== "")
       .flatMap(([label, value]) => [h("dt", {}, label), h("dd", {}, value)])));

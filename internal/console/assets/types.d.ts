@@ -1,4 +1,4 @@
-// What the server answers, as far as the console reads it. api/openapi.yaml describes all of it.
+// The response fields that the console uses. api/openapi.yaml has the complete schemas.
 
 export interface Holder {
   identity?: string; owner?: string; metadata?: string; mode: string; take?: number; permits?: number[]; token: number; since: string; held_for: number;
@@ -15,10 +15,10 @@ export interface Lock {
   blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
   asked?: { identity?: string; owner?: string; reason: string; due_in: number }; age?: number;
 }
-export interface PastHold {
+export interface PastLease {
   identity?: string; owner?: string; token: number; since: string; ended: string; held_for: number; waited: number; end: string; by?: string; reason?: string;
 }
-export interface History { name: string; holders: Holder[]; holds: PastHold[]; remembered_since?: string }
+export interface History { name: string; holders: Holder[]; holds: PastLease[]; remembered_since?: string }
 export interface Task {
   name: string; status: string; attempt: number; max_attempts?: number; since?: string; identity?: string; owner?: string; progress?: string; result?: string;
   error?: string; expires_in?: number; ended?: string; claimable_in?: number; slot?: { start: string; end: string }; queue_length: number;
@@ -30,5 +30,5 @@ export interface Member {
 export interface Cluster { cluster_id: string; name: string; leader?: string; volatile: boolean; applied_index: number; level: number; members: Member[] }
 export interface Attention { findings: Finding[]; counts: Record<string, number>; locks: number; looked_at: string; age: number }
 
-// A view fills its part of the page and keeps it fresh until signal ends it.
+// A view renders into root and keeps refreshing until signal is aborted.
 export type View = (root: HTMLElement, parameter: string, signal: AbortSignal) => Promise<void> | void;

@@ -1,4 +1,4 @@
-// Servers, clients and a browser for the tests of the console.
+// Starts servers and a browser for the console tests.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -10,35 +10,36 @@ import { chromium } from "playwright-core";
 
 const program = process.env.DOUBLEDUTCH_PROGRAM ?? "doubledutch";
 
-/** What a page may take at most on a busy machine. Only something that hangs misses it. */
-export const patience = 120_000;
+/** The timeout for page operations, in ms. It is generous so that only a hang exceeds it. */
+export const timeout = 120_000;
 
 /** @type {WeakMap<object, (() => unknown)[]>} */
-const toEnd = new WeakMap();
+const cleanupsByTest = new WeakMap();
 
 /**
- * Has end called after the test, what was begun last first. All are called also if one fails: a server that is left keeps Node alive.
- * @param {import("node:test").TestContext} t @param {() => unknown} end
+ * Registers a cleanup function. They run in reverse order after the test, and all of them run even
+ * if one fails, because a server that is left running would keep Node alive.
+ * @param {import("node:test").TestContext} t @param {() => unknown} cleanup
  */
-function later(t, end) {
-	const ends = toEnd.get(t) ?? [];
-	const endAll = async () => {
-		try { await ends.pop()?.(); } finally { if (ends.length > 0) await endAll(); }
+function addCleanup(t, cleanup) {
+	const cleanups = cleanupsByTest.get(t) ?? [];
+	const runAll = async () => {
+		try { await cleanups.pop()?.(); } finally { if (cleanups.length > 0) await runAll(); }
 	};
-	if (ends.length === 0) t.after(endAll);
-	toEnd.set(t, ends);
-	ends.push(end);
+	if (cleanups.length === 0) t.after(runAll);
+	cleanupsByTest.set(t, cleanups);
+	cleanups.push(cleanup);
 }
 
 /** A server that the test started. */
 export class Server {
-	/** @param {string[]} flags beside --listen */
+	/** @param {string[]} flags in addition to --listen */
 	constructor(...flags) {
 		this.flags = flags;
 		this.address = "127.0.0.1:0";
 	}
 
-	/** Starts it; after a stop, at the same address again. */
+	/** Starts the server. After a stop, it restarts on the same address. */
 	async start() {
 		this.process = spawn(program, ["serve", "--log-level", "error", "--listen", this.address, ...this.flags],
 			{ stdio: ["ignore", "pipe", "inherit"], env: { PATH: process.env.PATH, HOME: process.env.HOME } });
@@ -50,7 +51,7 @@ export class Server {
 			this.process.stdout.resume();
 			return this;
 		}
-		throw new Error(`${program} serve ended before it listened`);
+		throw new Error(`${program} serve exited before it started listening`);
 	}
 
 	/** @param {NodeJS.Signals} signal */
@@ -63,40 +64,40 @@ export class Server {
 	}
 
 	/**
-	 * Sends a request as a client does, and returns its JSON, with the HTTP status as http.
+	 * Sends an API request and returns the JSON response, with the HTTP status in the field "http".
 	 * @param {string} method @param {string} path @param {object} [body] @param {Record<string, string>} [headers]
 	 */
-	async ask(method, path, body, headers = {}) {
-		const answer = await fetch(this.url + path, { method, headers: { "Content-Type": "application/json", ...headers }, body: body && JSON.stringify(body) });
-		return { http: answer.status, ...await answer.json() };
+	async request(method, path, body, headers = {}) {
+		const response = await fetch(this.url + path, { method, headers: { "Content-Type": "application/json", ...headers }, body: body && JSON.stringify(body) });
+		return { http: response.status, ...await response.json() };
 	}
 
-	/** @param {string} name @param {object} [wish] */
-	acquire(name, wish = {}) {
-		return this.ask("POST", "/v1/locks/" + encodeURIComponent(name), wish);
+	/** @param {string} name @param {object} [options] */
+	acquire(name, options = {}) {
+		return this.request("POST", "/v1/locks/" + encodeURIComponent(name), options);
 	}
 
 	/** @param {string} name @param {string} key */
 	release(name, key) {
-		return this.ask("DELETE", "/v1/locks/" + encodeURIComponent(name), undefined, { "Lock-Key": key });
+		return this.request("DELETE", "/v1/locks/" + encodeURIComponent(name), undefined, { "Lock-Key": key });
 	}
 }
 
 /** Starts a server for one test. @param {import("node:test").TestContext} t @param {string[]} flags */
 export async function serve(t, ...flags) {
 	const server = new Server("--volatile", ...flags);
-	later(t, () => server.stop("SIGKILL"));
+	addCleanup(t, () => server.stop("SIGKILL"));
 	return server.start();
 }
 
-/** Starts a cluster of three for one test. @param {import("node:test").TestContext} t */
+/** Starts a three-node cluster for one test. @param {import("node:test").TestContext} t */
 export async function cluster(t) {
 	const dir = await mkdtemp(join(tmpdir(), "console-"));
 	const ports = await freePorts(3);
 	const all = ports.map((port, i) => `n${i + 1}=127.0.0.1:${port}`).join(",");
 	const nodes = ports.map((port, i) => new Server("--name", `n${i + 1}`, "--data-dir", join(dir, `n${i + 1}`),
 		"--cluster-listen", `127.0.0.1:${port}`, "--cluster", all, "--insecure"));
-	later(t, async () => {
+	addCleanup(t, async () => {
 		await Promise.all(nodes.map((n) => n.stop("SIGKILL")));
 		await rm(dir, { recursive: true });
 	});
@@ -121,26 +122,27 @@ export async function closeBrowser() {
 }
 
 /**
- * Opens a page in a tab that shares nothing with others. The test fails if the page complains to the browser's console.
+ * Opens a page in an isolated browser context. The test fails if the page logs an error or warning
+ * that does not match options.expectedErrors.
  * @param {import("node:test").TestContext} t
  * @param {string} url
- * @param {import("playwright-core").BrowserContextOptions & {complaints?: RegExp}} [options] complaints: those that the test expects
+ * @param {import("playwright-core").BrowserContextOptions & {expectedErrors?: RegExp}} [options]
  */
-export async function open(t, url, { complaints, ...options } = {}) {
+export async function open(t, url, { expectedErrors, ...options } = {}) {
 	browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--no-sandbox"] });
 	const context = await (await browser).newContext({ locale: "en-GB", ...options });
-	context.setDefaultTimeout(patience);
+	context.setDefaultTimeout(timeout);
 	const page = await context.newPage();
-	const heard = [];
-	page.on("pageerror", (e) => heard.push(String(e)));
-	page.on("dialog", (d) => { heard.push("a dialog: " + d.message()); void d.dismiss(); });
-	page.on("console", (m) => { if (["error", "warning"].includes(m.type())) heard.push(m.text()); });
-	later(t, async () => {
+	const messages = [];
+	page.on("pageerror", (e) => messages.push(String(e)));
+	page.on("dialog", (d) => { messages.push("a dialog: " + d.message()); void d.dismiss(); });
+	page.on("console", (m) => { if (["error", "warning"].includes(m.type())) messages.push(m.text()); });
+	addCleanup(t, async () => {
 		await context.close();
-		const bad = heard.filter((text) => !complaints?.test(text));
-		if (bad.length === 0) return;
-		const text = "the browser complains:\n" + bad.join("\n");
-		console.error(text); // if the test has failed already, Node tells nothing of this error
+		const unexpected = messages.filter((text) => !expectedErrors?.test(text));
+		if (unexpected.length === 0) return;
+		const text = "unexpected errors in the browser:\n" + unexpected.join("\n");
+		console.error(text); // Node drops this error if the test has already failed
 		throw new Error(text);
 	});
 	await page.goto(url);
