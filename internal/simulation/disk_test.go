@@ -34,11 +34,12 @@ type disk struct {
 	pending  []*write // writes that have begun and not ended
 
 	// Faults.
-	slow   time.Duration // the most that a write takes longer
-	hangs  bool          // writes do not come back
-	broken bool          // the next write fails
-	full   bool
-	failed int // writes
+	latency time.Duration // added to every write
+	slow    time.Duration // the most that a write takes longer
+	hangs   bool          // writes do not come back
+	broken  bool          // the next write fails
+	full    bool
+	failed  int // writes
 }
 
 type write struct {
@@ -152,7 +153,7 @@ func (m *medium) begin(w *write) (took time.Duration, hangs bool, err error) {
 		}
 		return 0, false, syscall.EIO
 	}
-	took = 200*time.Microsecond + time.Duration(m.rand.Int64N(int64(time.Millisecond)))
+	took = m.latency + 200*time.Microsecond + time.Duration(m.rand.Int64N(int64(time.Millisecond)))
 	if m.slow > 0 {
 		took += time.Duration(m.rand.Int64N(int64(m.slow)))
 		m.count.add("slow writes", 1)

@@ -107,13 +107,21 @@ func (w *world) isolateOne() {
 	m := w.victim()
 	over := w.fault("isolate", "%s", m.name)
 	defer over()
-	for _, o := range w.machines {
-		if o != m {
-			w.both(m, o, w.cut)
-			defer w.both(m, o, w.mend)
+	defer w.partition(m)()
+	w.rest()
+}
+
+// partition cuts m off from all other machines until heal is called.
+func (w *world) partition(m *machine) (heal func()) {
+	forAll := func(f func(from, to *machine)) {
+		for _, o := range w.machines {
+			if o != m {
+				w.both(m, o, f)
+			}
 		}
 	}
-	w.rest()
+	forAll(w.cut)
+	return func() { forAll(w.mend) }
 }
 
 func (w *world) oneWay() {
@@ -176,17 +184,9 @@ func (w *world) flap() {
 	over := w.fault("flap", "%s", m.name)
 	defer over()
 	for range 2 + w.n(8) {
-		for _, o := range w.machines {
-			if o != m {
-				w.both(m, o, w.cut)
-			}
-		}
+		heal := w.partition(m)
 		time.Sleep(w.between(50*time.Millisecond, 1500*time.Millisecond))
-		for _, o := range w.machines {
-			if o != m {
-				w.both(m, o, w.mend)
-			}
-		}
+		heal()
 		time.Sleep(w.between(50*time.Millisecond, 1500*time.Millisecond))
 	}
 }

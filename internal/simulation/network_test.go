@@ -44,6 +44,17 @@ type network struct {
 	// How often a process was told that another one has its snapshot.
 	installed map[installation]int
 	arrived   time.Time // by then all is there that was sent until now
+
+	// For scripted scenarios.
+	dropAppendsTo string // this address gets heartbeats, but no other AppendEntries requests
+	unsoundReads  bool   // see commitUnchecked
+}
+
+// update calls f with the network locked.
+func (w *network) update(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
 }
 
 // installation is the snapshot up to entry index on its way between two processes.
@@ -230,6 +241,10 @@ func (e *end) Call(ctx context.Context, addr string, request []byte) ([]byte, er
 		if err := e.life.thaw(ctx.Done()); err != nil {
 			return nil, err
 		}
+		var unsound bool
+		if e.net.update(func() { unsound = e.net.unsoundReads }); unsound {
+			e.commitUnchecked(a.data)
+		}
 		return a.data, a.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", errLost, ctx.Err())
@@ -266,6 +281,10 @@ func (e *end) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.App
 }
 
 func (e *end) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	var drop bool
+	if e.net.update(func() { drop = e.net.dropAppendsTo == string(to) }); drop && args.LeaderCommitIndex != 0 {
+		return errLost
+	}
 	return send(e, to, func() any { return copyAppend(args) }, resp, true)
 }
 

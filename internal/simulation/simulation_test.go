@@ -166,13 +166,7 @@ func forgiveRaft(t *testing.T) {
 }
 
 func (w *world) simulate() {
-	for _, m := range w.machines {
-		w.start(m)
-	}
-	for _, m := range w.machines {
-		w.awaitWrite(m, time.Now().Add(recovery))
-	}
-	w.note("the cluster is formed")
+	w.startCluster()
 	w.end = time.Now().Add(w.o.length)
 	var users sync.WaitGroup
 	for i := range w.o.clients {
@@ -194,13 +188,27 @@ func (w *world) simulate() {
 	r.judge(w)
 	any.judge(w)
 	w.finish()
+	w.stopCluster()
+	w.check()
+}
+
+func (w *world) startCluster() {
+	for _, m := range w.machines {
+		w.start(m)
+	}
+	for _, m := range w.machines {
+		w.awaitWrite(m, time.Now().Add(recovery))
+	}
+	w.note("the cluster is formed")
+}
+
+func (w *world) stopCluster() {
 	for _, m := range w.machines {
 		l, _ := m.now()
 		w.kill(l, nil)
 	}
 	w.closing.Wait()
 	time.Sleep(time.Minute) // messages that are still on their way arrive nowhere
-	w.check()
 }
 
 // report prints what was violated with what had happened before.

@@ -99,6 +99,9 @@ func (m *Manager) checkLeader(leader raft.ServerID, disconnected bool) (started 
 	if s, ok := m.cluster.Member(m.opts.Store.Name()); !ok || s.Suffrage != raft.Voter || r.State() == raft.Leader {
 		return false
 	}
+	if m.engine.IsVoting() {
+		return false
+	}
 	if !m.leaderHasFailed() {
 		ignoreUntil := m.cluster.LastLeaderContact()
 		if time.Since(ignoreUntil) < m.leaderTimeout() {
@@ -117,10 +120,11 @@ func (m *Manager) checkLeader(leader raft.ServerID, disconnected bool) (started 
 	return true
 }
 
-// leaderHasFailed reports whether this node suspects the leader of its current term.
+// leaderHasFailed reports whether this node suspects the leader of its current term. While the node
+// is writing a vote it does not, so that an election on a slow disk is not aborted by the next one.
 func (m *Manager) leaderHasFailed() bool {
 	r, f := m.engine.Raft(), m.failure.Load()
-	return f != nil && f.term == r.CurrentTerm() && r.State() != raft.Leader &&
+	return f != nil && f.term == r.CurrentTerm() && r.State() != raft.Leader && !m.engine.IsVoting() &&
 		!m.cluster.LastLeaderContact().After(f.ignoreUntil)
 }
 
@@ -141,7 +145,7 @@ func (m *Manager) leaderIsGone() bool {
 
 // isBestCandidate asks the other voters, and reports whether all of the following hold:
 //   - A quorum suspects the leader.
-//   - No voter knows a newer term.
+//   - No voter is in a newer term that may have a leader.
 //   - No suspecting voter has a newer log, or the same log and an earlier name.
 //   - Voters that do not suspect the leader yet have had a moment to notice. One of them may be a
 //     better candidate, and two simultaneous elections fail.
@@ -166,7 +170,7 @@ func (m *Manager) isBestCandidate() bool {
 			continue
 		}
 		responded++
-		best = best && g.GetTerm() <= failure.term
+		best = best && (g.GetTerm() <= failure.term || g.GetMissesLeader())
 		if g.GetMissesLeader() {
 			suspecting++
 			rank := cmp.Or(cmp.Compare(lastTerm, g.GetLastTerm()), cmp.Compare(lastIndex, g.GetLastIndex()),

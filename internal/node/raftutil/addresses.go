@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -60,21 +61,13 @@ func (g *guard) target(id raft.ServerID, logged raft.ServerAddress) (raft.Server
 	return actual, nil
 }
 
-// RequestVote implements raft.Transport.
-func (g *guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	to, err := g.target(id, addr)
-	if err != nil {
-		return err
-	}
-	return g.Transport.RequestVote(id, to, req, resp)
-}
-
 // RequestPreVote implements raft.WithPreVote.
 func (g *guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	to, err := g.target(id, addr)
 	if err != nil {
 		return err
 	}
+	g.engine.backoff.update(time.Time{}) // the previous round has failed
 	return g.Transport.(raft.WithPreVote).RequestPreVote(id, to, req, resp)
 }
 

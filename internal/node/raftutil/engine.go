@@ -70,12 +70,15 @@ type Engine struct {
 	calls     gate  // callers that wait for a Raft future
 	serving   atomic.Bool
 	elections electionCounter
+	backoff   electionBackoff
 }
 
 // New returns an engine that has not been started.
 func New(o Options) *Engine {
 	o.TrailingLogs = cmp.Or(o.TrailingLogs, defaultTrailingLogs)
-	return &Engine{opts: o, snapshots: NewMutex()}
+	e := &Engine{opts: o, snapshots: NewMutex()}
+	e.backoff.StableStore, e.backoff.engine = o.Store.Stable(), e
+	return e
 }
 
 // Start starts Raft. newTransport is nil for a single server. If bootstrap is not nil, it becomes
@@ -83,10 +86,10 @@ func New(o Options) *Engine {
 func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transport, bootstrap *raft.Configuration) error {
 	store, clustered := e.opts.Store, newTransport != nil
 	config := e.config(clustered)
-	log := store.Log()
+	log, stable := store.Log(), store.Stable()
 	var transport raft.Transport
 	if clustered {
-		transport = newTransport(config.Logger)
+		transport, stable = newTransport(config.Logger), &e.backoff
 	} else {
 		_, transport = raft.NewInmemTransport(raft.ServerAddress(config.LocalID))
 		e.single = &singleNodeLog{LogStore: log, fsm: fsm, fatal: e.opts.Fatal, storeErr: store.Err}
@@ -108,18 +111,21 @@ func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transp
 		log = cached
 	}
 	if bootstrap != nil {
-		err := raft.BootstrapCluster(config, log, store.Stable(), store.Snapshots(), transport, *bootstrap)
+		err := raft.BootstrapCluster(config, log, stable, store.Snapshots(), transport, *bootstrap)
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}
 	e.guard = newGuard(e, transport)
 	e.guard.start()
-	r, err := raft.NewRaft(config, fsm, log, store.Stable(), store.Snapshots(), e.guard)
+	r, err := raft.NewRaft(config, fsm, log, stable, store.Snapshots(), e.guard)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), e.guard.Close())
 	}
 	e.elections.watch(r)
+	if clustered {
+		e.backoff.resetOnLeader(r)
+	}
 	e.raft.Store(r)
 	return nil
 }

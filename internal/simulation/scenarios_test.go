@@ -1,0 +1,111 @@
+package simulation
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+)
+
+// The tests in this file script one fault each, instead of drawing faults at random.
+
+// scenario runs script on a formed cluster of three without clients, and returns the violations.
+func scenario(t *testing.T, seed uint64, script func(w *world)) (violations []string) {
+	synctest.Test(t, func(t *testing.T) {
+		o := optionsOf(seed, 0)
+		o.nodes, o.timing, o.snapshotEntries, o.trailing = 3, node.LAN, 1000, 1000
+		w := newWorld(t, o)
+		w.startCluster()
+		time.Sleep(5 * time.Second) // until the cluster version is raised and all logs are equal
+		script(w)
+		w.stopCluster()
+		violations = w.violations
+	})
+	return violations
+}
+
+// With one node down, an election needs three disk writes on each of the other two. That takes far
+// longer than the initial election timeout, and longer than an RPC may take.
+func TestTwoVotersElectALeaderDespiteASlowDisk(t *testing.T) {
+	const latency, limit = 1800 * time.Millisecond, 90 * time.Second
+	for seed := range uint64(8) {
+		slowIsAhead := seed%2 == 0 // only the slow node can win then, and otherwise only the fast one
+		violations := scenario(t, seed, func(w *world) {
+			leader := w.leader()
+			rest := slices.DeleteFunc(w.some(3), func(m *machine) bool { return m == leader })
+			slow, fast, behind := rest[0], rest[1], rest[0]
+			if slowIsAhead {
+				behind = fast
+			}
+			w.both(leader, behind, w.cut)
+			w.writes(w.serving(leader))
+			_, d := slow.now()
+			d.change(func() { d.latency = latency })
+			l, _ := leader.now()
+			w.kill(l, errors.New("killed"))
+			for start := time.Now(); !w.writes(w.serving(fast)); time.Sleep(100 * time.Millisecond) {
+				if time.Since(start) > limit {
+					w.violated("L2", "no write has succeeded for %v", limit)
+					return
+				}
+			}
+		})
+		if len(violations) > 0 {
+			t.Errorf("seed %d, slow node has the newer log: %v: %s", seed, slowIsAhead, violations[0])
+		}
+	}
+}
+
+// A deposed leader has an uncommitted entry at an index that the new leader has committed. It
+// serves a read before the new leader has repaired its log. A follower that trusts the read index
+// without comparing terms then applies the wrong entry, and the simulation must notice.
+func TestSimulationCatchesUnsoundFollowerReads(t *testing.T) {
+	for _, unsound := range []bool{false, true} {
+		violations := scenario(t, 1, func(w *world) {
+			old := w.leader()
+			n := w.serving(old)
+			heal := w.partition(old)
+			w.writes(n) // appends an entry that is never committed
+			for range 3 {
+				w.awaitWrite(w.other(old), time.Now())
+			}
+			w.net.update(func() { w.net.dropAppendsTo, w.net.unsoundReads = old.addr, unsound })
+			heal()
+			time.Sleep(5 * time.Second) // until heartbeats have announced the new leader
+			ctx, cancel := within(patience)
+			defer cancel()
+			if err := n.Read(ctx, func(*locktable.Table, locktable.Time) {}); err == nil && !unsound {
+				t.Error("a read succeeded on a node that lacks committed entries")
+			}
+		})
+		caught := slices.ContainsFunc(violations, func(v string) bool { return strings.Contains(v, "S7") || strings.Contains(v, "S14") })
+		if caught != unsound || !unsound && len(violations) > 0 {
+			t.Errorf("unsound reads: %v; got violations %q", unsound, violations)
+		}
+	}
+}
+
+// commitUnchecked is the unsound variant of a follower read. If response is a read index, it makes
+// Raft commit up to that index without checking that the local log matches the leader's.
+func (e *end) commitUnchecked(response []byte) {
+	var resp command.PeerResponse
+	if proto.Unmarshal(response, &resp) != nil || resp.GetReadIndex() == nil {
+		return
+	}
+	at := resp.GetReadIndex()
+	e.rpcs <- raft.RPC{RespChan: make(chan raft.RPCResponse, 1), Command: &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(at.GetLeaderId()), Addr: []byte(at.GetLeaderAddress()),
+		},
+		Term: at.GetTerm(), LeaderCommitIndex: at.GetIndex(),
+	}}
+}
