@@ -10,23 +10,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// errNobody: the machine does not serve; nothing was delivered.
-var errNobody = errors.New("connection refused")
+// errNotServing means that the machine has no running node, so the request was not delivered.
+var errNotServing = errors.New("connection refused")
 
-// answer is what a client gets for a request.
-type answer struct {
+// response is what a client gets for a request.
+type response struct {
 	out       locktable.Outcome
 	err       error
-	requestID uint64 // of an acquire whose answer came
-	saw       *read  // of a read
+	requestID uint64 // of an acquire whose response arrived
+	saw       *read  // the result of a read
 }
 
-// certain tells whether the answer says that nothing happened and nothing will (S15).
-func (a *answer) certain() bool {
+// hadNoEffect reports whether the error guarantees that the request has not and will not take
+// effect (S15).
+func (a *response) hadNoEffect() bool {
 	if a.err == nil || errors.Is(a.err, node.ErrUnknown) {
 		return false
 	}
-	for _, e := range []error{errNobody, node.ErrUnavailable, node.ErrDiskFull, node.ErrOverloaded} {
+	for _, e := range []error{errNotServing, node.ErrUnavailable, node.ErrDiskFull, node.ErrOverloaded} {
 		if errors.Is(a.err, e) {
 			return true
 		}
@@ -34,29 +35,29 @@ func (a *answer) certain() bool {
 	return false
 }
 
-// ask lets a client call a node, as over a connection: the request may be lost, or its answer, and when the process ends
-// or the client gives up, nobody knows what came of it.
-func (w *world) ask(ctx context.Context, m *machine, call func(context.Context, *node.Node) answer) (answer, *life) {
-	l, _ := m.now()
+// call runs a client's request on a node as if over a connection. The request or the response may
+// be lost. If the process exits or the client gives up, the outcome is unknown.
+func (w *world) call(ctx context.Context, m *machine, call func(context.Context, *node.Node) response) (response, *process) {
+	l, _ := m.current()
 	if l == nil || l.isDead() {
-		return answer{err: errNobody}, l
+		return response{err: errNotServing}, l
 	}
 	n := l.running()
 	if n == nil {
-		return answer{err: errNobody}, l
+		return response{err: errNotServing}, l
 	}
-	lost, mute := w.n(1000) < w.o.lossy, w.n(1000) < w.o.lossy
-	got := make(chan answer, 1)
+	lost, responseLost := w.intN(1000) < w.opts.lossy, w.intN(1000) < w.opts.lossy
+	got := make(chan response, 1)
 	w.closing.Go(func() {
-		if lost || l.thaw(ctx.Done()) != nil {
+		if lost || l.awaitRunning(ctx.Done()) != nil {
 			return
 		}
 		a := call(ctx, n)
-		if l.thaw(ctx.Done()) != nil {
+		if l.awaitRunning(ctx.Done()) != nil {
 			return
 		}
-		if mute {
-			w.count.add("answers lost on the way to a client", 1)
+		if responseLost {
+			w.count.add("client responses lost", 1)
 			return
 		}
 		got <- a
@@ -68,28 +69,28 @@ func (w *world) ask(ctx context.Context, m *machine, call func(context.Context, 
 		w.count.add("connections broken by a crash", 1)
 	case <-ctx.Done():
 	}
-	return answer{err: errLost}, l
+	return response{err: errLost}, l
 }
 
-func (w *world) acquire(ctx context.Context, m *machine, a *command.Acquire, s node.Policy) (answer, *life) {
-	return w.ask(ctx, m, func(ctx context.Context, n *node.Node) answer {
+func (w *world) acquire(ctx context.Context, m *machine, a *command.Acquire, s node.Policy) (response, *process) {
+	return w.call(ctx, m, func(ctx context.Context, n *node.Node) response {
 		mine := &command.Acquire{
 			Name: a.Name, Key: a.Key, Session: a.Session, Ttl: a.Ttl, Wait: a.Wait, Mode: a.Mode, Slots: a.Slots, Take: a.Take, Per: a.Per, Owner: a.Owner,
 			LockDelay: a.LockDelay, Request: a.Request, Set: a.Set, Enough: a.Enough,
 		}
 		o, err := n.Acquire(ctx, mine, s)
-		return answer{out: o, err: err, requestID: mine.GetRequestId()}
+		return response{out: o, err: err, requestID: mine.GetRequestId()}
 	})
 }
 
-func (w *world) propose(ctx context.Context, m *machine, c *command.Command) (answer, *life) {
-	return w.ask(ctx, m, func(ctx context.Context, n *node.Node) answer {
+func (w *world) propose(ctx context.Context, m *machine, c *command.Command) (response, *process) {
+	return w.call(ctx, m, func(ctx context.Context, n *node.Node) response {
 		o, err := n.Propose(ctx, c)
-		return answer{out: o, err: err}
+		return response{out: o, err: err}
 	})
 }
 
-// within is a client's patience.
+// within returns a context with a client's timeout.
 func within(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), d)
 }

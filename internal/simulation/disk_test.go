@@ -18,33 +18,33 @@ import (
 
 var errDead = errors.New("the process has ended")
 
-// disk is what survives the processes of a machine. A write takes time; it is durable when it returns. A crash in between
-// leaves the write, as a whole, or nothing of it.
+// disk outlives the processes of a machine. A write takes time, and is durable once it returns. A
+// crash in between keeps either all of the write or none of it.
 type disk struct {
 	count *counters
 
-	mu       sync.Mutex // guards all below; never held while a write takes its time
+	mu       sync.Mutex // guards all below; not held while a write is waiting
 	rand     *rand.Rand
 	identity []byte
-	first    uint64 // of logs
+	first    uint64 // index of logs[0]
 	logs     []raft.Log
 	stable   map[string][]byte
-	snapshot *snapshot // the newest; nil: none
+	snapshot *snapshot // the latest, or nil
 	seq      int
-	pending  []*write // writes that have begun and not ended
+	pending  []*write // canWrite in progress
 
 	// Faults.
 	latency time.Duration // added to every write
-	slow    time.Duration // the most that a write takes longer
-	hangs   bool          // writes do not come back
+	slow    time.Duration // the maximum random delay of a write
+	hangs   bool          // canWrite do not return
 	broken  bool          // the next write fails
 	full    bool
-	failed  int // writes
+	failed  int // number of failed writes
 }
 
 type write struct {
-	apply func()
-	began time.Time
+	apply   func()
+	started time.Time
 }
 
 type snapshot struct {
@@ -56,7 +56,7 @@ func newDisk(seed uint64, c *counters) *disk {
 	return &disk{count: c, rand: rand.New(rand.NewPCG(seed, 13)), stable: map[string][]byte{}}
 }
 
-// crash ends all writes that are under way: each is there as a whole, or not at all, in the order in which they began.
+// crash ends all writes in progress. A random prefix of them becomes durable.
 func (d *disk) crash() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,10 +71,11 @@ func (d *disk) crash() {
 	d.hangs, d.broken, d.slow = false, false, 0
 }
 
-// medium is a disk as one process sees it. When the process has ended, nothing that it does reaches the disk any more.
+// medium is a disk as one process sees it. After the process has exited, nothing that it does
+// reaches the disk.
 type medium struct {
 	*disk
-	life *life
+	process *process
 }
 
 var _ storage.Media = (*medium)(nil)
@@ -92,14 +93,14 @@ func (m *medium) Identity() []byte {
 func (m *medium) SaveIdentity(id []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.life.isDead() {
+	if m.process.isDead() {
 		return errDead
 	}
 	m.disk.identity = slices.Clone(id)
 	return nil
 }
 
-func (m *medium) Ended() bool { return m.life.isDead() }
+func (m *medium) Ended() bool { return m.process.isDead() }
 
 func (m *medium) Full() bool {
 	m.mu.Lock()
@@ -107,19 +108,19 @@ func (m *medium) Full() bool {
 	return m.full
 }
 
-// write does apply durably, which takes its time, or fails.
+// write runs apply after the disk's latency, or fails.
 func (m *medium) write(apply func()) error {
-	if err := m.life.thaw(nil); err != nil {
+	if err := m.process.awaitRunning(nil); err != nil {
 		return err
 	}
-	w := &write{apply: apply, began: time.Now()}
+	w := &write{apply: apply, started: time.Now()}
 	took, hangs, err := m.begin(w)
 	if err != nil {
 		return err
 	}
 	for hangs {
 		select {
-		case <-m.life.dead:
+		case <-m.process.dead:
 			return errDead
 		case <-time.After(100 * time.Millisecond):
 			m.change(func() { hangs = m.hangs })
@@ -129,19 +130,19 @@ func (m *medium) write(apply func()) error {
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-m.life.dead:
+	case <-m.process.dead:
 		return errDead
 	}
 	if err := m.end(w); err != nil {
 		return err
 	}
-	return m.life.thaw(nil)
+	return m.process.awaitRunning(nil)
 }
 
 func (m *medium) begin(w *write) (took time.Duration, hangs bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.life.isDead() {
+	if m.process.isDead() {
 		return 0, false, errDead
 	}
 	if m.broken {
@@ -149,7 +150,7 @@ func (m *medium) begin(w *write) (took time.Duration, hangs bool, err error) {
 		m.failed++
 		m.count.add("failed writes", 1)
 		if m.rand.IntN(2) == 0 {
-			w.apply() // it may have got there all the same
+			w.apply() // a failed write may still have reached the disk
 		}
 		return 0, false, syscall.EIO
 	}
@@ -165,12 +166,12 @@ func (m *medium) begin(w *write) (took time.Duration, hangs bool, err error) {
 	return took, m.hangs, nil
 }
 
-// end makes w durable, unless the process has ended, or the write before it, which must not be overtaken, hangs.
+// end makes w durable, unless the process has exited.
 func (m *medium) end(w *write) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := slices.Index(m.pending, w)
-	if i < 0 || m.life.isDead() {
+	if i < 0 || m.process.isDead() {
 		return errDead
 	}
 	m.pending = slices.Delete(m.pending, i, i+1)
@@ -269,7 +270,8 @@ func (s *mediumStable) GetUint64(key []byte) (uint64, error) {
 	return n, err
 }
 
-// Set writes like the meta file of the real storage: with the term of a new vote, the candidate of the old one goes.
+// Set behaves like the real storage's meta file: writing the term of a new vote clears the previous
+// candidate.
 func (s *mediumStable) Set(key, value []byte) error {
 	k, v := string(key), slices.Clone(value)
 	return (*medium)(s).write(func() {
@@ -294,7 +296,7 @@ func (s *mediumSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	configurationIndex uint64, _ raft.Transport,
 ) (raft.SnapshotSink, error) {
 	if (*medium)(s).Full() {
-		s.count.add("snapshots without room", 1)
+		s.count.add("snapshots without disk space", 1)
 		return nil, syscall.ENOSPC
 	}
 	if err := (*medium)(s).write(func() {}); err != nil {
@@ -329,7 +331,7 @@ func (s *mediumSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 	return &meta, io.NopCloser(bytes.NewReader(s.snapshot.data)), nil
 }
 
-// sink is a snapshot being written. It is there when it is closed.
+// sink is a snapshot that is being written. It becomes visible when it is closed.
 type sink struct {
 	on *mediumSnapshots
 	snapshot

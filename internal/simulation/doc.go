@@ -1,37 +1,53 @@
-// Package simulation runs clusters of three or five nodes in virtual time (testing/synctest). hashicorp/raft and internal/node are real;
-// network, disks, clocks, machines and clients are simulated. A seed decides the cluster and its faults. Go schedules the goroutines, so run a
-// failing seed several times. There is no code here but tests.
+// Package simulation runs clusters of three or five nodes in virtual time (testing/synctest).
+// hashicorp/raft and internal/node are real; the network, disks, clocks, machines and clients are
+// simulated. The package contains only tests.
 //
-//	go test ./internal/simulation                                        # 8 seeds, 2.1 virtual hours
-//	go test ./internal/simulation -v -simulate.seed=7 -simulate.minutes=20   # one seed again
-//	make simulate HOURS=48 SEED=1000                                     # a long run
+// A seed determines the cluster and its faults. Go's scheduler is not deterministic, so a failing
+// seed may need several runs.
 //
-// -simulate.logs shows the nodes' logs, too; -simulate.timeline prints everything as it comes, for runs that panic.
+//	go test ./internal/simulation                                           # 8 seeds, 2.1 virtual hours
+//	go test ./internal/simulation -v -simulate.seed=7 -simulate.minutes=20  # one seed
+//	make simulate HOURS=48 SEED=1000                                        # a long run
+//
+// -simulate.logs adds the server logs to the timeline. -simulate.timeline prints the timeline
+// immediately, for runs that panic.
 //
 // # Faults
 //
-//   - Network: partitions (one machine, one direction, a minority, a ring, flapping); messages lost, late, doubled; answers lost.
-//   - Processes: killed, one or all; standing still for 0.1 to 20 s; a leader that does while all else is well.
-//   - Late leaders: a leader that writes slowly crashes, and the nodes with its newest entries are cut off.
-//   - Disks: torn writes; slow, hanging, failing once, full, lost. A node with a lost disk must be refused under its old name.
+//   - Network: partitions (one machine, one direction, a minority, a ring, flapping), and lost,
+//     delayed and duplicated messages.
+//   - Processes: one or all are killed, or paused for 0.1 to 20 s.
+//   - Slow leaders: a leader with a slow disk crashes, and the nodes with its latest entries are
+//     partitioned.
+//   - Disks: torn writes, and disks that are slow, hung, failing, full or lost.
 //   - Clocks: up to 1 % fast or slow.
-//   - Members and snapshots: members leave and join; leadership moves; snapshots come every 20 to 200 entries.
-//   - Clients: repeat through random nodes, hang up, vanish, renew late, release twice; take locks, sets, slots, permits by weight, rates and tasks; wait in slices; hold
-//     one lock and wait for another in opposite orders.
-//   - Operators: break holds and settle tasks, perhaps twice; set limits; holders hand over.
+//   - Membership: nodes leave and join, and leadership is transferred. Snapshots are taken every 20
+//     to 200 entries.
+//   - Clients: they retry through random nodes, hang up, disappear, renew late and release twice.
+//     They use locks, multi-locks, pools, semaphores, rate limits, tasks and long polls, and take
+//     locks in opposite orders.
+//   - Operators: they break locks, settle tasks and change limits, sometimes twice.
 //
-// # What is judged
+// scenarios_test.go adds scripted faults that random runs rarely produce.
 //
-// book_test.go executes every entry once more when the first node applies it, with the real time. So it knows the truth, to compare with what
-// the clients were told. The promises stand in docs/contribute/testing.md.
+// # Checks
 //
-//   - S1, L4: CheckInvariants after each entry; a grant reaches its parked client at once.
-//   - S1, S2, S3, S5, S6: the times in which clients believed in their holds, permits and claims, and what they used of rates; tokens; breaks.
-//   - S4, S13, S15: porcupine, lock by lock; reads against what clients believed.
-//   - S7 to S12: the log: entries, queue, keys, sessions, tasks.
-//   - S14: each node's table against the book's, every 48 entries.
-//   - L1, L2, L3: waits and expiries against their time; writes through every node 10 s after the last fault.
-//   - T16, T19, T22: no process goes on after a failed write; no wiped node is taken for the old one.
+// An oracle (oracle_test.go) applies every entry again when the first node applies it, and records
+// the real time. The clients' responses are compared with that record. The guarantees S1 to S15 and
+// L1 to L4 are defined in docs/contribute/testing.md.
 //
-// A run that saw too little of anything fails. Not simulated: storage's files, internal/peer, HTTP, claims in shared sessions, schedules, asking.
+//   - S1, L4: the lock table's invariants hold, and a grant reaches its waiter at once.
+//   - S1, S2, S3, S5, S6: the periods in which clients treat leases, permits and task claims as
+//     valid do not overlap; fencing tokens grow; rate limits hold.
+//   - S4, S13, S15: each lock's history is linearizable (Porcupine), and reads agree with the
+//     holders.
+//   - S7 to S12: the log obeys the rules for durability, queues, lock keys, sessions and tasks.
+//   - S14: every 48 entries, each node's table equals the oracle's.
+//   - L1, L2, L3: waits and leases end in time, and writes succeed 10 s after the last fault.
+//   - A process exits after a failed or hung write, and a node that has lost its disk is rejected
+//     under its old name.
+//
+// A run fails if too little has happened for its success to mean anything. The storage's files,
+// internal/peer, HTTP, task claims in shared sessions, schedules and release requests are not
+// simulated.
 package simulation

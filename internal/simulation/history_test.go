@@ -17,79 +17,80 @@ const (
 	opFinish
 )
 
-// attempt is one request for a key and what the client was told.
+// attempt is one request with a lock key, and its response.
 type attempt struct {
-	op             int
-	copied         bool // a late copy that somebody else sent
-	sent, answered time.Time
-	wait           time.Duration // of an acquire; negative: without end
-	left           bool          // the client hung up
-	life           *life
-	answer
-	ttl    int64  // of a renewal: unlike any other
-	number uint64 // in the session
+	op              int
+	copied          bool // a delayed copy of an earlier request
+	sent, responded time.Time
+	wait            time.Duration // of an acquire; negative means forever
+	left            bool          // the client hung up
+	process         *process
+	response
+	ttl    int64  // of a renewal; unique
+	number uint64 // sequence number in the session
 }
 
-// claim is all that clients know of one key.
-type claim struct {
-	lock    string
-	key     string
-	session *shared // nil: private
-	mode    command.Mode
-	slots   uint32
-	first   time.Time // when it was first asked for
-	others  []*claim  // the other locks of the set; only of its first one
-	ofSet   bool
-	task    *terms // nil: a lock
-	sliced  bool   // its client waits in slices, and comes back
+// keyUse is everything that clients know about one lock key and one lock.
+type keyUse struct {
+	lock      string
+	key       string
+	session   *session // nil for a private session
+	mode      command.Mode
+	slots     uint32
+	first     time.Time // when the first request was sent
+	others    []*keyUse // the other locks of a multi-lock; set only on its first lock
+	ofSet     bool
+	task      *taskUse // nil for a lock
+	longPolls bool     // its client long polls
 
 	mu       sync.Mutex // guards all below
 	attempts []*attempt
-	token    uint64    // as acknowledged; 0: never
-	ack      time.Time // of the first acknowledged grant
-	sent     time.Time // of the newest acknowledged request that fixed the lease
-	until    time.Time // the client's belief, or when it sent the release
-	released time.Time // when a release was first sent, by whomever
+	token    uint64    // the acknowledged fencing token, or 0
+	ack      time.Time // when the grant was first acknowledged
+	sent     time.Time // when the request that last extended the lease was sent
+	// the client treats the lease as valid until then, or until it sends a release
+	until    time.Time
+	released time.Time // when the first release was sent
 	gone     time.Time // when the release was acknowledged
-	broken   time.Time // when an operator ended the hold, by the log; filled in before the history is judged
-	used     time.Time // when anybody last did anything for the key
+	broken   time.Time // when an operator broke the lease; filled in from the log before the checks
+	used     time.Time // when the last request was sent or completed
 	usedAt   locktable.Time
 }
 
-// shared is a session that a client has opened.
-type shared struct {
+// session is a shared session that a client has opened.
+type session struct {
 	id string
 
 	mu    sync.Mutex // guards all below
-	until time.Time  // the client's belief
-	ended time.Time  // when its end was first asked for
+	until time.Time  // the client treats the session as valid until then
+	ended time.Time  // when the client first asked to end it
 	done  bool       // its end was acknowledged
 }
 
-// read is what a linearizable read of a lock has shown.
+// read is the result of a linearizable read of a lock.
 type read struct {
 	lock       string
 	begin, end time.Time
-	through    string         // the node
-	now        locktable.Time // as it was there
-	holders    []uint64       // tokens of holds that have not expired
-	expiring   []uint64       // tokens of holds that are due
-	waiters    []string       // their keys, in order
+	through    string         // the node's name
+	now        locktable.Time // cluster time of the read
+	holders    []uint64       // fencing tokens of unexpired leases
+	expiring   []uint64       // fencing tokens of leases past their deadline
+	waiters    []string       // lock keys in queue order
 }
 
-// history is what the clients of a run have seen.
+// history is everything that the clients of a run have observed.
 type history struct {
-	mu      sync.Mutex // guards all below
-	claims  []*claim
-	reads   []*read
-	sights  []*sight
-	settled []string // tasks that an operator has decided about, as locks
+	mu        sync.Mutex // guards all below
+	keyUses   []*keyUse
+	reads     []*read
+	sightings []*taskSighting
+	settled   []string // tasks that an operator has settled, named as by taskLock
 }
 
-func (h *history) begin(c *claim) {
+func (h *history) begin(c *keyUse) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.claims = append(h.claims, c)
+	h.keyUses = append(h.keyUses, c)
 }
 
 func (h *history) saw(r *read) {
@@ -98,62 +99,63 @@ func (h *history) saw(r *read) {
 	h.reads = append(h.reads, r)
 }
 
-// The margin for the rates of clocks that clients reckon with (rho), in percent.
+// rho is the clock drift that clients allow for, in percent.
 const rho = 1
 
-// validity is how long a client may believe in a lease that was told to last d.
+// validity returns how long a client may rely on a lease with the TTL d.
 func validity(d time.Duration) time.Duration { return d*100/(100+rho) - time.Microsecond }
 
-// note puts an answered attempt into the claim, and what follows from it for the client's belief.
-func (c *claim) note(w *world, a *attempt) {
+// note records a completed attempt, and updates the period in which the lease counts as valid.
+func (c *keyUse) note(w *world, a *attempt) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.attempts = append(c.attempts, a)
-	c.used, c.usedAt = a.answered, w.book.now()
+	c.used, c.usedAt = a.responded, w.oracle.now()
 	if a.err != nil {
 		return
 	}
-	held := c.token != 0 && c.ack.Before(a.sent) && a.answered.Before(c.until) && c.released.IsZero() &&
-		(a.out.Code != locktable.Broken || !w.book.wasBroken(c))
+	held := c.token != 0 && c.ack.Before(a.sent) && a.responded.Before(c.until) && c.released.IsZero() &&
+		(a.out.Code != locktable.Broken || !w.oracle.wasBroken(c))
 	switch {
 	case a.op == opAcquire && a.out.Code == locktable.Granted, a.op == opRenew && a.out.Code == locktable.Renewed:
 		c.granted(w, a)
 	case held && a.op == opAcquire && a.out.Code != locktable.Cancelled, held && a.op == opRenew:
-		if c.session == nil || a.answered.Before(c.session.end()) {
-			w.violated("S5", "%s with token %d of %s was answered code %d at %v, %v before the end of its lease",
-				c.key, c.token, c.lock, a.out.Code, a.answered.Sub(w.began), c.until.Sub(a.answered))
+		if c.session == nil || a.responded.Before(c.session.end()) {
+			w.violated("S5", "%s with token %d of %s got code %d at %v, %v before the end of its lease",
+				c.key, c.token, c.lock, a.out.Code, a.responded.Sub(w.started), c.until.Sub(a.responded))
 		}
 	case a.op == opRelease && c.gone.IsZero(),
 		a.op == opHandOver && a.out.Code == locktable.Released && c.gone.IsZero(),
 		a.op == opFinish && a.out.Code == locktable.Finished && c.gone.IsZero():
-		c.gone = a.answered
+		c.gone = a.responded
 	}
 }
 
-// granted notes an acknowledged grant or renewal.
-func (c *claim) granted(w *world, a *attempt) {
+// granted records an acknowledged grant or renewal.
+func (c *keyUse) granted(w *world, a *attempt) {
 	if c.token != 0 && a.out.Token != c.token && a.out.Token != 0 {
-		w.violated("S10", "%s of %s was told token %d and then %d", c.key, c.lock, c.token, a.out.Token)
+		w.violated("S10", "%s of %s got token %d and then %d", c.key, c.lock, c.token, a.out.Token)
 	}
 	if c.token == 0 {
 		if c.token = a.out.Token; a.op != opAcquire {
-			return // a renewal of what was never acknowledged: the client knows now
+			return // a renewal of a grant that was never acknowledged
 		}
-		c.ack = a.answered
+		c.ack = a.responded
 	}
 	if !c.released.IsZero() || c.ack.IsZero() {
 		return
 	}
 	if until := a.sent.Add(validity(a.out.Deadline.Sub(a.out.Now))); until.After(c.until) {
-		if c.until.Before(a.answered) && !c.until.IsZero() {
-			// The belief had ended; a new one begins with this answer. Windows must be contiguous, so the old one is given up.
-			c.ack = a.answered
+		if c.until.Before(a.responded) && !c.until.IsZero() {
+			// The lease had lapsed for the client. The checks need one contiguous period, so the
+			// earlier one is dropped.
+			c.ack = a.responded
 		}
 		c.sent, c.until = a.sent, until
 	}
 }
 
-func (s *shared) end() time.Time {
+func (s *session) end() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.ended.IsZero() && s.ended.Before(s.until) {
@@ -162,17 +164,17 @@ func (s *shared) end() time.Time {
 	return s.until
 }
 
-// all returns the claims on all locks of the set of c, or c alone.
-func (c *claim) all() []*claim { return append([]*claim{c}, c.others...) }
+// all returns c and, for a multi-lock, its other locks.
+func (c *keyUse) all() []*keyUse { return append([]*keyUse{c}, c.others...) }
 
-// leaving notes that a release is about to be sent. The client's belief ends.
-func (c *claim) leaving(at time.Time) {
+// leaving records that a release is about to be sent, which ends the lease for the client.
+func (c *keyUse) leaving(at time.Time) {
 	for _, m := range c.all() {
 		m.leave(at)
 	}
 }
 
-func (c *claim) leave(at time.Time) {
+func (c *keyUse) leave(at time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.released.IsZero() {
@@ -183,15 +185,16 @@ func (c *claim) leave(at time.Time) {
 	}
 }
 
-// believed tells whether the client believes in its hold at that time.
-func (c *claim) believed(at time.Time) bool {
+// isValid reports whether the client treats its lease as valid at the given time.
+func (c *keyUse) isValid(at time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.token != 0 && at.Before(c.until)
 }
 
-// ends returns when the client's belief ended, with that of its session if it has one, or when an operator ended the hold.
-func (c *claim) ends() time.Time {
+// ends returns when the lease ended for the client: at its own deadline or its session's, or when
+// an operator broke it.
+func (c *keyUse) ends() time.Time {
 	end := c.until
 	if c.session != nil {
 		if e := c.session.end(); e.Before(end) {
@@ -204,11 +207,11 @@ func (c *claim) ends() time.Time {
 	return end
 }
 
-// touch notes that somebody does something for the key.
-func (c *claim) touch(w *world) {
+// touch records that a request with the lock key is being sent.
+func (c *keyUse) touch(w *world) {
 	for _, m := range c.all() {
 		m.mu.Lock()
-		m.used, m.usedAt = time.Now(), w.book.now()
+		m.used, m.usedAt = time.Now(), w.oracle.now()
 		m.mu.Unlock()
 	}
 }

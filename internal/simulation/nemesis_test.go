@@ -10,38 +10,38 @@ import (
 )
 
 const (
-	// ttls of the clients go up to 5 s; pauses last from a tenth of the shortest to four of the longest.
+	// Clients use TTLs of 1 to 5 s, so pauses range from far below a TTL to four times the longest.
 	shortestPause = 100 * time.Millisecond
 	longestPause  = 20 * time.Second
-	// How long a machine without a process stays so, at most.
+	// The longest time that a crashed machine stays down.
 	longestDown = 8 * time.Second
 )
 
-// nemesis brings faults until the run is over, one or several at a time, and heals all now and then to see that the
-// cluster recovers (L2).
+// nemesis injects faults, one or several at a time, until the simulation ends. It regularly heals
+// all of them to check that the cluster recovers (L2).
 func (w *world) nemesis() {
 	for time.Now().Before(w.end) {
-		era := time.Now().Add(w.between(20*time.Second, 90*time.Second))
+		until := time.Now().Add(w.between(20*time.Second, 90*time.Second))
 		var faults sync.WaitGroup
-		for time.Now().Before(era) {
-			time.Sleep(w.between(200*time.Millisecond, w.o.pace))
+		for time.Now().Before(until) {
+			time.Sleep(w.between(200*time.Millisecond, w.opts.pace))
 			f := w.choose()
 			faults.Go(f)
-			if w.n(100) < 70 {
+			if w.intN(100) < 70 {
 				faults.Wait()
 			}
 		}
 		faults.Wait()
 		w.settle()
-		if w.n(3) == 0 {
-			w.stillLeader()
+		if w.intN(3) == 0 {
+			w.pausedLeader()
 			w.settle()
 		}
-		time.Sleep(w.between(time.Second, 15*time.Second)) // calm
+		time.Sleep(w.between(time.Second, 15*time.Second)) // a period without faults
 	}
 }
 
-// choose returns a random fault, weighted.
+// choose returns a random fault, by weight.
 func (w *world) choose() func() {
 	all := []struct {
 		weight int
@@ -49,16 +49,16 @@ func (w *world) choose() func() {
 	}{
 		{12, w.isolateOne},
 		{6, w.oneWay},
-		{6, w.halves},
+		{6, w.partitionMinority},
 		{5, w.ring},
 		{8, w.flap},
-		{8, w.badRoads},
+		{8, w.lossyNetwork},
 		{10, w.crashSome},
 		{4, w.crashAll},
 		{10, w.pauseOne},
 		{4, w.pauseAll},
 		{6, w.slowDisk},
-		{6, w.lateLeader},
+		{6, w.slowLeader},
 		{3, w.hungDisk},
 		{5, w.failingDisk},
 		{4, w.fullDisk},
@@ -70,7 +70,7 @@ func (w *world) choose() func() {
 	for _, x := range all {
 		sum += x.weight
 	}
-	at := w.n(sum)
+	at := w.intN(sum)
 	for _, x := range all {
 		if at -= x.weight; at < 0 {
 			return x.f
@@ -79,27 +79,27 @@ func (w *world) choose() func() {
 	return w.transfer
 }
 
-// victim is the leader half of the time.
+// victim returns the leader half of the time, and otherwise a random machine.
 func (w *world) victim() *machine {
-	if w.n(2) == 0 {
+	if w.intN(2) == 0 {
 		return w.leader()
 	}
 	return w.pick()
 }
 
-// rest lets a fault last for a while.
-func (w *world) rest() { time.Sleep(w.between(200*time.Millisecond, 8*time.Second)) }
+// letFaultLast sleeps for a random time.
+func (w *world) letFaultLast() { time.Sleep(w.between(200*time.Millisecond, 8*time.Second)) }
 
-// cut cuts the road in one direction for good, until it is mended.
+// cut blocks the link in one direction until restoreLink is called.
 func (w *world) cut(from, to *machine) {
-	r := road{cut: true, refused: w.n(2) == 0}
+	r := link{cut: true, refused: w.intN(2) == 0}
 	w.net.set(from.addr, to.addr, r)
 	if r.refused {
 		w.net.reset(from.addr, to.addr)
 	}
 }
 
-func (w *world) mend(from, to *machine) { w.net.set(from.addr, to.addr, road{}) }
+func (w *world) restoreLink(from, to *machine) { w.net.set(from.addr, to.addr, link{}) }
 
 func (w *world) both(a, b *machine, f func(from, to *machine)) { f(a, b); f(b, a) }
 
@@ -108,7 +108,7 @@ func (w *world) isolateOne() {
 	over := w.fault("isolate", "%s", m.name)
 	defer over()
 	defer w.partition(m)()
-	w.rest()
+	w.letFaultLast()
 }
 
 // partition cuts m off from all other machines until heal is called.
@@ -121,48 +121,49 @@ func (w *world) partition(m *machine) (heal func()) {
 		}
 	}
 	forAll(w.cut)
-	return func() { forAll(w.mend) }
+	return func() { forAll(w.restoreLink) }
 }
 
 func (w *world) oneWay() {
 	m := w.victim()
-	out := w.n(2) == 0
+	out := w.intN(2) == 0
 	over := w.fault("one-way", "%s, its own messages are lost: %v", m.name, out)
 	defer over()
 	for _, o := range w.machines {
 		switch {
-		case o == m || w.n(4) == 0:
+		case o == m || w.intN(4) == 0:
 		case out:
 			w.cut(m, o)
-			defer w.mend(m, o)
+			defer w.restoreLink(m, o)
 		default:
 			w.cut(o, m)
-			defer w.mend(o, m)
+			defer w.restoreLink(o, m)
 		}
 	}
-	w.rest()
+	w.letFaultLast()
 }
 
-func (w *world) halves() {
+func (w *world) partitionMinority() {
 	few := w.some(w.minority())
 	in := map[*machine]bool{}
 	for _, m := range few {
 		in[m] = true
 	}
-	over := w.fault("halves", "a minority with %s is apart", few[0].name)
+	over := w.fault("minority", "a minority with %s is partitioned", few[0].name)
 	defer over()
 	for i, a := range w.machines {
 		for _, b := range w.machines[i+1:] {
 			if in[a] != in[b] {
 				w.both(a, b, w.cut)
-				defer w.both(a, b, w.mend)
+				defer w.both(a, b, w.restoreLink)
 			}
 		}
 	}
-	w.rest()
+	w.letFaultLast()
 }
 
-// ring leaves every machine only its neighbours, of three only two roads.
+// ring leaves each machine connected only to its neighbours. Of three machines, it disconnects one
+// pair.
 func (w *world) ring() {
 	all := w.some(len(w.machines))
 	over := w.fault("ring", "begins with %s", all[0].name)
@@ -172,18 +173,18 @@ func (w *world) ring() {
 			far := k-i > 1 && (i != 0 || k != len(all)-1 || len(all) == 3)
 			if far {
 				w.both(a, all[k], w.cut)
-				defer w.both(a, all[k], w.mend)
+				defer w.both(a, all[k], w.restoreLink)
 			}
 		}
 	}
-	w.rest()
+	w.letFaultLast()
 }
 
 func (w *world) flap() {
 	m := w.victim()
 	over := w.fault("flap", "%s", m.name)
 	defer over()
-	for range 2 + w.n(8) {
+	for range 2 + w.intN(8) {
 		heal := w.partition(m)
 		time.Sleep(w.between(50*time.Millisecond, 1500*time.Millisecond))
 		heal()
@@ -191,36 +192,36 @@ func (w *world) flap() {
 	}
 }
 
-// badRoads loses, doubles and delays messages everywhere.
-func (w *world) badRoads() {
-	r := road{drop: float64(w.n(30)) / 100, twice: float64(w.n(20)) / 100, delay: w.between(time.Millisecond, 300*time.Millisecond)}
-	if w.n(4) == 0 {
+// lossyNetwork drops, duplicates and delays messages on all links.
+func (w *world) lossyNetwork() {
+	r := link{drop: float64(w.intN(30)) / 100, duplicate: float64(w.intN(20)) / 100, delay: w.between(time.Millisecond, 300*time.Millisecond)}
+	if w.intN(4) == 0 {
 		r.delay = w.between(time.Millisecond, 2*time.Second)
 	}
-	over := w.fault("bad roads", "%.0f %% lost, %.0f %% twice, up to %v late", 100*r.drop, 100*r.twice, r.delay)
+	over := w.fault("lossy network", "%.0f %% lost, %.0f %% duplicated, up to %v late", 100*r.drop, 100*r.duplicate, r.delay)
 	defer over()
 	for _, a := range w.machines {
 		for _, b := range w.machines {
 			if a != b {
 				w.net.set(a.addr, b.addr, r)
-				defer w.mend(a, b)
+				defer w.restoreLink(a, b)
 			}
 		}
 	}
-	w.rest()
+	w.letFaultLast()
 }
 
-// down ends the process of m, and starts another after a while.
-func (w *world) down(m *machine, for_ time.Duration) {
-	l, _ := m.now()
+// down kills the process of m, and restarts it after a while.
+func (w *world) down(m *machine, downtime time.Duration) {
+	l, _ := m.current()
 	w.kill(l, errors.New("killed"))
-	time.Sleep(for_)
+	time.Sleep(downtime)
 	w.revive(m)
 }
 
-// revive starts a process on m if none runs.
+// revive starts a process on m unless one is running.
 func (w *world) revive(m *machine) {
-	if l, _ := m.now(); l.isDead() {
+	if l, _ := m.current(); l.isDead() {
 		w.start(m)
 	}
 }
@@ -228,7 +229,7 @@ func (w *world) revive(m *machine) {
 func (w *world) crashSome() {
 	var ends sync.WaitGroup
 	var over []func()
-	victims := w.some(1 + w.n(w.minority()))
+	victims := w.some(1 + w.intN(w.minority()))
 	victims[0] = w.victim()
 	for _, m := range victims {
 		over = append(over, w.fault("crash", "%s", m.name))
@@ -245,7 +246,7 @@ func (w *world) crashAll() {
 	defer over()
 	var ends sync.WaitGroup
 	for _, m := range w.machines {
-		l, _ := m.now()
+		l, _ := m.current()
 		w.kill(l, errors.New("killed"))
 	}
 	for _, m := range w.machines {
@@ -258,9 +259,9 @@ func (w *world) crashAll() {
 }
 
 func (w *world) pause(m *machine) {
-	l, _ := m.now()
+	l, _ := m.current()
 	d := w.between(shortestPause, time.Second)
-	if w.n(3) == 0 {
+	if w.intN(3) == 0 {
 		d = w.between(time.Second, longestPause)
 	}
 	over := w.fault("pause", "%s for %v", m.name, d)
@@ -270,28 +271,29 @@ func (w *world) pause(m *machine) {
 	l.unfreeze()
 }
 
-// stillLeader has the leader stand still while all else is well, with its connections. Whoever asks another node waits for an election, and not for
-// that one's answer. An election may fail once, when two nodes begin one in the same moment.
-func (w *world) stillLeader() {
-	w.net.awaitLate() // what bad roads still bring would pass for a sign of the leader
+// pausedLeader pauses the leader of a healthy cluster, leaving its connections open. Requests to
+// other nodes must wait only for an election, not for the leader. The bound allows for one split
+// vote.
+func (w *world) pausedLeader() {
+	w.net.awaitDelayed() // a delayed message would pass for a sign of life from the leader
 	m := w.leader()
-	over := w.fault("still leader", "%s", m.name)
+	over := w.fault("paused leader", "%s", m.name)
 	defer over()
-	for _, o := range w.machines { // one that has just started and lacks what the others have is not well
+	for _, o := range w.machines { // let nodes that have just restarted catch up
 		if n := w.serving(o); n != nil {
-			ctx, cancel := within(patience)
+			ctx, cancel := within(clientTimeout)
 			_ = n.Read(ctx, func(*locktable.Table, locktable.Time) {})
 			cancel()
 		}
 	}
-	l, _ := m.now()
+	l, _ := m.current()
 	l.freeze()
 	defer l.unfreeze()
-	bound := w.o.timing.Election*9/2 + 200*time.Millisecond
+	bound := w.opts.timing.Election*9/2 + 200*time.Millisecond
 	for begin := time.Now(); time.Since(begin) < 8*time.Second; time.Sleep(w.between(time.Millisecond, 100*time.Millisecond)) {
 		o, asked := w.other(m), time.Now()
-		if n := w.serving(o); n == nil || !w.writes(n) || time.Since(asked) > bound {
-			w.violated("L2", "%s has not written anything for %v while %s stood still", o.name, time.Since(asked), m.name)
+		if n := w.serving(o); n == nil || !w.canWrite(n) || time.Since(asked) > bound {
+			w.violated("L2", "%s has not written anything for %v while %s was paused", o.name, time.Since(asked), m.name)
 			return
 		}
 	}
@@ -312,18 +314,19 @@ func (w *world) slowDisk() {
 	slow := w.between(10*time.Millisecond, 2*time.Second)
 	over := w.fault("slow disk", "%s, up to %v", m.name, slow)
 	defer over()
-	_, d := m.now()
+	_, d := m.current()
 	d.change(func() { d.slow = slow })
-	w.rest()
-	if w.n(3) == 0 {
+	w.letFaultLast()
+	if w.intN(3) == 0 {
 		w.down(m, w.between(50*time.Millisecond, longestDown))
 	}
 	d.change(func() { d.slow = 0 })
 }
 
-// lateLeader lets a leader write slowly while a minority is apart, and crash. Then those who have written its newest entries are apart, and it has
-// to go on with those who have not: what it had acknowledged must be on its own disk.
-func (w *world) lateLeader() {
+// slowLeader slows down the leader's disk while a minority is partitioned, and then crashes the
+// leader. The followers that have its latest entries are partitioned next, so it must continue with
+// those that do not. Everything that it acknowledged must therefore be on its own disk.
+func (w *world) slowLeader() {
 	m := w.leader()
 	slow := w.between(100*time.Millisecond, 2*time.Second)
 	var behind, ahead []*machine
@@ -336,9 +339,9 @@ func (w *world) lateLeader() {
 			ahead = append(ahead, o)
 		}
 	}
-	over := w.fault("late leader", "%s writes up to %v late, without %s, and then with it", m.name, slow, behind[0].name)
+	over := w.fault("slow leader", "%s writes up to %v late, without %s, and then with it", m.name, slow, behind[0].name)
 	defer over()
-	apart := func(some []*machine, f func(from, to *machine)) {
+	forEachLink := func(some []*machine, f func(from, to *machine)) {
 		for _, a := range some {
 			for _, b := range w.machines {
 				if a != b {
@@ -347,32 +350,33 @@ func (w *world) lateLeader() {
 			}
 		}
 	}
-	_, d := m.now()
+	_, d := m.current()
 	d.change(func() { d.slow = slow })
-	defer d.change(func() { d.slow = 0 }) // the crash below mends the disk only if a process runs
-	apart(behind, w.cut)
+	// the crash below resets the disk only if a process is running
+	defer d.change(func() { d.slow = 0 })
+	forEachLink(behind, w.cut)
 	time.Sleep(w.between(500*time.Millisecond, 5*time.Second))
-	apart(behind, w.mend)
-	apart(ahead, w.cut)
+	forEachLink(behind, w.restoreLink)
+	forEachLink(ahead, w.cut)
 	w.down(m, w.between(50*time.Millisecond, time.Second))
-	w.rest()
-	apart(ahead, w.mend)
+	w.letFaultLast()
+	forEachLink(ahead, w.restoreLink)
 }
 
-// hungDisk ends when the process has noticed it.
+// hungDisk hangs a disk until the process notices and exits.
 func (w *world) hungDisk() {
 	m := w.victim()
 	over := w.fault("hung disk", "%s", m.name)
 	defer over()
-	l, d := m.now()
+	l, d := m.current()
 	d.change(func() { d.hangs = true })
 	select {
 	case <-l.dead:
 	case <-time.After(2 * hangTimeout):
 		d.change(func() {
 			d.hangs = false
-			if len(d.pending) > 0 && time.Since(d.pending[0].began) > hangTimeout*5/4 {
-				w.violated("T19", "%s goes on with a disk that hangs", m.name)
+			if len(d.pending) > 0 && time.Since(d.pending[0].started) > hangTimeout*5/4 {
+				w.violated("hung disk", "%s keeps running with a disk that hangs", m.name)
 			}
 		})
 	}
@@ -380,12 +384,12 @@ func (w *world) hungDisk() {
 	w.revive(m)
 }
 
-// failingDisk fails one write; the process must end (T16).
+// failingDisk fails one write, after which the process must exit.
 func (w *world) failingDisk() {
 	m := w.victim()
 	over := w.fault("failing disk", "%s", m.name)
 	defer over()
-	l, d := m.now()
+	l, d := m.current()
 	before := 0
 	d.change(func() { d.broken, before = true, d.failed })
 	select {
@@ -394,7 +398,7 @@ func (w *world) failingDisk() {
 		used := false
 		d.change(func() { used, d.broken = d.failed > before, false })
 		if used && !l.isDead() {
-			w.violated("T16", "%s goes on after a write has failed", m.name)
+			w.violated("failed write", "%s keeps running after a write has failed", m.name)
 		}
 	}
 	time.Sleep(w.between(50*time.Millisecond, longestDown))
@@ -405,9 +409,9 @@ func (w *world) fullDisk() {
 	m := w.victim()
 	over := w.fault("full disk", "%s", m.name)
 	defer over()
-	_, d := m.now()
+	_, d := m.current()
 	d.change(func() { d.full = true })
-	w.rest()
+	w.letFaultLast()
 	d.change(func() { d.full = false })
 }
 
@@ -417,7 +421,7 @@ func (w *world) transfer() {
 	defer over()
 	if n := w.serving(m); n != nil {
 		to := ""
-		if w.n(2) == 0 {
+		if w.intN(2) == 0 {
 			to = w.pick().name
 		}
 		if err := n.Transfer(to); err == nil {
@@ -427,14 +431,14 @@ func (w *world) transfer() {
 }
 
 func (w *world) serving(m *machine) *node.Node {
-	l, _ := m.now()
-	if l == nil || l.isDead() || l.thaw(nil) != nil {
+	l, _ := m.current()
+	if l == nil || l.isDead() || l.awaitRunning(nil) != nil {
 		return nil
 	}
 	return l.running()
 }
 
-// change does f to the disk.
+// change calls f with the disk locked.
 func (d *disk) change(f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

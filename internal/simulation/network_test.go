@@ -15,35 +15,35 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// road is how messages fare from one machine to another, in one direction.
-type road struct {
-	cut     bool          // nothing gets through, and nobody is told
-	refused bool          // with cut: the sender learns at once that nothing was delivered
-	drop    float64       // share that is lost
-	twice   float64       // share that arrives a second time, later
-	delay   time.Duration // the most that is added to a message's way
+// link describes the faults between two machines, in one direction.
+type link struct {
+	cut       bool          // all messages are lost
+	refused   bool          // with cut, the sender gets an error at once
+	drop      float64       // the fraction of messages that are lost
+	duplicate float64       // the fraction of messages that are duplicated
+	delay     time.Duration // the maximum added latency
 }
 
 const (
-	// How long the sender of one of Raft's messages waits for an answer, as over TCP.
-	rpcPatience = 2 * time.Second
-	// How late the second copy of a message may come.
-	twiceWithin = 3 * time.Second
+	// How long a Raft RPC waits for its response, as in the real transport.
+	rpcTimeout = 2 * time.Second
+	// The maximum delay of a duplicate.
+	maxDuplicateDelay = 3 * time.Second
 )
 
-var errLost = errors.New("no answer came")
+var errLost = errors.New("no response")
 
-// network carries messages between the machines. Faults are set per direction.
+// network carries messages between the machines.
 type network struct {
 	count *counters
 
 	mu    sync.Mutex // guards all below
 	rand  *rand.Rand
-	roads map[[2]string]road
-	ends  map[string]*end // by address, of the processes that run
-	// How often a process was told that another one has its snapshot.
+	links map[[2]string]link
+	ends  map[string]*endpoint // of the running processes, by address
+	// How often each snapshot has been installed successfully.
 	installed map[installation]int
-	arrived   time.Time // by then all is there that was sent until now
+	arrived   time.Time // when the last message in flight arrives
 
 	// For scripted scenarios.
 	dropAppendsTo string // this address gets heartbeats, but no other AppendEntries requests
@@ -57,45 +57,45 @@ func (w *network) update(f func()) {
 	f()
 }
 
-// installation is the snapshot up to entry index on its way between two processes.
+// installation identifies the transfer of the snapshot at index between two processes.
 type installation struct {
-	from, to *life
+	from, to *process
 	index    uint64
 }
 
 func newNetwork(seed uint64, c *counters) *network {
 	return &network{
-		count: c, rand: rand.New(rand.NewPCG(seed, 11)), roads: map[[2]string]road{}, ends: map[string]*end{},
+		count: c, rand: rand.New(rand.NewPCG(seed, 11)), links: map[[2]string]link{}, ends: map[string]*endpoint{},
 		installed: map[installation]int{},
 	}
 }
 
-// set changes the road between two addresses, in that direction.
-func (w *network) set(from, to string, r road) {
+// set configures the link from one address to another.
+func (w *network) set(from, to string, r link) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.roads[[2]string{from, to}] = r
+	w.links[[2]string{from, to}] = r
 }
 
-// heal makes all roads good.
+// heal removes all network faults.
 func (w *network) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	clear(w.roads)
+	clear(w.links)
 }
 
-// fate is what becomes of one message.
-type fate struct {
-	to             *end
-	lost, refused  bool
-	delay, another time.Duration // another: when a second copy arrives; 0: none does
+// delivery is the network's decision about one message.
+type delivery struct {
+	to                    *endpoint
+	lost, refused         bool
+	delay, duplicateDelay time.Duration // the second is the delay of a duplicate, or 0
 }
 
-func (w *network) fate(from, to string) fate {
+func (w *network) route(from, to string) delivery {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	r := w.roads[[2]string{from, to}]
-	f := fate{to: w.ends[to], delay: 100*time.Microsecond + time.Duration(w.rand.Int64N(int64(time.Millisecond)))}
+	r := w.links[[2]string{from, to}]
+	f := delivery{to: w.ends[to], delay: 100*time.Microsecond + time.Duration(w.rand.Int64N(int64(time.Millisecond)))}
 	if r.delay > 0 {
 		f.delay += time.Duration(w.rand.Int64N(int64(r.delay)))
 		w.count.add("delayed messages", 1)
@@ -109,44 +109,44 @@ func (w *network) fate(from, to string) fate {
 	case r.drop > 0 && w.rand.Float64() < r.drop:
 		f.lost = true
 		w.count.add("dropped messages", 1)
-	case r.twice > 0 && w.rand.Float64() < r.twice:
-		f.another = time.Duration(w.rand.Int64N(int64(twiceWithin)))
-		w.count.add("doubled messages", 1)
+	case r.duplicate > 0 && w.rand.Float64() < r.duplicate:
+		f.duplicateDelay = time.Duration(w.rand.Int64N(int64(maxDuplicateDelay)))
+		w.count.add("duplicated messages", 1)
 	}
-	if at := time.Now().Add(max(f.delay, f.another)); at.After(w.arrived) {
+	if at := time.Now().Add(max(f.delay, f.duplicateDelay)); at.After(w.arrived) {
 		w.arrived = at
 	}
 	return f
 }
 
-// awaitLate returns when all has arrived that was sent until now, as long as it was on its way.
-func (w *network) awaitLate() {
+// awaitDelayed waits until all messages in flight have arrived.
+func (w *network) awaitDelayed() {
 	w.mu.Lock()
 	at := w.arrived
 	w.mu.Unlock()
 	time.Sleep(time.Until(at))
 }
 
-// end is a process's end of the network: its node.Transport and its raft.Transport.
-type end struct {
-	net   *network
-	life  *life
-	addr  string
-	hooks node.Hooks
-	rpcs  chan raft.RPC
+// endpoint is a process's node.Transport and raft.Transport.
+type endpoint struct {
+	net     *network
+	process *process
+	addr    string
+	hooks   node.Hooks
+	rpcs    chan raft.RPC
 
 	mu        sync.Mutex // guards heartbeat
 	heartbeat func(raft.RPC)
 }
 
 var (
-	_ node.Transport   = (*end)(nil)
-	_ raft.WithPreVote = (*end)(nil)
+	_ node.Transport   = (*endpoint)(nil)
+	_ raft.WithPreVote = (*endpoint)(nil)
 )
 
-func (w *network) listen(l *life, addr string) func(node.Hooks) (node.Transport, error) {
+func (w *network) listen(l *process, addr string) func(node.Hooks) (node.Transport, error) {
 	return func(h node.Hooks) (node.Transport, error) {
-		e := &end{net: w, life: l, addr: addr, hooks: h, rpcs: make(chan raft.RPC)}
+		e := &endpoint{net: w, process: l, addr: addr, hooks: h, rpcs: make(chan raft.RPC)}
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if l.isDead() {
@@ -157,12 +157,12 @@ func (w *network) listen(l *life, addr string) func(node.Hooks) (node.Transport,
 	}
 }
 
-// unplug takes the process out of the network. The others learn that their connections with it have ended.
-func (w *network) unplug(l *life, addr string) {
+// unplug removes a process from the network and closes its connections.
+func (w *network) unplug(l *process, addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.ends[addr]
-	if e == nil || e.life != l {
+	if e == nil || e.process != l {
 		return
 	}
 	delete(w.ends, addr)
@@ -171,7 +171,7 @@ func (w *network) unplug(l *life, addr string) {
 	}
 }
 
-// reset ends the connections between two addresses, which may get new ones.
+// reset closes the connections between two addresses. New ones can be opened.
 func (w *network) reset(from, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -181,64 +181,64 @@ func (w *network) reset(from, to string) {
 	}
 }
 
-// hangUp tells the process that its connection with another one has ended.
-func (e *end) hangUp(with *end) {
+// hangUp tells the process that its connection with another one has closed.
+func (e *endpoint) hangUp(with *endpoint) {
 	time.Sleep(time.Millisecond)
-	if e.life.thaw(nil) == nil {
+	if e.process.awaitRunning(nil) == nil {
 		e.hooks.Ended(with.hooks.Self())
 	}
 }
 
-func (e *end) Raft(hclog.Logger) raft.Transport { return e }
-func (e *end) Addr() string                     { return e.addr }
-func (e *end) Recheck()                         {}
-func (e *end) Close() error                     { e.net.unplug(e.life, e.addr); return nil }
+func (e *endpoint) Raft(hclog.Logger) raft.Transport { return e }
+func (e *endpoint) Addr() string                     { return e.addr }
+func (e *endpoint) Recheck()                         {}
+func (e *endpoint) Close() error                     { e.net.unplug(e.process, e.addr); return nil }
 
-// Call carries a request to the node at addr. What is lost, either way, has an unknown outcome after a while; only what was
-// refused is known not to have been delivered.
-func (e *end) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	if err := e.life.thaw(ctx.Done()); err != nil {
+// Call sends a request to the node at addr. If the request or the response is lost, the call times
+// out with an unknown outcome. Only a refused connection is known to have had no effect.
+func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
+	if err := e.process.awaitRunning(ctx.Done()); err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrNotDelivered, err)
 	}
-	f := e.net.fate(e.addr, addr)
+	f := e.net.route(e.addr, addr)
 	if f.refused {
 		return nil, fmt.Errorf("%w: connection refused", node.ErrNotDelivered)
 	}
-	type answer struct {
+	type response struct {
 		data []byte
 		err  error
 	}
-	got := make(chan answer, 2)
+	got := make(chan response, 2)
 	serve := func(after time.Duration) {
 		time.Sleep(after)
-		if f.to.life.thaw(nil) != nil {
+		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		a := answer{}
+		a := response{}
 		self := e.hooks.Self()
 		if err := f.to.hooks.Admit(self, self.ClusterID == ""); err != nil {
 			a.err = fmt.Errorf("%w: %w", node.ErrRefusedByPeer, err)
 		} else {
 			a.data, a.err = f.to.hooks.Handle(ctx, self, slices.Clone(request))
 		}
-		if f.to.life.thaw(nil) != nil {
+		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		back := e.net.fate(f.to.addr, e.addr)
+		back := e.net.route(f.to.addr, e.addr)
 		if back.lost {
-			e.net.count.add("lost answers", 1)
+			e.net.count.add("lost responses", 1)
 			return
 		}
 		time.Sleep(back.delay)
 		got <- a
 	}
 	if !f.lost {
-		// A connection does not double a request, but one may come so late that its repetition has been answered.
-		go serve(max(f.delay, f.another))
+		// TCP does not duplicate a request, but can delay it until after its retry.
+		go serve(max(f.delay, f.duplicateDelay))
 	}
 	select {
 	case a := <-got:
-		if err := e.life.thaw(ctx.Done()); err != nil {
+		if err := e.process.awaitRunning(ctx.Done()); err != nil {
 			return nil, err
 		}
 		var unsound bool
@@ -248,12 +248,12 @@ func (e *end) Call(ctx context.Context, addr string, request []byte) ([]byte, er
 		return a.data, a.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", errLost, ctx.Err())
-	case <-e.life.dead:
+	case <-e.process.dead:
 		return nil, errDead
-	case <-f.to.life.dead:
+	case <-f.to.process.dead:
 		time.Sleep(time.Millisecond)
 		select {
-		case a := <-got: // it was on its way already
+		case a := <-got: // the response was already in flight
 			return a.data, a.err
 		default:
 			return nil, errLost
@@ -261,26 +261,26 @@ func (e *end) Call(ctx context.Context, addr string, request []byte) ([]byte, er
 	}
 }
 
-// What Raft needs.
+// The methods of raft.Transport follow.
 
-func (e *end) Consumer() <-chan raft.RPC     { return e.rpcs }
-func (e *end) LocalAddr() raft.ServerAddress { return raft.ServerAddress(e.addr) }
+func (e *endpoint) Consumer() <-chan raft.RPC     { return e.rpcs }
+func (e *endpoint) LocalAddr() raft.ServerAddress { return raft.ServerAddress(e.addr) }
 
-func (e *end) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
-func (e *end) DecodePeer(b []byte) raft.ServerAddress                  { return raft.ServerAddress(b) }
+func (e *endpoint) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
+func (e *endpoint) DecodePeer(b []byte) raft.ServerAddress                  { return raft.ServerAddress(b) }
 
-func (e *end) SetHeartbeatHandler(f func(raft.RPC)) {
+func (e *endpoint) SetHeartbeatHandler(f func(raft.RPC)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.heartbeat = f
 }
 
-// AppendEntriesPipeline is not supported, as in the real channel with one message in flight.
-func (e *end) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+// AppendEntriesPipeline is not supported, as in the real transport.
+func (e *endpoint) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-func (e *end) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (e *endpoint) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	var drop bool
 	if e.net.update(func() { drop = e.net.dropAppendsTo == string(to) }); drop && args.LeaderCommitIndex != 0 {
 		return errLost
@@ -288,19 +288,19 @@ func (e *end) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.A
 	return send(e, to, func() any { return copyAppend(args) }, resp, true)
 }
 
-func (e *end) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (e *endpoint) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	return send(e, to, func() any { a := *args; return &a }, resp, true)
 }
 
-func (e *end) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (e *endpoint) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return send(e, to, func() any { a := *args; return &a }, resp, true)
 }
 
-func (e *end) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (e *endpoint) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return send(e, to, func() any { a := *args; return &a }, resp, true)
 }
 
-// copyAppend copies what the two sides must not share.
+// copyAppend makes a deep copy, so that sender and receiver share no memory.
 func copyAppend(a *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	c := *a
 	c.Entries = make([]*raft.Log, len(a.Entries))
@@ -312,12 +312,12 @@ func copyAppend(a *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	return &c
 }
 
-// send carries one of Raft's messages and its answer. A message may arrive twice; nobody reads the second answer.
-func send[R any](e *end, to raft.ServerAddress, message func() any, resp *R, mayDouble bool) error {
-	if err := e.life.thaw(nil); err != nil {
+// send performs a Raft RPC. The request may be duplicated, and the second response is discarded.
+func send[R any](e *endpoint, to raft.ServerAddress, message func() any, resp *R, mayDuplicate bool) error {
+	if err := e.process.awaitRunning(nil); err != nil {
 		return err
 	}
-	f := e.net.fate(e.addr, string(to))
+	f := e.net.route(e.addr, string(to))
 	if f.refused {
 		return errors.New("connection refused")
 	}
@@ -325,11 +325,11 @@ func send[R any](e *end, to raft.ServerAddress, message func() any, resp *R, may
 	if !f.lost {
 		m := message()
 		go e.deliver(f, f.delay, raft.RPC{Command: m}, got)
-		if f.another > 0 && mayDouble {
-			go e.deliver(f, f.another, raft.RPC{Command: m}, make(chan raft.RPCResponse, 2))
+		if f.duplicateDelay > 0 && mayDuplicate {
+			go e.deliver(f, f.duplicateDelay, raft.RPC{Command: m}, make(chan raft.RPCResponse, 2))
 		}
 	}
-	r, err := e.await(got, f.to.life, rpcPatience)
+	r, err := e.await(got, f.to.process, rpcTimeout)
 	if err != nil {
 		return err
 	}
@@ -337,13 +337,13 @@ func send[R any](e *end, to raft.ServerAddress, message func() any, resp *R, may
 	return nil
 }
 
-// await waits for an answer. The connection breaks when the other process ends.
-func (e *end) await(got <-chan raft.RPCResponse, to *life, patience time.Duration) (any, error) {
-	t := time.NewTimer(patience)
+// await waits for a response. It fails if either process exits.
+func (e *endpoint) await(got <-chan raft.RPCResponse, to *process, clientTimeout time.Duration) (any, error) {
+	t := time.NewTimer(clientTimeout)
 	defer t.Stop()
 	select {
 	case r := <-got:
-		if err := e.life.thaw(nil); err != nil {
+		if err := e.process.awaitRunning(nil); err != nil {
 			return nil, err
 		}
 		return r.Response, r.Error
@@ -352,45 +352,46 @@ func (e *end) await(got <-chan raft.RPCResponse, to *life, patience time.Duratio
 	case <-to.dead:
 		time.Sleep(time.Millisecond)
 		return nil, errLost
-	case <-e.life.dead:
+	case <-e.process.dead:
 		return nil, errDead
 	}
 }
 
-// deliver hands a message to the other side and brings the answer back.
-func (e *end) deliver(f fate, after time.Duration, rpc raft.RPC, got chan<- raft.RPCResponse) {
+// deliver passes a message to the receiver and carries the response back.
+func (e *endpoint) deliver(f delivery, after time.Duration, rpc raft.RPC, got chan<- raft.RPCResponse) {
 	time.Sleep(after)
-	if f.to.life.thaw(nil) != nil {
+	if f.to.process.awaitRunning(nil) != nil {
 		return
 	}
-	answer := make(chan raft.RPCResponse, 1)
-	rpc.RespChan = answer
+	response := make(chan raft.RPCResponse, 1)
+	rpc.RespChan = response
 	if h := f.to.heartbeatFor(rpc.Command); h != nil {
 		h(rpc)
 	} else {
 		select {
 		case f.to.rpcs <- rpc:
-		case <-f.to.life.dead:
+		case <-f.to.process.dead:
 			return
 		}
 	}
 	select {
-	case r := <-answer:
-		if f.to.life.thaw(nil) != nil {
+	case r := <-response:
+		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		back := e.net.fate(f.to.addr, e.addr)
+		back := e.net.route(f.to.addr, e.addr)
 		if back.lost {
 			return
 		}
 		time.Sleep(back.delay)
 		got <- r
-	case <-f.to.life.dead:
+	case <-f.to.process.dead:
 	}
 }
 
-// heartbeatFor returns the fast way for a message that is a mere heartbeat, as the real transport knows it, or nil.
-func (e *end) heartbeatFor(m any) func(raft.RPC) {
+// heartbeatFor returns the heartbeat handler if the real transport would use it for m, and nil
+// otherwise.
+func (e *endpoint) heartbeatFor(m any) func(raft.RPC) {
 	a, ok := m.(*raft.AppendEntriesRequest)
 	if !ok || a.PrevLogEntry != 0 || a.PrevLogTerm != 0 || len(a.Entries) > 0 || a.LeaderCommitIndex != 0 {
 		return nil

@@ -12,11 +12,12 @@ import (
 
 const (
 	permitUsers = 4
-	// How many permits clients say that there are, and the most that a limit allows.
-	permitsSaid, permitsMost = 5, 6
+	// The semaphore size that clients request, and the largest that the operator sets.
+	requestedPermits, maxPermits = 5, 6
 )
 
-// permits are what clients believed to hold of semaphores by weight, as they were told.
+// permits is a workload for weighted semaphores. It records the permits that clients considered
+// theirs.
 type permits struct {
 	mu    sync.Mutex // guards holds
 	holds []permitHold
@@ -28,24 +29,24 @@ type permitHold struct {
 	from, until time.Time
 }
 
-// begin lets clients use permits, and an operator change how many there are.
+// begin starts the clients, and an operator who changes the limit.
 func (p *permits) begin(w *world, users *sync.WaitGroup) {
 	for i := range permitUsers {
 		c := w.newClient(60 + i)
 		users.Go(func() { p.use(c) })
 	}
-	users.Go(w.newClient(59).limit)
+	users.Go(w.newClient(59).changeLimits)
 }
 
-// lockOfPermits is the semaphore that all use at present. The other judges take it for one by its first letter.
-func (c *client) lockOfPermits() string { return c.lock("sw", 1) }
+// semaphoreName returns the current semaphore. The other checks recognise it by its first letter.
+func (c *client) semaphoreName() string { return c.lock("sw", 1) }
 
-// limit sets limits.
-func (c *client) limit() {
+// changeLimits sets random limits.
+func (c *client) changeLimits() {
 	for time.Now().Before(c.end) {
 		c.sleep(time.Second, 20*time.Second)
-		ctx, cancel := within(patience)
-		r, _ := c.propose(ctx, c.pick(), command.FromPutLimit(&command.PutLimit{Name: c.lockOfPermits(), Slots: uint32(4 + c.rand.IntN(permitsMost-3))}))
+		ctx, cancel := within(clientTimeout)
+		r, _ := c.propose(ctx, c.pick(), command.FromPutLimit(&command.PutLimit{Name: c.semaphoreName(), Slots: uint32(4 + c.rand.IntN(maxPermits-3))}))
 		cancel()
 		if r.err == nil && r.out.Code == locktable.Done {
 			c.count.add("limits set", 1)
@@ -53,25 +54,25 @@ func (c *client) limit() {
 	}
 }
 
-// use takes permits, works, and gives them back, or dies.
+// use acquires permits, works, and releases them or dies.
 func (p *permits) use(c *client) {
 	for time.Now().Before(c.end) {
 		c.sleep(0, time.Second)
-		ttl := c.time(time.Second, 4*time.Second)
+		ttl := c.duration(time.Second, 4*time.Second)
 		a := &command.Acquire{
-			Name: c.lockOfPermits(), Key: c.key(), Ttl: int64(ttl), Slots: permitsSaid, Take: uint32(1 + c.rand.IntN(4)), Wait: int64(c.time(0, 8*time.Second)),
+			Name: c.semaphoreName(), Key: c.key(), Ttl: int64(ttl), Slots: requestedPermits, Take: uint32(1 + c.rand.IntN(4)), Wait: int64(c.duration(0, 8*time.Second)),
 		}
 		a.Owner = a.Key
-		ctx, cancel := within(time.Duration(a.Wait) + patience)
+		ctx, cancel := within(time.Duration(a.Wait) + clientTimeout)
 		r, _ := c.acquire(ctx, c.pick(), a, node.Policy{})
 		cancel()
 		if r.err != nil || r.out.Code != locktable.Granted {
-			continue // what was granted all the same comes back by its lifetime
+			continue // a grant that happened anyway expires
 		}
 		if n := r.out.Permits.Numbers.Len(); n != int(a.Take) {
-			c.violated("S1", "%s took %d permits of %s, and was told of %d", a.Key, a.Take, a.Name, n)
+			c.violated("S1", "%s took %d permits of %s, but got %d", a.Key, a.Take, a.Name, n)
 		}
-		// The answer may be old: a renewal says that the hold is still there.
+		// The response may have been delayed, so a renewal confirms the lease.
 		sent := time.Now()
 		ctx, cancel = within(ttl)
 		renewed, _ := c.propose(ctx, c.pick(), command.FromRenew(&command.Renew{Name: a.Name, Key: a.Key}))
@@ -80,38 +81,39 @@ func (p *permits) use(c *client) {
 		if renewed.err != nil || renewed.out.Code != locktable.Renewed || !h.until.After(h.from) {
 			continue
 		}
-		c.count.add("holds of permits", 1)
+		c.count.add("semaphore leases", 1)
 		dies := c.chance(20)
 		if !dies {
-			time.Sleep(c.time(0, time.Until(h.until)))
+			time.Sleep(c.duration(0, time.Until(h.until)))
 			h.until = time.Now()
 		}
 		p.mu.Lock()
 		p.holds = append(p.holds, h)
 		p.mu.Unlock()
 		if !dies {
-			ctx, cancel := within(patience)
+			ctx, cancel := within(clientTimeout)
 			c.propose(ctx, c.pick(), command.FromRelease(&command.Release{Name: a.Name, Key: a.Key}))
 			cancel()
 		}
 	}
 }
 
-// judge judges that at no time two clients believed to have one permit, nor all together more than there ever were.
-func (p *permits) judge(w *world) {
+// verify checks that no two clients ever held the same permit, and that together they never
+// exceeded the largest limit.
+func (p *permits) verify(w *world) {
 	for i, h := range p.holds {
 		taken := len(h.numbers)
 		for k, o := range p.holds {
 			if i == k || o.lock != h.lock || o.from.After(h.from) || !o.until.After(h.from) {
-				continue // it does not hold when h begins
+				continue // it was not held when h began
 			}
 			taken += len(o.numbers)
 			if slices.ContainsFunc(h.numbers, func(n uint32) bool { return slices.Contains(o.numbers, n) }) {
 				w.violated("S1", "two clients hold one permit of %s: %v and %v", h.lock, h.numbers, o.numbers)
 			}
 		}
-		if taken > permitsMost {
-			w.violated("S1", "%d permits of %s are held at a time, and there never were more than %d", taken, h.lock, permitsMost)
+		if taken > maxPermits {
+			w.violated("S1", "%d permits of %s are held at a time, and the limit never exceeded %d", taken, h.lock, maxPermits)
 		}
 	}
 }

@@ -15,20 +15,20 @@ const (
 	poolSize  = 3
 )
 
-// pools are what clients were granted of some locks that they take by name, or any of.
+// pools is a workload in which clients acquire locks of a pool, either by name or any of them.
 type pools struct {
 	mu    sync.Mutex // guards holds
 	holds []poolHold
 }
 
-// poolHold is a time in which a client believed to hold a lock.
+// poolHold is a period in which a client treated its lease as valid.
 type poolHold struct {
 	lock        string
 	token       uint64
 	from, until time.Time
 }
 
-// begin lets clients use a pool.
+// begin starts the clients.
 func (p *pools) begin(w *world, users *sync.WaitGroup) {
 	for i := range poolUsers {
 		c := w.newClient(80 + i)
@@ -36,11 +36,11 @@ func (p *pools) begin(w *world, users *sync.WaitGroup) {
 	}
 }
 
-// use takes one or two locks of the pool, or one by its name, and gives them back, or forgets to.
+// use acquires one or two locks of the pool, or one by name, and usually releases them.
 func (p *pools) use(c *client) {
 	for time.Now().Before(c.end) {
 		c.sleep(0, time.Second)
-		a := &command.Acquire{Key: c.key(), Ttl: int64(c.time(2*time.Second, 6*time.Second)), Wait: int64(c.time(0, 15*time.Second))}
+		a := &command.Acquire{Key: c.key(), Ttl: int64(c.duration(2*time.Second, 6*time.Second)), Wait: int64(c.duration(0, 15*time.Second))}
 		a.Owner = a.Key
 		generation := c.lock("", 1)
 		for i := range poolSize {
@@ -52,7 +52,7 @@ func (p *pools) use(c *client) {
 			a.Name, a.Set = a.Set[c.rand.IntN(poolSize)].GetName(), nil
 		}
 		sent := time.Now()
-		ctx, cancel := within(time.Duration(a.Wait) + patience)
+		ctx, cancel := within(time.Duration(a.Wait) + clientTimeout)
 		got, _ := c.acquire(ctx, c.pick(), a, node.Policy{})
 		cancel()
 		if got.err != nil || got.out.Code != locktable.Granted {
@@ -65,9 +65,9 @@ func (p *pools) use(c *client) {
 		}
 		p.note(c, a, got.out, from, until)
 		if c.chance(10) {
-			continue // its lifetime ends
+			continue // the lease expires
 		}
-		ctx, cancel = within(patience)
+		ctx, cancel = within(clientTimeout)
 		c.propose(ctx, c.pick(), command.FromRelease(&command.Release{Key: a.Key}))
 		cancel()
 	}
@@ -82,7 +82,7 @@ func (p *pools) note(c *client, a *command.Acquire, o locktable.Outcome, from, u
 		c.count.add("locks of a pool", len(names))
 	}
 	if !from.Before(until) {
-		return // the answer came too late to believe in it
+		return // the lease had ended before the response arrived
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,8 +91,8 @@ func (p *pools) note(c *client, a *command.Acquire, o locktable.Outcome, from, u
 	}
 }
 
-// judge judges that no two clients have believed to hold a lock at the same time, and that whoever came later has the greater token.
-func (p *pools) judge(w *world) {
+// verify checks that no two clients held a lock at the same time, and that fencing tokens grew.
+func (p *pools) verify(w *world) {
 	for i, a := range p.holds {
 		for _, b := range p.holds[:i] {
 			switch {

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// More than a pause lasts, so that a write that was caught in one does not count as hanging.
+	// Longer than any pause, so that a write caught in one does not count as hung.
 	hangTimeout = longestPause + 5*time.Second
-	// How long a process tries to start.
-	startPatience = 2 * time.Minute
+	// How long a process may take to start.
+	startTimeout = 2 * time.Minute
 )
 
-// start runs a new process on m and returns at once.
+// start starts a new process on m in the background.
 func (w *world) start(m *machine) {
-	l := &life{machine: m, dead: make(chan struct{}), rate: 1 + float64(w.n(2*w.o.drift+1)-w.o.drift)/1e6}
+	l := &process{machine: m, dead: make(chan struct{}), rate: 1 + float64(w.intN(2*w.opts.drift+1)-w.opts.drift)/1e6}
 	m.mu.Lock()
-	m.life = l
+	m.process = l
 	d, join := m.disk, m.join
 	m.mu.Unlock()
 	w.note("start %s, clock %+.2f %%", m.name, (l.rate-1)*100)
-	cluster := &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.o.timing}
+	cluster := &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.opts.timing}
 	if join {
 		cluster.Members, cluster.Join = nil, w.other(m).addr
 	}
 	w.closing.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), startPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 		defer cancel()
 		go func() {
 			select {
@@ -48,10 +48,10 @@ func (w *world) start(m *machine) {
 		if err != nil {
 			w.note("%s did not start: %v", m.name, err)
 			if strings.Contains(err.Error(), "with another data directory; remove it first") {
-				// A request to join from an earlier disk came late, after the name had been removed. An operator does what
-				// the sentence says.
+				// A delayed join request from an earlier disk has added the name again. An operator
+				// would do what the error says.
 				w.count.add("late joins removed", 1)
-				w.removed(m)
+				w.removeMember(m)
 			}
 			w.kill(l, err)
 			return
@@ -61,43 +61,43 @@ func (w *world) start(m *machine) {
 		l.mu.Unlock()
 		w.note("%s serves", m.name)
 		<-l.dead
-		// What is left of the process has no way to the world any more.
+		// The dead process can no longer reach the network or the disk.
 		_ = n.Close()
 	})
 }
 
-func (w *world) open(ctx context.Context, l *life, d *disk, c *node.Cluster) (*node.Node, error) {
+func (w *world) open(ctx context.Context, l *process, d *disk, c *node.Cluster) (*node.Node, error) {
 	return node.Open(ctx, node.Config{
-		Dir: "simulated", Logger: w.logger(l), Cluster: c, Settings: w.o.settings, HangTimeout: hangTimeout,
-		Observer: &witness{book: w.book, life: l},
+		Dir: "simulated", Logger: w.logger(l), Cluster: c, Settings: w.opts.settings, HangTimeout: hangTimeout,
+		Observer: &wakeObserver{oracle: w.oracle, process: l},
 		Fatal: func(err error) {
-			w.note("%s ends itself: %v", l.machine.name, err)
-			if !errors.Is(err, node.ErrRemoved) && !expectedEnd(err) {
-				w.violated("S14", "%s ended itself for no fault of its disk: %v", l.machine.name, err)
+			w.note("%s exits: %v", l.machine.name, err)
+			if !errors.Is(err, node.ErrRemoved) && !isExpectedExit(err) {
+				w.violated("S14", "%s exited without a disk fault: %v", l.machine.name, err)
 			}
 			if errors.Is(err, node.ErrHandOver) {
-				w.count.add("hand-overs that did not end", 1)
+				w.count.add("stuck leadership transfers", 1)
 			}
-			w.count.add("processes that ended themselves", 1)
+			w.count.add("processes that exited", 1)
 			w.kill(l, err)
 		},
 		Simulation: &node.Simulation{
 			Open: func(o storage.Options) (*storage.Store, error) {
-				return storage.OpenOn(o, &medium{disk: d, life: l})
+				return storage.OpenOn(o, &medium{disk: d, process: l})
 			},
 			Elapsed: func(start time.Time) time.Duration { return time.Duration(float64(time.Since(start)) * l.rate) },
 			Applied: func(e *raft.Log, table func(func(*locktable.Table))) {
-				if l.thaw(nil) == nil {
-					w.book.applied(l, e, table)
+				if l.awaitRunning(nil) == nil {
+					w.oracle.applied(l, e, table)
 				}
 			},
-			SnapshotEntries: w.o.snapshotEntries, TrailingLogs: w.o.trailing,
+			SnapshotEntries: w.opts.snapshotEntries, TrailingLogs: w.opts.trailing,
 		},
 	})
 }
 
-// logger returns nil, or what puts the log of a node into the timeline.
-func (w *world) logger(l *life) *slog.Logger {
+// logger returns a logger that writes to the timeline, or nil without -simulate.logs.
+func (w *world) logger(l *process) *slog.Logger {
 	if !*logsFlag {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (w *world) logger(l *life) *slog.Logger {
 
 type logLines struct {
 	w *world
-	l *life
+	l *process
 }
 
 func (o logLines) Write(p []byte) (int, error) {
@@ -121,12 +121,12 @@ func (o logLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// expectedEnd tells whether err is a failure that the simulated disk has brought about, or the known one of raft.
-func expectedEnd(err error) bool {
+// isExpectedExit reports whether err was caused by a disk fault, or by Raft's known stuck transfer.
+func isExpectedExit(err error) bool {
 	return errors.Is(err, storage.ErrHung) || errors.Is(err, node.ErrHandOver) || errors.Is(err, errDead) || strings.Contains(err.Error(), "input/output error")
 }
 
-// other returns a machine that is not m.
+// other returns a random machine other than m.
 func (w *world) other(m *machine) *machine {
 	for {
 		if o := w.pick(); o != m {
@@ -135,8 +135,8 @@ func (w *world) other(m *machine) *machine {
 	}
 }
 
-// kill ends a process at once: no message, no write and no answer of it gets out any more.
-func (w *world) kill(l *life, cause error) {
+// kill ends a process immediately. None of its messages, writes or responses get out afterwards.
+func (w *world) kill(l *process, cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isDead() {
@@ -145,18 +145,18 @@ func (w *world) kill(l *life, cause error) {
 	l.cause = cause
 	close(l.dead)
 	w.net.unplug(l, l.machine.addr)
-	_, d := l.machine.now()
+	_, d := l.machine.current()
 	d.crash()
 }
 
-// witness tells the book what the clients of a node should be woken by.
-type witness struct {
-	book *book
-	life *life
+// wakeObserver reports to the oracle when a node delivers events to its waiters.
+type wakeObserver struct {
+	oracle  *oracle
+	process *process
 }
 
-func (o *witness) Applied(_ []*command.Command, _ []locktable.Outcome, events []locktable.Event) {
-	o.book.told(o.life, events)
+func (o *wakeObserver) Applied(_ []*command.Command, _ []locktable.Outcome, events []locktable.Event) {
+	o.oracle.recordWakes(o.process, events)
 }
 
-func (o *witness) Committed(int, time.Duration) {}
+func (o *wakeObserver) Committed(int, time.Duration) {}

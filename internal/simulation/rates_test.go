@@ -17,7 +17,7 @@ const (
 	ratePer   = 10 * time.Second
 )
 
-// rates are what clients were granted of a rate.
+// rates is a workload for rate limits. It records the permits that clients used.
 type rates struct {
 	mu   sync.Mutex // guards uses
 	uses []rateUse
@@ -29,7 +29,7 @@ type rateUse struct {
 	count uint32
 }
 
-// begin lets clients use a rate.
+// begin starts the clients.
 func (r *rates) begin(w *world, users *sync.WaitGroup) {
 	for i := range rateUsers {
 		c := w.newClient(70 + i)
@@ -37,23 +37,23 @@ func (r *rates) begin(w *world, users *sync.WaitGroup) {
 	}
 }
 
-// use takes permits, and says sometimes that it has used fewer.
+// use acquires permits, and sometimes reports that it has used fewer.
 func (r *rates) use(c *client) {
 	for time.Now().Before(c.end) {
 		c.sleep(0, 2*time.Second)
 		a := &command.Acquire{
-			Name: c.lock("sr", 1), Key: c.key(), Ttl: int64(c.time(time.Second, 4*time.Second)), Slots: rateSlots, Per: int64(ratePer),
-			Take: uint32(1 + c.rand.IntN(rateSlots)), Wait: int64(c.time(0, 30*time.Second)),
+			Name: c.lock("sr", 1), Key: c.key(), Ttl: int64(c.duration(time.Second, 4*time.Second)), Slots: rateSlots, Per: int64(ratePer),
+			Take: uint32(1 + c.rand.IntN(rateSlots)), Wait: int64(c.duration(0, 30*time.Second)),
 		}
 		a.Owner = a.Key
-		ctx, cancel := within(time.Duration(a.Wait) + patience)
+		ctx, cancel := within(time.Duration(a.Wait) + clientTimeout)
 		got, _ := c.acquire(ctx, c.pick(), a, node.Policy{})
 		cancel()
 		if got.err != nil || got.out.Code != locktable.Granted {
 			continue
 		}
 		u := rateUse{a.Name, got.out.Deadline - locktable.Time(got.out.TTL), a.Take}
-		c.count.add("permits of a rate", int(a.Take))
+		c.count.add("rate limit permits", int(a.Take))
 		rel := &command.Release{Name: a.Name, Key: a.Key}
 		if c.chance(50) {
 			u.count = uint32(c.rand.IntN(int(a.Take) + 1))
@@ -62,15 +62,15 @@ func (r *rates) use(c *client) {
 		r.mu.Lock()
 		r.uses = append(r.uses, u)
 		r.mu.Unlock()
-		ctx, cancel = within(patience)
+		ctx, cancel = within(clientTimeout)
 		c.propose(ctx, c.pick(), command.FromRelease(rel))
 		cancel()
 	}
 }
 
-// judge judges that in no time as long as that of the rate more permits were used than it has, by the clock of the cluster, which never runs
-// ahead.
-func (r *rates) judge(w *world) {
+// verify checks that no window of cluster time, which never runs ahead of real time, contains more
+// used permits than the limit.
+func (r *rates) verify(w *world) {
 	for _, first := range r.uses {
 		sum := uint32(0)
 		for _, u := range r.uses {
@@ -79,7 +79,7 @@ func (r *rates) judge(w *world) {
 			}
 		}
 		if sum > rateSlots {
-			w.violated("S1", "%d permits of a rate were used within %v, and it has %d", sum, ratePer, rateSlots)
+			w.violated("S1", "%d permits of a rate limit were used within %v, but it allows %d", sum, ratePer, rateSlots)
 		}
 	}
 }

@@ -9,83 +9,83 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// turn keeps two machines from being replaced at once, since the cluster could be left without a majority. It is a lock whose waiters count as durably blocked in a bubble, unlike those of a mutex.
-type turn struct{ c chan struct{} }
+// replaceLock prevents two machines from being replaced at once, which could cost the quorum.
+// Unlike with a sync.Mutex, its waiters count as durably blocked in a synctest bubble.
+type replaceLock chan struct{}
 
-func newTurn() *turn    { return &turn{c: make(chan struct{}, 1)} }
-func (t *turn) Lock()   { t.c <- struct{}{} }
-func (t *turn) Unlock() { <-t.c }
+func (l replaceLock) Lock()   { l <- struct{}{} }
+func (l replaceLock) Unlock() { <-l }
 
-// lostDisk takes a machine's disk away. Under its old name it must be refused (T22), and be taken in again once it was
-// removed.
+// lostDisk wipes a machine's disk. The node must be rejected under its old name, and be able to
+// join after it has been removed.
 func (w *world) lostDisk() {
 	w.replacing.Lock()
 	defer w.replacing.Unlock()
 	m := w.victim()
 	over := w.fault("lost disk", "%s", m.name)
 	defer over()
-	l, _ := m.now()
+	l, _ := m.current()
 	w.kill(l, errors.New("killed"))
-	w.renew(m, false)
-	w.refusedUnderItsOldName(m)
-	w.removed(m)
-	w.renew(m, true)
+	w.wipe(m, false)
+	w.expectRejection(m)
+	w.removeMember(m)
+	w.wipe(m, true)
 	w.revive(m)
 	w.awaitServing(m)
 }
 
-// replaceMember removes a member in good health, and lets it join anew.
+// replaceMember removes a healthy member and joins it again.
 func (w *world) replaceMember() {
 	w.replacing.Lock()
 	defer w.replacing.Unlock()
 	m := w.victim()
 	over := w.fault("replace", "%s", m.name)
 	defer over()
-	w.removed(m)
-	l, _ := m.now()
+	w.removeMember(m)
+	l, _ := m.current()
 	select {
-	case <-l.dead: // it has noticed
+	case <-l.dead: // it has noticed its removal
 		w.count.add("removed nodes that stopped themselves", 1)
 	case <-time.After(15 * time.Second):
 		w.kill(l, errors.New("killed"))
 	}
-	w.renew(m, true)
+	w.wipe(m, true)
 	w.revive(m)
 	w.awaitServing(m)
 }
 
-// renew gives m an empty disk.
-func (w *world) renew(m *machine, join bool) {
+// wipe gives m an empty disk.
+func (w *world) wipe(m *machine, join bool) {
 	d := w.newDisk()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.disk, m.join = d, join
 }
 
-// refusedUnderItsOldName starts a process on the empty disk that wants to form the cluster it knows.
-func (w *world) refusedUnderItsOldName(m *machine) {
-	l := &life{machine: m, dead: make(chan struct{}), rate: 1}
+// expectRejection starts a process on the empty disk with the original bootstrap flags.
+func (w *world) expectRejection(m *machine) {
+	l := &process{machine: m, dead: make(chan struct{}), rate: 1}
 	m.mu.Lock()
-	m.life = l
+	m.process = l
 	d := m.disk
 	m.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	n, err := w.open(ctx, l, d, &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.o.timing})
+	n, err := w.open(ctx, l, d, &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.opts.timing})
 	if err == nil {
-		w.violated("T22", "%s came back without its disk under its old name and serves", m.name)
+		w.violated("wiped node", "%s came back without its disk under its old name and serves", m.name)
 		_ = n.Close()
 	}
 	if err != nil && strings.Contains(err.Error(), "remove it from the cluster") {
-		w.count.add("wiped nodes refused", 1)
+		w.count.add("wiped nodes rejected", 1)
 	}
 	w.kill(l, errors.New("refused"))
 }
 
-// removed removes m from the cluster through any node, and returns when that is certain.
-func (w *world) removed(m *machine) {
-	for began := time.Now(); !w.over(); {
-		w.supervise(m, began)
+// removeMember removes m from the cluster through any node, retrying until that is certain.
+func (w *world) removeMember(m *machine) {
+	for started := time.Now(); !w.overdue(); {
+		w.supervise(m, started)
 		o := w.other(m)
 		n := w.serving(o)
 		if n == nil {
@@ -97,7 +97,7 @@ func (w *world) removed(m *machine) {
 			w.note("%s was removed through %s (%v)", m.name, o.name, err)
 			return
 		}
-		if w.over() {
+		if w.overdue() {
 			w.violated("L2", "%s can't be removed: %v", m.name, err)
 		}
 		w.note("%s was not removed through %s: %v", m.name, o.name, err)
@@ -105,12 +105,12 @@ func (w *world) removed(m *machine) {
 	}
 }
 
-// awaitServing keeps starting processes on m until one is a voter that serves.
+// awaitServing restarts m until it serves as a voter.
 func (w *world) awaitServing(m *machine) {
-	for began := time.Now(); !w.over(); {
-		w.supervise(m, began)
+	for started := time.Now(); !w.overdue(); {
+		w.supervise(m, started)
 		w.revive(m)
-		l, _ := m.now()
+		l, _ := m.current()
 		if n := l.running(); n != nil && !l.isDead() {
 			for _, o := range n.Members(context.Background()) {
 				if o.Self && o.Voter {
@@ -122,11 +122,11 @@ func (w *world) awaitServing(m *machine) {
 	}
 }
 
-// supervise starts the other machines' processes that have ended, when m has waited for them since began for longer than any
-// fault keeps one down. Nobody else would: what ends a process of itself is often a fault that is over by then, and the end of
-// all faults, which starts everything, waits for m.
-func (w *world) supervise(m *machine, began time.Time) {
-	if time.Since(began) < 2*longestDown {
+// supervise restarts the other machines once m has waited for longer than any fault keeps a machine
+// down. A process may have exited because of a fault that is long over, and settle, which restarts
+// everything, waits for m.
+func (w *world) supervise(m *machine, started time.Time) {
+	if time.Since(started) < 2*longestDown {
 		return
 	}
 	for _, o := range w.machines {
@@ -136,5 +136,6 @@ func (w *world) supervise(m *machine, began time.Time) {
 	}
 }
 
-// over tells whether a fault that is still under way must come to its end: long after the end, something is wrong.
-func (w *world) over() bool { return time.Since(w.end) > 5*time.Minute }
+// overdue reports whether the simulation should have ended long ago, so that a stuck fault must
+// give up.
+func (w *world) overdue() bool { return time.Since(w.end) > 5*time.Minute }

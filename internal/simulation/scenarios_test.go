@@ -47,12 +47,12 @@ func TestTwoVotersElectALeaderDespiteASlowDisk(t *testing.T) {
 				behind = fast
 			}
 			w.both(leader, behind, w.cut)
-			w.writes(w.serving(leader))
-			_, d := slow.now()
+			w.canWrite(w.serving(leader))
+			_, d := slow.current()
 			d.change(func() { d.latency = latency })
-			l, _ := leader.now()
+			l, _ := leader.current()
 			w.kill(l, errors.New("killed"))
-			for start := time.Now(); !w.writes(w.serving(fast)); time.Sleep(100 * time.Millisecond) {
+			for start := time.Now(); !w.canWrite(w.serving(fast)); time.Sleep(100 * time.Millisecond) {
 				if time.Since(start) > limit {
 					w.violated("L2", "no write has succeeded for %v", limit)
 					return
@@ -74,14 +74,14 @@ func TestSimulationCatchesUnsoundFollowerReads(t *testing.T) {
 			old := w.leader()
 			n := w.serving(old)
 			heal := w.partition(old)
-			w.writes(n) // appends an entry that is never committed
+			w.canWrite(n) // appends an entry that is never committed
 			for range 3 {
 				w.awaitWrite(w.other(old), time.Now())
 			}
 			w.net.update(func() { w.net.dropAppendsTo, w.net.unsoundReads = old.addr, unsound })
 			heal()
 			time.Sleep(5 * time.Second) // until heartbeats have announced the new leader
-			ctx, cancel := within(patience)
+			ctx, cancel := within(clientTimeout)
 			defer cancel()
 			if err := n.Read(ctx, func(*locktable.Table, locktable.Time) {}); err == nil && !unsound {
 				t.Error("a read succeeded on a node that lacks committed entries")
@@ -96,7 +96,7 @@ func TestSimulationCatchesUnsoundFollowerReads(t *testing.T) {
 
 // commitUnchecked is the unsound variant of a follower read. If response is a read index, it makes
 // Raft commit up to that index without checking that the local log matches the leader's.
-func (e *end) commitUnchecked(response []byte) {
+func (e *endpoint) commitUnchecked(response []byte) {
 	var resp command.PeerResponse
 	if proto.Unmarshal(response, &resp) != nil || resp.GetReadIndex() == nil {
 		return

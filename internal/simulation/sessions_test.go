@@ -7,17 +7,18 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// numbered is a client's use of one shared session: every request has a number, and keeps it when it is repeated.
-type numbered struct {
+// sessionClient uses one shared session. Every request has a sequence number, which its retries
+// reuse.
+type sessionClient struct {
 	*client
-	s    *shared
+	s    *session
 	last uint64
 }
 
-// inSession opens a session, takes some locks in it, and ends it, or lets it expire.
+// inSession opens a session, takes some locks in it, and ends it or lets it expire.
 func (c *client) inSession() {
-	n := &numbered{client: c, s: &shared{id: c.key()}}
-	ttl := c.time(2*time.Second, 6*time.Second)
+	n := &sessionClient{client: c, s: &session{id: c.key()}}
+	ttl := c.duration(2*time.Second, 6*time.Second)
 	if !n.open(ttl) {
 		return
 	}
@@ -32,10 +33,10 @@ func (c *client) inSession() {
 	}
 }
 
-func (n *numbered) open(ttl time.Duration) bool {
+func (n *sessionClient) open(ttl time.Duration) bool {
 	for range 5 {
 		sent := time.Now()
-		ctx, cancel := within(patience)
+		ctx, cancel := within(clientTimeout)
 		a, _ := n.propose(ctx, n.pick(), command.FromOpenSession(&command.OpenSession{Id: n.s.id, Ttl: int64(ttl)}))
 		cancel()
 		if a.err == nil {
@@ -47,7 +48,7 @@ func (n *numbered) open(ttl time.Duration) bool {
 	return false
 }
 
-func (n *numbered) extend(sent time.Time, a answer) {
+func (n *sessionClient) extend(sent time.Time, a response) {
 	n.s.mu.Lock()
 	defer n.s.mu.Unlock()
 	if until := sent.Add(validity(a.out.Deadline.Sub(a.out.Now))); until.After(n.s.until) {
@@ -55,13 +56,13 @@ func (n *numbered) extend(sent time.Time, a answer) {
 	}
 }
 
-// hold takes a lock in the session, renews the session, and releases the lock.
-func (n *numbered) hold(ttl time.Duration) bool {
-	m := &claim{lock: n.lock("q", 2), key: n.key(), session: n.s, first: time.Now()}
-	n.book.history.begin(m)
+// hold acquires a lock in the session, renews the session, and releases the lock.
+func (n *sessionClient) hold(ttl time.Duration) bool {
+	m := &keyUse{lock: n.lock("q", 2), key: n.key(), session: n.s, first: time.Now()}
+	n.oracle.history.begin(m)
 	n.last++
-	a := &command.Acquire{Name: m.lock, Key: m.key, Session: n.s.id, Wait: int64(n.time(0, 3*time.Second)), Request: n.last, Owner: m.key}
-	if !n.take(m, a) {
+	a := &command.Acquire{Name: m.lock, Key: m.key, Session: n.s.id, Wait: int64(n.duration(0, 3*time.Second)), Request: n.last, Owner: m.key}
+	if !n.acquireWithRetries(m, a) {
 		return false
 	}
 	n.sleep(0, ttl/2)
@@ -74,8 +75,8 @@ func (n *numbered) hold(ttl time.Duration) bool {
 	return true
 }
 
-// renew keeps the session alive. It has a number, which stays when it is repeated.
-func (n *numbered) renew(ttl time.Duration) bool {
+// renew renews the session.
+func (n *sessionClient) renew(ttl time.Duration) bool {
 	n.last++
 	before := n.s.end()
 	for range 4 {
@@ -89,7 +90,7 @@ func (n *numbered) renew(ttl time.Duration) bool {
 			return true
 		case a.err == nil:
 			if time.Now().Before(before) {
-				n.violated("S5", "session %s was answered code %d, %v before its end", n.s.id, a.out.Code, time.Until(before))
+				n.violated("S5", "session %s got code %d, %v before its end", n.s.id, a.out.Code, time.Until(before))
 			}
 			return false
 		}
@@ -98,22 +99,23 @@ func (n *numbered) renew(ttl time.Duration) bool {
 	return true
 }
 
-// release gives a lock back under one number, which may be asked again: the answer must stay the same.
-func (n *numbered) release(m *claim) {
+// release releases a lock, sometimes twice with the same sequence number. The outcomes must be
+// equal.
+func (n *sessionClient) release(m *keyUse) {
 	n.last++
 	m.leaving(time.Now())
 	first := locktable.Outcome{}
-	for answers, tries := 0, 0; answers < 1+n.rand.IntN(2) && tries < 6; tries++ {
-		ctx, cancel := within(patience)
+	for responses, tries := 0, 0; responses < 1+n.rand.IntN(2) && tries < 6; tries++ {
+		ctx, cancel := within(clientTimeout)
 		r := &attempt{op: opRelease, sent: time.Now(), number: n.last}
-		r.answer, r.life = n.propose(ctx, n.pick(), command.FromRelease(&command.Release{
+		r.response, r.process = n.propose(ctx, n.pick(), command.FromRelease(&command.Release{
 			Name: m.lock, Key: m.key, Session: n.s.id, Request: n.last,
 		}))
 		cancel()
 		n.finish(m, r)
 		if r.err == nil {
-			if answers++; answers > 1 {
-				n.count.add("numbered requests answered again", 1)
+			if responses++; responses > 1 {
+				n.count.add("deduplicated retries", 1)
 				if gone := r.out.Code == locktable.NoSession; r.out.Code != first.Code && !gone {
 					n.violated("S10", "request %d of session %s: code %d, then %d", n.last, n.s.id, first.Code, r.out.Code)
 				}
@@ -124,12 +126,12 @@ func (n *numbered) release(m *claim) {
 	}
 }
 
-func (n *numbered) endAll() {
+func (n *sessionClient) endAll() {
 	n.s.mu.Lock()
 	n.s.ended = time.Now()
 	n.s.mu.Unlock()
 	for range 6 {
-		ctx, cancel := within(patience)
+		ctx, cancel := within(clientTimeout)
 		a, _ := n.propose(ctx, n.pick(), command.FromEndSession(&command.EndSession{Id: n.s.id}))
 		cancel()
 		if a.err == nil {

@@ -10,24 +10,24 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// How soon after the last fault every node serves (L2).
+// How soon after the last fault the cluster must serve writes (L2).
 const recovery = 10 * time.Second
 
-// settle mends everything, starts what is down, and judges L2: every node that runs serves within 10 s.
+// settle heals all faults, restarts all machines, and checks that the cluster recovers (L2).
 func (w *world) settle() {
 	w.net.heal()
 	for _, m := range w.machines {
-		l, d := m.now()
+		l, d := m.current()
 		l.unfreeze()
 		d.change(func() { d.slow, d.hangs, d.broken, d.full = 0, false, false, false })
 		w.revive(m)
 	}
-	w.note("all is well")
+	w.note("all faults healed")
 	start := time.Now()
 	for _, m := range w.machines {
 		w.awaitWrite(m, start)
 	}
-	last, _ := w.book.final()
+	last, _ := w.oracle.final()
 	for _, m := range w.machines {
 		w.awaitEntry(m, last, start)
 	}
@@ -36,17 +36,17 @@ func (w *world) settle() {
 
 // awaitWrite waits until a write through m succeeds.
 func (w *world) awaitWrite(m *machine, start time.Time) {
-	l, _ := m.now()
-	// A node that has just joined has to fetch everything first.
+	l, _ := m.current()
+	// A node that has just joined gets more time, to catch up.
 	for bound := 2 * recovery; ; time.Sleep(100 * time.Millisecond) {
-		if !l.isDead() && l.running() != nil && w.writes(l.running()) {
+		if !l.isDead() && l.running() != nil && w.canWrite(l.running()) {
 			return
 		}
 		if l.isDead() {
 			w.revive(m)
-			l, _ = m.now()
+			l, _ = m.current()
 		}
-		if time.Since(start) > recovery && !w.anyWrites() {
+		if time.Since(start) > recovery && !w.anyCanWrite() {
 			w.violated("L2", "nothing can be written %v after the last fault", time.Since(start))
 			return
 		}
@@ -57,7 +57,8 @@ func (w *world) awaitWrite(m *machine, start time.Time) {
 	}
 }
 
-// awaitEntry waits until m has applied the entry last. A node that only passes on what it is asked can write without it.
+// awaitEntry waits until m has applied the entry last. A follower can forward writes without having
+// done so.
 func (w *world) awaitEntry(m *machine, last uint64, start time.Time) {
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		var applied uint64
@@ -68,36 +69,36 @@ func (w *world) awaitEntry(m *machine, last uint64, start time.Time) {
 			return
 		}
 		if time.Since(start) > 3*recovery {
-			w.violated("L2", "%s has applied entry %d, and not %d, %v after the last fault", m.name, applied, last, time.Since(start))
+			w.violated("L2", "%s has applied entry %d, not %d, %v after the last fault", m.name, applied, last, time.Since(start))
 			return
 		}
 	}
 }
 
-func (w *world) anyWrites() bool {
+func (w *world) anyCanWrite() bool {
 	for _, m := range w.machines {
-		if n := w.serving(m); n != nil && w.writes(n) {
+		if n := w.serving(m); n != nil && w.canWrite(n) {
 			return true
 		}
 	}
 	return false
 }
 
-// writes tells whether a write through n succeeds within 6 s.
-func (w *world) writes(n *node.Node) bool {
+// canWrite reports whether a write through n succeeds within 6 s.
+func (w *world) canWrite(n *node.Node) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Second)
 	defer cancel()
 	o, err := n.Propose(ctx, command.FromRenewSession(&command.RenewSession{Id: fmt.Sprintf("%032d", 0)}))
 	return err == nil && o.Code == locktable.NoSession
 }
 
-// finish compares the states of all nodes with what the log makes (S14).
+// finish compares the final state of every node with the oracle's (S14).
 func (w *world) finish() {
-	time.Sleep(30 * time.Second) // leases and waits of the last clients end
+	time.Sleep(30 * time.Second) // until the last leases and waits have ended
 	w.settle()
 	time.Sleep(2 * time.Second)
 	w.checkInstallations()
-	last, want := w.book.final()
+	last, want := w.oracle.final()
 	for _, m := range w.machines {
 		n := w.serving(m)
 		if n == nil {
@@ -109,7 +110,7 @@ func (w *world) finish() {
 		n.ReadStale(func(t *locktable.Table, index uint64, _ time.Duration) { have, applied = t.Hash(), index })
 		w.count.add("states compared", 1)
 		if have != want {
-			w.violated("S14", "%s ends with another state than the log makes: it has applied entry %d, the last is %d", m.name, applied, last)
+			w.violated("S14", "%s ends with a different state than the oracle: it has applied entry %d, the last is %d", m.name, applied, last)
 		}
 	}
 }

@@ -20,18 +20,19 @@ import (
 )
 
 var (
-	seedFlag    = flag.Uint64("simulate.seed", 0, "seed of the only simulation (0: several)")
+	seedFlag    = flag.Uint64("simulate.seed", 0, "run only this seed (0: run several)")
 	firstFlag   = flag.Uint64("simulate.first", 1, "first of several seeds")
 	minutesFlag = flag.Int("simulate.minutes", 16, "virtual minutes of each simulation")
 	seedsFlag   = flag.Int("simulate.seeds", 8, "number of simulations")
-	logsFlag    = flag.Bool("simulate.logs", false, "put what the nodes log into the timeline")
-	timeFlag    = flag.Bool("simulate.timeline", false, "print the timeline as it comes, for runs that panic")
+	logsFlag    = flag.Bool("simulate.logs", false, "add the server logs to the timeline")
+	timeFlag    = flag.Bool("simulate.timeline", false, "print the timeline immediately, for runs that panic")
 )
 
-// A cluster in memory leaves much garbage and keeps little: to collect it less often takes a sixth less CPU.
+// A simulation produces much garbage and little live data. Collecting less often saves a sixth of
+// the CPU time.
 func init() { debug.SetGCPercent(400) }
 
-// options are what a seed decides about its run.
+// options are the parameters that a seed determines.
 type options struct {
 	seed            uint64
 	length          time.Duration
@@ -39,13 +40,13 @@ type options struct {
 	timing          node.Timing
 	snapshotEntries int64
 	trailing        uint64
-	drift           int           // parts in a million by which clocks go wrong, at most
+	drift           int           // the maximum clock drift in parts per million
 	pace            time.Duration // the longest time between two faults
-	lossy           int           // of a thousand requests of clients, and of answers, so many get lost
+	lossy           int           // lost client requests, and lost responses, per thousand
 	settings        *command.Settings
 }
 
-// optionsOf gives each seed a cluster of its own kind.
+// optionsOf varies the cluster size and the timing by seed.
 func optionsOf(seed uint64, length time.Duration) options {
 	s := locktable.DefaultSettings()
 	s.WaiterGrace = int64(6 * time.Second)
@@ -68,36 +69,37 @@ func optionsOf(seed uint64, length time.Duration) options {
 
 func (o *options) grace() time.Duration { return time.Duration(o.settings.GetWaiterGrace()) }
 
-// lossAllowance is what a lost request costs its client, who waits for it in vain.
+// lossAllowance is the time that a client loses waiting for a lost request.
 func (o *options) lossAllowance() time.Duration {
 	if o.lossy > 0 {
-		return patience
+		return clientTimeout
 	}
 	return 0
 }
 
-// What a virtual hour must have seen at least, so that its success says something.
-var leastPerHour = map[string]int{
-	"faults": 400, "terms": 60, "expiries": 40, "queue grants": 200, "requests without an outcome": 40, "grants after a repetition": 20,
-	"requests refused": 10, "reads": 500, "late copies": 10, "waits abandoned": 10, "sessions": 40, "states compared": 100,
+// The minimum counts per virtual hour, without which a passing run would mean little.
+var minPerHour = map[string]int{
+	"faults": 400, "terms": 60, "expiries": 40, "queue grants": 200, "requests without an outcome": 40, "grants after a retry": 20,
+	"requests rejected": 10, "reads": 500, "delayed copies": 10, "waits abandoned": 10, "sessions": 40, "states compared": 100,
 	"snapshots": 50, "clients that vanished": 10, "linear histories": 20, "recoveries": 10,
-	"sets granted at once": 20, "sets granted from the queue": 20, "deadlocks refused": 3, "holds broken": 5, "holds handed over": 5,
+	"sets granted at once": 20, "sets granted from the queue": 20, "deadlocks rejected": 3, "leases broken": 5, "leases handed over": 5,
 	"claims": 60, "claims lost": 10, "claims retried": 10, "claims from the queue": 5, "tasks done": 20, "tasks settled": 1,
-	"reports repeated": 5, "slices": 40, "holds of permits": 40, "permits of a rate": 1000, "locks of a pool": 300, "limits set": 5,
+	"reports retried": 5, "long polls": 40, "semaphore leases": 40, "rate limit permits": 1000, "locks of a pool": 300, "limits set": 5,
 }
 
-// And what all seeds together must have seen, by its effect.
-var leastInAll = []string{
-	"cut messages", "dropped messages", "doubled messages", "delayed messages", "lost answers", "snapshots sent",
-	"writes torn by a crash", "failed writes", "slow writes", "hung writes", "refused for a full disk",
-	"processes that ended themselves", "wiped nodes refused", "removed nodes that stopped themselves", "transfers done",
-	"connections broken by a crash", "numbered requests answered again",
-	"fault: isolate", "fault: one-way", "fault: halves", "fault: ring", "fault: flap", "fault: bad roads", "fault: crash",
-	"fault: crash all", "fault: pause", "fault: still leader", "fault: slow disk", "fault: late leader", "fault: hung disk", "fault: failing disk", "fault: full disk",
+// Events that must occur at least once across all seeds.
+var requiredEvents = []string{
+	"cut messages", "dropped messages", "duplicated messages", "delayed messages", "lost responses", "snapshots sent",
+	"writes torn by a crash", "failed writes", "slow writes", "hung writes", "rejected for a full disk",
+	"processes that exited", "wiped nodes rejected", "removed nodes that stopped themselves", "transfers done",
+	"connections broken by a crash", "deduplicated retries",
+	"fault: isolate", "fault: one-way", "fault: minority", "fault: ring", "fault: flap", "fault: lossy network", "fault: crash",
+	"fault: crash all", "fault: pause", "fault: paused leader", "fault: slow disk", "fault: slow leader", "fault: hung disk", "fault: failing disk", "fault: full disk",
 	"fault: lost disk", "fault: transfer", "fault: replace",
 }
 
-// A few minutes that run under the race detector, too, when it is asked for this package.
+// TestSimulation runs random faults against random clients. With -short, it simulates a few
+// minutes.
 func TestSimulation(t *testing.T) {
 	length := time.Duration(*minutesFlag) * time.Minute
 	if *seedFlag != 0 {
@@ -123,36 +125,37 @@ func TestSimulation(t *testing.T) {
 	if t.Failed() || hours < 1 {
 		return
 	}
-	for what, least := range leastPerHour {
+	for what, least := range minPerHour {
 		if have, want := all.get(what), int(float64(least)*hours); have < want {
-			t.Errorf("too little happened: %s %d times, expected %d at least", what, have, want)
+			t.Errorf("insufficient coverage: %s %d times, expected %d at least", what, have, want)
 		}
 	}
-	for _, what := range leastInAll {
+	for _, what := range requiredEvents {
 		if all.get(what) == 0 && hours >= 2 {
-			t.Errorf("too little happened: %s never", what)
+			t.Errorf("insufficient coverage: %s never", what)
 		}
 	}
 }
 
 func run(t *testing.T, o options, all *counters) {
-	began := time.Now()
-	defer forgiveRaft(t)
+	started := time.Now()
+	defer ignoreStuckTransfer(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, o)
 		w.simulate()
 		w.report(t)
 		all.addAll(w.count)
 	})
-	t.Logf("%v of virtual time in %v", o.length, time.Since(began).Round(time.Millisecond))
+	t.Logf("%v of virtual time in %v", o.length, time.Since(started).Round(time.Millisecond))
 	if t.Failed() {
-		t.Logf("again: go test ./internal/simulation -run '^TestSimulation$' -v -simulate.seed=%d -simulate.minutes=%d", o.seed, int(o.length.Minutes()))
+		t.Logf("to reproduce: go test ./internal/simulation -run '^TestSimulation$' -v -simulate.seed=%d -simulate.minutes=%d", o.seed, int(o.length.Minutes()))
 	}
 }
 
-// forgiveRaft bears that a hand-over of hashicorp/raft v1.8.0 did not end: the goroutines that it leaves cannot be ended. Any
-// other goroutine that is left fails the run if none of these is.
-func forgiveRaft(t *testing.T) {
+// ignoreStuckTransfer recovers from synctest's panic about leaked goroutines if one of them is a
+// leadership transfer, which hashicorp/raft v1.8.0 can leave behind for good. Other leaks fail the
+// run.
+func ignoreStuckTransfer(t *testing.T) {
 	r := recover()
 	if r == nil {
 		return
@@ -162,31 +165,31 @@ func forgiveRaft(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(r), "blocked goroutines remain") || !bytes.Contains(stacks, []byte(").leadershipTransfer(")) {
 		panic(r)
 	}
-	t.Log("raft has left a hand-over behind that does not end")
+	t.Log("raft leaked a stuck leadership transfer")
 }
 
 func (w *world) simulate() {
 	w.startCluster()
-	w.end = time.Now().Add(w.o.length)
+	w.end = time.Now().Add(w.opts.length)
 	var users sync.WaitGroup
-	for i := range w.o.clients {
+	for i := range w.opts.clients {
 		users.Go(w.newClient(i).run)
 	}
-	users.Go(w.newClient(50).look)
-	users.Go(w.newClient(51).look)
-	users.Go(w.newClient(52).lookAtTasks)
+	users.Go(w.newClient(50).readLocks)
+	users.Go(w.newClient(51).readLocks)
+	users.Go(w.newClient(52).readTasks)
 	users.Go(w.newClient(53).operate)
 	users.Go(w.nemesis)
 	var p permits
 	p.begin(w, &users)
 	var r rates
 	r.begin(w, &users)
-	var any pools
-	any.begin(w, &users)
+	var pool pools
+	pool.begin(w, &users)
 	users.Wait()
-	p.judge(w)
-	r.judge(w)
-	any.judge(w)
+	p.verify(w)
+	r.verify(w)
+	pool.verify(w)
 	w.finish()
 	w.stopCluster()
 	w.check()
@@ -204,19 +207,19 @@ func (w *world) startCluster() {
 
 func (w *world) stopCluster() {
 	for _, m := range w.machines {
-		l, _ := m.now()
+		l, _ := m.current()
 		w.kill(l, nil)
 	}
 	w.closing.Wait()
-	time.Sleep(time.Minute) // messages that are still on their way arrive nowhere
+	time.Sleep(time.Minute) // until the messages in flight have been dropped
 }
 
-// report prints what was violated with what had happened before.
+// report prints the violations and the timeline that led to them.
 func (w *world) report(t *testing.T) {
 	if len(w.violations) == 0 {
 		return
 	}
-	t.Logf("timeline:\n%s", strings.Join(w.aroundTheFirst(400, 50), "\n"))
+	t.Logf("timeline:\n%s", strings.Join(w.timelineExcerpt(400, 50), "\n"))
 	t.Logf("counts:\n%s", w.count)
 	if n := len(w.violations); n > 0 {
 		t.Errorf("%d violations, the first:\n%s", n, strings.Join(w.violations[:min(n, 15)], "\n"))
@@ -232,9 +235,9 @@ func (w *world) firstViolation() int {
 	return len(w.timeline)
 }
 
-// aroundTheFirst returns lines of the timeline before and after the first violation. Of attempts to start or to remove that fail
-// one after the other for the same reason only the first is among them.
-func (w *world) aroundTheFirst(before, after int) []string {
+// timelineExcerpt returns the lines around the first violation. Repeated failures to start or
+// remove a node appear only once.
+func (w *world) timelineExcerpt(before, after int) []string {
 	said := map[string]bool{}
 	var lines []string
 	first := 0
@@ -245,7 +248,7 @@ func (w *world) aroundTheFirst(before, after int) []string {
 		}
 		switch {
 		case strings.HasPrefix(what, "start "):
-			continue // what comes of it is said
+			continue // the result is logged separately
 		case !strings.Contains(what, "did not start") && !strings.Contains(what, "was not removed"):
 			clear(said)
 		case said[what]:

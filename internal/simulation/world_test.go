@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// counters count what happened, so that a run can show that enough did.
+// counters count events, so that a run can show that it exercised enough.
 type counters struct {
 	mu sync.Mutex // guards n
 	n  map[string]int
@@ -42,19 +42,19 @@ func (c *counters) get(what string) int {
 	return c.n[what]
 }
 
-// life is a process: from its start until it ends, by whatever cause.
-type life struct {
+// process is one run of a node, from its start until it exits or is killed.
+type process struct {
 	machine *machine
-	rate    float64       // of the machine's monotonic clock
-	dead    chan struct{} // closed: the process has ended
+	rate    float64       // speed of its monotonic clock
+	dead    chan struct{} // closed when the process has exited
 
 	mu     sync.Mutex    // guards all below
-	node   *node.Node    // nil while it starts
-	frozen chan struct{} // not nil: the process stands still until it is closed
-	cause  error         // why it ended
+	node   *node.Node    // nil while it is starting
+	frozen chan struct{} // while it is paused, closed on resume
+	cause  error         // why it exited
 }
 
-func (l *life) isDead() bool {
+func (l *process) isDead() bool {
 	select {
 	case <-l.dead:
 		return true
@@ -63,8 +63,8 @@ func (l *life) isDead() bool {
 	}
 }
 
-// thaw returns when the process does not stand still, or an error when it has ended, or done is closed.
-func (l *life) thaw(done <-chan struct{}) error {
+// awaitRunning blocks while the process is paused. It fails if the process exits or done is closed.
+func (l *process) awaitRunning(done <-chan struct{}) error {
 	for {
 		if l.isDead() {
 			return errDead
@@ -85,7 +85,7 @@ func (l *life) thaw(done <-chan struct{}) error {
 	}
 }
 
-func (l *life) freeze() {
+func (l *process) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.frozen == nil {
@@ -93,7 +93,7 @@ func (l *life) freeze() {
 	}
 }
 
-func (l *life) unfreeze() {
+func (l *process) unfreeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.frozen != nil {
@@ -102,56 +102,56 @@ func (l *life) unfreeze() {
 	}
 }
 
-// running returns the node that serves, or nil.
-func (l *life) running() *node.Node {
+// running returns the node once it is open, and nil before.
+func (l *process) running() *node.Node {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.node
 }
 
-// machine is where processes of one name run, one after another.
+// machine runs the processes of one node name, one after another.
 type machine struct {
 	name, addr string
 
-	mu   sync.Mutex // guards all below
-	disk *disk
-	life *life // the newest
-	join bool  // its next process asks to be taken in
+	mu      sync.Mutex // guards all below
+	disk    *disk
+	process *process // the latest
+	join    bool     // its next process joins instead of bootstrapping
 }
 
-func (m *machine) now() (*life, *disk) {
+func (m *machine) current() (*process, *disk) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.life, m.disk
+	return m.process, m.disk
 }
 
-// world is a cluster on simulated machines, and all that is known of it.
+// world is a cluster on simulated machines, and everything recorded about it.
 type world struct {
 	t         *testing.T
-	o         options
+	opts      options
 	count     *counters
 	net       *network
-	book      *book
+	oracle    *oracle
 	machines  []*machine
 	members   map[string]string
-	began     time.Time
-	end       time.Time // the last fault begins before
+	started   time.Time
+	end       time.Time // no fault starts after this
 	closing   sync.WaitGroup
-	replacing *turn
+	replacing replaceLock
 
 	mu         sync.Mutex // guards all below
 	rand       *rand.Rand
 	disks      uint64
 	timeline   []string
 	violations []string
-	faulty     []span // when something was wrong
-	broken     int    // faults that are under way
+	faulty     []span // periods with at least one fault
+	broken     int    // number of active faults
 }
 
-// span is a stretch of time; end is zero while it lasts.
+// span is a period of time. end is zero while it lasts.
 type span struct{ begin, end time.Time }
 
-func (w *world) n(most int) int {
+func (w *world) intN(most int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.rand.IntN(most)
@@ -164,29 +164,29 @@ func (w *world) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(w.rand.Int64N(int64(most-least)))
 }
 
-func (w *world) at() string { return fmt.Sprintf("%10.3f", time.Since(w.began).Seconds()) }
+func (w *world) at() string { return fmt.Sprintf("%10.3f", time.Since(w.started).Seconds()) }
 
-// note writes a line of the timeline.
+// note adds a line to the timeline.
 func (w *world) note(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	line := w.at() + " " + fmt.Sprintf(format, args...)
 	w.timeline = append(w.timeline, line)
 	if *timeFlag {
-		fmt.Println(w.o.seed, line)
+		fmt.Println(w.opts.seed, line)
 	}
 }
 
-// violated notes a broken promise, by its name in README.md.
-func (w *world) violated(promise, format string, args ...any) {
-	text := promise + ": " + fmt.Sprintf(format, args...)
+// violated records the violation of a guarantee, named as in docs/contribute/testing.md.
+func (w *world) violated(guarantee, format string, args ...any) {
+	text := guarantee + ": " + fmt.Sprintf(format, args...)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.violations = append(w.violations, w.at()+" "+text)
 	w.timeline = append(w.timeline, w.at()+" *** "+text)
 }
 
-// fault notes that something is wrong until the result is called.
+// fault records that a fault is active until the returned function is called.
 func (w *world) fault(kind, format string, args ...any) (over func()) {
 	w.count.add("faults", 1)
 	w.count.add("fault: "+kind, 1)
@@ -205,8 +205,9 @@ func (w *world) fault(kind, format string, args ...any) (over func()) {
 	})
 }
 
-// trouble returns for how long between begin and end something was wrong, counting what a cluster may take to recover.
-func (w *world) trouble(begin, end time.Time) time.Duration {
+// faultTime returns how much of the time between begin and end had active faults or was needed to
+// recover from them.
+func (w *world) faultTime(begin, end time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sum, until := time.Duration(0), begin
@@ -229,10 +230,10 @@ func (w *world) trouble(begin, end time.Time) time.Duration {
 func newWorld(t *testing.T, o options) *world {
 	c := newCounters()
 	w := &world{
-		t: t, o: o, count: c, net: newNetwork(o.seed, c), members: map[string]string{}, began: time.Now(),
-		rand: rand.New(rand.NewPCG(o.seed, 17)), replacing: newTurn(),
+		t: t, opts: o, count: c, net: newNetwork(o.seed, c), members: map[string]string{}, started: time.Now(),
+		rand: rand.New(rand.NewPCG(o.seed, 17)), replacing: make(replaceLock, 1),
 	}
-	w.book = newBook(w)
+	w.oracle = newOracle(w)
 	for i := range o.nodes {
 		m := &machine{name: fmt.Sprint("n", i+1), addr: fmt.Sprint("addr", i+1)}
 		m.disk = w.newDisk()
@@ -246,13 +247,13 @@ func (w *world) newDisk() *disk {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.disks++
-	return newDisk(w.o.seed<<16+w.disks, w.count)
+	return newDisk(w.opts.seed<<16+w.disks, w.count)
 }
 
 // pick returns a random machine.
-func (w *world) pick() *machine { return w.machines[w.n(len(w.machines))] }
+func (w *world) pick() *machine { return w.machines[w.intN(len(w.machines))] }
 
-// some returns n random machines.
+// some returns n distinct random machines.
 func (w *world) some(n int) []*machine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -261,13 +262,13 @@ func (w *world) some(n int) []*machine {
 	return all[:n]
 }
 
-// minority is the number of machines that a cluster can do without.
+// minority returns the number of machines that the cluster can lose.
 func (w *world) minority() int { return (len(w.machines) - 1) / 2 }
 
-// leader returns the machine whose process thinks that it leads, or a random one.
+// leader returns a machine whose node considers itself the leader, or else a random one.
 func (w *world) leader() *machine {
 	for _, m := range w.machines {
-		l, _ := m.now()
+		l, _ := m.current()
 		if l == nil || l.isDead() {
 			continue
 		}

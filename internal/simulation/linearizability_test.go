@@ -11,14 +11,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// How long, in real time, the judgement of one lock may take. Histories are short, so more means that it will not end.
-const linearPatience = 20 * time.Second
+// The real time that checking one lock may take. Histories are short, so a longer check would not
+// end.
+const linearTimeout = 20 * time.Second
 
-// The steps of a lock, as clients see them.
+// The operations on a lock, as clients see them.
 const (
 	stepGrant = iota
-	stepEnd   // released, or taken back undelivered, or expired: the token is not held afterwards
-	stepHeld  // somebody holds it
+	stepEnd   // released, revoked or expired
+	stepHeld  // an acquire found the lock held
 	stepRead
 )
 
@@ -27,11 +28,11 @@ type step struct {
 	token uint64
 }
 
-// held is the state of the model: who holds the lock and the newest token.
+// held is the model's state: the fencing tokens of the current and of the latest lease.
 type held struct{ holder, newest uint64 }
 
-// lockModel is a lock with tokens. That a hold ends by itself is a step of its own, which begins when the lease may end at the
-// earliest.
+// lockModel is an exclusive lock with fencing tokens. Expiry is an operation that starts at the
+// earliest time at which the lease may end.
 var lockModel = porcupine.Model{
 	Init: func() any { return held{} },
 	Step: func(state, input, output any) (bool, any) {
@@ -52,45 +53,46 @@ var lockModel = porcupine.Model{
 	},
 }
 
-// checkLinear judges S4, S13 and S15: the answers of each exclusive lock fit one order of steps that respects real time.
-func (w *world) checkLinear(byLock map[string][]*claim, reads map[string][]*read) {
+// checkLinear checks S4, S13 and S15: the history of each exclusive lock is linearizable.
+func (w *world) checkLinear(byLock map[string][]*keyUse, reads map[string][]*read) {
 	for lock, cs := range byLock {
-		if !strings.HasPrefix(lock, "p") || slices.ContainsFunc(cs, func(c *claim) bool { return c.session != nil && c.token != 0 }) {
-			continue // in a session a hold may be counted
+		if !strings.HasPrefix(lock, "p") || slices.ContainsFunc(cs, func(c *keyUse) bool { return c.session != nil && c.token != 0 }) {
+			continue // leases in a session can be reentrant
 		}
 		ops := w.operations(cs, reads[lock])
 		w.count.add("linear histories", 1)
 		w.count.add("linear operations", len(ops))
-		switch porcupine.CheckOperationsTimeout(lockModel, ops, linearPatience) {
+		switch porcupine.CheckOperationsTimeout(lockModel, ops, linearTimeout) {
 		case porcupine.Ok:
 		case porcupine.Illegal:
-			w.violated("S13", "the %d answers of %s fit no order", len(ops), lock)
-			w.note("%s", history4(ops))
+			w.violated("S13", "the %d operations on %s are not linearizable", len(ops), lock)
+			w.note("%s", formatHistory(ops))
 		case porcupine.Unknown:
-			w.violated("S13", "the %d answers of %s could not be judged in %v", len(ops), lock, linearPatience)
+			w.violated("S13", "the %d operations on %s could not be checked in %v", len(ops), lock, linearTimeout)
 		}
 	}
 }
 
-// operations makes the history of a lock. What clients do not know, whether and by when it happened, is taken from the log.
-func (w *world) operations(cs []*claim, reads []*read) []porcupine.Operation {
+// operations builds the history of a lock. Outcomes that clients do not know are taken from the
+// log.
+func (w *world) operations(cs []*keyUse, reads []*read) []porcupine.Operation {
 	var ops []porcupine.Operation
 	id := 0
 	add := func(s step, begin, end time.Time) {
-		ops = append(ops, porcupine.Operation{ClientId: id, Input: s, Call: int64(begin.Sub(w.began)), Output: nil, Return: int64(end.Sub(w.began))})
+		ops = append(ops, porcupine.Operation{ClientId: id, Input: s, Call: int64(begin.Sub(w.started)), Output: nil, Return: int64(end.Sub(w.started))})
 		id++
 	}
 	for _, c := range cs {
-		f := w.book.fate(c)
+		f := w.oracle.recordOf(c)
 		if f == nil {
 			continue
 		}
 		for _, g := range f.grants {
-			w.addHold(c, g, add)
+			w.addLease(c, g, add)
 		}
 		for _, a := range c.attempts {
 			if a.op == opAcquire && a.err == nil && a.out.Code == locktable.Held && a.number == 0 && !c.ofSet && a.out.Holder != nil && a.out.Holder.Holders > 0 {
-				add(step{kind: stepHeld}, a.sent, a.answered)
+				add(step{kind: stepHeld}, a.sent, a.responded)
 			}
 		}
 	}
@@ -106,8 +108,8 @@ func (w *world) operations(cs []*claim, reads []*read) []porcupine.Operation {
 	return ops
 }
 
-// history4 prints a history, for whoever has to find out what is wrong with it.
-func history4(ops []porcupine.Operation) string {
+// formatHistory formats a history for debugging.
+func formatHistory(ops []porcupine.Operation) string {
 	var b strings.Builder
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return int(a.Call - b.Call) })
 	for _, o := range ops {
@@ -118,13 +120,13 @@ func history4(ops []porcupine.Operation) string {
 	return b.String()
 }
 
-// addHold adds the beginning and the end of a hold.
-func (w *world) addHold(c *claim, g grant, add func(step, time.Time, time.Time)) {
+// addLease adds the grant and the end of a lease.
+func (w *world) addLease(c *keyUse, g grant, add func(step, time.Time, time.Time)) {
 	granted := g.at
 	if g.token == c.token && !c.ack.IsZero() {
 		for _, a := range c.attempts {
 			if a.err == nil && a.out.Code == locktable.Granted && a.out.Token == g.token {
-				granted = a.answered
+				granted = a.responded
 				break
 			}
 		}
@@ -136,7 +138,7 @@ func (w *world) addHold(c *claim, g grant, add func(step, time.Time, time.Time))
 	begin, end := c.first, g.end
 	switch {
 	case g.how == locktable.EventExpired && g.token == c.token && !c.sent.IsZero() && c.released.IsZero():
-		begin = c.sent.Add(c.until.Sub(c.sent)) // not before the belief has ended
+		begin = c.sent.Add(c.until.Sub(c.sent)) // not while the client still relies on it
 	case (g.how == locktable.EventReleased || g.how == locktable.EventHandedOver) && g.token == c.token && !c.released.IsZero():
 		begin = c.released
 		if !c.gone.IsZero() && c.gone.After(end) {
