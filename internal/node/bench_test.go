@@ -14,7 +14,8 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// BenchmarkPropose reports acquire+release pairs of free names through the log, by 1, 64 and 1024 clients.
+// BenchmarkPropose measures acquire/release cycles on uncontended locks with 1, 64 and 1024
+// clients.
 func BenchmarkPropose(b *testing.B) {
 	for _, durable := range []bool{false, true} {
 		for _, clients := range []int{1, 64, 1024} {

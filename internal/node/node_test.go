@@ -17,7 +17,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-func TestEverythingIsThereAfterARestart(t *testing.T) {
+func TestRestartKeepsLeasesAndWaiters(t *testing.T) {
 	dir := t.TempDir()
 	n := Open(t, dir)
 	held := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
@@ -30,7 +30,7 @@ func TestEverythingIsThereAfterARestart(t *testing.T) {
 	}
 	n.StopWaiting()
 	if err := Receive(t, ended); !errors.Is(err, node.ErrStopping) {
-		t.Fatalf("the parked client was told %v", err)
+		t.Fatalf("the waiter got %v", err)
 	}
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
@@ -38,15 +38,15 @@ func TestEverythingIsThereAfterARestart(t *testing.T) {
 
 	n = Open(t, dir)
 	if got := QueueLen(t, n, "db"); got != 1 {
-		t.Fatalf("%d waiters after the restart", got)
+		t.Fatalf("got %d waiters after the restart", got)
 	}
 	again := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 	if again.Token != held.Token {
-		t.Errorf("token %d, was %d", again.Token, held.Token)
+		t.Errorf("got token %d, was %d", again.Token, held.Token)
 	}
 	MustRelease(t, n, "db", "a")
 	if o := MustAcquire(t, n, AcquireCmd("db", "b", time.Hour), locktable.Granted); o.Token != held.Token+1 {
-		t.Errorf("token %d after %d", o.Token, held.Token)
+		t.Errorf("got token %d after %d", o.Token, held.Token)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestRestartFromASnapshot(t *testing.T) {
 	n := Open(t, dir)
 	for i := range 3000 {
 		a := AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint("k", i, "x"), 0)
-		a.Ttl = int64(time.Hour) // on a slow disk, 3,000 syncs take longer than the usual lifetime
+		a.Ttl = int64(time.Hour) // on a slow disk, 3,000 syncs can outlast the usual TTL
 		MustAcquire(t, n, a, locktable.Granted)
 		if i == 2000 {
 			_ = n.Replicator.Snapshot()
@@ -71,15 +71,15 @@ func TestRestartFromASnapshot(t *testing.T) {
 	}
 }
 
-func TestSecondNodeOnTheSameDirectoryIsRefused(t *testing.T) {
+func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	Open(t, dir)
 	if _, err := TryOpen(t.Context(), node.Config{Dir: dir}); !errors.Is(err, storage.ErrLocked) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v", err)
 	}
 }
 
-func TestSettingsAreReplicatedAndSurvive(t *testing.T) {
+func TestSettingsSurviveRestart(t *testing.T) {
 	dir := t.TempDir()
 	s := locktable.DefaultSettings()
 	s.MaxTtl = int64(time.Minute)
@@ -96,22 +96,22 @@ func TestSettingsAreReplicatedAndSurvive(t *testing.T) {
 	MustAcquire(t, n, a, locktable.Invalid)
 }
 
-func TestClosedNodeRefuses(t *testing.T) {
+func TestClosedNodeRejectsRequests(t *testing.T) {
 	n := Open(t, "")
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
 	_, err := n.Acquire(context.Background(), AcquireCmd("db", "a", 0), node.Policy{})
 	if !errors.Is(err, node.ErrStopping) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v", err)
 	}
 	if n.Status().Ready {
 		t.Error("a closed node says that it is ready")
 	}
 }
 
-// S7, T31: what the node acknowledged is in the log files, not in a buffer of the process.
-func TestAcknowledgedIsInTheFiles(t *testing.T) {
+// An acknowledged command is in the log files, not in a buffer of the process (S7).
+func TestAcknowledgedCommandIsOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	n := Open(t, dir)
 	MustAcquire(t, n, AcquireCmd("find-me-in-the-log", "a", 0), locktable.Granted)
@@ -129,7 +129,7 @@ func TestAcknowledgedIsInTheFiles(t *testing.T) {
 	}
 }
 
-func TestAnyNodeAnswers(t *testing.T) {
+func TestAnyNodeServesRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		f := c.Followers()
@@ -137,16 +137,16 @@ func TestAnyNodeAnswers(t *testing.T) {
 		MustAcquire(t, f[1], AcquireCmd("db", "b", 0), locktable.Held)
 		again := MustAcquire(t, f[1], AcquireCmd("db", "a", 0), locktable.Granted)
 		if again.Token != granted.Token {
-			t.Errorf("token %d through one node, %d through another", granted.Token, again.Token)
+			t.Errorf("got token %d through one node, %d through another", granted.Token, again.Token)
 		}
-		// What was acknowledged is seen at once by a read through any node.
+		// A read through any node sees what was acknowledged.
 		for name, n := range c.Nodes {
 			if got := QueueLen(t, n, "db"); got != 0 {
 				t.Errorf("%s: %d waiters", name, got)
 			}
 			if err := n.Read(t.Context(), func(tb *locktable.Table, now locktable.Time) {
 				if i, ok := tb.Lock("db", 1); !ok || i.Holders[0].Deadline <= now {
-					t.Errorf("%s does not see the hold", name)
+					t.Errorf("%s does not see the lease", name)
 				}
 			}); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -157,28 +157,28 @@ func TestAnyNodeAnswers(t *testing.T) {
 	})
 }
 
-func TestLeaderFailsAndNothingIsLost(t *testing.T) {
+func TestFailoverKeepsLeasesAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, old := c.Leader()
 		f := c.Followers()
 		held := MustAcquire(t, old, AcquireCmd("db", "a", 0), locktable.Granted)
-		place := StartWaiter(t.Context(), f[0], "b")
+		queued := StartWaiter(t.Context(), f[0], "b")
 		start := time.Now()
 		c.Isolate(c.Addrs[name], true)
 		delete(c.Nodes, name)
 		again := MustAcquire(t, f[1], AcquireCmd("db", "a", 0), locktable.Granted)
 		if took := time.Since(start); again.Token != held.Token || took > 4*time.Second {
-			t.Errorf("token %d after %d, %v after the failure", again.Token, held.Token, took)
+			t.Errorf("got token %d after %d, %v after the failure", again.Token, held.Token, took)
 		}
-		AssertPending(t, place)
+		AssertPending(t, queued)
 		MustRelease(t, f[1], "db", "a")
-		if a := Receive(t, place); a.Err != nil || a.Out.Code != locktable.Granted || a.Out.Token != held.Token+1 {
-			t.Errorf("code %d, token %d, error %v", a.Out.Code, a.Out.Token, a.Err)
+		if a := Receive(t, queued); a.Err != nil || a.Out.Code != locktable.Granted || a.Out.Token != held.Token+1 {
+			t.Errorf("got code %d, token %d, error %v", a.Out.Code, a.Out.Token, a.Err)
 		}
 		c.Isolate(c.Addrs[name], false)
 		c.Nodes[name] = old
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		MustAcquire(t, old, AcquireCmd("other", "c", 0), locktable.Granted)
 		var hashes [3][32]byte
 		i := 0

@@ -13,24 +13,23 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// TestNobodyIsAnsweredTooEarly: clients get nothing from a node before it is settled that they may be served.
-func TestNobodyIsAnsweredTooEarly(t *testing.T) {
-	refused := errors.New("not to these")
-	for _, verdict := range []error{nil, refused} {
+func TestNoRequestIsServedBeforeOpen(t *testing.T) {
+	refused := errors.New("access denied")
+	for _, decision := range []error{nil, refused} {
 		n := node.New(node.Config{})
 		asked := false
 		err := n.Open(t.Context(), func(known *locktable.AccessTokens) error {
 			asked = true
 			if known == nil {
-				t.Error("who is let in is not known yet")
+				t.Error("mayServe got no access tokens")
 			}
 			checkClosed(t, n)
-			return verdict
+			return decision
 		})
-		if !asked || !errors.Is(err, verdict) {
-			t.Errorf("asked: %v; it was opened with %v, want %v", asked, err, verdict)
+		if !asked || !errors.Is(err, decision) {
+			t.Errorf("mayServe called: %v; Open returned %v, want %v", asked, err, decision)
 		}
-		if verdict != nil {
+		if decision != nil {
 			checkClosed(t, n)
 			continue
 		}
@@ -43,7 +42,7 @@ func TestNobodyIsAnsweredTooEarly(t *testing.T) {
 	}
 }
 
-// checkClosed checks that n tells clients nothing.
+// checkClosed checks that n rejects every kind of request.
 func checkClosed(t *testing.T, n *node.Node) {
 	t.Helper()
 	_, proposed := n.Propose(t.Context(), command.FromPoll(&command.Poll{}))
@@ -58,12 +57,13 @@ func checkClosed(t *testing.T, n *node.Node) {
 		}
 	}
 	if n.AccessToken() != nil || n.Members(t.Context()) != nil || n.Status().Ready {
-		t.Errorf("it tells who is let in, who its members are, or that it is ready: %+v", n.Status())
+		t.Errorf("the node exposes access tokens or members, or is ready: %+v", n.Status())
 	}
 }
 
-// TestStoppedOpening: whatever the node is waiting for when it is told to stop, that is all that its error says. A caller takes the rest for a failure.
-func TestStoppedOpening(t *testing.T) {
+// Whatever Open is waiting for when it is cancelled, it returns only context.Canceled. Callers
+// treat anything more as a failure.
+func TestCancelledOpenReturnsOnlyCanceled(t *testing.T) {
 	slow := (&Disks{LogLatency: 5 * time.Millisecond, VoteLatency: 100 * time.Millisecond}).Simulation()
 	for name, cluster := range map[string]func() *node.Cluster{
 		"alone": func() *node.Cluster { return nil },
@@ -71,7 +71,8 @@ func TestStoppedOpening(t *testing.T) {
 			return &node.Cluster{Name: "n1", Join: "addr2", Listen: NewNetwork().Listen("addr1")}
 		},
 	} {
-		for after := time.Duration(0); after < 600*time.Millisecond; after += time.Millisecond { // an election, and the first entries
+		// covers the election and the first entries
+		for after := time.Duration(0); after < 600*time.Millisecond; after += time.Millisecond {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()

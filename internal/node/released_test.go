@@ -22,17 +22,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/golden"
 )
 
-// The data directory of a server of a released version, and what was in it.
+// The golden files of a release: a data directory, and a description of its state.
 const (
 	releasedDir   = "server.tar.gz"
 	releasedState = "server.txt"
 )
 
-// What lives in a golden directory must not end before it is read, however late that is.
+// Nothing in a golden directory may expire before a test reads it.
 const longLived = 366 * 24 * time.Hour
 
-// TestReleasedDataDirectories: a server of this version takes over from one of any before, and goes on with its locks, its
-// queue, its keys and its tokens.
+// This version opens the data directory of every release, and keeps its leases, waiters, lock keys
+// and fencing tokens.
 func TestReleasedDataDirectories(t *testing.T) {
 	if golden.Updating() {
 		writeReleased(t)
@@ -43,13 +43,13 @@ func TestReleasedDataDirectories(t *testing.T) {
 			unpack(t, dir, golden.Read(t, v, releasedDir))
 			n := Open(t, dir)
 			if got, want := describe(t, n), string(golden.Read(t, v, releasedState)); got != want {
-				t.Errorf("it has\n%s\nand had\n%s", got, want)
+				t.Errorf("got\n%s\nwant\n%s", got, want)
 			}
 			held := MustAcquire(t, n, longAcquire("db", "holder"), locktable.Granted)
 			MustRelease(t, n, "db", "holder")
 			next := MustAcquire(t, n, longAcquire("db", "waiter"), locktable.Granted)
 			if next.Token <= held.Token {
-				t.Errorf("token %d after %d", next.Token, held.Token)
+				t.Errorf("got token %d after %d", next.Token, held.Token)
 			}
 			MustAcquire(t, n, longAcquire("gone", "spent"), locktable.KeySpent)
 		})
@@ -62,7 +62,7 @@ func longAcquire(name, key string) *command.Acquire {
 	return a
 }
 
-// describe tells what a table has, except for times, which go on.
+// describe returns the state of the lock table, without times.
 func describe(t *testing.T, n *Node) string {
 	t.Helper()
 	var b strings.Builder
@@ -91,7 +91,7 @@ func describe(t *testing.T, n *Node) string {
 	return b.String()
 }
 
-// writeReleased makes a directory with a snapshot and entries after it.
+// writeReleased creates a data directory with a snapshot and later entries.
 func writeReleased(t *testing.T) {
 	dir := t.TempDir()
 	settings := locktable.DefaultSettings()
@@ -103,7 +103,7 @@ func writeReleased(t *testing.T) {
 	propose := func(want locktable.Code, c *command.Command) {
 		t.Helper()
 		if o, err := n.Propose(t.Context(), c); err != nil || o.Code != want {
-			t.Fatalf("code %d, error %v", o.Code, err)
+			t.Fatalf("got code %d, error %v", o.Code, err)
 		}
 	}
 	acquire := func(want locktable.Code, name, key string, change func(*command.Acquire)) {
@@ -134,7 +134,7 @@ func writeReleased(t *testing.T) {
 	golden.Write(t, command.Version, releasedDir, pack(t, dir))
 }
 
-// sizeRecord notes how long a file really is: the zeros at the end, which the log has prepared, are not packed.
+// sizeRecord holds a file's real size. The log's preallocated zeros are not packed.
 const sizeRecord = "DOUBLEDUTCH.size"
 
 func pack(t *testing.T, dir string) []byte {

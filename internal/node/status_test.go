@@ -28,24 +28,24 @@ func TestClusterStats(t *testing.T) {
 			t.Errorf("a follower: %+v", got)
 		}
 		changes := f[0].ClusterStats().LeaderChanges + f[1].ClusterStats().LeaderChanges
-		stood := f[0].ClusterStats().Candidacies + f[1].ClusterStats().Candidacies
+		candidacies := f[0].ClusterStats().Candidacies + f[1].ClusterStats().Candidacies
 		c.Isolate(c.Addrs[name], true)
 		delete(c.Nodes, name)
 		c.Leader()
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		if got := f[0].ClusterStats().LeaderChanges + f[1].ClusterStats().LeaderChanges; got != changes+2 {
 			t.Errorf("both others learn of the new leader: %d changes, before %d", got, changes)
 		}
-		if got := f[0].ClusterStats().Candidacies + f[1].ClusterStats().Candidacies; got <= stood {
-			t.Errorf("nobody stood for election: %d, before %d", got, stood)
+		if got := f[0].ClusterStats().Candidacies + f[1].ClusterStats().Candidacies; got <= candidacies {
+			t.Errorf("no new candidacy: %d, before %d", got, candidacies)
 		}
 		c.Nodes[name] = leader
 	})
 }
 
-func TestClusterStatsOfOne(t *testing.T) {
+func TestClusterStatsOfSingleServer(t *testing.T) {
 	n := Open(t, "")
 	if got := n.ClusterStats(); !got.Leads || !got.HasLeader || got.Voters != 1 || got.LeaderContact != 0 || got.Channel.Open != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v", got)
 	}
 }

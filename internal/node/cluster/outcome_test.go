@@ -10,7 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// fill sets every exported field below v, so that one that is forgotten on the way is noticed.
+// fill sets every field below v to a distinct value, so that a field that the encoding drops is
+// noticed.
 func fill(v reflect.Value, n *int64) {
 	*n++
 	switch v.Kind() {
@@ -41,8 +42,7 @@ func fill(v reflect.Value, n *int64) {
 	}
 }
 
-// An outcome reaches a client through another node as it is.
-func TestOutcomesTravelWhole(t *testing.T) {
+func TestOutcomeEncodingRoundTripsEveryField(t *testing.T) {
 	var o locktable.Outcome
 	var n int64
 	fill(reflect.ValueOf(&o).Elem(), &n)

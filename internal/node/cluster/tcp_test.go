@@ -14,8 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// Three durable nodes over real sockets with mutual TLS: they form, answer for each other, lose their leader, and take it
-// back from its disk.
+// Three durable nodes over TCP with mutual TLS form a cluster, forward commands, lose their leader,
+// and restart it from its disk.
 func TestClusterOverTLS(t *testing.T) {
 	certs := t.TempDir()
 	if err := peer.MakeCA(certs); err != nil {
@@ -83,18 +83,18 @@ func TestClusterOverTLS(t *testing.T) {
 	}
 	delete(nodes, leader)
 	if again := MustAcquire(t, nodes[follower], AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
-		t.Errorf("token %d, was %d", again.Token, held.Token)
+		t.Errorf("got token %d, was %d", again.Token, held.Token)
 	}
 	nodes[leader] = start(leader)
 	if t.Failed() {
 		t.FailNow()
 	}
 	if again := MustAcquire(t, nodes[leader], AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
-		t.Errorf("token %d after the restart, was %d", again.Token, held.Token)
+		t.Errorf("got token %d after the restart, was %d", again.Token, held.Token)
 	}
 }
 
-// A single server grows into three without losing a lock, a key or a token.
+// A single server grows into a cluster of three and keeps its locks, lock keys and fencing tokens.
 func TestSingleServerGrows(t *testing.T) {
 	dir := t.TempDir()
 	n := Open(t, dir)
@@ -121,20 +121,20 @@ func TestSingleServerGrows(t *testing.T) {
 	third := start(node.Config{Dir: t.TempDir()}, harness.FreeAddresses(1)[0], "n3", addr)
 	for _, n := range []*Node{first, second, third} {
 		if again := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
-			t.Errorf("token %d, was %d", again.Token, held.Token)
+			t.Errorf("got token %d, was %d", again.Token, held.Token)
 		}
 	}
 	if got := len(third.Members(t.Context())); got != 3 {
-		t.Errorf("%d members", got)
+		t.Errorf("got %d members", got)
 	}
 	MustRelease(t, third, "db", "a")
 	if next := MustAcquire(t, second, AcquireCmd("db", "b", 0), locktable.Granted); next.Token != held.Token+1 {
-		t.Errorf("token %d after %d", next.Token, held.Token)
+		t.Errorf("got token %d after %d", next.Token, held.Token)
 	}
 }
 
-// During an upgrade, nodes that know no plain entries get them as before; the others do not wait for them.
-func TestEntriesBetweenVersions(t *testing.T) {
+// During an upgrade, the compact entry encoding is used only between nodes that both support it.
+func TestEntryEncodingIsNegotiatedPerPeer(t *testing.T) {
 	at := harness.FreeAddresses(3)
 	members := map[string]string{"n1": at[0], "n2": at[1], "n3": at[2]}
 	nodes := map[string]*Node{}
@@ -168,22 +168,22 @@ func TestEntriesBetweenVersions(t *testing.T) {
 	}
 	for leader, n := range nodes {
 		for !n.Leads() {
-			_ = nodes["n1"].Transfer(leader) // again, if it was asked too early
+			_ = nodes["n1"].Transfer(leader) // retried if the target has not caught up yet
 		}
 		for name, n := range nodes {
 			o, err := n.Acquire(t.Context(), AcquireCmd("while "+leader+" leads, through "+name, leader+name, 0), node.Policy{})
-			for errors.Is(err, node.ErrUnavailable) { // it has lost leadership just now
+			for errors.Is(err, node.ErrUnavailable) { // leadership has just moved
 				o, err = n.Acquire(t.Context(), AcquireCmd("while "+leader+" leads, through "+name, leader+name, 0), node.Policy{})
 			}
 			if err != nil || o.Code != locktable.Granted {
-				t.Fatalf("code %d, error %v", o.Code, err)
+				t.Fatalf("got code %d, error %v", o.Code, err)
 			}
 		}
 		for name, addr := range members {
 			want := leader != "n1" && name != "n1"
-			// A node may have called itself before, but sends itself no entries.
+			// A node may have called itself, but never sends itself entries.
 			if plain := n.Cluster.Transport().(interface{ TakesEntries(string) bool }).TakesEntries(addr); plain != want && name != leader {
-				t.Errorf("%s sends plain entries to %s: %v", leader, name, plain)
+				t.Errorf("%s sends compact entries to %s: %v", leader, name, plain)
 			}
 		}
 	}

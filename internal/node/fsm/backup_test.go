@@ -19,7 +19,7 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// mustBackUp returns a whole backup of n.
+// mustBackUp returns a complete backup of n.
 func mustBackUp(t *testing.T, n *Node) []byte {
 	t.Helper()
 	r, err := n.Backup(t.Context(), "1.2.3")
@@ -42,8 +42,9 @@ func mustReadBackup(t *testing.T, data []byte) *node.Image {
 	return i
 }
 
-// occupy puts one of everything into the table: holds, a session's too, places in a queue, a spent key.
-func occupy(t *testing.T, n *Node) {
+// populate creates one of everything: a lease, waiters, a session with a lease, and a used lock
+// key.
+func populate(t *testing.T, n *Node) {
 	t.Helper()
 	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 	MustPropose(t, n, command.FromAcquire(AcquireCmd("db", "b", time.Hour)), locktable.Waiting)
@@ -56,10 +57,11 @@ func occupy(t *testing.T, n *Node) {
 	MustRelease(t, n, "old", "e")
 }
 
-// T29: a cluster that was restored goes on with everything that the backup has, and with higher tokens than the lost one gave.
-func TestRestore(t *testing.T) {
+// A restored cluster has all the state of the backup, and issues higher fencing tokens than the
+// lost cluster ever did.
+func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
 	lost := Open(t, "")
-	occupy(t, lost)
+	populate(t, lost)
 	held := MustAcquire(t, lost, AcquireCmd("db", "a", 0), locktable.Granted)
 	data := mustBackUp(t, lost)
 	var newest locktable.Outcome
@@ -71,21 +73,21 @@ func TestRestore(t *testing.T) {
 	h := i.Header()
 	if h.ClusterID != lost.Store.ClusterID() || h.Node != lost.Store.Name() || h.Server != "1.2.3" || h.Index == 0 ||
 		h.Epoch != 0 || h.LastToken != 3 || h.Locks != 2 || h.Holds != 2 || h.Waiters != 2 || h.Sessions != 1 {
-		t.Errorf("header %+v", h)
+		t.Errorf("got header %+v", h)
 	}
 	dir := filepath.Join(t.TempDir(), "data")
 	p, err := i.Bootstrap(node.Planting{Dir: dir, Name: "n1"})
 	if err != nil || p.Epoch != 1 || p.Name != "n1" || p.ClusterID == h.ClusterID {
-		t.Fatalf("%+v, %v", p, err)
+		t.Fatalf("got %+v, %v", p, err)
 	}
 
 	n := Open(t, dir)
 	if again := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
-		t.Errorf("the hold came back with token %d, had %d", again.Token, held.Token)
+		t.Errorf("the lease came back with token %d, had %d", again.Token, held.Token)
 	}
 	next := MustAcquire(t, n, AcquireCmd("new", "x", 0), locktable.Granted)
 	if next.Token <= newest.Token || locktable.EpochOf(next.Token) != 1 {
-		t.Errorf("token %d after the restore, %d before", next.Token, newest.Token)
+		t.Errorf("got token %d after the restore, %d before", next.Token, newest.Token)
 	}
 	MustPropose(t, n, command.FromRenewSession(&command.RenewSession{Id: Key("s")}), locktable.Renewed)
 	MustAcquire(t, n, AcquireCmd("old", "e", 0), locktable.KeySpent)
@@ -96,7 +98,7 @@ func TestRestore(t *testing.T) {
 	MustRelease(t, n, "db", "b")
 	MustAcquire(t, n, AcquireCmd("db", "c", 0), locktable.Granted)
 
-	// The clock goes on, not back.
+	// Cluster time does not go back.
 	if now := n.FSM.Now(); now < locktable.Time(h.Time) {
 		t.Errorf("the clock says %v, in the backup it was %v", now, h.Time)
 	}
@@ -104,16 +106,17 @@ func TestRestore(t *testing.T) {
 	if n.Store.ClusterID() == lost.Store.ClusterID() {
 		t.Error("the restored cluster has the ID of the lost one")
 	}
-	// A backup of it, restored, begins the epoch after.
+	// Restoring again starts the next epoch.
 	if again, err := mustReadBackup(t, mustBackUp(t, n)).Bootstrap(node.Planting{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
-		t.Errorf("epoch %d after the next restore, %v", again.Epoch, err)
+		t.Errorf("got epoch %d after the next restore, %v", again.Epoch, err)
 	}
 }
 
-// A hold that was about to end in the backup may have been renewed after it: it gets its whole lifetime.
-func TestRestoreRenews(t *testing.T) {
+// A lease that was about to expire in the backup may have been renewed later, so it gets its full
+// TTL.
+func TestRestoreRestartsTTLs(t *testing.T) {
 	lost := Open(t, "")
-	MustAcquire(t, lost, AcquireCmd("db", "a", 0), locktable.Granted) // for 30 s
+	MustAcquire(t, lost, AcquireCmd("db", "a", 0), locktable.Granted) // a TTL of 30 s
 	i := mustReadBackup(t, mustBackUp(t, lost))
 	i.Table().Apply(i.Table().Now().Add(25*time.Second), nil)
 	dir := filepath.Join(t.TempDir(), "data")
@@ -133,21 +136,20 @@ func TestRestoreRenews(t *testing.T) {
 func TestRestoreWithAnEpoch(t *testing.T) {
 	data := mustBackUp(t, Open(t, ""))
 	if p, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
-		t.Errorf("epoch %d, %v", p.Epoch, err)
+		t.Errorf("got epoch %d, %v", p.Epoch, err)
 	}
 	dir := filepath.Join(t.TempDir(), "b")
 	if _, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: dir, Epoch: locktable.MaxEpoch + 1}); !errors.Is(err, locktable.ErrNoEpoch) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the directory is there: %v", err)
 	}
 }
 
-// A restored server survives its next restarts, and its snapshots.
 func TestRestoredServerRestarts(t *testing.T) {
 	lost := Open(t, "")
-	occupy(t, lost)
+	populate(t, lost)
 	dir := filepath.Join(t.TempDir(), "data")
 	if _, err := mustReadBackup(t, mustBackUp(t, lost)).Bootstrap(node.Planting{Dir: dir}); err != nil {
 		t.Fatal(err)
@@ -157,7 +159,7 @@ func TestRestoredServerRestarts(t *testing.T) {
 		n := Open(t, dir)
 		o := MustAcquire(t, n, AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint(i, "k"), 0), locktable.Granted)
 		if o.Token <= token {
-			t.Errorf("token %d after %d", o.Token, token)
+			t.Errorf("got token %d after %d", o.Token, token)
 		}
 		token = o.Token
 		MustAcquire(t, n, AcquireCmd("db", "x", 0), locktable.Held)
@@ -170,8 +172,9 @@ func TestRestoredServerRestarts(t *testing.T) {
 	}
 }
 
-// A backup shows the moment at which it was asked for, whatever happens while it is read, a snapshot for the log included.
-func TestBackupStandsStill(t *testing.T) {
+// A backup shows the state at the time of the request, despite releases and a snapshot while it is
+// read.
+func TestBackupIsPointInTime(t *testing.T) {
 	n := Open(t, t.TempDir())
 	for i := range 3 * fsm.SnapshotChunk {
 		MustAcquire(t, n, AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint(i, "k"), 0), locktable.Granted)
@@ -193,7 +196,7 @@ func TestBackupStandsStill(t *testing.T) {
 	}
 	_ = n.Replicator.Snapshot()
 	if l, err := n.Store.Snapshots().List(); err != nil || len(l) != 1 {
-		t.Errorf("%d snapshots beside the backup, %v", len(l), err)
+		t.Errorf("got %d snapshots beside the backup, %v", len(l), err)
 	}
 	rest, err := io.ReadAll(r)
 	if err = errors.Join(err, r.Close(), r.Close()); err != nil {
@@ -201,15 +204,15 @@ func TestBackupStandsStill(t *testing.T) {
 	}
 	i := mustReadBackup(t, append(data, rest...))
 	if i.Table().Hash() != want || i.Header().Holds != 3*fsm.SnapshotChunk {
-		t.Errorf("the backup is of another moment: %+v", i.Header())
+		t.Errorf("the backup has a later state: %+v", i.Header())
 	}
-	mustReadBackup(t, mustBackUp(t, n)) // the first one was closed
+	mustReadBackup(t, mustBackUp(t, n)) // allowed now that the first is closed
 }
 
-// A follower may get a snapshot from its leader, which replaces its table, while a backup is read from it.
-func TestBackupOutlivesItsTable(t *testing.T) {
+// A follower can receive a snapshot, which replaces its table, while a backup is being read.
+func TestBackupSurvivesSnapshotInstall(t *testing.T) {
 	n := Open(t, "")
-	occupy(t, n)
+	populate(t, n)
 	want := n.Hash()
 	r, err := n.Backup(t.Context(), "v")
 	if err != nil {
@@ -228,9 +231,9 @@ func TestBackupOutlivesItsTable(t *testing.T) {
 	}
 }
 
-func TestBackupEndsWithTheNode(t *testing.T) {
+func TestBackupFailsAtShutdown(t *testing.T) {
 	n := Open(t, "")
-	occupy(t, n)
+	populate(t, n)
 	r, err := n.Backup(t.Context(), "v")
 	if err != nil {
 		t.Fatal(err)
@@ -239,7 +242,7 @@ func TestBackupEndsWithTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if data, err := io.ReadAll(r); !errors.Is(err, node.ErrStopping) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v", err)
 	} else if _, err := node.ReadBackup(bytes.NewReader(data)); !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("half a backup: %v", err)
 	}
@@ -248,8 +251,8 @@ func TestBackupEndsWithTheNode(t *testing.T) {
 	}
 }
 
-// Any node gives a backup, of everything that any node has acknowledged; without a majority there is none.
-func TestBackupOfACluster(t *testing.T) {
+// A backup from any node includes everything acknowledged. Without a quorum, it fails.
+func TestBackupFromAnyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
@@ -261,10 +264,10 @@ func TestBackupOfACluster(t *testing.T) {
 		}
 		c.Isolate(c.Addrs[name], true)
 		if _, err := leader.Backup(t.Context(), "v"); !errors.Is(err, node.ErrUnavailable) {
-			t.Errorf("without a majority: %v", err)
+			t.Errorf("without a quorum: %v", err)
 		}
 		c.Isolate(c.Addrs[name], false)
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		mustBackUp(t, leader)
 	})
 }

@@ -12,7 +12,7 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// T24: an entry that this version does not understand stops the node; it is never skipped.
+// An entry that this version cannot decode stops the node instead of being skipped.
 func TestUnknownCommandIsFatal(t *testing.T) {
 	fatal := make(chan error, 1)
 	n, err := TryOpen(t.Context(), node.Config{Fatal: func(err error) { fatal <- err }})
@@ -28,12 +28,12 @@ func TestUnknownCommandIsFatal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Receive(t, fatal); !errors.Is(err, command.ErrNotUnderstood) || !strings.Contains(err.Error(), "kind") {
-		t.Errorf("fatal error %v", err)
+		t.Errorf("got fatal error %v", err)
 	}
 }
 
-// T2, T27: a reading of the clock that was taken in an earlier term must not end a lease that others granted since.
-func TestReadingOfAnotherTermLeavesTheClockAlone(t *testing.T) {
+// A clock reading from another term must not expire a lease that was granted since.
+func TestClockReadingFromOtherTermIsIgnored(t *testing.T) {
 	n := Open(t, "")
 	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 	late := int64(n.FSM.Now().Add(time.Hour))

@@ -21,16 +21,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// What a stopped node has in its directory is worth a backup too, the end of its log included.
+// ReadDir includes both the snapshot and the log entries after it.
 func TestReadDir(t *testing.T) {
 	dir := t.TempDir()
 	n := Open(t, dir)
-	occupy(t, n)
+	populate(t, n)
 	if _, err := node.ReadDir(dir, nil, "v"); !errors.Is(err, storage.ErrLocked) {
 		t.Errorf("while the node runs: %v", err)
 	}
 	_ = n.Replicator.Snapshot()
-	MustAcquire(t, n, AcquireCmd("late", "l", 0), locktable.Granted) // in the log only
+	MustAcquire(t, n, AcquireCmd("late", "l", 0), locktable.Granted) // only in the log
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -40,9 +40,9 @@ func TestReadDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	if i.Table().Hash() != want || i.Header().Term == 0 || i.Header().ClusterID != n.Store.ClusterID() || i.Header().Holds != 3 {
-		t.Errorf("%+v", i.Header())
+		t.Errorf("got %+v", i.Header())
 	}
-	// It leaves the directory as good as it was.
+	// The directory is still usable.
 	again := Open(t, dir)
 	MustAcquire(t, again, AcquireCmd("late", "l", 0), locktable.Granted)
 	if err := again.Close(); err != nil {
@@ -58,8 +58,8 @@ func TestReadDir(t *testing.T) {
 	}
 }
 
-// TestReadDirTakesTheTail: entries at the end of a follower's log may be committed without its knowing.
-func TestReadDirTakesTheTail(t *testing.T) {
+// The last entries in a follower's log may be committed without the follower knowing.
+func TestReadDirAppliesUncommittedTail(t *testing.T) {
 	dir := t.TempDir()
 	n := Open(t, dir)
 	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
@@ -85,18 +85,18 @@ func TestReadDirTakesTheTail(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h := i.Header(); h.Index != last+1 || h.Term != 9 || h.Holds != 2 || h.LastToken != 2 {
-		t.Errorf("%+v", h)
+		t.Errorf("got %+v", h)
 	}
 }
 
-func TestReadDirRefuses(t *testing.T) {
+func TestReadDirWithoutLogFails(t *testing.T) {
 	empty := t.TempDir()
 	for _, dir := range []string{empty, filepath.Join(empty, "missing")} {
 		if _, err := node.ReadDir(dir, nil, "v"); !errors.Is(err, storage.ErrNoData) {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}
-	s := OpenStore(t, empty) // a node that waits to be taken into a cluster
+	s := OpenStore(t, empty) // like a node that waits to be added to a cluster
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestReadDirRefuses(t *testing.T) {
 	}
 }
 
-func TestPlantRefusesAUsedDirectory(t *testing.T) {
+func TestBootstrapRejectsUsedDirectory(t *testing.T) {
 	dir := t.TempDir()
 	n := Open(t, dir)
 	held := MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
@@ -114,15 +114,15 @@ func TestPlantRefusesAUsedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: dir}); !errors.Is(err, storage.ErrHasData) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v", err)
 	}
 	if again := MustAcquire(t, Open(t, dir), AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
-		t.Errorf("token %d, was %d", again.Token, held.Token)
+		t.Errorf("got token %d, was %d", again.Token, held.Token)
 	}
 }
 
-// rewrap is a backup, with a right checksum, whose header and state were spoilt.
-func rewrap(tb testing.TB, file []byte, spoil func(*backup.Header), state func([]byte) []byte) []byte {
+// rewrap returns a backup with a modified header and state, and a valid checksum.
+func rewrap(tb testing.TB, file []byte, corrupt func(*backup.Header), state func([]byte) []byte) []byte {
 	tb.Helper()
 	r, err := backup.NewReader(bytes.NewReader(file))
 	if err != nil {
@@ -133,7 +133,7 @@ func rewrap(tb testing.TB, file []byte, spoil func(*backup.Header), state func([
 		tb.Fatal(err)
 	}
 	h := r.Header()
-	spoil(&h)
+	corrupt(&h)
 	var out bytes.Buffer
 	w, err := backup.NewWriter(&out, h)
 	if err != nil {
@@ -148,17 +148,17 @@ func rewrap(tb testing.TB, file []byte, spoil func(*backup.Header), state func([
 	return out.Bytes()
 }
 
-// H20: what passes its checksum is still looked at.
-func TestBackupsThatLie(t *testing.T) {
+// A valid checksum is not enough: the header and the state are validated too.
+func TestReadBackupValidatesContent(t *testing.T) {
 	n := Open(t, "")
-	occupy(t, n)
+	populate(t, n)
 	file := mustBackUp(t, n)
 	same := func(b []byte) []byte { return b }
-	for name, spoil := range map[string]func(*backup.Header){
+	for name, corrupt := range map[string]func(*backup.Header){
 		"tokens": func(h *backup.Header) { h.LastToken-- }, "epoch": func(h *backup.Header) { h.Epoch++ },
 		"clock": func(h *backup.Header) { h.Time++ }, "counts": func(h *backup.Header) { h.Waiters = 0 },
 	} {
-		if _, err := node.ReadBackup(bytes.NewReader(rewrap(t, file, spoil, same))); !errors.Is(err, backup.ErrDamaged) {
+		if _, err := node.ReadBackup(bytes.NewReader(rewrap(t, file, corrupt, same))); !errors.Is(err, backup.ErrDamaged) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -174,7 +174,8 @@ func TestBackupsThatLie(t *testing.T) {
 	}
 }
 
-// FuzzReadBackup: a state that is spoilt inside a file with a right checksum brings no panic, and what is accepted can be gone on with.
+// FuzzReadBackup checks that a corrupt state with a valid checksum causes no panic, and that any
+// accepted state is usable.
 func FuzzReadBackup(f *testing.F) {
 	tb := locktable.New(locktable.DefaultSettings())
 	tb.Apply(5, []*command.Command{
@@ -211,7 +212,7 @@ func FuzzReadBackup(f *testing.F) {
 	})
 }
 
-// TestImageHash: from the disk alone comes the state that the node had, with and without a snapshot.
+// The data directory alone reproduces the node's state, with and without a snapshot.
 func TestImageHash(t *testing.T) {
 	dir := t.TempDir()
 	seen := map[[32]byte]bool{}

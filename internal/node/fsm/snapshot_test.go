@@ -28,10 +28,10 @@ func (*bufferSink) ID() string { return "test" }
 
 func (s *bufferSink) Cancel() error { s.cancelled = true; return nil }
 
-// A snapshot shows the state at its beginning, whatever is applied while it is written: renewals and releases of locks that are
-// yet to come, new ones, and past holds and spent keys that are forgotten. Most of it is encoded while the table goes on, so
-// that the race detector has something to say here.
-func TestSnapshotBesideEntries(t *testing.T) {
+// A snapshot shows the state at its start, despite concurrent renewals, releases, acquires, and
+// pruning of history and used lock keys. Most of it is encoded while the table changes, which gives
+// the race detector something to check.
+func TestSnapshotIsConsistentDuringApply(t *testing.T) {
 	f := New(Options{Schema: command.Current})
 	index := uint64(0)
 	do := func(cmds ...*command.Command) {
@@ -96,18 +96,18 @@ func TestSnapshotBesideEntries(t *testing.T) {
 	}
 }
 
-// A snapshot that the table refuses ends the server: raft would go on with an older one, and keep the reason to itself.
-func TestBadSnapshotEndsTheServer(t *testing.T) {
+// Raft would silently fall back to an older snapshot.
+func TestInvalidSnapshotIsFatal(t *testing.T) {
 	var told error
 	f := New(Options{Schema: command.Current, Fatal: func(err error) { told = err }})
 	bad := io.NopCloser(strings.NewReader(snapshotMagic + "12345678 and no table"))
 	if err := f.Restore(bad); !errors.Is(err, locktable.ErrBadSnapshot) || !errors.Is(told, locktable.ErrBadSnapshot) {
-		t.Errorf("it returns %v, and ends with %v", err, told)
+		t.Errorf("got error %v and fatal error %v", err, told)
 	}
 }
 
-// A node that stops does not wait until a large snapshot is written.
-func TestCloseBreaksOffASnapshot(t *testing.T) {
+// Shutdown must not wait for a large snapshot.
+func TestStopAbortsSnapshot(t *testing.T) {
 	stop := make(chan struct{})
 	f := New(Options{Schema: command.Current, Stop: stop})
 	snap, err := f.Snapshot()
@@ -117,13 +117,13 @@ func TestCloseBreaksOffASnapshot(t *testing.T) {
 	close(stop)
 	sink := &bufferSink{}
 	if err := snap.Persist(sink); err == nil || !sink.cancelled || sink.closed {
-		t.Errorf("error %v, sink %+v", err, sink)
+		t.Errorf("got error %v, sink %+v", err, sink)
 	}
 	snap.Release()
 }
 
-// As long as the level is old, so is the form of snapshots: an older node can be brought up to date with one.
-func TestSnapshotHasTheFormOfTheLevel(t *testing.T) {
+// Snapshots use the format of the cluster version, so that older nodes can install them.
+func TestSnapshotFormatFollowsClusterVersion(t *testing.T) {
 	table := locktable.New(locktable.DefaultSettings())
 	snapshot := func() []byte {
 		s := table.Snapshot()

@@ -9,7 +9,7 @@ import (
 
 func anyEvent(*locktable.Event) bool { return true }
 
-func TestEventIDsAreReadAsWritten(t *testing.T) {
+func TestParseID(t *testing.T) {
 	for _, id := range []ID{{}, {Index: 7, N: 1}, {Index: 1 << 60, N: 1<<32 - 1}} {
 		if got, err := ParseID(id.String()); err != nil || got != id {
 			t.Errorf("%v became %v, %v", id, got, err)
@@ -22,7 +22,7 @@ func TestEventIDsAreReadAsWritten(t *testing.T) {
 	}
 }
 
-func TestSlowReaderIsToldWhatItMissed(t *testing.T) {
+func TestSlowReaderGetsErrMissed(t *testing.T) {
 	var j Journal
 	j.Reset(10)
 	batch := make([]locktable.Event, 100)
@@ -32,9 +32,9 @@ func TestSlowReaderIsToldWhatItMissed(t *testing.T) {
 	if _, next, _, err := j.read(ID{Index: 12}, 10, allNames, anyEvent); !errors.Is(err, ErrMissed) || !next.After(ID{Index: 12}) {
 		t.Fatalf("next %v, %v", next, err)
 	} else if got, _, _, err := j.read(next, 1, allNames, anyEvent); err != nil || len(got) != 1 || !got[0].ID.After(next) {
-		t.Errorf("%d events, %v", len(got), err)
+		t.Errorf("got %d events, %v", len(got), err)
 	}
-	// From before the journal began.
+	// A position from before the last reset.
 	j.Reset(1000)
 	if _, _, _, err := j.read(ID{Index: 999, N: 1}, 10, allNames, anyEvent); !errors.Is(err, ErrMissed) {
 		t.Error(err)
@@ -44,8 +44,8 @@ func TestSlowReaderIsToldWhatItMissed(t *testing.T) {
 	}
 }
 
-// The events in order, none twice and none missing, whatever the size of the steps.
-func TestJournalInSteps(t *testing.T) {
+// Events come in order, without duplicates or gaps, whatever the page size.
+func TestReadInPages(t *testing.T) {
 	var j Journal
 	j.Reset(0)
 	n := 0
@@ -80,8 +80,8 @@ func TestJournalInSteps(t *testing.T) {
 	}
 }
 
-// However long the texts of events are, the journal keeps no more of them than it may: who reads too late is told so.
-func TestJournalBoundsTheTextsOfItsEvents(t *testing.T) {
+// Events with long strings are evicted early, and a late reader gets ErrMissed.
+func TestTextSizeIsBounded(t *testing.T) {
 	var j Journal
 	j.Reset(0)
 	const long = maxTextBytes / 100
@@ -94,16 +94,16 @@ func TestJournalBoundsTheTextsOfItsEvents(t *testing.T) {
 	}
 	for i := range uint64(3 * maxEvents) {
 		e := locktable.Event{Kind: locktable.EventReleased, Lock: "db"}
-		if i%1000 < 150 { // bursts, with quiet times in which the emptied events are overwritten
+		if i%1000 < 150 { // bursts, with pauses in which evicted events are overwritten
 			e.Reason = text
 		}
 		j.Append(i+1, 0, 0, []locktable.Event{e})
 		if j.textBytes > maxTextBytes {
-			t.Fatalf("%d bytes of texts after %d events", j.textBytes, i+1)
+			t.Fatalf("%d bytes of strings after %d events", j.textBytes, i+1)
 		}
 	}
 	if got := held(); got != j.textBytes {
-		t.Errorf("%d bytes of texts are counted as %d", got, j.textBytes)
+		t.Errorf("%d bytes of strings are counted as %d", got, j.textBytes)
 	}
 	after := j.horizon
 	if _, _, _, err := j.read(ID{Index: after.Index - 1, N: 1}, 1, allNames, anyEvent); !errors.Is(err, ErrMissed) {

@@ -13,8 +13,8 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// Every node tells the same events under the same ids, so that a reader can go on with another one.
-func TestReaderGoesOnWithAnotherNode(t *testing.T) {
+// All nodes report the same events with the same IDs.
+func TestReaderResumesOnAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		f := c.Followers()
@@ -53,9 +53,9 @@ func TestReaderGoesOnWithAnotherNode(t *testing.T) {
 			}
 		}
 		if got, err := second.Next(t.Context(), 3, time.Second); len(got) != 0 || err != nil {
-			t.Errorf("%d more, %v", len(got), err)
+			t.Errorf("got %d more, %v", len(got), err)
 		}
-		// An id that no log entry has got yet.
+		// An ID beyond the end of the log.
 		far := node.EventID{Index: at.Index + 1_000_000}
 		lost, err := f[1].Events(t.Context(), &far, onLock("db"))
 		if err != nil {
@@ -67,7 +67,7 @@ func TestReaderGoesOnWithAnotherNode(t *testing.T) {
 	})
 }
 
-func TestReaderWaits(t *testing.T) {
+func TestNextEndsOnTimeoutCancelAndShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		f := c.Followers()
@@ -77,7 +77,7 @@ func TestReaderWaits(t *testing.T) {
 		}
 		start := time.Now()
 		if got, err := r.Next(t.Context(), 1, 10*time.Second); len(got) != 0 || err != nil || time.Since(start) != 10*time.Second {
-			t.Errorf("%d events, %v, after %v", len(got), err, time.Since(start))
+			t.Errorf("got %d events, %v, after %v", len(got), err, time.Since(start))
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()

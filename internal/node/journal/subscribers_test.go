@@ -8,8 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// TestEventsWakeThoseWhomTheyAreAbout: a reader of other names is left alone, and need not look at what has passed meanwhile.
-func TestEventsWakeThoseWhomTheyAreAbout(t *testing.T) {
+// A reader of other names is not woken, and later skips the events that have passed meanwhile.
+func TestEventsWakeOnlyMatchingSubscribers(t *testing.T) {
 	var j Journal
 	j.Reset(0)
 	start := j.End()
@@ -46,13 +46,13 @@ func TestEventsWakeThoseWhomTheyAreAbout(t *testing.T) {
 		t.Errorf("an event on db wakes %q", got)
 	}
 	if next := j.unsubscribe(all, start); next != (ID{Index: 1, N: 0}) {
-		t.Errorf("it goes on after %v", next)
+		t.Errorf("the reader resumes after %v", next)
 	}
 	for index := range uint64(2 * maxEvents) {
 		note(index+2, "other")
 	}
 	if got := woken(); len(got) != 0 {
-		t.Errorf("events on others wake %q", got)
+		t.Errorf("events on other locks wake %q", got)
 	}
 	end := j.End()
 	note(end.Index+1, "other", "db/12")
@@ -60,18 +60,18 @@ func TestEventsWakeThoseWhomTheyAreAbout(t *testing.T) {
 	if got := woken(); !slices.Equal(got, []string{"db/1true"}) {
 		t.Errorf("an event on db/12 wakes %q", got)
 	}
-	// All that has passed has overwritten what the reader had got as far as.
+	// The reader's original position has long been overwritten.
 	if got, _, _, err := j.read(j.unsubscribe(one, start), 10, one.filter, anyEvent); err != nil || len(got) != 1 || got[0].Lock != "db/12" {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("got %v, %v", got, err)
 	}
 	if next := j.unsubscribe(waits["web/true"], start); next != j.End() {
-		t.Errorf("whoever has heard nothing goes on after %v", next)
+		t.Errorf("a reader that was not woken resumes after %v", next)
 	}
 	j.Reset(1 << 40)
 	if got := woken(); !slices.Equal(got, []string{"db/1false"}) {
-		t.Errorf("another journal wakes %q", got)
+		t.Errorf("a reset wakes %q", got)
 	}
 	if n := len(j.subscribers.byFilter) + len(j.subscribers.prefixLengths); n != 0 {
-		t.Errorf("%d waits are left", n)
+		t.Errorf("%d subscriptions are left", n)
 	}
 }

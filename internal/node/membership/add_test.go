@@ -13,13 +13,13 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// opened is what comes of a node that opens in the background.
+// opened is the result of opening a node in the background.
 type opened struct {
 	node *Node
 	err  error
 }
 
-// await starts a node that waits to be added.
+// startWaiting starts a node that waits to be added.
 func startWaiting(m *Cluster, name string, v *node.Simulation) <-chan opened {
 	c := make(chan opened, 1)
 	go func() {
@@ -47,7 +47,7 @@ func TestAddNode(t *testing.T) {
 		f := m.Followers()[0]
 		MustAcquire(t, f, AcquireCmd("db", "a", 0), locktable.Granted)
 		AssertRefused(t, f.Add("n4", "addr-of-n4"), "no node responds at addr-of-n4")
-		if err := f.Add("n2", "addr2"); err != nil { // it is a member already
+		if err := f.Add("n2", "addr2"); err != nil { // already a member
 			t.Error(err)
 		}
 		n4 := startWaiting(m, "n4", version2)
@@ -59,25 +59,26 @@ func TestAddNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := awaitOpened(t, m, "n4", n4)
-		taken(t, n, newCommand("x"))
-		if err := f.Add("n4", "addr-of-n4"); err != nil { // once more is harmless
+		mustGrant(t, n, newCommand("x"))
+		if err := f.Add("n4", "addr-of-n4"); err != nil { // idempotent
 			t.Error(err)
 		}
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		for _, s := range n.Members(t.Context()) {
 			if !s.Voter || !s.Reachable {
-				t.Errorf("member %+v", s)
+				t.Errorf("got member %+v", s)
 			}
 		}
-		time.Sleep(time.Minute) // virtual: the other still waits, and gives up
+		time.Sleep(time.Minute) // until n6 gives up waiting
 		if o := Receive(t, old); o.err == nil || !strings.Contains(o.err.Error(), "no cluster has added this node") {
-			t.Errorf("error %v", o.err)
+			t.Errorf("got error %v", o.err)
 		}
 	})
 }
 
-// The leader may fail between taking a node in and telling it. Whoever leads then tells it.
-func TestAddedNodeLearnsOfItLater(t *testing.T) {
+// The leader may fail between adding a node and adopting it. The reconciliation loop then adopts
+// it.
+func TestAdoptionIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := OpenCluster(t, version1, version1, version1)
 		_, leader := m.Leader()
@@ -94,8 +95,9 @@ func TestAddedNodeLearnsOfItLater(t *testing.T) {
 	})
 }
 
-// A node that waits belongs to nobody: it takes no commands, and follows only a member of the cluster that it is told of.
-func TestWaitingNodeIsCareful(t *testing.T) {
+// A waiting node accepts no commands, and only an adoption that names it and comes from that
+// cluster.
+func TestWaitingNodeRejectsInvalidRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := OpenCluster(t, version1, version1, version1)
 		_, leader := m.Leader()
@@ -111,22 +113,22 @@ func TestWaitingNodeIsCareful(t *testing.T) {
 			{ClusterId: leader.Store.ClusterID(), Name: "n4", Instance: "x" + instance},
 		} {
 			if _, err := leader.Cluster.CallOutsider("addr-of-n4", &command.PeerRequest{Op: &command.PeerRequest_Adopt{Adopt: a}}); err == nil {
-				t.Errorf("it follows %v", a)
+				t.Errorf("the node accepted the adoption %v", a)
 			}
 		}
 		forward := &command.PeerRequest{Op: &command.PeerRequest_Forward{Forward: &command.Forward{}}}
 		if _, err := leader.Cluster.CallOutsider("addr-of-n4", forward); err == nil {
-			t.Error("it takes commands")
+			t.Error("a waiting node accepted commands")
 		}
-		// Nor does a member take commands, or a change, of somebody without a cluster.
-		stranger := cluster.Peer{Name: "n9", Instance: instance}
+		// A member accepts neither commands nor changes from a node without a cluster.
+		outsider := cluster.Peer{Name: "n9", Instance: instance}
 		for _, r := range []*command.PeerRequest{
 			forward,
 			{Op: &command.PeerRequest_Change{Change: &command.Change{Kind: command.Change_REMOVE, Name: "n1"}}},
 			{Op: &command.PeerRequest_Adopt{Adopt: &command.Adopt{}}},
 		} {
-			if res := leader.Handle(t, stranger, r); res.GetError().GetCode() != command.PeerError_REFUSED {
-				t.Errorf("%v is answered with %v", r, res)
+			if res := leader.Handle(t, outsider, r); res.GetError().GetCode() != command.PeerError_REFUSED {
+				t.Errorf("%v got the response %v", r, res)
 			}
 		}
 		if err := leader.Add("n4", "addr-of-n4"); err != nil {

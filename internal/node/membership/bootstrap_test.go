@@ -13,8 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// A member that is started without the channel to the others would look for them for ever.
-func TestMemberThatIsStartedAlone(t *testing.T) {
+// Without a transport, a member would wait for the other voters forever.
+func TestMemberWithoutTransportFailsToStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := storage.NewMemory()
 		onDisk := func(o storage.Options) (*storage.Store, error) {
@@ -37,13 +37,13 @@ func TestMemberThatIsStartedAlone(t *testing.T) {
 			_ = n.Close()
 		}
 		if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "--cluster-listen") {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v", err)
 		}
 	})
 }
 
-// A single server may still have a member that never got to vote. It has no channel to that one, and goes on without it.
-func TestServerWithAMemberThatNeverVoted(t *testing.T) {
+// A single server whose configuration still lists a non-voter works without it.
+func TestSingleServerIgnoresLeftoverNonVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := storage.NewMemory()
 		sim := &node.Simulation{Open: func(o storage.Options) (*storage.Store, error) {
@@ -63,7 +63,7 @@ func TestServerWithAMemberThatNeverVoted(t *testing.T) {
 		}
 		defer func() { _ = n.Close() }()
 		if m := n.Members(t.Context()); len(m) != 2 || !m[0].Reachable || m[1].Reachable {
-			t.Errorf("members %+v", m)
+			t.Errorf("got members %+v", m)
 		}
 		for _, err := range []error{n.Promote("n1"), n.Promote("n2"), n.Remove("n2"), n.Transfer("")} {
 			AssertRefused(t, err, "--cluster-listen")
@@ -83,17 +83,17 @@ func TestNodeJoinsAndVotes(t *testing.T) {
 		}
 		c.Nodes["n4"] = n4
 		MustAcquire(t, n4, AcquireCmd("db", "b", 0), locktable.Held)
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		for _, m := range n4.Members(t.Context()) {
 			if !m.Voter || !m.Reachable {
-				t.Errorf("member %+v", m)
+				t.Errorf("got member %+v", m)
 			}
 		}
 	})
 }
 
-// T22: a node that has lost its disk must not come back under its old name and vote again.
-func TestWipedNodeIsRefused(t *testing.T) {
+// A node that has lost its disk must not return under its old name and vote again.
+func TestWipedNodeIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, _ := c.Leader()
@@ -107,11 +107,11 @@ func TestWipedNodeIsRefused(t *testing.T) {
 		delete(c.Nodes, victim)
 		_, err := c.Start(victim, nil, &node.Cluster{Members: c.Addrs})
 		if err == nil || !strings.Contains(err.Error(), "remove it from the cluster") {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v", err)
 		}
 		_, err = c.Start(victim, nil, &node.Cluster{Join: c.Addrs[name]})
 		if err == nil || !strings.Contains(err.Error(), "remove it first") {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v", err)
 		}
 		if err := c.Nodes[name].Remove(victim); err != nil {
 			t.Fatal(err)

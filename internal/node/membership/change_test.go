@@ -17,8 +17,8 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// A node that is removed just when it is about to be made a voter stays removed.
-func TestPromotionDoesNotBringBackTheRemoved(t *testing.T) {
+// A node that is removed just before its promotion stays removed.
+func TestPromotionDoesNotReaddRemovedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
@@ -30,16 +30,16 @@ func TestPromotionDoesNotBringBackTheRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := leader.Membership.UpdateVoter(gone); !errors.Is(err, membership.ErrMemberChanged) {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v", err)
 		}
 		if _, ok := leader.Cluster.Member("n4"); ok {
-			t.Error("it is a member again")
+			t.Error("the removed node is a member again")
 		}
 	})
 }
 
-// Who removes a dead leader does not have to wait for the election first.
-func TestRemoveBearsAnElection(t *testing.T) {
+// An operator can remove a dead leader without waiting for the election first.
+func TestRemoveWaitsForElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		dead, _ := c.Leader()
@@ -56,8 +56,8 @@ func TestRemoveBearsAnElection(t *testing.T) {
 	})
 }
 
-// Who removes a live node while another one is down, or lets a dead one vote, would stop the cluster until that one comes back.
-func TestChangeKeepsAMajority(t *testing.T) {
+// Removing a live node while another is down, or promoting a dead one, would stop the cluster.
+func TestChangeMustKeepQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
@@ -80,8 +80,8 @@ func TestChangeKeepsAMajority(t *testing.T) {
 	})
 }
 
-// A refusal comes at once, with or without a leader's delay.
-func TestRefusedChangeIsNotRepeated(t *testing.T) {
+// A rejection returns at once, on the leader and on followers.
+func TestRejectedChangeIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
@@ -89,17 +89,17 @@ func TestRefusedChangeIsNotRepeated(t *testing.T) {
 			start := time.Now()
 			refused := (*node.RefusedError)(nil)
 			if err := n.Remove("n9"); !errors.As(err, &refused) {
-				t.Errorf("error %v", err)
+				t.Errorf("got error %v", err)
 			}
 			if took := time.Since(start); took >= cluster.LeaderWait {
-				t.Errorf("a refusal after %v; leads: %v", took, n == leader)
+				t.Errorf("rejection took %v; leads: %v", took, n == leader)
 			}
 		}
 	})
 }
 
-// A leader that is removing itself is no part of the majority that decides. With one node too few beside it, it neither confirms that it leads
-// nor commits its removal.
+// A leader that is removing itself is not part of the new quorum. If it is one node short without
+// itself, it can neither serve reads nor commit the removal.
 func TestLeaderThatRemovesItselfDoesNotCountItself(t *testing.T) {
 	slowDispatch(t)
 	for _, members := range []int{2, 3, 4} {
@@ -109,7 +109,7 @@ func TestLeaderThatRemovesItselfDoesNotCountItself(t *testing.T) {
 			resize(t, c, leader, members)
 			MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
 			others := members - 1
-			reached := others / 2 // a majority with the leader, none without it
+			reached := others / 2 // a quorum with the leader, but not without it
 			for other, n := range c.Nodes {
 				if other == name {
 					continue
@@ -120,15 +120,15 @@ func TestLeaderThatRemovesItselfDoesNotCountItself(t *testing.T) {
 			}
 			removed := make(chan error, 1)
 			go func() { removed <- leader.Raft().RemoveServer(leader.Cluster.ID(), 0, time.Second).Error() }()
-			time.Sleep(10 * time.Millisecond) // virtual, until the followers that are reached have answered
+			time.Sleep(10 * time.Millisecond) // until the reachable followers have responded
 			if n := len(leader.Engine.Servers()); n != others {
 				t.Fatalf("%d members are left of %d", n, members)
 			}
 			if _, err := leader.Replicator.LeaderReadIndex(); !errors.Is(err, node.ErrUnavailable) {
-				t.Errorf("of %d members: a leader without a majority has confirmed that it leads: %v", members, err)
+				t.Errorf("of %d members: a leader without a quorum has confirmed that it leads: %v", members, err)
 			}
 			if err := <-removed; err == nil {
-				t.Errorf("of %d members: a leader without a majority has committed its removal", members)
+				t.Errorf("of %d members: a leader without a quorum has committed its removal", members)
 			}
 			for _, n := range c.Nodes {
 				c.Isolate(n.Addr(), false)
@@ -137,8 +137,8 @@ func TestLeaderThatRemovesItselfDoesNotCountItself(t *testing.T) {
 	}
 }
 
-// With the others it confirms while it is being removed, and goes when that is committed.
-func TestLeaderThatRemovesItselfConfirmsWithTheOthers(t *testing.T) {
+// With a quorum of the others, the removal commits and another node takes over.
+func TestLeaderCanRemoveItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
@@ -153,8 +153,8 @@ func TestLeaderThatRemovesItselfConfirmsWithTheOthers(t *testing.T) {
 	})
 }
 
-// slowDispatch has raft's main loop stop, after it has handed an entry to the followers, for as long as they need to answer. Its metrics are the
-// only thing of ours that it calls there.
+// slowDispatch pauses Raft's main loop after it has dispatched an entry, long enough for the
+// followers to respond. The metrics sink is the only hook at that point.
 func slowDispatch(t *testing.T) {
 	t.Helper()
 	use := func(s metrics.MetricSink) {
@@ -170,11 +170,11 @@ type slowSink struct{ metrics.BlackholeSink }
 
 func (*slowSink) AddSampleWithLabels(key []string, _ float32, _ []metrics.Label) {
 	if slices.Contains(key, "dispatchLog") {
-		time.Sleep(5 * time.Millisecond) // virtual
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// resize removes followers, or adds members, until there are so many.
+// resize removes followers or adds a member until the cluster has the given size.
 func resize(t *testing.T, c *Cluster, leader *Node, members int) {
 	t.Helper()
 	for name, n := range c.Nodes {
@@ -193,24 +193,24 @@ func resize(t *testing.T, c *Cluster, leader *Node, members int) {
 		}
 		c.Nodes["n4"] = n
 		for s, _ := leader.Cluster.Member("n4"); s.Suffrage != 0; s, _ = leader.Cluster.Member("n4") {
-			time.Sleep(100 * time.Millisecond) // virtual, until it votes
+			time.Sleep(100 * time.Millisecond) // until it is promoted
 		}
 	}
 }
 
-// A leader whose removal comes to nothing, since nobody has heard of it, does not go.
-func TestRemovalThatComesToNothing(t *testing.T) {
+// A leader whose removal is never committed keeps running.
+func TestUncommittedRemovalDoesNotStopNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
-		time.Sleep(2 * membership.MonitorInterval) // virtual, until it has seen that it is a member
+		time.Sleep(2 * membership.MonitorInterval) // until it has seen itself as a member
 		c.Isolate(c.Addrs[name], true)
 		if err := leader.Remove(name); err == nil {
-			t.Error("a leader without a majority was removed")
+			t.Error("a leader without a quorum was removed")
 		}
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		c.Isolate(c.Addrs[name], false)
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		if len(leader.Removed) > 0 {
 			t.Errorf("the leader shut down: %v", <-leader.Removed)
 		}

@@ -13,16 +13,17 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-func TestLeaderStandsStill(t *testing.T) {
+func TestFailoverFromPausedLeader(t *testing.T) {
 	loseLeader(t, node.LAN.Election*9/4, func(c *Cluster, addr string) { c.Pause(addr, true) })
 }
 
-// When its process ends, nobody has to wait for a timer.
-func TestLeaderIsKilled(t *testing.T) {
+// Closed connections trigger an election without waiting for a timer.
+func TestFailoverFromKilledLeader(t *testing.T) {
 	loseLeader(t, node.LAN.Election/4, (*Cluster).Kill)
 }
 
-// loseLeader loses leaders again and again, and expects that the others grant and read in time.
+// loseLeader makes ten leaders fail in turn, and checks that the followers serve writes and reads
+// again within bound.
 func loseLeader(t *testing.T, bound time.Duration, lose func(c *Cluster, addr string)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
@@ -31,7 +32,8 @@ func loseLeader(t *testing.T, bound time.Duration, lose func(c *Cluster, addr st
 			f := c.Followers()
 			lock := fmt.Sprint("lock ", i)
 			MustAcquire(t, f[0], AcquireCmd(lock, fmt.Sprint("a", i), 0), locktable.Granted)
-			time.Sleep(time.Second) // virtual, until both followers have it: a node that lacks what a new cluster began with does not vote
+			// until both followers have it; a node without the first configuration does not vote
+			time.Sleep(time.Second)
 			lose(c, c.Addrs[name])
 			for k, n := range f {
 				begin := time.Now()
@@ -44,28 +46,28 @@ func loseLeader(t *testing.T, bound time.Duration, lose func(c *Cluster, addr st
 				}
 			}
 			c.Pause(c.Addrs[name], false)
-			time.Sleep(time.Duration(5000+37*i) * time.Millisecond) // virtual
+			time.Sleep(time.Duration(5000+37*i) * time.Millisecond)
 		}
 	})
 }
 
-// Of five nodes, three may miss the leader before the one that should follow it does.
-func TestHeirWaitsForTheOthers(t *testing.T) {
+// In a cluster of five, a quorum can suspect the leader before the best candidate does.
+func TestCandidateWaitsForOtherVotersToSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenCluster(t, nil, nil, nil, nil, nil)
 		_, leader := c.Leader()
-		time.Sleep(time.Second) // virtual, until all have the same log
+		time.Sleep(time.Second) // until all logs are equal
 		f := c.Followers()
 		slices.SortFunc(f, func(a, b *Node) int { return strings.Compare(a.Store.Name(), b.Store.Name()) })
 		for _, n := range f[1:] {
 			n.Membership.Suspect(leader.Cluster.ID(), leader.Raft().CurrentTerm())
 		}
 		if f[1].Membership.IsBestCandidate() {
-			t.Error("the second stands before the first has noticed")
+			t.Error("the second node is the best candidate before the first suspects the leader")
 		}
 		f[0].Membership.Suspect(leader.Cluster.ID(), leader.Raft().CurrentTerm())
 		if !f[0].Membership.IsBestCandidate() || f[1].Membership.IsBestCandidate() {
-			t.Error("the first does not stand alone")
+			t.Error("the first node is not the only best candidate")
 		}
 	})
 }

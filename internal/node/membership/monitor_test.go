@@ -14,29 +14,29 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// A node that finds no majority names the members that it misses. While one is missing and the others go on, they say nothing.
-func TestNodeSaysWhomItMisses(t *testing.T) {
+// A node without a quorum logs the unreachable members. With a quorum, it logs nothing.
+func TestQuorumLossLogsUnreachableMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		left := c.Followers()[0].Store.Name()
 		leader, _ := c.Leader()
-		// says tells whether somebody who misses just these members has said so soon after they are gone.
+		// says kills the given members and reports whether a warning names exactly them.
 		says := func(missing ...string) bool {
 			for i, name := range missing {
 				c.Kill(c.Addrs[name])
 				missing[i] += " at " + c.Addrs[name]
 			}
-			time.Sleep(30 * time.Second) // virtual
+			time.Sleep(30 * time.Second)
 			synctest.Wait()
 			return strings.Contains(c.Logs.String(), "no quorum") &&
 				strings.Contains(c.Logs.String(), `missing="[`+strings.Join(missing, " ")+`]"`)
 		}
 		if says(leader) {
-			t.Errorf("said while there was a majority:\n%s", c.Logs.String())
+			t.Errorf("said while there was a quorum:\n%s", c.Logs.String())
 		}
 		others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(name string) bool { return name == left })
 		if !says(others...) {
-			t.Errorf("%s does not say that it misses %v:\n%s", left, others, c.Logs.String())
+			t.Errorf("%s does not log as unreachable: %v:\n%s", left, others, c.Logs.String())
 		}
 	})
 }
@@ -53,14 +53,14 @@ func TestRemovedNodeStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := Receive(t, c.Nodes[victim].Removed); !errors.Is(err, node.ErrRemoved) {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v", err)
 		}
 		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
 	})
 }
 
-// A follower that lags behind may not have heard yet that a node has joined: it must not make it believe that it was removed.
-func TestWhoMayTellThatANodeWasRemoved(t *testing.T) {
+// A lagging follower may not know that a node has joined, and must not make it shut down.
+func TestLaggingFollowerIsNotAuthoritative(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		n := c.Followers()[0]

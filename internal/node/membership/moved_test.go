@@ -1,6 +1,7 @@
 //go:build !race
 
-// When the address of a member changes, hashicorp/raft v1.8.0 replaces its record while another goroutine reads the unchanged ID in it. That is harmless, but the race detector reports it.
+// When the address of a member changes, hashicorp/raft v1.8.0 replaces its record while another
+// goroutine reads the unchanged ID in it. That is harmless, but the race detector reports it.
 
 package membership_test
 
@@ -21,7 +22,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// A member that comes back with its data at another address is found there by the others, whether it was the leader or not.
+// A member that restarts with its data at another address is found there, even if it was the
+// leader.
 func TestMemberThatHasMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, dir := NewNetwork(), t.TempDir()
@@ -69,7 +71,7 @@ func TestMemberThatHasMoved(t *testing.T) {
 			}
 			MustAcquire(t, nodes[name], AcquireCmd("lock of "+name, name, 0), locktable.Granted)
 		}
-		time.Sleep(10 * time.Second) // virtual
+		time.Sleep(10 * time.Second)
 		for name, n := range nodes {
 			for _, s := range n.Engine.Servers() {
 				if want := raft.ServerAddress(at[raftutil.NodeName(s.ID)]); s.Address != want {
@@ -80,8 +82,8 @@ func TestMemberThatHasMoved(t *testing.T) {
 	})
 }
 
-// When all members come back at other addresses, nobody is left who could write them down. They find each other by what they were started with,
-// also if one has the address now that another one had.
+// If all members restart at new addresses, there is no quorum to record them. The members find each
+// other through their flags, even if they have swapped addresses.
 func TestAllMembersHaveMoved(t *testing.T) {
 	for name, next := range map[string]map[string]string{
 		"to new addresses":             {"n1": "addr4", "n2": "addr5", "n3": "addr6"},
@@ -130,12 +132,13 @@ func TestAllMembersHaveMoved(t *testing.T) {
 				if t.Failed() {
 					return
 				}
-				time.Sleep(10 * time.Second) // virtual
+				time.Sleep(10 * time.Second)
 				for name, n := range nodes {
 					MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Held)
 					known := n.Engine.ConfiguredServers()
 					if next["n1"] == "addr2" {
-						known = n.Engine.Servers() // Raft writes down no address that another member has
+						// Raft does not record an address that another member has
+						known = n.Engine.Servers()
 					}
 					for _, s := range known {
 						if want := raft.ServerAddress(next[raftutil.NodeName(s.ID)]); s.Address != want && s.ID != n.Cluster.ID() {
@@ -144,7 +147,7 @@ func TestAllMembersHaveMoved(t *testing.T) {
 					}
 					for _, m := range n.Members(t.Context()) {
 						if m.Address != next[m.Name] || !m.Reachable {
-							t.Errorf("%s says that %s is at %s and answers: %v; want %s", name, m.Name, m.Address, m.Reachable, next[m.Name])
+							t.Errorf("%s says that %s is at %s and is reachable: %v; want %s", name, m.Name, m.Address, m.Reachable, next[m.Name])
 						}
 					}
 				}

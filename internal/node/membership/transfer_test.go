@@ -15,10 +15,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-func TestLeadershipIsHandedOver(t *testing.T) { handOver(t, false) }
+func TestCloseTransfersLeadership(t *testing.T) { handOver(t, false) }
 
-// In a new cluster the others may not have applied anything yet.
-func TestLeadershipIsHandedOverToLateNodes(t *testing.T) { handOver(t, true) }
+// In a new cluster, the followers may not have applied anything yet.
+func TestCloseWaitsForFollowersToCatchUp(t *testing.T) { handOver(t, true) }
 
 func handOver(t *testing.T, late bool) {
 	synctest.Test(t, func(t *testing.T) {
@@ -47,26 +47,26 @@ func handOver(t *testing.T, late bool) {
 	})
 }
 
-// A leader hands over to a node that answers, also if another one is named, and a stopping one ends soon.
-func TestHeirStandsStill(t *testing.T) {
+// A transfer to a paused node is rejected, and one without a target picks a node that responds.
+func TestTransferAvoidsPausedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		for range 2 {
 			name, leader := c.Leader()
 			MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
-			time.Sleep(time.Second) // virtual, until both followers have it
-			still := ""
+			time.Sleep(time.Second) // until both followers have it
+			paused := ""
 			for _, s := range leader.Engine.Servers() {
-				if s.ID != leader.Cluster.ID() { // the one that raft would take
-					still = raftutil.NodeName(s.ID)
+				if s.ID != leader.Cluster.ID() { // the one that Raft would choose
+					paused = raftutil.NodeName(s.ID)
 					c.Pause(string(s.Address), true)
 					defer c.Pause(string(s.Address), false)
 					break
 				}
 			}
 			var refused *node.RefusedError
-			if err := leader.Transfer(still); !errors.As(err, &refused) || !leader.Leads() {
-				t.Errorf("a node that stands still shall lead: %v", err)
+			if err := leader.Transfer(paused); !errors.As(err, &refused) || !leader.Leads() {
+				t.Errorf("transfer to a paused node was not rejected: %v", err)
 			}
 			begin := time.Now()
 			if err := leader.Transfer(""); err != nil {
@@ -80,32 +80,32 @@ func TestHeirStandsStill(t *testing.T) {
 			for _, s := range leader.Engine.Servers() {
 				c.Pause(string(s.Address), false)
 			}
-			time.Sleep(time.Second) // virtual
+			time.Sleep(time.Second)
 		}
 	})
 }
 
-// Raft could get stuck if it were asked soon again to hand over to a node that did not take over.
-func TestHeirThatFailedRests(t *testing.T) {
+// Raft could get stuck if a failed transfer were retried too soon.
+func TestFailedTransferStartsCooldown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
-		heir, _ := leader.Cluster.Member(c.Followers()[0].Store.Name())
-		c.Pause(string(heir.Address), true)
-		if err := leader.Membership.TransferTo(heir); !errors.Is(err, node.ErrUnknown) {
-			t.Errorf("a node that stands still took over: %v", err)
+		target, _ := leader.Cluster.Member(c.Followers()[0].Store.Name())
+		c.Pause(string(target.Address), true)
+		if err := leader.Membership.TransferTo(target); !errors.Is(err, node.ErrUnknown) {
+			t.Errorf("transfer to a paused node: got: %v", err)
 		}
-		c.Pause(string(heir.Address), false)
-		time.Sleep(time.Second) // virtual
+		c.Pause(string(target.Address), false)
+		time.Sleep(time.Second)
 		var refused *node.RefusedError
-		if err := leader.Transfer(raftutil.NodeName(heir.ID)); !errors.As(err, &refused) || !strings.Contains(err.Error(), "try again") {
-			t.Errorf("asked at once: %v", err)
+		if err := leader.Transfer(raftutil.NodeName(target.ID)); !errors.As(err, &refused) || !strings.Contains(err.Error(), "try again") {
+			t.Errorf("immediate retry: %v", err)
 		}
-		time.Sleep(membership.TransferCooldown) // virtual
-		if err := leader.Transfer(raftutil.NodeName(heir.ID)); err != nil {
-			t.Errorf("asked later: %v", err)
+		time.Sleep(membership.TransferCooldown)
+		if err := leader.Transfer(raftutil.NodeName(target.ID)); err != nil {
+			t.Errorf("retry after the cooldown: %v", err)
 		}
-		if name, _ := c.Leader(); name != raftutil.NodeName(heir.ID) {
+		if name, _ := c.Leader(); name != raftutil.NodeName(target.ID) {
 			t.Errorf("%s leads", name)
 		}
 	})

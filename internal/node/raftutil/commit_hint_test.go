@@ -42,7 +42,7 @@ func TestFollowerReadCompletesWhenEntryArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disks Disks
 		c := OpenTrioWith(t, disks.Simulation())
-		time.Sleep(5 * time.Second) // virtual, until the cluster is idle
+		time.Sleep(5 * time.Second) // until the cluster is idle
 		f := c.Followers()[0]
 		disk := disks.Log(f.Store.Name())
 		disk.Gate.Lock()

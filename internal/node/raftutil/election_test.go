@@ -14,8 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// Nobody else could win, so that it makes no sense to give up an election for a slow disk and to begin another one.
-func TestSlowDiskNeedsOneElection(t *testing.T) {
+// No other node could win, so a single server must not restart its election because of a slow disk.
+func TestSingleServerOnSlowDiskNeedsOneElection(t *testing.T) {
 	for range 20 {
 		synctest.Test(t, func(t *testing.T) {
 			n := OpenConfig(t, node.Config{Simulation: (&Disks{VoteLatency: 100 * time.Millisecond}).Simulation()})
@@ -27,27 +27,28 @@ func TestSlowDiskNeedsOneElection(t *testing.T) {
 	}
 }
 
-// A candidate that still has a leader, which is gone, does not keep the others from electing one.
-func TestCandidateForgetsItsLeader(t *testing.T) {
+// A candidate that still has a dead leader set must not block the election.
+func TestCandidateClearsStaleLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
 		f := c.Followers()
 		c.Isolate(f[0].Addr(), true)
-		time.Sleep(10 * time.Second) // virtual
+		time.Sleep(10 * time.Second)
 		if f[0].Raft().State() != raft.Candidate {
-			t.Fatalf("who hears nobody is %v", f[0].Raft().State())
+			t.Fatalf("the partitioned node is %v", f[0].Raft().State())
 		}
-		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted) // which the candidate does not have
+		// the candidate lacks this entry
+		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
 		c.Isolate(c.Addrs[name], true)
 		setLeader(f[0].Raft(), raft.ServerAddress(c.Addrs[name]))
 		c.Isolate(f[0].Addr(), false)
-		time.Sleep(10 * time.Second) // virtual
+		time.Sleep(10 * time.Second)
 		MustAcquire(t, f[0], AcquireCmd("db", "b", 0), locktable.Held)
 	})
 }
 
-// setLeader does what a heartbeat does that is answered too late.
+// setLeader has the effect of a heartbeat that is handled too late.
 func setLeader(r *raft.Raft, leader raft.ServerAddress) {
 	lock := (*sync.RWMutex)(RaftField(r, "leaderLock"))
 	lock.Lock()
@@ -55,24 +56,25 @@ func setLeader(r *raft.Raft, leader raft.ServerAddress) {
 	*(*raft.ServerAddress)(RaftField(r, "leaderAddr")) = leader
 }
 
-// A node that misses a leader may learn late that another one was elected. It does not end that one's time.
-func TestLateHeirDoesNotStand(t *testing.T) {
+// A node that learns late of a new leader must not depose it.
+func TestStartElectionIgnoresOldTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
 		term := leader.Raft().CurrentTerm()
 		if c.Followers()[0].Engine.StartElection(term - 1) {
-			t.Error("it stands")
+			t.Error("an election was started for an old term")
 		}
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		if now, _ := c.Leader(); now != name || leader.Raft().CurrentTerm() != term {
 			t.Errorf("%s leads in term %d after %s in %d", now, leader.Raft().CurrentTerm(), name, term)
 		}
 	})
 }
 
-// A leader makes a node a voter, which another one does not learn of, and is lost. The other two are a majority.
-func TestVoteForWhoBecameAVoterUnheard(t *testing.T) {
+// The leader promotes a node and fails before the third node learns of it. The two survivors are a
+// quorum.
+func TestVoteIsGrantedToUnknownVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		first, leader := c.Leader()
@@ -82,30 +84,31 @@ func TestVoteForWhoBecameAVoterUnheard(t *testing.T) {
 				names = append(names, name)
 			}
 		}
-		unheard, late := names[0], names[1]
+		promoted, late := names[0], names[1]
 		var s raft.Server
 		for _, o := range leader.Engine.Servers() {
-			if raftutil.NodeName(o.ID) == unheard {
+			if raftutil.NodeName(o.ID) == promoted {
 				s = o
 			}
 		}
 		if err := leader.Raft().DemoteVoter(s.ID, 0, 0).Error(); err != nil {
 			t.Fatal(err)
 		}
-		for m, ok := c.Nodes[late].Cluster.Member(unheard); !ok || m.Suffrage == raft.Voter; m, ok = c.Nodes[late].Cluster.Member(unheard) {
+		for m, ok := c.Nodes[late].Cluster.Member(promoted); !ok || m.Suffrage == raft.Voter; m, ok = c.Nodes[late].Cluster.Member(promoted) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		c.Isolate(c.Addrs[late], true)
 		if err := leader.Raft().AddVoter(s.ID, s.Address, 0, 0).Error(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(200 * time.Millisecond) // the new voter learns that it is committed
+		// until the new voter knows that the promotion is committed
+		time.Sleep(200 * time.Millisecond)
 		c.Isolate(c.Addrs[first], true)
 		c.Isolate(c.Addrs[late], false)
-		time.Sleep(10 * time.Second) // virtual
-		if m, _ := c.Nodes[late].Cluster.Member(unheard); m.Suffrage != raft.Voter {
+		time.Sleep(10 * time.Second)
+		if m, _ := c.Nodes[late].Cluster.Member(promoted); m.Suffrage != raft.Voter {
 			t.Error("the late node has not learned of the new voter")
 		}
-		MustAcquire(t, c.Nodes[unheard], AcquireCmd("db", "a", 0), locktable.Granted)
+		MustAcquire(t, c.Nodes[promoted], AcquireCmd("db", "a", 0), locktable.Granted)
 	})
 }

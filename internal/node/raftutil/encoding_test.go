@@ -15,7 +15,7 @@ import (
 
 func readerOf(b []byte) *decoder { return &decoder{in: bufio.NewReader(bytes.NewReader(b))} }
 
-func TestEntriesComeBack(t *testing.T) {
+func TestRequestRoundTrip(t *testing.T) {
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1.12345678"), Addr: []byte("host1:7334")}
 	for _, q := range []*raft.AppendEntriesRequest{
 		{RPCHeader: header, Term: 7, PrevLogEntry: 300, PrevLogTerm: 6, LeaderCommitIndex: 299},
@@ -27,7 +27,7 @@ func TestEntriesComeBack(t *testing.T) {
 	} {
 		in := readerOf(append(appendRequest(nil, q), "next"...))
 		if got, err := in.request(); err != nil || !reflect.DeepEqual(got, q) {
-			t.Errorf("%+v, %v", got, err)
+			t.Errorf("got %+v, %v", got, err)
 		}
 		if n := in.in.Buffered(); n != len("next") {
 			t.Errorf("%d bytes are left", n)
@@ -35,13 +35,13 @@ func TestEntriesComeBack(t *testing.T) {
 	}
 }
 
-func TestAnswersComeBack(t *testing.T) {
+func TestResponseRoundTrip(t *testing.T) {
 	for _, a := range []raft.AppendEntriesResponse{
 		{}, {Term: 5, LastLog: 1 << 40, Success: true}, {Term: 5, NoRetryBackoff: true, RPCHeader: raft.RPCHeader{ProtocolVersion: 3}},
 	} {
 		var got raft.AppendEntriesResponse
 		if err := readerOf(appendResponse(nil, &a, nil)).response(&got); err != nil || !reflect.DeepEqual(got, a) {
-			t.Errorf("%+v, %v", got, err)
+			t.Errorf("got %+v, %v", got, err)
 		}
 		failed := (*peer.RemoteError)(nil)
 		if err := readerOf(appendResponse(nil, &a, errors.New("no"))).response(&got); !errors.As(err, &failed) || failed.Text != "no" {
@@ -50,8 +50,8 @@ func TestAnswersComeBack(t *testing.T) {
 	}
 }
 
-// FuzzEntries reads what a broken member could send: what is understood is written in the same way again, and nothing takes more memory than
-// its bounds.
+// FuzzEntries checks that arbitrary input stays within the decoder's limits, and that accepted
+// input round-trips.
 func FuzzEntries(f *testing.F) {
 	f.Add(appendRequest(nil, &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Data: []byte("a")}}}))
 	f.Add([]byte{3, 0, 0, 1, 1, 1, 1, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 1})

@@ -15,13 +15,13 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// A snapshot that is older than what a follower has committed is taken from its sender and goes no further.
-func TestLateSnapshotIsKeptFromRaft(t *testing.T) {
+// A snapshot older than the follower's commit index is acknowledged, but not passed to Raft.
+func TestStaleSnapshotIsNotInstalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		f := c.Followers()[0]
 		MustAcquire(t, f, AcquireCmd("db", "a", 0), locktable.Granted)
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		before := f.Raft().CommitIndex()
 		content := strings.NewReader("nothing that could be restored")
 		_, leader := f.Raft().LeaderWithID()
@@ -34,12 +34,12 @@ func TestLateSnapshotIsKeptFromRaft(t *testing.T) {
 		}})
 		r, ok := (<-answer).Response.(*raft.InstallSnapshotResponse)
 		if !ok || !r.Success || content.Len() != 0 {
-			t.Errorf("answer %+v, %d bytes left", r, content.Len())
+			t.Errorf("got response %+v, %d bytes left", r, content.Len())
 		}
 		if f.Raft().CommitIndex() < before || f.Raft().AppliedIndex() < before {
 			t.Errorf("committed %d, applied %d, before %d", f.Raft().CommitIndex(), f.Raft().AppliedIndex(), before)
 		}
-		// One that brings news is passed on.
+		// A newer one is passed on.
 		go g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
 			Term: f.Raft().CurrentTerm(), LastLogIndex: before + 1000,
 		}})
@@ -49,8 +49,9 @@ func TestLateSnapshotIsKeptFromRaft(t *testing.T) {
 	})
 }
 
-// A snapshot that ends with an entry that the log has, committed or not, is kept away: the log may go on behind it with entries that count.
-func TestSnapshotOfTheSameLogIsLate(t *testing.T) {
+// A snapshot whose last entry is in the log is stale even if that entry is uncommitted, because
+// later entries must be kept.
+func TestSnapshotMatchingLogIsStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
@@ -66,33 +67,33 @@ func TestSnapshotOfTheSameLogIsLate(t *testing.T) {
 			index, term uint64
 			late        bool
 		}{
-			"the same entry":        {last, term, true},
-			"another one there":     {last, term + 1, false},
-			"one behind the log":    {last + 1, term, false},
-			"one that is committed": {leader.Raft().CommitIndex(), term, true},
+			"the same entry":                {last, term, true},
+			"different entry at that index": {last, term + 1, false},
+			"beyond the log":                {last + 1, term, false},
+			"one that is committed":         {leader.Raft().CommitIndex(), term, true},
 		} {
 			req := &raft.InstallSnapshotRequest{Term: term + 1, LastLogIndex: c.index, LastLogTerm: c.term}
 			if late := g.IsStale(req); late != c.late {
-				t.Errorf("%s: late is %v", name, late)
+				t.Errorf("%s: got stale = %v", name, late)
 			}
 		}
 	})
 }
 
-// Entries after one that is only in a snapshot are cut to what is not committed; all others come through as they are.
-func TestUncovered(t *testing.T) {
+// Committed entries are trimmed only if the previous entry is no longer in the log.
+func TestTrimCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrioWith(t, &node.Simulation{TrailingLogs: 1})
 		f := c.Followers()[0]
 		for _, key := range []string{"a", "b", "c", "d"} {
 			MustAcquire(t, f, AcquireCmd("lock "+key, key, 0), locktable.Granted)
 		}
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		_ = f.Replicator.Snapshot()
 		MustAcquire(t, f, AcquireCmd("db", "e", 0), locktable.Granted)
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		for synctest.Wait(); f.Raft().CommitIndex() != f.Raft().LastIndex(); synctest.Wait() {
-			time.Sleep(time.Millisecond) // the leader wrote down the time just now
+			time.Sleep(time.Millisecond) // the leader has just written a tick
 		}
 		first, err := f.Store.Log().FirstIndex()
 		last, term := f.Raft().LastIndex(), f.Raft().CurrentTerm()
@@ -106,16 +107,16 @@ func TestUncovered(t *testing.T) {
 			left                   int
 			commits                uint64
 		}{
-			"only in the snapshot":                {first - 2, last, term, last + 9, true, 0, last},
-			"only in the snapshot, with news":     {first - 1, last + 2, term, last + 9, true, 2, last + 2},
-			"only in the snapshot, less is known": {first - 2, last + 2, term, last - 1, true, 2, last - 1},
-			"without entries":                     {first - 1, first - 1, term, last, true, 0, last},
-			"of a new term":                       {first - 1, last + 1, term + 1, last, true, 1, last},
-			"of an old term":                      {first - 1, last + 1, term - 1, last, false, 0, 0},
-			"in the log":                          {first, last + 1, term, last, false, 0, 0},
-			"the last":                            {last, last + 1, term, last, false, 0, 0},
-			"not here yet":                        {last + 1, last + 2, term, last, false, 0, 0},
-			"from the beginning":                  {0, last, term, last, false, 0, 0},
+			"only in the snapshot":                     {first - 2, last, term, last + 9, true, 0, last},
+			"only in the snapshot, with new entries":   {first - 1, last + 2, term, last + 9, true, 2, last + 2},
+			"only in the snapshot, lower commit index": {first - 2, last + 2, term, last - 1, true, 2, last - 1},
+			"without entries":                          {first - 1, first - 1, term, last, true, 0, last},
+			"of a new term":                            {first - 1, last + 1, term + 1, last, true, 1, last},
+			"of an old term":                           {first - 1, last + 1, term - 1, last, false, 0, 0},
+			"in the log":                               {first, last + 1, term, last, false, 0, 0},
+			"the last":                                 {last, last + 1, term, last, false, 0, 0},
+			"not here yet":                             {last + 1, last + 2, term, last, false, 0, 0},
+			"from the beginning":                       {0, last, term, last, false, 0, 0},
 		} {
 			req := &raft.AppendEntriesRequest{Term: c.term, PrevLogEntry: c.prev, PrevLogTerm: 1, LeaderCommitIndex: c.commit}
 			for i := c.prev + 1; i <= c.to; i++ {
@@ -140,7 +141,7 @@ func TestUncovered(t *testing.T) {
 	})
 }
 
-// A snapshot of the leader and one of the node's own exclude each other.
+// Installing the leader's snapshot and taking a local one exclude each other.
 func TestOneSnapshotAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
@@ -153,11 +154,11 @@ func TestOneSnapshotAtATime(t *testing.T) {
 			return answer
 		}
 
-		n.Engine.SnapshotLock().Lock() // one is being taken
+		n.Engine.SnapshotLock().Lock() // as if a snapshot were being taken
 		content := strings.NewReader("a snapshot")
 		r, ok := (<-install(content)).Response.(*raft.InstallSnapshotResponse)
 		if !ok || r.Success || content.Len() != 0 {
-			t.Errorf("while one is taken: answer %+v, %d bytes left", r, content.Len())
+			t.Errorf("while one is taken: got response %+v, %d bytes left", r, content.Len())
 		}
 		n.Engine.SnapshotLock().Unlock()
 
@@ -165,7 +166,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 		passed := <-g.Consumer()
 		before := snapshotIndex(t, n)
 		go func() { _ = n.Replicator.Snapshot() }()
-		time.Sleep(time.Minute) // virtual
+		time.Sleep(time.Minute)
 		if now := snapshotIndex(t, n); now != before {
 			t.Errorf("a snapshot at %d was taken while one was installed", now)
 		}
@@ -178,7 +179,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 	})
 }
 
-// snapshotIndex returns the entry at which the newest snapshot is, or 0.
+// snapshotIndex returns the index of the latest snapshot, or 0.
 func snapshotIndex(t *testing.T, n *Node) uint64 {
 	t.Helper()
 	metas, err := n.Store.Snapshots().List()
@@ -191,22 +192,22 @@ func snapshotIndex(t *testing.T, n *Node) uint64 {
 	return metas[0].Index
 }
 
-// A leader that comes back with entries that nobody else has, and gets a snapshot, follows again, wherever the snapshot ends.
+// A former leader with uncommitted entries catches up from a snapshot, wherever that snapshot ends.
 func TestOldLeaderCatchesUp(t *testing.T) {
 	for _, beyond := range []int{-10, 0, 10} {
 		synctest.Test(t, func(t *testing.T) {
 			c := OpenTrioWith(t, &node.Simulation{TrailingLogs: 1})
 			name, old := c.Leader()
-			time.Sleep(time.Second) // virtual
+			time.Sleep(time.Second)
 			c.Isolate(c.Addrs[name], true)
 			for range 20 {
-				go func() { _ = old.Raft().Apply([]byte("nobody else has it"), 0).Error() }()
+				go func() { _ = old.Raft().Apply([]byte("not replicated"), 0).Error() }()
 				synctest.Wait()
 			}
 			end := old.Raft().LastIndex() + uint64(beyond)
-			time.Sleep(5333 * time.Millisecond) // virtual; what the nodes do regularly comes at rounder times
+			time.Sleep(5333 * time.Millisecond) // an odd time, so that no periodic task runs now
 			_, leader := c.Leader()
-			for leader.FSM.AppliedIndex() < end { // raft notes later what it has applied
+			for leader.FSM.AppliedIndex() < end { // Raft's own applied index lags
 				if o, err := leader.Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: Key("x")})); err != nil {
 					t.Fatal(o.Code, err)
 				}
@@ -216,9 +217,9 @@ func TestOldLeaderCatchesUp(t *testing.T) {
 				t.Fatalf("the snapshot is at %d instead of %d", at, end)
 			}
 			c.Isolate(c.Addrs[name], false)
-			time.Sleep(time.Second) // virtual
+			time.Sleep(time.Second)
 			MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
-			time.Sleep(1500 * time.Millisecond) // virtual
+			time.Sleep(1500 * time.Millisecond)
 			if got, want := old.FSM.AppliedIndex(), leader.FSM.AppliedIndex(); got != want {
 				t.Errorf("snapshot %d entries beyond its own: it has applied entry %d, the leader %d", beyond, got, want)
 			}

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// heartbeats is a transport over which only heartbeats come.
+// heartbeats is a transport that delivers only heartbeats.
 type heartbeats struct {
 	raft.Transport
 	answer func(raft.RPC)
@@ -14,7 +14,7 @@ type heartbeats struct {
 
 func (h *heartbeats) SetHeartbeatHandler(answer func(raft.RPC)) { h.answer = answer }
 
-// The log is closed after the guard. A heartbeat that Raft answers meanwhile may have to be written there.
+// The store is closed after the guard, and a heartbeat in progress may still write to it.
 func TestGuardWaitsForHeartbeats(t *testing.T) {
 	network := &heartbeats{}
 	g := &guard{Transport: network, closed: make(chan struct{})}

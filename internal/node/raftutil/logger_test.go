@@ -13,8 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A peer that is gone does not fill the log of those who miss it.
-func TestComplaintsAboutAPeerAreToldOnceInAWhile(t *testing.T) {
+func TestLoggerRateLimitsPeerErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		var live atomic.Bool
@@ -27,13 +26,13 @@ func TestComplaintsAboutAPeerAreToldOnceInAWhile(t *testing.T) {
 				l.Warn("failed to contact", "server-id", "n2", "time", time.Second)
 			}
 			l.Error("failed to take snapshot", "error", "the disk is broken")
-			time.Sleep(time.Second) // virtual
+			time.Sleep(time.Second)
 		}
 		for what, want := range map[string]int{
 			"failed to appendEntries to": 6, "n2": 6, "n3": 3, "failed to contact": 3, "failed to take snapshot": 25,
 		} {
 			if got := strings.Count(out.String(), what); got != want {
-				t.Errorf("%q is told %d times, want %d", what, got, want)
+				t.Errorf("%q was logged %d times, want %d", what, got, want)
 			}
 		}
 	})

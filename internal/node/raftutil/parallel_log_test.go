@@ -14,7 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// entries makes entries from one index to another.
+// entries returns the entries with the indexes from and to, and those between.
 func entries(kind raft.LogType, from, to uint64) []*raft.Log {
 	var es []*raft.Log
 	for i := from; i <= to; i++ {
@@ -39,11 +39,11 @@ func TestLeaderDoesNotWaitForItsDisk(t *testing.T) {
 			select {
 			case err := <-done:
 				if err != nil || !want {
-					t.Errorf("%s: came back, %v", what, err)
+					t.Errorf("%s: returned early or failed: %v", what, err)
 				}
 			default:
 				if want {
-					t.Errorf("%s: did not come back", what)
+					t.Errorf("%s: is still blocked", what)
 				}
 			}
 		}
@@ -65,7 +65,7 @@ func TestLeaderDoesNotWaitForItsDisk(t *testing.T) {
 		for commit, want := range map[uint64]uint64{0: 0, 1: 1, 2: 1, 4: 1} {
 			req := &raft.AppendEntriesRequest{LeaderCommitIndex: commit}
 			if got := l.CapCommitIndex(req); got.LeaderCommitIndex != want || req.LeaderCommitIndex != commit || (got == req) != (commit == want) {
-				t.Errorf("of %d, followers are told %d", commit, got.LeaderCommitIndex)
+				t.Errorf("at commit index %d, followers are sent %d", commit, got.LeaderCommitIndex)
 			}
 		}
 		applied := make(chan error, 1)
@@ -76,15 +76,15 @@ func TestLeaderDoesNotWaitForItsDisk(t *testing.T) {
 		cut := make(chan error, 1)
 		go func() { cut <- l.DeleteRange(1, 2) }()
 		synctest.Wait()
-		isDone("what is on disk", early, true)
-		isDone("what is not", applied, false)
-		isDone("other members", members, false)
-		isDone("a shorter log", cut, false)
+		isDone("a synced entry", early, true)
+		isDone("an unsynced entry", applied, false)
+		isDone("a configuration change", members, false)
+		isDone("a truncation", cut, false)
 		disk.Gate.Unlock()
 		synctest.Wait()
-		isDone("what was not on disk", applied, true)
-		isDone("other members", members, true)
-		isDone("a shorter log", cut, true)
+		isDone("the formerly unsynced entry", applied, true)
+		isDone("a configuration change", members, true)
+		isDone("a truncation", cut, true)
 		first, _ := disk.FirstIndex()
 		if last, _ = disk.LastIndex(); first != 3 || last != 5 || l.SyncedUpTo(9) != 9 {
 			t.Errorf("on disk are %d to %d", first, last)
@@ -93,14 +93,14 @@ func TestLeaderDoesNotWaitForItsDisk(t *testing.T) {
 		leads = false
 		disk.Gate.Lock()
 		follows := store(entries(raft.LogCommand, 6, 6))
-		isDone("what a follower is given", follows, false)
+		isDone("a follower's append", follows, false)
 		disk.Gate.Unlock()
 		synctest.Wait()
-		isDone("what a follower is given", follows, true)
+		isDone("a follower's append", follows, true)
 	})
 }
 
-func TestFailedWriteOfALeader(t *testing.T) {
+func TestFailedParallelWriteIsPermanent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := NewLog()
 		l := raftutil.NewParallelLog(disk, func() bool { return true })
@@ -114,10 +114,11 @@ func TestFailedWriteOfALeader(t *testing.T) {
 		disk.Err = broken
 		disk.Gate.Unlock()
 		synctest.Wait()
-		disk.Gate.Lock() // good again, which helps 		disk.Err = nil
+		disk.Gate.Lock() // the disk recovers, but the log stays failed
+		disk.Err = nil
 		disk.Gate.Unlock()
 		for what, err := range map[string]error{
-			"who waited": <-waits, "who comes": l.AwaitSynced(2), "settle": l.Flush(), "commands": l.StoreLogs(entries(raft.LogCommand, 3, 3)),
+			"pending wait": <-waits, "new wait": l.AwaitSynced(2), "flush": l.Flush(), "commands": l.StoreLogs(entries(raft.LogCommand, 3, 3)),
 			"others": l.StoreLogs(entries(raft.LogNoop, 3, 3)), "DeleteRange": l.DeleteRange(1, 2),
 		} {
 			if !errors.Is(err, broken) {
@@ -125,19 +126,19 @@ func TestFailedWriteOfALeader(t *testing.T) {
 			}
 		}
 		if last, _ := disk.LastIndex(); last != 0 || l.SyncedUpTo(5) != 0 {
-			t.Errorf("on disk is %d, and %d is said to be", last, l.SyncedUpTo(5))
+			t.Errorf("on disk is %d, but %d is reported as synced", last, l.SyncedUpTo(5))
 		}
 	})
 }
 
-// A leader's disk that is held up does not keep an entry from its followers, but from everybody's table.
-func TestNothingIsToldThatTheLeaderHasNotWritten(t *testing.T) {
+// While the leader's disk is blocked, an entry reaches the followers' logs but no node applies it.
+func TestEntryNotAppliedUntilLeaderHasSynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disks Disks
 		c := OpenTrioWith(t, disks.Simulation())
 		name, leader := c.Leader()
 		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		before, err := disks.Log(name).LastIndex()
 		if err != nil {
 			t.Fatal(err)
@@ -149,7 +150,7 @@ func TestNothingIsToldThatTheLeaderHasNotWritten(t *testing.T) {
 			_, err := leader.Acquire(t.Context(), AcquireCmd("other", "c", 0), node.Policy{})
 			other <- err
 		}()
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		for _, f := range c.Followers() {
 			if last := f.Raft().LastIndex(); last <= before {
 				t.Errorf("a follower has nothing after %d", before)
@@ -164,8 +165,8 @@ func TestNothingIsToldThatTheLeaderHasNotWritten(t *testing.T) {
 		AssertPending(t, got)
 		select {
 		case err := <-other:
-			t.Errorf("the leader has answered, %v", err)
-			other <- err // for below
+			t.Errorf("the leader has responded, %v", err)
+			other <- err // for the receive below
 		default:
 		}
 		disks.Log(name).Gate.Unlock()
@@ -174,7 +175,7 @@ func TestNothingIsToldThatTheLeaderHasNotWritten(t *testing.T) {
 		}
 		MustRelease(t, leader, "db", "a")
 		if a := Receive(t, got); a.Err != nil || a.Out.Code != locktable.Granted {
-			t.Errorf("code %d, error %v", a.Out.Code, a.Err)
+			t.Errorf("got code %d, error %v", a.Out.Code, a.Err)
 		}
 	})
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// A crash between the two writes of raft.BootstrapCluster, the first term and the first entry, must not keep the server from ever
-// starting.
-func TestBeginningThatWasInterrupted(t *testing.T) {
+// A crash between the two writes of raft.BootstrapCluster must not keep the server from starting.
+func TestInterruptedBootstrapIsRetried(t *testing.T) {
 	dir := t.TempDir()
 	s := OpenStore(t, dir)
 	setTerm(raftutil.BootstrapTerm)(t, s)
@@ -33,8 +32,9 @@ func TestBeginningThatWasInterrupted(t *testing.T) {
 	}
 }
 
-// Whoever has taken part in an election, or has entries or a snapshot, does not begin again.
-func TestPast(t *testing.T) {
+// A node that has taken part in an election, or has entries or a snapshot, must not bootstrap
+// again.
+func TestHasState(t *testing.T) {
 	for name, c := range map[string]struct {
 		make func(*testing.T, *storage.Store)
 		past bool
@@ -59,7 +59,7 @@ func TestPast(t *testing.T) {
 			engine := raftutil.New(raftutil.Options{Store: s, Logger: slog.New(slog.DiscardHandler)})
 			for range 2 {
 				if past, err := engine.HasState(); err != nil || past != c.past {
-					t.Errorf("past: %v (want %v), %v", past, c.past, err)
+					t.Errorf("has state: %v (want %v), %v", past, c.past, err)
 				}
 			}
 		})
@@ -74,8 +74,8 @@ func setTerm(term uint64) func(*testing.T, *storage.Store) {
 	}
 }
 
-// The first of three was interrupted, and the others still wait for it.
-func TestBeginningOfThreeThatWasInterrupted(t *testing.T) {
+// The bootstrapping node was interrupted, and the other two are still waiting for it.
+func TestInterruptedClusterBootstrapIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrioWith(t, &node.Simulation{Open: func(o storage.Options) (*storage.Store, error) {
 			s := storage.OpenVolatile(o)
@@ -108,9 +108,9 @@ func storeSnapshot(t *testing.T, s *storage.Store, index uint64) {
 	}
 }
 
-// T17: a process that ended between the installation of a snapshot and the removal of the log before it leaves a log that ends before
-// the snapshot. What comes next must fit, and a log that reaches beyond a snapshot must stay.
-func TestLogThatASnapshotCoversIsDropped(t *testing.T) {
+// A crash between installing a snapshot and removing the old log leaves a log that ends before the
+// snapshot. Such a log is dropped, and one that reaches the snapshot is kept.
+func TestDropCoveredLog(t *testing.T) {
 	for _, c := range []struct {
 		snapshot uint64
 		kept     bool

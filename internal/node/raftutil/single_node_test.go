@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// A single server takes snapshots and cuts its log, and finds everything again, once.
-func TestSingleServerKeepsItsLog(t *testing.T) {
+// A single server takes snapshots, compacts its log, and recovers the same state.
+func TestSingleServerCompactsAndRecoversLog(t *testing.T) {
 	c := node.Config{Dir: t.TempDir(), Fatal: func(err error) { t.Errorf("fatal: %v", err) }, Simulation: &node.Simulation{TrailingLogs: 4}}
 	reopen := func() *Node {
 		n, err := TryOpen(t.Context(), c)
@@ -46,7 +46,7 @@ func TestSingleServerKeepsItsLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if image.Hash() != before {
-			t.Errorf("round %d: the directory has another state than the server had", round)
+			t.Errorf("round %d: the directory has a different state than the server had", round)
 		}
 		n = reopen()
 	}
@@ -55,8 +55,8 @@ func TestSingleServerKeepsItsLog(t *testing.T) {
 	}
 }
 
-// Should raft write to the log that the node writes, the process must end: one of the two would be lost.
-func TestRaftDoesNotWriteBesideASingleServer(t *testing.T) {
+// With two writers, one of their entries would be lost.
+func TestRaftWriteAfterTakeoverIsFatal(t *testing.T) {
 	fatal := make(chan error, 10)
 	n, err := TryOpen(t.Context(), node.Config{Dir: t.TempDir(), Fatal: func(err error) {
 		select {
@@ -73,6 +73,6 @@ func TestRaftDoesNotWriteBesideASingleServer(t *testing.T) {
 		t.Error("raft has written")
 	}
 	if err := Receive(t, fatal); !errors.Is(err, raftutil.ErrTwoWriters) {
-		t.Errorf("fatal error %v", err)
+		t.Errorf("got fatal error %v", err)
 	}
 }

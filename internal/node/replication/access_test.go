@@ -20,13 +20,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
 
-// letIn changes who is let in, through n, and returns when the change may be acknowledged.
-func letIn(t *testing.T, n *Node, name string) {
+// addAccessToken creates an access token through n, and returns when the change is settled.
+func addAccessToken(t *testing.T, n *Node, name string) {
 	t.Helper()
 	a := &command.AccessToken{Name: name, Rights: []string{"admin"}, Sha256: make([]byte, sha256.Size), Sha1Twice: make([]byte, sha1.Size)}
 	out, err := n.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
-	for errors.Is(err, node.ErrNotYetSupported) { // the nodes have just begun, and do not know yet what the others know
-		time.Sleep(time.Second) // virtual
+	for errors.Is(err, node.ErrNotYetSupported) { // the new cluster has not raised its version yet
+		time.Sleep(time.Second)
 		out, err = n.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a}))
 	}
 	if err != nil || out.Code != locktable.Done {
@@ -35,32 +35,31 @@ func letIn(t *testing.T, n *Node, name string) {
 	n.SettleAccess(t.Context())
 }
 
-// TestAccessCountsOnAllNodes from the moment on at which the change is acknowledged.
-func TestAccessCountsOnAllNodes(t *testing.T) {
+func TestSettledAccessChangeIsOnAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
-		letIn(t, c.Followers()[0], "0")
+		addAccessToken(t, c.Followers()[0], "0")
 		for i, through := range append(c.Followers(), c.Followers()[0]) {
 			start := time.Now()
-			letIn(t, through, string(rune('a'+i)))
+			addAccessToken(t, through, string(rune('a'+i)))
 			for name, n := range c.Nodes {
 				if known := len(n.AccessToken().All); known != i+2 {
-					t.Errorf("%s knows %d of %d", name, known, i+2)
+					t.Errorf("%s has %d of %d access tokens", name, known, i+2)
 				}
 			}
 			if took := time.Since(start); took >= replication.AccessTimeout {
-				t.Errorf("it took %v", took)
+				t.Errorf("the change took %v", took)
 			}
 		}
 	})
 }
 
-// TestAccessChangesUnderLoad: nobody whose rights stay notices.
+// Clients whose permissions do not change are not disturbed.
 func TestAccessChangesUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
-		letIn(t, leader, "ann")
+		addAccessToken(t, leader, "ann")
 		var clients sync.WaitGroup
 		var over atomic.Bool
 		for through, n := range c.Nodes {
@@ -73,45 +72,47 @@ func TestAccessChangesUnderLoad(t *testing.T) {
 							t.Errorf("through %s (%s leads): code %d, error %v", through, name, out.Code, err)
 							return
 						}
-						time.Sleep(time.Duration(i+1) * time.Millisecond) // virtual; without it, no time would pass
+						// otherwise virtual time would not advance
+						time.Sleep(time.Duration(i+1) * time.Millisecond)
 					}
 				})
 			}
 		}
 		for i, n := range slices.Repeat(slices.Collect(maps.Values(c.Nodes)), 5) {
-			letIn(t, n, fmt.Sprintf("n%d", i))
+			addAccessToken(t, n, fmt.Sprintf("n%d", i))
 		}
 		over.Store(true)
 		clients.Wait()
 	})
 }
 
-// TestOutdatedNode: what a node has allowed by an old list is refused when it comes back, and only that.
-func TestOutdatedNode(t *testing.T) {
+// After a partition, commands that a node authorized with outdated access tokens are rejected, and
+// later ones succeed.
+func TestLeaderRejectsOutdatedAuthorization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
 		f := c.Followers()[0]
-		letIn(t, f, "bob")
+		addAccessToken(t, f, "bob")
 		MustAcquire(t, f, AcquireCmd("before", "a", 0), locktable.Granted)
 		addr := f.Addr()
 		c.Isolate(addr, true)
 		start := time.Now()
-		letIn(t, leader, "ann")
+		addAccessToken(t, leader, "ann")
 		if took := time.Since(start); took > replication.AccessTimeout {
-			t.Errorf("it took %v", took)
+			t.Errorf("the change took %v", took)
 		}
 		if len(f.AccessToken().All) != 1 {
-			t.Fatal("the node knows what nobody has told it")
+			t.Fatal("the node knows what the waiter got no result")
 		}
 		got := StartWaiter(t.Context(), f, "b")
 		synctest.Wait()
 		c.Isolate(addr, false)
 		if a := Receive(t, got); !errors.Is(a.Err, node.ErrUnavailable) {
-			t.Errorf("code %d, error %v", a.Out.Code, a.Err)
+			t.Errorf("got code %d, error %v", a.Out.Code, a.Err)
 		}
 		if len(f.AccessToken().All) != 2 {
-			t.Error("the node does not know yet why")
+			t.Error("the node does not have the new access token yet")
 		}
 		MustAcquire(t, f, AcquireCmd("db", "c", 0), locktable.Granted)
 	})

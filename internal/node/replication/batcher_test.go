@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// putLater puts n commands into q, the first at once and the others one every d.
+// putLater queues n commands: the first at once, and then one every d.
 func putLater(t *testing.T, q *queue, n int, d time.Duration) {
 	for i := range n {
 		if i > 0 {
@@ -20,49 +20,50 @@ func putLater(t *testing.T, q *queue, n int, d time.Duration) {
 	}
 }
 
-// crowded returns a batcher that has seen n commands at a time, in batches that took took.
-func crowded(q *queue, n int, took time.Duration) *batcher {
+// warmBatcher returns a batcher that expects n senders, and whose last batch took the given time.
+func warmBatcher(q *queue, n int, took time.Duration) *batcher {
 	g := newBatcher(q)
 	g.senders, g.lastTook = float64(n), took
 	return g
 }
 
-// gathered lets the commands come, one every d, and returns how long g waited and how many it found.
-func gathered(t *testing.T, g *batcher, n int, d time.Duration) (waited time.Duration, found int) {
+// nextBatch queues n commands, one every d, and returns how long g waited and the size of the
+// batch.
+func nextBatch(t *testing.T, g *batcher, n int, d time.Duration) (waited time.Duration, found int) {
 	go putLater(t, g.queue, n, d)
 	synctest.Wait()
 	began := time.Now()
 	g.wait()
 	waited = time.Since(began)
 	found = len(g.queue.take(nil))
-	time.Sleep(time.Duration(n) * d) // until all have come
+	time.Sleep(time.Duration(n) * d) // until all are queued
 	g.queue.take(nil)
 	return waited, found
 }
 
-func TestGather(t *testing.T) {
+func TestBatcherWait(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
-		name        string
-		crowd, come int
-		took, every time.Duration
-		waits       time.Duration
-		finds       int
+		name          string
+		senders, come int
+		took, every   time.Duration
+		waits         time.Duration
+		finds         int
 	}{
-		{name: "nobody has come", crowd: 20, come: 0, took: ms, waits: 0, finds: 0},
-		{name: "most come back soon", crowd: 20, come: 20, took: 4 * ms, every: ms / 10, waits: 17 * ms / 10, finds: 18},
-		{name: "as long as the last batch took, and half of that", crowd: 20, come: 20, took: ms, every: ms / 4, waits: 3 * ms / 2, finds: 6},
-		{name: "not for long, however long the last one took", crowd: 20, come: 20, took: time.Second, every: ms, waits: maxBatchDelay, finds: int(maxBatchDelay / ms)},
-		{name: "not for a few", crowd: 8, come: 8, took: 4 * ms, every: ms / 10, waits: 0, finds: 1},
+		{name: "empty queue", senders: 20, come: 0, took: ms, waits: 0, finds: 0},
+		{name: "most senders return soon", senders: 20, come: 20, took: 4 * ms, every: ms / 10, waits: 17 * ms / 10, finds: 18},
+		{name: "at most 1.5 times the last batch", senders: 20, come: 20, took: ms, every: ms / 4, waits: 3 * ms / 2, finds: 6},
+		{name: "at most maxBatchDelay", senders: 20, come: 20, took: time.Second, every: ms, waits: maxBatchDelay, finds: int(maxBatchDelay / ms)},
+		{name: "not for few senders", senders: 8, come: 8, took: 4 * ms, every: ms / 10, waits: 0, finds: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := crowded(newQueue(), c.crowd, c.took)
-				waited, found := gathered(t, g, c.come, c.every)
+				g := warmBatcher(newQueue(), c.senders, c.took)
+				waited, found := nextBatch(t, g, c.come, c.every)
 				if waited != c.waits {
 					t.Errorf("waited for %v, want %v", waited, c.waits)
 				}
-				// What comes in the very moment in which the time is up may be found or not.
+				// A command that arrives exactly at the timeout may or may not be included.
 				if found != c.finds && found != c.finds+1 {
 					t.Errorf("found %d commands, want %d", found, c.finds)
 				}
@@ -71,60 +72,59 @@ func TestGather(t *testing.T) {
 	}
 }
 
-// Two waits in vain are followed by a rest, each further one by another, until a wait was worth it.
-func TestGatherRests(t *testing.T) {
+// Two timeouts start a cooldown, and so does each further one, until a wait succeeds.
+func TestBatcherCoolsDownAfterTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := crowded(newQueue(), 20, time.Millisecond)
+		g := warmBatcher(newQueue(), 20, time.Millisecond)
 		waits := func(n int, every time.Duration) bool {
-			waited, _ := gathered(t, g, n, every)
+			waited, _ := nextBatch(t, g, n, every)
 			return waited > 0
 		}
-		vain := func() bool { return waits(2, time.Hour) }
+		timesOut := func() bool { return waits(2, time.Hour) }
 		rest := func() {
 			t.Helper()
 			for i := range batchCooldown {
-				if vain() {
-					t.Fatalf("batch %d of the rest waited", i)
+				if timesOut() {
+					t.Fatalf("batch %d waited during the cooldown", i)
 				}
 			}
 		}
 		twice := func(when string) {
 			t.Helper()
 			for range 2 {
-				if !vain() {
+				if !timesOut() {
 					t.Fatal("no wait ", when)
 				}
 			}
 		}
 		twice("at first")
 		rest()
-		if !vain() {
-			t.Fatal("no wait after the rest")
+		if !timesOut() {
+			t.Fatal("no wait after the cooldown")
 		}
 		rest()
 		if !waits(20, time.Microsecond) {
-			t.Fatal("no wait after the second rest")
+			t.Fatal("no wait after the second cooldown")
 		}
-		twice("after one that was worth it")
+		twice("after a successful wait")
 		rest()
 	})
 }
 
-// What was expected follows what comes.
-func TestGatherForgets(t *testing.T) {
+func TestBatcherAdaptsToSenderCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := crowded(newQueue(), 100, time.Millisecond)
+		g := warmBatcher(newQueue(), 100, time.Millisecond)
 		for range 10 {
 			g.done(1, time.Now())
 		}
-		if waited, _ := gathered(t, g, 2, time.Hour); waited != 0 {
-			t.Errorf("waited for %v, though one command came at a time", waited)
+		if waited, _ := nextBatch(t, g, 2, time.Hour); waited != 0 {
+			t.Errorf("waited for %v, despite a single sender", waited)
 		}
 		for range 10 {
 			g.done(30, time.Now().Add(-time.Millisecond))
 		}
-		if waited, _ := gathered(t, g, 2, time.Hour); waited != 3*time.Millisecond/2 {
-			t.Errorf("waited for %v, though many came at a time", waited)
+		if waited, _ := nextBatch(t, g, 2, time.Hour); waited != 3*time.Millisecond/2 {
+			t.Errorf("waited for %v, despite many concurrent senders", waited)
 		}
 	})
 }

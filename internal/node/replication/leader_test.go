@@ -19,35 +19,34 @@ func TestAnIdleNodeWritesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
 		before := n.Status().AppliedIndex
-		time.Sleep(time.Hour) // virtual
+		time.Sleep(time.Hour)
 		if after := n.Status().AppliedIndex; after != before {
-			t.Errorf("%d entries while idle", after-before)
+			t.Errorf("got %d entries while idle", after-before)
 		}
 		a := AcquireCmd("db", "a", 0)
 		a.Ttl = int64(10 * time.Second)
 		MustAcquire(t, n, a, locktable.Granted)
 		before = n.Status().AppliedIndex
-		time.Sleep(9500 * time.Millisecond) // virtual
+		time.Sleep(9500 * time.Millisecond)
 		synctest.Wait()
 		if ticks := n.Status().AppliedIndex - before; ticks != 9 {
-			t.Errorf("%d ticks in 9.5 s with something to expire, want one a second", ticks)
+			t.Errorf("got %d ticks in 9.5 s with something to expire, want one a second", ticks)
 		}
 	})
 }
 
-// A leader to whom nobody brings anything notices, too, that it does not lead any more: a change of membership asked of it must
-// go to the one who does.
+// An idle leader must notice that it was deposed, so that it forwards membership changes.
 func TestIdleLeaderNoticesThatItWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, old := c.Leader()
 		c.Isolate(c.Addrs[name], true)
-		time.Sleep(3 * time.Second) // virtual
+		time.Sleep(3 * time.Second)
 		if old.Leads() {
-			t.Error("it was cut off and thinks that it leads")
+			t.Error("a partitioned node still considers itself the leader")
 		}
 		c.Isolate(c.Addrs[name], false)
-		time.Sleep(3 * time.Second) // virtual
+		time.Sleep(3 * time.Second)
 		var victim string
 		for other, n := range c.Nodes {
 			if n != old && !n.Leads() {
@@ -60,8 +59,8 @@ func TestIdleLeaderNoticesThatItWasReplaced(t *testing.T) {
 	})
 }
 
-// Two hand-overs in one term, during which raft takes no command, are not one that never ends.
-func TestHandOversAreCountedApart(t *testing.T) {
+// Two leadership transfers in one term must not be mistaken for one that is stuck.
+func TestTransferWatchdogResetsBetweenTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
@@ -70,13 +69,13 @@ func TestHandOversAreCountedApart(t *testing.T) {
 		for range 2 {
 			atomic.StoreInt32(handing, 1)
 			if _, err := leader.Propose(t.Context(), command.FromPoll(&command.Poll{})); !errors.Is(err, node.ErrUnavailable) {
-				t.Errorf("error %v", err)
+				t.Errorf("got error %v", err)
 			}
-			time.Sleep(node.LAN.Election) // virtual
+			time.Sleep(node.LAN.Election)
 			atomic.StoreInt32(handing, 0)
-			time.Sleep(2 * replication.MaxTransferDuration) // virtual
+			time.Sleep(2 * replication.MaxTransferDuration)
 			if !leader.Leads() {
-				t.Error("it does not lead on")
+				t.Error("the node has stopped leading")
 			}
 		}
 	})

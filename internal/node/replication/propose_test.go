@@ -79,7 +79,7 @@ func TestProposeAllSharesOneEntry(t *testing.T) {
 func TestProposeAllThroughEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
-		time.Sleep(5 * time.Second) // virtual, until the cluster version has been raised
+		time.Sleep(5 * time.Second) // until the cluster version has been raised
 		_, leader := c.Leader()
 		for name, n := range c.Nodes {
 			before := leader.FSM.AppliedIndex()
@@ -139,11 +139,11 @@ func TestProposeAllAbandonsAcquiresWithUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestMalformedCommandDoesNotSpoilItsBatch(t *testing.T) {
+func TestMalformedCommandIsRejected(t *testing.T) {
 	n := Open(t, "")
 	bad := AcquireCmd("a\xffb", "a", 0)
 	if _, err := n.Acquire(t.Context(), bad, node.Policy{}); !errors.Is(err, node.ErrMalformed) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v", err)
 	}
 	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 }

@@ -20,7 +20,7 @@ func TestQueueOrderAndBounds(t *testing.T) {
 		}
 	}
 	if err := q.put(&request{limit: len(want)}); !errors.Is(err, nodeerr.ErrOverloaded) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v", err)
 	}
 	got := q.take(nil)
 	if len(got) != maxBatch {
@@ -34,8 +34,8 @@ func TestQueueOrderAndBounds(t *testing.T) {
 	}
 }
 
-// A node that stops in the moment in which its proposer has taken the last command must wait for that, too.
-func TestNotIdleWhileACommandIsOwed(t *testing.T) {
+// Shutdown must also wait for a background command that has just been taken from the queue.
+func TestQueueIsBusyUntilBackgroundCommandFinishes(t *testing.T) {
 	q := newQueue()
 	if err := q.putBackground(command.FromAbandon(&command.Abandon{}), time.Hour); err != nil {
 		t.Fatal(err)

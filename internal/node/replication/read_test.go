@@ -12,9 +12,9 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// T11, T15: a leader that was stopped for a while, and has answers from before in its hands, must ask anew: whether a majority knows no
-// newer term.
-func TestConfirmAsksForTerms(t *testing.T) {
+// A leader that was paused may hold old heartbeat responses, so it must ask a quorum for their
+// terms.
+func TestLeadershipConfirmationChecksTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
@@ -30,15 +30,15 @@ func TestConfirmAsksForTerms(t *testing.T) {
 		}
 		c.Isolate(c.Addrs[name], true)
 		if err := leader.Replicator.PollTerms(term); !errors.Is(err, node.ErrUnavailable) {
-			t.Errorf("nobody answers: %v", err)
+			t.Errorf("no voter responds: %v", err)
 		}
 		c.Isolate(c.Addrs[name], false)
 	})
 }
 
-// S13: the index and the time of a read are of one moment, however long it takes to confirm. A reader that has applied no more than that would
-// take a lease for expired that was renewed meanwhile.
-func TestReadIsOfOneMoment(t *testing.T) {
+// However long the confirmation takes, the index and the time of a read belong together (S13).
+// Otherwise a reader could see a renewed lease as expired.
+func TestReadIndexAndTimeAreConsistent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
@@ -53,35 +53,35 @@ func TestReadIsOfOneMoment(t *testing.T) {
 			at, err := leader.Replicator.LeaderReadIndex()
 			got <- reading{at, err}
 		}()
-		time.Sleep(20 * time.Second) // virtual; others read meanwhile, and the lease goes on
+		time.Sleep(20 * time.Second) // the confirmation is blocked meanwhile
 		renew := command.FromRenew(&command.Renew{Name: "db", Key: Key("a"), Ttl: int64(30 * time.Second)})
 		if r, err := leader.Propose(t.Context(), renew); err != nil || r.Code != locktable.Renewed {
-			t.Fatalf("code %d, %v", r.Code, err)
+			t.Fatalf("got code %d, %v", r.Code, err)
 		}
 		renewed := leader.FSM.AppliedIndex()
-		time.Sleep(20 * time.Second) // virtual
+		time.Sleep(20 * time.Second)
 		leader.Replicator.ConfirmationLock().Unlock()
 		r := <-got
 		if r.err != nil {
 			t.Fatal(r.err)
 		}
 		if r.at.GetIndex() < renewed && locktable.Time(r.at.GetNow()) >= o.Deadline {
-			t.Errorf("a reader is to apply entry %d, before the renewal at %d, and to take the time for %v: the lease ended at %v before it",
+			t.Errorf("read index %d precedes the renewal at %d, but the read time %v is past the old deadline %v",
 				r.at.GetIndex(), renewed, locktable.Time(r.at.GetNow()), o.Deadline)
 		}
 	})
 }
 
-// P9, T1, T11: a leader that is cut off grants, renews and releases nothing, and answers no read, and says so in time.
-func TestMinorityDecidesNothing(t *testing.T) {
+// A partitioned leader grants, renews, releases and reads nothing, and fails in time.
+func TestPartitionedLeaderServesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, old := c.Leader()
 		MustAcquire(t, old, AcquireCmd("db", "a", 0), locktable.Granted)
 		c.Isolate(c.Addrs[name], true)
-		synctest.Wait() // a heartbeat that was under way may still be answered
+		synctest.Wait() // a heartbeat in flight may still get its response
 		start := time.Now()
-		// At once, while it still believes that it leads: it must ask before it says anything.
+		// It still considers itself the leader, so only the confirmation protects the read.
 		if _, err := old.Replicator.LeaderReadIndex(); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("read index: %v", err)
 		}
@@ -91,14 +91,14 @@ func TestMinorityDecidesNothing(t *testing.T) {
 			command.FromRelease(&command.Release{Name: "db", Key: Key("a")}),
 		} {
 			if o, err := old.Propose(t.Context(), cmd); !errors.Is(err, node.ErrUnavailable) && !errors.Is(err, node.ErrUnknown) {
-				t.Errorf("code %d, error %v", o.Code, err)
+				t.Errorf("got code %d, error %v", o.Code, err)
 			}
 		}
 		if err := old.Read(t.Context(), func(*locktable.Table, locktable.Time) {}); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("read: %v", err)
 		}
 		if took := time.Since(start); took > 4*10*time.Second {
-			t.Errorf("four answers took %v", took)
+			t.Errorf("four requests took %v", took)
 		}
 		c.Isolate(c.Addrs[name], false)
 	})

@@ -9,38 +9,37 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 )
 
-// TestWhatMayBeDoneIsNotRefused: a command that a leader may have received is told as unknown, and not as refused, when sending
-// it again fails: the first copy may be committed yet.
-func TestWhatMayBeDoneIsNotRefused(t *testing.T) {
+// If resending a command fails, the outcome is unknown, because the first copy may still commit.
+func TestFailedResendHasUnknownOutcome(t *testing.T) {
 	p := awaited(command.FromAcquire(&command.Acquire{Name: "db", Key: "a"}))
-	lost := errors.Join(nodeerr.ErrUnknown, errors.New("the answer is lost"))
+	lost := errors.Join(nodeerr.ErrUnknown, errors.New("response lost"))
 	if rest := keepResendable([]*request{p}, lost); len(rest) != 1 {
-		t.Fatal("an acquire is not sent again")
+		t.Fatal("an acquire is not resent")
 	}
 	p.finish(nodeerr.ErrUnavailable)
 	if <-p.group.done; !errors.Is(p.err, nodeerr.ErrUnknown) {
-		t.Errorf("told %v", p.err)
+		t.Errorf("got error %v", p.err)
 	}
 	var pool groupPool
 	pool.put(p.group)
 
 	if p = &pool.get(1).requests[0]; p.maybeReceived {
-		t.Error("a new command is unsure")
+		t.Error("a recycled request is marked as maybe received")
 	}
 	p.finish(nodeerr.ErrUnavailable)
 	if <-p.group.done; errors.Is(p.err, nodeerr.ErrUnknown) {
-		t.Errorf("told %v", p.err)
+		t.Errorf("got error %v", p.err)
 	}
 
 	p = awaited(command.FromAcquire(&command.Acquire{Name: "db", Key: "a"}))
 	p.maybeReceived, p.out = true, locktable.Outcome{Code: locktable.Granted}
 	if p.finish(nil); p.err != nil {
-		t.Errorf("told %v", p.err)
+		t.Errorf("got error %v", p.err)
 	}
 }
 
-// A release that was sent again when its session had ended may have been carried out before.
-func TestSessionEndsBetweenTwoCopies(t *testing.T) {
+// A release that is resent after its session has ended may have succeeded the first time.
+func TestResentReleaseAfterSessionEndHasUnknownOutcome(t *testing.T) {
 	for _, c := range []*command.Command{
 		command.FromRelease(&command.Release{Name: "db", Key: "a", Session: "s", Request: 1}),
 		command.FromHandOver(&command.HandOver{Name: "db", Key: "a", To: "b", Session: "s", Request: 1}),
@@ -49,7 +48,7 @@ func TestSessionEndsBetweenTwoCopies(t *testing.T) {
 			p := awaited(c)
 			p.maybeReceived, p.out = unsure, locktable.Outcome{Code: locktable.NoSession}
 			if p.finish(nil); errors.Is(p.err, nodeerr.ErrUnknown) != unsure {
-				t.Errorf("%v, perhaps received before: %v; told %v", c, unsure, p.err)
+				t.Errorf("%v, maybe received: %v; got %v", c, unsure, p.err)
 			}
 		}
 	}

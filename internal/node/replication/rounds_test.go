@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// Who asks while a round is under way is served by the next one, which began after its call.
+// Callers that arrive during a round share the next one.
 func TestRoundsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := sharedRounds{running: raftutil.NewMutex()}
@@ -30,7 +30,7 @@ func TestRoundsAreShared(t *testing.T) {
 			}
 		}
 		if asked != 2 {
-			t.Errorf("%d rounds for ten that came one after the other", asked)
+			t.Errorf("got %d rounds for ten concurrent callers, want 2", asked)
 		}
 	})
 }

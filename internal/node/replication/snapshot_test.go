@@ -14,38 +14,37 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// noRoom is a disk on which no snapshot fits.
-type noRoom struct {
+// fullDisk is a disk without space for a snapshot.
+type fullDisk struct {
 	*raft.InmemStore
 	*raft.InmemSnapshotStore
 
 	id    []byte
-	tries int // read it when the node is closed
+	tries int // read it after closing the node
 }
 
-func (d *noRoom) Log() raft.LogStore { return d.InmemStore }
+func (d *fullDisk) Log() raft.LogStore { return d.InmemStore }
 
-func (d *noRoom) Stable() raft.StableStore { return d.InmemStore }
+func (d *fullDisk) Stable() raft.StableStore { return d.InmemStore }
 
-func (d *noRoom) Snapshots() raft.SnapshotStore { return d }
+func (d *fullDisk) Snapshots() raft.SnapshotStore { return d }
 
-func (d *noRoom) Identity() []byte { return d.id }
+func (d *fullDisk) Identity() []byte { return d.id }
 
-func (d *noRoom) SaveIdentity(id []byte) error { d.id = id; return nil }
+func (d *fullDisk) SaveIdentity(id []byte) error { d.id = id; return nil }
 
-func (d *noRoom) Ended() bool { return false }
+func (d *fullDisk) Ended() bool { return false }
 
-func (d *noRoom) Full() bool { return true }
+func (d *fullDisk) Full() bool { return true }
 
-func (d *noRoom) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
+func (d *fullDisk) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
 	d.tries++
 	return nil, syscall.ENOSPC
 }
 
-// On a full disk, each attempt writes until there is no room left, and for nothing.
-func TestFailedSnapshotsAreNotHurried(t *testing.T) {
+func TestFailedSnapshotsAreRetriedSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &noRoom{InmemStore: raft.NewInmemStore(), InmemSnapshotStore: raft.NewInmemSnapshotStore()}
+		disk := &fullDisk{InmemStore: raft.NewInmemStore(), InmemSnapshotStore: raft.NewInmemSnapshotStore()}
 		n, err := TryOpen(t.Context(), node.Config{Simulation: &node.Simulation{
 			Open:            func(o storage.Options) (*storage.Store, error) { return storage.OpenOn(o, disk) },
 			SnapshotEntries: 1, Elapsed: time.Since, Wall: time.Now,
@@ -53,18 +52,17 @@ func TestFailedSnapshotsAreNotHurried(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute) // virtual
+		time.Sleep(time.Minute)
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
 		if disk.tries < 2 || disk.tries > 10 {
-			t.Errorf("%d attempts in a minute", disk.tries)
+			t.Errorf("got %d attempts in a minute", disk.tries)
 		}
 	})
 }
 
-// The log is cut by size, and by the number of its entries, since each takes time at the next start.
-func TestWhenASnapshotIsWanted(t *testing.T) {
+func TestSnapshotThresholds(t *testing.T) {
 	n := Open(t, "")
 	for _, c := range []struct {
 		bytes, entries int64

@@ -19,29 +19,30 @@ func awaited(c *command.Command) *request {
 
 var noop = command.FromPoll(&command.Poll{})
 
-// told waits until who waits for p is told something.
-func told(t *testing.T, p *request) {
+// awaitSettled waits until the sender of p is woken.
+func awaitSettled(t *testing.T, p *request) {
 	t.Helper()
 	select {
 	case <-p.group.done:
-	case <-time.After(time.Hour): // virtual
-		t.Fatal("nobody was told anything")
+	case <-time.After(time.Hour):
+		t.Fatal("the request was never settled")
 	}
 }
 
-// T19: while the disk hangs, callers are told after some seconds, later ones at once, and all is well when it goes on.
-func TestCallersAreToldWhenTheLogStalls(t *testing.T) {
+// While the disk hangs, the first callers are released after a few seconds and later ones at once.
+// The stall ends with the next completed batch.
+func TestStallReleasesCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue()
 		s := &stallDetector{queue: q}
 		go runChecks(t.Context(), s)
-		flying, later, lasting := awaited(noop), awaited(noop), awaited(noop)
-		lasting.group = nil // a background request
-		s.begin(q.now(), []*request{flying, lasting})
+		inFlight, later, background := awaited(noop), awaited(noop), awaited(noop)
+		background.group = nil // a background request
+		s.begin(q.now(), []*request{inFlight, background})
 		start := time.Now()
-		told(t, flying)
-		if took := time.Since(start); took <= cluster.RequestTimeout || took > cluster.RequestTimeout+2*stallCheckInterval || !flying.gaveUp {
-			t.Errorf("told after %v, that the log does not answer: %t", took, flying.gaveUp)
+		awaitSettled(t, inFlight)
+		if took := time.Since(start); took <= cluster.RequestTimeout || took > cluster.RequestTimeout+2*stallCheckInterval || !inFlight.gaveUp {
+			t.Errorf("settled after %v, given up: %t", took, inFlight.gaveUp)
 		}
 		if !s.stalled.Load() {
 			t.Error("not stalled")
@@ -50,48 +51,47 @@ func TestCallersAreToldWhenTheLogStalls(t *testing.T) {
 			t.Fatal(err)
 		}
 		start = time.Now()
-		if told(t, later); time.Since(start) > 2*stallCheckInterval || !later.gaveUp {
-			t.Errorf("one who came later was told after %v, that the log does not answer: %t", time.Since(start), later.gaveUp)
+		if awaitSettled(t, later); time.Since(start) > 2*stallCheckInterval || !later.gaveUp {
+			t.Errorf("a later request was settled after %v, given up: %t", time.Since(start), later.gaveUp)
 		}
 		s.releaseBatch()
-		for _, p := range []*request{flying, later} {
+		for _, p := range []*request{inFlight, later} {
 			if p.finish(nil); len(p.group.done) > 0 {
-				t.Error("told twice")
+				t.Error("settled twice")
 			}
 		}
-		if lasting.gaveUp {
-			t.Error("one for whom nobody waits was given up")
+		if background.gaveUp {
+			t.Error("a background request was given up")
 		}
 		q.take(nil)
 		s.end()
-		time.Sleep(2 * stallCheckInterval) // virtual
+		time.Sleep(2 * stallCheckInterval)
 		if s.stalled.Load() {
 			t.Error("still stalled")
 		}
 	})
 }
 
-// A process that was stopped, as with its virtual machine, has the answers soon after.
-func TestStallDoesNotCountAPause(t *testing.T) {
+// After a pause of the process or its virtual machine, responses may be about to arrive.
+func TestProcessPauseIsNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stallDetector{queue: newQueue()}
 		p := awaited(noop)
 		s.check()
 		s.begin(s.queue.now(), []*request{p})
-		time.Sleep(time.Minute) // virtual; nobody checks meanwhile
+		time.Sleep(time.Minute) // no checks run meanwhile
 		woke := time.Now()
 		for ; !p.gaveUp && time.Since(woke) < time.Minute; time.Sleep(stallCheckInterval) {
 			s.check()
 		}
 		if took := time.Since(woke); took <= cluster.RequestTimeout || took > cluster.RequestTimeout+2*stallCheckInterval {
-			t.Errorf("told %v after the pause", took)
+			t.Errorf("returned %v after the pause", took)
 		}
 	})
 }
 
-// L1: whoever waits behind batches that each fail in time is told in time, too; and so is one whom nobody takes out of the queue, as
-// while elections follow each other.
-func TestStallCountsFromTheQueue(t *testing.T) {
+// Time in the queue counts towards the timeout, even if each batch ahead fails in time (L1).
+func TestStallIncludesQueueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue()
 		s := &stallDetector{queue: q}
@@ -102,13 +102,13 @@ func TestStallCountsFromTheQueue(t *testing.T) {
 		if err := q.put(p); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(cluster.RequestTimeout - time.Second) // virtual
-		s.end()                                          // the batch before it has failed
+		time.Sleep(cluster.RequestTimeout - time.Second)
+		s.end() // the batch ahead has failed
 		batch := q.take(nil)
 		s.begin(batch[0].queuedAt, batch)
-		told(t, p)
+		awaitSettled(t, p)
 		if took := time.Since(start); took > cluster.RequestTimeout+2*stallCheckInterval {
-			t.Errorf("told after %v", took)
+			t.Errorf("returned after %v", took)
 		}
 	})
 }

@@ -13,11 +13,11 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// Deadlines that come while the proposer sleeps wake it, however short they are.
-func TestShortLeasesEndInTime(t *testing.T) {
+// A deadline before the leader's planned wake-up must wake it earlier.
+func TestShortLeasesExpireOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
-		time.Sleep(time.Second + time.Millisecond) // virtual; the proposer has just looked
+		time.Sleep(time.Second + time.Millisecond) // the leader has just gone to sleep
 		synctest.Wait()
 		a := AcquireCmd("db", "a", 0)
 		a.Ttl = int64(5 * time.Millisecond)
@@ -25,13 +25,13 @@ func TestShortLeasesEndInTime(t *testing.T) {
 		start := time.Now()
 		MustAcquire(t, n, AcquireCmd("db", "b", time.Minute), locktable.Granted)
 		if took := time.Since(start); took != 5*time.Millisecond {
-			t.Errorf("the hold of 5 ms ended after %v", took)
+			t.Errorf("the lease of 5 ms ended after %v", took)
 		}
 	})
 }
 
-// Commands of many clients of a volatile server are applied one after the other, and none twice.
-func TestVolatileServerWithManyClients(t *testing.T) {
+// Concurrent commands are applied one at a time, each exactly once.
+func TestInMemoryServerSerializesCommands(t *testing.T) {
 	n := Open(t, "")
 	const clients, times = 8, 200
 	tokens := make([][]uint64, clients)
@@ -42,13 +42,13 @@ func TestVolatileServerWithManyClients(t *testing.T) {
 				key := node.NewKey()
 				o, err := n.Acquire(t.Context(), &command.Acquire{Name: "db", Key: key, Ttl: int64(time.Minute), Wait: -1}, node.Policy{})
 				if err != nil || o.Code != locktable.Granted {
-					t.Errorf("code %d, error %v", o.Code, err)
+					t.Errorf("got code %d, error %v", o.Code, err)
 					return
 				}
 				tokens[i] = append(tokens[i], o.Token)
 				o, err = n.Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: key}))
 				if err != nil || o.Code != locktable.Released {
-					t.Errorf("code %d, error %v", o.Code, err)
+					t.Errorf("got code %d, error %v", o.Code, err)
 				}
 			}
 		})
@@ -61,12 +61,12 @@ func TestVolatileServerWithManyClients(t *testing.T) {
 		}
 	}
 	if len(seen) != clients*times {
-		t.Errorf("%d tokens of %d grants", len(seen), clients*times)
+		t.Errorf("got %d tokens of %d grants", len(seen), clients*times)
 	}
 }
 
-// A command that comes while a volatile server stops hears that, and not that there is no leader, for which it would wait.
-func TestVolatileServerSaysThatItStops(t *testing.T) {
+// A command that races with shutdown fails with ErrStopping, not with "no leader".
+func TestInMemoryServerReportsShutdown(t *testing.T) {
 	n := Open(t, "")
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
@@ -74,6 +74,6 @@ func TestVolatileServerSaysThatItStops(t *testing.T) {
 	c := command.FromRelease(&command.Release{Name: "db", Key: node.NewKey()})
 	one := []node.Proposal{{Command: c}}
 	if n.Replicator.ApplyDirect(one); !errors.Is(one[0].Err, node.ErrStopping) {
-		t.Errorf("error %v", one[0].Err)
+		t.Errorf("got error %v", one[0].Err)
 	}
 }

@@ -23,7 +23,7 @@ func TestReleaseWakesTheNextWaiter(t *testing.T) {
 		var got locktable.Outcome
 		var wg sync.WaitGroup
 		wg.Go(func() { got = MustAcquire(t, n, AcquireCmd("db", "c", -1), locktable.Granted) })
-		time.Sleep(10 * time.Second) // virtual
+		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		released := time.Now()
 		MustRelease(t, n, "db", "a")
@@ -44,22 +44,22 @@ func TestExpiryReachesTheWaiterWhenDue(t *testing.T) {
 		start := time.Now()
 		MustAcquire(t, n, AcquireCmd("db", "b", time.Minute), locktable.Granted)
 		if took := time.Since(start); took != 30*time.Second {
-			t.Errorf("the hold of 30 s ended after %v", took)
+			t.Errorf("the lease of 30 s ended after %v", took)
 		}
 	})
 }
 
-func TestWaitRunsOut(t *testing.T) {
+func TestWaitTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
 		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 		start := time.Now()
 		o := MustAcquire(t, n, AcquireCmd("db", "b", 3*time.Second), locktable.Held)
 		if took := time.Since(start); took != 3*time.Second || o.Waited != took {
-			t.Errorf("the wait of 3 s took %v, said %v", took, o.Waited)
+			t.Errorf("the wait of 3 s took %v, reported %v", took, o.Waited)
 		}
 		if o.Holder == nil || o.Holder.Holders != 1 {
-			t.Errorf("holder = %+v", o.Holder)
+			t.Errorf("got holder %+v", o.Holder)
 		}
 	})
 }
@@ -74,7 +74,8 @@ func TestClientThatLeavesIsNeverGranted(t *testing.T) {
 			_, err := n.Acquire(ctx, AcquireCmd("db", "b", -1), node.Policy{})
 			ended <- err
 		}()
-		time.Sleep(45 * time.Second) // virtual: long past the grace, kept by polls; the hold of a expired, b has it
+		// well past the grace period; a's lease expires and b gets the lock
+		time.Sleep(45 * time.Second)
 		synctest.Wait()
 		if err := Receive(t, ended); err != nil {
 			t.Fatal(err)
@@ -85,24 +86,24 @@ func TestClientThatLeavesIsNeverGranted(t *testing.T) {
 		}()
 		synctest.Wait()
 		if got := QueueLen(t, n, "db"); got != 1 {
-			t.Fatalf("%d waiters, want 1", got)
+			t.Fatalf("got %d waiters, want 1", got)
 		}
 		leave()
 		if err := Receive(t, ended); !errors.Is(err, context.Canceled) {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v", err)
 		}
 		synctest.Wait()
 		if got := QueueLen(t, n, "db"); got != 0 {
-			t.Errorf("%d waiters after the client left", got)
+			t.Errorf("got %d waiters after the client left", got)
 		}
 		MustRelease(t, n, "db", "b")
 		MustAcquire(t, n, AcquireCmd("db", "d", 0), locktable.Granted)
 	})
 }
 
-// A client that comes back over a new connection before the server has noticed that the old one is gone keeps its
-// place.
-func TestComingBackBeatsTheOldConnection(t *testing.T) {
+// A client that reconnects before the server notices that the old connection is gone keeps its
+// queue position.
+func TestRetryOutlivesOldConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
 		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
@@ -118,12 +119,12 @@ func TestComingBackBeatsTheOldConnection(t *testing.T) {
 		MustRelease(t, n, "db", "a")
 		wg.Wait()
 		if got.Token != 2 {
-			t.Errorf("token %d", got.Token)
+			t.Errorf("got token %d", got.Token)
 		}
 	})
 }
 
-func TestPlacesOutliveTheGraceOnlyWhilePolled(t *testing.T) {
+func TestQueuePositionNeedsKeepalives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
 		a := AcquireCmd("db", "a", 0)
@@ -134,26 +135,26 @@ func TestPlacesOutliveTheGraceOnlyWhilePolled(t *testing.T) {
 			o, _ := n.Acquire(t.Context(), AcquireCmd("db", "b", 10*time.Minute), node.Policy{})
 			done <- o.Code
 		}()
-		// A gateway that dies leaves this one behind.
-		ghost := AcquireCmd("db", "ghost", 10*time.Minute)
-		if o, err := n.Propose(t.Context(), command.FromAcquire(ghost)); err != nil || o.Code != locktable.Waiting {
+		// A waiter without keepalives, as a failed node leaves it behind.
+		orphan := AcquireCmd("db", "ghost", 10*time.Minute)
+		if o, err := n.Propose(t.Context(), command.FromAcquire(orphan)); err != nil || o.Code != locktable.Waiting {
 			t.Fatal(o, err)
 		}
-		time.Sleep(5 * time.Minute) // virtual
+		time.Sleep(5 * time.Minute)
 		synctest.Wait()
 		if got := QueueLen(t, n, "db"); got != 1 {
-			t.Errorf("%d waiters, want only the polled one", got)
+			t.Errorf("got %d waiters, want only the polled one", got)
 		}
 		MustRelease(t, n, "db", "a")
 		if code := Receive(t, done); code != locktable.Granted {
-			t.Errorf("code %d", code)
+			t.Errorf("got code %d", code)
 		}
 	})
 }
 
-// T15: the process is paused for longer than the grace, so that the first entry afterwards comes with the grace of all
-// places over. Their clients are still connected and keep them.
-func TestPlacesSurviveAPause(t *testing.T) {
+// After a pause longer than the grace period, the first entry would expire all queue positions.
+// Their clients are still connected and keep them.
+func TestQueuePositionSurvivesProcessPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var skipped atomic.Int64
 		n := OpenConfig(t, node.Config{Simulation: &node.Simulation{
@@ -168,18 +169,18 @@ func TestPlacesSurviveAPause(t *testing.T) {
 			done <- o.Code
 		}()
 		synctest.Wait()
-		// As if nothing had run for a minute: the clock of the leader goes on, and no entry has come.
+		// As if the process had been paused for a minute.
 		skipped.Store(int64(time.Minute))
 		MustRelease(t, n, "db", "a")
 		if code := Receive(t, done); code != locktable.Granted {
-			t.Errorf("code %d", code)
+			t.Errorf("got code %d", code)
 		}
 	})
 }
 
-// S2: k's connection breaks while the log is slow and the lock is about to be granted to it; its client comes back at
-// once with the same key. The grant to the first place, which is taken back, must not be told to the second.
-func TestGrantOfAnEarlierPlaceIsNotTold(t *testing.T) {
+// While the log is slow, k's connection breaks just before its grant, and the client retries with
+// the same lock key. The first grant is revoked and must not be delivered to the retry (S2).
+func TestRevokedGrantIsNotDeliveredToRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, pause, resume := OpenPausable(t)
 		MustAcquire(t, n, AcquireCmd("db", "h", 0), locktable.Granted)
@@ -207,8 +208,8 @@ func TestGrantOfAnEarlierPlaceIsNotTold(t *testing.T) {
 	})
 }
 
-// The same with the end of the earlier place.
-func TestCancellationOfAnEarlierPlaceIsNotTold(t *testing.T) {
+// Likewise, the cancellation of the first queue position must not be delivered to the retry.
+func TestEarlierCancellationIsNotDeliveredToRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, pause, resume := OpenPausable(t)
 		MustAcquire(t, n, AcquireCmd("db", "h", 0), locktable.Granted)
@@ -228,9 +229,9 @@ func TestCancellationOfAnEarlierPlaceIsNotTold(t *testing.T) {
 	})
 }
 
-// Of two connections that wait with one key, the newer has the place and the older is sent away. So whatever the newer
-// one takes back was told to nobody else.
-func TestNewerConnectionHasThePlace(t *testing.T) {
+// Of two requests with the same lock key, the newer owns the queue position and the older is
+// cancelled. So a grant that the newer one abandons was never delivered to the other.
+func TestNewerRequestOwnsQueuePosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := Open(t, "")
 		MustAcquire(t, n, AcquireCmd("db", "h", 0), locktable.Granted)

@@ -13,15 +13,15 @@ import (
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
-// A postponed request goes on whatever comes, also if that has come before it slept.
-func TestParked(t *testing.T) {
+// A parked request is woken for every reason, even one that occurred before Wake was called.
+func TestParkedRequestIsWokenOnce(t *testing.T) {
 	for what, c := range map[string]struct {
 		happens func(t *testing.T, n *Node, hangUp func())
 		want    locktable.Code
 		err     error
 	}{
 		"grant":   {func(t *testing.T, n *Node, _ func()) { MustRelease(t, n, "db", "h") }, locktable.Granted, nil},
-		"slice":   {func(*testing.T, *Node, func()) { time.Sleep(oneSlice) }, locktable.Waiting, nil},
+		"poll":    {func(*testing.T, *Node, func()) { time.Sleep(pollTimeout) }, locktable.Waiting, nil},
 		"hang-up": {func(_ *testing.T, _ *Node, hangUp func()) { hangUp() }, 0, context.Canceled},
 		"stop":    {func(_ *testing.T, n *Node, _ func()) { n.StopWaiting() }, 0, node.ErrStopping},
 	} {
@@ -32,11 +32,11 @@ func TestParked(t *testing.T) {
 					holdLong(t, n)
 					ctx, hangUp := context.WithCancel(t.Context())
 					defer hangUp()
-					s := kept(oneSlice)
+					s := longPoll(pollTimeout)
 					s.Wait = func() context.Context { return ctx }
 					_, later, err := n.AcquireOrPark(t.Context(), AcquireCmd("db", "k", -1), s)
 					if later == nil || err != nil {
-						t.Fatalf("it waits: %v", err)
+						t.Fatalf("the request was not parked: %v", err)
 					}
 					var woken atomic.Int64
 					if early {
@@ -45,20 +45,20 @@ func TestParked(t *testing.T) {
 					later.Wake(func() { woken.Add(1) })
 					if synctest.Wait(); !early {
 						if woken.Load() != 0 {
-							t.Error("it is woken for nothing")
+							t.Error("the request was woken too early")
 						}
 						c.happens(t, n, hangUp)
 						synctest.Wait()
 					}
 					if woken.Load() != 1 {
-						t.Errorf("it is woken %d times", woken.Load())
+						t.Errorf("the request was woken %d times", woken.Load())
 					}
 					var out locktable.Outcome
 					if err := later.End(&out); !errors.Is(err, c.err) || out.Code != c.want {
-						t.Errorf("code %d, %v", out.Code, err)
+						t.Errorf("got code %d, %v", out.Code, err)
 					}
 					if n.Waiters.Count() != 0 {
-						t.Error("it is still parked")
+						t.Error("the request is still registered")
 					}
 				})
 			})

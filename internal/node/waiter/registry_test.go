@@ -14,9 +14,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 )
 
-// TestGrantBehindTheEndOfAnEarlierPlace: the end of the first place and the grant of the second one may both come before the node learns of
-// the second one. It is the grant that counts, in whatever order they are told.
-func TestGrantBehindTheEndOfAnEarlierPlace(t *testing.T) {
+// The timeout of an earlier queue position and the grant of the current one can both arrive before
+// markQueued. The grant wins, in either order.
+func TestEarlyGrantWinsOverObsoleteTimeout(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	for _, swapped := range []bool{false, true} {
 		w := newRegistry()
@@ -27,10 +27,10 @@ func TestGrantBehindTheEndOfAnEarlierPlace(t *testing.T) {
 			ends()
 		}
 		w.deliver(7, []locktable.Event{{Kind: locktable.EventGranted, Key: key, RequestID: 7, Token: 3}})
-		if swapped { // by the leader first, and then by the log
+		if swapped { // pushed by the leader first, and then read from the log
 			ends()
 		}
-		w.markQueued(p, 6, func(func(*locktable.Table)) { t.Error("the table was looked at") })
+		w.markQueued(p, 6, func(func(*locktable.Table)) { t.Error("the table was read") })
 		select {
 		case o := <-p.result:
 			if o.Token != 3 {
@@ -42,19 +42,19 @@ func TestGrantBehindTheEndOfAnEarlierPlace(t *testing.T) {
 	}
 }
 
-// TestEndOfAnEarlierPlaceIsNoNews: when the answer of a leader was lost, the acquire is sent to the next one. Had the wait run
-// out meanwhile, it got a second place there: the end of the first one must not be told, or the client is told that it got
-// nothing and is granted the lock later.
-func TestEndOfAnEarlierPlaceIsNoNews(t *testing.T) {
+// An acquire whose response was lost is resent to the next leader, and gets a second queue position
+// if the first has timed out. That timeout must not be delivered, or the client would be told that
+// it failed and be granted the lock later.
+func TestObsoleteResultIsIgnored(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	ends := func(kind locktable.EventKind) []locktable.Event {
 		return []locktable.Event{{Kind: kind, Key: key, RequestID: 7}}
 	}
-	nobody := func(func(*locktable.Table)) { t.Error("the table was looked at") }
+	nobody := func(func(*locktable.Table)) { t.Error("the table was read") }
 	for _, tt := range []struct {
-		kind         locktable.EventKind
-		at           locktable.Time
-		before, told bool // whether it comes before the node learns of the place
+		kind              locktable.EventKind
+		at                locktable.Time
+		before, delivered bool // before: the event arrives before markQueued
 	}{
 		{locktable.EventTimedOut, 5, true, false},
 		{locktable.EventTimedOut, 5, false, false},
@@ -75,14 +75,14 @@ func TestEndOfAnEarlierPlaceIsNoNews(t *testing.T) {
 		if !tt.before {
 			w.deliver(tt.at, ends(tt.kind))
 		}
-		if told := len(p.result) > 0; told != tt.told {
-			t.Errorf("%+v: told %v", tt, told)
+		if delivered := len(p.result) > 0; delivered != tt.delivered {
+			t.Errorf("%+v: delivered: %v", tt, delivered)
 		}
 	}
 }
 
-// TestGrantOfSeveralLocksIsOneAnswer: whoever learns of its place only after the grant is told all locks, not the last one.
-func TestGrantOfSeveralLocksIsOneAnswer(t *testing.T) {
+// A multi-lock grant that arrives before markQueued reports all its locks, not just the last.
+func TestMultiLockGrantIsOneResult(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
 	w := newRegistry()
 	p := &waiter{key: key, requestID: 7}
@@ -91,16 +91,16 @@ func TestGrantOfSeveralLocksIsOneAnswer(t *testing.T) {
 		return locktable.Event{Kind: locktable.EventGranted, Lock: lock, Key: key, RequestID: 7, Token: 3, Set: 2}
 	}
 	w.deliver(7, []locktable.Event{grant("x"), grant("y")})
-	w.markQueued(p, 6, func(func(*locktable.Table)) { t.Error("the table was looked at") })
+	w.markQueued(p, 6, func(func(*locktable.Table)) { t.Error("the table was read") })
 	if o := <-p.result; o.Locks != locktable.JoinNames([]string{"x", "y"}) {
-		t.Errorf("it was told %q", o.Locks)
+		t.Errorf("got locks %q", o.Locks)
 	}
 }
 
-// A claim that is answered in the entry that queued it is no old news: the task can be over by then.
-func TestClaimThatEndsInItsEntry(t *testing.T) {
+// A task can finish in the same entry that queued the claim. That result is not obsolete.
+func TestTaskResultInSameEntryIsDelivered(t *testing.T) {
 	key, _ := locktable.ParseKey(keyOf("a"))
-	for status, told := range map[locktable.TaskStatus]bool{locktable.TaskDone: true, locktable.TaskRunning: false} {
+	for status, delivered := range map[locktable.TaskStatus]bool{locktable.TaskDone: true, locktable.TaskRunning: false} {
 		w := newRegistry()
 		p := &waiter{key: key, requestID: 7, task: "t"}
 		w.add(p)
@@ -108,14 +108,14 @@ func TestClaimThatEndsInItsEntry(t *testing.T) {
 			Kind: locktable.EventTaskAnswered, Lock: "t", Key: key, RequestID: 7, Task: &locktable.TaskInfo{Name: "t", Status: status},
 		}})
 		w.markQueued(p, 5, func(func(*locktable.Table)) {})
-		if got := len(p.result) > 0; got != told {
-			t.Errorf("status %d: told %v", status, got)
+		if got := len(p.result) > 0; got != delivered {
+			t.Errorf("status %d: delivered: %v", status, got)
 		}
 	}
 }
 
-// After a snapshot was installed there are no events: whoever has a place is told what the new table says of it.
-func TestParkedClientsLearnFromASnapshot(t *testing.T) {
+// A snapshot produces no events, so waiters are resolved from the restored table.
+func TestSnapshotResolvesLockWaiters(t *testing.T) {
 	table := locktable.New(locktable.DefaultSettings())
 	acquire := func(lock, key string, requestID uint64) {
 		a := acquireCmd(lock, key)
@@ -125,9 +125,10 @@ func TestParkedClientsLearnFromASnapshot(t *testing.T) {
 	acquire("a", "granted", 1)
 	acquire("b", "holder", 2)
 	acquire("b", "waiting", 3)
-	acquire("b", "superseded", 7) // its client has come back over 7, and 8 is the connection of before
+	// the client has retried as request 7, and 8 is its earlier request
+	acquire("b", "superseded", 7)
 	acquire("c", "overtaken", 9)
-	acquire("d", "confirmed", 11) // by a renewal, so that it has no attachment any more
+	acquire("d", "confirmed", 11) // the renewal below clears its request ID
 	table.Apply(1, []*command.Command{command.FromRenew(&command.Renew{Name: "d", Key: keyOf("confirmed")})})
 	w := newRegistry()
 	view := func(f func(*locktable.Table)) { f(table) }
@@ -146,9 +147,9 @@ func TestParkedClientsLearnFromASnapshot(t *testing.T) {
 	for _, name := range []string{"granted", "waiting", "lost", "superseded", "overtaken", "confirmed"} {
 		w.markQueued(parked[name], 1, view)
 	}
-	w.markQueued(parked["early"], 2, view) // the table has not got as far
+	w.markQueued(parked["early"], 2, view) // the table predates this request
 	w.resolveFromSnapshot(table)
-	w.markQueued(parked["late"], 1, view) // got its place before, and missed what came of it
+	w.markQueued(parked["late"], 1, view) // queued before the snapshot, but marked after it
 	for name, p := range parked {
 		var got locktable.Code
 		select {
@@ -162,8 +163,8 @@ func TestParkedClientsLearnFromASnapshot(t *testing.T) {
 	}
 }
 
-// After a snapshot was installed those who wait for a task are told, too.
-func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
+// The same holds for task claims.
+func TestSnapshotResolvesTaskWaiters(t *testing.T) {
 	table := locktable.New(locktable.DefaultSettings())
 	apply := func(c *command.Command) { table.Apply(1, []*command.Command{c}) }
 	claim := func(task, key string, requestID uint64) {
@@ -191,7 +192,7 @@ func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
 		"waiting":   {"runs", 4, 0, 0},
 		"lost":      {"runs", 5, locktable.Cancelled, 0},
 		"forgotten": {"none", 7, locktable.Cancelled, 0},
-		"elsewhere": {"runs", 6, locktable.Cancelled, 0}, // its key stands for a lock by now
+		"elsewhere": {"runs", 6, locktable.Cancelled, 0}, // the key is now used for a lock
 	}
 	parked := map[string]*waiter{}
 	for name, x := range want {
@@ -218,8 +219,8 @@ func TestParkedClaimsLearnFromASnapshot(t *testing.T) {
 	}
 }
 
-// The same, by the way that a snapshot takes.
-func TestInstallingASnapshotTellsParkedClients(t *testing.T) {
+// The same, through the FSM's Restore.
+func TestRestoreNotifiesWaiters(t *testing.T) {
 	leads := fsm.New(fsm.Options{Schema: command.Current})
 	a := acquireCmd("a", "k")
 	a.RequestId = 1
@@ -245,15 +246,15 @@ func TestInstallingASnapshotTellsParkedClients(t *testing.T) {
 	select {
 	case o := <-parked.result:
 		if o.Code != locktable.Granted || o.Token != 1 {
-			t.Errorf("code %d, token %d", o.Code, o.Token)
+			t.Errorf("got code %d, token %d", o.Code, o.Token)
 		}
 	default:
-		t.Error("nobody has told it")
+		t.Error("the waiter got no result")
 	}
 }
 
-// When both have come by the time that it is looked, the grant goes before the end of the slice.
-func TestGrantGoesBeforeTheEndOfASlice(t *testing.T) {
+// If the grant and the end of the poll are both ready, the grant wins.
+func TestGrantWinsOverEndOfPoll(t *testing.T) {
 	m := New(Options{FSM: fsm.New(fsm.Options{Schema: command.Current})})
 	key, _ := locktable.ParseKey(keyOf("k"))
 	p := &waiter{key: key, requestID: 1, request: acquireCmd("db", "k"), queuedOutcome: locktable.Outcome{Code: locktable.Waiting}}
@@ -261,7 +262,7 @@ func TestGrantGoesBeforeTheEndOfASlice(t *testing.T) {
 	p.resolve(locktable.Outcome{Code: locktable.Granted})
 	var o locktable.Outcome
 	if m.endLongPoll(p, &o); o.Code != locktable.Granted {
-		t.Errorf("code %d", o.Code)
+		t.Errorf("got code %d", o.Code)
 	}
 }
 

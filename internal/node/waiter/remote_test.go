@@ -17,21 +17,21 @@ func TestWaiterOnAFollowerIsWoken(t *testing.T) {
 		f := c.Followers()
 		MustAcquire(t, f[0], AcquireCmd("db", "a", 0), locktable.Granted)
 		got := StartWaiter(t.Context(), f[1], "b")
-		time.Sleep(10 * time.Second) // virtual
+		time.Sleep(10 * time.Second)
 		AssertPending(t, got)
 		released := time.Now()
 		MustRelease(t, f[0], "db", "a")
 		if a := Receive(t, got); a.Err != nil || a.Out.Code != locktable.Granted {
-			t.Fatalf("code %d, error %v", a.Out.Code, a.Err)
+			t.Fatalf("got code %d, error %v", a.Out.Code, a.Err)
 		}
-		// Not only when Raft tells the follower that the entry is committed: the leader tells its node at once.
+		// The leader pushes the result, so the follower need not wait for the commit timeout.
 		if waited := time.Since(released); waited >= node.LAN.Commit {
 			t.Errorf("woken %v after the release", waited)
 		}
 	})
 }
 
-// The replicas of a service start, one does the task, the others wait for its result, over whichever node.
+// One replica of a service runs a task, and another waits for its result through a follower.
 func TestClaimThroughAFollowerWaitsForTheResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
@@ -39,7 +39,7 @@ func TestClaimThroughAFollowerWaitsForTheResult(t *testing.T) {
 		f := c.Followers()
 		MustAcquire(t, f[0], ClaimCmd("migrate", "a", 0), locktable.Granted)
 		got := StartAcquire(t.Context(), f[1], ClaimCmd("migrate", "b", -1), node.Policy{})
-		time.Sleep(10 * time.Second) // virtual
+		time.Sleep(10 * time.Second)
 		AssertPending(t, got)
 		done := time.Now()
 		MustFinish(t, f[0], "migrate", "a", "42 tables")
@@ -49,33 +49,33 @@ func TestClaimThroughAFollowerWaitsForTheResult(t *testing.T) {
 			t.Fatalf("%+v %+v", a, a.Out.Task)
 		}
 		if waited := time.Since(done); waited >= node.LAN.Commit {
-			t.Errorf("told %v after the end", waited)
+			t.Errorf("returned %v after the end", waited)
 		}
 	})
 }
 
-func TestClaimAndItsPlacesSurviveTheLeader(t *testing.T) {
+func TestTaskClaimAndWaitersSurviveFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		c.AwaitLevel(command.Version)
 		name, old := c.Leader()
 		f := c.Followers()
 		claimed := MustAcquire(t, old, ClaimCmd("t", "a", 0), locktable.Granted)
-		place := StartAcquire(t.Context(), f[0], ClaimCmd("t", "b", -1), node.Policy{})
+		queued := StartAcquire(t.Context(), f[0], ClaimCmd("t", "b", -1), node.Policy{})
 		synctest.Wait()
 		c.Isolate(c.Addrs[name], true)
 		delete(c.Nodes, name)
 		again := MustAcquire(t, f[1], ClaimCmd("t", "a", 0), locktable.Granted)
 		if again.Token != claimed.Token || again.Task.Attempts != 1 {
-			t.Errorf("token %d after %d, attempt %d", again.Token, claimed.Token, again.Task.Attempts)
+			t.Errorf("got token %d after %d, attempt %d", again.Token, claimed.Token, again.Task.Attempts)
 		}
-		AssertPending(t, place)
+		AssertPending(t, queued)
 		o, err := f[1].Propose(t.Context(), command.FromFinishTask(&command.FinishTask{Name: "t", Key: Key("a"), Failed: true}))
 		if err != nil || o.Code != locktable.Finished {
-			t.Fatalf("code %d, error %v", o.Code, err)
+			t.Fatalf("got code %d, error %v", o.Code, err)
 		}
-		if a := Receive(t, place); a.Err != nil || a.Out.Code != locktable.Granted || a.Out.Token != claimed.Token+1 || a.Out.Task.Attempts != 2 {
-			t.Errorf("%+v", a)
+		if a := Receive(t, queued); a.Err != nil || a.Out.Code != locktable.Granted || a.Out.Token != claimed.Token+1 || a.Out.Task.Attempts != 2 {
+			t.Errorf("got %+v", a)
 		}
 		c.Nodes[name] = old
 	})

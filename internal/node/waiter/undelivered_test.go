@@ -16,7 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/waiter"
 )
 
-// grants notes how long each new grant lasts.
+// grants records the TTL of each grant.
 type grants struct {
 	mu  sync.Mutex
 	ttl []time.Duration
@@ -40,8 +40,8 @@ func (g *grants) last() time.Duration {
 	return g.ttl[len(g.ttl)-1]
 }
 
-// TestUnheardGrant: the grant to a client whose node dies while it waits does not last as long as the client wanted.
-func TestUnheardGrant(t *testing.T) {
+// A waiter's grant has a short TTL until its node confirms it, in case that node has failed.
+func TestGrantHasShortTTLUntilConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seen := &grants{}
 		n, err := TryOpen(t.Context(), node.Config{Observer: seen})
@@ -54,14 +54,14 @@ func TestUnheardGrant(t *testing.T) {
 			a.Ttl = int64(time.Hour)
 			out := MustAcquire(t, n, a, locktable.Granted)
 			if out.TTL != time.Hour || out.Deadline.Sub(out.Now) != time.Hour {
-				t.Errorf("%s: the client is told that its grant lasts %v, until %v from now", key, out.TTL, out.Deadline.Sub(out.Now))
+				t.Errorf("%s: the response has TTL %v, until %v from now", key, out.TTL, out.Deadline.Sub(out.Now))
 			}
 			if got := seen.last(); got != first || time.Duration(a.GetTtl()) != first {
 				t.Errorf("%s: the grant lasts %v at first, and the log has a command for %v; want %v", key, got, time.Duration(a.GetTtl()), first)
 			}
 			n.FSM.View(func(table *locktable.Table) {
 				if l, _ := table.Lock("db", 1); len(l.Holders) != 1 || l.Holders[0].TTL != time.Hour {
-					t.Errorf("%s: in the end it lasts as %+v", key, l.Holders)
+					t.Errorf("%s: final holders are %+v", key, l.Holders)
 				}
 			})
 		}
@@ -79,8 +79,9 @@ func TestUnheardGrant(t *testing.T) {
 	})
 }
 
-// A leader that stops gives back the places of all clients that it has sent away and that do not know their keys, before it hands over.
-func TestStoppingLeaderGivesBackAllPlaces(t *testing.T) {
+// Before transferring leadership, a stopping leader abandons the queue positions of clients that do
+// not know their lock keys.
+func TestStoppingLeaderAbandonsQueuePositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrioWith(t, (&Disks{LogLatency: 5 * time.Millisecond}).Simulation())
 		name, leader := c.Leader()
@@ -94,9 +95,9 @@ func TestStoppingLeaderGivesBackAllPlaces(t *testing.T) {
 				gone <- err
 			}()
 		}
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second)
 		if got := QueueLen(t, f, "db"); got != clients {
-			t.Errorf("%d wait", got)
+			t.Errorf("got %d waiters", got)
 		}
 		leader.StopWaiting()
 		for range clients {
@@ -109,15 +110,15 @@ func TestStoppingLeaderGivesBackAllPlaces(t *testing.T) {
 		}
 		delete(c.Nodes, name)
 		if got := QueueLen(t, f, "db"); got != 0 {
-			t.Errorf("%d clients that have gone still wait", got)
+			t.Errorf("%d disconnected clients are still queued", got)
 		}
 	})
 }
 
-// Clients that may yet come back cost nobody anything: the table is not locked for them.
-func TestDeparturesThatAreNotDue(t *testing.T) {
+// Clients that may still return do not cause the table to be locked.
+func TestReaperDoesNotLockTableNeedlessly(t *testing.T) {
 	n := Open(t, "")
-	n.Abandon(AcquireCmd("db", "a", time.Minute), kept(oneSlice))
+	n.Abandon(AcquireCmd("db", "a", time.Minute), longPoll(pollTimeout))
 	n.FSM.View(func(*locktable.Table) {
 		done := make(chan struct{})
 		go func() {
@@ -128,29 +129,30 @@ func TestDeparturesThatAreNotDue(t *testing.T) {
 	})
 }
 
-// S9: a client that leaves while its node has no leader loses its place as soon as there is one, not only by its grace.
-func TestPlaceIsGivenUpAfterAnElection(t *testing.T) {
+// A client that leaves while its node has no leader loses its queue position as soon as there is
+// one, without waiting for the grace period (S9).
+func TestAbandonIsRetriedAcrossElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		name, old := c.Leader()
 		MustAcquire(t, old, AcquireCmd("db", "a", 0), locktable.Granted)
 		ctx, cancel := context.WithCancel(t.Context())
-		place := StartWaiter(ctx, old, "b")
+		queued := StartWaiter(ctx, old, "b")
 		synctest.Wait()
 		if got := QueueLen(t, old, "db"); got != 1 {
-			t.Fatalf("%d waiters", got)
+			t.Fatalf("got %d waiters", got)
 		}
 		c.Isolate(c.Addrs[name], true)
-		time.Sleep(100 * time.Millisecond) // virtual; it still believes that it leads
+		time.Sleep(100 * time.Millisecond) // it still considers itself the leader
 		cancel()
-		if a := Receive(t, place); !errors.Is(a.Err, context.Canceled) {
+		if a := Receive(t, queued); !errors.Is(a.Err, context.Canceled) {
 			t.Fatal(a.Err)
 		}
-		time.Sleep(5 * time.Second) // virtual; longer than a command waits for a leader
+		time.Sleep(5 * time.Second) // longer than a command waits for a leader
 		c.Isolate(c.Addrs[name], false)
-		time.Sleep(5 * time.Second) // virtual
+		time.Sleep(5 * time.Second)
 		if got := QueueLen(t, c.Followers()[0], "db"); got != 0 {
-			t.Errorf("%d waiters 10 s after the only one left", got)
+			t.Errorf("got %d waiters 10 s after the only one left", got)
 		}
 	})
 }
