@@ -43,13 +43,13 @@ type (
 	EventID = journal.ID
 	// StampedEvent is an event with its ID and time.
 	StampedEvent = journal.Event
-	// About selects the events of one lock name, or of all names with a prefix.
-	About = journal.NameFilter
+	// NameFilter selects the events of one lock name, or of all names with a prefix.
+	NameFilter = journal.NameFilter
 
 	// Image is the complete state of a cluster, read from a backup or a stopped node.
 	Image = fsm.Image
-	// Planting configures Image.Bootstrap.
-	Planting = fsm.BootstrapOptions
+	// BootstrapOptions configures Image.Bootstrap.
+	BootstrapOptions = fsm.BootstrapOptions
 
 	// RefusedError is a final rejection of an administrative request.
 	RefusedError = nodeerr.RefusedError

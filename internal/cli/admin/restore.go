@@ -79,7 +79,7 @@ func (r *RestoreCmd) Run(c *cmdutil.Console) error {
 		return r.printResult(c, &report)
 	}
 	chown := keepOwner(r.DataDir)
-	p, err := i.Bootstrap(node.Planting{Dir: r.DataDir, Name: r.Name, Epoch: r.TokenEpoch, Logger: log})
+	p, err := i.Bootstrap(node.BootstrapOptions{Dir: r.DataDir, Name: r.Name, Epoch: r.TokenEpoch, Logger: log})
 	if chownErr := chown(); err == nil {
 		err = chownErr
 	}

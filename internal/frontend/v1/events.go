@@ -73,7 +73,7 @@ func (s *Frontend) namedEvents(c *call, about int) error {
 	if err := readQuery(c, nil); err != nil {
 		return err
 	}
-	return s.streamEvents(c, node.About{Name: name}, func(e *locktable.Event) bool { return isAbout(e, about) })
+	return s.streamEvents(c, node.NameFilter{Name: name}, func(e *locktable.Event) bool { return isAbout(e, about) })
 }
 
 // allEvents handles GET /v1/events.
@@ -93,7 +93,7 @@ func (s *Frontend) allEvents(c *call) error {
 	if err != nil {
 		return err
 	}
-	return s.streamEvents(c, node.About{Name: prefix, Prefix: true}, func(e *locktable.Event) bool { return isAbout(e, about) })
+	return s.streamEvents(c, node.NameFilter{Name: prefix, Prefix: true}, func(e *locktable.Event) bool { return isAbout(e, about) })
 }
 
 func isAbout(e *locktable.Event, about int) bool {
@@ -109,7 +109,7 @@ func isAbout(e *locktable.Event, about int) bool {
 
 // streamEvents streams the events on the given names that want accepts, until the client
 // disconnects or falls behind, or the server shuts down.
-func (s *Frontend) streamEvents(c *call, names node.About, want func(*locktable.Event) bool) error {
+func (s *Frontend) streamEvents(c *call, names node.NameFilter, want func(*locktable.Event) bool) error {
 	after, err := lastEvent(c)
 	if err != nil {
 		return err

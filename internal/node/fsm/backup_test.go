@@ -76,7 +76,7 @@ func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
 		t.Errorf("got header %+v", h)
 	}
 	dir := filepath.Join(t.TempDir(), "data")
-	p, err := i.Bootstrap(node.Planting{Dir: dir, Name: "n1"})
+	p, err := i.Bootstrap(node.BootstrapOptions{Dir: dir, Name: "n1"})
 	if err != nil || p.Epoch != 1 || p.Name != "n1" || p.ClusterID == h.ClusterID {
 		t.Fatalf("got %+v, %v", p, err)
 	}
@@ -107,7 +107,7 @@ func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
 		t.Error("the restored cluster has the ID of the lost one")
 	}
 	// Restoring again starts the next epoch.
-	if again, err := mustReadBackup(t, mustBackUp(t, n)).Bootstrap(node.Planting{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
+	if again, err := mustReadBackup(t, mustBackUp(t, n)).Bootstrap(node.BootstrapOptions{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
 		t.Errorf("got epoch %d after the next restore, %v", again.Epoch, err)
 	}
 }
@@ -120,7 +120,7 @@ func TestRestoreRestartsTTLs(t *testing.T) {
 	i := mustReadBackup(t, mustBackUp(t, lost))
 	i.Table().Apply(i.Table().Now().Add(25*time.Second), nil)
 	dir := filepath.Join(t.TempDir(), "data")
-	if _, err := i.Bootstrap(node.Planting{Dir: dir}); err != nil {
+	if _, err := i.Bootstrap(node.BootstrapOptions{Dir: dir}); err != nil {
 		t.Fatal(err)
 	}
 	back, err := node.ReadDir(dir, nil, "v")
@@ -135,11 +135,11 @@ func TestRestoreRestartsTTLs(t *testing.T) {
 
 func TestRestoreWithAnEpoch(t *testing.T) {
 	data := mustBackUp(t, Open(t, ""))
-	if p, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
+	if p, err := mustReadBackup(t, data).Bootstrap(node.BootstrapOptions{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
 		t.Errorf("got epoch %d, %v", p.Epoch, err)
 	}
 	dir := filepath.Join(t.TempDir(), "b")
-	if _, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: dir, Epoch: locktable.MaxEpoch + 1}); !errors.Is(err, locktable.ErrNoEpoch) {
+	if _, err := mustReadBackup(t, data).Bootstrap(node.BootstrapOptions{Dir: dir, Epoch: locktable.MaxEpoch + 1}); !errors.Is(err, locktable.ErrNoEpoch) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
@@ -151,7 +151,7 @@ func TestRestoredServerRestarts(t *testing.T) {
 	lost := Open(t, "")
 	populate(t, lost)
 	dir := filepath.Join(t.TempDir(), "data")
-	if _, err := mustReadBackup(t, mustBackUp(t, lost)).Bootstrap(node.Planting{Dir: dir}); err != nil {
+	if _, err := mustReadBackup(t, mustBackUp(t, lost)).Bootstrap(node.BootstrapOptions{Dir: dir}); err != nil {
 		t.Fatal(err)
 	}
 	var token uint64

@@ -113,7 +113,7 @@ func TestBootstrapRejectsUsedDirectory(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := mustReadBackup(t, data).Bootstrap(node.Planting{Dir: dir}); !errors.Is(err, storage.ErrHasData) {
+	if _, err := mustReadBackup(t, data).Bootstrap(node.BootstrapOptions{Dir: dir}); !errors.Is(err, storage.ErrHasData) {
 		t.Errorf("got %v", err)
 	}
 	if again := MustAcquire(t, Open(t, dir), AcquireCmd("db", "a", 0), locktable.Granted); again.Token != held.Token {
