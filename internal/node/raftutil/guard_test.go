@@ -26,13 +26,13 @@ func TestStaleSnapshotIsNotInstalled(t *testing.T) {
 		content := strings.NewReader("nothing that could be restored")
 		_, leader := f.Raft().LeaderWithID()
 		addr := raft.ServerAddress(f.Cluster.LeaderAddress())
-		answer := make(chan raft.RPCResponse, 1)
+		responses := make(chan raft.RPCResponse, 1)
 		g := f.Engine.DetachedGuard()
-		g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
+		g.Pass(raft.RPC{RespChan: responses, Reader: content, Command: &raft.InstallSnapshotRequest{
 			RPCHeader: raft.RPCHeader{ID: []byte(leader), Addr: []byte(addr)}, SnapshotVersion: 1, Term: f.Raft().CurrentTerm(),
 			LastLogIndex: before - 1, LastLogTerm: 1, Size: int64(content.Len()),
 		}})
-		r, ok := (<-answer).Response.(*raft.InstallSnapshotResponse)
+		r, ok := (<-responses).Response.(*raft.InstallSnapshotResponse)
 		if !ok || !r.Success || content.Len() != 0 {
 			t.Errorf("got response %+v, %d bytes left", r, content.Len())
 		}
@@ -40,12 +40,12 @@ func TestStaleSnapshotIsNotInstalled(t *testing.T) {
 			t.Errorf("committed %d, applied %d, before %d", f.Raft().CommitIndex(), f.Raft().AppliedIndex(), before)
 		}
 		// A newer one is passed on.
-		go g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
+		go g.Pass(raft.RPC{RespChan: responses, Reader: content, Command: &raft.InstallSnapshotRequest{
 			Term: f.Raft().CurrentTerm(), LastLogIndex: before + 1000,
 		}})
 		passed := <-g.Consumer()
 		passed.Respond(nil, nil)
-		<-answer
+		<-responses
 	})
 }
 
@@ -147,11 +147,11 @@ func TestOneSnapshotAtATime(t *testing.T) {
 		n := Open(t, "")
 		g := n.Engine.DetachedGuard()
 		install := func(content *strings.Reader) <-chan raft.RPCResponse {
-			answer := make(chan raft.RPCResponse, 1)
-			go g.Pass(raft.RPC{RespChan: answer, Reader: content, Command: &raft.InstallSnapshotRequest{
+			responses := make(chan raft.RPCResponse, 1)
+			go g.Pass(raft.RPC{RespChan: responses, Reader: content, Command: &raft.InstallSnapshotRequest{
 				Term: n.Raft().CurrentTerm(), LastLogIndex: n.Raft().LastIndex() + 1000, Size: int64(content.Len()),
 			}})
-			return answer
+			return responses
 		}
 
 		n.Engine.SnapshotLock().Lock() // as if a snapshot were being taken
@@ -162,7 +162,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 		}
 		n.Engine.SnapshotLock().Unlock()
 
-		answer := install(content)
+		responses := install(content)
 		passed := <-g.Consumer()
 		before := snapshotIndex(t, n)
 		go func() { _ = n.Replicator.Snapshot() }()
@@ -171,7 +171,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 			t.Errorf("a snapshot at %d was taken while one was installed", now)
 		}
 		passed.Respond(nil, nil)
-		<-answer
+		<-responses
 		synctest.Wait()
 		if now := snapshotIndex(t, n); now <= before {
 			t.Errorf("the newest snapshot is at %d, it was at %d", now, before)

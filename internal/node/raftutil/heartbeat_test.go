@@ -9,10 +9,10 @@ import (
 // heartbeats is a transport that delivers only heartbeats.
 type heartbeats struct {
 	raft.Transport
-	answer func(raft.RPC)
+	handle func(raft.RPC)
 }
 
-func (h *heartbeats) SetHeartbeatHandler(answer func(raft.RPC)) { h.answer = answer }
+func (h *heartbeats) SetHeartbeatHandler(handle func(raft.RPC)) { h.handle = handle }
 
 // The store is closed after the guard, and a heartbeat in progress may still write to it.
 func TestGuardWaitsForHeartbeats(t *testing.T) {
@@ -24,14 +24,14 @@ func TestGuardWaitsForHeartbeats(t *testing.T) {
 		<-g.closed
 		written++
 	})
-	go network.answer(raft.RPC{})
+	go network.handle(raft.RPC{})
 	<-begun
 	if err := g.Close(); err != nil || written != 1 {
 		t.Errorf("closed with %v, %d written", err, written)
 	}
-	answer := make(chan raft.RPCResponse, 1)
-	network.answer(raft.RPC{RespChan: answer})
-	if r := <-answer; r.Error == nil || written != 1 {
+	responses := make(chan raft.RPCResponse, 1)
+	network.handle(raft.RPC{RespChan: responses})
+	if r := <-responses; r.Error == nil || written != 1 {
 		t.Errorf("a later one: %v, %d written", r.Error, written)
 	}
 }

@@ -25,15 +25,15 @@ func TestDeposedLeaderDoesNotReforward(t *testing.T) {
 		go func() { _, _ = old.Propose(t.Context(), TryLockCmd("first")) }()
 		// it still considers itself the leader
 		time.Sleep(10 * time.Millisecond)
-		answer := make(chan *command.PeerResponse, 1)
+		responses := make(chan *command.PeerResponse, 1)
 		go func() {
-			answer <- old.Handle(t, other.Cluster.Self(), &command.PeerRequest{Op: &command.PeerRequest_Forward{
+			responses <- old.Handle(t, other.Cluster.Self(), &command.PeerRequest{Op: &command.PeerRequest_Forward{
 				Forward: &command.Forward{Commands: []*command.Command{TryLockCmd("second")}},
 			}})
 		}()
 		time.Sleep(3 * time.Second) // until another node is elected
 		c.Isolate(c.Addrs[name], false)
-		outcomes := (<-answer).GetForwarded().GetOutcomes()
+		outcomes := (<-responses).GetForwarded().GetOutcomes()
 		if len(outcomes) != 1 || outcomes[0].GetFailure() != command.WireOutcome_UNAVAILABLE {
 			t.Errorf("got outcomes %v", outcomes)
 		}

@@ -50,7 +50,7 @@ func TestObsoleteResultIsIgnored(t *testing.T) {
 	ends := func(kind locktable.EventKind) []locktable.Event {
 		return []locktable.Event{{Kind: kind, Key: key, RequestID: 7}}
 	}
-	nobody := func(func(*locktable.Table)) { t.Error("the table was read") }
+	noView := func(func(*locktable.Table)) { t.Error("the table was read") }
 	for _, tt := range []struct {
 		kind              locktable.EventKind
 		at                locktable.Time
@@ -71,7 +71,7 @@ func TestObsoleteResultIsIgnored(t *testing.T) {
 		if tt.before {
 			w.deliver(tt.at, ends(tt.kind))
 		}
-		w.markQueued(p, 6, nobody)
+		w.markQueued(p, 6, noView)
 		if !tt.before {
 			w.deliver(tt.at, ends(tt.kind))
 		}
