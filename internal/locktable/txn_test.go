@@ -17,8 +17,8 @@ import (
 //	txn LOCK... [owner=O] [identity=I] [LOCK.OPTION=VALUE]...
 //
 // The options of a lock are token, holders, blocked, deadline and last-ended for the condition, and
-// acquire, session, ttl, metadata, renew, release and force for the change. holders defaults to 1 if
-// there is a token.
+// acquire, session, ttl, metadata, renew, release and force for the change. holders defaults to 1
+// if there is a token.
 func (p *options) txnCommand(verb string, word func(int) string) *command.Command {
 	switch verb {
 	case "conditional":

@@ -138,9 +138,9 @@ type Delivery struct {
 	End   int // the offset in the buffer at which the response ends
 }
 
-// DeliverAll writes buffered responses to the client, and revokes the grants of which it cannot have
-// learnt. After a partial write, the grants whose responses were written stay valid, because the
-// client may be using them.
+// DeliverAll writes buffered responses to the client, and revokes the grants of which it cannot
+// have learnt. After a partial write, the grants whose responses were written stay valid, because
+// the client may be using them.
 func (s *Service) DeliverAll(c *Conn, responses []byte, grants []Delivery) error {
 	// Check before writing, since a client that has its responses may disconnect.
 	disconnected := len(grants) > 0 && c.Disconnected()

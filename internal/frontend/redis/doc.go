@@ -8,8 +8,8 @@
 //     it is absent, and delete or renew it if it has a given value. They arrive as plain commands
 //     (fastpath.go) or as recognised scripts (script_patterns.go). Each becomes one lock table
 //     command and needs no read, so pipelined commands share log entries (window.go).
-//   - The general path handles everything else (commands.go). A command, a Lua script (script.go) or
-//     a MULTI block (multi.go) runs as an optimistic transaction. It reads keys and buffers its
+//   - The general path handles everything else (commands.go). A command, a Lua script (script.go)
+//     or a MULTI block (multi.go) runs as an optimistic transaction. It reads keys and buffers its
 //     writes (tx.go, tx_write.go), and commits only if the keys that it read are unchanged
 //     (tx_commit.go). Otherwise it runs again.
 //

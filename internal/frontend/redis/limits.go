@@ -61,6 +61,10 @@ const (
 	maxAuxKeyTTL   = time.Minute
 )
 
+// subtreeRecheck is the TTL of a key that a subtree lock blocks. The end of that lock sends no
+// message for the key, so clients that wait for one must look again after this time.
+const subtreeRecheck = 250 * time.Millisecond
+
 // Limits for clients that poll.
 const (
 	maxPollers      = 10_000 // per generation of remembered pollers
@@ -72,7 +76,8 @@ const (
 	// maxQueueTime on later ones.
 	minQueueTime = 50 * time.Millisecond
 	maxQueueTime = 250 * time.Millisecond
-	// It also waits for at most this fraction of its TTL: some libraries time out after a twentieth.
+	// It also waits for at most this fraction of its TTL: some libraries time out after a
+	// twentieth.
 	queueTimeDivisor = 40
 	// pollerHeadStart is added to a poller's seniority, because it misses turns between attempts.
 	pollerHeadStart = 15 * time.Millisecond

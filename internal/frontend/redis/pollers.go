@@ -60,9 +60,9 @@ func (p *pollers) put(id pollerID, first time.Time) {
 	p.newer[id] = pollTimes{first, time.Now()}
 }
 
-// queueTime returns how long a poller waits in the queue after the given pause. The time exceeds the
-// pause and is randomised, because otherwise a poller whose pauses are in step with other clients'
-// leases would miss every release.
+// queueTime returns how long a poller waits in the queue after the given pause. The time exceeds
+// the pause and is randomised, because otherwise a poller whose pauses are in step with other
+// clients' leases would miss every release.
 func queueTime(pause time.Duration) time.Duration {
 	if pause <= 0 {
 		return minQueueTime
@@ -83,8 +83,8 @@ func isContended(waiters int, metadata string) bool {
 }
 
 // poll handles an acquire that was rejected because the lock is contended. It returns the grant if
-// the client gets the lock after all. last is false if later commands of the connection have already
-// been applied, in which case the rejection is final.
+// the client gets the lock after all. last is false if later commands of the connection have
+// already been applied, in which case the rejection is final.
 func (c *client) poll(rejected *command.Acquire, last bool) (granted *command.Acquire, token uint64) {
 	a := &command.Acquire{Name: rejected.GetName(), Key: service.NewKey(), Ttl: rejected.GetTtl(), Owner: c.owner(), Metadata: rejected.GetMetadata()}
 	id, history := pollerID{a.Name, a.Metadata}, &c.frontend.pollers
@@ -144,8 +144,8 @@ func (u untilInput) Wait() (ctx context.Context, end func()) {
 }
 
 // pollKey is poll for the general path. It applies if t has used a single key, found it contended
-// and left it unchanged. To learn whether the command is an acquire, pollKey runs it again as if the
-// key were absent. The reply is valid only if there is a grant.
+// and left it unchanged. To learn whether the command is an acquire, pollKey runs it again as if
+// the key were absent. The reply is valid only if there is a grant.
 func (c *client) pollKey(cmd spec, args []string, t *tx) (reply any, granted *command.Acquire) {
 	if len(t.keys) != 1 || c.multi.open || cmd.scope == immediate {
 		return nil, nil

@@ -15,8 +15,8 @@ import (
 // returns when the lock befree free on any node and through any protocol.
 const signalPrefix = "lock-signal:"
 
-// notify returns the handler for LPUSH or PUBLISH, which libraries use to wake waiting clients. In a
-// script, any list or channel other than a signal is accepted and ignored, because the release
+// notify returns the handler for LPUSH or PUBLISH, which libraries use to wake waiting clients. In
+// a script, any list or channel other than a signal is accepted and ignored, because the release
 // itself wakes the waiters.
 func notify(command string) func(t *tx, args []string) (any, error) {
 	return func(t *tx, args []string) (any, error) {
@@ -96,7 +96,7 @@ func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool
 		if woken() {
 			return true, nil
 		}
-		var blocked time.Duration // the remaining lock delay, whose end produces no event
+		var blocked time.Duration // by a lock delay or a subtree lock, whose end wakes no watch
 		free := false
 		err := c.svc.ReadLock(c.conn, lock, func(t *locktable.Table, now locktable.Time) {
 			k := readKey(t, lock, now)

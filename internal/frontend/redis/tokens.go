@@ -28,8 +28,8 @@ func (p pendingToken) resolve() any {
 	return int64(p.key.token)
 }
 
-// lockToken implements LOCK.TOKEN key value, which Redis does not have. It returns the fencing token
-// if the key has that value, or is a hash with that field.
+// lockToken implements LOCK.TOKEN key value, which Redis does not have. It returns the fencing
+// token if the key has that value, or is a hash with that field.
 func lockToken(t *tx, args []string) (any, error) {
 	k, err := t.key(args[0])
 	if err != nil || !k.now.exists || k.foreign || k.now.text != args[1] {
@@ -76,7 +76,8 @@ func unbrace(name string) (inner string, ok bool) {
 	return inner, len(inner) == len(name)-2
 }
 
-// incr implements INCR for RFencedLock, whose script increments the counter as it acquires the lock.
+// incr implements INCR for RFencedLock, whose script increments the counter as it acquires the
+// lock.
 func incr(t *tx, args []string) (any, error) {
 	k, err := t.fencedLock(args[0])
 	switch {

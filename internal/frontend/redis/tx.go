@@ -49,7 +49,7 @@ type key struct {
 	watched bool                  // the transaction must notice every change, even one that was undone
 
 	// The lease behind the key:
-	foreign   bool   // it is held through another protocol, or a lock delay blocks the lock
+	foreign   bool   // it is held through another protocol, or blocked by a lock delay or a subtree lock
 	contended bool   // see isContended
 	lockKey   string // the lease's secret
 	session   string // for a hash, the session that holds the lock count times
@@ -132,7 +132,10 @@ func readKey(table *locktable.Table, name string, now locktable.Time) *key {
 	k := &key{version: table.Version(name, now), contended: isContended(lock.Waiters, lock.Metadata)}
 	switch {
 	case k.version.Blocked:
-		k.foreign, k.before = true, value{exists: true, ttl: lock.BlockedUntil.Sub(now)}
+		k.foreign, k.before = true, value{exists: true, ttl: subtreeRecheck}
+		if lock.BlockedUntil > now {
+			k.before.ttl = lock.BlockedUntil.Sub(now)
+		}
 	case k.version.Holders > 0:
 		v, ours := parseMetadata(lock.Metadata)
 		if v.exists = true; v.hash {
@@ -149,7 +152,8 @@ func readKey(table *locktable.Table, name string, now locktable.Time) *key {
 	return k
 }
 
-// ttl returns the key's remaining TTL, and makes a concurrent renewal conflict with the transaction.
+// ttl returns the key's remaining TTL, and makes a concurrent renewal conflict with the
+// transaction.
 func (k *key) ttl() time.Duration {
 	k.ttlRead = true
 	return k.now.ttl

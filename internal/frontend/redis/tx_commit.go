@@ -283,5 +283,6 @@ func outcomeError(out *locktable.Outcome, err error, want locktable.Code) error 
 
 // isFreeButUnavailable reports whether an acquire was rejected although its key does not exist.
 func isFreeButUnavailable(out *locktable.Outcome) bool {
-	return out.Code == locktable.Held && out.Holder != nil && out.Holder.Holders == 0 && apierr.BlockedFor(out) == 0
+	return out.Code == locktable.Held && out.Holder != nil && out.Holder.Holders == 0 &&
+		apierr.BlockedFor(out) == 0 && out.BlockedBy == nil
 }

@@ -38,7 +38,8 @@ func (t *tx) commitSequentially(writes []write) error {
 			renews = append(renews, w)
 		}
 	}
-	// Acquiring in the order of names lets one of several clients with overlapping keys get them all.
+	// Acquiring in the order of names lets one of several clients with overlapping keys get them
+	// all.
 	for _, w := range acquires {
 		if err := t.acquire(w); err != nil {
 			return t.revoke(len(t.grants), err)

@@ -18,7 +18,8 @@ import (
 //     subscribed connection, or while replies are turned off.
 //  3. A conditional command that finds its value under another identity runs again on the general
 //     path, which checks permissions and writes the audit log. The window therefore ends before a
-//     later command for the same key. The outcome of a plain acquire is final, so its key may recur.
+//     later command for the same key. The outcome of a plain acquire is final, so its key may
+//     recur.
 //  4. A rejected acquire waits in the lock's queue only if no command follows it.
 //  5. Permissions, rate limits and errors apply per command.
 //  6. If the write fails, only the grants whose replies were not written are revoked: the client
@@ -125,8 +126,8 @@ func (c *client) fillWindow(w *window) {
 	}
 }
 
-// withinLimits reports whether the lock table would accept a command's arguments. Other commands take
-// the general path, which explains the limit in Redis's terms.
+// withinLimits reports whether the lock table would accept a command's arguments. Other commands
+// take the general path, which explains the limit in Redis's terms.
 func (c *client) withinLimits(name, owner, metadata string, ttl time.Duration) bool {
 	s := c.svc.CachedSettings()
 	if s.GetMaxTtl() == 0 { // not loaded yet

@@ -90,7 +90,8 @@ func TestFastPathMatchesGeneralPath(t *testing.T) {
 		for range 60 {
 			var commands [][]string
 			for range 1 + random.IntN(50) {
-				// An acquire of the contended lock would wait, and let the TTLs of the servers diverge.
+				// An acquire of the contended lock would wait, and let the TTLs of the servers
+				// diverge.
 				if cmd := next(); !slices.Contains(cmd, "native") || cmd[0] != "SET" && !strings.Contains(strings.ToLower(cmd[1]), "set") {
 					commands = append(commands, cmd)
 				}

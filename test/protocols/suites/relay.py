@@ -39,7 +39,7 @@ async def serve(client: asyncio.StreamReader, to_client: asyncio.StreamWriter, p
     prepares = False
     to_drop = 0  # our responses to SET, which are dropped in favour of MariaDB's
 
-    async def answers(source: asyncio.StreamReader, ours: bool) -> None:
+    async def replies(source: asyncio.StreamReader, ours: bool) -> None:
         nonlocal prepares, to_drop
         while data := await source.read(1 << 16):
             while ours and to_drop and data:
@@ -79,7 +79,7 @@ async def serve(client: asyncio.StreamReader, to_client: asyncio.StreamWriter, p
             to.write(login)
         said = [await packet(source) for source, _ in ends]
         to_client.write(said[0] if said[1][4] == 0 else said[1])
-        tasks = [asyncio.create_task(t) for t in (requests(), answers(ends[0][0], False), answers(ends[1][0], True))]
+        tasks = [asyncio.create_task(t) for t in (requests(), replies(ends[0][0], False), replies(ends[1][0], True))]
         _, rest = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         for task in rest:
             task.cancel()

@@ -54,8 +54,8 @@ async def serve(wanted: dict[str, str]) -> None:
         asyncio.get_running_loop().add_signal_handler(end, server.kill)
 
     async def forward(source: asyncio.StreamReader, to: asyncio.StreamWriter) -> None:
-        answers, requests = await asyncio.open_connection(host, port)
-        await asyncio.gather(copy(source, requests), copy(answers, to))
+        replies, requests = await asyncio.open_connection(host, port)
+        await asyncio.gather(copy(source, requests), copy(replies, to))
 
     while server.returncode is None:
         try:
