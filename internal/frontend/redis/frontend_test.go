@@ -198,3 +198,23 @@ func TestRedissonFencedLockReturnsFencingToken(t *testing.T) {
 		c.expect("5", "GET", tokenKeyPrefix+"{d}")
 	})
 }
+
+func TestKeyBelowSubtreeLockLooksHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		tree := &command.Acquire{Name: "a/", Tree: true, Key: service.NewKey(), Ttl: int64(time.Minute)}
+		s.apply(command.FromAcquire(tree), locktable.Granted)
+		c := s.connect()
+		c.expect("$-1", setNXCommand("a/b", "x")...)
+		c.expect(":0", "SETNX", "a/b", "x")
+		c.expect(":0", "DELEX", "a/b", "IFEQ", "x")
+		c.expect("-LOCKED", "SET", "a/b", "x")
+		c.expect(fmt.Sprint(":", subtreeRecheck.Milliseconds()), "PTTL", "a/b")
+		c.send(setNXCommand("a/b", "x")) // waits briefly in the queue
+		synctest.Wait()
+		s.release("a/", tree.GetKey())
+		if got := c.reply(); got != "+OK" {
+			t.Errorf("after the subtree lock was released: got %s, want +OK", got)
+		}
+	})
+}
