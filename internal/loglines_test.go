@@ -92,8 +92,8 @@ func text(e ast.Expr) string {
 }
 
 var (
-	// Tables whose first column is headed "line" list log lines; several may share a row.
-	lineTable = regexp.MustCompile(`(?m)^\| line \|.*\n\|[-|]+\|\n((?:\|.*\n)+)`)
+	// Tables whose first column is headed "Message" list log lines; several may share a row.
+	lineTable = regexp.MustCompile(`(?m)^\| Message \|.*\n\|[-|]+\|\n((?:\|.*\n)+)`)
 	quoted    = regexp.MustCompile("`([^`]+)`")
 )
 
@@ -128,7 +128,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 	if len(lines) < 30 {
 		t.Fatalf("only %d lines were found: %v", len(lines), lines)
 	}
-	documented := documentedLines(t, "../docs/operate/monitoring.md")
+	documented := documentedLines(t, "../docs/reference/log-messages.md")
 	for line, bad := range lines {
 		if bad && !slices.ContainsFunc(documented, func(d string) bool { return isLine(d, line) }) {
 			t.Errorf("the program logs %q, which the page does not explain", line)

@@ -58,7 +58,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		}
 	}
 	slices.Sort(served)
-	documented := documentedMetrics(t, "docs/operate/monitoring.md")
+	documented := documentedMetrics(t, "docs/reference/metrics.md")
 	for _, name := range served {
 		if !slices.Contains(documented, name) {
 			t.Errorf("%s is served and not documented", name)
@@ -76,7 +76,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 
 // TestMonitoringAsksForMetricsThatExist: the alert rules and the dashboard name no metric that the server does not have.
 func TestMonitoringAsksForMetricsThatExist(t *testing.T) {
-	documented := documentedMetrics(t, "docs/operate/monitoring.md") // which are those that are served
+	documented := documentedMetrics(t, "docs/reference/metrics.md") // which are those that are served
 	for _, file := range []string{"alerts.yaml", "alerts-cluster.yaml", "dashboard.json"} {
 		text, err := os.ReadFile("../../deploy/monitoring/" + file)
 		if err != nil {
