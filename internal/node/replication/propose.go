@@ -3,7 +3,6 @@ package replication
 import (
 	"context"
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -80,7 +79,11 @@ func (r *Replicator) SetLaggingMembers(reasons []string) { r.lagging.Store(&reas
 // validate fails the commands that cannot be encoded, or that some member may not support. This
 // node's cluster version may briefly lag behind the leader's.
 func (r *Replicator) validate(batch []Proposal) {
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		if err := command.Check(b.Command); err != nil {
 			b.Err = fmt.Errorf("%w: %w", nodeerr.ErrMalformed, err)
 		} else if !r.opts.Schema.Fits(b.Command, r.fsm.Level()) {
@@ -93,22 +96,15 @@ func (r *Replicator) validate(batch []Proposal) {
 	}
 }
 
-// live iterates over the proposals that have not failed.
-func live(batch []Proposal) iter.Seq[*Proposal] {
-	return func(yield func(*Proposal) bool) {
-		for i := range batch {
-			if batch[i].Err == nil && !yield(&batch[i]) {
-				return
-			}
-		}
-	}
-}
-
-// commit queues the live proposals of batch and waits for their results. Unless term is anyTerm,
+// commit queues the proposals without an error and waits for their results. Unless term is anyTerm,
 // they fail if this node does not propose them as the leader of that term.
 func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) {
 	size, pressure := 0, r.checkPressure()
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		if pressure != nil && r.addsState(b.Command) {
 			b.Err = pressure
 		} else {
@@ -120,7 +116,11 @@ func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) 
 	}
 	g, access := r.groups.get(size), r.fsm.AccessTokens().Seen()
 	rest := g.requests
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		req := &rest[0]
 		req.cmd, req.term, req.access, req.limit = b.Command, term, access, maxQueuedAny
 		if r.addsState(b.Command) {

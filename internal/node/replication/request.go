@@ -142,12 +142,16 @@ func (g *group) wait(ctx context.Context) (reason error) {
 	return ctx.Err()
 }
 
-// collect copies the results into the live proposals of batch, and reports whether all requests
+// collect copies the results into the proposals without an error, and reports whether all requests
 // have finished.
 func (g *group) collect(batch []Proposal, reason error) (finished bool) {
 	finished = true
 	rest := g.requests
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		if req := &rest[0]; req.gaveUp {
 			b.Err, finished = fmt.Errorf("%w: %w", nodeerr.ErrUnknown, reason), false
 		} else {

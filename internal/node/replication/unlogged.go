@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 )
 
-// applyDirect applies the live proposals of batch as one entry, in the calling goroutine. If
+// applyDirect applies the proposals without an error as one entry, in the calling goroutine. If
 // applied is not nil, it is called once the outcomes are set, before any other entry is applied.
 //
 // An in-memory single server commits this way, because nothing would ever read its log. Its leader
@@ -17,7 +17,11 @@ func (r *Replicator) applyDirect(batch []Proposal, applied func()) {
 	defer p.mu.Unlock()
 	now, term, ok := r.cluster.LeaderTime()
 	size, needWallClock := 0, false
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		switch {
 		case ok:
 			size, needWallClock = size+1, needWallClock || needsWallClock(b.Command)
@@ -31,13 +35,21 @@ func (r *Replicator) applyDirect(batch []Proposal, applied func()) {
 		return
 	}
 	r.beginEntry(term, now, needWallClock)
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		p.cmds = append(p.cmds, r.withWallClock(b.Command))
 	}
 	start := time.Now()
 	outcomes := r.fsm.ApplyUnlogged(now, p.cmds)[len(p.cmds)-size:]
 	r.opts.Committed(size, time.Since(start))
-	for b := range live(batch) {
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil {
+			continue
+		}
 		b.Outcome, outcomes = outcomes[0], outcomes[1:]
 	}
 	if applied != nil {
