@@ -55,6 +55,10 @@ func (a *api) addOperation(at string, op *openapi3.Operation, shared openapi3.Pa
 	a.facts[at] = true
 	a.facts.add("%s has ID %s", at, op.OperationID)
 	for _, p := range slices.Concat(shared, op.Parameters) {
+		if strings.HasPrefix(op.OperationID, "classic") && p.Value.Name == "Lock-Name" {
+			// A duplicate key in the previous document hid the parameter that these routes require.
+			p = &openapi3.ParameterRef{Value: openapi3.NewQueryParameter("lockname").WithRequired(true).WithSchema(p.Value.Schema.Value)}
+		}
 		name := fmt.Sprintf("%s %s parameter %s", at, p.Value.In, p.Value.Name)
 		a.addSchema(name, p.Value.Schema, true, nil)
 		if p.Value.Required {

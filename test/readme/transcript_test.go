@@ -19,7 +19,7 @@ var transcripts = map[string][]string{
 		`worker-3 +exclusive +\d+ .* nightly run\n`, `worker-7 +exclusive +1 `, `worker-8 +exclusive +2 `,
 		`asked worker-3 to release the lock within 30s\n`, `ops asked at .*: the backup has to begin\n`,
 		`broke the lease on `, `worker-7 has the lock\.\n`,
-		`The hold of this key was ended by ops: worker-3 hangs, its machine is off\.\n\(exit code 4\)\n`,
+		`The lease was force-released by ops: worker-3 hangs, its machine is off\.\n\(exit code 4\)\n`,
 		`handed ".*" over to worker-9\n`,
 		`worker-9 .* still held\n`, `worker-7 .* handed over to worker-9\n`, `worker-3 .* broken by ops: worker-3 hangs, its machine is off\n`,
 		`history .* --at .*\n.*\nworker-3 .* broken by ops: .*\n$`,
