@@ -14,11 +14,11 @@ func (h *Handler) authenticate(c *Call) error {
 	if c.route.Auth == AuthNone {
 		return nil
 	}
-	refused := h.svc.Admit(c.caller)
-	if refused == nil { // the server requires no authentication
+	rejected := h.svc.Admit(c.caller)
+	if rejected == nil { // the server requires no authentication
 		return nil
 	}
-	if err := h.identify(c, refused); err != nil {
+	if err := h.identify(c, rejected); err != nil {
 		return err
 	}
 	return h.authorize(c)
@@ -45,8 +45,8 @@ func (h *Handler) authorize(c *Call) error {
 	}
 }
 
-// identify sets c.caller from the request's credentials. If there are none, it returns refused.
-func (h *Handler) identify(c *Call, refused error) error {
+// identify sets c.caller from the request's credentials. If there are none, it returns rejected.
+func (h *Handler) identify(c *Call, rejected error) error {
 	presented, found := "", false
 	if c.route.Auth == AuthProxy || c.route.Auth == AuthBasic {
 		presented, found = queryAuth(c.R.URL.RawQuery)
@@ -68,10 +68,10 @@ func (h *Handler) identify(c *Call, refused error) error {
 		return err
 	}
 	switch {
-	case !found && c.route.MissingAuth != nil && apierr.From(refused).Code == apierr.CodeUnauthorized:
+	case !found && c.route.MissingAuth != nil && apierr.From(rejected).Code == apierr.CodeUnauthorized:
 		return c.route.MissingAuth
 	case !found:
-		return refused
+		return rejected
 	}
 	var err error
 	c.caller, err = h.svc.Identify(presented)

@@ -93,13 +93,13 @@ func (c *Call) MayHaveReceived(left bool) bool {
 
 // Deliver sends c.Buf as the 200 response to a grant and flushes it. If that fails, the service
 // revokes the grant.
-func (c *Call) Deliver(d *service.Service, a service.Queued, p service.Policy, contentType []string) {
-	d.Deliver(c, a, p, func() error { return c.send(http.StatusOK, contentType, c.Buf) })
+func (c *Call) Deliver(svc *service.Service, a service.Queued, p service.Policy, contentType []string) {
+	svc.Deliver(c, a, p, func() error { return c.send(http.StatusOK, contentType, c.Buf) })
 }
 
 // DeliverPosition is like Deliver for a response that reports a queue position.
-func (c *Call) DeliverPosition(d *service.Service, a service.Queued, p service.Policy, status int) {
-	d.DeliverPosition(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
+func (c *Call) DeliverPosition(svc *service.Service, a service.Queued, p service.Policy, status int) {
+	svc.DeliverPosition(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
 }
 
 // send writes a response and flushes it.
@@ -124,8 +124,8 @@ func Flush(w http.ResponseWriter) error {
 // parker is a ResponseWriter whose response can be written later, by another goroutine.
 type parker interface {
 	// Park suspends the request. It passes begin a function, which begin must call once, in a new
-	// goroutine, when answer should run.
-	Park(begin func(func()), answer func())
+	// goroutine, when respond should run.
+	Park(begin func(func()), respond func())
 }
 
 // CanPark implements service.ParkingClient.

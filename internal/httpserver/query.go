@@ -117,7 +117,7 @@ func listOf(values []jsontext.Value) jsontext.Value {
 // TTLAndWait returns the TTL and the wait of a text API or classic API request. The TTL comes from
 // lifetime, the path segment, or from the query if lifetime is nil. The defaults are the service's
 // default TTL and no wait.
-func (c *Call) TTLAndWait(d *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
+func (c *Call) TTLAndWait(svc *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
 	q, err := c.Query()
 	if err != nil {
 		return 0, 0, err
@@ -128,7 +128,7 @@ func (c *Call) TTLAndWait(d *service.Service, lifetime []string) (ttl, wait time
 	}
 	switch len(lifetime) {
 	case 0:
-		ttl, err = d.DefaultTTL(c)
+		ttl, err = svc.DefaultTTL(c)
 	case 1:
 		ttl, err = readLifetime(lifetime[0], hint)
 	default:

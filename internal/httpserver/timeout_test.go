@@ -77,7 +77,7 @@ func TestLongWaitTimesOut(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 		if took := time.Since(start); took < 90*time.Second || took > 91*time.Second {
-			t.Errorf("answered after %v", took)
+			t.Errorf("got the response after %v, want 90s", took)
 		}
 	})
 }

@@ -144,7 +144,7 @@ func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {
 	_ = conn.CloseWrite()
 	answer, err := io.ReadAll(conn)
 	if err != nil || !strings.HasPrefix(string(answer), "HTTP/1.1 200 OK") {
-		t.Fatalf("answer %q, error %v", answer, err)
+		t.Fatalf("got %q, %v, want a 200 response", answer, err)
 	}
 	if n := srv.Backend.Abandoned.Load(); n != 0 {
 		t.Errorf("got %d abandoned grants", n)

@@ -46,14 +46,14 @@ const (
 // auditor implements service.Audit. It writes administrative operations that may have taken effect
 // to the server log and, with --audit-log, all of them to that file.
 type auditor struct {
-	server          *Server
-	file            *audit.File // nil if there is none
-	refused, logged *audit.Throttle
+	server           *Server
+	file             *audit.File // nil if there is none
+	rejected, logged *audit.Throttle
 }
 
 // openAudit sets up the auditor and opens the --audit-log file.
 func (s *Server) openAudit() (err error) {
-	s.audit = &auditor{server: s, refused: audit.NewThrottle(refusedEach, refusedAll), logged: audit.NewThrottle(loggedAll, loggedAll)}
+	s.audit = &auditor{server: s, rejected: audit.NewThrottle(refusedEach, refusedAll), logged: audit.NewThrottle(loggedAll, loggedAll)}
 	if s.config.AuditLog == "" {
 		return nil
 	}
@@ -97,10 +97,10 @@ func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) erro
 	if err == nil || l.Outcome == audit.Unknown {
 		a.log(&l, now)
 	}
-	if a.file == nil || l.Outcome == audit.Refused && !a.refused.Allows(l.Who, now) {
+	if a.file == nil || l.Outcome == audit.Refused && !a.rejected.Allows(l.Who, now) {
 		return nil
 	}
-	l.LeftOut = a.refused.LeftOut()
+	l.LeftOut = a.rejected.LeftOut()
 	if err := a.file.Write(l.JSON()); err != nil {
 		a.server.log.Error("cannot write the audit log; rejecting administrative operations", "error", err)
 		return err

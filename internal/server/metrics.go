@@ -21,7 +21,7 @@ type Metrics struct {
 	recent   *diagnostics.Recorder // recent problems per lock, for diagnostics
 
 	grants        [4]prometheus.Counter // by kind
-	refusals      map[locktable.Code]prometheus.Counter
+	rejections    map[locktable.Code]prometheus.Counter
 	releases      prometheus.Counter
 	expiries      prometheus.Counter
 	sessionsEnded prometheus.Counter
@@ -68,7 +68,7 @@ var batchBuckets = []float64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 // NewMetrics returns the metrics in a new registry, together with the process and Go runtime
 // collectors.
 func NewMetrics() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), recent: diagnostics.NewRecorder(time.Now), refusals: make(map[locktable.Code]prometheus.Counter)}
+	m := &Metrics{registry: prometheus.NewRegistry(), recent: diagnostics.NewRecorder(time.Now), rejections: make(map[locktable.Code]prometheus.Counter)}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.addLocks()
 	m.addTasks()
@@ -82,11 +82,11 @@ func (m *Metrics) Gather() ([]*dto.MetricFamily, error) { return m.registry.Gath
 func (m *Metrics) addLocks() {
 	grants := m.counters("grants_total", "Total number of leases granted, including reentrant ones, by type of lock.", "mode")
 	m.grants = [...]prometheus.Counter{grants.WithLabelValues("exclusive"), grants.WithLabelValues("shared"), grants.WithLabelValues("semaphore"), grants.WithLabelValues("rate")}
-	refusals := m.counters("refusals_total", "Total number of acquires, task claims and new sessions rejected by the lock table, by error code.", "code")
+	rejections := m.counters("refusals_total", "Total number of acquires, task claims and new sessions rejected by the lock table, by error code.", "code")
 	for outcome, code := range apierr.OutcomeCodes() {
-		m.refusals[outcome] = refusals.WithLabelValues(string(code))
+		m.rejections[outcome] = rejections.WithLabelValues(string(code))
 	}
-	m.refusals[locktable.Invalid] = refusals.WithLabelValues(string(apierr.CodeInvalidRequest))
+	m.rejections[locktable.Invalid] = rejections.WithLabelValues(string(apierr.CodeInvalidRequest))
 	m.releases = m.counter("releases_total", "Total number of leases released, directly or by ending their session.")
 	m.expiries = m.counter("expiries_total", "Total number of leases that expired.")
 	m.sessionsEnded = m.counter("session_expiries_total", "Total number of sessions that expired.")
@@ -131,8 +131,8 @@ func (m *Metrics) addRequests() {
 	}, []string{"door"})
 	m.connections = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "connections", Help: "Number of open client connections."})
 	m.registry.MustRegister(m.http.Seconds, m.portSeconds, m.connections)
-	refused := m.counters("connections_refused_total", "Total number of client connections rejected, by the limit that was reached.", "bound")
-	m.refusedTotal, m.refusedPerIP = refused.WithLabelValues("total"), refused.WithLabelValues("address")
+	rejected := m.counters("connections_refused_total", "Total number of client connections rejected, by the limit that was reached.", "bound")
+	m.refusedTotal, m.refusedPerIP = rejected.WithLabelValues("total"), rejected.WithLabelValues("address")
 }
 
 // Opened counts a new connection.
@@ -185,7 +185,7 @@ func (m *Metrics) histogram(name, help string, buckets []float64) prometheus.His
 func (m *Metrics) Applied(cmds []*command.Command, out []locktable.Outcome, events []locktable.Event) {
 	for i := range out {
 		if i < len(cmds) && counted(cmds[i]) {
-			if c := m.refusals[out[i].Code]; c != nil {
+			if c := m.rejections[out[i].Code]; c != nil {
 				c.Inc()
 			}
 			if out[i].Code == locktable.Deadlock {

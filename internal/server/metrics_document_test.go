@@ -14,7 +14,8 @@ import (
 
 var metricRow = regexp.MustCompile("(?m)^\\| (`doubledutch_[^|]*) \\|")
 
-// documentedMetrics are the names in the first cells of tables: in full, or after the first one without the prefix.
+// documentedMetrics are the names in the first cells of tables: in full, or after the first one
+// without the prefix.
 func documentedMetrics(t *testing.T, path string) []string {
 	t.Helper()
 	text, err := os.ReadFile("../../" + path)
@@ -74,7 +75,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 }
 
-// TestMonitoringAsksForMetricsThatExist: the alert rules and the dashboard name no metric that the server does not have.
+// TestMonitoringAsksForMetricsThatExist: the alert rules and the dashboard name no metric that the
+// server does not have.
 func TestMonitoringAsksForMetricsThatExist(t *testing.T) {
 	documented := documentedMetrics(t, "docs/reference/metrics.md") // which are those that are served
 	for _, file := range []string{"alerts.yaml", "alerts-cluster.yaml", "dashboard.json"} {

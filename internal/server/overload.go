@@ -29,12 +29,12 @@ func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	}
 	_ = nc.SetReadDeadline(time.Now().Add(lastRequestTimeout))
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, httpserver.MaxHeader)))
-	answer := tooManyConnections(perIP)
+	response := tooManyConnections(perIP)
 	if err == nil && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz") {
-		answer = newBufferedResponse()
-		s.ServeHTTP(answer, r)
+		response = newBufferedResponse()
+		s.ServeHTTP(response, r)
 	}
-	_ = answer.result(r).Write(nc)
+	_ = response.result(r).Write(nc)
 }
 
 // tooManyConnections returns the response for the total or the per-IP connection limit.

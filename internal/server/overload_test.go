@@ -35,7 +35,7 @@ func TestConnectionLimit(t *testing.T) {
 		}
 	}
 	if n := srv.Metric("connections_refused_total", "total"); n != 3 {
-		t.Errorf("%v refusals counted", n)
+		t.Errorf("got %v rejected connections, want 3", n)
 	}
 	// Closing one connection frees capacity.
 	_ = open[0].Close()

@@ -25,7 +25,7 @@ type Port struct {
 	LateTLS bool
 	// Serve serves one client until it disconnects or a Read fails. The port closes the connection
 	// afterwards.
-	Serve func(d *service.Service, c *service.Conn)
+	Serve func(svc *service.Service, c *service.Conn)
 }
 
 // openPort is a Port that is listening.

@@ -75,7 +75,7 @@ func TestShutdownLetsRequestsFinish(t *testing.T) {
 	<-srv.Server.Ended()
 	close(goOn)
 	if a := <-got; a == nil || a.Status != 200 {
-		t.Errorf("answer %+v", a)
+		t.Errorf("got %+v, want status 200", a)
 	}
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -68,7 +68,7 @@ func acquireInStall(t *testing.T, method, path string) {
 	synctest.Wait()
 	for i, w := range []*httptest.ResponseRecorder{ask(), ask(), <-first} {
 		if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
-			t.Errorf("answer %d: %d %q", i, w.Code, w.Body)
+			t.Errorf("response %d: got %d %q, want 503 with Retry-After", i, w.Code, w.Body)
 		}
 	}
 	log.gate.Store(nil)

@@ -20,7 +20,8 @@ type Backend interface {
 	// sentinel errors, or is ctx.Err().
 	Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error)
 	// ProposeAll applies commands in order, in as few log entries as possible, and fills in their
-	// results. It assigns the request IDs of their acquires, and abandons those with unknown outcomes.
+	// results. It assigns the request IDs of their acquires, and abandons those with unknown
+	// outcomes.
 	ProposeAll(ctx context.Context, batch []Proposal)
 	// Level returns the cluster version. It does not block.
 	Level() uint32
@@ -198,6 +199,6 @@ func (s *Service) Release(c Client, name, key string) (released bool, err error)
 // outcomeError converts a copy of out, so that out itself does not escape to the heap on the
 // success path.
 func outcomeError(out *locktable.Outcome) error {
-	refused := *out
-	return apierr.FromOutcome(&refused)
+	rejected := *out
+	return apierr.FromOutcome(&rejected)
 }

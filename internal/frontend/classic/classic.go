@@ -18,8 +18,8 @@ type handler struct {
 }
 
 // Frontend returns the API. Its responses carry name as the server name.
-func Frontend(d *service.Service, name string) httpserver.Frontend {
-	s := &handler{d, `{"servername":` + string(httpserver.AppendString(nil, name))}
+func Frontend(svc *service.Service, name string) httpserver.Frontend {
+	s := &handler{svc, `{"servername":` + string(httpserver.AppendString(nil, name))}
 	return httpserver.Frontend{FormatError: s.fail, Routes: []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/getlock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Mutates: true, Handle: s.get},
 		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Handle: s.release},

@@ -15,8 +15,8 @@ import (
 type handler struct{ svc *service.Service }
 
 // Frontend returns the API.
-func Frontend(d *service.Service) httpserver.Frontend {
-	s := &handler{d}
+func Frontend(svc *service.Service) httpserver.Frontend {
+	s := &handler{svc}
 	return httpserver.Frontend{FormatError: httpserver.PlainError, Routes: []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/getLock/{name}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.get},
 		{Method: http.MethodGet, Pattern: "/getLock/{name}/{lifetime}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.getFor},

@@ -65,7 +65,7 @@ func TestInvalidFieldsAreRejected(t *testing.T) {
 		}
 	}
 	if detail, _ := srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"owner":null}`)["detail"].(string); !strings.Contains(detail, "null") {
-		t.Errorf("null is refused with %q", detail)
+		t.Errorf("got detail %q, want it to mention null", detail)
 	}
 	if n := len(srv.Backend.Acquires()); n != 0 {
 		t.Errorf("got %d acquires at the backend", n)

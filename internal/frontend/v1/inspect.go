@@ -34,7 +34,7 @@ func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.T
 	if k, ok := locktable.ParseKey(key); ok {
 		if info, ok := t.Key(k); ok && !info.Task && (info.Lock == name || slices.Contains(info.Names, name)) {
 			l.mine = &info
-			l.clock = wallClockOf(t, now, 0) // the key may be older than the holders and waiters in the answer
+			l.clock = wallClockOf(t, now, 0) // the key may be older than the holders and waiters listed
 		}
 	}
 }

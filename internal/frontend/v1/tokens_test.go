@@ -87,7 +87,7 @@ func TestResponsesContainNoHashes(t *testing.T) {
 		a := srv.Get(path, key...)
 		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
 			if strings.Contains(a.Body, base64.StdEncoding.EncodeToString(hash)) || strings.Contains(a.Body, secret) || strings.Contains(a.Body, "sha") {
-				t.Errorf("%s answers %s", path, a.Body)
+				t.Errorf("%s leaks a secret or a hash: %s", path, a.Body)
 			}
 		}
 	}

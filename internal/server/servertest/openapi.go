@@ -129,7 +129,7 @@ func (c validator) check(r *http.Request, res *http.Response, body []byte) {
 		return
 	}
 	if err := c.validate(seen, res, body, rt.Pattern, item, item.GetOperation(rt.Method)); err != nil {
-		c.T.Errorf("%s %s answered %d %q: %v", r.Method, r.URL.Path, res.StatusCode, body, err)
+		c.T.Errorf("%s %s: invalid response %d %q: %v", r.Method, r.URL.Path, res.StatusCode, body, err)
 	}
 }
 
@@ -202,6 +202,6 @@ func (c validator) checkUnrouted(r *http.Request, res *http.Response, body []byt
 	responses := openapi3.NewResponses(openapi3.WithStatus(res.StatusCode, Document(c.T).Components.Responses[want]))
 	op := &openapi3.Operation{Responses: responses}
 	if err := c.validate(r, res, body, "/", &openapi3.PathItem{}, op); err != nil {
-		c.T.Errorf("%s %s answered %d %q: %v", r.Method, r.URL.Path, res.StatusCode, body, err)
+		c.T.Errorf("%s %s: invalid response %d %q: %v", r.Method, r.URL.Path, res.StatusCode, body, err)
 	}
 }
