@@ -395,7 +395,10 @@ func TestVolatile(t *testing.T) {
 func TestStalledIsZeroWhenIdle(t *testing.T) {
 	s := mustOpen(t, options(t, t.TempDir()))
 	fill(t, s, 1, 50, 1)
-	if d := s.Stalled(); d > time.Second {
-		t.Fatalf("stalled for %v with nothing to do", d)
+	// The store preallocates segments in the background, so it becomes idle a little later.
+	for deadline := time.Now().Add(time.Minute); s.Stalled() != 0; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("Stalled() = %v with nothing to do, want 0", s.Stalled())
+		}
 	}
 }
