@@ -98,7 +98,7 @@ func TestWeightAndUsagePerLock(t *testing.T) {
 	taken("1 731")
 	s.client("release", "requests", acquire(), "--used", "requests=3", "--used", "tokens=9").check(exitcode.OK, "")
 	taken("4 740")
-	run(`printf 'tokens=60\r\n' > "$DOUBLEDUTCH_USAGE_FILE"`, "--once", "job").check(exitcode.OK, "")
+	run(`printf 'requests=1\rtokens=60\r\n' > "$DOUBLEDUTCH_USAGE_FILE"`, "--once", "job").check(exitcode.OK, "")
 	taken("5 800")
 	run("exit 1", "--once", "job").check(exitcode.OK, "the task is done") // nothing ran, so nothing is charged
 	taken("5 800")

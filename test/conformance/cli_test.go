@@ -24,7 +24,6 @@ func init() {
 			return inProcess((&cliDriver{env: env}).handle)
 		},
 		exempt: map[string]string{
-			"usage/report for a semaphore":     "release does not have the grant, and the server ignores such a report",
 			"close/":                           "a command has no client to close",
 			"network/dead pooled":              "connections do not outlive a command",
 			"environment/API key is withheld":  "the variable is the default of --api-key, so it applies to any --server",

@@ -113,7 +113,7 @@ func ReportUsage(lease *dd.Lease, file []byte) error {
 		return err
 	}
 	var used perLockCount
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
 		if line = values.Trim(line); line == "" {
 			continue
 		}
